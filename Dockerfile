@@ -6,7 +6,7 @@
 #   docker run --read-only -v felix-data:/data -v /etc/felix:/etc/felix:ro -p 5000:5000/udp -p 127.0.0.1:5001:5001 \
 #     felix:VERSION serve --data /data --config /etc/felix/broker.yaml --admin :5001
 #
-# docs/configuration.md says what is in /etc/felix. The default command alone knows nobody's keys, and refuses to start.
+# docs/reference/configuration.md says what is in /etc/felix. The default command alone knows nobody's keys, and refuses to start.
 
 FROM golang:1.26 AS build
 WORKDIR /src

@@ -130,7 +130,7 @@ generate: ## Regenerate all that is generated
 	go generate ./...
 
 .PHONY: manifests
-manifests: ## Regenerate the CRDs, their reference (docs/api.md), the roles and the deepcopy functions of the operator
+manifests: ## Regenerate the CRDs, their reference (docs/reference/crds.md), the roles and the deepcopy functions of the operator
 	go generate ./api/...
 
 .PHONY: verify

@@ -129,6 +129,6 @@ func databaseProblem(err error, since time.Time) *problem {
 	return &problem{
 		kind: metrics.ProblemDatabase, err: err,
 		what: "its database cannot be used since " + since.UTC().Format(time.RFC3339) + ", readers wait and publishes are refused",
-		do:   "docs/postgres.md says what each error means; it goes on by itself",
+		do:   "docs/guides/postgres.md says what each error means; it goes on by itself",
 	}
 }

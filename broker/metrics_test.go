@@ -56,10 +56,10 @@ func (w *witness) start(t *testing.T, change ...func(*broker.Config)) *node {
 	return n
 }
 
-// documented are the metrics of docs/metrics.md.
+// documented are the metrics of docs/reference/metrics.md.
 func documented(t *testing.T) (names []string) {
 	t.Helper()
-	b, err := os.ReadFile("../docs/metrics.md")
+	b, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

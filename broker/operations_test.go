@@ -40,7 +40,7 @@ func settings(v reflect.Value, prefix string, yield func(name string, v reflect.
 	}
 }
 
-// Every setting is in the table of docs/configuration.md, with the default that it has.
+// Every setting is in the table of docs/reference/configuration.md, with the default that it has.
 func TestConfigurationIsDocumented(t *testing.T) {
 	_, text, ok := strings.Cut(document(t, "configuration.md"), "\n## Fields\n")
 	if !ok {

@@ -17,7 +17,7 @@ const openAtOnce = 8
 
 // streams are the streams of a broker that is alone, and the changes of them.
 //
-// changing comes before the locks of the catalog, of shards and of logs (docs/locks.md).
+// changing comes before the locks of the catalog, of shards and of logs (docs/internals/locks.md).
 type streams struct {
 	*directory
 

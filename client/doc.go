@@ -37,7 +37,7 @@
 //
 // # Locks
 //
-// sharedPublishers.mu is taken before Client.mu, and Publisher.mu before pool.mu; all others are leaves (docs/locks.md). No lock is held while the network
+// sharedPublishers.mu is taken before Client.mu, and Publisher.mu before pool.mu; all others are leaves (docs/internals/locks.md). No lock is held while the network
 // or an application's function is waited for.
 //
 // # Files

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes from markers what is never written by hand: the deepcopy functions, the CRDs and their reference in docs/api.md
+# Makes from markers what is never written by hand: the deepcopy functions, the CRDs and their reference in docs/reference/crds.md
 # (api/), and the roles of the operator and of brokers (cmd/felix-operator). `make manifests`, that is `go generate ./api/...`, calls it, and
 # `make verify` finds what it would change. The chart gets copies: it adds to them as it renders.
 set -euo pipefail
@@ -16,4 +16,4 @@ cp config/rbac/role.yaml charts/felix/files/role.yaml
 # Its templates and what it leaves out are in hack/apidocs.
 reference=$(hack/tool.sh crd-ref-docs)
 "$reference" --log-level=ERROR --source-path=./api --config=hack/apidocs/config.yaml --templates-dir=hack/apidocs/templates \
-	--renderer=markdown --output-path=docs/api.md
+	--renderer=markdown --output-path=docs/reference/crds.md

@@ -33,7 +33,7 @@
 //     catalog, and nothing on disk is touched because of it.
 //   - States and entries are immutable: a change makes others.
 //
-// The formats are in docs/format/catalog.md.
+// The formats are in docs/internals/formats/catalog.md.
 //
 // # Goroutines
 //

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// The file's format, docs/format/catalog.md: an envelope with a checksum over
+// The file's format, docs/internals/formats/catalog.md: an envelope with a checksum over
 // the exact bytes of the body. The types here are the format, apart from those
 // of the package, so that neither can change the other by accident.
 

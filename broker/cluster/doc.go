@@ -27,7 +27,7 @@
 //   - A command is applied once, however often it is offered to leaders.
 //
 // What is in the metadata group's log, and in the file that a broker remembers its
-// cluster by, is docs/format/cluster.md.
+// cluster by, is docs/internals/formats/cluster.md.
 //
 // # Goroutines
 //

@@ -16,7 +16,7 @@ import (
 )
 
 // entryVersion is the version of the form of entries and manifests of the metadata
-// group; docs/format/cluster.md.
+// group; docs/internals/formats/cluster.md.
 const entryVersion = 1
 
 // maxRecent is how many applied entries are remembered by their ids. An entry is

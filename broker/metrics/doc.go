@@ -18,7 +18,7 @@
 //     "(other)"; at most MaxSubscriptions subscriptions do, those that lag most.
 //   - Counters never go down, also when a stream moves between its own series
 //     and "(other)".
-//   - Every metric is a line of docs/metrics.md and the other way round; a test
+//   - Every metric is a line of docs/reference/metrics.md and the other way round; a test
 //     compares.
 //
 // # Goroutines

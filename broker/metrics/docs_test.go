@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-const docFile = "../../docs/metrics.md"
+const docFile = "../../docs/reference/metrics.md"
 
-// documented reads the table rows of docs/metrics.md: name to the columns.
+// documented reads the table rows of docs/reference/metrics.md: name to the columns.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
 	data, err := os.ReadFile(docFile)

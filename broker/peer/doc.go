@@ -1,6 +1,6 @@
 // Package peer is how the brokers of a cluster talk to each other: TCP connections
 // with mutual TLS, each for one kind of talk, between brokers that have made sure who
-// the other one is. docs/format/peer.md has the bytes.
+// the other one is. docs/internals/formats/peer.md has the bytes.
 //
 // One listener takes all incoming connections. After TLS the dialing side says hello:
 // who it is, of which cluster, whom it means and what the connection is for. The

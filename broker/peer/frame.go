@@ -20,7 +20,7 @@ const (
 	answerFailed = 1
 )
 
-// request is one call on its way. docs/format/peer.md has the layout.
+// request is one call on its way. docs/internals/formats/peer.md has the layout.
 type request struct {
 	within time.Duration // how long the caller waits
 	method string

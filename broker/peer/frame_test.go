@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestGolden holds the bytes against files that stay for ever; docs/format/peer.md explains them.
+// TestGolden holds the bytes against files that stay for ever; docs/internals/formats/peer.md explains them.
 func TestGolden(t *testing.T) {
 	h := hello{kind: KindRaft, cluster: "c0ffee", from: "felix-0", to: "felix-1", target: "3/0badf00d"}
 	opened := answer{node: "felix-1", cluster: "c0ffee"}

@@ -8,7 +8,7 @@ import (
 )
 
 // magic begins a hello and its answer, version is the layout of what follows.
-// docs/format/peer.md has the layouts.
+// docs/internals/formats/peer.md has the layouts.
 const (
 	magic        = "FELIXPER"
 	helloVersion = 1

@@ -11,7 +11,7 @@
 // each way, heartbeats of all groups in one frame, at the pace that a lease asks for.
 // The log store keeps terms and types in memory and gives raft commands without their
 // data, which is loaded by who sends or applies it. Files are described in
-// docs/format/quorum.md.
+// docs/internals/formats/quorum.md.
 //
 // # Invariants
 //

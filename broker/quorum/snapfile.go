@@ -20,7 +20,7 @@ import (
 const maxManifestBytes = 64 << 20
 
 // A snapshot's file: snapMagic, 4 bytes length of the head, the head as JSON, the
-// manifest, and a CRC-32C of all that. See docs/format/quorum.md.
+// manifest, and a CRC-32C of all that. See docs/internals/formats/quorum.md.
 var snapMagic = []byte("FLXQSN01")
 
 const (

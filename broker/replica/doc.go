@@ -44,5 +44,5 @@
 //	snapshot.go, restore.go         where shards stand, to a manifest and back
 //	fill.go, repair.go              fetching what is missing; what has become damaged
 //	fetchserve.go, fetchwire.go     the other side of that, and what is said between them
-//	entry.go, manifest.go           the formats (docs/format/quorum.md)
+//	entry.go, manifest.go           the formats (docs/internals/formats/quorum.md)
 package replica

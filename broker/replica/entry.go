@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Entries, big-endian. docs/format/quorum.md has the same; changing one is changing
+// Entries, big-endian. docs/internals/formats/quorum.md has the same; changing one is changing
 // both, and the version.
 const (
 	entryVersion = 1

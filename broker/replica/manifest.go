@@ -10,7 +10,7 @@ import (
 )
 
 // A manifest is what a snapshot says: where every shard stands, without its records.
-// docs/format/quorum.md has the bytes.
+// docs/internals/formats/quorum.md has the bytes.
 const (
 	manifestMagic   = "FELIXQMF"
 	manifestVersion = 1

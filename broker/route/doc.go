@@ -5,7 +5,7 @@
 // A [Forwarder] has a [Place] for each shard, which hands a batch to the shard if it is
 // here, sends it to its owner over a connection of package peer if not, and holds it for
 // a while if nobody is known. A [Receiver] is the other end of such connections. Who
-// serves what is the assembly's to say: a [Table]. docs/format/forward.md has the bytes.
+// serves what is the assembly's to say: a [Table]. docs/internals/formats/forward.md has the bytes.
 //
 // What it is not: it decides nothing about who serves a shard, and knows no catalog, no
 // group and no client. Subscriptions are redirected by package server.

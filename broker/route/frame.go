@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// The frames of a forwarding connection, docs/format/forward.md. Publishes and pings go
+// The frames of a forwarding connection, docs/internals/formats/forward.md. Publishes and pings go
 // to the owner; the answers are ack frames of the wire protocol, and empty message frames
 // for pings.
 const (

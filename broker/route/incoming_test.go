@@ -31,7 +31,7 @@ func frameOf(k Key, id uint64, round uint32, p *stream.Publish) []byte {
 	return append(appendPublish(nil, e, round), p.Records.Bytes...)
 }
 
-// The bytes of docs/format/forward.md. Brokers of two versions meet during an upgrade.
+// The bytes of docs/internals/formats/forward.md. Brokers of two versions meet during an upgrade.
 func TestGoldenFrames(t *testing.T) {
 	plain := &stream.Publish{Records: wire.RecordsOf([]byte("one"), []byte("two"))}
 	once := &stream.Publish{Records: wire.RecordsOf([]byte("x")), HasProducer: true, Producer: 0x1122334455667788, Sequence: 9}

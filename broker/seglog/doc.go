@@ -4,7 +4,7 @@
 // It knows nothing of streams, subscriptions or replication, orders nothing and
 // merges nothing: one owner appends what it has already ordered, and is told when
 // it is committed. It is not a write-ahead log for several writers either, but can have
-// a part in one. The format is in docs/format/seglog.md.
+// a part in one. The format is in docs/internals/formats/seglog.md.
 //
 // Invariants:
 //

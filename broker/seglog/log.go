@@ -20,7 +20,7 @@ const (
 // called from any goroutine at any time.
 //
 // Locks, in the order in which they may be taken: appendMu, syncMu, trimMu, listMu,
-// segment.idxMu, segment.mu, fill.mu, mu (docs/locks.md). Of these listMu and mu are
+// segment.idxMu, segment.mu, fill.mu, mu (docs/internals/locks.md). Of these listMu and mu are
 // never held across disk I/O, and readers take neither appendMu nor trimMu.
 type Log struct {
 	cfg Config

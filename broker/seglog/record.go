@@ -33,7 +33,7 @@ type Record struct {
 	Frame       []byte
 }
 
-// The header of a record in a segment, big-endian. docs/format/seglog.md has the
+// The header of a record in a segment, big-endian. docs/internals/formats/seglog.md has the
 // same table; changing one is changing both, and the version.
 //
 //	 0  u32  CRC-32C of bytes 4 to the end of the header, seeded (see seedOf)

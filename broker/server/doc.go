@@ -35,7 +35,7 @@
 //     own as the answers grow old: never for a publish. Who is at work goes on while
 //     nobody can be asked.
 //   - Locks are leaves, but for connection.mu, which is held while a budget.mu is
-//     taken (docs/locks.md).
+//     taken (docs/internals/locks.md).
 //
 // # Files
 //

@@ -5,7 +5,7 @@
 // files of its own, until these are flushed. [Entries] holds numbered entries, for a
 // raft log; it is where they live, and they can be read. The package knows nothing of
 // records, streams or raft, and takes no snapshot: what is in it must be released, or
-// it grows. The format is in docs/format/wal.md.
+// it grows. The format is in docs/internals/formats/wal.md.
 //
 // Invariants:
 //

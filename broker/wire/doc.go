@@ -21,5 +21,5 @@
 // All functions may be called from any goroutine. Values are plain data and
 // are not synchronised.
 //
-// The layout is described in docs/format/wire.md.
+// The layout is described in docs/reference/wire-protocol.md.
 package wire

@@ -55,7 +55,7 @@ const (
 // Has reports whether all bits of want are set.
 func (f FeaturesHi) Has(want FeaturesHi) bool { return f&want == want }
 
-// What a broker that serves streams advertises; docs/format/wire.md says why
+// What a broker that serves streams advertises; docs/reference/wire-protocol.md says why
 // each bit is there. A publish window is advertised on top, by the server that
 // keeps its promises (FeaturePublishPipeline, FeatureStreamPublishWindow).
 const (

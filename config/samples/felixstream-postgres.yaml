@@ -1,4 +1,4 @@
-# A stream that is kept in PostgreSQL: programs publish to it inside their own transactions (docs/postgres.md). Before it
+# A stream that is kept in PostgreSQL: programs publish to it inside their own transactions (docs/guides/postgres.md). Before it
 # works the database has the schema (`felix postgres migrate`), and there is a Secret in this namespace with a connection
 # string, which somebody who may change it lets FelixStreams use:
 #

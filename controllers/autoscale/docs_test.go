@@ -10,9 +10,9 @@ import (
 	"github.com/guptarohit/asciigraph"
 )
 
-const document = "../../docs/autoscaling.md"
+const document = "../../docs/guides/autoscaling.md"
 
-// plots are the simulations that docs/autoscaling.md shows.
+// plots are the simulations that docs/guides/autoscaling.md shows.
 var plots = map[string]func() string{
 	"step": func() string {
 		return plot(newWorld(2, step(150e6, 750e6, 20*time.Minute, 80*time.Minute)), 4*time.Hour, "150 MB/s, for an hour 750 MB/s")

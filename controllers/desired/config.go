@@ -24,7 +24,7 @@ const (
 // maxBatchBytes is what fits a frame: brokers refuse a configuration with more. A test holds it to the wire's number.
 const maxBatchBytes = 16<<20 - 20
 
-// The brokers' configuration, as far as the operator writes it. The names are those of docs/configuration.md; a test has
+// The brokers' configuration, as far as the operator writes it. The names are those of docs/reference/configuration.md; a test has
 // the broker read the result.
 type (
 	configFile struct {

@@ -9,19 +9,19 @@ import (
 	"testing"
 )
 
-// row finds the module of a line of the table in docs/dependencies.md.
+// row finds the module of a line of the table in docs/internals/dependencies.md.
 var row = regexp.MustCompile("(?m)^\\| `([^` ]+)`")
 
-// TestDependencies: every direct requirement has a line in docs/dependencies.md, and every line a requirement.
+// TestDependencies: every direct requirement has a line in docs/internals/dependencies.md, and every line a requirement.
 func TestDependencies(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root(t), "docs", "dependencies.md"))
+	text, err := os.ReadFile(filepath.Join(root(t), "docs", "internals", "dependencies.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	documented := map[string]bool{}
 	for _, m := range row.FindAllSubmatch(text, -1) {
 		if documented[string(m[1])] {
-			t.Errorf("docs/dependencies.md has two lines for %s", m[1])
+			t.Errorf("docs/internals/dependencies.md has two lines for %s", m[1])
 		}
 		documented[string(m[1])] = true
 	}
@@ -44,13 +44,13 @@ func TestDependencies(t *testing.T) {
 				continue
 			}
 			if !documented[r.Path] {
-				t.Errorf("%s requires %s, and docs/dependencies.md has no line for it: what for, what else was considered, licence", file, r.Path)
+				t.Errorf("%s requires %s, and docs/internals/dependencies.md has no line for it: what for, what else was considered, licence", file, r.Path)
 			}
 			delete(documented, r.Path)
 		}
 	}
 	for path := range documented {
-		t.Errorf("docs/dependencies.md has a line for %s, which nothing requires directly", path)
+		t.Errorf("docs/internals/dependencies.md has a line for %s, which nothing requires directly", path)
 	}
 }
 

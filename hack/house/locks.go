@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// lockRow finds the lock of a line of a table in docs/locks.md.
+// lockRow finds the lock of a line of a table in docs/internals/locks.md.
 var lockRow = regexp.MustCompile("(?m)^\\| `([^` ]+)`")
 
-// listedLocks are the locks of docs/locks.md, in its order.
+// listedLocks are the locks of docs/internals/locks.md, in its order.
 func listedLocks(text []byte) []string {
 	var names []string
 	for _, m := range lockRow.FindAllSubmatch(text, -1) {

@@ -9,12 +9,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestLocks: every mutex of the product has a line in docs/locks.md, and every line a mutex.
+// TestLocks: every mutex of the product has a line in docs/internals/locks.md, and every line a mutex.
 func TestLocks(t *testing.T) {
 	documented := map[string]bool{}
-	for _, name := range listedLocks(read(t, "docs/locks.md")) {
+	for _, name := range listedLocks(read(t, "docs/internals/locks.md")) {
 		if documented[name] {
-			t.Errorf("docs/locks.md has two lines for %s", name)
+			t.Errorf("docs/internals/locks.md has two lines for %s", name)
 		}
 		documented[name] = true
 	}
@@ -30,14 +30,14 @@ func TestLocks(t *testing.T) {
 			}
 			for _, name := range locksOf(f, filepath.ToSlash(folder)) {
 				if !documented[name] {
-					t.Errorf("docs/locks.md has no line for %s: what it guards, and where it stands in the order", name)
+					t.Errorf("docs/internals/locks.md has no line for %s: what it guards, and where it stands in the order", name)
 				}
 				delete(documented, name)
 			}
 		}
 	}
 	for name := range documented {
-		t.Errorf("docs/locks.md has a line for %s, which is not there", name)
+		t.Errorf("docs/internals/locks.md has a line for %s, which is not there", name)
 	}
 }
 

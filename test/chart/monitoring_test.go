@@ -49,7 +49,7 @@ func documented(t *testing.T) map[string]metric {
 	return metrics
 }
 
-// TestOperatorMetrics: docs/kubernetes.md has the metrics that the operator's source has.
+// TestOperatorMetrics: docs/guides/kubernetes.md has the metrics that the operator's source has.
 func TestOperatorMetrics(t *testing.T) {
 	var want, got []string
 	err := filepath.WalkDir(root+"/controllers", func(path string, d fs.DirEntry, err error) error {
@@ -73,7 +73,7 @@ func TestOperatorMetrics(t *testing.T) {
 	slices.Sort(want)
 	slices.Sort(got)
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the operator's metrics (-source +docs/kubernetes.md):\n%s", diff)
+		t.Errorf("the operator's metrics (-source +docs/guides/kubernetes.md):\n%s", diff)
 	}
 }
 
@@ -92,7 +92,7 @@ func check(t *testing.T, where, expression string, metrics map[string]metric) {
 		t.Errorf("%s: %v", where, err)
 		return
 	}
-	values := read(t, root+"/docs/metrics.md") + read(t, root+"/docs/kubernetes.md") + read(t, root+"/api/v1alpha1/conditions.go")
+	values := read(t, root+"/docs/reference/metrics.md") + read(t, root+"/docs/guides/kubernetes.md") + read(t, root+"/api/v1alpha1/conditions.go")
 	metricsql.VisitAll(parsed, func(e metricsql.Expr) {
 		selector, ok := e.(*metricsql.MetricExpr)
 		if !ok {

@@ -101,11 +101,11 @@ func TestPluginWithOnePermission(t *testing.T) {
 	}
 }
 
-// The Role of docs/kubectl.md for somebody who looks is enough to see everything, and for nothing else.
+// The Role of docs/reference/kubectl.md for somebody who looks is enough to see everything, and for nothing else.
 func TestPluginAsDocumented(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
-	text, err := os.ReadFile("../../docs/kubectl.md")
+	text, err := os.ReadFile("../../docs/reference/kubectl.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,14 +113,14 @@ func TestPluginAsDocumented(t *testing.T) {
 	example, _, _ = strings.Cut(example, "```")
 	var role rbacv1.Role
 	if err := yaml.Unmarshal([]byte(strings.ReplaceAll(example, "felix-ca", b.name+"-ca")), &role); err != nil || role.Name != "felix-viewer" {
-		t.Fatalf("the Role of docs/kubectl.md: %v, %+v", err, role)
+		t.Fatalf("the Role of docs/reference/kubectl.md: %v, %+v", err, role)
 	}
 	b.may(t, role.Name, role.Rules...)
 	b.viewer(t, role.Name)
 	as := func(args ...string) []string { return append(args, "--as", role.Name, "--account", role.Name) }
 	for _, args := range [][]string{as("status"), as("top", "--once"), as("streams")} {
 		if out := b.felix(t, args, b.stream); strings.Contains(out, "Not shown") {
-			t.Errorf("%v as docs/kubectl.md has it:\n%s", args, out)
+			t.Errorf("%v as docs/reference/kubectl.md has it:\n%s", args, out)
 		}
 	}
 	b.refuses(t, as("pause"), "you may not patch felixbrokers.felix.dev "+b.name)

@@ -73,7 +73,7 @@ func TestTargets(t *testing.T) {
 // TestLinks: what a document of the project links to is there, the heading as well.
 func TestLinks(t *testing.T) {
 	documents := []string{"README.md", "CONTRIBUTING.md", "charts/felix/README.md", "test/e2e/README.md"}
-	for _, pattern := range []string{"docs/*.md", "docs/format/*.md"} {
+	for _, pattern := range []string{"docs/*.md", "docs/internals/formats/*.md"} {
 		files, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil || len(files) == 0 {
 			t.Fatal(pattern, err)

@@ -1,5 +1,5 @@
 # Alerts that somebody should get up for, and a few that can wait until morning. Read with .Files.Get, so that {{ }} here is
-# Prometheus' own. Every metric and label value is one of docs/metrics.md or docs/kubernetes.md; a test compares.
+# Prometheus' own. Every metric and label value is one of docs/reference/metrics.md or docs/guides/kubernetes.md; a test compares.
 groups:
   - name: felix.brokers
     rules:

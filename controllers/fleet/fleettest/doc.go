@@ -1,7 +1,7 @@
 // Package fleettest is a simulated cluster of brokers behind the interfaces of package fleet, for tests of the
 // controllers. It models what the operator can see of a cluster: who is up, who holds and leads which groups, how far a
 // drain has come, which streams there are. It moves no records, and it promises nothing about real brokers that
-// docs/cluster.md does not.
+// docs/guides/cluster.md does not.
 //
 // A World has one Sim for each FelixBroker. Whoever plays the kubelet calls Start, Stop and Wipe as pods and claims come
 // and go; background work (replicas that move, brokers that catch up) is done by Step, which each ClusterStatus calls

@@ -1,4 +1,4 @@
-"""What the client really sends: the facts that docs/format/wire.md records and the broker relies on.
+"""What the client really sends: the facts that docs/reference/wire-protocol.md records and the broker relies on.
 
 The client talks through framelog here. A new version that does something else fails a case, and the document wants
 another look.

@@ -1,6 +1,6 @@
 // Command framelog stands between a client and a broker and prints every frame that passes.
 //
-// It is how it was found out what the published client really sends (docs/format/wire.md), and the tool to take
+// It is how it was found out what the published client really sends (docs/reference/wire-protocol.md), and the tool to take
 // when a new version of it and the broker do not understand each other:
 //
 //	go run ./test/conformance/framelog --to 127.0.0.1:5000 --cert data/tls/tls.crt --key data/tls/tls.key

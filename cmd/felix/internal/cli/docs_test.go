@@ -54,21 +54,21 @@ func fields(of reflect.Type, within bool, prefix string, found map[string]bool) 
 	}
 }
 
-// TestConfigurationPage holds docs/configuration.md to the fields of the configuration, both ways.
+// TestConfigurationPage holds docs/reference/configuration.md to the fields of the configuration, both ways.
 func TestConfigurationPage(t *testing.T) {
 	want, got := map[string]bool{}, map[string]bool{}
 	fields(reflect.TypeFor[broker.Config](), true, "", want)
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|").FindAllStringSubmatch(page(t, "configuration.md"), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|").FindAllStringSubmatch(page(t, "reference/configuration.md"), -1) {
 		got[row[1]] = true
 	}
 	if d := cmp.Diff(want, got); d != "" {
-		t.Errorf("docs/configuration.md has other fields than broker.Config (-code +page)\n%s", d)
+		t.Errorf("docs/reference/configuration.md has other fields than broker.Config (-code +page)\n%s", d)
 	}
 }
 
-// TestConfigurationExample reads the example of docs/configuration.md as a broker would.
+// TestConfigurationExample reads the example of docs/reference/configuration.md as a broker would.
 func TestConfigurationExample(t *testing.T) {
-	_, rest, _ := strings.Cut(page(t, "configuration.md"), "```yaml\n")
+	_, rest, _ := strings.Cut(page(t, "reference/configuration.md"), "```yaml\n")
 	text, _, found := strings.Cut(rest, "```")
 	if !found {
 		t.Fatal("there is none")
@@ -86,9 +86,9 @@ func TestConfigurationExample(t *testing.T) {
 	}
 }
 
-// TestJSONPage holds docs/cli.md to what commands print as JSON: every field is there.
+// TestJSONPage holds docs/reference/scripting.md to what commands print as JSON: every field is there.
 func TestJSONPage(t *testing.T) {
-	text := page(t, "cli.md")
+	text := page(t, "reference/scripting.md")
 	for _, of := range []reflect.Type{
 		reflect.TypeFor[jsonRecord](), reflect.TypeFor[admin.Stream](), reflect.TypeFor[admin.SubscriptionList](), reflect.TypeFor[admin.ClusterStatus](),
 		reflect.TypeFor[inspected](), reflect.TypeFor[shownSetting](), reflect.TypeFor[shownToken](), reflect.TypeFor[versionInfo](),
@@ -100,7 +100,7 @@ func TestJSONPage(t *testing.T) {
 		}
 		for name := range names {
 			if !strings.Contains(text, "`"+name+"`") {
-				t.Errorf("docs/cli.md says nothing of %q of %s", name, of)
+				t.Errorf("docs/reference/scripting.md says nothing of %q of %s", name, of)
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 func (a *app) postgresCommand() *cobra.Command {
 	cmd := group("postgres", "Prepare a PostgreSQL database for streams",
-		"Prepare a PostgreSQL database for streams that are kept in it: docs/postgres.md.",
+		"Prepare a PostgreSQL database for streams that are kept in it: docs/guides/postgres.md.",
 		"  felix postgres migrate --dsn-file ./dsn\n  felix postgres migrate --print")
 	cmd.AddCommand(a.postgresMigrate())
 	return cmd

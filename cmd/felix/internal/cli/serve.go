@@ -53,9 +53,9 @@ With --join it becomes one of a cluster, with --cluster the first of one. Broker
 other by certificates of one CA ('felix cluster certs' makes them); 'felix dev-cluster' starts a whole cluster here.
 
 With --upstream it is a relay: it keeps nothing, serves the streams of those brokers, and needs one of their
-subscriptions for each stream that somebody reads, however many readers it has (docs/relays.md).
+subscriptions for each stream that somebody reads, however many readers it has (docs/guides/relays.md).
 
-Everything can also be set in a YAML file (--config); flags win over it. docs/configuration.md has all its
+Everything can also be set in a YAML file (--config); flags win over it. docs/reference/configuration.md has all its
 fields, and the way from nothing to a broker under systemd or in a container.`,
 		Example: `  felix serve --dev
   felix token keygen --out shop.pem --jwks shop.jwks   # once: a key, and what the broker needs of it

@@ -35,7 +35,7 @@ A Durable stream is on disk, and what was acknowledged survives kill -9 and powe
 stream keeps its newest records in memory and loses them with the broker. In a cluster, a Quorum
 stream is on the disks of several brokers: what was acknowledged survives the loss of any minority
 of them, and publishing goes on without them. A Postgres stream is a table of a PostgreSQL database:
-applications append inside their own transactions (docs/postgres.md).`,
+applications append inside their own transactions (docs/guides/postgres.md).`,
 		Example: `  felix stream create orders
   felix stream create shop/orders --shards 4 --retain-age 168h
   felix stream create ticks --durability Memory --tail-bytes 128MiB

@@ -12,10 +12,10 @@ import (
 
 var permission = regexp.MustCompile("`((?:get|list|create|patch|delete) [a-z/]+)`")
 
-// documented reads a row of the table of permissions in docs/kubectl.md.
+// documented reads a row of the table of permissions in docs/reference/kubectl.md.
 func documented(t *testing.T, verb string) (needs, more []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../../../docs/kubectl.md")
+	text, err := os.ReadFile("../../../../docs/reference/kubectl.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,11 +32,11 @@ func documented(t *testing.T, verb string) (needs, more []string) {
 		}
 		return needs, more
 	}
-	t.Fatalf("docs/kubectl.md has no row for %s", verb)
+	t.Fatalf("docs/reference/kubectl.md has no row for %s", verb)
 	return nil, nil
 }
 
-// Each verb asks for what docs/kubectl.md says and for nothing else; without one of what it needs it fails and names it, and
+// Each verb asks for what docs/reference/kubectl.md says and for nothing else; without one of what it needs it fails and names it, and
 // without one of the others it does not fail. // O43
 func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 	status, statusMore := documented(t, "status")
@@ -76,12 +76,12 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 			w.ok(w.writing(c.args)...)
 			for _, asked := range w.Asked() {
 				if !slices.Contains(all, asked) {
-					t.Errorf("it asks for %q, which docs/kubectl.md does not say", asked)
+					t.Errorf("it asks for %q, which docs/reference/kubectl.md does not say", asked)
 				}
 			}
 			for _, p := range needs {
 				if !slices.Contains(w.Asked(), p) {
-					t.Errorf("docs/kubectl.md says that it needs %q, which it does not ask for", p)
+					t.Errorf("docs/reference/kubectl.md says that it needs %q, which it does not ask for", p)
 				}
 			}
 			for _, p := range needs {

@@ -36,7 +36,7 @@ func newRoot(env Env) *cobra.Command {
 		Short:       "Look after Felix's brokers and streams",
 		Long: `Look after Felix's brokers and streams. NAME is a FelixBroker of the namespace, and may be left out where there is one.
 
-Each verb needs only the permissions that it uses, and names one that is missing; docs/kubectl.md has them in a table.
+Each verb needs only the permissions that it uses, and names one that is missing; docs/reference/kubectl.md has them in a table.
 Brokers are asked through the API server (port-forward), as the ServiceAccount of --account, or without it with the
 operator's certificate, for which one has to be allowed to read the Secret that it is in.`,
 		Example: `  kubectl felix status
