@@ -6,6 +6,10 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := all
 MAKEFLAGS += --no-print-directory
 
+# One build configuration for all targets; hack/env.sh gives the reason.
+export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 DATA    ?= ./data
 IMAGE   ?= felix:$(VERSION)
@@ -29,14 +33,14 @@ build: bin/felix bin/felix-operator bin/kubectl-felix ## Build bin/felix, bin/fe
 
 .PHONY: bin/felix bin/felix-operator bin/kubectl-felix
 bin/felix bin/felix-operator bin/kubectl-felix: # Go knows what has changed
-	CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags '$(LDFLAGS)' -o $@ ./cmd/$(@F)
+	go build -buildvcs=false -ldflags '$(LDFLAGS)' -o $@ ./cmd/$(@F)
 
 .PHONY: run
-run: build ## Show it: a broker under ./data, a stream, a publisher and two readers (FOR=10s ends it by itself)
+run: bin/felix ## Show it: a broker under ./data, a stream, a publisher and two readers (FOR=10s ends it by itself)
 	bin/felix demo hello --data $(DATA) $(if $(FOR),--for $(FOR))
 
 .PHONY: run-cluster
-run-cluster: build ## Show it: three brokers, the leader is killed under load, nothing is lost (FOR=1m, KILLS=1)
+run-cluster: bin/felix ## Show it: three brokers, the leader is killed under load, nothing is lost (FOR=1m, KILLS=1)
 	bin/felix demo failover $(if $(FOR),--for $(FOR)) $(if $(KILLS),--kills $(KILLS))
 
 .PHONY: image
@@ -90,7 +94,7 @@ test-newcomer: ## The commands of README.md, word for word, in a clean clone of 
 	RACE=0 hack/test.sh -tags newcomer -count=1 -timeout 15m ./test/newcomer
 
 .PHONY: conformance
-conformance: build ## The published Python client against our broker, and against a cluster of three
+conformance: bin/felix ## The published Python client against our broker, and against a cluster of three
 	hack/need.sh python
 	test/conformance/run.sh
 

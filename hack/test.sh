@@ -5,8 +5,9 @@
 #   RACE=0 hack/test.sh -short ./...    without the race detector
 set -euo pipefail
 cd "$(dirname "$0")/.."
+. hack/env.sh
 
-flags=()
+flags=(-vet=off) # `make verify` runs every vet check
 if [ "${RACE:-1}" = 1 ]; then
 	if hack/need.sh cc; then
 		flags+=(-race)

@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# Prints the path of a tool that a go.mod of hack/tools, hack/kubetools or hack/charttools pins, and builds it
-# first when this machine has not got it yet. Tools live outside the checkout, in a folder named by the pins and the Go
-# version, so that a clean clone on a warm machine builds nothing and a changed pin never meets an old binary.
+# Prints the path of a pinned tool. It comes from conda-forge if hack/prebuilt.sh has it. Otherwise it is built from the
+# module in hack/tools, hack/kubetools or hack/charttools, into a cache directory named after the pins and the Go version.
 #
 #   hack/tool.sh golangci-lint
 set -euo pipefail
 cd "$(dirname "$0")"
+. ./env.sh
 
 name=${1:?usage: hack/tool.sh NAME}
+if prebuilt=$(./prebuilt.sh "$name"); then
+	echo "$prebuilt/$name"
+	exit 0
+fi
 # The generators for Kubernetes are a module of their own: what they require would move what the linters require. So is
 # helm, whose build takes minutes: a new pin of a generator does not build it again.
 for module in tools kubetools charttools; do
@@ -18,7 +22,7 @@ done
 cd "$module"
 
 pins=$(cat go.mod go.sum | sha256sum | cut -c 1-16)
-dir=${FELIX_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/felix/tools}/$pins-$(go env GOVERSION)
+dir=${FELIX_TOOLS_DIR:-$cache/tools}/$pins-$(go env GOVERSION)
 binary=$dir/$name
 
 if [ ! -x "$binary" ]; then
@@ -30,7 +34,7 @@ if [ ! -x "$binary" ]; then
 			echo "building $name (once for these pins; golangci-lint and helm take some minutes)" >&2
 			# Built beside its place and moved there, so that a build that was interrupted leaves nothing
 			# that looks like a tool.
-			GOFLAGS='' CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags '-s -w' -o "$binary.$$" "$package" >&2
+			GOGC=${GOGC:-400} go build -buildvcs=false -ldflags '-s -w' -o "$binary.$$" "$package" >&2
 			mv "$binary.$$" "$binary"
 		fi
 	) 9>"$dir/.lock"

@@ -3,6 +3,7 @@
 # all checks, also after one has failed, and says at the end which did. Nothing in the checkout is changed.
 set -uo pipefail
 cd "$(dirname "$0")/.."
+. hack/env.sh
 
 # Files behind these tags are part of the repository too.
 tags=chaos,chart,conformance,controllers,e2e,newcomer

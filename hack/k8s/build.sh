@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
-# Builds a Kubernetes for tests from Go modules, and prints the folder that it is in.
+# Assembles a Kubernetes for tests and prints the directory of its programs.
 #
-#   hack/k8s/build.sh control    etcd, kube-apiserver, kubectl: what the tests of controllers need
-#   hack/k8s/build.sh cluster    the rest of a whole cluster too, and the images of its own pods
+#   hack/k8s/build.sh control    etcd, kube-apiserver and kubectl, for the controller and chart tests
+#   hack/k8s/build.sh cluster    also the other components and the images of the system pods
 #
-# The folder is outside the checkout and named by what it is made of, so that a clean clone on a warm machine builds
-# nothing, and a changed version never meets an old program. The first build takes half an hour on two cores and 4 GB
-# of Go's build cache. With that cache a new folder is a minute of linking.
+# Kubernetes comes from conda-forge where micromamba exists. Otherwise, or with FELIX_FROM_SOURCE=1, the version in go.mod
+# is compiled, which takes half an hour on two cores and 4 GB of build cache. etcd is always compiled: conda-forge's is
+# too old. The directory is named after a hash of its inputs, so a changed version never reuses an old program.
 set -euo pipefail
 cd "$(dirname "$0")"
+. ../env.sh
 what=${1:-}
 case $what in control | cluster) ;; *)
-	sed -n '2,5p' "$0" | cut -c 3- >&2
+	sed -n '2,5p' build.sh | cut -c 3- >&2
 	exit 2
 	;;
 esac
@@ -24,13 +25,13 @@ for package in k8s.io/component-base/version k8s.io/client-go/pkg/version; do
 	flags+=" -X $package.gitVersion=$version -X $package.gitMajor=$major -X $package.gitMinor=$minor -X $package.gitTreeState=clean"
 done
 
-stamp=$({ go env GOVERSION; cat go.mod go.sum tools.go build.sh; find cmd -type f | LC_ALL=C sort | xargs cat; } | sha256sum | cut -c 1-16)
-home=${FELIX_K8S_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/felix/k8s}
+prebuilt=$(../prebuilt.sh kubernetes) || prebuilt=
+stamp=$({ echo "$prebuilt"; go env GOVERSION; cat go.mod go.sum tools.go build.sh; find cmd -type f | LC_ALL=C sort | xargs cat; } | sha256sum | cut -c 1-16)
+home=${FELIX_K8S_DIR:-$cache/k8s}
 bin=$home/$stamp
 
-# One way of building for all, which is also that of the product's tests without the race detector: static, and no
-# -trimpath, or everything would be compiled a second time. The compiler spends a seventh of its time on collecting.
-export CGO_ENABLED=0 GOFLAGS='' GOGC=${GOGC:-400}
+# At the default GOGC the compiler spends a seventh of its time collecting garbage.
+export GOGC=${GOGC:-400}
 build() { # OUTPUT PACKAGE...
 	local out=$1
 	shift
@@ -38,18 +39,27 @@ build() { # OUTPUT PACKAGE...
 	go build -buildvcs=false -o "$out" -ldflags "$flags" "$@" >&2
 }
 
+kubernetes() { # PROGRAM...
+	if [ -n "$prebuilt" ]; then
+		ln -sf "${@/#/$prebuilt/}" "$bin/"
+	else
+		build "$bin/" "${@/#/k8s.io/kubernetes/cmd/}"
+	fi
+}
+
 # A marker says that a part is whole: a build that was interrupted is taken up again.
 control() {
 	[ ! -e "$bin/.control" ] || return 0
 	build "$bin/etcd" go.etcd.io/etcd/server/v3
-	build "$bin/" k8s.io/kubernetes/cmd/{kube-apiserver,kubectl}
+	kubernetes kube-apiserver kubectl
 	touch "$bin/.control"
 }
 
 cluster() {
 	control
 	[ ! -e "$bin/.cluster" ] || return 0
-	build "$bin/" k8s.io/kubernetes/cmd/{kube-controller-manager,kube-scheduler,kubelet,kube-proxy} ./cmd/...
+	kubernetes kube-controller-manager kube-scheduler kubelet kube-proxy
+	build "$bin/" ./cmd/...
 	mkdir -p "$bin/images"
 	"$bin/imagetar" -name felix.local/pause:1 -out "$bin/images/pause.tar" "$bin/pause"
 	"$bin/imagetar" -name felix.local/coredns:1 -out "$bin/images/coredns.tar" "$bin/coredns"

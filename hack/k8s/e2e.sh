@@ -10,6 +10,7 @@
 # The tests themselves need no such cluster: test/e2e/README.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. hack/env.sh
 export FELIX_CLUSTER=${FELIX_CLUSTER:-felix-e2e}
 cluster=$PWD/hack/k8s/cluster.sh # for the end, wherever this script is by then
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-e2e-work.XXXXXX")
@@ -31,7 +32,7 @@ make build
 image=felix.local/felix:$(cat bin/felix bin/felix-operator | sha256sum | cut -c 1-12)
 hack/k8s/image.sh "$image" "$work/felix.tar"
 hack/k8s/image.sh "$image-next" "$work/felix-next.tar" next
-CGO_ENABLED=0 go test -c -tags e2e -o "$work/e2e.test" ./test/e2e
+go test -c -vet=off -tags e2e -o "$work/e2e.test" ./test/e2e
 
 # What an earlier run has left, if it was killed too hard to clean up.
 [ -n "${E2E_KEEP:-}" ] || "$cluster" down

@@ -6,15 +6,16 @@
 # MARK makes it another image with the same programs: something to roll to.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. hack/env.sh
 name=${1:?usage: hack/k8s/image.sh NAME:TAG OUT.tar [MARK]}
 out=${2:?usage: hack/k8s/image.sh NAME:TAG OUT.tar [MARK]}
 [ -x bin/felix ] && [ -x bin/felix-operator ] || { echo "hack/k8s/image.sh: make build first" >&2; exit 1; }
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags '-s -w' -o "$work/loadclient" ./test/e2e/loadclient
+go build -buildvcs=false -ldflags '-s -w' -o "$work/loadclient" ./test/e2e/loadclient
 # From its own module, but alone: it needs none of what that one requires.
-CGO_ENABLED=0 go build -C hack/k8s -buildvcs=false -o "$work/imagetar" ./cmd/imagetar
+go build -C hack/k8s -buildvcs=false -o "$work/imagetar" ./cmd/imagetar
 printf '%s\n' "${3:-}" >"$work/mark"
 "$work/imagetar" -name "$name" -out "$out" -user 65532 -dir /data \
 	bin/felix bin/felix-operator "$work/loadclient" "$work/mark"

@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Installs pinned conda-forge packages once and prints the directory of their programs. Exits 1 if the caller must build
+# from source instead: micromamba is missing, the installation failed, or FELIX_FROM_SOURCE is set.
+#
+#   hack/prebuilt.sh kubernetes|helm|kustomize
+set -euo pipefail
+. "$(dirname "$0")/env.sh"
+
+case ${1:?usage: hack/prebuilt.sh NAME} in
+kubernetes) packages=(kubernetes-{server,node,client}=1.34.3) ;;
+helm) packages=(kubernetes-helm=4.2.0) ;;
+kustomize) packages=(kustomize=5.8.1) ;;
+*) exit 1 ;;
+esac
+[ -z "${FELIX_FROM_SOURCE:-}" ] && command -v micromamba >/dev/null || exit 1
+
+prefix=$cache/prebuilt/$1-${packages[0]#*=}
+mkdir -p "$cache/prebuilt"
+exec 9>"$cache/prebuilt/.lock"
+if command -v flock >/dev/null; then flock 9; fi
+if [ ! -e "$prefix/.complete" ]; then
+	echo "installing ${packages[*]} from conda-forge" >&2
+	rm -rf "$prefix"
+	if ! micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "${packages[@]}" >&2; then
+		echo "could not install $1; building it from source" >&2
+		exit 1
+	fi
+	touch "$prefix/.complete"
+fi
+echo "$prefix/bin"
