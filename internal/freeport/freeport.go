@@ -1,0 +1,70 @@
+package freeport
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"syscall"
+)
+
+// Ports come from [first, first+count). A UDP socket bound to port+count locks a port across processes, and the kernel
+// releases that lock when the process exits.
+const (
+	first = 10_000
+	count = 11_000
+)
+
+// locks keeps the lock sockets reachable, so that the garbage collector does not close them.
+var locks [count]atomic.Pointer[net.UDPConn]
+
+// Reserve returns a loopback address that is free for both UDP and TCP. It uses one file descriptor until the process exits.
+func Reserve() (netip.AddrPort, error) {
+	// A random start avoids the ports that an exited process wrote into configuration files.
+	return reserveFrom(rand.IntN(count)) //nolint:gosec // not a secret
+}
+
+func reserveFrom(start int) (netip.AddrPort, error) {
+	var err error
+	for n := range count {
+		i := (start + n) % count
+		if err = reserve(i); err == nil {
+			return loopback(first + i), nil
+		}
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			break
+		}
+	}
+	return netip.AddrPort{}, fmt.Errorf("reserve a loopback port: %w", err)
+}
+
+func reserve(i int) error {
+	lock, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(loopback(first+count+i)))
+	if err != nil {
+		return err
+	}
+	if err := probe(loopback(first + i)); err != nil {
+		return errors.Join(err, lock.Close())
+	}
+	locks[i].Store(lock)
+	return nil
+}
+
+// probe returns an error if another program uses addr.
+func probe(addr netip.AddrPort) error {
+	udp, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(addr))
+	if err != nil {
+		return err
+	}
+	tcp, err := net.ListenTCP("tcp4", net.TCPAddrFromAddrPort(addr))
+	if err != nil {
+		return errors.Join(err, udp.Close())
+	}
+	return errors.Join(tcp.Close(), udp.Close())
+}
+
+func loopback(port int) netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(port))
+}

@@ -1,0 +1,38 @@
+package freeport
+
+import (
+	"net"
+	"runtime"
+	"testing"
+)
+
+func TestReservedPortIsBindableAndNotReissued(t *testing.T) {
+	addr, err := Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	runtime.GC()
+	if next, err := reserveFrom(int(addr.Port()) - first); err != nil || next == addr {
+		t.Errorf("second reservation from %v = %v, %v; want another port", addr, next, err)
+	}
+	if err := probe(addr); err != nil {
+		t.Errorf("bind the reserved port: %v", err)
+	}
+}
+
+func TestPortOfAnotherProgramIsSkipped(t *testing.T) {
+	addr, err := Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp4", addr.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	i := int(addr.Port()) - first
+	locks[i].Load().Close()
+	if next, err := reserveFrom(i); err != nil || next == addr {
+		t.Errorf("reservation from %v = %v, %v; want another port", addr, next, err)
+	}
+}

@@ -1,0 +1,37 @@
+package testkit
+
+import (
+	"cmp"
+	"flag"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"testing"
+)
+
+// Seed returns the seed of a randomized test and logs it. The seed is 1 unless FELIX_SEED specifies another.
+func Seed(t testing.TB) uint64 {
+	t.Helper()
+	seed, err := strconv.ParseUint(seedSetting(), 10, 64)
+	if err != nil || seed == 0 { // rapid and faultnet draw a random seed for 0
+		t.Fatalf("FELIX_SEED=%q is not a positive integer", seedSetting())
+	}
+	t.Logf("FELIX_SEED=%d", seed)
+	return seed
+}
+
+// Rand returns a generator seeded with Seed.
+func Rand(t testing.TB) *rand.Rand {
+	t.Helper()
+	return rand.New(rand.NewPCG(Seed(t), 0)) //nolint:gosec // repeatable by design
+}
+
+// SeedRapid gives the rapid property tests of a package the same seed. Call it from an init function; -rapid.seed
+// overrides it.
+func SeedRapid() {
+	if err := flag.Set("rapid.seed", seedSetting()); err != nil {
+		panic("FELIX_SEED: " + err.Error())
+	}
+}
+
+func seedSetting() string { return cmp.Or(os.Getenv("FELIX_SEED"), "1") }

@@ -1,0 +1,59 @@
+package testkit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// recorder captures a failure instead of failing the test.
+type recorder struct {
+	testing.TB
+	failure string
+}
+
+func (r *recorder) Fatalf(format string, args ...any) { r.failure = fmt.Sprintf(format, args...) }
+
+func TestEventuallyFailsOnlyOnTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, calls := &recorder{TB: t}, 0
+		Eventually(r, "third call", func() bool { calls++; return calls == 3 })
+		if r.failure != "" || calls != 3 {
+			t.Fatalf("failure %q after %d calls, want none after 3", r.failure, calls)
+		}
+		Eventually(r, "impossible", func() bool { return false })
+		if !strings.Contains(r.failure, "impossible") {
+			t.Errorf("failure %q does not name the condition", r.failure)
+		}
+	})
+}
+
+func TestRetryReportsTheCauseNotTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, calls := &recorder{TB: t}, 0
+		Retry(r, "ready", time.Second, func(ctx context.Context) error {
+			if calls++; calls == 1 {
+				return errors.New("no leader")
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		if !strings.HasSuffix(r.failure, "no leader") {
+			t.Errorf("failure %q does not name the cause", r.failure)
+		}
+	})
+}
+
+func TestSeed(t *testing.T) {
+	for setting, want := range map[string]uint64{"": 1, "77": 77, "0": 0, "x": 0} {
+		t.Setenv("FELIX_SEED", setting)
+		r := &recorder{TB: t}
+		if got := Seed(r); got != want || (r.failure != "") != (want == 0) {
+			t.Errorf("FELIX_SEED=%q: seed %d, failure %q; want %d", setting, got, r.failure, want)
+		}
+	}
+}
