@@ -1,9 +1,12 @@
-// Package house holds the rules of this repository that a compiler does not: which package may import which,
-// that every direct dependency and every mutex is accounted for, that each package says what it is and what
-// is in which of its files, and how long a file may grow. The rules are pure functions over lists; the tests
-// read the repository and apply them, so that `make test` holds the rules on a machine without any tool but Go.
+// Package house implements the repository checks that the compiler cannot enforce:
 //
-// .golangci.yml repeats the arrows for editors (depguard). Where the two differ, this package is right.
+//   - Imports follow the package layers.
+//   - Every direct dependency and every mutex is documented.
+//   - Every package has a package comment, and packages that start goroutines test for leaks.
+//   - Go files stay within the length limit, and no file contains a host-specific path.
+//   - Markdown links, and manual pages named in code, resolve to a file and heading.
 //
-// It is not part of the product: nothing imports it.
+// The rules are pure functions. The tests apply them to the repository and need only Go and git.
+//
+// .golangci.yml repeats the import rules for editors (depguard). This package is authoritative.
 package house

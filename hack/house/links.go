@@ -1,0 +1,74 @@
+package house
+
+import (
+	"fmt"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+)
+
+// manualPath matches a file of the manual named by its path from the repository root, as comments, messages and
+// chart values do. A path that continues another one, such as a URL, does not match.
+var manualPath = regexp.MustCompile(`(?:^|[^\w/.-]|\.\./)(docs/[\w/-]+\.(?:md|yaml)\b(?:#[\w-]+)?)`)
+
+// linkTargets indexes the files, directories and headings that a link may point to.
+type linkTargets struct {
+	exists map[string]bool
+	pages  map[string]page
+}
+
+// brokenLinks returns the relative Markdown links and manual paths whose file or heading does not exist. files maps
+// paths from the repository root to contents. External URLs are not fetched.
+func brokenLinks(files map[string][]byte) []string {
+	targets := linkTargets{exists: map[string]bool{".": true}, pages: map[string]page{}}
+	for name, source := range files {
+		for p := name; p != "."; p = path.Dir(p) {
+			targets.exists[p] = true
+		}
+		if path.Ext(name) == ".md" {
+			targets.pages[name] = parsePage(source)
+		}
+	}
+	var broken []string
+	for name, source := range files {
+		check := func(base, link string) {
+			if problem := targets.problem(base, link); problem != "" {
+				broken = append(broken, fmt.Sprintf("%s: %s: %s", name, link, problem))
+			}
+		}
+		for _, link := range targets.pages[name].links {
+			check(name, link)
+		}
+		for _, m := range manualPath.FindAllSubmatch(source, -1) {
+			check(".", string(m[1]))
+		}
+	}
+	slices.Sort(broken)
+	return slices.Compact(broken)
+}
+
+// problem returns why a link in the file base is broken, or "" if it resolves.
+func (t linkTargets) problem(base, link string) string {
+	u, err := url.Parse(link)
+	if err != nil {
+		return "invalid URL"
+	}
+	if u.Scheme != "" || u.Host != "" {
+		return ""
+	}
+	target := base
+	switch {
+	case path.IsAbs(u.Path):
+		target = path.Join(".", u.Path)
+	case u.Path != "":
+		target = path.Join(path.Dir(base), u.Path)
+	}
+	if !t.exists[target] {
+		return "no such file"
+	}
+	if p, ok := t.pages[target]; ok && u.Fragment != "" && !p.anchors[u.Fragment] {
+		return "no such heading"
+	}
+	return ""
+}

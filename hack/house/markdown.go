@@ -1,0 +1,65 @@
+package house
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/text"
+)
+
+// page holds the link destinations and heading anchors of a Markdown file.
+type page struct {
+	links   []string
+	anchors map[string]bool
+}
+
+func parsePage(source []byte) page {
+	p := page{anchors: map[string]bool{}}
+	parser := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser()
+	walk(parser.Parse(text.NewReader(source)), func(n ast.Node) {
+		switch n := n.(type) {
+		case *ast.Link:
+			p.links = append(p.links, string(n.Destination))
+		case *ast.Image:
+			p.links = append(p.links, string(n.Destination))
+		case *ast.Heading:
+			base := slug(n, source)
+			anchor := base
+			for i := 1; p.anchors[anchor]; i++ {
+				anchor = fmt.Sprintf("%s-%d", base, i)
+			}
+			p.anchors[anchor] = true
+		}
+	})
+	return p
+}
+
+func walk(n ast.Node, visit func(ast.Node)) {
+	visit(n)
+	for child := n.FirstChild(); child != nil; child = child.NextSibling() {
+		walk(child, visit)
+	}
+}
+
+// slug returns the anchor that GitHub generates for a heading. Goldmark's own ids differ: they replace underscores.
+func slug(heading *ast.Heading, source []byte) string {
+	var title []byte
+	walk(heading, func(n ast.Node) {
+		if t, ok := n.(*ast.Text); ok {
+			title = append(title, t.Value(source)...)
+		}
+	})
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == ' ':
+			return '-'
+		case r == '-', r == '_', unicode.IsLetter(r), unicode.IsDigit(r):
+			return unicode.ToLower(r)
+		}
+		return -1
+	}, string(title))
+}
