@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestArrows holds docs/design.md's picture against the code: inside broker/ arrows only point down.
+// TestArrows verifies that packages import only from lower layers.
 func TestArrows(t *testing.T) {
 	standard := map[string]bool{}
 	var packages []pkg

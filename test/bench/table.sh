@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the table of docs/design.md: builds felix and the reference programs, runs all of them in turn, prints
+# Makes the table of docs/benchmarks.md: builds felix and the reference programs, runs all of them in turn, prints
 # the table, and keeps every run in dist/. Arguments go to the table program: see `go run ./test/bench -h`.
 #
 #   REFERENCES=DIR test/bench/table.sh             DIR has quiclimit/ and natsbench/, each a Go module

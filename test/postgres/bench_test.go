@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// TestNumbers measures what docs/design.md has in its table, and prints its rows: with FELIX_POSTGRES_NUMBERS=1 and
+// TestNumbers measures what docs/benchmarks.md has in its table, and prints its rows: with FELIX_POSTGRES_NUMBERS=1 and
 // nothing else on the machine.
 func TestNumbers(t *testing.T) {
 	if os.Getenv("FELIX_POSTGRES_NUMBERS") == "" {
