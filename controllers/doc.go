@@ -1,22 +1,16 @@
-// Package controllers is the operator as a whole: Setup gives a manager the controllers of FelixBroker and FelixStream,
-// ManagerCache says what the manager has to keep in memory for them.
+// Package controllers wires the operator together. [Setup] registers the FelixBroker and FelixStream controllers with a
+// manager, and [ManagerCache] configures the informer cache that they need.
 //
-// It decides nothing. What an object becomes is in controllers/desired, what is done next in controllers/plan, who signs
-// what in controllers/pki, what is said about it in controllers/status; controllers/felixbroker and
-// controllers/felixstream act. The program around it, with its flags and its logging, is cmd/felix-operator.
+// The reconcilers are in the subpackages felixbroker and felixstream. They use desired to build Kubernetes objects,
+// plan to sequence cluster operations, autoscale to choose the broker count, pki to issue certificates, status to
+// compute conditions and fleet to call the brokers. Flags and logging are in cmd/felix-operator.
 //
 // # Invariants
 //
-//   - Nothing here depends on the operator's own version or image, so that another operator changes nothing about a
-//     broker that runs.
-//   - Brokers are reached through one Dialer only, which tests replace.
+//   - No managed object depends on the operator's version or image, so an operator upgrade does not restart brokers.
+//   - All requests to brokers go through one fleet.Dialer, which tests replace.
 //
 // # Goroutines
 //
-// Setup starts none; the manager owns those of the controllers and waits for them.
-//
-// # Files
-//
-//   - setup.go: Config, Setup.
-//   - cache.go: ManagerCache and Scheme.
+// Setup starts none. The manager owns the controllers' goroutines and waits for them.
 package controllers

@@ -1,27 +1,17 @@
-// Command felix-operator runs the controllers of FelixBroker and FelixStream against a Kubernetes API server.
+// Command felix-operator runs the FelixBroker and FelixStream controllers against a Kubernetes API server.
 //
-// It is only the process around them: flags, logging, the manager with its leader election, metrics and probes, and
-// what the process may do in the cluster (rbac.go, from which config/rbac is made). What the controllers do is in
-// package controllers.
+// This package contains only the process wiring: flags, logging, leader election, metrics, probes and the RBAC markers
+// from which config/rbac is generated. The reconciliation logic is in package controllers. The apply subcommand lets
+// the Helm chart create custom resources once their CRDs are served, because the image has no kubectl.
 //
 // # Invariants
 //
-//   - What the process may do is written here and nowhere else, without a wildcard.
-//   - Of several processes one works: that which has the lease. A process that loses it exits.
-//   - /healthz says that the process lives. /readyz says that it has read what it watches; it does not wait for the
-//     lease, so that a rolling update of the operator does not wait for itself.
+//   - All of the operator's permissions are declared in this package, without wildcards.
+//   - With leader election enabled, only the Lease holder reconciles. A process that loses the Lease exits.
+//   - /healthz reports that the process is alive. /readyz reports that the informer caches have synced. Readiness does
+//     not depend on the Lease, because that would deadlock a rolling update of the operator.
 //
 // # Goroutines
 //
-// The manager owns all of them. main waits for it, and for no longer than the grace period of shutdown.
-//
-// # Files
-//
-//	main.go       the process: arguments, signals, exit status
-//	options.go    flags
-//	logging.go    one log for us, the manager and client-go
-//	operator.go   the manager and what is added to it
-//	readiness.go  what /readyz asks
-//	apply.go      `felix-operator apply`, which applies objects once their kinds are served, for the chart
-//	rbac.go       what the process may do, and what brokers may
+// The controller manager owns all goroutines. At shutdown, main waits for it for at most --shutdown-timeout.
 package main

@@ -1,41 +1,19 @@
-// Package desired builds the objects that a FelixBroker is to have in Kubernetes, out of its spec and a few facts.
+// Package desired builds the Kubernetes objects of a FelixBroker from its spec and the observed [Facts].
 //
-// It is not who applies them (controllers/felixbroker), who decides when there are how many pods and in which order they
-// are replaced (controllers/plan), or who makes keys and certificates (controllers/pki): it knows the names of those
-// Secrets and nothing of what is in them.
+// Package felixbroker applies the objects, and package plan decides the pod count and the restart order. Package pki
+// generates the contents of the TLS Secrets; this package only references them by name.
 //
 // # Invariants
 //
-//   - Builders are functions: no clock, no API server, no state, no randomness. The same spec and the same facts make the
-//     same bytes.
-//   - The template of the pods depends on the spec and on what brokers have to be restarted for, and on nothing else: not
-//     on the operator's version, not on how many brokers there are, not on how far the cluster has come. Scaling, founding
-//     and another operator restart nobody (O33).
-//   - Selectors and the names of objects never change for a broker.
-//   - No Service that is exposed mixes protocols (O38).
-//   - What a spec asks for and does not get is a Problem, never silence (O25). The rest of it is honoured.
-//   - Only fields that the operator means are set, so that server-side apply leaves the rest to others (O18).
+//   - Builders are pure functions. The same spec and facts produce identical bytes.
+//   - The pod template depends only on the spec and on configuration that requires a restart. Scaling, bootstrapping
+//     and upgrading the operator do not restart brokers.
+//   - A FelixBroker's selectors and object names never change.
+//   - Externally exposed Services use a single protocol, because many load balancers mishandle mixed protocols.
+//   - Every setting that cannot be honoured is reported as a [Problem]. The rest of the spec still applies.
+//   - Builders set only the fields that the operator manages, so server-side apply leaves other fields to their owners.
 //
 // # Goroutines
 //
-// None. Everything may be called from any goroutine; nobody keeps or changes what he is given.
-//
-// # Files
-//
-//   - facts.go: Facts, Problem.
-//   - names.go: names, labels and ports of everything.
-//   - objects.go: Objects, all of it in order.
-//   - config.go: the brokers' configuration, and the hash of what needs a restart.
-//   - configmap.go: the ConfigMaps with it and with what clients trust.
-//   - listeners.go: which listeners can be built, and the addresses that brokers say that they have.
-//   - services.go: Services inside the cluster and of the listeners.
-//   - statefulset.go: the StatefulSet and its claim template.
-//   - pod.go: the pod before anybody has changed it.
-//   - relay.go: what is different about relays: their upstream, and what they lack.
-//   - databases.go: connection strings of streams that are in databases, and the Secret that brokers have them from.
-//   - podtemplate.go: spec.podTemplate, and what of it is refused.
-//   - servernames.go: what the certificate that clients see is to hold.
-//   - certificaterequest.go: the Secret that it is in, and the request to cert-manager.
-//   - disruption.go, networkpolicy.go, identity.go, podmonitor.go: an object each, as they are called.
-//   - unsupported.go: fields that this version does nothing about.
+// None. All functions are safe for concurrent use and do not modify their arguments.
 package desired

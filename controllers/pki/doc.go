@@ -1,32 +1,29 @@
-// Package pki decides about the certificates of a FelixBroker that the operator signs itself: its CA, and the leaves by
-// which clients know brokers (server), brokers know each other (peer) and brokers know the operator (operator). It works on
-// the contents of Secrets: from what there is it makes what is to be there.
+// Package pki issues and rotates a FelixBroker's operator-managed certificates: the CA, the server certificate
+// presented to clients, the peer certificate used between brokers, and the operator's client certificate.
 //
-// It reads and writes no Secret, knows nothing of the API server, and has no part in certificates that somebody else
-// makes: those of cert-manager, or of a Secret of the user's. It starts no goroutines.
+// [Step] takes the current contents of the Secrets and returns the desired contents. The package does not call the API
+// server or start goroutines. It does not handle certificates supplied by cert-manager or the user.
 //
-// # Changing the CA
+// # CA rotation
 //
-// Nobody may ever meet a certificate of a CA that he does not trust. So a CA is changed in three states, kept in its
-// Secret: both are trusted and the old one signs (TrustBoth); both are trusted and the new one signs (SignNew); only the
-// new one is trusted (Stable). Brokers read their files anew by themselves. The next state comes when every broker that
-// runs reports that it has taken the files of this one over, and clients have had time to. A broker that does not run
-// takes them over when it starts.
+// A rotation must never present a certificate whose CA the other side does not trust. It therefore passes through three
+// phases, recorded in the CA's Secret:
 //
-// A CA whose key is lost is changed in the same way, the old one being known from what the leaves' Secrets trust. Only one
-// that has expired is changed at once: there is nothing left to break.
+//   - TrustBoth: both CAs are trusted, and the old CA signs.
+//   - SignNew: both CAs are trusted, and the new CA signs.
+//   - Stable: only the new CA is trusted.
+//
+// Brokers reload certificate files automatically. A phase ends when clients have had Input.Hold to reload the CA bundle
+// and every running broker reports the new files. A broker that reports no certificates is given one hour. A stopped
+// broker loads the files when it starts.
+//
+// A CA whose key is lost is rotated in the same way, with its certificate recovered from the leaf Secrets' CA bundles.
+// A CA that has expired or is not yet valid is replaced immediately, because no connection can be verified with it.
 //
 // # Invariants
 //
-//   - A key is only used if it belongs to its certificate.
-//   - Right after a step a second one changes nothing, byte for byte.
-//   - A leaf never outlives its CA, and the next CA is there before leaves would be cut short by it.
-//   - What cannot be read counts as not being there: no content of a Secret stops a step.
-//
-// # Files
-//
-//   - pki.go: Input, Output and their parts. step.go: Step.
-//   - state.go: what the Secret with the CA says. rotate.go: from one state to the next.
-//   - authority.go: a CA. leaf.go: a leaf, and what may be wrong with it. names.go: the leaves of a FelixBroker.
-//   - pem.go: what certificates and keys are written as.
+//   - A private key is used only if it matches its certificate.
+//   - Step is idempotent: a second call on its output returns identical Secret contents.
+//   - A leaf certificate never outlives its CA. Rotation starts before the CA's expiry would shorten a leaf's validity.
+//   - Unparsable data is treated as missing, so a corrupt Secret cannot make Step fail.
 package pki

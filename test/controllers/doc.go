@@ -1,14 +1,7 @@
-// Package controllers holds the tests of the operator's controllers on a real kube-apiserver with a real etcd. What else
-// a cluster has is played by podsim, and the brokers by controllers/fleet/fleettest: there are no containers.
+// Package controllers tests the operator's controllers against a real kube-apiserver and etcd. Package podsim simulates
+// the rest of Kubernetes and controllers/fleet/fleettest simulates the brokers, so no containers run.
 //
-// The programs are those in KUBEBUILDER_ASSETS; without them the tests fail. `make test-controllers` makes them and sets
-// it. All tests share one API server; each has a namespace, a manager and a simulated cluster of its own, so that they
-// run side by side and count only their own requests.
-//
-// Tests whose names begin with O and two digits are the rows of the list of faults that people have reported of other
-// operators.
-//
-// # Files
-//
-//   - doc.go: this text; everything else is tests.
+// The tests require the binaries in KUBEBUILDER_ASSETS, which `make test-controllers` provides. All tests share one API
+// server. Each has its own namespace, manager and simulated cluster, so tests run in parallel and count only their own
+// requests.
 package controllers
