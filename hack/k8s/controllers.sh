@@ -3,7 +3,7 @@
 # tests reach against a floor.
 #
 #   hack/k8s/controllers.sh            FLOOR=80
-#   hack/k8s/controllers.sh -run O14
+#   hack/k8s/controllers.sh -run TestLeadersAreBalancedAfterUpdate
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

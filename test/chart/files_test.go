@@ -35,7 +35,7 @@ func readYAML(t *testing.T, name string, into any) {
 	}
 }
 
-// TestCopies: kinds and rules of the chart are those of config/. `make manifests` copies them. O35: none is too large
+// TestCopies: kinds and rules of the chart are those of config/. `make manifests` copies them. None is too large
 // for the annotation that `kubectl apply` makes of it.
 func TestCopies(t *testing.T) {
 	pairs := map[string]string{"config/rbac/role.yaml": "files/role.yaml"}

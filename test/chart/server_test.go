@@ -186,7 +186,7 @@ func hasNewField(crd *apiextensions.CustomResourceDefinition) bool {
 	return ok
 }
 
-// O34: an upgrade from an earlier chart serves the new schema and keeps what there is; uninstalling leaves the kinds, the
+// An upgrade from an earlier chart serves the new schema and keeps what there is; uninstalling leaves the kinds, the
 // objects and what running brokers need; the next installation takes all of it over.
 func TestUpgradeAndUninstall(t *testing.T) {
 	c := connect(t)

@@ -186,7 +186,7 @@ func TestSameAsConfig(t *testing.T) {
 	}
 }
 
-// O34: the kinds are those of config/crd, in templates, and marked to stay. So is the role that running brokers need.
+// The kinds are those of config/crd, in templates, and marked to stay. So is the role that running brokers need.
 func TestKindsStay(t *testing.T) {
 	r := render(t, "")
 	const keep = "helm.sh/resource-policy"
@@ -338,7 +338,7 @@ func TestAlertsFromValues(t *testing.T) {
 	}
 }
 
-// O38: no Service of the chart mixes protocols, and none is a load balancer.
+// No Service of the chart mixes protocols, and none is a load balancer.
 func TestServices(t *testing.T) {
 	for name, object := range render(t, read(t, "testdata/everything.yaml")) {
 		service, ok := object.(*corev1.Service)

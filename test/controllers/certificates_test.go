@@ -151,7 +151,7 @@ func (l *lab) mount(b *v1alpha1.FelixBroker) *town {
 	return w
 }
 
-func TestO28TheAuthorityChangesWithoutAFailedHandshake(t *testing.T) {
+func TestCARotationCausesNoFailedHandshake(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -187,7 +187,7 @@ func TestO28TheAuthorityChangesWithoutAFailedHandshake(t *testing.T) {
 	}
 }
 
-func TestO28ALostAuthorityIsReplaced(t *testing.T) {
+func TestLostCAIsReplaced(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -208,7 +208,7 @@ func TestO28ALostAuthorityIsReplaced(t *testing.T) {
 	l.settled(b)
 }
 
-func TestO29ACertificateOfSomebodyElseIsTakenUp(t *testing.T) {
+func TestExternalCertificateIsTrusted(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.TLS.Mode, b.Spec.TLS.SecretName = v1alpha1.TLSSecret, "mine"

@@ -150,7 +150,7 @@ func TestAStreamReachesSecretsOfItsNamespaceOnly(t *testing.T) {
 	}
 }
 
-func TestO16AStreamInADatabaseThatIsWellCausesNoWrites(t *testing.T) {
+func TestConvergedPostgresStreamCausesNoWrites(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	secret := l.uri("shop", "postgres://1")

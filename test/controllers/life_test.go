@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-func TestO15AFollowerThatStandsStillIsSeen(t *testing.T) {
+func TestStalledFollowerIsReported(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -47,7 +47,7 @@ func (l *lab) budget(b *v1alpha1.FelixBroker, want int) error {
 	return nil
 }
 
-func TestO19ANamespaceWithABrokerAndStreamsGoes(t *testing.T) {
+func TestNamespaceWithBrokerAndStreamsIsDeleted(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -101,7 +101,7 @@ func TestABrokerThatIsNotProtectedGoesBeforeItsStreams(t *testing.T) {
 	l.streamUntil(s, "Ready=False/BrokerNotFound")
 }
 
-func TestO25WhatThisVersionDoesNotDoIsSaid(t *testing.T) {
+func TestUnsupportedBrokerSettingIsReported(t *testing.T) {
 	l := newLab(t)
 	racks := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Name, b.Spec.RackTopologyKey = "racks", "example.com/rack" }))
 	l.until(racks, "Supported=False/NotSupported")
@@ -113,7 +113,7 @@ func TestO25WhatThisVersionDoesNotDoIsSaid(t *testing.T) {
 	l.until(scaled, "AutoscalingActive=False/Off", "PodTemplateAccepted=False/Refused")
 }
 
-func TestO26WithoutTheOperatorObjectsAreWhatTheyAre(t *testing.T) {
+func TestAPIWorksWithoutOperator(t *testing.T) {
 	l := newLab(t)
 	old := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Name = "old" }))
 	l.settled(old)
@@ -130,7 +130,7 @@ func TestO26WithoutTheOperatorObjectsAreWhatTheyAre(t *testing.T) {
 	l.brokerGone(old)
 }
 
-func TestO39SmallSocketBuffersAreSaid(t *testing.T) {
+func TestSmallSocketBuffersAreReported(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)

@@ -68,7 +68,7 @@ func (n *noise) Error() string {
 	return text
 }
 
-func TestO16AConvergedBrokerCausesNoWrites(t *testing.T) {
+func TestConvergedBrokerCausesNoWrites(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.hush(b)

@@ -75,8 +75,8 @@ func TestAPoolOfRelays(t *testing.T) {
 	l.brokerGone(pool)
 }
 
-// O40: what scales anything by the scale subresource scales relays, and finds their pods by its selector.
-func TestO40AnAutoscalerOfOthersScalesThePool(t *testing.T) {
+// What scales anything by the scale subresource scales relays, and finds their pods by its selector.
+func TestExternalAutoscalerScalesRelayPool(t *testing.T) {
 	l := newLab(t)
 	l.settled(l.create(l.newBroker()))
 	pool := l.create(l.pool(2))
@@ -122,9 +122,9 @@ func (l *lab) during(b *v1alpha1.FelixBroker, connections int, what string, is f
 	})
 }
 
-// O41 O42: there are more relays by themselves, none fewer while nobody knows what they do, and fewer when they are known
+// There are more relays by themselves, none fewer while nobody knows what they do, and fewer when they are known
 // to do little.
-func TestO42RelaysFollowTheirLoad(t *testing.T) {
+func TestRelaysScaleWithLoad(t *testing.T) {
 	l := newLab(t)
 	l.settled(l.create(l.newBroker()))
 	window := func(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-func TestO01ABadImageStopsAtTheFirstPod(t *testing.T) {
+func TestBadImageHaltsUpdateAtFirstPod(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -35,7 +35,7 @@ func TestO01ABadImageStopsAtTheFirstPod(t *testing.T) {
 	}
 }
 
-func TestO02ABrokerThatJoinsIsLeftAlone(t *testing.T) {
+func TestJoiningBrokerIsNotRestarted(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -80,7 +80,7 @@ func TestO02ABrokerThatJoinsIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestO03WhatIsDeletedComesBackWhileARollIsStopped(t *testing.T) {
+func TestDeletedObjectsAreRecreatedDuringHaltedUpdate(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -104,7 +104,7 @@ func TestO03WhatIsDeletedComesBackWhileARollIsStopped(t *testing.T) {
 	})
 }
 
-func TestO04ReplicasDoNotFollowThePodsThatAreSeen(t *testing.T) {
+func TestMissingPodsDoNotLowerReplicas(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -116,7 +116,7 @@ func TestO04ReplicasDoNotFollowThePodsThatAreSeen(t *testing.T) {
 	}
 }
 
-func TestO09AnOnlyBrokerIsRestarted(t *testing.T) {
+func TestSingleBrokerIsRestarted(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker(single))
 	l.settled(b)
@@ -137,7 +137,7 @@ func single(b *v1alpha1.FelixBroker) {
 	b.Spec.Quorum = &v1alpha1.Quorum{ReplicationFactor: new(int32(1))}
 }
 
-func TestO10APodThatDoesNotEndIsSeen(t *testing.T) {
+func TestStuckTerminatingPodIsReported(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -148,7 +148,7 @@ func TestO10APodThatDoesNotEndIsSeen(t *testing.T) {
 	l.settled(b)
 }
 
-func TestO14LeadersAreEvenAfterARoll(t *testing.T) {
+func TestLeadersAreBalancedAfterUpdate(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -200,7 +200,7 @@ func TestARollTakesOneAtATimeAndTheLeaderLast(t *testing.T) {
 	l.settled(b)
 }
 
-func TestO33AnotherOperatorRestartsNobody(t *testing.T) {
+func TestOperatorUpgradeRestartsNoPods(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)

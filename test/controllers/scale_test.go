@@ -34,7 +34,7 @@ func (l *lab) settledAt(b *v1alpha1.FelixBroker, n int32) {
 	})
 }
 
-func TestO05ScalingDownGoesByOneAfterEachDrain(t *testing.T) {
+func TestScaleDownRemovesOnePodPerDrain(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker(replicas(6)))
 	l.settledAt(b, 6)
@@ -62,7 +62,7 @@ func TestO05ScalingDownGoesByOneAfterEachDrain(t *testing.T) {
 	}
 }
 
-func TestO06TheBrokerThatLeavesIsTheOneThatIsDrained(t *testing.T) {
+func TestScaleDownDrainsBrokerOfLastPod(t *testing.T) {
 	l := newLab(t)
 	for i := range 4 {
 		l.mask.call(fmt.Sprintf("fx-%d", i), fmt.Sprintf("fx-%d", 3-i))
@@ -81,7 +81,7 @@ func TestO06TheBrokerThatLeavesIsTheOneThatIsDrained(t *testing.T) {
 	}
 }
 
-func TestO07ReplicasMoveFirstAndTooFewBrokersAreRefused(t *testing.T) {
+func TestScaleDownMovesReplicasFirstAndRejectsTooFewBrokers(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker(replicas(5)))
 	l.settledAt(b, 5)
@@ -103,7 +103,7 @@ func TestO07ReplicasMoveFirstAndTooFewBrokersAreRefused(t *testing.T) {
 	}
 }
 
-func TestO08ABrokerThatComesAgainFindsNoOldLog(t *testing.T) {
+func TestRejoiningBrokerHasNoStaleLog(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settledAt(b, 3)
@@ -154,7 +154,7 @@ func TestAScaleDownIsTakenBack(t *testing.T) {
 	}
 }
 
-func TestO22ReplicationAndSizeChangeTogether(t *testing.T) {
+func TestReplicationFactorAndSizeChangeTogether(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settledAt(b, 3)
@@ -188,7 +188,7 @@ func TestO22ReplicationAndSizeChangeTogether(t *testing.T) {
 	l.settled(b)
 }
 
-func TestO40AScaledStatefulSetIsSetBack(t *testing.T) {
+func TestDirectStatefulSetScalingIsReverted(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settledAt(b, 3)

@@ -28,7 +28,7 @@ func (l *lab) claim(name string) *corev1.PersistentVolumeClaim {
 	return &claim
 }
 
-func TestO18WhatOthersWriteStays(t *testing.T) {
+func TestFieldsOfOtherManagersArePreserved(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -49,7 +49,7 @@ func TestO18WhatOthersWriteStays(t *testing.T) {
 	}
 }
 
-func TestO24ClaimsStayAndAreTakenBack(t *testing.T) {
+func TestPVCsAreRetainedAndReused(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -104,7 +104,7 @@ func (l *lab) brokerGone(b *v1alpha1.FelixBroker) {
 	l.must(l.pods.Collect(l.Context()))
 }
 
-func TestO30ClaimsGrowAndNobodyIsRestarted(t *testing.T) {
+func TestPVCsExpandWithoutRestarts(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -141,7 +141,7 @@ func TestO30ClaimsGrowAndNobodyIsRestarted(t *testing.T) {
 	}
 }
 
-func TestO30AClassThatCannotGrowIsSaid(t *testing.T) {
+func TestNonExpandableStorageClassIsReported(t *testing.T) {
 	l := newLab(t)
 	class := fixed
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.StorageClassName = &class }))
@@ -172,7 +172,7 @@ func (l *lab) strand(pod string) {
 	})
 }
 
-func TestO31AClaimOnALostMachineIsReplacedOnce(t *testing.T) {
+func TestPVCOnLostNodeIsReplacedOnce(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -200,7 +200,7 @@ func TestO31AClaimOnALostMachineIsReplacedOnce(t *testing.T) {
 	}
 }
 
-func TestO32ALostMajorityIsSaidAndNothingIsFormedAnew(t *testing.T) {
+func TestQuorumLossIsReportedWithoutRebootstrap(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
@@ -228,7 +228,7 @@ func TestO32ALostMajorityIsSaidAndNothingIsFormedAnew(t *testing.T) {
 	}
 }
 
-func TestO32LostVolumesFormNoSecondCluster(t *testing.T) {
+func TestLostVolumesFormNoSecondCluster(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	l.settled(b)

@@ -92,7 +92,7 @@ func TestAStreamThatSomebodyChangesIsCorrectedOrReported(t *testing.T) {
 	}
 }
 
-func TestO16AConvergedStreamCausesNoWrites(t *testing.T) {
+func TestConvergedStreamCausesNoWrites(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	for _, name := range []string{"a", "b", "c"} {
@@ -101,7 +101,7 @@ func TestO16AConvergedStreamCausesNoWrites(t *testing.T) {
 	l.hush(b)
 }
 
-func TestO17AStatusOfABrokerQueuesNoStream(t *testing.T) {
+func TestBrokerStatusUpdateEnqueuesNoStream(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	s := l.createStream(l.newStream("orders", func(s *v1alpha1.FelixStream) { s.Spec.Shards = 4 }))
@@ -121,7 +121,7 @@ func TestO17AStatusOfABrokerQueuesNoStream(t *testing.T) {
 	}
 }
 
-func TestO19ANamespaceIsNotHeldByStreams(t *testing.T) {
+func TestStreamsDoNotBlockNamespaceDeletion(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	streams := []*v1alpha1.FelixStream{l.newStream("kept"), l.newStream("deleted", deletes), l.newStream("waiting", deletes, func(s *v1alpha1.FelixStream) {
@@ -148,7 +148,7 @@ func TestO19ANamespaceIsNotHeldByStreams(t *testing.T) {
 	}
 }
 
-func TestO20AStreamGoesWithoutItsBroker(t *testing.T) {
+func TestStreamIsDeletedWithoutItsBroker(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
 	s := l.createStream(l.newStream("orders", deletes))
@@ -162,7 +162,7 @@ func TestO20AStreamGoesWithoutItsBroker(t *testing.T) {
 	l.removed(absent)
 }
 
-func TestO21AStreamThatIsThereFirstIsServedSoonAfterItsBroker(t *testing.T) {
+func TestStreamCreatedBeforeBrokerBecomesReady(t *testing.T) {
 	l := newLab(t)
 	s := l.createStream(l.newStream("orders"))
 	l.streamUntil(s, "Ready=False/BrokerNotFound")
@@ -175,7 +175,7 @@ func TestO21AStreamThatIsThereFirstIsServedSoonAfterItsBroker(t *testing.T) {
 	}
 }
 
-func TestO23TheOlderOfTwoHasTheStream(t *testing.T) {
+func TestOlderFelixStreamWinsNameConflict(t *testing.T) {
 	l := newLab(t)
 	first := l.createStream(l.newStream("first", func(s *v1alpha1.FelixStream) { s.Spec.StreamName = "orders" }))
 	// The API server keeps whole seconds.
@@ -205,7 +205,7 @@ func TestO23TheOlderOfTwoHasTheStream(t *testing.T) {
 	}
 }
 
-func TestO25WhatIsNotDoneIsSaid(t *testing.T) {
+func TestUnsupportedStreamSettingIsReported(t *testing.T) {
 	l := newLab(t)
 	l.create(l.newBroker())
 	rejects := func(s *v1alpha1.FelixStream) {
@@ -228,7 +228,7 @@ func TestO25WhatIsNotDoneIsSaid(t *testing.T) {
 	}
 }
 
-func TestO27AChangeIsAppliedOrRefused(t *testing.T) {
+func TestStreamChangeIsAppliedOrRejected(t *testing.T) {
 	l := newLab(t)
 	l.create(l.newBroker())
 	s := l.createStream(l.newStream("orders", func(s *v1alpha1.FelixStream) { s.Spec.Shards = 4 }))
@@ -253,8 +253,8 @@ func TestO27AChangeIsAppliedOrRefused(t *testing.T) {
 	}
 }
 
-// O27: another replication factor shows its progress at the streams too, and is no change of any.
-func TestO27AReplicationFactorThatChangesShowsHowFarItIs(t *testing.T) {
+// Another replication factor shows its progress at the streams too, and is no change of any.
+func TestReplicationFactorChangeReportsProgress(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.Replicas, b.Spec.Voters = new(int32(5)), new(int32(3))

@@ -56,7 +56,7 @@ func TestRollingUpdate(t *testing.T) {
 			}
 		}
 	})
-	b.leadersEven(t) // O14
+	b.leadersEven(t)
 }
 
 func (b *broker) notReady(t *testing.T) int {
@@ -90,7 +90,7 @@ func (b *broker) leadersEven(t *testing.T) {
 	measured("leaders spread after an update", took)
 }
 
-// An image that does not run stops the update at the first pod; the others serve. // O01
+// An image that does not run stops the update at the first pod; the others serve.
 func TestBadImage(t *testing.T) {
 	b := shared(t)
 	fb, err := b.get(begun)
@@ -124,7 +124,7 @@ func TestBadImage(t *testing.T) {
 	})
 }
 
-// More brokers, and fewer again, with data on them. // O05 O07 O08
+// More brokers, and fewer again, with data on them.
 func TestScaleUpAndDown(t *testing.T) {
 	long(t)
 	b := shared(t)
@@ -195,7 +195,7 @@ func (b *broker) holdSomething(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// Another CA, while clients and brokers connect: no pod is restarted, and nobody is refused. // O28
+// Another CA, while clients and brokers connect: no pod is restarted, and nobody is refused.
 func TestRotateCA(t *testing.T) {
 	long(t)
 	b := shared(t)
@@ -229,7 +229,7 @@ func TestRotateCA(t *testing.T) {
 	})
 }
 
-// Volumes grow; no broker is restarted, though the StatefulSet has to be made anew. // O30
+// Volumes grow; no broker is restarted, though the StatefulSet has to be made anew.
 func TestStorageGrows(t *testing.T) {
 	b := shared(t)
 	before := b.podIDs(t)

@@ -100,7 +100,7 @@ func imageText(ctx context.Context) (string, error) {
 }
 
 // The chart's whole life: install with brokers from its values, `helm test`, upgrade, uninstall. The kinds follow the
-// chart, no broker restarts, and what was made stays and serves when the operator is gone. // O33, O34
+// chart, no broker restarts, and what was made stays and serves when the operator is gone.
 func TestChart(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
 	if err := world.clearNamespace(begun, chartNamespace); err != nil {

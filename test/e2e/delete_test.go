@@ -17,7 +17,7 @@ import (
 )
 
 // What there is of brokers and streams in a namespace that is deleted goes within a minute, whatever finalizers they have,
-// and the namespace with it. // O19
+// and the namespace with it.
 func TestNamespaceDeletion(t *testing.T) {
 	b := fresh(t, "felix-e2e-gone")
 	eager := b.streamObject("eager", felixv1.DurabilityQuorum)
@@ -54,7 +54,7 @@ func TestNamespaceDeletion(t *testing.T) {
 	measured("namespace with brokers and streams deleted", ours+rest)
 }
 
-// A FelixBroker that is deleted leaves its volumes, and one of the same name takes them back with all records. // O24
+// A FelixBroker that is deleted leaves its volumes, and one of the same name takes them back with all records.
 func TestDeletedAndMadeAgain(t *testing.T) {
 	long(t)
 	b := fresh(t, "felix-e2e-again")

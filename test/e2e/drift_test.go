@@ -25,7 +25,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// What somebody changes or deletes by hand is put back, and no broker is restarted for it. // O40
+// What somebody changes or deletes by hand is put back, and no broker is restarted for it.
 func TestHandEditedObjects(t *testing.T) {
 	b := shared(t)
 	at := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: b.namespace, Name: name} }
@@ -138,7 +138,7 @@ func (b *broker) versions(ctx context.Context) (map[string]string, error) {
 }
 
 // When nothing changes nothing is written: not one object, and not one request of the operator but those by which it
-// stays the leader. // O16 O17
+// stays the leader.
 func TestSteadyState(t *testing.T) {
 	b := shared(t)
 	// What other tests have left is written while it goes.

@@ -54,7 +54,7 @@ func (b *broker) deleteLeader(t *testing.T, how client.DeleteOption) {
 	}
 }
 
-// A node loses its power with the leader on it, and gets it back later. // O31: a volume that is only away is not replaced
+// A node loses its power with the leader on it, and gets it back later. The temporarily unavailable volume must not be replaced.
 func TestNodePowerCut(t *testing.T) {
 	mustHave(t, env.power, "E2E_POWER")
 	long(t)
@@ -107,7 +107,7 @@ func TestNodePowerCut(t *testing.T) {
 }
 
 // Two of three nodes lose their power: the status says so, nothing is formed anew, and all records are there when the
-// nodes are back. // O32
+// nodes are back.
 func TestMajorityLost(t *testing.T) {
 	mustHave(t, env.power, "E2E_POWER")
 	long(t)
@@ -203,7 +203,7 @@ func (b *broker) claimIDs(t *testing.T) map[string]string {
 	return ids
 }
 
-// A volume is lost with all that was on it: the broker comes back with an empty one and is given everything. // O31 O32
+// A volume is lost with all that was on it: the broker comes back with an empty one and is given everything.
 func TestClaimLost(t *testing.T) {
 	long(t)
 	b := shared(t)

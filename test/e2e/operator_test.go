@@ -163,7 +163,7 @@ func TestOperatorKilledInTheMiddle(t *testing.T) {
 	})
 }
 
-// Without an operator the API goes on as before: nothing waits for a webhook. // O26
+// Without an operator the API goes on as before: nothing waits for a webhook.
 func TestWithoutOperator(t *testing.T) {
 	b := shared(t)
 	b.underLoad(t, "no operator", func() {

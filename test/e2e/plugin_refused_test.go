@@ -55,7 +55,7 @@ func (b *broker) known(t *testing.T, user string, rule rbacv1.PolicyRule) {
 	})
 }
 
-// Somebody who may only get the FelixBroker sees its status, and is told what is missing for the rest. // O43
+// Somebody who may only get the FelixBroker sees its status, and is told what is missing for the rest.
 func TestPluginWithOnePermission(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)

@@ -20,7 +20,7 @@ import (
 )
 
 // The volumes of two of three brokers are lost: kubectl felix says so and what there is to do, and begins anew only when
-// what is lost was typed. // O32
+// what is lost was typed.
 func TestPluginRecovers(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	long(t)
@@ -76,7 +76,7 @@ func TestPluginRecovers(t *testing.T) {
 }
 
 // A broker's pod has no machine, and its volume is given up: whoever does that is told what is lost, and it comes back
-// empty and gets everything from the others. // O32
+// empty and gets everything from the others.
 func TestPluginGivesUp(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	long(t)

@@ -22,7 +22,7 @@ import (
 )
 
 // The load grows from 50 subscriptions to 1,500 and falls again: there are more relays, and fewer, without a step in
-// between that is taken back; no reader loses a record; each step is explained. Then somebody else scales them. // O40 O41
+// between that is taken back; no reader loses a record; each step is explained. Then somebody else scales them.
 func TestAutoscaling(t *testing.T) {
 	long(t)
 	b := shared(t)
