@@ -23,7 +23,7 @@ func (b *Broker) openCertificate(context.Context) error {
 		}
 		files = TLS{CertFile: made.CertFile, KeyFile: made.KeyFile}
 		if made.Made {
-			b.log.Warn("made a certificate that signs itself: give it to clients as their file of CA certificates, or configure one of your own",
+			b.log.Warn("generated a self-signed certificate: use it as the CA file of clients, or set tls.cert_file and tls.key_file",
 				slog.String("file", made.CertFile))
 		}
 	}
@@ -73,9 +73,9 @@ func (b *Broker) certificateCheck(now time.Time) admin.Check {
 	at := b.cert.NotAfter()
 	switch left := at.Sub(now); {
 	case left <= 0:
-		c.Message = fmt.Sprintf("expired at %s, no client can connect: replace the files, they are taken at once", at.UTC().Format(time.RFC3339))
+		c.Message = fmt.Sprintf("expired at %s, no client can connect: replace the certificate files, which are reloaded automatically", at.UTC().Format(time.RFC3339))
 	case left < certificateSoon:
-		c.Message = fmt.Sprintf("expires at %s: replace the files, they are taken at once", at.UTC().Format(time.RFC3339))
+		c.Message = fmt.Sprintf("expires at %s: replace the certificate files, which are reloaded automatically", at.UTC().Format(time.RFC3339))
 	}
 	return c
 }

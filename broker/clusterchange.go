@@ -20,7 +20,7 @@ import (
 const changeWait = 10 * time.Second
 
 // errFounding refuses changes in the moment before a cluster knows its own settings.
-var errFounding = &cluster.Error{Code: cluster.CodeNoLeader, Message: "the cluster is being founded", Retry: true}
+var errFounding = &cluster.Error{Code: cluster.CodeNoLeader, Message: "the cluster is being bootstrapped", Retry: true}
 
 // create makes a stream, or finds it made, and waits until it can be used.
 func (s *clusterStreams) create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (*served, bool, error) {
@@ -101,7 +101,7 @@ func (s *clusterStreams) remove(ctx context.Context, n catalog.Name, only catalo
 		case <-ctx.Done():
 			return &stream.Error{
 				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: stream.ReasonOwnerUnavailable,
-				Message: fmt.Sprintf("the stream is being deleted; %d of its %d shards have not said yet where they end, which goes on by itself",
+				Message: fmt.Sprintf("stream deletion is waiting for %d of %d shards to report their final offset; it continues in the background",
 					int(e.Spec.Shards)-len(e.Ends), e.Spec.Shards),
 			}
 		}
@@ -172,7 +172,7 @@ func (s *clusterStreams) caughtUp(ctx context.Context) error {
 		select {
 		case <-advance:
 		case <-ctx.Done():
-			return fmt.Errorf("broker: what the catalog has is not served yet: %w", ctx.Err())
+			return fmt.Errorf("broker: wait for the catalog change to take effect: %w", ctx.Err())
 		}
 	}
 }

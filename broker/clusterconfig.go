@@ -114,44 +114,44 @@ func (c *Cluster) validate(of *Config) error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: cluster: "+format, args...)) }
 	if of.DataDir == "" {
-		fail("a member needs a data_dir")
+		fail("data_dir is required in a cluster")
 	}
 	if !nodeName.MatchString(of.NodeID) {
-		fail("node_id %q: want small letters, digits and dashes, 63 at most", of.NodeID)
+		fail("node_id %q: must be at most 63 lowercase letters, digits and dashes", of.NodeID)
 	}
 	if of.Advertise == "" {
-		fail("a member needs advertise: clients are sent there by the others")
+		fail("the top-level advertise address is required: other brokers redirect clients to it")
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
 		fail("listen: %w", err)
 	}
 	if c.Advertise == "" {
-		fail("advertise: the others need to know where to reach it")
+		fail("advertise is required: other brokers connect to this address")
 	} else if host, _, err := net.SplitHostPort(c.Advertise); err != nil || !routable(host) {
-		fail("advertise %q: want a host:port that the others can reach", c.Advertise)
+		fail("advertise %q: must be a host:port that other brokers can reach", c.Advertise)
 	}
 	for _, addr := range c.Join {
 		if host, _, err := net.SplitHostPort(addr); err != nil || host == "" {
-			fail("join %q: want host:port", addr)
+			fail("join %q: must be host:port", addr)
 		}
 	}
 	if c.Founder != "" && (c.Found || len(c.Join) == 0) {
-		fail("founder: it goes with join, so that it can ask the others, and instead of found")
+		fail("founder requires join and cannot be combined with found")
 	}
 	if !slices.Contains([]int{1, 3, 5}, c.Voters) {
-		fail("voters: %d: want 1, 3 or 5", c.Voters)
+		fail("voters: %d: must be 1, 3 or 5", c.Voters)
 	}
 	if c.CAFile == "" || c.CertFile == "" || c.KeyFile == "" {
-		fail("ca_file, cert_file and key_file are required ('felix cluster certs' makes them)")
+		fail("ca_file, cert_file and key_file are required (generate them with 'felix cluster certs')")
 	}
 	if c.Groups < 1 || c.Groups > maxGroups {
-		fail("groups: %d is not within 1 to %d", c.Groups, maxGroups)
+		fail("groups: %d: must be between 1 and %d", c.Groups, maxGroups)
 	}
 	if c.Replicas < 1 || c.Replicas > 7 || c.Replicas%2 == 0 {
-		fail("replicas: %d: want 1, 3, 5 or 7", c.Replicas)
+		fail("replicas: %d: must be 1, 3, 5 or 7", c.Replicas)
 	}
 	if c.Heartbeat < minTimeout || c.Election < minTimeout || c.Lease <= 0 || c.Lease > c.Heartbeat {
-		fail("heartbeat %v, election %v, lease %v: want at least %v for the first two, and a lease that is not longer than the heartbeat",
+		fail("heartbeat %v, election %v, lease %v: heartbeat and election must be at least %v, and lease must be positive and no longer than heartbeat",
 			time.Duration(c.Heartbeat), time.Duration(c.Election), time.Duration(c.Lease), time.Duration(minTimeout))
 	}
 	return errors.Join(errs...)

@@ -61,7 +61,7 @@ func (s *clusterStreams) closeDatabase(ctx context.Context, k route.Key, d *data
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), reopenWait)
 	defer cancel()
 	if err := closeShards(wait, d.toClose(), reason); err != nil {
-		s.log.Warn("shard closed with an error", slog.String("stream", d.entry.Spec.Name.String()),
+		s.log.Warn("failed to close shard", slog.String("stream", d.entry.Spec.Name.String()),
 			slog.String("reason", reason.String()), slog.Any("error", err))
 	}
 }
@@ -76,7 +76,7 @@ func (s *clusterStreams) endInDatabase(ctx context.Context, e *catalog.Entry) (d
 		d.log.Stop()
 		if k := d.open.Load(); k != nil {
 			if err := k.Close(ctx, stream.EndDeleted); err != nil {
-				s.log.Warn("shard closed with an error to be deleted", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
+				s.log.Warn("failed to close shard before deletion", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
 			}
 		}
 		return s.reportEnd(context.WithoutCancel(ctx), e, 0, d.endAt())

@@ -57,7 +57,7 @@ func (s *clusterStreams) leadGroups(ctx context.Context, st *catalog.State, entr
 		}
 		spec, err := s.specs.of(e)
 		if err != nil {
-			s.log.Error("settings of a stream cannot be written down", slog.Any("error", err))
+			s.log.Error("failed to encode stream settings", slog.Any("error", err))
 			done = false
 			continue
 		}
@@ -72,7 +72,7 @@ func (s *clusterStreams) leadGroups(ctx context.Context, st *catalog.State, entr
 		if err := s.leadGroup(ctx, r, st, duties[id]); err != nil {
 			done = false
 			if !errors.Is(err, stream.ErrNotLeader) && ctx.Err() == nil {
-				s.log.Warn("a group does not have its shards as the catalog has them yet", slog.Uint64("group", uint64(id)), slog.Any("error", err))
+				s.log.Warn("failed to reconcile the group's shards with the catalog; retrying", slog.Uint64("group", uint64(id)), slog.Any("error", err))
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func (s *clusterStreams) leadGroup(ctx context.Context, r *replica.Group, st *ca
 	// has dropped: they would come back, with offsets that were used (B17).
 	if slices.ContainsFunc(duties, func(d duty) bool { _, there := have[replica.ShardKey(keyOf(d.entry, d.shard))]; return !there }) {
 		if err := within(ctx, s.cluster.Sync); err != nil {
-			return fmt.Errorf("broker: whether shards are still to be opened is not known: %w", err)
+			return fmt.Errorf("broker: sync catalog before opening shards: %w", err)
 		}
 		st = s.cluster.State()
 	}
@@ -170,7 +170,7 @@ func (s *clusterStreams) endShards(ctx context.Context, entries []catalog.Entry)
 			o.leaving.Store(true)
 			err := within(ctx, func(ctx context.Context) error {
 				if err := o.Close(ctx, stream.EndDeleted); err != nil {
-					s.log.Warn("shard closed with an error to be deleted", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
+					s.log.Warn("failed to close shard before deletion", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
 				}
 				end := o.Written()
 				if e.Spec.Durability == catalog.Memory {
@@ -217,7 +217,7 @@ func (s *clusterStreams) clearBuried(st *catalog.State) {
 			continue
 		}
 		if err := s.removeBuried(dir); err != nil {
-			s.log.Warn("data of a deleted stream stays until the next start", slog.String("dir", dir), slog.Any("error", err))
+			s.log.Warn("failed to remove data of a deleted stream; retrying at the next start", slog.String("dir", dir), slog.Any("error", err))
 		}
 	}
 }

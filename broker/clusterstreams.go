@@ -213,7 +213,7 @@ func (s *clusterStreams) beginShutdown(ctx context.Context) {
 		}
 	}
 	if err := g.Wait(); err != nil {
-		s.log.Warn("shards closed with an error", slog.Any("error", err))
+		s.log.Warn("failed to close shards", slog.Any("error", err))
 	}
 }
 

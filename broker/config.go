@@ -94,9 +94,9 @@ func (t *TLS) clientAuth() (server.ClientAuth, error) {
 	}
 	switch {
 	case !ok:
-		return a, fmt.Errorf("broker: tls: client_auth %q: want None, Optional or Required", t.ClientAuth)
+		return a, fmt.Errorf("broker: tls: client_auth %q: must be None, Optional or Required", t.ClientAuth)
 	case (a == server.ClientAuthNone) != (t.ClientCAFile == ""):
-		return a, fmt.Errorf("broker: tls: client_auth %s: a client_ca_file goes with Optional and Required, and with them only", a)
+		return a, fmt.Errorf("broker: tls: client_auth %s: client_ca_file must be set for Optional and Required, and unset for None", a)
 	}
 	return a, nil
 }
@@ -226,16 +226,16 @@ func (c *Config) Validate() error {
 	d := *c
 	d.setDefaults()
 	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
-		fail("tls: cert_file and key_file go together")
+		fail("tls: cert_file and key_file must be set together")
 	}
 	if _, err := c.TLS.clientAuth(); err != nil {
 		errs = append(errs, err)
 	}
 	if c.TLS.CertFile == "" && d.DataDir == "" {
-		fail("tls: without a data_dir there is nowhere to keep a certificate: give cert_file and key_file")
+		fail("tls: cert_file and key_file are required when there is no data_dir to store a generated certificate")
 	}
 	if len(c.Auth.Keys) == 0 && !c.Dev && c.Auth.Kubernetes == nil {
-		fail("auth: no keys and no kubernetes: nobody could authenticate")
+		fail("auth: no authentication method is configured: set auth.keys or auth.kubernetes")
 	}
 	errs = append(errs, c.Auth.Kubernetes.validate())
 	for tenant, path := range c.Auth.Keys {
@@ -243,7 +243,7 @@ func (c *Config) Validate() error {
 			fail("auth: key file %q for tenant %q: both are required", path, tenant)
 		}
 		if tenant == devTenant && c.Dev {
-			fail("auth: the tenant %q has a key of its own in development mode", devTenant)
+			fail("auth: cannot configure a key for tenant %q in development mode, which generates its own", devTenant)
 		}
 	}
 	errs = append(errs, c.Admin.validate(), d.validateAddresses())
@@ -257,16 +257,16 @@ func (c *Config) Validate() error {
 		errs = append(errs, d.Relay.validate(&d))
 	}
 	if _, ok := stream.ParseOnFull(d.Streams.OnFull); !ok {
-		fail("streams: on_full %q: want DropNew, Block or CatchUp", c.Streams.OnFull)
+		fail("streams: on_full %q: must be DropNew, Block or CatchUp", c.Streams.OnFull)
 	}
 	if s := d.Streams.Fsync; s != fsyncAlways && s != fsyncInterval {
-		fail("streams: fsync %q: want %s or %s", s, fsyncAlways, fsyncInterval)
+		fail("streams: fsync %q: must be %s or %s", s, fsyncAlways, fsyncInterval)
 	}
 	if c.Streams.FsyncEvery < 0 || c.Streams.SegmentBytes < 0 || c.ShutdownTimeout < 0 || c.Limits.MaxStreams < 0 {
-		fail("a size or a time is negative")
+		fail("streams.fsync_every, streams.segment_bytes, shutdown_timeout and limits.streams must not be negative")
 	}
 	if _, ok := egress.ParseLanePolicy(c.Egress.LanePolicy); !ok {
-		fail("egress: lane_policy %q is not known", c.Egress.LanePolicy)
+		fail("egress: unknown lane_policy %q", c.Egress.LanePolicy)
 	} else if e := c.Egress.config(); e.Validate() != nil {
 		errs = append(errs, e.Validate())
 	}

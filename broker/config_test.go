@@ -63,7 +63,7 @@ func TestValidateReportsEverything(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, part := range []string{"cert_file", "client_auth", "no keys", "listen", "on_full", "fsync", "lane_policy", "tail bytes", "connections", "advertised"} {
+	for _, part := range []string{"cert_file", "client_auth", "auth.keys", "listen", "on_full", "fsync", "lane_policy", "tail bytes", "connections", "advertised"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("nothing about %s in:\n%v", part, err)
 		}

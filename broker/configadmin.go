@@ -30,7 +30,7 @@ type Health struct {
 // validate refuses what would silently do nothing.
 func (a *Admin) validate() error {
 	if a.ClientCAFile != "" && (!a.TLS || a.Disabled) {
-		return errors.New("broker: admin: client_ca_file: certificates are shown by HTTPS only: it goes with tls")
+		return errors.New("broker: admin.client_ca_file requires admin.tls")
 	}
 	return nil
 }

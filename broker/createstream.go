@@ -57,7 +57,7 @@ func (s *streams) checkSpec(spec *catalog.StreamSpec) error {
 	return &catalog.InvalidError{Name: spec.Name, Err: errors.Join(errs...)}
 }
 
-var errKeepsByAge = errors.New("a memory stream keeps by bytes, not by age")
+var errKeepsByAge = errors.New("a memory stream supports retention by size only, not by age")
 
 // keepsByAge says whether a memory stream is to do what none can.
 func keepsByAge(spec *catalog.StreamSpec) bool {

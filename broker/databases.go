@@ -36,16 +36,16 @@ type Postgres struct {
 func (p *Postgres) validate() error {
 	var errs []error
 	if p.Connections != 0 && (p.Connections < pglog.MinConns || p.Connections > 1000) {
-		errs = append(errs, fmt.Errorf("broker: postgres: %d connections: %d to 1000", p.Connections, pglog.MinConns))
+		errs = append(errs, fmt.Errorf("broker: postgres: %d connections: must be between %d and 1000", p.Connections, pglog.MinConns))
 	}
 	if p.StatementTimeout < 0 {
 		errs = append(errs, errors.New("broker: postgres: statement_timeout is negative"))
 	}
 	if p.Dir != "" && !filepath.IsAbs(p.Dir) {
-		errs = append(errs, fmt.Errorf("broker: postgres: dir %q: want an absolute path", p.Dir))
+		errs = append(errs, fmt.Errorf("broker: postgres: dir %q: must be an absolute path", p.Dir))
 	}
 	if p.Flat && p.Dir == "" {
-		errs = append(errs, errors.New("broker: postgres: flat says how dir is to be read, and there is no dir"))
+		errs = append(errs, errors.New("broker: postgres.flat requires postgres.dir"))
 	}
 	return errors.Join(errs...)
 }
@@ -73,7 +73,7 @@ func (o *opener) dsnPath(spec *catalog.StreamSpec) (string, error) {
 	case o.dsnDir == "" && filepath.IsAbs(name):
 		return filepath.Clean(name), nil
 	case o.dsnDir == "":
-		return "", fmt.Errorf("file with the connection string %q: want an absolute path", name)
+		return "", fmt.Errorf("DSN file %q: must be an absolute path", name)
 	case filepath.IsAbs(name): // as it is named to people
 		rel, err := filepath.Rel(dir, name)
 		if err == nil && rel != "." && filepath.IsLocal(rel) {
@@ -82,7 +82,7 @@ func (o *opener) dsnPath(spec *catalog.StreamSpec) (string, error) {
 	case name != "." && filepath.IsLocal(name):
 		return filepath.Join(dir, name), nil
 	}
-	return "", fmt.Errorf("file with the connection string %q: streams of the tenant name those in %s", name, dir)
+	return "", fmt.Errorf("DSN file %q: this tenant's streams can only use files in %s", name, dir)
 }
 
 // databasesCheck says what is known of databases. It is never a reason not to be ready: the

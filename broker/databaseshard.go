@@ -57,7 +57,7 @@ func (o *opener) openInDatabase(e *catalog.Entry) *served {
 	d, err := o.openDatabase(e, nil)
 	if err != nil {
 		return unavailable(e, databaseProblem(err, time.Now()), &stream.Error{
-			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: "not_ready", Message: "the stream's database is not known", Err: err,
+			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: "not_ready", Message: "the stream's database cannot be opened", Err: err,
 		})
 	}
 	return &served{
@@ -82,7 +82,7 @@ func (d *databaseShard) Publish(p *stream.Publish) {
 	}
 	p.Done(stream.Result{Err: &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: stream.ReasonNotReady,
-		Message: "the stream's database was not reached yet; nothing was written",
+		Message: "not connected to the stream's database yet; nothing was written",
 	}})
 }
 
@@ -128,7 +128,7 @@ func (d *databaseShard) problem() *problem {
 func databaseProblem(err error, since time.Time) *problem {
 	return &problem{
 		kind: metrics.ProblemDatabase, err: err,
-		what: "its database cannot be used since " + since.UTC().Format(time.RFC3339) + ", readers wait and publishes are refused",
-		do:   "docs/guides/postgres.md says what each error means; it goes on by itself",
+		what: "the database has been unavailable since " + since.UTC().Format(time.RFC3339) + ", subscriptions are paused and publishes are rejected",
+		do:   "see docs/guides/postgres.md for this error; the stream resumes automatically once the cause is fixed",
 	}
 }

@@ -138,7 +138,7 @@ func (f *facts) troubleWriting() error {
 			continue
 		}
 		if e, ok := errors.AsType[*quorum.StuckError](q.State().Stuck); ok && e.Err != nil {
-			return fmt.Errorf("%s of a group: %w", e.What, e.Err)
+			return fmt.Errorf("Raft group %s: %w", e.What, e.Err)
 		}
 	}
 	for _, v := range f.b.streams.all() {

@@ -30,7 +30,7 @@ func noteHanded(dir string, h handed) error {
 		err = vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, handedName), b, 0o640)
 	}
 	if err != nil {
-		return fmt.Errorf("broker: shard handed over: %w", err)
+		return fmt.Errorf("broker: shard transfer marker: %w", err)
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func wasHanded(dir string, p *catalog.ShardPlace) (bool, error) {
 		err = json.Unmarshal(b, &h)
 	}
 	if err != nil {
-		return false, fmt.Errorf("broker: shard handed over: %w", err)
+		return false, fmt.Errorf("broker: shard transfer marker: %w", err)
 	}
 	if h.Epoch == p.Epoch && h.To == p.Moving {
 		return true, nil
@@ -59,7 +59,7 @@ func wasHanded(dir string, p *catalog.ShardPlace) (bool, error) {
 // forgetHanded removes the note; none there is no error.
 func forgetHanded(dir string) error {
 	if err := os.Remove(filepath.Join(dir, handedName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("broker: shard handed over: %w", err)
+		return fmt.Errorf("broker: shard transfer marker: %w", err)
 	}
 	return nil
 }

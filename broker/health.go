@@ -37,7 +37,7 @@ func (h *health) wrote() {
 		return
 	}
 	if r := h.refused.Swap(nil); r != nil {
-		h.log.Info("the log takes writes again", slog.Duration("after", time.Since(r.since).Truncate(time.Millisecond)))
+		h.log.Info("log is writable again", slog.Duration("after", time.Since(r.since).Truncate(time.Millisecond)))
 	}
 }
 
@@ -50,7 +50,7 @@ func (h *health) refusedWrite(err error) {
 	next := &refusal{since: time.Now(), err: err}
 	if h.refused.CompareAndSwap(r, next) {
 		p := refusedProblem(next.since, err)
-		h.log.Warn("the log takes no writes, publishes are refused", slog.String("do", p.do), slog.Any("error", err))
+		h.log.Warn("log is not writable, publishes are rejected", slog.String("do", p.do), slog.Any("error", err))
 	}
 }
 
@@ -64,7 +64,7 @@ func (h *health) damage(err error, closed bool) {
 	}
 	h.mu.Unlock()
 	if first {
-		h.log.Error("acknowledged records are damaged", slog.Any("error", err))
+		h.log.Error("acknowledged records are corrupt", slog.Any("error", err))
 	}
 }
 

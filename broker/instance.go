@@ -19,7 +19,7 @@ func instanceOf(path string) (string, error) {
 	if err == nil {
 		id := strings.TrimSpace(string(b))
 		if raw, err := hex.DecodeString(id); err != nil || len(raw) != instanceBytes {
-			return "", fmt.Errorf("broker: %s is damaged: it holds %q, not %d hexadecimal digits", path, id, 2*instanceBytes)
+			return "", fmt.Errorf("broker: %s is corrupt: contains %q, expected %d hexadecimal digits", path, id, 2*instanceBytes)
 		}
 		return id, nil
 	}

@@ -114,7 +114,7 @@ func (j *journals) relieve(keys []string) {
 		}
 		g.Go(func() error {
 			if err := j.relieveOne(key); err != nil && !errors.Is(err, seglog.ErrClosed) && !errors.Is(err, wal.ErrClosed) {
-				j.log.Warn("the write-ahead log keeps a file for a shard", slog.String("journal", key), slog.Any("error", err))
+				j.log.Warn("failed to release a shard's records from the write-ahead log", slog.String("journal", key), slog.Any("error", err))
 			}
 			return nil
 		})

@@ -25,8 +25,8 @@ func (k keys) KeySet(tenant string) (*auth.KeySet, error) {
 
 func (b *Broker) keyProblem(tenant string, err error) {
 	if err != nil {
-		b.log.Error("key file cannot be used, the last good keys stay in force", slog.String("tenant", tenant), slog.Any("error", err))
+		b.log.Error("failed to reload key file, using the last valid keys", slog.String("tenant", tenant), slog.Any("error", err))
 		return
 	}
-	b.log.Info("key file is good again", slog.String("tenant", tenant))
+	b.log.Info("key file is valid again", slog.String("tenant", tenant))
 }

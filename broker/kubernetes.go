@@ -42,16 +42,16 @@ func (k *Kubernetes) validate() error {
 	var errs []error
 	fail := func(text string) { errs = append(errs, errors.New("broker: auth: kubernetes: "+text)) }
 	if k.Audience == "" {
-		fail("audience: without one any token of the cluster would do")
+		fail("audience is required: without it any token of the cluster would be accepted")
 	}
 	if _, _, ok := kubeauth.CutObject(k.Broker); k.Broker != "" && !ok {
-		fail(fmt.Sprintf("broker %q: want NAMESPACE/NAME", k.Broker))
+		fail(fmt.Sprintf("broker %q: must be NAMESPACE/NAME", k.Broker))
 	}
 	if k.APIServer == "" && (k.CAFile != "" || k.TokenFile != "") {
-		fail("ca_file and token_file go with an api_server")
+		fail("ca_file and token_file require api_server")
 	}
 	if k.AllowTTL < 0 || k.DenyTTL < 0 || k.Timeout < 0 {
-		fail("a time is negative")
+		fail("allow_ttl, deny_ttl and timeout must not be negative")
 	}
 	return errors.Join(errs...)
 }

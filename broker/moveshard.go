@@ -127,7 +127,7 @@ func (s *clusterStreams) begunByIt(ctx context.Context, from string, ask pageReq
 			return nil
 		}
 	}
-	s.log.Info("what was here of a shard is not what its owner has, it is copied anew", slog.String("from", from), slog.Uint64("offset", ask.From))
+	s.log.Info("local copy of the shard differs from the owner's, restarting the copy", slog.String("from", from), slog.Uint64("offset", ask.From))
 	return log.Reset(page.Oldest)
 }
 
@@ -157,7 +157,7 @@ func (s *clusterStreams) copyShard(ctx context.Context, from string, ask pageReq
 			return err
 		}
 		if pages%256 == 255 {
-			s.log.Info("a shard is being moved here", slog.String("from", from), slog.Uint64("offset", log.Next()), slog.Uint64("of", page.End))
+			s.log.Info("shard migration to this broker is in progress", slog.String("from", from), slog.Uint64("offset", log.Next()), slog.Uint64("of", page.End))
 		}
 		missing := page.End - min(page.End, log.Next())
 		switch {
@@ -202,7 +202,7 @@ func (s *clusterStreams) handOver(ctx context.Context, o *ownedShard, to string)
 	// An earlier call may have closed it and not waited long enough. Of a log that failed
 	// nothing more is acknowledged.
 	if o.Written() > o.Mark() && o.Info().Err == nil {
-		return fmt.Errorf("broker: shard %d of %s has writes that wait for the disk", o.shard, o.entry.Spec.Name)
+		return fmt.Errorf("broker: shard %d of %s has unflushed writes", o.shard, o.entry.Spec.Name)
 	}
 	return noteHanded(shardDir(s.opener.dataDir, &o.entry, o.shard), handed{Epoch: o.entry.Places[o.shard].Epoch, To: to})
 }
@@ -211,11 +211,11 @@ func (s *clusterStreams) handOver(ctx context.Context, o *ownedShard, to string)
 func (s *clusterStreams) givePage(body json.RawMessage, before func(*ownedShard) error) (any, error) {
 	var ask pageRequest
 	if err := json.Unmarshal(body, &ask); err != nil {
-		return nil, fmt.Errorf("broker: page of a shard: %w", err)
+		return nil, fmt.Errorf("broker: shard page request: %w", err)
 	}
 	o := s.where.ownedShard(ask.key())
 	if o == nil || o.entry.Places[o.shard].Epoch != ask.Epoch || o.segments == nil {
-		return nil, &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: "the shard is not here"}
+		return nil, &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: "the shard is not on this broker"}
 	}
 	if err := before(o); err != nil {
 		return nil, err

@@ -85,7 +85,7 @@ func (o *opener) openShard(e *catalog.Entry, i int, fresh bool) (openShard, erro
 			return
 		}
 		if err := k.segments.Expire(); err != nil {
-			k.health.log.Debug("what is too old takes room for now", slog.Any("error", err))
+			k.health.log.Debug("failed to remove expired records", slog.Any("error", err))
 		}
 	}
 	var openLog func(stream.Hooks) (stream.Log, error)

@@ -91,7 +91,7 @@ func (s *clusterStreams) closeOwned(ctx context.Context, k route.Key, o *ownedSh
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), reopenWait)
 	defer cancel()
 	if err := closeShards(wait, []openShard{o.openShard}, reason); err != nil {
-		s.log.Warn("shard closed with an error", slog.String("stream", o.entry.Spec.Name.String()), slog.Int("shard", o.shard),
+		s.log.Warn("failed to close shard", slog.String("stream", o.entry.Spec.Name.String()), slog.Int("shard", o.shard),
 			slog.String("reason", reason.String()), slog.Any("error", err))
 	}
 	s.where.owned.CompareAndDelete(k, o)

@@ -25,11 +25,11 @@ func (p *problem) advice() string { return p.what + ": " + p.do }
 func (p *problem) String() string { return fmt.Sprintf("%s (%v)", p.advice(), p.err) }
 
 // inspectLogs is the first step with a log that is not as it should be.
-const inspectLogs = "stop the broker and run 'felix inspect' on its data folder; docs/operations.md says how to go on"
+const inspectLogs = "stop the broker and run 'felix inspect' on its data directory; see docs/operations/troubleshooting.md"
 
 func unopenedProblem(shard int, err error) *problem {
 	return &problem{
-		kind: metrics.ProblemUnavailable, what: fmt.Sprintf("shard %d cannot be opened, the stream is refused to clients", shard),
+		kind: metrics.ProblemUnavailable, what: fmt.Sprintf("shard %d cannot be opened, the stream is unavailable to clients", shard),
 		do: inspectLogs, err: err,
 	}
 }
@@ -38,19 +38,19 @@ func unopenedProblem(shard int, err error) *problem {
 // nothing is appended behind them.
 func damagedProblem(err error, closed bool) *problem {
 	p := &problem{
-		kind: metrics.ProblemDamaged, what: "acknowledged records are damaged, readers end before them",
+		kind: metrics.ProblemDamaged, what: "acknowledged records are corrupt, subscriptions end when they reach them",
 		do: inspectLogs, err: err,
 	}
 	if closed {
-		p.what = "acknowledged records are damaged, readers end before them and publishes are refused"
+		p.what = "acknowledged records are corrupt, subscriptions end when they reach them and publishes are rejected"
 	}
 	return p
 }
 
 func poisonedProblem(err error) *problem {
 	return &problem{
-		kind: metrics.ProblemPoisoned, what: "a write to the disk failed, publishes are refused",
-		do: "check the disk, then restart the broker, which opens the log anew", err: err,
+		kind: metrics.ProblemPoisoned, what: "a write to the disk failed, publishes are rejected",
+		do: "check the disk, then restart the broker to reopen the log", err: err,
 	}
 }
 
@@ -60,14 +60,14 @@ func refusedProblem(since time.Time, err error) *problem {
 	at := since.UTC().Format(time.RFC3339)
 	switch p.kind {
 	case metrics.ProblemFull:
-		p.what = "the disk is full, publishes are refused since " + at
-		p.do = "free space, grow the volume or let streams keep less; it goes on by itself"
+		p.what = "the disk is full, rejecting publishes since " + at
+		p.do = "free space, expand the volume or reduce retention; publishing resumes automatically"
 	case metrics.ProblemReadOnly:
-		p.what = "the disk takes no writes, publishes are refused since " + at
-		p.do = "make the file system writable; it goes on by itself"
+		p.what = "the file system is read-only, rejecting publishes since " + at
+		p.do = "make the file system writable; publishing resumes automatically"
 	default:
-		p.what = "the log takes no writes, publishes are refused since " + at
-		p.do = "check the disk; it goes on by itself once a write succeeds"
+		p.what = "log writes are failing, rejecting publishes since " + at
+		p.do = "check the disk; publishing resumes automatically once a write succeeds"
 	}
 	return p
 }

@@ -55,11 +55,11 @@ func TestProblemsSayWhatToDo(t *testing.T) {
 	}{
 		"full": {
 			faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.ENOSPC, Times: -1},
-			"the disk is full", "free space", "WARN the log takes no writes", true,
+			"the disk is full", "free space", "WARN log is not writable", true,
 		},
 		"read-only": {
 			faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.EROFS, Times: -1},
-			"takes no writes", "make the file system writable", "WARN the log takes no writes", true,
+			"is read-only", "make the file system writable", "WARN log is not writable", true,
 		},
 		"poisoned": {
 			faultfs.Fault{Op: faultfs.OpDatasync},
@@ -97,7 +97,7 @@ func TestProblemsSayWhatToDo(t *testing.T) {
 			if (got == "ok") != c.passes {
 				t.Errorf("after the fault: %s", got)
 			}
-			if c.passes && (n.readyText("streams") != "" || n.shardText("s") != " " || len(n.log.with("INFO the log takes writes again", "after=")) != 1) {
+			if c.passes && (n.readyText("streams") != "" || n.shardText("s") != " " || len(n.log.with("INFO log is writable again", "after=")) != 1) {
 				t.Errorf("it is over, and still shown: %q", n.readyText("streams"))
 			}
 			if l := n.log.with("WARN"); len(l) > 3 {
@@ -118,15 +118,15 @@ func TestDamageIsShown(t *testing.T) {
 		_ = n.readToEnd(n.subscribe(c, "s", client.Earliest()))
 	}
 	for where, text := range map[string]string{"readiness": n.readyText("streams"), "stream": n.shardText("s")} {
-		if !strings.Contains(text, "acknowledged records are damaged") || !strings.Contains(text, "felix inspect") || !strings.Contains(text, "offset 7") {
+		if !strings.Contains(text, "acknowledged records are corrupt") || !strings.Contains(text, "felix inspect") || !strings.Contains(text, "offset 7") {
 			t.Errorf("%s says %q", where, text)
 		}
 	}
-	if l := n.log.with("ERROR acknowledged records are damaged", "stream=dev/default/s"); len(l) != 1 {
+	if l := n.log.with("ERROR acknowledged records are corrupt", "stream=dev/default/s"); len(l) != 1 {
 		t.Errorf("the log says %q", l)
 	}
 	eventually(t, "each end is said", func() bool {
-		return len(n.log.with("ERROR subscription ended: the log cannot be read on", "offset=7")) == 3
+		return len(n.log.with("ERROR subscription ended: failed to read the log", "offset=7")) == 3
 	})
 	// Publishing goes on, and what lies in segments behind can be read from there on.
 	n.publish(c, "s", 1)
@@ -211,8 +211,8 @@ func TestBadKeyFileIsShown(t *testing.T) {
 	write([]byte("{}"))
 	eventually(t, "the file is shown", func() bool { return authenticates() && strings.Contains(n.readyText("keys"), "tenant shop") })
 	write(good)
-	eventually(t, "it is good again", func() bool { return authenticates() && n.readyText("keys") == "" })
-	if len(n.log.with("ERROR key file", "tenant=shop")) != 1 || len(n.log.with("INFO key file is good again")) != 1 {
+	eventually(t, "it is valid again", func() bool { return authenticates() && n.readyText("keys") == "" })
+	if len(n.log.with("ERROR key file", "tenant=shop")) != 1 || len(n.log.with("INFO key file is valid again")) != 1 {
 		t.Errorf("the log says %q", n.log.with("key file"))
 	}
 }

@@ -18,7 +18,7 @@ func (b *Broker) ready() bool { return b.serving.Load() }
 func (b *Broker) readiness(context.Context) []admin.Check {
 	serving := admin.Check{Name: "serving", Ready: b.ready()}
 	if !b.opened.Load() {
-		serving.Message = "starting: reading what is on disk"
+		serving.Message = "starting: recovering data from disk"
 		return []admin.Check{serving}
 	}
 	if !serving.Ready {
@@ -56,7 +56,7 @@ func (b *Broker) keysCheck() admin.Check {
 	problems := b.keys.files.Problems()
 	texts := make([]string, 0, len(problems))
 	for _, tenant := range slices.Sorted(maps.Keys(problems)) {
-		texts = append(texts, fmt.Sprintf("%v; the last good keys stay in force until a restart: repair the file", problems[tenant]))
+		texts = append(texts, fmt.Sprintf("%v; using the last valid keys until the broker restarts: repair the file", problems[tenant]))
 	}
 	c.Message = strings.Join(texts, "; ")
 	return c

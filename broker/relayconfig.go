@@ -73,11 +73,11 @@ func (r *Relay) validate(c *Config) error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: relay: "+format, args...)) }
 	if c.Cluster != nil || c.Dev {
-		fail("a relay is no member of a cluster, and has no development mode: it has no streams of its own")
+		fail("a relay cannot be a cluster member or run in development mode")
 	}
 	u := &r.Upstream
 	if u.TokenFile == "" && len(u.Tokens) == 0 {
-		fail("upstream: neither a token_file nor tokens: it would not let anybody in")
+		fail("upstream: token_file or tokens is required")
 	}
 	for tenant, file := range u.Tokens {
 		if tenant == "" || file == "" {
@@ -95,13 +95,13 @@ func (r *Relay) validate(c *Config) error {
 		}
 	}
 	if len(r.Pool) > 0 && r.PoolSRV != "" {
-		fail("pool and pool_srv: give one of them")
+		fail("pool and pool_srv are mutually exclusive")
 	}
 	if r.IdleTimeout < 0 || r.HistoryReaders < 0 || r.Backfill < 0 || r.RingBytes < 0 {
-		fail("a time or a number is negative")
+		fail("idle_timeout, history_readers, backfill and ring_bytes must not be negative")
 	}
 	if c.Streams.OnFull == stream.Block.String() {
-		fail("streams: on_full Block would hold up nobody who publishes upstream: want DropNew or CatchUp")
+		fail("streams: on_full Block cannot apply backpressure to upstream publishers: use DropNew or CatchUp")
 	}
 	return errors.Join(errs...)
 }

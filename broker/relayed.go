@@ -163,7 +163,7 @@ type relayChanges struct{}
 func (relayChanges) refusal() error {
 	return &stream.Error{
 		Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal,
-		Message: "this is a relay: streams are made, changed and deleted upstream",
+		Message: "this is a relay: create, update and delete streams on the upstream brokers",
 	}
 }
 

@@ -315,13 +315,13 @@ func TestRelayConfig(t *testing.T) {
 	}
 	for want, change := range map[string]func(*Config){
 		"no broker address":               func(c *Config) { c.Relay.Upstream.Addrs = nil },
-		"neither a token_file nor tokens": func(c *Config) { c.Relay.Upstream.TokenFile = "" },
+		"token_file or tokens is required": func(c *Config) { c.Relay.Upstream.TokenFile = "" },
 		"both are required":               func(c *Config) { c.Relay.Upstream.Tokens = map[string]string{"t": ""} },
-		"no member of a cluster":          func(c *Config) { c.Cluster = &Cluster{} },
-		"no development mode":             func(c *Config) { c.Dev = true },
+		"cannot be a cluster member":          func(c *Config) { c.Cluster = &Cluster{} },
+		"run in development mode":             func(c *Config) { c.Dev = true },
 		"on_full Block":                   func(c *Config) { c.Streams.OnFull = "Block" },
-		"give one of them":                func(c *Config) { c.Relay.Pool, c.Relay.PoolSRV = []string{"a:1"}, "b" },
-		"is negative":                     func(c *Config) { c.Relay.Backfill = -1 },
+		"mutually exclusive":                func(c *Config) { c.Relay.Pool, c.Relay.PoolSRV = []string{"a:1"}, "b" },
+		"must not be negative":                     func(c *Config) { c.Relay.Backfill = -1 },
 		"pool: address":                   func(c *Config) { c.Relay.Pool = []string{"a"} },
 	} {
 		cfg := good()

@@ -71,7 +71,7 @@ func (p *relayPool) follow(ctx context.Context, name string) {
 		if records, err := p.lookup(ctx, name); err == nil {
 			p.learn(srvAddrs(records))
 		} else if ctx.Err() == nil {
-			p.log.Debug("the relays of the pool cannot be looked up", slog.String("name", name), slog.Any("error", err))
+			p.log.Debug("failed to resolve the relay pool", slog.String("name", name), slog.Any("error", err))
 		}
 		select {
 		case <-tick.C:

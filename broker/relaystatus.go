@@ -35,7 +35,7 @@ func (a relayAPI) ClusterStatus(context.Context) (admin.ClusterStatus, error) {
 func (relayAPI) refusal() error {
 	return &admin.Error{
 		Code: admin.CodeRefused, Retry: admin.RetryFatal,
-		Message: "this is a relay: it is in no cluster and holds nothing that could be moved",
+		Message: "this is a relay: cluster operations are not supported",
 	}
 }
 

@@ -39,7 +39,7 @@ func (s *streams) remove(ctx context.Context, n catalog.Name, only catalog.Condi
 	defer cancel()
 	for _, k := range have.toClose() {
 		if err := k.Close(wait, stream.EndDeleted); err != nil {
-			s.log.Warn("shard closed with an error to be deleted", slog.String("stream", n.String()), slog.Any("error", err))
+			s.log.Warn("failed to close shard before deletion", slog.String("stream", n.String()), slog.Any("error", err))
 		}
 	}
 	if err := s.bury(have); err != nil {
@@ -119,12 +119,12 @@ func (s *streams) clear(have *served) {
 	defer cancel()
 	name := have.entry.Spec.Name.String()
 	if err := closeLogs(ctx, have.toClose()); err != nil {
-		s.log.Warn("log of a deleted stream closed with an error", slog.String("stream", name), slog.Any("error", err))
+		s.log.Warn("failed to close the log of a deleted stream", slog.String("stream", name), slog.Any("error", err))
 	}
 	if have.entry.Spec.Durability != catalog.Durable {
 		return
 	}
 	if err := removeIncarnation(s.opener.fs, incarnationDir(s.opener.dataDir, &have.entry)); err != nil {
-		s.log.Warn("data of a deleted stream stays until the next start", slog.String("stream", name), slog.Any("error", err))
+		s.log.Warn("failed to remove data of a deleted stream; retrying at the next start", slog.String("stream", name), slog.Any("error", err))
 	}
 }

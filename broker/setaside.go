@@ -28,7 +28,7 @@ const (
 )
 
 // errSetAside says that the data was marked: the next start joins as a new broker.
-var errSetAside = errors.New("what this broker had before it was removed is set aside at its next start, when it joins as a new one")
+var errSetAside = errors.New("at its next start this broker quarantines its old data and joins as a new instance")
 
 // ofMembership is what a broker has because it is this one. The rest of the directory is
 // the host's: its lock, its certificate, its key of stateless resets.
@@ -37,7 +37,7 @@ var ofMembership = []string{streamsName, raftName, walName, catalogName, cluster
 // markRemoved decides that the data is to be set aside. It takes no room on the disk.
 func markRemoved(dir string) error {
 	if err := os.Rename(filepath.Join(dir, instanceName), filepath.Join(dir, removedMark)); err != nil {
-		return fmt.Errorf("broker: set the data of a removed broker aside: %w", err)
+		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
 	}
 	return syncDir(dir)
 }
@@ -55,9 +55,9 @@ func setAside(dir string, log *slog.Logger) error {
 		err = moveAside(dir, id)
 	}
 	if err != nil {
-		return fmt.Errorf("broker: set the data of a removed broker aside: %w", err)
+		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
 	}
-	log.Warn("this broker was removed from its cluster and joins as a new one; what it had is set aside, and can be deleted",
+	log.Warn("this broker was removed from its cluster and is joining as a new instance; its old data is quarantined and can be deleted",
 		slog.String("instance", id), slog.String("directory", filepath.Join(dir, removedName, id)))
 	return nil
 }

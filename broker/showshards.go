@@ -32,7 +32,7 @@ func (s *clusterStreams) answerShows() {
 	s.peers.HandleCall(methodShow, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {
-			return nil, fmt.Errorf("broker: shards to show: %w", err)
+			return nil, fmt.Errorf("broker: decode shard status request: %w", err)
 		}
 		all := make(map[string]*served)
 		for _, v := range s.all() {
@@ -102,7 +102,7 @@ func (s *clusterStreams) ask(ctx context.Context, node string, keys []route.Key,
 				k.Subscriptions, k.Error, k.Detail = got.Subscriptions, got.Error, got.Detail
 				continue
 			}
-			k.Error = fmt.Sprintf("it is not known how it stands: broker %s, which should serve it, does not say", node)
+			k.Error = fmt.Sprintf("shard status is unknown: its broker %s did not report it", node)
 			if err != nil {
 				k.Detail = err.Error()
 			}

@@ -38,7 +38,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	cfg.Log = slog.New(newLogLimit(cfg.Log.Handler()))
 	if cfg.Log.Enabled(ctx, slog.LevelDebug) {
 		text, err := yaml.Marshal(cfg.Effective())
-		cfg.Log.Debug("configuration in force", slog.String("config", string(text)), slog.Any("error", err))
+		cfg.Log.Debug("effective configuration", slog.String("config", string(text)), slog.Any("error", err))
 	}
 	b := &Broker{cfg: cfg, log: cfg.Log, down: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
 	b.facts = newFacts(b)

@@ -201,7 +201,7 @@ func TestAFullStreamIsGivenShards(t *testing.T) {
 	r.create(admin.StreamSpec{Name: named("ledger"), Retention: keep})
 	four := uint32(4)
 	_, err := r.admin().UpdateStream(r.ctx(), named("ledger"), admin.StreamChange{Shards: &four})
-	if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeInvalidRequest || !strings.Contains(e.Message, "raise the retention") {
+	if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeInvalidRequest || !strings.Contains(e.Message, "increase the retention") {
 		t.Errorf("got %v", err)
 	}
 	keep.MaxBytes *= 4
@@ -214,8 +214,8 @@ func TestAFullStreamIsGivenShards(t *testing.T) {
 func TestRejectNewIsRefused(t *testing.T) {
 	r := run(t, t.TempDir())
 	for want, spec := range map[string]admin.StreamSpec{
-		"never full":  {Name: named("s"), Retention: admin.Retention{OnFull: "RejectNew"}},
-		"passes none": {Name: named("s"), Durability: "Postgres", Database: admin.Database{DSNFile: "/dsn"}, Retention: admin.Retention{MaxBytes: 1, OnFull: "RejectNew"}},
+		"requires a retention size":  {Name: named("s"), Retention: admin.Retention{OnFull: "RejectNew"}},
+		"bypass the broker": {Name: named("s"), Durability: "Postgres", Database: admin.Database{DSNFile: "/dsn"}, Retention: admin.Retention{MaxBytes: 1, OnFull: "RejectNew"}},
 		"DropOldest":  {Name: named("s"), Retention: admin.Retention{MaxBytes: 1, OnFull: "Explode"}},
 	} {
 		_, _, err := r.admin().CreateStream(r.ctx(), spec, "")

@@ -54,7 +54,7 @@ func openStreams(o *opener, c *catalog.Catalog, log *slog.Logger) *streams {
 	return s
 }
 
-var errClosing = errors.New("broker: shutting down, nothing is changed any more")
+var errClosing = errors.New("broker: shutting down, changes are rejected")
 
 // beginShutdown ends changes and closes all shards: their readers get what is
 // committed, then are reset.

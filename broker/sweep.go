@@ -40,10 +40,10 @@ func sweep(logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logge
 		case known[dir]:
 		case marked:
 			if err := removeIncarnation(logs, dir); err != nil {
-				log.Warn("data of a deleted stream stays", slog.String("dir", dir), slog.Any("error", err))
+				log.Warn("failed to remove data of a deleted stream", slog.String("dir", dir), slog.Any("error", err))
 			}
 		default:
-			log.Warn("data that no stream of the catalog owns is left alone", slog.String("dir", dir))
+			log.Warn("ignoring data that belongs to no stream in the catalog", slog.String("dir", dir))
 		}
 	}
 	return nil

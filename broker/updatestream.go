@@ -57,7 +57,7 @@ func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
 			return nil
 		}
 		return &catalog.InvalidError{
-			Name: spec.Name, Err: errors.New("a memory stream's settings other than its shards change only by deleting and creating it"),
+			Name: spec.Name, Err: errors.New("only the shard count of a memory stream can be changed; delete and recreate the stream to change other settings"),
 		}
 	}
 	keep := spec.Retention
@@ -67,7 +67,8 @@ func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
 	if c.Shards != nil && *c.Shards > spec.Shards && keep.OnFull == catalog.RejectNew &&
 		perShard(keep.MaxBytes, *c.Shards) < perShard(spec.Retention.MaxBytes, spec.Shards) {
 		return &catalog.InvalidError{
-			Name: spec.Name, Err: fmt.Errorf("%d shards would each have less room than the %d have now, and refuse what is new: raise the retention in bytes with them",
+			Name: spec.Name, Err: fmt.Errorf("%d shards would each have less capacity than the current %d and could reject new records: "+
+				"increase the retention size along with the shard count",
 				*c.Shards, spec.Shards),
 		}
 	}
@@ -112,7 +113,7 @@ func (s *streams) reopen(ctx context.Context, have *served, e *catalog.Entry) (*
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), reopenWait)
 	defer cancel()
 	if err := closeShards(wait, have.toClose(), stream.EndShutdown); err != nil {
-		s.log.Warn("stream closed with an error to change its settings", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
+		s.log.Warn("failed to close stream for a settings change", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
 	}
 	v := s.opener.open(e, false)
 	v.before = have.counted() // what was under way included

@@ -19,7 +19,7 @@ func (b *Broker) openWAL(context.Context) error {
 	l, recovery, err := wal.Open(wal.Config{FS: b.cfg.FS, Dir: b.cfg.path(walName), Pressure: b.relieve, Synced: b.walSynced, Log: b.log})
 	if err != nil {
 		if _, damaged := errors.AsType[*wal.CorruptionError](err); damaged {
-			err = fmt.Errorf("%w; it may alone hold what was acknowledged last: with the directory %s moved away the broker starts without that", err, b.cfg.path(walName))
+			err = fmt.Errorf("%w; the write-ahead log may hold the only copy of recently acknowledged records: to start without them, move the directory %s elsewhere", err, b.cfg.path(walName))
 		}
 		return fmt.Errorf("broker: %w", err)
 	}

@@ -67,7 +67,7 @@ func TestDamagedWriteAheadLog(t *testing.T) {
 	cfg := r.broker.cfg
 	cfg.Registry = nil // that one is the first broker's
 	_, err := Start(context.Background(), cfg)
-	if _, ok := errors.AsType[*wal.CorruptionError](err); !ok || !strings.Contains(err.Error(), "moved away") {
+	if _, ok := errors.AsType[*wal.CorruptionError](err); !ok || !strings.Contains(err.Error(), "move the directory") {
 		t.Fatalf("start: %v", err)
 	}
 	if err := os.RemoveAll(filepath.Dir(path)); err != nil {

@@ -21,11 +21,11 @@ func TestWhoIsSlow(t *testing.T) {
 		end     func(n *node, s *client.Subscription)
 	}{
 		"slow": {
-			queue(0, "DropNew"), 15 * time.Second, "took nothing for the slow-consumer timeout", "slow_consumer",
+			queue(0, "DropNew"), 15 * time.Second, "read nothing for the slow-consumer timeout", "slow_consumer",
 			func(*node, *client.Subscription) {}, // by itself
 		},
 		"lagged": {
-			queue(4, "DropNew"), 10 * time.Minute, "passed its lag bound", "lagged",
+			queue(4, "DropNew"), 10 * time.Minute, "exceeded its lag limit", "lagged",
 			func(n *node, s *client.Subscription) { _ = n.readToEnd(s) },
 		},
 	} {

@@ -28,7 +28,7 @@ type tokenClaims struct {
 var (
 	errCritical    = errors.New("crit header is not supported")
 	errNoSubject   = errors.New("sub is empty")
-	errOtherTenant = errors.New("tid is not the tenant that was asked for")
+	errOtherTenant = errors.New("tid does not match the requested tenant")
 )
 
 // maxUnix is the end of the year 9999. Times beyond it are refused rather than

@@ -43,7 +43,7 @@ func (c FileKeysConfig) Validate() error {
 		}
 	}
 	if c.Every < 0 {
-		errs = append(errs, errors.New("auth: key files cannot be looked at at a negative interval"))
+		errs = append(errs, errors.New("auth: key file reload interval is negative"))
 	}
 	return errors.Join(errs...)
 }
@@ -52,7 +52,7 @@ func (c FileKeysConfig) Validate() error {
 func ParseKeyFlag(s string) (tenant, path string, err error) {
 	tenant, path, ok := strings.Cut(s, "=")
 	if !ok || tenant == "" || path == "" {
-		return "", "", fmt.Errorf("key file %q: want tenant=path", s)
+		return "", "", fmt.Errorf("key file %q: must be tenant=path", s)
 	}
 	return tenant, path, nil
 }

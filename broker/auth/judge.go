@@ -41,7 +41,7 @@ type UndecidedError struct {
 
 // Error says what could not be found out, and why.
 func (e *UndecidedError) Error() string {
-	return "auth: the " + e.What + " could not be checked, which may be tried again: " + e.Err.Error()
+	return "auth: the " + e.What + " could not be checked (retryable): " + e.Err.Error()
 }
 
 // Unwrap returns why it could not.
@@ -49,7 +49,7 @@ func (e *UndecidedError) Unwrap() error { return e.Err }
 
 // ErrTooManyStreams says that a judge would have to be asked for too many streams one
 // by one. Asking for less helps.
-var ErrTooManyStreams = errors.New("too many streams to look up permissions one by one: ask for fewer, or have it granted on all of their namespaces")
+var ErrTooManyStreams = errors.New("too many streams to check permissions individually: request fewer, or grant the permission on their whole namespaces")
 
 // AsUndecided finds the UndecidedError in an error; nil: there is none.
 func AsUndecided(err error) *UndecidedError {

@@ -51,7 +51,7 @@ func CheckPermission(s string) error {
 	action, resource, ok := strings.Cut(s, ":")
 	switch {
 	case !ok:
-		return fmt.Errorf("permission %q: want action:resource", s)
+		return fmt.Errorf("permission %q: must be action:resource", s)
 	case !known(Action(action)):
 		return fmt.Errorf("permission %q: unknown action %q", s, action)
 	case resource == "":

@@ -45,7 +45,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.RefusedFor < 0 {
-		errs = append(errs, errors.New("auth: refused tokens cannot be remembered for a negative time"))
+		errs = append(errs, errors.New("auth: cache TTL for rejected tokens is negative"))
 	}
 	return errors.Join(errs...)
 }

@@ -13,14 +13,14 @@ func (c FoundCluster) apply(t *transition) error {
 	case t.old.cluster == c.Cluster && c.Cluster != "":
 		return nil
 	case t.old.cluster != "":
-		return fmt.Errorf("catalog: found cluster %s: %w: %s", c.Cluster, ErrOtherCluster, t.old.cluster)
+		return fmt.Errorf("catalog: bootstrap cluster %s: %w: %s", c.Cluster, ErrOtherCluster, t.old.cluster)
 	case len(t.old.entries) != 0:
-		return errors.New("catalog: found cluster: streams are imported, not kept")
+		return errors.New("catalog: bootstrap cluster: the catalog must be empty; existing streams are imported afterwards")
 	case c.Cluster == "" || len(c.Cluster) > maxText:
-		return fmt.Errorf("catalog: found cluster: id %.40q: want 1 to %d bytes", c.Cluster, maxText)
+		return fmt.Errorf("catalog: bootstrap cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxText)
 	}
 	if err := errors.Join(c.Settings.Validate(), c.Founder.Validate()); err != nil {
-		return fmt.Errorf("catalog: found cluster: %w", err)
+		return fmt.Errorf("catalog: bootstrap cluster: %w", err)
 	}
 	t.next.cluster, t.next.settings, t.next.importing = c.Cluster, c.Settings.withDefaults(), c.Importing
 	b := c.Founder
@@ -88,14 +88,14 @@ func (SetSettings) kind() Kind { return "set_settings" }
 func (c SetSettings) apply(t *transition) error {
 	want, s := t.old.settings, c.Settings
 	if s.Groups != 0 && s.Groups != want.Groups {
-		return fmt.Errorf("catalog: change settings: %d groups: there are %d, and that never changes", s.Groups, want.Groups)
+		return fmt.Errorf("catalog: change settings: %d groups: the group count is fixed at %d", s.Groups, want.Groups)
 	}
 	if s.Replicas != 0 {
 		want.Replicas = s.Replicas
 	}
 	if s.Voters != 0 {
 		if have := want.MetadataVoters(); s.Voters < have {
-			return fmt.Errorf("catalog: change settings: %d voters: there are to be %d, and they may only grow", s.Voters, have)
+			return fmt.Errorf("catalog: change settings: %d voters: the voter count is %d and can only increase", s.Voters, have)
 		} else if s.Voters > have {
 			want.Voters = s.Voters
 		}

@@ -54,13 +54,13 @@ func (c ReportEnds) apply(t *transition) error {
 		return err
 	}
 	if !have.Deleting {
-		return &InvalidError{Name: c.Name, Err: fmt.Errorf("ends reported, and it is not being deleted")}
+		return &InvalidError{Name: c.Name, Err: fmt.Errorf("final offsets reported for a stream that is not being deleted")}
 	}
 	e := *have
 	e.Ends = slices.Clone(have.Ends)
 	for _, r := range c.Ends {
 		if r.Shard >= e.Spec.Shards {
-			return &InvalidError{Name: c.Name, Err: fmt.Errorf("no shard %d: there are %d", r.Shard, e.Spec.Shards)}
+			return &InvalidError{Name: c.Name, Err: fmt.Errorf("no shard %d: the stream has %d shards", r.Shard, e.Spec.Shards)}
 		}
 		i, found := slices.BinarySearchFunc(e.Ends, r, func(a, b ShardEnd) int { return cmp.Compare(a.Shard, b.Shard) })
 		switch {
@@ -93,7 +93,7 @@ func (c DeleteStream) apply(t *transition) error {
 		return err
 	}
 	if len(c.Ends) != int(have.Spec.Shards) {
-		return &InvalidError{Name: c.Name, Err: fmt.Errorf("ends of %d shards given, the stream has %d", len(c.Ends), have.Spec.Shards)}
+		return &InvalidError{Name: c.Name, Err: fmt.Errorf("got final offsets for %d shards, but the stream has %d", len(c.Ends), have.Spec.Shards)}
 	}
 	ends := slices.Clone(c.Ends)
 	for _, known := range have.Ends {

@@ -14,11 +14,11 @@ func (c SetTargets) apply(t *transition) error {
 		case have == nil:
 			return fmt.Errorf("catalog: set targets: %w: there is no group %d", ErrPlacement, target.ID)
 		case len(target.Nodes) == 0 || len(target.Nodes) > MaxReplicas:
-			return fmt.Errorf("catalog: set targets of group %d: %w: %d brokers: 1 to %d", target.ID, ErrPlacement, len(target.Nodes), MaxReplicas)
+			return fmt.Errorf("catalog: set targets of group %d: %w: %d brokers: must be between 1 and %d", target.ID, ErrPlacement, len(target.Nodes), MaxReplicas)
 		}
 		for i, node := range target.Nodes {
 			if t.old.brokers[node] == nil || slices.Contains(target.Nodes[:i], node) {
-				return fmt.Errorf("catalog: set targets of group %d: %w: broker %q is not there, or twice", target.ID, ErrPlacement, node)
+				return fmt.Errorf("catalog: set targets of group %d: %w: broker %q is unknown or listed twice", target.ID, ErrPlacement, node)
 			}
 		}
 		if !slices.Equal(have.Target, target.Nodes) {
@@ -38,13 +38,13 @@ func (c ReportGroup) apply(t *transition) error {
 	case have == nil:
 		return fmt.Errorf("catalog: report group %d: %w: there is no such group", c.ID, ErrPlacement)
 	case c.Term < have.Term:
-		return fmt.Errorf("catalog: report group %d: %w: term %d after %d", c.ID, ErrStale, c.Term, have.Term)
+		return fmt.Errorf("catalog: report group %d: %w: term %d is older than term %d", c.ID, ErrStale, c.Term, have.Term)
 	case len(c.Members) > 2*MaxBrokers || c.Leader != "" && !nodePattern.MatchString(c.Leader):
-		return fmt.Errorf("catalog: report group %d: %d members, leader %.80q", c.ID, len(c.Members), c.Leader)
+		return fmt.Errorf("catalog: report group %d: invalid report with %d members and leader %.80q", c.ID, len(c.Members), c.Leader)
 	}
 	for _, m := range c.Members {
 		if !nodePattern.MatchString(m.Node) || !instancePattern.MatchString(m.Instance) {
-			return fmt.Errorf("catalog: report group %d: member %.80q, instance %.80q", c.ID, m.Node, m.Instance)
+			return fmt.Errorf("catalog: report group %d: invalid member %.80q, instance %.80q", c.ID, m.Node, m.Instance)
 		}
 	}
 	g := *have

@@ -18,9 +18,9 @@ func (c BeginMove) apply(t *transition) error {
 	case err != nil:
 		return err
 	case e.Spec.Durability == Postgres:
-		return &InvalidError{Name: c.Name, Err: errors.New("a shard that is in a database is nobody's, and does not move")}
+		return &InvalidError{Name: c.Name, Err: errors.New("a shard stored in PostgreSQL has no owner and cannot be moved")}
 	case b.Draining:
-		return &BrokerError{Node: c.To, Err: fmt.Errorf("%w: it is being drained", ErrPlacement)}
+		return &BrokerError{Node: c.To, Err: fmt.Errorf("%w: the broker is being drained", ErrPlacement)}
 	case p.Epoch != c.Epoch:
 		return c.stale(p)
 	case p.Moving == c.To || p.Owner == c.To && p.Instance == b.Instance:
@@ -87,9 +87,9 @@ func (m MoveShard) find(t *transition) (*Entry, ShardPlace, error) {
 	case e.Deleting:
 		return nil, ShardPlace{}, fmt.Errorf("catalog: move shard %d of stream %s: %w", m.Shard, m.Name, ErrDeleting)
 	case int(m.Shard) >= len(e.Places):
-		return nil, ShardPlace{}, &InvalidError{Name: m.Name, Err: fmt.Errorf("no shard %d: there are %d", m.Shard, len(e.Places))}
+		return nil, ShardPlace{}, &InvalidError{Name: m.Name, Err: fmt.Errorf("no shard %d: the stream has %d shards", m.Shard, len(e.Places))}
 	case e.Places[m.Shard].Group != 0:
-		return nil, ShardPlace{}, &InvalidError{Name: m.Name, Err: errors.New("a quorum group moves as a whole")}
+		return nil, ShardPlace{}, &InvalidError{Name: m.Name, Err: errors.New("a Quorum shard can only be moved with its whole group")}
 	}
 	return e, e.Places[m.Shard], nil
 }

@@ -31,9 +31,9 @@ func (c CreateStream) apply(t *transition) error {
 	}
 	switch {
 	case !incarnationPattern.MatchString(c.Incarnation):
-		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("incarnation %q: want 32 hexadecimal digits", c.Incarnation)}
+		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("incarnation %q: must be 32 hexadecimal digits", c.Incarnation)}
 	case t.old.cluster != "" && len(c.RequestID) > maxText:
-		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("request id of %d bytes: at most %d", len(c.RequestID), maxText)}
+		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("request id of %d bytes exceeds the limit of %d", len(c.RequestID), maxText)}
 	}
 	places, err := t.place(&spec, c.Places, spec.Shards)
 	if err != nil {
@@ -66,12 +66,12 @@ func (t *transition) place(spec *StreamSpec, places []ShardPlace, n uint32) ([]S
 		case spec.Durability == Quorum:
 			return nil, &InvalidError{Name: spec.Name, Err: errQuorumAlone}
 		case len(places) != 0:
-			return nil, &InvalidError{Name: spec.Name, Err: errors.New("a single broker places no shards")}
+			return nil, &InvalidError{Name: spec.Name, Err: errors.New("a standalone broker does not accept shard assignments")}
 		}
 		return nil, nil
 	}
 	if len(places) != int(n) {
-		return nil, fmt.Errorf("catalog: stream %s: %w: %d places for %d shards", spec.Name, ErrPlacement, len(places), n)
+		return nil, fmt.Errorf("catalog: stream %s: %w: %d assignments for %d shards", spec.Name, ErrPlacement, len(places), n)
 	}
 	out := make([]ShardPlace, n)
 	for i, p := range places {
@@ -84,7 +84,7 @@ func (t *transition) place(spec *StreamSpec, places []ShardPlace, n uint32) ([]S
 			out[i] = ShardPlace{Group: p.Group}
 		case spec.Durability == Postgres:
 			if p != (ShardPlace{}) {
-				return nil, fmt.Errorf("catalog: stream %s: %w: nobody has a shard that is in a database", spec.Name, ErrPlacement)
+				return nil, fmt.Errorf("catalog: stream %s: %w: a shard stored in PostgreSQL cannot have an owner or group", spec.Name, ErrPlacement)
 			}
 		case p.Group != 0 || b == nil || b.Draining && t.old.anyStays():
 			return nil, fmt.Errorf("catalog: stream %s: %w: group %d, owner %q", spec.Name, ErrPlacement, p.Group, p.Owner)
@@ -123,7 +123,7 @@ func (c UpdateStream) apply(t *transition) error {
 		owner = *c.Change.Owner
 	}
 	if want.Shards < have.Spec.Shards {
-		return &InvalidError{Name: c.Name, Err: fmt.Errorf("shards %d: there are %d, and they may only grow", want.Shards, have.Spec.Shards)}
+		return &InvalidError{Name: c.Name, Err: fmt.Errorf("shards %d: the shard count is %d and can only increase", want.Shards, have.Spec.Shards)}
 	}
 	if err := want.Validate(); err != nil {
 		return err

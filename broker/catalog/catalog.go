@@ -54,10 +54,10 @@ type Config struct {
 func (c Config) Validate() error {
 	var errs []error
 	if (c.Path == "") != c.InMemory {
-		errs = append(errs, errors.New("catalog: want a path or to be in memory, one of them"))
+		errs = append(errs, errors.New("catalog: exactly one of Path and InMemory must be set"))
 	}
 	if c.MaxStreams < 0 || c.MaxGraves < 0 {
-		errs = append(errs, errors.New("catalog: bounds are negative"))
+		errs = append(errs, errors.New("catalog: MaxStreams and MaxGraves must not be negative"))
 	}
 	return errors.Join(errs...)
 }
@@ -112,7 +112,7 @@ func Open(cfg Config) (*Catalog, error) {
 	case errors.Is(err, fs.ErrNotExist) && !cfg.MustExist:
 		st = New()
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("catalog: %s: %w, though streams' data is there: restore it from a copy", cfg.Path, ErrMissing)
+		return nil, fmt.Errorf("catalog: %s: %w, but stream data exists: restore the file from a backup", cfg.Path, ErrMissing)
 	case err != nil:
 		return nil, err
 	case st.cluster != "" || st.index != 0:

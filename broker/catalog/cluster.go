@@ -55,16 +55,16 @@ func (s Settings) Validate() error {
 	s = s.withDefaults()
 	var errs []error
 	if s.Groups > MaxGroups {
-		errs = append(errs, fmt.Errorf("%d groups: at most %d", s.Groups, MaxGroups))
+		errs = append(errs, fmt.Errorf("%d groups: must be at most %d", s.Groups, MaxGroups))
 	}
 	if s.Replicas < 1 || s.Replicas > MaxReplicas {
-		errs = append(errs, fmt.Errorf("%d replicas: 1 to %d", s.Replicas, MaxReplicas))
+		errs = append(errs, fmt.Errorf("%d replicas: must be between 1 and %d", s.Replicas, MaxReplicas))
 	}
 	if !slices.Contains([]int{0, 1, 3, 5}, s.Voters) {
-		errs = append(errs, fmt.Errorf("%d voters: 1, 3 or 5", s.Voters))
+		errs = append(errs, fmt.Errorf("%d voters: must be 1, 3 or 5", s.Voters))
 	}
 	if s.MaxStreams < 0 || s.MaxGraves < 0 {
-		errs = append(errs, errors.New("bounds are negative"))
+		errs = append(errs, errors.New("stream and tombstone limits must not be negative"))
 	}
 	return errors.Join(errs...)
 }
@@ -93,13 +93,13 @@ var (
 func (b Broker) Validate() error {
 	var errs []error
 	if !nodePattern.MatchString(b.NodeID) {
-		errs = append(errs, fmt.Errorf("node id %q: want small letters, digits and dashes, 63 at most", b.NodeID))
+		errs = append(errs, fmt.Errorf("node id %q: must be at most 63 lowercase letters, digits and dashes", b.NodeID))
 	}
 	if !instancePattern.MatchString(b.Instance) {
-		errs = append(errs, fmt.Errorf("instance %q: want 1 to 64 letters and digits", b.Instance))
+		errs = append(errs, fmt.Errorf("instance %q: must be 1 to 64 letters and digits", b.Instance))
 	}
 	if b.Peer == "" {
-		errs = append(errs, errors.New("no address for other brokers"))
+		errs = append(errs, errors.New("peer address is required"))
 	}
 	for _, s := range []string{b.Peer, b.Client, b.Admin, b.Zone, b.Version} {
 		if len(s) > maxText {

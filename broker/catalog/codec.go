@@ -33,7 +33,7 @@ func EncodeCommand(cmd Command, at time.Time) ([]byte, error) {
 		return nil, fmt.Errorf("catalog: encode command %s: %w", cmd.kind(), err)
 	}
 	if len(data) > MaxCommandBytes {
-		return nil, fmt.Errorf("catalog: command %s has %d bytes: at most %d", cmd.kind(), len(data), MaxCommandBytes)
+		return nil, fmt.Errorf("catalog: command %s has %d bytes, over the limit of %d", cmd.kind(), len(data), MaxCommandBytes)
 	}
 	return data, nil
 }
@@ -50,7 +50,7 @@ func DecodeCommand(data []byte) (cmd Command, at time.Time, err error) {
 	read := commands[env.Kind]
 	switch {
 	case env.Version < 1 || len(env.Command) == 0:
-		return nil, time.Time{}, &DamagedCommandError{Err: fmt.Errorf("version is %d, kind %.40q", env.Version, env.Kind)}
+		return nil, time.Time{}, &DamagedCommandError{Err: fmt.Errorf("invalid version %d or kind %.40q", env.Version, env.Kind)}
 	case read == nil || env.Version > max(1, latestVersions[env.Kind]):
 		return nil, time.Time{}, &UnknownCommandError{Kind: env.Kind, Version: env.Version}
 	}
@@ -58,7 +58,7 @@ func DecodeCommand(data []byte) (cmd Command, at time.Time, err error) {
 		return nil, time.Time{}, &UnknownCommandError{Kind: env.Kind, Version: env.Version, Err: err}
 	}
 	if want := CommandVersion(cmd); env.Version < want {
-		return nil, time.Time{}, &DamagedCommandError{Err: fmt.Errorf("kind %q has version %d, and fields of version %d", env.Kind, env.Version, want)}
+		return nil, time.Time{}, &DamagedCommandError{Err: fmt.Errorf("kind %q declares version %d but uses fields of version %d", env.Kind, env.Version, want)}
 	}
 	return cmd, env.At, nil
 }

@@ -140,7 +140,7 @@ func TestCommandsOfALaterRelease(t *testing.T) {
 		if unknown != later || damaged == later {
 			t.Errorf("%s: got %v", what, err)
 		}
-		if err == nil || !strings.Contains(err.Error(), "cannot follow") || !strings.Contains(err.Error(), fmt.Sprintf("entry %d", st.Index()+1)) {
+		if err == nil || !strings.Contains(err.Error(), "apply catalog changes") || !strings.Contains(err.Error(), fmt.Sprintf("entry %d", st.Index()+1)) {
 			t.Errorf("%s: got %v", what, err)
 		}
 	}
@@ -160,7 +160,7 @@ func TestCommandsOfALaterRelease(t *testing.T) {
 
 func TestCommandsAreBounded(t *testing.T) {
 	_, err := EncodeCommand(SetDraining{Node: strings.Repeat("x", MaxCommandBytes)}, epoch)
-	if err == nil || !strings.Contains(err.Error(), "at most") {
+	if err == nil || !strings.Contains(err.Error(), "over the limit") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -13,7 +13,7 @@ var incarnationPattern = regexp.MustCompile(`^[0-9a-f]{32}$`)
 func NewIncarnation(random io.Reader) (string, error) {
 	var b [16]byte
 	if _, err := io.ReadFull(random, b[:]); err != nil {
-		return "", fmt.Errorf("catalog: make incarnation: %w", err)
+		return "", fmt.Errorf("catalog: generate incarnation: %w", err)
 	}
 	return hex.EncodeToString(b[:]), nil
 }

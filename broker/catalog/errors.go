@@ -8,35 +8,35 @@ import (
 // Errors of changes. None of them has changed anything. Where nothing else is
 // said, the same call will fail again until something else changes.
 var (
-	ErrExists   = errors.New("a stream of this name exists with other settings")
+	ErrExists   = errors.New("a stream with this name already exists with different settings")
 	ErrNotFound = errors.New("no such stream")
-	ErrLimit    = errors.New("as many streams as this broker may have")
+	ErrLimit    = errors.New("stream limit reached")
 	// ErrMissing is returned by Open when the file had to be there and is not.
 	ErrMissing = errors.New("catalog file is missing")
 	// ErrOfCluster is returned by Open for a file of a cluster's state: changed by
 	// one broker alone, it would contradict what the others have.
-	ErrOfCluster = errors.New("it is of a broker in a cluster: start the broker as a member of it")
+	ErrOfCluster = errors.New("the catalog belongs to a cluster member: start the broker with its cluster configuration")
 
 	// ErrDeleting: the name is free again soon, retry.
 	ErrDeleting = errors.New("the stream is being deleted")
 	// ErrImporting: over soon, retry.
-	ErrImporting = errors.New("the founder is still bringing its streams into the cluster")
+	ErrImporting = errors.New("the bootstrap broker is still importing its streams into the cluster")
 	// ErrPlacement: compute the placement from the newest state and retry.
-	ErrPlacement = errors.New("a shard was placed on a broker or in a group that cannot take it")
+	ErrPlacement = errors.New("shard assigned to an ineligible broker or group")
 	// ErrStale: somebody else was first; look at the newest state.
-	ErrStale = errors.New("what this was decided upon has changed in the meantime")
+	ErrStale = errors.New("the request is based on stale catalog state")
 
-	ErrNoCluster    = errors.New("there is no cluster: it has to be founded first")
-	ErrOtherCluster = errors.New("another cluster was founded here")
+	ErrNoCluster    = errors.New("the cluster has not been bootstrapped")
+	ErrOtherCluster = errors.New("a different cluster is already bootstrapped")
 	ErrNoBroker     = errors.New("no such broker")
 	// ErrNodeTaken: another instance has the node id. It has to be removed first, or
 	// named as the one that is replaced.
-	ErrNodeTaken = errors.New("the node id is another instance's")
+	ErrNodeTaken = errors.New("the node id is in use by another instance")
 	// ErrRemoved: the instance was removed or replaced. Its data directory has to be
 	// emptied before the broker can join again.
 	ErrRemoved = errors.New("this instance of the broker was removed from the cluster")
 	// ErrFull: as many brokers as a cluster may have.
-	ErrFull = errors.New("as many brokers as a cluster may have")
+	ErrFull = errors.New("the cluster has reached its broker limit")
 )
 
 // BrokerError says what is wrong with a broker, or with a command about one.
@@ -80,7 +80,7 @@ func (e *UnknownCommandError) Error() string {
 	if e.Err != nil {
 		detail = ": " + e.Err.Error()
 	}
-	return fmt.Sprintf("catalog: command %q, version %d, is of a later release%s: this broker cannot follow the cluster until it runs that release",
+	return fmt.Sprintf("catalog: command %q, version %d, requires a newer release%s: upgrade this broker so that it can apply catalog changes",
 		e.Kind, e.Version, detail)
 }
 
@@ -94,7 +94,7 @@ type DamagedCommandError struct{ Err error }
 
 // Error says what is wrong with it.
 func (e *DamagedCommandError) Error() string {
-	return fmt.Sprintf("catalog: damaged command: %v: this broker cannot follow the cluster, nothing was changed or removed", e.Err)
+	return fmt.Sprintf("catalog: corrupt command: %v: this broker cannot apply further catalog changes; nothing was changed or removed", e.Err)
 }
 
 // Unwrap returns what is wrong with it.
@@ -126,8 +126,8 @@ func (e *CorruptError) Error() string {
 	if e.Err != nil {
 		detail = ": " + e.Err.Error()
 	}
-	return fmt.Sprintf("catalog: %s is damaged: %s%s; nothing was changed or removed: restore the file from a copy, "+
-		"or move it away to start with no streams (their data stays where it is)", e.Path, e.Reason, detail)
+	return fmt.Sprintf("catalog: %s is corrupt: %s%s; nothing was changed or removed: restore the file from a backup, "+
+		"or move it elsewhere to start with no streams (stream data is left on disk)", e.Path, e.Reason, detail)
 }
 
 // Unwrap returns the detail.
@@ -141,7 +141,7 @@ type VersionError struct {
 
 // Error names both versions.
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("catalog: %s has format version %d, and this release reads up to %d: start a release that reads it",
+	return fmt.Sprintf("catalog: %s has format version %d, but this release supports up to %d: upgrade the broker",
 		e.Path, e.Version, e.Understood)
 }
 

@@ -96,11 +96,11 @@ func readFile(fsys vfs.FS, path string) (*State, error) {
 func decode(path string, data []byte) (*State, error) {
 	corrupt := func(reason string, err error) error { return &CorruptError{Path: path, Reason: reason, Err: err} }
 	if len(data) == 0 {
-		return nil, corrupt("it is empty", nil)
+		return nil, corrupt("the file is empty", nil)
 	}
 	var env fileEnvelope
 	if err := json.Unmarshal(data, &env); err != nil {
-		return nil, corrupt("it is not the JSON that was written", err)
+		return nil, corrupt("invalid JSON", err)
 	}
 	switch {
 	case env.Format != formatName:
@@ -108,9 +108,9 @@ func decode(path string, data []byte) (*State, error) {
 	case env.Version > formatVersion:
 		return nil, &VersionError{Path: path, Version: env.Version, Understood: formatVersion}
 	case env.Version < 1:
-		return nil, corrupt(fmt.Sprintf("version is %d", env.Version), nil)
+		return nil, corrupt(fmt.Sprintf("invalid version %d", env.Version), nil)
 	case env.CRC32C != checksum(env.Body):
-		return nil, corrupt(fmt.Sprintf("checksum is %q, the content has %q", env.CRC32C, checksum(env.Body)), nil)
+		return nil, corrupt(fmt.Sprintf("stored checksum is %q, computed checksum is %q", env.CRC32C, checksum(env.Body)), nil)
 	}
 	var body fileBody
 	if err := json.Unmarshal(env.Body, &body); err != nil {
@@ -125,7 +125,7 @@ func decode(path string, data []byte) (*State, error) {
 		}
 		key := e.Spec.Name.String()
 		if st.entries[key] != nil {
-			return nil, corrupt("stream "+key+" is there twice", nil)
+			return nil, corrupt("stream "+key+" is listed twice", nil)
 		}
 		st.entries[key] = e
 	}
@@ -136,7 +136,7 @@ func decode(path string, data []byte) (*State, error) {
 		return nil, corrupt("content", err)
 	}
 	if want := versionOf(st, body.Cluster != nil); env.Version != want {
-		return nil, corrupt(fmt.Sprintf("version is %d, and the content is of version %d", env.Version, want), nil)
+		return nil, corrupt(fmt.Sprintf("declared version is %d, but the content has version %d", env.Version, want), nil)
 	}
 	return st, nil
 }

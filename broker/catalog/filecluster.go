@@ -44,7 +44,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 			return fmt.Errorf("broker %q: %w", b.NodeID, err)
 		}
 		if s.brokers[b.NodeID] != nil {
-			return fmt.Errorf("broker %q is there twice", b.NodeID)
+			return fmt.Errorf("broker %q is listed twice", b.NodeID)
 		}
 		if s.brokers == nil {
 			s.brokers = make(map[string]*Broker)
@@ -53,7 +53,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 	}
 	for _, g := range f.Groups {
 		if g.ID > f.Settings.Groups || s.groups[g.ID] != nil {
-			return fmt.Errorf("group %d is there twice, or is not one of %d", g.ID, f.Settings.Groups)
+			return fmt.Errorf("group %d is listed twice or out of range for %d groups", g.ID, f.Settings.Groups)
 		}
 		if s.groups == nil {
 			s.groups = make(map[uint32]*Group)
@@ -61,7 +61,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 		s.groups[g.ID] = &g
 	}
 	if f.ID != "" && (len(s.brokers) == 0 || len(s.groups) != int(f.Settings.Groups)+1) {
-		return fmt.Errorf("cluster of %d brokers and %d groups", len(s.brokers), len(s.groups))
+		return fmt.Errorf("invalid cluster with %d brokers and %d groups", len(s.brokers), len(s.groups))
 	}
 	for _, e := range s.entries {
 		if err := s.checkPlaces(e); err != nil {
@@ -76,7 +76,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 func (s *State) checkPlaces(e *Entry) error {
 	if s.cluster == "" {
 		if e.Spec.Durability == Quorum || e.Places != nil || e.Deleting || e.Ends != nil {
-			return fmt.Errorf("it is of a cluster, and there is none (durability %s, %d places)", e.Spec.Durability, len(e.Places))
+			return fmt.Errorf("cluster fields in a standalone catalog (durability %s, %d assignments)", e.Spec.Durability, len(e.Places))
 		}
 		return nil
 	}
@@ -87,7 +87,7 @@ func (s *State) checkPlaces(e *Entry) error {
 		return (p.Group != 0) != (e.Spec.Durability == Quorum) || p.Group > s.settings.Groups || (p.Group == 0) != (p.Owner != "")
 	})
 	if wrong || len(e.Places) != int(e.Spec.Shards) {
-		return fmt.Errorf("%d places of %d shards, durability %s: %+v", len(e.Places), e.Spec.Shards, e.Spec.Durability, e.Places)
+		return fmt.Errorf("invalid assignments (%d for %d shards, durability %s): %+v", len(e.Places), e.Spec.Shards, e.Spec.Durability, e.Places)
 	}
 	return nil
 }

@@ -99,18 +99,18 @@ func fromFile(f fileStream) (*Entry, error) {
 	spec := specFromFile(f.fileName, &f.fileSettings)
 	switch {
 	case spec != spec.Normalized():
-		return nil, fmt.Errorf("stream %s: settings are left out", spec.Name)
+		return nil, fmt.Errorf("stream %s: settings are incomplete", spec.Name)
 	case len(f.Incarnation) != 32:
-		return nil, fmt.Errorf("stream %s: incarnation %q", spec.Name, f.Incarnation)
+		return nil, fmt.Errorf("stream %s: invalid incarnation %q", spec.Name, f.Incarnation)
 	case spec.Durability == Memory && len(f.Reserved) != int(f.Shards), spec.Durability != Memory && f.Reserved != nil:
-		return nil, fmt.Errorf("stream %s: %d reserved marks", spec.Name, len(f.Reserved))
+		return nil, fmt.Errorf("stream %s: unexpected number of offset reservations: %d", spec.Name, len(f.Reserved))
 	}
 	if err := errors.Join(spec.Validate(), f.Owner.Validate()); err != nil {
 		return nil, err
 	}
 	for i, end := range f.Ends {
 		if end.Shard >= f.Shards || i > 0 && end.Shard <= f.Ends[i-1].Shard {
-			return nil, fmt.Errorf("stream %s: end of shard %d", spec.Name, end.Shard)
+			return nil, fmt.Errorf("stream %s: invalid final offset entry for shard %d", spec.Name, end.Shard)
 		}
 	}
 	e := &Entry{
@@ -134,7 +134,7 @@ func strictly(data []byte, into any) error {
 		return err
 	}
 	if d.More() {
-		return errors.New("something follows the value")
+		return errors.New("trailing data after the JSON value")
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func founding(found FoundCluster, single *State, limit int) ([]Command, error) {
 	add := func(v any) error {
 		data, err := json.Marshal(v)
 		if err != nil {
-			return fmt.Errorf("catalog: found cluster: %w", err)
+			return fmt.Errorf("catalog: bootstrap cluster: %w", err)
 		}
 		if size += len(data); size > limit {
 			all = append(all, page)

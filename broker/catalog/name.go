@@ -29,7 +29,7 @@ func (n Name) Validate() error {
 
 func checkPart(what, s string) error {
 	if !partPattern.MatchString(s) {
-		return fmt.Errorf("%s %q: want 1 to %d of A-Z a-z 0-9 . _ -, not beginning with . or -", what, s, maxPart)
+		return fmt.Errorf("%s %q: must be 1 to %d characters from A-Z a-z 0-9 . _ - and must not start with . or -", what, s, maxPart)
 	}
 	return nil
 }

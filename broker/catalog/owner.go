@@ -25,7 +25,7 @@ func (o Owner) Validate() error {
 	}
 	for _, part := range []struct{ what, is string }{{"namespace", o.Namespace}, {"name", o.Name}, {"uid", o.UID}} {
 		if !ownerPattern.MatchString(part.is) {
-			return fmt.Errorf("owner: %s %.40q: want 1 to 253 letters, digits, dashes and dots", part.what, part.is)
+			return fmt.Errorf("owner: %s %.40q: must be 1 to 253 letters, digits, dashes and dots", part.what, part.is)
 		}
 	}
 	return nil
@@ -49,7 +49,7 @@ type Condition struct {
 
 // ErrConflict says that a stream is not the one that was meant: it is another owner's,
 // or another incarnation.
-var ErrConflict = errors.New("it is not the stream that was meant")
+var ErrConflict = errors.New("the stream does not match the request's precondition")
 
 // Holds is ErrConflict of a stream that is another one than is meant, and says why.
 func (c Condition) Holds(e *Entry) error {

@@ -41,7 +41,7 @@ func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err e
 	case have.Spec.Durability != Memory:
 		return 0, &InvalidError{Name: n, Err: errors.New("only memory streams reserve offsets")}
 	case shard >= have.Spec.Shards:
-		return 0, &InvalidError{Name: n, Err: fmt.Errorf("no shard %d: there are %d", shard, have.Spec.Shards)}
+		return 0, &InvalidError{Name: n, Err: fmt.Errorf("no shard %d: the stream has %d shards", shard, have.Spec.Shards)}
 	}
 	asked := c.reservationsOf(have)
 	asked.byShard[shard] = max(asked.byShard[shard], upTo)

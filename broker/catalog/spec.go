@@ -25,7 +25,7 @@ const (
 )
 
 // errQuorumAlone is what a broker outside a cluster says to a Quorum stream.
-var errQuorumAlone = fmt.Errorf("durability %s needs a cluster: start the broker as a member of one, or take %s", Quorum, Durable)
+var errQuorumAlone = fmt.Errorf("durability %s needs a cluster: start the broker as a cluster member, or use %s", Quorum, Durable)
 
 // OnFull says what happens when a subscription's lag passes its bound.
 type OnFull string
@@ -136,45 +136,45 @@ func (s StreamSpec) Validate() error {
 	if err := s.Name.Validate(); err != nil {
 		errs = append(errs, err)
 	}
-	add(s.Shards > MaxShards, "shards %d: at most %d", s.Shards, MaxShards)
-	add(!slices.Contains([]Durability{Memory, Durable, Quorum, Postgres}, s.Durability), "durability %q: want %s, %s, %s or %s", s.Durability, Memory, Durable, Quorum, Postgres)
-	add(s.Routing != wire.RoutingModulo && s.Routing != wire.RoutingJump, "routing %v is not known", s.Routing)
+	add(s.Shards > MaxShards, "shards %d: must be at most %d", s.Shards, MaxShards)
+	add(!slices.Contains([]Durability{Memory, Durable, Quorum, Postgres}, s.Durability), "durability %q: must be %s, %s, %s or %s", s.Durability, Memory, Durable, Quorum, Postgres)
+	add(s.Routing != wire.RoutingModulo && s.Routing != wire.RoutingJump, "unknown routing %v", s.Routing)
 
 	r := s.Retention
 	add(r.MaxBytes < 0, "retention of %d bytes is negative", r.MaxBytes)
-	add(r.MaxAge != 0 && r.MaxAge < time.Second, "retention of %v: at least 1s", r.MaxAge)
-	add(r.OnFull != DropOldest && r.OnFull != RejectNew, "retention onFull %q: want DropOldest or %s", r.OnFull, RejectNew)
-	add(r.OnFull == RejectNew && r.MaxBytes == 0, "retention onFull %s needs a retention in bytes: without one a stream is never full", RejectNew)
+	add(r.MaxAge != 0 && r.MaxAge < time.Second, "retention of %v: must be at least 1s", r.MaxAge)
+	add(r.OnFull != DropOldest && r.OnFull != RejectNew, "retention onFull %q: must be DropOldest or %s", r.OnFull, RejectNew)
+	add(r.OnFull == RejectNew && r.MaxBytes == 0, "retention onFull %s requires a retention size in bytes", RejectNew)
 
 	q := s.Queue
-	add(q.Entries < 0 || q.Entries > MaxQueueEntries, "queue of %d entries: 0 to %d", q.Entries, MaxQueueEntries)
+	add(q.Entries < 0 || q.Entries > MaxQueueEntries, "queue of %d entries: must be between 0 and %d", q.Entries, MaxQueueEntries)
 	add(q.Bytes < 0, "queue of %d bytes is negative", q.Bytes)
-	add(!slices.Contains([]OnFull{"", DropNew, Block, CatchUp}, q.OnFull), "onFull %q: want %s, %s or %s", q.OnFull, DropNew, Block, CatchUp)
+	add(!slices.Contains([]OnFull{"", DropNew, Block, CatchUp}, q.OnFull), "onFull %q: must be %s, %s or %s", q.OnFull, DropNew, Block, CatchUp)
 	add(s.TailBytes != 0 && (s.TailBytes < MinTailBytes || s.TailBytes > MaxTailBytes),
-		"tail of %d bytes: %d to %d", s.TailBytes, MinTailBytes, int64(MaxTailBytes))
+		"tail of %d bytes: must be between %d and %d", s.TailBytes, MinTailBytes, int64(MaxTailBytes))
 
 	f := s.Fsync
-	add(!slices.Contains([]FsyncMode{"", FsyncAlways, FsyncInterval}, f.Mode), "fsync %q: want %s or %s", f.Mode, FsyncAlways, FsyncInterval)
+	add(!slices.Contains([]FsyncMode{"", FsyncAlways, FsyncInterval}, f.Mode), "fsync %q: must be %s or %s", f.Mode, FsyncAlways, FsyncInterval)
 	add(f.Every < 0, "fsync interval %v is negative", f.Every)
-	add(f.Every != 0 && f.Mode != FsyncInterval, "fsync interval without fsync %s", FsyncInterval)
+	add(f.Every != 0 && f.Mode != FsyncInterval, "fsync interval requires fsync %s", FsyncInterval)
 
 	if s.Durability == Quorum {
-		add(f != Fsync{}, "fsync is for a log of one broker: what a %s stream has acknowledged is on disk", Quorum)
+		add(f != Fsync{}, "fsync cannot be set on a %s stream: records are always on disk before they are acknowledged", Quorum)
 	}
 	db := s.Database
 	if s.Durability == Postgres {
-		add(s.Shards > 1, "shards %d: a %s stream has one, as its appends wait for each other in the database anyway", s.Shards, Postgres)
-		add(f != Fsync{}, "fsync is for a log of one broker: a %s stream acknowledges what its database has committed", Postgres)
-		add(r.OnFull == RejectNew, "retention onFull %s is for streams that brokers keep: what programs append to a %s stream passes none", RejectNew, Postgres)
-		add(db.DSNFile == "", "a %s stream needs a file with the connection string", Postgres)
-		add(len(db.DSNFile) > maxDatabaseText || len(db.Stream) > maxDatabaseText, "a name of more than %d bytes", maxDatabaseText)
+		add(s.Shards > 1, "shards %d: a %s stream must have one shard, because the database serializes its appends", s.Shards, Postgres)
+		add(f != Fsync{}, "fsync cannot be set on a %s stream: records are acknowledged when the database commits them", Postgres)
+		add(r.OnFull == RejectNew, "retention onFull %s is not supported on a %s stream: appends made in SQL bypass the broker", RejectNew, Postgres)
+		add(db.DSNFile == "", "a %s stream requires a DSN file", Postgres)
+		add(len(db.DSNFile) > maxDatabaseText || len(db.Stream) > maxDatabaseText, "the DSN file name and the database stream name must each be at most %d bytes", maxDatabaseText)
 	} else {
-		add(db != Database{}, "a file with a connection string is for %s streams", Postgres)
+		add(db != Database{}, "a DSN file can only be set on %s streams", Postgres)
 	}
 	if s.Durability == Memory {
 		add(q.OnFull == CatchUp, "onFull %s needs a log, and a memory stream has none", CatchUp)
 		add(f != Fsync{}, "fsync needs a log, and a memory stream has none")
-		add(r.MaxAge != 0 && r.MaxBytes == 0, "a memory stream with a retention time needs a retention in bytes, too")
+		add(r.MaxAge != 0 && r.MaxBytes == 0, "a memory stream with a retention time also requires a retention size in bytes")
 	}
 	if len(errs) == 0 {
 		return nil

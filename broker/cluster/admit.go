@@ -26,11 +26,11 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 		return nil, refuse(CodeInvalid, "join: %v", err)
 	}
 	if !req.Passed && req.Broker.NodeID != from {
-		return nil, refuse(CodeInvalid, "join: %s registers as %s", from, req.Broker.NodeID)
+		return nil, refuse(CodeInvalid, "join: peer %s tried to register as %s", from, req.Broker.NodeID)
 	}
 	meta := c.meta.Load()
 	if meta == nil {
-		return nil, later(CodeNoLeader, "broker %s belongs to no cluster yet", c.cfg.Self.Node)
+		return nil, later(CodeNoLeader, "broker %s has not joined a cluster yet", c.cfg.Self.Node)
 	}
 	// Whoever else is asked to reach the broker has to know where it is before the
 	// catalog says so.
@@ -65,10 +65,10 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinAnswer, error
 	have, known := st.Broker(self.Node)
 	switch {
 	case req.Protocol != protocol:
-		return joinAnswer{}, refuse(CodeVersion, "broker %s speaks version %d with its peers, and this cluster version %d", self.Node, req.Protocol, protocol)
+		return joinAnswer{}, refuse(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocol)
 	case req.Cluster != "" && req.Cluster != st.Cluster():
-		return joinAnswer{}, refuse(CodeForeign, "the data of broker %s is of cluster %s, and this is cluster %s: correct the addresses to join, "+
-			"or give the broker an empty data directory", self, req.Cluster, st.Cluster())
+		return joinAnswer{}, refuse(CodeForeign, "the data of broker %s belongs to cluster %s, but this is cluster %s: "+
+			"correct the join addresses, or start the broker with an empty data directory", self, req.Cluster, st.Cluster())
 	case st.WasRemoved(self.Node, self.Instance), req.Cluster != "" && (!known || have.Instance != self.Instance):
 		return joinAnswer{}, removedError(st, self)
 	}
@@ -110,7 +110,8 @@ func (c *Cluster) mayReplace(ctx context.Context, have, comes catalog.Broker) er
 }
 
 func takenError(have, comes catalog.Broker) error {
-	return refuse(CodeTaken, "broker %s is running at %s with another data directory (%s): give the one at %s another node id, or stop the other first",
+	return refuse(CodeTaken, "broker %s is already running at %s with a different data directory (%s): "+
+		"change the node id of the broker at %s, or stop the running broker first",
 		have.NodeID, have.Peer, have.Instance, comes.Peer)
 }
 
@@ -129,7 +130,7 @@ func (c *Cluster) metadataReady(ctx context.Context) error {
 		return nil
 	}
 	if err := meta.Ready(ctx); err != nil {
-		return later(CodeNoLeader, "broker %s is about to lead the metadata group: %v", c.cfg.Self.Node, err)
+		return later(CodeNoLeader, "broker %s is not ready to lead the metadata group yet: %v", c.cfg.Self.Node, err)
 	}
 	c.readyTerm.Store(st.Term)
 	return nil
@@ -164,7 +165,7 @@ func describeMinority(st *catalog.State, self string, words map[string]word) str
 	}
 	need := voters/2 + 1
 	if there := voters - len(missing); there < need {
-		return fmt.Sprintf("the metadata group has no majority as seen from broker %s: %d of its %d voters are there and %d are needed, missing: %s",
+		return fmt.Sprintf("the metadata group has no majority as seen from broker %s: %d of %d voters are reachable and %d are required, missing: %s",
 			self, there, voters, need, strings.Join(missing, ", "))
 	}
 	return "the metadata group is electing a leader"

@@ -264,7 +264,7 @@ func TestMinorityRefuses(t *testing.T) {
 	if !errors.As(err, &e) || !e.Retryable() {
 		t.Errorf("got %v", err)
 	}
-	if s := all[0].cluster.Status(t.Context()); !strings.Contains(s.Problem, "1 of its 3 voters") {
+	if s := all[0].cluster.Status(t.Context()); !strings.Contains(s.Problem, "1 of 3 voters") {
 		t.Errorf("the status says %q", s.Problem)
 	}
 	w.net.HealAll()

@@ -83,14 +83,12 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	var p page
 	switch err := json.Unmarshal(data, &p); {
 	case err != nil:
-		return nil, refuse(CodeDamaged, "%s is damaged (%v): restore it from a copy, or remove this broker's whole data directory "+
-			"to have it join as a new one", b.path, err)
+		return nil, refuse(CodeDamaged, "%s is corrupt (%v): restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path, err)
 	case p.Version > bookVersion:
-		return nil, refuse(CodeVersion, "%s has format version %d, and this release reads up to %d: start a release that reads it",
+		return nil, refuse(CodeVersion, "%s has format version %d, but this release supports up to %d: upgrade the broker",
 			b.path, p.Version, bookVersion)
 	case p.Cluster == "" || p.Node == "" || p.Instance == "":
-		return nil, refuse(CodeDamaged, "%s names no cluster: restore it from a copy, or remove this broker's whole data directory "+
-			"to have it join as a new one", b.path)
+		return nil, refuse(CodeDamaged, "%s has no cluster id: restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path)
 	}
 	b.page = p
 	return b, nil

@@ -23,7 +23,7 @@ func (c *Cluster) answerCalls() {
 	} {
 		c.cfg.Peer.HandleCall(method, func(ctx context.Context, from string, body json.RawMessage) (any, error) {
 			if err := c.Err(); err != nil {
-				return nil, outgoing(later(CodeClosed, "broker %s is not part of the cluster any more: %v", c.cfg.Self.Node, err))
+				return nil, outgoing(later(CodeClosed, "broker %s is no longer a cluster member: %v", c.cfg.Self.Node, err))
 			}
 			answer, err := h(ctx, from, body)
 			if err != nil {
@@ -89,14 +89,14 @@ func (c *Cluster) handOverTo(ctx context.Context, group uint32, to, asks string)
 		}
 	}
 	if target == (quorum.Server{}) {
-		return refuse(CodeRefused, "broker %s is no voter of group %d", to, group)
+		return refuse(CodeRefused, "broker %s is not a voter of group %d", to, group)
 	}
 	if ok, lag := g.CaughtUp(target); !ok {
-		return later(CodeBusy, "broker %s has not caught up with group %d: %d entries to go", to, group, lag)
+		return later(CodeBusy, "broker %s has not caught up with group %d: %d entries remaining", to, group, lag)
 	}
-	c.cfg.Log.Info("handing over the leadership", "group", group, "to", to, "asked", asks)
+	c.cfg.Log.Info("transferring leadership", "group", group, "to", to, "asked", asks)
 	if err := g.Transfer(ctx, target); err != nil {
-		return later(CodeBusy, "hand group %d over to %s: %v", group, to, err)
+		return later(CodeBusy, "transfer leadership of group %d to %s: %v", group, to, err)
 	}
 	return nil
 }
@@ -106,12 +106,12 @@ func (c *Cluster) handOverTo(ctx context.Context, group uint32, to, asks string)
 func (c *Cluster) onGone(_ context.Context, _ string, body json.RawMessage) (any, error) {
 	var req goneNotice
 	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, refuse(CodeInvalid, "gone: %v", err)
+		return nil, refuse(CodeInvalid, "decode removal notice: %v", err)
 	}
 	if req.Instance != c.cfg.Self.Instance || req.Cluster != c.cfg.Book.Cluster() {
-		return nil, refuse(CodeInvalid, "that is not this broker")
+		return nil, refuse(CodeInvalid, "the removal notice is for a different broker")
 	}
-	c.fail(refuse(CodeRemoved, "broker %s was removed from cluster %s: to have it join again, start it with an empty data directory",
+	c.fail(refuse(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
 		c.cfg.Self, req.Cluster))
 	return struct{}{}, nil
 }
@@ -126,7 +126,7 @@ func (c *Cluster) call(ctx context.Context, node, method string, req, answer any
 		return err
 	}
 	if maybeDone(err) {
-		return later(CodeOutcomeUnknown, "broker %s has not answered: %v", node, err)
+		return later(CodeOutcomeUnknown, "broker %s did not respond: %v", node, err)
 	}
 	return later(CodeNoLeader, "broker %s cannot be reached: %v", node, err)
 }

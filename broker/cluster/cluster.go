@@ -52,11 +52,11 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	cfg.setDefaults()
 	if owner := cfg.Book.owner(); cfg.Book.Cluster() != "" && owner != cfg.Self {
-		return nil, refuse(CodeForeign, "the data directory is that of broker %s, and this is %s: a broker keeps its node id", owner, cfg.Self)
+		return nil, refuse(CodeForeign, "the data directory belongs to broker %s, but the node id is %s: the node id cannot be changed", owner, cfg.Self)
 	}
 	if cfg.Import != nil && cfg.Import.Streams() > 0 && cfg.Book.Cluster() == "" && !cfg.Found {
-		return nil, refuse(CodeForeign, "this broker has %d streams of its own and cannot join a cluster with them: "+
-			"found the cluster with this broker and have the others join it, or start with an empty data directory", cfg.Import.Streams())
+		return nil, refuse(CodeForeign, "this broker has %d standalone streams and cannot join an existing cluster: "+
+			"bootstrap the cluster from this broker, or start with an empty data directory", cfg.Import.Streams())
 	}
 	since, err := cfg.Book.begin(cfg.Now().UnixNano())
 	if err != nil {
@@ -101,7 +101,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.replicas.start()
 	c.steward.start()
 	c.moves.start()
-	c.cfg.Log.Info("the cluster is known", "cluster", c.State().Cluster(), "broker", c.cfg.Self.String(), "brokers", len(c.State().Brokers()))
+	c.cfg.Log.Info("joined the cluster", "cluster", c.State().Cluster(), "broker", c.cfg.Self.String(), "brokers", len(c.State().Brokers()))
 	return nil
 }
 
@@ -152,7 +152,7 @@ func (c *Cluster) Err() error {
 // fail ends this broker's part in the cluster. Whoever owns it sees Done and
 // closes it. It waits for nobody: what runs here may call it.
 func (c *Cluster) fail(err error) {
-	c.cfg.Log.Error("this broker is not part of the cluster any more", "broker", c.cfg.Self.String(), "error", err)
+	c.cfg.Log.Error("this broker is no longer a cluster member", "broker", c.cfg.Self.String(), "error", err)
 	c.finish(err)
 }
 
@@ -197,9 +197,8 @@ func (c *Cluster) catalogChanged(st *catalog.State) {
 
 func removedError(st *catalog.State, self quorum.Server) error {
 	if b, ok := st.Broker(self.Node); ok && b.Instance != self.Instance {
-		return refuse(CodeRemoved, "broker %s has another data directory in cluster %s now (%s); this one (%s) is of no use any more: "+
-			"remove it to have this broker join anew", self.Node, st.Cluster(), b.Instance, self.Instance)
+		return refuse(CodeRemoved, "broker %s is now registered in cluster %s with a different data directory (%s): delete this obsolete directory (%s) to rejoin", self.Node, st.Cluster(), b.Instance, self.Instance)
 	}
-	return refuse(CodeRemoved, "broker %s was removed from cluster %s: to have it join again, start it with an empty data directory",
+	return refuse(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
 		self, st.Cluster())
 }

@@ -114,10 +114,10 @@ func (c *Config) Validate() error {
 	if err := c.Settings.Validate(); err != nil {
 		errs = append(errs, fmt.Errorf("cluster: settings: %w", err))
 	}
-	add(c.Book == nil || c.Peer == nil || c.Node == nil || c.NewMachine == nil, "want a book, a peer transport, a node and machines")
-	add(!c.Found && len(c.Join) == 0 && c.Book != nil && c.Book.Cluster() == "", "this broker belongs to no cluster: want it to found one, or whom to join")
+	add(c.Book == nil || c.Peer == nil || c.Node == nil || c.NewMachine == nil, "Book, Peer, Node and NewMachine are required")
+	add(!c.Found && len(c.Join) == 0 && c.Book != nil && c.Book.Cluster() == "", "this broker belongs to no cluster: set found to bootstrap a cluster, or join to join one")
 	t := c.Timings
-	add(min(t.Exchange, t.Retry, t.Call, t.Change, t.Propose, t.Settle) < 0, "a time is negative")
+	add(min(t.Exchange, t.Retry, t.Call, t.Change, t.Propose, t.Settle) < 0, "allow_ttl, deny_ttl and timeout must not be negative")
 	return errors.Join(errs...)
 }
 

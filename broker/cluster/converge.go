@@ -74,12 +74,12 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 	defer cancel()
 	if err := c.act(step, r, st.Term, &v, s); err != nil {
 		if ctx.Err() == nil {
-			c.cfg.Log.Warn("a change of members has to wait", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "error", err)
+			c.cfg.Log.Warn("membership change postponed", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "error", err)
 		}
 		return jittered(c.cfg.Timings.Retry)
 	}
 	if s.kind != stepReport {
-		c.cfg.Log.Info("changed members", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "why", s.why)
+		c.cfg.Log.Info("changed group membership", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "why", s.why)
 	}
 	return 0
 }

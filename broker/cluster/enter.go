@@ -51,8 +51,8 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 		return err
 	}
 	if last := c.meta.Load().State().Last; last == 0 && c.cfg.Book.settled() {
-		return refuse(CodeDamaged, "this broker was in cluster %s, and its part of the metadata group is gone: "+
-			"restore the data directory from a copy, or remove all of it to have the broker join as a new one", c.cfg.Book.Cluster())
+		return refuse(CodeDamaged, "this broker was in cluster %s, but its metadata group state is missing: "+
+			"restore the data directory from a backup, or delete the whole directory to rejoin as a new instance", c.cfg.Book.Cluster())
 	}
 	index, err := c.register(ctx)
 	if err != nil {
@@ -98,7 +98,7 @@ func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
 // metadataLed is told when this broker begins or ceases to lead the metadata
 // group.
 func (c *Cluster) metadataLed(l quorum.Leadership) {
-	c.cfg.Log.Info("leadership of the metadata group", "leading", l.Leading, "term", l.Term)
+	c.cfg.Log.Info("metadata group leadership changed", "leading", l.Leading, "term", l.Term)
 	c.led(catalog.MetadataGroup)
 	c.steward.wake.now()
 }
@@ -118,10 +118,10 @@ func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
 				waiting = append(waiting, fmt.Sprintf("%s: %v", addr, err))
 				continue
 			case a.Cluster != "":
-				c.cfg.Log.Info("there is a cluster", "cluster", a.Cluster, "broker", a.Node)
+				c.cfg.Log.Info("discovered an existing cluster", "cluster", a.Cluster, "broker", a.Node)
 				return true, nil
 			case a.Founds && a.Node != c.cfg.Self.Node && a.Node < c.cfg.Self.Node:
-				waiting = append(waiting, fmt.Sprintf("%s: broker %s is to found the cluster, too, and comes first", addr, a.Node))
+				waiting = append(waiting, fmt.Sprintf("%s: broker %s is also configured to bootstrap the cluster and takes precedence", addr, a.Node))
 			}
 		}
 		if len(waiting) == 0 {
@@ -129,10 +129,10 @@ func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
 		}
 		if time.Since(said) > sayAfter {
 			said = time.Now()
-			c.cfg.Log.Info("asking whether there is a cluster already", "waiting", strings.Join(waiting, "; "))
+			c.cfg.Log.Info("checking for an existing cluster", "waiting", strings.Join(waiting, "; "))
 		}
 		if err := c.pause(ctx); err != nil {
-			return false, fmt.Errorf("found cluster: not everybody has said that there is none: %s: %w", strings.Join(waiting, "; "), err)
+			return false, fmt.Errorf("bootstrap cluster: not all peers have confirmed that no cluster exists: %s: %w", strings.Join(waiting, "; "), err)
 		}
 	}
 }
@@ -185,10 +185,10 @@ func (c *Cluster) found(ctx context.Context, cluster string) error {
 			err = r.Err
 		}
 		if err != nil {
-			return fmt.Errorf("found cluster %s: %w", cluster, err)
+			return fmt.Errorf("bootstrap cluster %s: %w", cluster, err)
 		}
 	}
-	c.cfg.Log.Info("founded a cluster", "cluster", cluster, "broker", c.cfg.Self.String())
+	c.cfg.Log.Info("bootstrapped a cluster", "cluster", cluster, "broker", c.cfg.Self.String())
 	return c.cfg.Book.settle()
 }
 
@@ -214,7 +214,7 @@ func (c *Cluster) followCatalog() {
 		changed := c.Changed()
 		if st := c.State(); st.Cluster() != "" {
 			if err := c.cfg.Book.record(positions(st)); err != nil {
-				c.cfg.Log.Error("what this broker remembers of the others could not be written down", "error", err)
+				c.cfg.Log.Error("failed to save peer addresses", "error", err)
 			}
 			c.around.follow()
 			c.learnLeaders()

@@ -16,7 +16,7 @@ func (c *Cluster) Lacks() []string {
 	st := c.State()
 	b, ok := st.Broker(c.cfg.Self.Node)
 	if !ok || !c.known.Load() {
-		return []string{"the catalog is not known yet"}
+		return []string{"the catalog is not loaded yet"}
 	}
 	words := c.around.words()
 	words[c.cfg.Self.Node] = word{report: c.report(), at: time.Now()}

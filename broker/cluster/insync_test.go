@@ -52,7 +52,7 @@ func TestLacks(t *testing.T) {
 	if err := all[0].open(); err != nil {
 		t.Fatal(err)
 	}
-	if lacks := all[0].cluster.Lacks(); len(lacks) != 1 || !strings.Contains(lacks[0], "not known yet") {
+	if lacks := all[0].cluster.Lacks(); len(lacks) != 1 || !strings.Contains(lacks[0], "not loaded yet") {
 		t.Errorf("before it has started it lacks %q", lacks)
 	}
 }

@@ -42,14 +42,14 @@ func (l *lateness) reasons() (out []string) {
 		out = append(out, fmt.Sprintf("%s: %s", replicasText(l.of[state]), state))
 	}
 	if len(l.leaderless) > 0 {
-		out = append(out, "nobody is known to lead "+groupsText(l.leaderless))
+		out = append(out, "no known leader for "+groupsText(l.leaderless))
 	}
 	if len(l.behind) > 0 {
 		verb := "are"
 		if len(l.behind) == 1 {
 			verb = "is"
 		}
-		out = append(out, fmt.Sprintf("%s %s behind: %d entries to go", replicasText(l.behind), verb, l.lag))
+		out = append(out, fmt.Sprintf("%s %s behind by %d entries", replicasText(l.behind), verb, l.lag))
 	}
 	return out
 }

@@ -96,7 +96,7 @@ func (m *machine) take(data []byte) error {
 		return fmt.Errorf("cluster: read manifest of the catalog: %w", err)
 	}
 	if from.Version > entryVersion {
-		return refuse(CodeVersion, "the catalog's manifest has format version %d, and this release reads up to %d: start a release that reads it",
+		return refuse(CodeVersion, "the catalog's manifest has format version %d, but this release supports up to %d: upgrade the broker",
 			from.Version, entryVersion)
 	}
 	st, err := catalog.DecodeState("the catalog's manifest", from.State)
@@ -140,7 +140,7 @@ func (m *machine) Apply(index, _ uint64, data []byte) any {
 }
 
 func (m *machine) lose(index uint64, err error) applied {
-	m.broken = refuse(CodeVersion, "the catalog has an entry (%d) that this release cannot read (%v): start the release that the other brokers have", index, err)
+	m.broken = refuse(CodeVersion, "this release cannot read catalog entry %d (%v): upgrade to the release that the other brokers run", index, err)
 	m.lost(m.broken)
 	return applied{index: index, result: catalog.Result{Err: m.broken}}
 }
@@ -208,7 +208,7 @@ func (m *machine) Snapshot() (quorum.Snapshot, error) {
 // Restore takes the snapshot of another broker: the manifest has all of it.
 func (m *machine) Restore(_ uint64, data []byte, _ quorum.Server) error {
 	if data == nil {
-		return errors.New("cluster: an empty manifest of the catalog")
+		return errors.New("cluster: the catalog manifest is empty")
 	}
 	return m.take(data)
 }

@@ -61,7 +61,7 @@ func (m *moves) run(ctx context.Context) {
 			}
 			if err := m.bring(ctx, move); err != nil && ctx.Err() == nil {
 				failures++
-				m.c.cfg.Log.Warn("a shard could not be moved here; trying again", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard,
+				m.c.cfg.Log.Warn("failed to migrate a shard to this broker; retrying", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard,
 					"from", move.From, "error", err)
 			}
 		}
@@ -102,7 +102,7 @@ func (m *moves) bring(ctx context.Context, move ShardMove) error {
 	c := m.c
 	key := shardKey{move.Entry.Incarnation, move.Shard}
 	began := time.Now()
-	c.cfg.Log.Info("moving a shard here", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "from", move.From)
+	c.cfg.Log.Info("migrating a shard to this broker", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "from", move.From)
 	err := c.cfg.MoveShard(ctx, move)
 	if err == nil {
 		err = c.settled(ctx, catalog.FinishMove{MoveShard: catalog.MoveShard{
@@ -116,7 +116,7 @@ func (m *moves) bring(ctx context.Context, move ShardMove) error {
 		return fmt.Errorf("cluster: move shard: %w", err)
 	}
 	delete(m.failed, key)
-	c.cfg.Log.Info("moved a shard here", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "took", time.Since(began))
+	c.cfg.Log.Info("migrated a shard to this broker", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "took", time.Since(began))
 	return nil
 }
 

@@ -137,7 +137,7 @@ func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessag
 		return nil, refuse(CodeInvalid, "exchange: %v", err)
 	}
 	if r.Node != from {
-		return nil, refuse(CodeInvalid, "exchange: %s reports as %s", from, r.Node)
+		return nil, refuse(CodeInvalid, "exchange: peer %s sent a status report as %s", from, r.Node)
 	}
 	if st := c.State(); st.WasRemoved(r.Node, r.Instance) {
 		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // B76: it may not know
@@ -169,7 +169,7 @@ func (n *neighbours) hear(r *report) {
 	n.follow()
 	c.learnLeaders()
 	if before.at.IsZero() || before.failed != "" || before.report.Instance != r.Instance {
-		c.cfg.Log.Info("heard from a broker", "broker", r.Node, "instance", r.Instance, "address", r.Peer)
+		c.cfg.Log.Info("peer broker is reachable", "broker", r.Node, "instance", r.Instance, "address", r.Peer)
 		c.replicas.look()
 		c.steward.wake.now()
 	}
@@ -183,7 +183,7 @@ func (n *neighbours) miss(node string, err error) {
 	n.heard[node] = w
 	n.mu.Unlock()
 	if first {
-		n.c.cfg.Log.Warn("a broker does not answer", "broker", node, "error", err)
+		n.c.cfg.Log.Warn("peer broker is unreachable", "broker", node, "error", err)
 		n.c.steward.wake.now()
 	}
 }

@@ -24,7 +24,7 @@ func (c *Cluster) SetDraining(ctx context.Context, node string, draining bool) e
 		return noBroker(node)
 	}
 	if draining && !slices.ContainsFunc(st.Brokers(), func(b catalog.Broker) bool { return b.NodeID != node && !b.Draining }) {
-		return refuse(CodeRefused, "broker %s cannot be drained: there is no other broker that is not being drained, so that nobody could take what it has", node)
+		return refuse(CodeRefused, "broker %s cannot be drained: there is no other non-draining broker to receive its replicas and shards", node)
 	}
 	return told(c.Propose(ctx, catalog.SetDraining{Node: node, Draining: draining}))
 }
@@ -36,7 +36,7 @@ func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 		return refuse(CodeInvalid, "%v", err)
 	}
 	if s.Replicas != 0 && s.Replicas%2 == 0 {
-		return refuse(CodeInvalid, "%d replicas: an even number survives no more than one less", s.Replicas)
+		return refuse(CodeInvalid, "%d replicas: must be odd, because an even count tolerates no additional failures", s.Replicas)
 	}
 	return told(c.Propose(ctx, catalog.SetSettings{Settings: s}))
 }
@@ -72,13 +72,13 @@ func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) e
 		fit := c.fitToLead()
 		i := slices.IndexFunc(g.Target, func(node string) bool { return fit(group, node) })
 		if i < 0 {
-			return later(CodeBusy, "no broker is fit to lead group %d now", group)
+			return later(CodeBusy, "no broker is currently eligible to lead group %d", group)
 		}
 		to = g.Target[i]
 	}
 	switch {
 	case !known:
-		return later(CodeNoLeader, "group %d has no leader now", group)
+		return later(CodeNoLeader, "group %d has no leader", group)
 	case from == to:
 		return nil
 	}
@@ -98,7 +98,7 @@ func (c *Cluster) operate(ctx context.Context, op operation) error {
 func (c *Cluster) onOperate(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var op operation
 	if err := json.Unmarshal(body, &op); err != nil {
-		return nil, refuse(CodeInvalid, "operate: %v", err)
+		return nil, refuse(CodeInvalid, "decode cluster operation: %v", err)
 	}
 	return struct{}{}, c.operateHere(ctx, op)
 }
@@ -117,7 +117,7 @@ func (c *Cluster) operateHere(ctx context.Context, op operation) error {
 		c.steward.wake.now()
 		return nil
 	}
-	return refuse(CodeVersion, "broker %s does not know how to %q: it runs another release", c.cfg.Self.Node, op.Name)
+	return refuse(CodeVersion, "broker %s does not support operation %q: it runs a different release", c.cfg.Self.Node, op.Name)
 }
 
 func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) error {
@@ -141,7 +141,7 @@ func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) err
 	call, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	if err := c.cfg.Peer.CallAddr(call, b.Peer, methodGone, goneNotice{Cluster: st.Cluster(), Instance: b.Instance}, nil); err != nil {
-		c.cfg.Log.Info("the broker that was removed does not answer", "broker", node, "error", err)
+		c.cfg.Log.Info("failed to notify the removed broker", "broker", node, "error", err)
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (c *Cluster) mayLose(s quorum.Server) error {
 		return nil
 	}
 	if alive, need := aliveWithout(v, s); alive < need {
-		return refuse(CodeRefused, "without broker %s the metadata group would have no majority: %d of %d needed voters are there", s.Node, alive, need)
+		return refuse(CodeRefused, "without broker %s the metadata group would have no majority: %d of %d required voters are reachable", s.Node, alive, need)
 	}
 	return nil
 }
@@ -173,13 +173,13 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	b, ok := st.Broker(op.To)
 	switch {
 	case op.From == op.To:
-		return refuse(CodeInvalid, "from and to are the same broker")
+		return refuse(CodeInvalid, "source and destination are the same broker")
 	case !ok:
 		return noBroker(op.To)
 	case b.Draining:
-		return refuse(CodeRefused, "broker %s is being drained and takes nothing", op.To)
+		return refuse(CodeRefused, "broker %s is being drained and cannot receive replicas", op.To)
 	case !c.around.up(serverOf(b)):
-		return later(CodeBusy, "broker %s does not answer", op.To)
+		return later(CodeBusy, "broker %s is unreachable", op.To)
 	case slices.Contains(g.Target, op.To) && !slices.Contains(g.Target, op.From):
 		return nil // moved before
 	case slices.Contains(g.Target, op.To):
@@ -190,7 +190,7 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	}
 	targets, ok := targetsOfMove(placement.View{State: st, Down: c.down(st)}, &g, op.From, op.To)
 	if !ok {
-		return refuse(CodeRefused, "group %d would not stay on broker %s: the brokers would not hold about as much as each other, or zones would not be spread over",
+		return refuse(CodeRefused, "group %d would not stay on broker %s: the move would unbalance replicas across brokers or zones",
 			op.Group, op.To)
 	}
 	return told(c.Propose(ctx, catalog.SetTargets{Targets: targets}))
@@ -263,7 +263,7 @@ func holdsText(h *catalog.HoldsError) string {
 		what = append(what, fmt.Sprintf("replicas of groups %v", h.Groups))
 	}
 	if h.Shards > 0 {
-		what = append(what, fmt.Sprintf("%d shards that only it has", h.Shards))
+		what = append(what, fmt.Sprintf("%d unreplicated shards", h.Shards))
 	}
-	return fmt.Sprintf("broker %s still holds %s: drain it, and remove it when it holds nothing", h.Node, strings.Join(what, " and "))
+	return fmt.Sprintf("broker %s still holds %s: drain it before removing it", h.Node, strings.Join(what, " and "))
 }

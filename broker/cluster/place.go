@@ -40,7 +40,7 @@ func (s *steward) place(ctx context.Context) (more bool, err error) {
 	}
 	if len(targets) > 0 {
 		for _, t := range targets {
-			c.cfg.Log.Info("placing a group", "group", t.ID, "brokers", t.Nodes)
+			c.cfg.Log.Info("assigning group replicas", "group", t.ID, "brokers", t.Nodes)
 		}
 		if err := c.settled(ctx, catalog.SetTargets{Targets: targets}); err != nil {
 			return true, fmt.Errorf("set targets: %w", err)
@@ -99,7 +99,7 @@ func (c *Cluster) settled(ctx context.Context, cmd catalog.Command) error {
 	}
 	for _, passing := range []error{catalog.ErrStale, catalog.ErrPlacement, catalog.ErrDeleting, catalog.ErrNotFound, catalog.ErrImporting} {
 		if errors.Is(r.Err, passing) {
-			c.cfg.Log.Debug("decided too late", "error", r.Err)
+			c.cfg.Log.Debug("discarded a stale placement decision", "error", r.Err)
 			return nil
 		}
 	}

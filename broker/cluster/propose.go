@@ -76,7 +76,7 @@ func allKnow(st *catalog.State, words map[string]word, self string, version int)
 		if b.NodeID == self || !heard || w.at.IsZero() || w.report.Instance != b.Instance || max(1, w.report.Commands) >= version {
 			continue
 		}
-		return later(CodeBusy, "broker %s runs an earlier release, which does not know what was asked for: upgrade all brokers first", b.NodeID)
+		return later(CodeBusy, "broker %s runs an earlier release that does not support this change: upgrade all brokers first", b.NodeID)
 	}
 	return nil
 }
@@ -92,14 +92,14 @@ func (c *Cluster) await(ctx context.Context, index uint64, outcome <-chan applie
 		}
 		if at >= index {
 			// A snapshot brought it: what came of it is not in there.
-			return catalog.Result{}, later(CodeOutcomeUnknown, "the change was made or refused, and this broker learnt of it too late to say which")
+			return catalog.Result{}, later(CodeOutcomeUnknown, "the result of the change is unknown: this broker caught up from a snapshot, which does not record it")
 		}
 		select {
 		case done := <-outcome:
 			return done.result, nil
 		case <-more:
 		case <-ctx.Done():
-			return catalog.Result{}, later(CodeOutcomeUnknown, "the change was decided on, and this broker has not heard the outcome in time")
+			return catalog.Result{}, later(CodeOutcomeUnknown, "the change was committed, but this broker timed out waiting for its result")
 		case <-c.ended:
 			return catalog.Result{}, c.Err()
 		}
@@ -118,7 +118,7 @@ func (c *Cluster) append(ctx context.Context, data []byte) (uint64, error) {
 	case st.LeaderKnown:
 		return c.appendAt(ctx, st.Leader.Node, data)
 	}
-	return 0, later(CodeNoLeader, "there is no leader of the metadata group")
+	return 0, later(CodeNoLeader, "the metadata group has no leader")
 }
 
 // appendAt has another broker append an entry. One that does not answer is given up
@@ -150,15 +150,15 @@ func (c *Cluster) appendHere(ctx context.Context, meta *quorum.Group, data []byt
 	v, err := meta.Propose(data).Wait(ctx)
 	switch {
 	case errors.Is(err, quorum.ErrNotLeader):
-		return 0, later(CodeNoLeader, "this broker does not lead the metadata group any more")
+		return 0, later(CodeNoLeader, "this broker no longer leads the metadata group")
 	case err != nil && over(ctx, err), errors.Is(err, quorum.ErrOutcomeUnknown):
-		return 0, later(CodeOutcomeUnknown, "a majority has not confirmed the change in time: %v", err)
+		return 0, later(CodeOutcomeUnknown, "timed out waiting for a majority to commit the change: %v", err)
 	case err != nil:
-		return 0, later(CodeNoLeader, "the metadata leader %s takes no changes: %v", c.cfg.Self.Node, err)
+		return 0, later(CodeNoLeader, "the metadata leader %s is not accepting changes: %v", c.cfg.Self.Node, err)
 	}
 	done, ok := v.(applied)
 	if !ok {
-		return 0, later(CodeOutcomeUnknown, "the change has no outcome")
+		return 0, later(CodeOutcomeUnknown, "the state machine returned no result for the change")
 	}
 	c.committed.now()
 	return done.index, nil
@@ -175,7 +175,7 @@ func (c *Cluster) onPropose(ctx context.Context, _ string, body json.RawMessage)
 		_, _, err = catalog.DecodeCommand(e.Command)
 	}
 	if err != nil {
-		return nil, refuse(CodeVersion, "%s cannot read the change (%v): it runs another release", c.cfg.Self.Node, err)
+		return nil, refuse(CodeVersion, "%s cannot decode the change (%v): it runs a different release", c.cfg.Self.Node, err)
 	}
 	meta := c.meta.Load()
 	if meta == nil {
@@ -200,7 +200,7 @@ func (c *Cluster) gaveUp(offered bool, why error) error {
 		reason = why.Error()
 	}
 	if offered {
-		return later(CodeOutcomeUnknown, "the change may have been made: %s", reason)
+		return later(CodeOutcomeUnknown, "the change may have been applied: %s", reason)
 	}
 	return later(CodeNoLeader, "the catalog cannot be changed now: %s", reason)
 }

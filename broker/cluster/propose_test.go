@@ -140,7 +140,7 @@ func TestConfigIsChecked(t *testing.T) {
 	if err == nil {
 		t.Fatal("an empty configuration is fine")
 	}
-	for _, part := range []string{"node id", "want a book", "negative"} {
+	for _, part := range []string{"node id", "Book, Peer, Node and NewMachine are required", "negative"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("%q is missing in %v", part, err)
 		}

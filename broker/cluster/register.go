@@ -27,10 +27,10 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 		}
 		if time.Since(said) > sayAfter {
 			said = time.Now()
-			c.cfg.Log.Info("nobody lets this broker in yet", "tried", strings.Join(troubles, "; "))
+			c.cfg.Log.Info("failed to join the cluster; retrying", "tried", strings.Join(troubles, "; "))
 		}
 		if err := c.pause(ctx); err != nil {
-			return 0, fmt.Errorf("nobody lets this broker in: %s: %w", strings.Join(troubles, "; "), err)
+			return 0, fmt.Errorf("no broker accepted the join request: %s: %w", strings.Join(troubles, "; "), err)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, troubles []st
 		return err
 	}
 	var foreign error
-	err = later(CodeNoLeader, "there is nobody to ask")
+	err = later(CodeNoLeader, "no peer address is known")
 	if meta := c.meta.Load(); meta != nil && meta.State().Leading {
 		if err = try("this broker", func(ctx context.Context, a *joinAnswer) (err error) {
 			*a, err = c.admit(ctx, req)
@@ -118,16 +118,16 @@ func foreignSeed(addr string, err error) error {
 	if !ok || refused.Reason != peer.RefusedCluster {
 		return err
 	}
-	return refuse(CodeForeign, "the broker at %s belongs to cluster %s, and the data of this one to another: "+
-		"correct the addresses to join, or give this broker an empty data directory", addr, refused.Cluster)
+	return refuse(CodeForeign, "the broker at %s belongs to cluster %s, but this broker's data belongs to a different cluster: "+
+		"correct the join addresses, or start with an empty data directory", addr, refused.Cluster)
 }
 
 // admitted takes the answer of whoever let this broker in.
 func (c *Cluster) admitted(a joinAnswer) (uint64, error) {
 	book := c.cfg.Book
 	if have := book.Cluster(); have != "" && have != a.Cluster {
-		return 0, refuse(CodeForeign, "the data of this broker is of cluster %s, and the brokers that it is to join belong to %s: "+
-			"correct the addresses to join, or give this broker an empty data directory", have, a.Cluster)
+		return 0, refuse(CodeForeign, "this broker's data belongs to cluster %s, but the brokers at the join addresses belong to %s: "+
+			"correct the join addresses, or start with an empty data directory", have, a.Cluster)
 	}
 	if book.Cluster() == "" {
 		if err := book.enter(a.Cluster, c.cfg.Self, false); err != nil {

@@ -146,7 +146,7 @@ func (r *replicas) follow(ctx context.Context) {
 		changed := r.c.Changed()
 		err := r.match(ctx)
 		if err != nil && ctx.Err() == nil {
-			r.c.cfg.Log.Error("replicas are not as the catalog has them; trying again", "error", err)
+			r.c.cfg.Log.Error("failed to reconcile replicas with the catalog; retrying", "error", err)
 		}
 		var retry <-chan time.Time
 		if failures++; err == nil {
@@ -199,7 +199,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	c := r.c
 	m, onLeader, err := c.cfg.NewMachine(g.ID)
 	if err != nil {
-		return fmt.Errorf("cluster: make machine of group %d: %w", g.ID, err)
+		return fmt.Errorf("cluster: create state machine of group %d: %w", g.ID, err)
 	}
 	cfg := quorum.GroupConfig{Machine: m, OnLeader: func(l quorum.Leadership) {
 		if onLeader != nil {
@@ -214,7 +214,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	if err != nil {
 		if damaged, ok := errors.AsType[*quorum.DamagedError](err); ok {
 			// B79: it will not mend by itself, and a broker that is half there misleads everybody.
-			c.fail(refuse(CodeDamaged, "%v: to have this broker rebuilt from the others, start it with an empty data directory", damaged))
+			c.fail(refuse(CodeDamaged, "%v: to rebuild this broker from the other replicas, start it with an empty data directory", damaged))
 		}
 		if c.cfg.Stopped != nil {
 			err = errors.Join(err, c.cfg.Stopped(ctx, g.ID, false))
@@ -243,7 +243,7 @@ func (r *replicas) drop(ctx context.Context, id uint32, have *replica) error {
 	sync, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()
 	if err := c.Sync(sync); err != nil {
-		return fmt.Errorf("cluster: group %d is not placed here, and whether that is so is not certain: %w", id, err)
+		return fmt.Errorf("cluster: sync catalog before removing the replica of group %d: %w", id, err)
 	}
 	if g, ok := c.State().Group(id); ok && holdsGroup(&g, c.cfg.Self) {
 		return nil // it is to stay after all; the next look opens it

@@ -43,7 +43,7 @@ func (c *Cluster) report() report {
 // are stuck for one reason say the same.
 func stuckText(err error) string {
 	if e, ok := errors.AsType[*quorum.StuckError](err); ok && e.Err != nil {
-		return fmt.Sprintf("its %s fails: %v", e.What, e.Err)
+		return fmt.Sprintf("%s failure: %v", e.What, e.Err)
 	}
 	return err.Error()
 }

@@ -29,7 +29,7 @@ func (c *Cluster) Spread(ctx context.Context) {
 		if b.NodeID != c.cfg.Self.Node {
 			asked.Go(func() {
 				if err := c.cfg.Peer.Call(ctx, b.NodeID, methodSync, syncRequest{Index: index}, nil); err != nil {
-					c.cfg.Log.Debug("a broker has not said that it has the newest catalog", "broker", b.NodeID, "error", err)
+					c.cfg.Log.Debug("a broker has not confirmed the latest catalog change", "broker", b.NodeID, "error", err)
 				}
 			})
 		}
@@ -62,7 +62,7 @@ func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 		select {
 		case <-more:
 		case <-ctx.Done():
-			return later(CodeNoLeader, "the catalog here is behind: %v", ctx.Err())
+			return later(CodeNoLeader, "this broker's catalog is out of date: %v", ctx.Err())
 		case <-c.ended:
 			return c.Err()
 		}

@@ -26,7 +26,7 @@ func statusOf(st *catalog.State, words map[string]word, leader func(uint32) (str
 			bs.Facts = w.report.Facts
 		}
 		if !bs.Up && bs.Trouble == "" {
-			bs.Trouble = "nothing was heard of it yet"
+			bs.Trouble = "no status report received yet"
 		}
 		s.Brokers = append(s.Brokers, bs)
 	}
@@ -93,7 +93,7 @@ func ownWord(words map[string]word, m catalog.Member, group uint32) *groupReport
 func judge(b *BrokerStatus, groups []GroupStatus) {
 	b.InSync, b.CanStop = b.Up, true
 	if !b.Up {
-		b.Because = append(b.Because, "it does not answer")
+		b.Because = append(b.Because, "it is unreachable")
 	}
 	self := serverOf(b.Broker)
 	var toCome, minority []uint32
@@ -141,11 +141,11 @@ func judge(b *BrokerStatus, groups []GroupStatus) {
 		b.lacks("%s", why)
 	}
 	if len(toCome) > 0 {
-		b.lacks("it is still to become a voter of %s", groupsText(toCome))
+		b.lacks("it is not yet a voter of %s", groupsText(toCome))
 	}
 	if len(minority) > 0 {
 		b.CanStop = false
-		b.Because = append(b.Because, "without it there would be no majority of "+groupsText(minority))
+		b.Because = append(b.Because, "stopping it would leave no majority in "+groupsText(minority))
 	}
 }
 

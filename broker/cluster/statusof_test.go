@@ -93,43 +93,43 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			m := &s.words["a"].report.Groups[1].Members[1]
 			m.CaughtUp, m.Lag = false, 500
 		}, []string{
-			"a up=true sync=true stop=false " + leads + " without it there would be no majority of group 1",
-			"b up=true sync=false stop=true " + one + " its replica of group 1 is behind: 500 entries to go",
-			"c up=true sync=true stop=false " + one + " without it there would be no majority of group 1",
+			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in group 1",
+			"b up=true sync=false stop=true " + one + " its replica of group 1 is behind by 500 entries",
+			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
 		{"one is away", func(_ *testing.T, s *scene) {
 			s.words["c"] = word{report: s.words["c"].report, at: noon, failed: "connection refused"}
 		}, []string{
-			"a up=true sync=true stop=false " + leads + " without it there would be no majority of groups 0 1",
-			"b up=true sync=true stop=false " + one + " without it there would be no majority of groups 0 1",
-			"c up=false sync=false stop=true " + one + " it does not answer",
+			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
+			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
+			"c up=false sync=false stop=true " + one + " it is unreachable",
 		}},
 		{"B82: one is stuck", func(_ *testing.T, s *scene) { s.words["b"].report.Groups[1].Stuck = "no space left on device" }, []string{
-			"a up=true sync=true stop=false " + leads + " without it there would be no majority of group 1",
+			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in group 1",
 			"b up=true sync=false stop=true " + one + " its replica of group 1: no space left on device",
-			"c up=true sync=true stop=false " + one + " without it there would be no majority of group 1",
+			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
 		{"B82: all of its replicas are stuck for one reason", func(_ *testing.T, s *scene) {
 			for i := range s.words["b"].report.Groups {
 				s.words["b"].report.Groups[i].Stuck = "no space left on device"
 			}
 		}, []string{
-			"a up=true sync=true stop=false " + leads + " without it there would be no majority of groups 0 1",
+			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
 			"b up=true sync=false stop=true " + one + " its replicas of groups 0 1: no space left on device",
-			"c up=true sync=true stop=false " + one + " without it there would be no majority of groups 0 1",
+			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 		}},
 		{"B87: one was wiped and is nowhere yet", func(t *testing.T, s *scene) {
 			s.do(t, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "c", Instance: "2", Peer: "c:1"}, Replaces: "1"})
 			s.words["c"] = word{report: report{Node: "c", Instance: "2"}, at: noon}
 		}, []string{
-			"a up=true sync=true stop=false " + leads + " without it there would be no majority of groups 0 1",
-			"b up=true sync=true stop=false " + one + " without it there would be no majority of groups 0 1",
-			"c up=true sync=false stop=true {Replicas:0 Leads:0 Shards:0 Voter:false} it is still to become a voter of groups 0 1",
+			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
+			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
+			"c up=true sync=false stop=true {Replicas:0 Leads:0 Shards:0 Voter:false} it is not yet a voter of groups 0 1",
 		}},
 		{"nobody leads", func(_ *testing.T, s *scene) { s.words["a"].report.Groups[1].Leading = false }, []string{
-			"a up=true sync=false stop=false " + leads + " nobody is known to lead group 1; without it there would be no majority of group 1",
-			"b up=true sync=false stop=false " + one + " nobody is known to lead group 1; without it there would be no majority of group 1",
-			"c up=true sync=false stop=false " + one + " nobody is known to lead group 1; without it there would be no majority of group 1",
+			"a up=true sync=false stop=false " + leads + " no known leader for group 1; stopping it would leave no majority in group 1",
+			"b up=true sync=false stop=false " + one + " no known leader for group 1; stopping it would leave no majority in group 1",
+			"c up=true sync=false stop=false " + one + " no known leader for group 1; stopping it would leave no majority in group 1",
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -168,7 +168,7 @@ func TestMinorityIsDescribed(t *testing.T) {
 	}
 	delete(s.words, "b")
 	s.words["c"] = word{failed: "refused"}
-	const want = "the metadata group has no majority as seen from broker a: 1 of its 3 voters are there and 2 are needed, missing: b, c"
+	const want = "the metadata group has no majority as seen from broker a: 1 of 3 voters are reachable and 2 are required, missing: b, c"
 	if got := describeMinority(s.st, "a", s.words); got != want {
 		t.Errorf("got %q", got)
 	}

@@ -65,7 +65,7 @@ func nextStep(v view) step {
 	}
 	for _, m := range v.members {
 		if s, ok := v.server(m.Node); (!ok || s != m.Server) && m.Server != v.self {
-			return step{stepRemove, m.Server, "its data directory is not part of the cluster any more"}
+			return step{stepRemove, m.Server, "its data directory is no longer registered in the cluster"}
 		}
 	}
 	for _, next := range []func(view) step{stepIn, stepUp, stepOut} {
@@ -88,7 +88,7 @@ func stepIn(v view) step {
 		}
 		if m, in := memberOf(v.members, s); in {
 			if ok, lag := v.caughtUp(s); !m.Voter && !ok {
-				waiting = step{stepWait, s, fmt.Sprintf("%s catches up: %d entries to go", node, lag)}
+				waiting = step{stepWait, s, fmt.Sprintf("waiting while %s catches up: %d entries remaining", node, lag)}
 				if v.up(node) {
 					return waiting
 				}
@@ -96,10 +96,10 @@ func stepIn(v view) step {
 			continue
 		}
 		if !v.up(node) {
-			waiting = step{stepWait, s, node + " is to join, and does not answer"}
+			waiting = step{stepWait, s, node + " cannot be added because it is unreachable"}
 			continue
 		}
-		return step{stepAdd, s, "the catalog places a replica there"}
+		return step{stepAdd, s, "the catalog assigns it a replica"}
 	}
 	if s := stepUp(v); s.kind != stepNone { // nobody waits for who is away
 		return s
@@ -127,7 +127,7 @@ func stepUp(v view) step {
 func stepOut(v view) step {
 	for _, m := range v.members {
 		if node := m.Node; !m.Voter && !slices.Contains(v.want.voters, node) && !slices.Contains(v.want.learners, node) {
-			return step{stepRemove, m.Server, "the catalog places no replica there"}
+			return step{stepRemove, m.Server, "the catalog assigns it no replica"}
 		}
 	}
 	var leaving []quorum.Member
@@ -142,7 +142,7 @@ func stepOut(v view) step {
 	for _, node := range v.want.voters {
 		s, registered := v.server(node)
 		if m, in := memberOf(v.members, s); !registered || !in || !m.Voter {
-			return step{stepWait, s, node + " has to vote before somebody goes"}
+			return step{stepWait, s, node + " must become a voter before a member is removed"}
 		}
 	}
 	// The others first: the leader is who does it.
@@ -154,12 +154,12 @@ func stepOut(v view) step {
 		return handOver(v)
 	}
 	if alive, need := aliveWithout(v, goes); alive < need {
-		return step{stepWait, goes, fmt.Sprintf("without %s there would be no majority: %d of %d needed are there", goes.Node, alive, need)}
+		return step{stepWait, goes, fmt.Sprintf("without %s there would be no majority: %d of %d required voters are reachable", goes.Node, alive, need)}
 	}
 	if slices.Contains(v.want.learners, goes.Node) {
-		return step{stepDemote, goes, "others vote in its place"}
+		return step{stepDemote, goes, "other brokers replace it as a voter"}
 	}
-	return step{stepRemove, goes, "the catalog places no replica there"}
+	return step{stepRemove, goes, "the catalog assigns it no replica"}
 }
 
 // handOver gives the leadership to the best of those that stay.
@@ -167,10 +167,10 @@ func handOver(v view) step {
 	for _, node := range v.want.voters {
 		s, _ := v.server(node)
 		if ok, _ := v.caughtUp(s); ok && s != v.self && v.up(node) {
-			return step{stepTransfer, s, "this broker has to go"}
+			return step{stepTransfer, s, "the leader must be removed as a voter"}
 		}
 	}
-	return step{stepWait, v.self, "this broker has to go, and nobody who stays has caught up"}
+	return step{stepWait, v.self, "the leader must be removed as a voter, but no remaining voter has caught up"}
 }
 
 // aliveWithout counts the voters that would be there if one went, and how many

@@ -64,7 +64,7 @@ func (s *steward) run(ctx context.Context) {
 		if s.c.meta.Load().State().Leading {
 			unsettled, err := s.govern(ctx)
 			if err != nil && ctx.Err() == nil {
-				s.c.cfg.Log.Warn("the cluster could not be put in order; trying again", "error", err)
+				s.c.cfg.Log.Warn("failed to reconcile placement; retrying", "error", err)
 			}
 			if unsettled || err != nil {
 				again = t.Retry
@@ -122,11 +122,11 @@ func (s *steward) level(ctx context.Context) (unsettled bool) {
 	s.balance.calm(now, groups)
 	h, ok, pending := s.balance.next(now, groups, leader, c.fitToLead())
 	if ok {
-		c.cfg.Log.Info("balancing: another broker is to lead", "group", h.group, "from", h.from, "to", h.to)
+		c.cfg.Log.Info("rebalancing group leadership", "group", h.group, "from", h.from, "to", h.to)
 		call, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 		defer cancel()
 		if err := c.transfer(call, h); err != nil && ctx.Err() == nil {
-			c.cfg.Log.Warn("balancing has to wait", "group", h.group, "error", err)
+			c.cfg.Log.Warn("leader rebalancing postponed", "group", h.group, "error", err)
 		}
 	}
 	return pending
@@ -161,7 +161,7 @@ func (s *steward) lookForLeader(ctx context.Context) {
 			c.fail(e)
 			return
 		}
-		c.cfg.Log.Error("the others do not take this broker for one of them", "error", err, "tried", troubles)
+		c.cfg.Log.Error("the other brokers do not recognize this broker as a member", "error", err, "tried", troubles)
 	}
 }
 

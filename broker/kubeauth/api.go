@@ -72,7 +72,7 @@ func (s Server) config() (*rest.Config, error) {
 	if s.URL == "" {
 		var err error
 		if cfg, err = rest.InClusterConfig(); err != nil {
-			return nil, fmt.Errorf("kubeauth: API server: give api_server, or run in a pod with its ServiceAccount's token: %w", err)
+			return nil, fmt.Errorf("kubeauth: API server: set api_server, or run in a pod with a mounted ServiceAccount token: %w", err)
 		}
 	} else {
 		cfg = &rest.Config{Host: s.URL, BearerTokenFile: s.TokenFile}

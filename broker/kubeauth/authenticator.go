@@ -43,7 +43,7 @@ type line struct {
 var _ auth.TokenVerifier = (*Authenticator)(nil)
 
 var (
-	errTooMany = errors.New("too many questions to the Kubernetes API server wait")
+	errTooMany = errors.New("too many pending requests to the Kubernetes API server")
 	errClosed  = errors.New("the broker is shutting down")
 )
 
@@ -133,12 +133,13 @@ func (a *Authenticator) unanswered(kind string, err error) error {
 	}
 	switch {
 	case apierrors.IsForbidden(err):
-		a.cfg.Log.Error("the broker may not ask the Kubernetes API server: its ServiceAccount needs the verb create on tokenreviews and subjectaccessreviews (ClusterRole felix-broker)",
+		a.cfg.Log.Error("the Kubernetes API server denied the broker's review request: "+
+			"its ServiceAccount needs the verb create on tokenreviews and subjectaccessreviews (ClusterRole felix-broker)",
 			slog.String("review", kind), slog.Any("error", err))
 	case apierrors.IsUnauthorized(err):
 		a.cfg.Log.Error("the Kubernetes API server does not accept the broker's own token", slog.String("review", kind), slog.Any("error", err))
 	default:
-		a.cfg.Log.Warn("the Kubernetes API server has not answered: who is unknown is refused until it does",
+		a.cfg.Log.Warn("Kubernetes review request failed: clients without a cached result are rejected until reviews succeed",
 			slog.String("review", kind), slog.Any("error", err))
 	}
 	return err

@@ -59,21 +59,21 @@ func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("kubeauth: "+format, args...)) }
 	if c.Reviews == nil {
-		fail("there is nobody to ask")
+		fail("no peer address is known")
 	}
 	if c.Audience == "" {
-		fail("no audience: any token of the cluster would do")
+		fail("audience is required: without it any token of the cluster would be accepted")
 	}
 	if (c.Broker == "") != (c.BrokerNamespace == "") {
-		fail("broker: name and namespace go together")
+		fail("broker: name and namespace must be set together")
 	}
-	for name, d := range map[string]time.Duration{"time of an allowed answer": c.AllowFor, "time of a denied answer": c.DenyFor, "timeout": c.Timeout} {
+	for name, d := range map[string]time.Duration{"allow TTL": c.AllowFor, "deny TTL": c.DenyFor, "timeout": c.Timeout} {
 		if d < 0 {
 			fail("%s: %v is negative", name, d)
 		}
 	}
 	if c.MaxTokens < 0 || c.MaxDecisions < 0 || c.MaxAsking < 0 || c.MaxWaiting < 0 {
-		fail("a limit is negative")
+		fail("MaxTokens, MaxDecisions, MaxAsking and MaxWaiting must not be negative")
 	}
 	return errors.Join(errs...)
 }

@@ -10,7 +10,7 @@ func TestConfigValidate(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, part := range []string{"nobody to ask", "no audience", "go together", "negative", "limit"} {
+	for _, part := range []string{"Reviews is required", "audience is required", "set together", "negative", "MaxTokens"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("nothing of %q in %v", part, err)
 		}

@@ -22,13 +22,13 @@ type tokenKey [sha256.Size]byte
 // skew is how far the API server's clock may be from this one's.
 const skew = 60 * time.Second
 
-var errNoJWT = errors.New("it is no JWT")
+var errNoJWT = errors.New("not a JWT")
 
 // Verify checks a token that somebody presents for a tenant. Any tenant will do: which
 // of its streams the token's owner may use is asked for each of them.
 func (a *Authenticator) Verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
 	if tenant == "" {
-		return nil, &auth.Error{Reason: auth.ReasonTenant, Err: errors.New("no tenant is named")}
+		return nil, &auth.Error{Reason: auth.ReasonTenant, Err: errors.New("no tenant specified")}
 	}
 	u, err := a.user(ctx, token)
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *Authenticator) user(ctx context.Context, token string) (*user, error) {
 	case got.err != nil:
 		return nil, undecided(ctx, "token", got.err)
 	case !got.good:
-		return nil, &auth.Error{Reason: got.value.refused, Err: errors.New("the Kubernetes API server does not accept it")}
+		return nil, &auth.Error{Reason: got.value.refused, Err: errors.New("rejected by the Kubernetes API server")}
 	}
 	return got.value, nil
 }
@@ -79,7 +79,7 @@ func (a *Authenticator) worthAsking(token string) (expires time.Time, err error)
 	case !isJWT:
 		return expires, &auth.Error{Reason: auth.ReasonMalformed, Err: errNoJWT}
 	case !claims.For(a.cfg.Audience):
-		return expires, &auth.Error{Reason: auth.ReasonAudience, Err: fmt.Errorf("it is not for %q", a.cfg.Audience)}
+		return expires, &auth.Error{Reason: auth.ReasonAudience, Err: fmt.Errorf("the token's audience does not include %q", a.cfg.Audience)}
 	case claims.Expires == nil:
 		return expires, nil
 	}
@@ -106,7 +106,7 @@ func (a *Authenticator) reviewToken(ctx context.Context, token string, expires t
 		return answer[*user]{err: err}
 	case refused != "":
 		count.With(metrics.ReviewDenied).Inc()
-		a.cfg.Log.Info("the Kubernetes API server refused a token", slog.String("reason", string(refused)), slog.String("detail", status.Error))
+		a.cfg.Log.Info("the Kubernetes API server rejected a token", slog.String("reason", string(refused)), slog.String("detail", status.Error))
 		return answer[*user]{value: &user{refused: refused}, until: now.Add(a.cfg.DenyFor)}
 	}
 	count.With(metrics.ReviewAllowed).Inc()

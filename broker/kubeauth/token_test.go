@@ -297,7 +297,7 @@ func TestBrokerMayNotAsk(t *testing.T) {
 	}{
 		{apierrors.NewForbidden(schema.GroupResource{Resource: "tokenreviews"}, "", errors.New("no")), "needs the verb create on tokenreviews"},
 		{apierrors.NewUnauthorized("no"), "does not accept the broker's own token"},
-		{errAway, "has not answered"},
+		{errAway, "review request failed"},
 	} {
 		w.api.set(func() { w.api.err = tc.err })
 		if _, err := w.Verify(t.Context(), "shop", w.userToken(app)); auth.AsUndecided(err) == nil {

@@ -22,10 +22,10 @@ type CollectorConfig struct {
 func (c CollectorConfig) Validate() error {
 	var errs []error
 	if c.MaxSubscriptions > 1000 {
-		errs = append(errs, errors.New("metrics: more than 1000 subscriptions with series of their own"))
+		errs = append(errs, errors.New("metrics: per-subscription series are limited to 1000 subscriptions"))
 	}
 	if c.MaxStreams > 10_000 {
-		errs = append(errs, errors.New("metrics: more than 10000 streams with series of their own"))
+		errs = append(errs, errors.New("metrics: per-stream series are limited to 10000 streams"))
 	}
 	return errors.Join(errs...)
 }
@@ -39,29 +39,29 @@ func orDefault(v, def int) int {
 
 var (
 	readyDesc       = desc("felix_ready", "1 if the broker is ready to serve.")
-	connectionsDesc = desc("felix_connections", "Connections open now.")
-	openDesc        = desc("felix_streams_open", "QUIC streams open now, in both directions.")
-	ingressDesc     = desc("felix_ingress_bytes", "Bytes of publishes admitted and not yet answered.")
-	sentDesc        = desc("felix_egress_bytes_total", "Bytes of event frames accepted by QUIC.")
-	sentRecordsDesc = desc("felix_egress_records_total", "Records accepted by QUIC, once for each subscription.")
-	writesDesc      = desc("felix_egress_writes_total", "Writes to QUIC streams; bytes per write is what batching gains.")
-	wakeupsDesc     = desc("felix_egress_wakeups_total", "Parked feeders woken because their shard moved.")
-	expiryDesc      = desc("felix_certificate_expiry_timestamp_seconds", "When the certificate that clients are shown expires, in seconds since the epoch.")
-	problemsDesc    = desc("felix_shard_problems", "Shards with a problem that somebody should look at.", "problem")
+	connectionsDesc = desc("felix_connections", "Open client connections.")
+	openDesc        = desc("felix_streams_open", "Open QUIC streams, in both directions.")
+	ingressDesc     = desc("felix_ingress_bytes", "Bytes of admitted publishes that are still in flight.")
+	sentDesc        = desc("felix_egress_bytes_total", "Bytes of event frames written to QUIC streams.")
+	sentRecordsDesc = desc("felix_egress_records_total", "Records written to QUIC streams, counted once per subscription.")
+	writesDesc      = desc("felix_egress_writes_total", "Writes to QUIC streams. Bytes per write measures batching.")
+	wakeupsDesc     = desc("felix_egress_wakeups_total", "Wake-ups of idle subscription feeders after their shard advanced.")
+	expiryDesc      = desc("felix_certificate_expiry_timestamp_seconds", "Expiry time of the client-facing certificate, in seconds since the Unix epoch.")
+	problemsDesc    = desc("felix_shard_problems", "Shards with a problem that needs attention, by problem.", "problem")
 	tailDesc        = desc("felix_tail_bytes", "Bytes held by the tail rings of all streams.")
 	streamsDesc     = desc("felix_streams", "Streams that this broker serves.")
-	subsDesc        = desc("felix_subscriptions", "Live subscriptions, by what they are doing.", "state")
-	subLagDesc      = desc("felix_subscription_lag_records", "How far a subscription is behind; only those furthest behind.", "stream", "subscription")
-	streamSubsDesc  = desc("felix_stream_subscriptions", "Live subscriptions of a stream.", "stream")
-	lagSumDesc      = desc("felix_stream_lag_records", "How far the subscriptions of a stream are behind, added up.", "stream")
-	lagMaxDesc      = desc("felix_stream_lag_records_max", "How far the slowest subscription of a stream is behind.", "stream")
+	subsDesc        = desc("felix_subscriptions", "Active subscriptions, by state.", "state")
+	subLagDesc      = desc("felix_subscription_lag_records", "Subscription lag in records. Exported only for the subscriptions with the highest lag.", "stream", "subscription")
+	streamSubsDesc  = desc("felix_stream_subscriptions", "Active subscriptions of a stream.", "stream")
+	lagSumDesc      = desc("felix_stream_lag_records", "Total lag of a stream's subscriptions, in records.", "stream")
+	lagMaxDesc      = desc("felix_stream_lag_records_max", "Lag of a stream's slowest subscription, in records.", "stream")
 	recordsDesc     = desc("felix_stream_records_total", "Records committed to a stream.", "stream")
-	droppedDesc     = desc("felix_subscription_dropped_records_total", "Records that subscriptions of a stream were not sent because they lagged too far.", "stream")
+	droppedDesc     = desc("felix_subscription_dropped_records_total", "Records not delivered to a stream's subscriptions because they exceeded their lag limit.", "stream")
 	logBytesDesc    = desc("felix_log_bytes", "Bytes of a stream's log on disk.", "stream")
-	walBytesDesc    = desc("felix_wal_bytes", "Bytes of the write-ahead log that somebody may still need.")
-	walCommitsDesc  = desc("felix_wal_commits_total", "Writes to the write-ahead log, each with one data sync for all that waited for it.")
-	walAppendsDesc  = desc("felix_wal_appends_total", "What logs and groups handed to the write-ahead log; per commit, what sharing it gains.")
-	walPoisonedDesc = desc("felix_wal_poisoned", "1 if a write to the write-ahead log failed: it takes nothing until the broker starts again.")
+	walBytesDesc    = desc("felix_wal_bytes", "Bytes of the write-ahead log that have not been released.")
+	walCommitsDesc  = desc("felix_wal_commits_total", "Group commits to the write-ahead log, each with one data sync.")
+	walAppendsDesc  = desc("felix_wal_appends_total", "Appends to the write-ahead log by shard logs and Raft groups. Appends per commit measures batching.")
+	walPoisonedDesc = desc("felix_wal_poisoned", "1 if a write-ahead log write failed and appends are rejected until the broker restarts.")
 )
 
 func desc(name, help string, labels ...string) *prometheus.Desc {

@@ -23,9 +23,9 @@ type Forward struct {
 func newForward(b *builder) Forward {
 	return Forward{
 		Publishes: counters(b, "felix_forwarded_publishes_total",
-			"Publishes that another broker served, or that waited for one to serve their shard.", "result",
+			"Publishes forwarded to another broker or held until their shard had an owner, by result.", "result",
 			[]ForwardResult{ForwardWritten, ForwardRefused, ForwardUnavailable, ForwardUnknown}),
-		Again: b.counter("felix_forward_retries_total", "Publishes that came back unwritten, or idempotent, and were sent again."),
-		Held:  b.gauge("felix_forward_held_publishes", "Publishes that wait for a broker to serve their shard."),
+		Again: b.counter("felix_forward_retries_total", "Retries of forwarded publishes that were not written or were idempotent."),
+		Held:  b.gauge("felix_forward_held_publishes", "Publishes waiting for their shard to have an available owner."),
 	}
 }

@@ -25,11 +25,11 @@ type Kubernetes struct {
 func newKubernetes(b *builder) Kubernetes {
 	return Kubernetes{
 		Tokens: counters(b, "felix_kubernetes_token_reviews_total",
-			"Tokens that the Kubernetes API server was asked about.", "result", reviewResults),
+			"TokenReview requests to the Kubernetes API server, by result.", "result", reviewResults),
 		Access: counters(b, "felix_kubernetes_access_reviews_total",
-			"Permissions that the Kubernetes API server was asked about.", "result", reviewResults),
-		Review: b.seconds("felix_kubernetes_review_seconds", "Time of a question to the Kubernetes API server."),
+			"SubjectAccessReview requests to the Kubernetes API server, by result.", "result", reviewResults),
+		Review: b.seconds("felix_kubernetes_review_seconds", "Latency of review requests to the Kubernetes API server."),
 		Withdrawn: b.counter("felix_permissions_withdrawn_total",
-			"Publishers and subscriptions that lost their permission while they were at work."),
+			"Active publishers and subscriptions whose permission was revoked."),
 	}
 }

@@ -46,7 +46,7 @@ func New(reg prometheus.Registerer) (*Metrics, error) {
 		reg:           reg,
 	}
 	m.build = prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "felix_build_info", Help: "Always 1; the labels say what is running.",
+		Name: "felix_build_info", Help: "Always 1. The labels identify the build.",
 	}, []string{"version", "revision", "go_version"})
 	b.add(m.build)
 	if err := register(reg, b.all...); err != nil {

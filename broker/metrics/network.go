@@ -19,10 +19,10 @@ func newNetwork(b *builder) Network {
 		return g
 	}
 	return Network{
-		ReceiveBuffer:       gauge("felix_udp_receive_buffer_bytes", "Receive buffer of the UDP socket as the kernel granted it; the smallest if there are several."),
-		ReceiveBufferWanted: gauge("felix_udp_receive_buffer_wanted_bytes", "Receive buffer that was asked for."),
-		SendBuffer:          gauge("felix_udp_send_buffer_bytes", "Send buffer of the UDP socket as the kernel granted it; the smallest if there are several."),
-		SendBufferWanted:    gauge("felix_udp_send_buffer_wanted_bytes", "Send buffer that was asked for."),
+		ReceiveBuffer:       gauge("felix_udp_receive_buffer_bytes", "UDP receive buffer size granted by the kernel; the minimum across sockets."),
+		ReceiveBufferWanted: gauge("felix_udp_receive_buffer_wanted_bytes", "UDP receive buffer size requested by the broker."),
+		SendBuffer:          gauge("felix_udp_send_buffer_bytes", "UDP send buffer size granted by the kernel; the minimum across sockets."),
+		SendBufferWanted:    gauge("felix_udp_send_buffer_wanted_bytes", "UDP send buffer size requested by the broker."),
 		SegmentOffload:      gauge("felix_udp_gso_enabled", "1 if datagrams are sent with segmentation offload."),
 		ReceiveOffload:      gauge("felix_udp_gro_enabled", "1 if datagrams are received with receive offload."),
 	}

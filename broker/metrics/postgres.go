@@ -20,14 +20,14 @@ func NewPostgres() *Postgres { return new(newPostgres(&builder{})) }
 
 func newPostgres(b *builder) Postgres {
 	return Postgres{
-		Databases:    b.gauge("felix_postgres_databases", "PostgreSQL databases that streams of this broker are kept in."),
-		Listeners:    b.gauge("felix_postgres_listeners", "Databases that tell this broker at once of what was appended; others are read at the poll interval."),
-		Hints:        b.counter("felix_postgres_notifications_total", "Notifications that databases have sent."),
-		Reads:        b.counter("felix_postgres_reads_total", "Pages that tailers have read, empty ones included."),
-		HistoryReads: b.counter("felix_postgres_history_reads_total", "Pages that were read for subscriptions that are behind the ring."),
-		Rows:         b.counter("felix_postgres_rows_total", "Records that tailers have read, each once however many subscriptions there are."),
-		Trimmed:      b.counter("felix_postgres_trimmed_records_total", "Records that retention has removed."),
-		Errors:       b.counter("felix_postgres_errors_total", "Times that a database did not answer, or not as it should."),
-		Commit:       b.seconds("felix_postgres_commit_seconds", "Time of one transaction that appends what was published over QUIC."),
+		Databases:    b.gauge("felix_postgres_databases", "PostgreSQL databases used by this broker's streams."),
+		Listeners:    b.gauge("felix_postgres_listeners", "Databases with an active LISTEN connection. The others are only polled."),
+		Hints:        b.counter("felix_postgres_notifications_total", "Notifications received from databases."),
+		Reads:        b.counter("felix_postgres_reads_total", "Queries for new records, including those that returned none."),
+		HistoryReads: b.counter("felix_postgres_history_reads_total", "Pages read from databases for subscriptions behind the tail ring."),
+		Rows:         b.counter("felix_postgres_rows_total", "New records read from databases, counted once regardless of the number of subscriptions."),
+		Trimmed:      b.counter("felix_postgres_trimmed_records_total", "Records deleted from databases by retention."),
+		Errors:       b.counter("felix_postgres_errors_total", "Failed database operations."),
+		Commit:       b.seconds("felix_postgres_commit_seconds", "Latency of transactions that append records published over QUIC."),
 	}
 }

@@ -24,13 +24,13 @@ type Quorum struct {
 
 func newQuorum(b *builder) Quorum {
 	return Quorum{
-		Proposals: counters(b, "felix_quorum_proposals_total", "Entries proposed to the groups that this broker leads; one carries many publishes.", "result",
+		Proposals: counters(b, "felix_quorum_proposals_total", "Raft entries proposed by this broker, by result. One entry can contain several publishes.", "result",
 			[]ProposalResult{ProposalCommitted, ProposalRefused, ProposalUnknown}),
-		Commit:      b.seconds("felix_quorum_commit_seconds", "Time from a proposal to its entry being applied here."),
-		Store:       b.seconds("felix_quorum_store_seconds", "Time that entries of a group took to be on disk here."),
-		Leaderships: b.counter("felix_quorum_leaderships_total", "Times that this broker began to lead a group; it rises when groups change their leader."),
-		Snapshots:   b.counter("felix_quorum_snapshots_total", "Snapshots that groups have taken here."),
-		Installs:    b.counter("felix_quorum_installs_total", "Snapshots of a leader that were installed here: the broker was far behind."),
+		Commit:      b.seconds("felix_quorum_commit_seconds", "Time from proposing a Raft entry to applying it on this broker."),
+		Store:       b.seconds("felix_quorum_store_seconds", "Time to persist Raft entries on this broker."),
+		Leaderships: b.counter("felix_quorum_leaderships_total", "Times this broker became the leader of a Raft group."),
+		Snapshots:   b.counter("felix_quorum_snapshots_total", "Raft snapshots taken on this broker."),
+		Installs:    b.counter("felix_quorum_installs_total", "Raft snapshots installed from a leader because this broker was too far behind."),
 	}
 }
 
@@ -47,11 +47,11 @@ type ClusterState struct {
 }
 
 var (
-	replicasDesc   = desc("felix_group_replicas", "Groups that this broker has a replica of, by what it is in them.", "role")
-	leaderlessDesc = desc("felix_groups_without_leader", "Groups with a replica here of which nobody is known to lead.")
-	stuckDesc      = desc("felix_groups_stuck", "Groups with a replica here whose disk or state machine does not answer.")
-	unappliedDesc  = desc("felix_group_unapplied_entries", "Entries that are committed and not applied here, in the group with most of them.")
-	brokersDesc    = desc("felix_cluster_brokers", "Brokers of the cluster as this one sees them.", "state")
+	replicasDesc   = desc("felix_group_replicas", "Raft group replicas on this broker, by role.", "role")
+	leaderlessDesc = desc("felix_groups_without_leader", "Raft groups on this broker with no known leader.")
+	stuckDesc      = desc("felix_groups_stuck", "Raft groups on this broker whose disk or state machine is stalled or failing.")
+	unappliedDesc  = desc("felix_group_unapplied_entries", "Committed Raft entries not yet applied on this broker; the maximum across groups.")
+	brokersDesc    = desc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
 )
 
 // CollectCluster registers a collector that asks state at each scrape.

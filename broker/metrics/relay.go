@@ -27,13 +27,13 @@ type Relay struct {
 
 func newRelay(b *builder) Relay {
 	return Relay{
-		Streams: b.gauge("felix_relay_streams", "Streams of upstream that the relay has open."),
-		Live:    b.gauge("felix_relay_upstream_subscriptions", "Upstream subscriptions that feed shards: one for each shard that is read here."),
-		History: b.gauge("felix_relay_history_subscriptions", "Upstream subscriptions of readers that are behind what the relay holds."),
-		Records: b.counter("felix_relay_records_total", "Records that upstream subscriptions have brought for shards, history of single readers not included."),
-		Bytes:   b.counter("felix_relay_bytes_total", "Bytes of these records."),
-		Lost:    b.counter("felix_relay_upstream_lost_total", "Upstream subscriptions that were interrupted: a broker or a connection was lost, a shard has moved, or the relay was too slow."),
+		Streams: b.gauge("felix_relay_streams", "Upstream streams open on this relay."),
+		Live:    b.gauge("felix_relay_upstream_subscriptions", "Shared upstream subscriptions, one per active shard on this relay."),
+		History: b.gauge("felix_relay_history_subscriptions", "Upstream subscriptions opened for subscribers behind the relay's tail ring."),
+		Records: b.counter("felix_relay_records_total", "Records received on shared upstream subscriptions, excluding history reads."),
+		Bytes:   b.counter("felix_relay_bytes_total", "Bytes received on shared upstream subscriptions, excluding history reads."),
+		Lost:    b.counter("felix_relay_upstream_lost_total", "Upstream subscriptions interrupted by a lost broker or connection, a shard move, or relay lag."),
 		Publishes: counters(b, "felix_relay_publishes_total",
-			"Publishes that were passed on, by what upstream said.", "result", relayResults),
+			"Publishes forwarded upstream, by result.", "result", relayResults),
 	}
 }

@@ -12,9 +12,10 @@ type Replica struct {
 
 func newReplica(b *builder) Replica {
 	return Replica{
-		Publishes: b.counter("felix_replica_publishes_total", "Publishes in the entries that this broker proposed: by felix_quorum_proposals_total, those that share one."),
-		Fetched:   b.counter("felix_replica_fetched_bytes_total", "Records that this broker lacked and fetched from others."),
-		Sent:      b.counter("felix_replica_sent_bytes_total", "Records that other brokers lacked and fetched from this one."),
-		Broken:    b.counter("felix_replica_broken_shards_total", "Times that a replicated shard was found damaged or short of records here; it is fetched from others."),
+		Publishes: b.counter("felix_replica_publishes_total", "Publishes in Raft entries proposed by this broker. "+
+			"Divide by felix_quorum_proposals_total for publishes per entry."),
+		Fetched: b.counter("felix_replica_fetched_bytes_total", "Bytes of missing records fetched from other brokers."),
+		Sent:    b.counter("felix_replica_sent_bytes_total", "Bytes of records sent to other brokers for catch-up or repair."),
+		Broken:  b.counter("felix_replica_broken_shards_total", "Times a shard replica on this broker was found corrupt or incomplete and needed repair."),
 	}
 }

@@ -44,11 +44,11 @@ func newSessions(b *builder) Sessions {
 	return Sessions{
 		Accepted: b.counter("felix_connections_accepted_total", "Connections whose handshake completed."),
 		Rejected: counters(b, "felix_sessions_rejected_total",
-			"Connections or their streams turned away before they could do anything.", "reason",
+			"Connections or QUIC streams rejected before serving a request, by reason.", "reason",
 			[]RejectReason{
 				RejectConnections, RejectAddress, RejectHandshake, RejectAuthTimeout,
 				RejectAuth, RejectDraining, RejectProtocol,
 			}),
-		Auth: counters(b, "felix_auth_total", "Token checks, by what they came to.", "result", authResults),
+		Auth: counters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
 	}
 }

@@ -29,7 +29,7 @@ func (t *Transport) accept() {
 		case t.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
 		default:
-			t.cfg.Log.Warn("peer connection not accepted", slog.Any("error", err))
+			t.cfg.Log.Warn("failed to accept peer connection", slog.Any("error", err))
 			select {
 			case <-t.ctx.Done():
 				return
@@ -113,7 +113,7 @@ func (t *Transport) welcome(s *socket) (*Conn, error) {
 	ok := answer{node: t.cfg.NodeID, cluster: t.cfg.Cluster()}
 	if _, err := secure.Write(ok.bytes()); err != nil {
 		c.abort()
-		return nil, errors.Join(fmt.Errorf("answer to the hello: %w", err), c.Close())
+		return nil, errors.Join(fmt.Errorf("hello response: %w", err), c.Close())
 	}
 	if err := secure.SetDeadline(time.Time{}); err != nil {
 		c.abort()
@@ -125,14 +125,14 @@ func (t *Transport) welcome(s *socket) (*Conn, error) {
 // check says why a hello is refused for what it says.
 func (t *Transport) check(h *hello, secure *tls.Conn) (Reason, error) {
 	if ours := t.cfg.Cluster(); h.cluster != "" && ours != "" && h.cluster != ours {
-		return RefusedCluster, fmt.Errorf("this is %q, the hello says %q", ours, h.cluster)
+		return RefusedCluster, fmt.Errorf("local cluster is %q, but the hello names %q", ours, h.cluster)
 	}
 	if h.to != "" && h.to != t.cfg.NodeID {
-		return RefusedNode, fmt.Errorf("this is %q, the hello is to %q", t.cfg.NodeID, h.to)
+		return RefusedNode, fmt.Errorf("local node is %q, but the hello is addressed to %q", t.cfg.NodeID, h.to)
 	}
 	// There is one: the handshake demands it.
 	if leaf := secure.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, h.from) {
-		return RefusedCertificate, fmt.Errorf("it names %v %v, the hello is from %q", leaf.DNSNames, leaf.URIs, h.from)
+		return RefusedCertificate, fmt.Errorf("the certificate names %v %v, but the hello is from %q", leaf.DNSNames, leaf.URIs, h.from)
 	}
 	return 0, nil
 }
@@ -141,7 +141,7 @@ func (t *Transport) check(h *hello, secure *tls.Conn) (Reason, error) {
 func (t *Transport) refuse(s *socket, secure *tls.Conn, reason Reason, why error) {
 	a := answer{reason: reason, node: t.cfg.NodeID, cluster: t.cfg.Cluster(), message: clip(why.Error())}
 	if _, err := secure.Write(a.bytes()); err != nil {
-		t.cfg.Log.Debug("peer did not hear why it was refused", slog.Any("error", err))
+		t.cfg.Log.Debug("failed to send the rejection reason to the peer", slog.Any("error", err))
 	}
 	s.part(secure)
 }

@@ -43,7 +43,7 @@ func (c *callConn) readAnswers() error {
 			return err
 		}
 		if !c.waiting.CompareAndSwap(true, false) {
-			return fmt.Errorf("%w: an answer that nothing was asked for", ErrProtocol)
+			return fmt.Errorf("%w: unsolicited response", ErrProtocol)
 		}
 		c.answers <- r
 	}

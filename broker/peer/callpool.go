@@ -37,7 +37,7 @@ func (p *callPools) enter(ctx context.Context, to string, most int) (*callPool, 
 		return pool, nil
 	case <-ctx.Done():
 		p.part(pool)
-		return nil, fmt.Errorf("%w: %d calls are under way: %w", ErrUnreachable, most, context.Cause(ctx))
+		return nil, fmt.Errorf("%w: %d calls are in flight: %w", ErrUnreachable, most, context.Cause(ctx))
 	}
 }
 

@@ -45,7 +45,7 @@ func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 	_ = c.Close() // reading ends by it
 	<-done
 	if err != nil && t.ctx.Err() == nil {
-		t.cfg.Log.Warn("connection for calls closed", slog.String("node", c.Node), slog.Any("error", err))
+		t.cfg.Log.Warn("RPC connection closed", slog.String("node", c.Node), slog.Any("error", err))
 	}
 }
 
@@ -102,7 +102,7 @@ func (s *callServer) answerAll(ctx context.Context) error {
 			continue // nobody is there to hear it
 		}
 		if err := s.write(b); err != nil {
-			return fmt.Errorf("answer to %s: %w", r.method, err)
+			return fmt.Errorf("response to %s: %w", r.method, err)
 		}
 	}
 	var e *Error
@@ -160,10 +160,10 @@ func (t *Transport) answerCall(ctx context.Context, from string, r *request) []b
 	}
 	body, err := json.Marshal(resp)
 	if err != nil {
-		return failure(&Error{Code: CodeInternal, Message: "answer: " + err.Error()})
+		return failure(&Error{Code: CodeInternal, Message: "response: " + err.Error()})
 	}
 	if len(body) > t.cfg.MaxCallBytes {
-		return failure(&Error{Code: CodeTooLarge, Message: fmt.Sprintf("an answer of %d bytes", len(body))})
+		return failure(&Error{Code: CodeTooLarge, Message: fmt.Sprintf("response of %d bytes is too large", len(body))})
 	}
 	return resultBytes(answerOK, body)
 }

@@ -71,7 +71,7 @@ func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("peer: "+format, args...)) }
 	if c.NodeID == "" || len(c.NodeID) > maxName {
-		fail("node id %q: want 1 to %d bytes", c.NodeID, maxName)
+		fail("node id %q: must be 1 to %d bytes", c.NodeID, maxName)
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
 		fail("listen: %w", err)
@@ -84,7 +84,7 @@ func (c *Config) Validate() error {
 		value int64
 	}{
 		{"handshake timeout", int64(c.HandshakeTimeout)},
-		{"dead after", int64(c.DeadAfter)},
+		{"dead peer timeout", int64(c.DeadAfter)},
 		{"handshakes", int64(c.MaxHandshakes)},
 		{"connections", int64(c.MaxConns)},
 		{"connections per peer", int64(c.MaxConnsPerPeer)},

@@ -35,14 +35,14 @@ func (t *Transport) DialAddr(ctx context.Context, addr string, kind Kind, target
 func (t *Transport) dialNode(ctx context.Context, node string, kind Kind, target string) (*Conn, error) {
 	addr, ok := t.cfg.Resolve(node)
 	if !ok {
-		return nil, fmt.Errorf("%w: it has no address", ErrUnreachable)
+		return nil, fmt.Errorf("%w: no known address", ErrUnreachable)
 	}
 	return t.dial(ctx, addr, node, kind, target)
 }
 
 func (t *Transport) dial(ctx context.Context, addr, node string, kind Kind, target string) (*Conn, error) {
 	if len(target) > maxTarget || len(node) > maxName {
-		return nil, fmt.Errorf("%w: a target of %d bytes and a node of %d are too long", ErrProtocol, len(target), len(node))
+		return nil, fmt.Errorf("%w: target (%d bytes) or node id (%d bytes) is too long", ErrProtocol, len(target), len(node))
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.HandshakeTimeout)
 	defer cancel()
@@ -99,13 +99,13 @@ func (t *Transport) sayHello(ctx context.Context, s *socket, addr string, h hell
 		return nil, refused(a.reason, a.message)
 	}
 	if h.to != "" && a.node != h.to {
-		return nil, refused(RefusedNode, fmt.Sprintf("node %q is there", a.node))
+		return nil, refused(RefusedNode, fmt.Sprintf("connected to node %q", a.node))
 	}
 	if leaf := secure.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, a.node) {
-		return nil, refused(RefusedCertificate, fmt.Sprintf("it names %v %v, the answer is from %q", leaf.DNSNames, leaf.URIs, a.node))
+		return nil, refused(RefusedCertificate, fmt.Sprintf("the certificate names %v %v, but the response is from %q", leaf.DNSNames, leaf.URIs, a.node))
 	}
 	if ours := t.cfg.Cluster(); ours != "" && a.cluster != "" && a.cluster != ours {
-		return nil, refused(RefusedCluster, fmt.Sprintf("this is %q, there is %q", ours, a.cluster))
+		return nil, refused(RefusedCluster, fmt.Sprintf("local cluster is %q, remote cluster is %q", ours, a.cluster))
 	}
 	c := &Conn{Conn: secure, secure: secure, Node: a.node, Kind: h.kind, Target: h.target, socket: s}
 	if _, err := t.open(c); err != nil {

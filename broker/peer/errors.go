@@ -11,7 +11,7 @@ var (
 	ErrUnreachable = errors.New("peer unreachable")
 	// ErrUnanswered means that a call was sent and no answer came. It may have been
 	// carried out.
-	ErrUnanswered = errors.New("call was sent but not answered")
+	ErrUnanswered = errors.New("call was sent but no response was received")
 	// ErrCertificate means that one side does not take the other's certificate, or has
 	// none to show. Trying again helps only after certificates have changed.
 	ErrCertificate = errors.New("peer certificate not accepted")
@@ -44,15 +44,15 @@ func (r Reason) String() string {
 	case RefusedHello:
 		return "hello could not be read"
 	case RefusedVersion:
-		return "version of the protocol is not known"
+		return "unsupported protocol version"
 	case RefusedCluster:
-		return "another cluster"
+		return "cluster id mismatch"
 	case RefusedNode:
-		return "another node than was meant"
+		return "node id mismatch"
 	case RefusedCertificate:
 		return "certificate does not name the node"
 	case RefusedKind:
-		return "kind of connection is not served"
+		return "unsupported connection kind"
 	case RefusedBusy:
 		return "too many connections"
 	case RefusedClosing:

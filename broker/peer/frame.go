@@ -46,11 +46,11 @@ func readRequest(r io.Reader, most int, admit func(n int) error) (request, error
 		return request{}, err
 	}
 	if len(frame) < 5 || len(frame) < 5+int(frame[4]) {
-		return request{}, fmt.Errorf("%w: a call is cut short", ErrProtocol)
+		return request{}, fmt.Errorf("%w: truncated call", ErrProtocol)
 	}
 	method, body := frame[5:5+int(frame[4])], frame[5+int(frame[4]):]
 	if len(body) > most {
-		return request{}, fmt.Errorf("%w: %d bytes, this broker takes %d", ErrTooLarge, len(body), most)
+		return request{}, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(body), most)
 	}
 	within := time.Duration(binary.BigEndian.Uint32(frame)) * time.Millisecond
 	return request{within: within, method: string(method), body: body}, nil
@@ -76,7 +76,7 @@ func readResult(r io.Reader, most int) (result, error) {
 		return result{}, err
 	}
 	if len(frame) < 1 || frame[0] > answerFailed {
-		return result{}, fmt.Errorf("%w: the answer of a call has no status", ErrProtocol)
+		return result{}, fmt.Errorf("%w: call response has no status", ErrProtocol)
 	}
 	return result{failed: frame[0] == answerFailed, body: frame[1:]}, nil
 }
@@ -86,7 +86,7 @@ func (r *result) decode(resp any) error {
 	if r.failed {
 		var failure Error
 		if err := json.Unmarshal(r.body, &failure); err != nil {
-			return fmt.Errorf("%w: %w: an error that cannot be read: %w", ErrUnanswered, ErrProtocol, err)
+			return fmt.Errorf("%w: %w: decode error response: %w", ErrUnanswered, ErrProtocol, err)
 		}
 		return &failure
 	}
@@ -94,7 +94,7 @@ func (r *result) decode(resp any) error {
 		return nil
 	}
 	if err := json.Unmarshal(r.body, resp); err != nil {
-		return fmt.Errorf("%w: the answer cannot be read: %w", ErrUnanswered, err)
+		return fmt.Errorf("%w: decode response: %w", ErrUnanswered, err)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func readFrame(r io.Reader, most int, admit func(n int) error) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if int64(n) > int64(most) {
-		return nil, fmt.Errorf("%w: a frame of %d bytes, this broker takes %d", ErrTooLarge, n, most)
+		return nil, fmt.Errorf("%w: frame of %d bytes exceeds the limit of %d", ErrTooLarge, n, most)
 	}
 	if admit != nil {
 		if err := admit(int(n)); err != nil {

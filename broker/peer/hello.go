@@ -50,7 +50,7 @@ func readHello(r io.Reader) (hello, error) {
 	}
 	h := hello{kind: Kind(kind), cluster: f.next(maxName), from: f.next(maxName), to: f.next(maxName), target: f.next(maxTarget)}
 	if f.bad || h.from == "" {
-		return hello{}, fmt.Errorf("%w: a field of the hello is cut short or too long", ErrProtocol)
+		return hello{}, fmt.Errorf("%w: a hello field is truncated or too long", ErrProtocol)
 	}
 	return h, nil
 }
@@ -67,7 +67,7 @@ func readAnswer(r io.Reader) (answer, error) {
 	}
 	a := answer{reason: Reason(reason), node: f.next(maxName), cluster: f.next(maxName), message: f.next(maxHello)}
 	if f.bad {
-		return answer{}, fmt.Errorf("%w: a field of the answer is cut short or too long", ErrProtocol)
+		return answer{}, fmt.Errorf("%w: a hello response field is truncated or too long", ErrProtocol)
 	}
 	return a, nil
 }
@@ -93,7 +93,7 @@ func greeting(code byte, fields ...string) []byte {
 type versionError uint16
 
 func (e versionError) Error() string {
-	return fmt.Sprintf("version %d of the protocol; this broker knows %d", uint16(e), helloVersion)
+	return fmt.Sprintf("protocol version %d; this broker supports %d", uint16(e), helloVersion)
 }
 
 func (e versionError) Is(target error) bool { return target == ErrProtocol }
@@ -105,11 +105,11 @@ func readGreeting(r io.Reader) (code byte, f fields, err error) {
 		return 0, fields{}, err
 	}
 	if string(header[:len(magic)]) != magic {
-		return 0, fields{}, fmt.Errorf("%w: it begins with %q", ErrProtocol, header[:len(magic)])
+		return 0, fields{}, fmt.Errorf("%w: unexpected prefix %q", ErrProtocol, header[:len(magic)])
 	}
 	size := int(binary.BigEndian.Uint16(header[12:]))
 	if size > maxHello {
-		return 0, fields{}, fmt.Errorf("%w: a greeting of %d bytes", ErrProtocol, size)
+		return 0, fields{}, fmt.Errorf("%w: invalid handshake length of %d bytes", ErrProtocol, size)
 	}
 	rest := make([]byte, size)
 	if _, err := io.ReadFull(r, rest); err != nil {

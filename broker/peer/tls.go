@@ -21,10 +21,10 @@ func (t *Transport) tlsConfig(usage x509.ExtKeyUsage, node string) *tls.Config {
 	own := func() (*tls.Certificate, error) {
 		c, err := t.cfg.Certificate()
 		if err == nil && c == nil {
-			err = errors.New("there is none")
+			err = errors.New("no certificate is configured")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: own certificate: %w", ErrCertificate, err)
+			return nil, fmt.Errorf("%w: local certificate: %w", ErrCertificate, err)
 		}
 		return c, nil
 	}
@@ -47,10 +47,10 @@ func (t *Transport) tlsConfig(usage x509.ExtKeyUsage, node string) *tls.Config {
 // verify takes the certificate of the other side, or says why not.
 func (t *Transport) verify(cs tls.ConnectionState, usage x509.ExtKeyUsage, node string) error {
 	if cs.NegotiatedProtocol != protocol {
-		return fmt.Errorf("%w: it did not choose %s", ErrProtocol, protocol)
+		return fmt.Errorf("%w: the peer did not negotiate %s", ErrProtocol, protocol)
 	}
 	if len(cs.PeerCertificates) == 0 {
-		return fmt.Errorf("%w: it showed none", ErrCertificate)
+		return fmt.Errorf("%w: the peer presented no certificate", ErrCertificate)
 	}
 	leaf := cs.PeerCertificates[0]
 	roots := t.cfg.CAs()
@@ -67,7 +67,7 @@ func (t *Transport) verify(cs tls.ConnectionState, usage x509.ExtKeyUsage, node 
 		return fmt.Errorf("%w: %w", ErrCertificate, err)
 	}
 	if node != "" && !pki.Names(leaf, node) {
-		return fmt.Errorf("%w: it does not name node %q but %v %v", ErrCertificate, node, leaf.DNSNames, leaf.URIs)
+		return fmt.Errorf("%w: expected node %q, but the certificate names %v %v", ErrCertificate, node, leaf.DNSNames, leaf.URIs)
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func classify(err error) error {
 	case errors.Is(err, ErrCertificate), errors.Is(err, ErrProtocol), errors.Is(err, ErrUnreachable):
 		return err
 	case slices.ContainsFunc(certificateAlerts, func(a tls.AlertError) bool { return alerted(err, a) }):
-		return fmt.Errorf("%w: the other side says: %w", ErrCertificate, err)
+		return fmt.Errorf("%w: the peer reported: %w", ErrCertificate, err)
 	case alerted(err, noProtocolAlert), errors.As(err, &record):
 		return fmt.Errorf("%w: %w", ErrProtocol, err)
 	}

@@ -47,9 +47,9 @@ func TestCertificates(t *testing.T) {
 		text string
 	}{
 		{"server of another CA", good, "stranger", "unknown authority"},
-		{"client of another CA", stranger, "good", "the other side says"},
+		{"client of another CA", stranger, "good", "the peer reported"},
 		{"expired server", good, "old", "expired"},
-		{"expired client", old, "good", "the other side says"},
+		{"expired client", old, "good", "the peer reported"},
 		{"no certificate to show", bare, "good", "file is gone"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

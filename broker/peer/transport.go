@@ -162,10 +162,10 @@ func (t *Transport) open(c *Conn) (Reason, error) {
 			return refuse(RefusedKind, fmt.Errorf("%v", c.Kind))
 		}
 		if n := t.incoming; n >= t.cfg.MaxConns {
-			return refuse(RefusedBusy, fmt.Errorf("there are %d", n))
+			return refuse(RefusedBusy, fmt.Errorf("%d incoming connections are open", n))
 		}
 		if n := t.by[c.Node]; n >= t.cfg.MaxConnsPerPeer {
-			return refuse(RefusedBusy, fmt.Errorf("node %s has %d here", c.Node, n))
+			return refuse(RefusedBusy, fmt.Errorf("node %s has %d open connections", c.Node, n))
 		}
 		t.incoming++
 		t.by[c.Node]++

@@ -95,7 +95,7 @@ func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publ
 		return fmt.Errorf("pglog: publish: %w", err)
 	}
 	if i != n {
-		return fmt.Errorf("pglog: publish: the database has answered %d of %d batches", i, n)
+		return fmt.Errorf("pglog: publish: the database returned results for %d of %d batches", i, n)
 	}
 	return nil
 }

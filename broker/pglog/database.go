@@ -57,7 +57,7 @@ func (d *database) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.remember(&d.trouble, err, "database cannot be used", "database can be used again")
+		d.remember(&d.trouble, err, "database is unavailable", "database is available again")
 		d.looked.Store(true)
 		wait := jittered(d.cfg.PollInterval, d.cfg.Jitter)
 		if err != nil {
@@ -100,7 +100,7 @@ func (d *database) look(ctx context.Context) error {
 		return err
 	}
 	// What the file says now may not work; what it said before may.
-	d.remember(&d.rotated, err, "the DSN file cannot be used, what it said before is", "the DSN file is used again")
+	d.remember(&d.rotated, err, "failed to reload the DSN file, using the previous connection string", "DSN file is usable again")
 	return have.check(ctx)
 }
 
@@ -115,7 +115,7 @@ func (d *database) change(ctx context.Context, have *pool, dsn string) error {
 			next.Close()
 			return err
 		}
-		d.log.Info("the DSN file has changed, and what it says now is used")
+		d.log.Info("DSN file changed, using the new connection string")
 	}
 	d.pool.Store(next)
 	if have != nil {
@@ -177,10 +177,10 @@ func (d *database) note() string {
 		return t.err.Error()
 	}
 	if t := d.rotated.Load(); t != nil {
-		return "what the file says now cannot be used, what it said before is: " + t.err.Error()
+		return "the updated DSN file is unusable, using the previous connection string: " + t.err.Error()
 	}
 	if t := d.deaf.Load(); t != nil {
-		return "nothing is heard from it, so that its streams are read every " + d.cfg.PollInterval.String() + ": " + t.err.Error()
+		return "database notifications are unavailable, polling every " + d.cfg.PollInterval.String() + ": " + t.err.Error()
 	}
 	return ""
 }

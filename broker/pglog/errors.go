@@ -16,11 +16,11 @@ type SchemaError struct {
 func (e *SchemaError) Error() string {
 	switch {
 	case e.Have == 0:
-		return "pglog: the database has no schema felix: 'felix postgres migrate' makes it"
+		return "pglog: the database has no schema felix: create it with 'felix postgres migrate'"
 	case e.Have < e.Want:
-		return fmt.Sprintf("pglog: the schema felix is of version %d, and this release needs %d: 'felix postgres migrate' brings it there", e.Have, e.Want)
+		return fmt.Sprintf("pglog: schema felix is at version %d, but this release requires %d: run 'felix postgres migrate'", e.Have, e.Want)
 	}
-	return fmt.Sprintf("pglog: the schema felix is of version %d and serves releases that know %d: this one knows %d, so it has to be a newer one", e.Have, e.Serves, e.Want)
+	return fmt.Sprintf("pglog: schema felix is at version %d and requires support for version %d, but this release supports %d: upgrade the broker", e.Have, e.Serves, e.Want)
 }
 
 // WentBackError says that a database's log is not the one that readers have seen: it was set
@@ -34,10 +34,11 @@ type WentBackError struct {
 
 func (e *WentBackError) Error() string {
 	if e.Other {
-		return fmt.Sprintf("pglog: stream %q of the database has gone back or is another one: readers have seen everything below %d, and its record at offset %d is not "+
-			"the one that they have seen; bring back the database that it was, or delete the stream of Felix and make it again", e.Stream, e.Seen, e.Seen-1)
+		return fmt.Sprintf("pglog: database stream %q was rolled back or replaced: offsets below %d were already served, "+
+			"but the record at offset %d has changed; restore the original database, or delete and recreate the Felix stream", e.Stream, e.Seen, e.Seen-1)
 	}
-	return fmt.Sprintf("pglog: stream %q of the database has gone back: readers have seen everything below %d, and its next offset is %d; %s has it go on beyond what they know",
+	return fmt.Sprintf("pglog: database stream %q was rolled back: offsets below %d were already served, "+
+		"but its next offset is %d; run %s to resume after the served offsets",
 		e.Stream, e.Seen, e.Next, openStatement(e.Stream, e.Seen))
 }
 
@@ -64,7 +65,7 @@ type RecordTooLargeError struct {
 }
 
 func (e *RecordTooLargeError) Error() string {
-	return fmt.Sprintf("pglog: the record at offset %d of stream %q has %d bytes, which no frame carries: remove the row, readers go on behind it", e.Offset, e.Stream, e.Bytes)
+	return fmt.Sprintf("pglog: the record at offset %d of stream %q has %d bytes and exceeds the frame limit: delete the row so that subscribers can continue", e.Offset, e.Stream, e.Bytes)
 }
 
 // BehindError says that a stream cannot begin where its catalog wants, and that this broker
@@ -76,7 +77,7 @@ type BehindError struct {
 }
 
 func (e *BehindError) Error() string {
-	return fmt.Sprintf("pglog: stream %q of the database is at offset %d and has to begin at %d; %s as its owner: %v",
+	return fmt.Sprintf("pglog: database stream %q is at offset %d but must start at %d; run %s as its owner: %v",
 		e.Stream, e.Next, e.First, openStatement(e.Stream, e.First), e.Err)
 }
 
@@ -85,17 +86,17 @@ func (e *BehindError) Unwrap() error { return e.Err }
 
 var (
 	// ErrNoStream says that the database has no such stream, or dropped it.
-	ErrNoStream = errors.New("pglog: the database has no such stream: SELECT felix.create_stream makes it")
+	ErrNoStream = errors.New("pglog: the database has no such stream: create it with SELECT felix.create_stream")
 	// ErrDSN says that a DSN file does not hold what it should. Its text is never shown.
-	ErrDSN = errors.New("pglog: the file holds no connection string of PostgreSQL (postgres://... or key=value ...)")
+	ErrDSN = errors.New("pglog: the file does not contain a PostgreSQL connection string (postgres://... or key=value ...)")
 	// ErrClosed says that Close was called. Trying again doesn't help.
 	ErrClosed = errors.New("pglog: closed")
 
 	// errUnreached wraps why a database cannot be used: of what is published nothing was sent.
-	errUnreached = errors.New("pglog: the database cannot be used")
+	errUnreached = errors.New("pglog: the database is unavailable")
 
 	// errBusy says that other streams hold the connections that are for publishes.
-	errBusy = errors.New("pglog: publishes to other streams of the database wait for it")
+	errBusy = errors.New("pglog: all publish connections are in use by other streams of the database")
 
-	errNotYet = errors.New("pglog: the database was not reached yet")
+	errNotYet = errors.New("pglog: not connected to the database yet")
 )

@@ -37,7 +37,7 @@ func (d *database) listen(ctx context.Context) {
 		if errors.Is(err, errOther) {
 			continue
 		}
-		d.remember(&d.deaf, err, "no hints from the database: its streams are read at the poll interval", "")
+		d.remember(&d.deaf, err, "database notifications are unavailable, falling back to polling", "")
 		if sleep(ctx, r.again(), d.ear) {
 			return
 		}
@@ -67,7 +67,7 @@ func (d *database) hear(ctx context.Context, p *pool, r *rest) error {
 	d.cfg.Metrics.Listeners.Inc()
 	defer d.cfg.Metrics.Listeners.Dec()
 	r.reset()
-	d.remember(&d.deaf, nil, "", "the database is listened to")
+	d.remember(&d.deaf, nil, "", "listening for database notifications")
 	d.wakeAll() // what came before nobody has heard
 	hearing, end := context.WithCancelCause(ctx)
 	defer end(nil)

@@ -97,13 +97,13 @@ func (l *Log) remember(err error) {
 	switch {
 	case err == nil && was != nil:
 		l.trouble.Store(nil)
-		l.log.Info("the stream is read from its database")
+		l.log.Info("reading stream from the database")
 	case err != nil && was == nil:
 		l.trouble.Store(&since{err, time.Now()})
-		l.log.Warn("the stream is not read from its database", slog.Any("error", err))
+		l.log.Warn("failed to read stream from the database", slog.Any("error", err))
 	case err != nil && was.err.Error() != err.Error():
 		l.trouble.Store(&since{err, was.at})
-		l.log.Warn("the stream is not read from its database", slog.Any("error", err))
+		l.log.Warn("failed to read stream from the database", slog.Any("error", err))
 	}
 }
 
@@ -155,6 +155,6 @@ func (l *Log) EndAt(ctx context.Context) uint64 {
 			return max(end, uint64(at))
 		}
 	}
-	l.log.Warn("where the stream ends is not known for certain: one that is made again begins further on", slog.Any("error", err))
+	l.log.Warn("failed to read the stream's final offset; a recreated stream will skip ahead by a safety margin", slog.Any("error", err))
 	return end + margin
 }

@@ -49,12 +49,12 @@ func refused(err error) *stream.Error {
 	state := stateOf(err)
 	switch {
 	case errors.Is(err, errBusy):
-		out.Code, out.Message = wire.CodeOverloaded, "other streams of the database are held by transactions for too long; nothing was written"
+		out.Code, out.Message = wire.CodeOverloaded, "timed out behind publishes to other streams that are locked by long transactions; nothing was written"
 	case untouched(err):
-		out.Code, out.Message = wire.CodeShardUnavailable, "the database cannot be used now; nothing was written"
+		out.Code, out.Message = wire.CodeShardUnavailable, "the database is unavailable; nothing was written"
 	case state == stateForbidden, state == stateReadOnly:
 		out.Code, out.Retry, out.RetryAfter = wire.CodeStorage, wire.RetryFatal, 0
-		out.Message = "the database does not let this broker write; nothing was written"
+		out.Message = "the database does not allow this broker to write; nothing was written"
 	case state == StateTooLarge:
 		out.Code, out.Retry, out.RetryAfter = wire.CodeInvalidRequest, wire.RetryFatal, 0
 		out.Message = "a record is too large; nothing was written"
@@ -62,14 +62,14 @@ func refused(err error) *stream.Error {
 		out.Message = "the database has no such stream; nothing was written"
 	case state == stateCancelled, state == stateLock:
 		out.Code = wire.CodeOverloaded
-		out.Message = "the stream was held by another transaction for too long; nothing was written"
+		out.Message = "timed out waiting for another transaction's lock on the stream; nothing was written"
 	case state != "" && !fatal(err):
-		out.Message = fmt.Sprintf("the database has refused it (%s); nothing was written", state)
+		out.Message = fmt.Sprintf("the database rejected the publish (%s); nothing was written", state)
 	case state == "" && pgconn.SafeToRetry(err):
-		out.Code, out.Message = wire.CodeShardUnavailable, "the database cannot be used now; nothing was written"
+		out.Code, out.Message = wire.CodeShardUnavailable, "the database is unavailable; nothing was written"
 	default:
 		out.Retry, out.RetryAfter = wire.RetryOutcomeUnknown, 0
-		out.Message = "the connection to the database was lost: it is not known whether it was written"
+		out.Message = "the connection to the database was lost; the publish may have been written"
 		out.Err = errors.Join(stream.ErrOutcomeUnknown, err)
 	}
 	return out

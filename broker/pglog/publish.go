@@ -48,7 +48,7 @@ func (p *publisher) take(pub *stream.Publish) error {
 	case p.bytes > 0 && p.bytes+len(pub.Records.Bytes) > waitingBytes:
 		return &stream.Error{
 			Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "storage",
-			Message: "the database takes records more slowly than they come",
+			Message: "the database cannot keep up with the publish rate",
 		}
 	}
 	p.waiting = append(p.waiting, pub)

@@ -34,11 +34,11 @@ func (l *Log) retain(ctx context.Context) {
 		case mayNot(err): // a replica may become a primary, and a role may be given more
 			wait = every * retainSeldom
 			if !said && (l.cfg.MaxBytes != 0 || l.cfg.MaxAge != 0) {
-				l.log.Warn("retention is not for this broker: its role is not felix_owner, or the database is a replica", slog.Any("error", err))
+				l.log.Warn("skipping retention: the broker's role is not felix_owner, or the database is a replica", slog.Any("error", err))
 			}
 			said = true
 		case err != nil:
-			l.log.Warn("records that are too old stay for now", slog.Any("error", err))
+			l.log.Warn("failed to remove expired records", slog.Any("error", err))
 		default:
 			said = false
 		}

@@ -60,7 +60,7 @@ func versionOf(ctx context.Context, q queryer) (version, serves int, err error) 
 	case errors.Is(err, pgx.ErrNoRows), missing(err):
 		return 0, 0, nil
 	case err != nil:
-		return 0, 0, fmt.Errorf("pglog: version of the schema: %w", err)
+		return 0, 0, fmt.Errorf("pglog: read schema version: %w", err)
 	}
 	return version, serves, nil
 }

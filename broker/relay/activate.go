@@ -195,7 +195,7 @@ func (k *shard) jump(to uint64) {
 
 // behind is for a mirror that has more than upstream: that has lost records.
 func (k *shard) behind(mark, end uint64) error {
-	k.stream.relay.cfg.Log.Error("upstream has lost records that the relay has", slog.String("stream", k.stream.Name.String()),
+	k.stream.relay.cfg.Log.Error("upstream has lost records that the relay already received", slog.String("stream", k.stream.Name.String()),
 		slog.Int("shard", int(k.index)), slog.Uint64("relay", mark), slog.Uint64("upstream", end))
 	k.stream.retire(stream.EndShutdown, "upstream has lost records")
 	return &stream.Error{

@@ -57,11 +57,11 @@ const (
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Client == nil || c.Gone == nil || c.Self == "" {
-		errs = append(errs, errors.New("relay: nobody says how upstream is reached, hears of streams that are gone, or gives it a name"))
+		errs = append(errs, errors.New("relay: Client, Gone and Self are required"))
 	}
 	for name, v := range map[string]int64{
 		"idle timeout": int64(c.IdleTimeout), "history readers": int64(c.HistoryReaders),
-		"backfill": int64(c.Backfill), "streams": int64(c.MaxStreams), "bytes of rings": c.RingBytes,
+		"backfill": int64(c.Backfill), "streams": int64(c.MaxStreams), "ring bytes": c.RingBytes,
 	} {
 		if v < 0 {
 			errs = append(errs, fmt.Errorf("relay: %s: %d is negative", name, v))

@@ -47,7 +47,7 @@ func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 			if ctx.Err() != nil || k.final(err) {
 				return
 			}
-			k.stream.relay.cfg.Log.Warn("an upstream subscription is lost and tried again", slog.String("stream", k.stream.Name.String()),
+			k.stream.relay.cfg.Log.Warn("upstream subscription lost; retrying", slog.String("stream", k.stream.Name.String()),
 				slog.Int("shard", int(k.index)), slog.Uint64("position", k.mirror.Mark()), slog.Any("error", err))
 			if !sleep(ctx, again/2+rand.N(again/2)) { //nolint:gosec // not all streams of a broker at once: nothing secret
 				return
@@ -61,7 +61,7 @@ func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 
 // errBackfilled ends a feed that has fetched enough of what is older than the readers
 // who want the newest: it goes on there, and others read what lies between upstream.
-var errBackfilled = errors.New("relay: enough was fetched below the readable end")
+var errBackfilled = errors.New("relay: backfill is complete")
 
 // final ends the stream here if going on does not lead anywhere; it says whether it did.
 // Readers then ask for themselves, and hear what upstream says of their position.
@@ -69,12 +69,12 @@ func (k *shard) final(err error) bool {
 	refused, _ := errors.AsType[*client.Error](err)
 	switch {
 	case err == io.EOF: //nolint:errorlint // a wrapped EOF is a lost connection
-		k.stream.retire(stream.EndDeleted, "it was deleted upstream")
+		k.stream.retire(stream.EndDeleted, "the stream was deleted upstream")
 	case errors.Is(err, client.ErrClosed):
 	case isCursor(err):
-		k.stream.retire(stream.EndShutdown, "upstream does not have its position any more: "+err.Error())
+		k.stream.retire(stream.EndShutdown, "the relay's offset is no longer available upstream: "+err.Error())
 	case refused != nil && refused.Code == wire.CodeNotFound:
-		k.stream.retire(stream.EndShutdown, "upstream does not know it any more")
+		k.stream.retire(stream.EndShutdown, "the stream no longer exists upstream")
 	default:
 		return false
 	}

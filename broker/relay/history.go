@@ -109,11 +109,11 @@ func (r *reader) failed(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok && c.Reason == wire.CursorTooOld {
 		return &seglog.TooOldError{Requested: c.Requested, Oldest: c.Available}
 	}
-	return fmt.Errorf("relay: history of upstream: %w: %w", seglog.ErrClosed, err)
+	return fmt.Errorf("relay: read upstream history: %w: %w", seglog.ErrClosed, err)
 }
 
 // errHole is a history with records missing: the reader is sent back to ask for himself.
-var errHole = fmt.Errorf("relay: upstream left records out: %w", seglog.ErrClosed)
+var errHole = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)
 
 // page takes frames below limit.
 func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {

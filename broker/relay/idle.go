@@ -55,7 +55,7 @@ func (s *Stream) keep(now time.Time) bool {
 		}
 	}
 	if idle {
-		s.retire(stream.EndMoved, "nobody uses it") // there are no readers; who publishes next comes anew
+		s.retire(stream.EndMoved, "idle timeout") // there are no readers; who publishes next comes anew
 	}
 	return !idle
 }
@@ -116,8 +116,8 @@ func (s *Stream) Refresh() {
 	was := s.details.Swap(d.Details)
 	switch own := r.cfg.Shard.Queue; {
 	case int(d.Count) != len(s.shards) || d.Routing != s.Routing:
-		s.retire(stream.EndShutdown, "it has other shards than it had")
+		s.retire(stream.EndShutdown, "the shard count changed")
 	case queueOf(own, d.Details) != queueOf(own, was):
-		s.retire(stream.EndShutdown, "its readers may lag behind in another way than they might")
+		s.retire(stream.EndShutdown, "the subscriber queue settings changed")
 	}
 }

@@ -87,7 +87,7 @@ func (r *Relay) mayAsk(tenant string) error {
 	}
 	return &stream.Error{
 		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "upstream_questions",
-		Message: "upstream is being asked for too many streams",
+		Message: "too many upstream stream lookups are in progress",
 	}
 }
 

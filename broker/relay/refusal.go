@@ -16,7 +16,7 @@ const ReasonUpstream = "upstream_unavailable"
 const reasonForbidden = "upstream_forbidden"
 
 // errHistoryFull is a reader of history whose turn did not come.
-var errHistoryFull = errors.New("relay: as many readers as may are reading from upstream")
+var errHistoryFull = errors.New("relay: all history slots are in use")
 
 // refusal is what clients are told of an error of upstream: what it said itself, if it
 // did. Of type *stream.CursorError or *stream.Error.
@@ -34,7 +34,7 @@ func asError(err error) *stream.Error {
 	if errors.Is(err, errHistoryFull) {
 		return &stream.Error{
 			Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "history_readers",
-			Message: "too many readers are behind what the relay holds", Err: err,
+			Message: "too many subscribers are reading history through this relay", Err: err,
 		}
 	}
 	e, ok := errors.AsType[*client.Error](err)
@@ -44,7 +44,7 @@ func asError(err error) *stream.Error {
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
 	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // the relay may not, whatever the client may
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, reasonForbidden, time.Second
-		out.Message = "upstream does not let the relay use the stream"
+		out.Message = "upstream denied the relay access to the stream"
 	}
 	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // a broker of upstream, not this one
 		out.Code, out.Retry, out.Reason = wire.CodeShardUnavailable, wire.RetryNow, stream.ReasonMoving

@@ -30,7 +30,7 @@ func TestRefusals(t *testing.T) {
 			&client.Error{Code: wire.CodeForbidden, Retry: wire.RetryFatal, Message: "m"},
 			&stream.Error{
 				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, Reason: "upstream_forbidden", RetryAfter: time.Second,
-				Message: "upstream does not let the relay use the stream",
+				Message: "upstream denied the relay access to the stream",
 			},
 		},
 		"of a broker of upstream": {

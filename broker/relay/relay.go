@@ -74,7 +74,7 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 			r.mu.Unlock()
 			return nil, &stream.Error{
 				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "streams",
-				Message: fmt.Sprintf("the relay has %d streams open, and takes no more", r.cfg.MaxStreams),
+				Message: fmt.Sprintf("the relay has reached its limit of %d open streams", r.cfg.MaxStreams),
 			}
 		}
 		o = &opening{done: make(chan struct{})}

@@ -108,7 +108,7 @@ func (s *Stream) retire(reason stream.EndReason, why string) {
 	s.once.Do(func() {
 		r := s.relay
 		close(s.retired)
-		r.cfg.Log.Info("stream is not relayed any more", slog.String("stream", s.Name.String()), slog.String("why", why))
+		r.cfg.Log.Info("stopped relaying stream", slog.String("stream", s.Name.String()), slog.String("why", why))
 		r.forget(s)
 		r.cfg.Gone(s)
 		r.cfg.Metrics.Relay.Streams.Dec()

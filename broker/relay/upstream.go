@@ -50,7 +50,7 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	if err != nil {
 		err = &stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: reasonForbidden,
-			Message: "the relay has nothing to come to upstream with for the tenant", Err: err,
+			Message: "the relay has no upstream credentials for the tenant", Err: err,
 		}
 	} else {
 		u.c, err = client.Dial(ctx, cfg)
@@ -96,7 +96,7 @@ func (u *upstream) close() {
 const maxStrangers = 64
 
 // errGivenUp is a client that was closed because others were in more need of one.
-var errGivenUp = errors.New("relay: the connection was given up")
+var errGivenUp = errors.New("relay: the connection was abandoned")
 
 // upstream is the way there for a tenant; nil: the relay is closed.
 func (r *Relay) upstream(tenant string) *upstream {

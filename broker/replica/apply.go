@@ -34,7 +34,7 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 		return nil
 	}
 	if len(data) < entryHeader || data[0] != entryVersion {
-		return g.unreadable(index, fmt.Errorf("%w: it is of another version", errBadEntry))
+		return g.unreadable(index, fmt.Errorf("%w: unsupported version", errBadEntry))
 	}
 	body := data[entryHeader:]
 	switch kind := data[1]; kind {
@@ -61,8 +61,8 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 // unreadable stops at an entry that a later release has made, or that is damaged: to go
 // on would be to part from the other replicas.
 func (g *Group) unreadable(index uint64, err error) any {
-	err = fmt.Errorf("replica: group %d stops at entry %d, this release cannot apply it: %w", g.cfg.Group, index, err)
-	g.cfg.Log.Error("the group stops on this broker", "err", err)
+	err = fmt.Errorf("replica: group %d stopped at entry %d, which this release cannot apply: %w", g.cfg.Group, index, err)
+	g.cfg.Log.Error("group replica stopped", "err", err)
 	g.setStuck(err)
 	<-g.ctx.Done()
 	return nil
@@ -142,7 +142,7 @@ func (s *shard) recover(err error) error {
 		lacking = s.log.Next() < s.Mark()
 		damaged = s.log.Err() != nil
 		if !damaged && !lacking {
-			s.g.cfg.Log.Warn("a log that had failed was opened anew", "shard", s.key, "err", err)
+			s.g.cfg.Log.Warn("reopened a failed log", "shard", s.key, "err", err)
 			return err // the disk may need a moment
 		}
 	}
@@ -164,12 +164,12 @@ func (g *Group) insist(do func() error, what string, of any) bool {
 		if err == nil {
 			if !first {
 				g.setStuck(nil)
-				g.cfg.Log.Info("entries are applied again", what, of)
+				g.cfg.Log.Info("resumed applying entries", what, of)
 			}
 			return true
 		}
 		if first {
-			g.cfg.Log.Error("entries cannot be applied, it is tried again", what, of, "err", err)
+			g.cfg.Log.Error("failed to apply entries; retrying", what, of, "err", err)
 		}
 		g.setStuck(fmt.Errorf("replica: %s %v: %w", what, of, err))
 		if !sleep(g.ctx, wait) {

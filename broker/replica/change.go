@@ -141,7 +141,7 @@ func (g *Group) configure(s *shard, spec []byte) {
 		err = s.Configure(cfg.Queue, cfg.TailBytes)
 	}
 	if err != nil {
-		g.cfg.Log.Error("a shard's settings cannot be used, its readers keep theirs", "shard", s.key, "err", err)
+		g.cfg.Log.Error("failed to apply shard settings, subscribers keep the previous settings", "shard", s.key, "err", err)
 	}
 }
 
@@ -159,10 +159,10 @@ func (g *Group) remove(s *shard) {
 		s.mu.Lock() // a repair is over soon: the shard is none of the group's any more
 		defer s.mu.Unlock()
 		if err := s.shut(ctx, stream.EndDeleted); err != nil {
-			g.cfg.Log.Warn("a dropped shard was closed with an error", "shard", s.key, "err", err)
+			g.cfg.Log.Warn("failed to close a dropped shard", "shard", s.key, "err", err)
 		}
 		if err := g.cfg.RemoveLog(s.key); err != nil {
-			g.cfg.Log.Warn("data of a dropped shard stays for now", "shard", s.key, "err", err)
+			g.cfg.Log.Warn("failed to remove data of a dropped shard", "shard", s.key, "err", err)
 		}
 	})
 }

@@ -76,7 +76,7 @@ type Metrics struct {
 func (c *Config) Validate() error {
 	var errs []error
 	if c.OpenLog == nil || c.RemoveLog == nil || c.Shard == nil || c.Settings == nil {
-		errs = append(errs, errors.New("replica: config: opening, removing and configuring shards is needed"))
+		errs = append(errs, errors.New("replica: config: OpenLog, RemoveLog, Shard and Settings are required"))
 	}
 	for _, v := range []int{c.EntryBytes, c.InflightEntries, c.InflightBytes, c.QueueBytes, c.FetchBytes, int(c.TrimEvery), int(c.HandOver)} {
 		if v < 0 {
@@ -106,7 +106,7 @@ func (c *Config) setDefaults() {
 	}
 	if c.Dial == nil {
 		c.Dial = func(context.Context, string) (net.Conn, error) {
-			return nil, errors.New("replica: no way to other brokers")
+			return nil, errors.New("replica: no peer dialer is configured")
 		}
 	}
 	if c.Moved == nil {

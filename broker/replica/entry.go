@@ -76,9 +76,9 @@ func (r *reader) key() ShardKey {
 func (r *reader) end(what string) error {
 	switch {
 	case r.short:
-		return fmt.Errorf("%w: %s is cut short", errBadEntry, what)
+		return fmt.Errorf("%w: %s is truncated", errBadEntry, what)
 	case len(r.b) > 0:
-		return fmt.Errorf("%w: %d bytes behind %s", errBadEntry, len(r.b), what)
+		return fmt.Errorf("%w: %d trailing bytes after %s", errBadEntry, len(r.b), what)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	}
 	b.NoRoom = flags&flagNoRoom != 0
 	if r.short || flags&^(flagProducer|flagNoRoom) != 0 || uint64(n) > uint64(len(r.b)) {
-		return 0, b, fmt.Errorf("%w: a batch is cut short", errBadEntry)
+		return 0, b, fmt.Errorf("%w: truncated batch", errBadEntry)
 	}
 	if b.Records, err = wire.ParseRecords(count, r.bytes(int(n))); err != nil || count == 0 {
 		return 0, b, fmt.Errorf("%w: a batch of %d records: %w", errBadEntry, count, err)

@@ -23,7 +23,7 @@ var (
 func notLeading(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonMoving,
-		Message: "another broker leads the shard, or will in a moment", Err: errors.Join(stream.ErrNotLeader, err),
+		Message: "another broker leads the shard, or leadership is changing", Err: errors.Join(stream.ErrNotLeader, err),
 	}
 }
 
@@ -31,7 +31,7 @@ func notLeading(err error) *stream.Error {
 func storageRefusal(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: time.Second,
-		Message: "the leader's storage does not take writes now; nothing was written", Err: err,
+		Message: "the leader's storage is not accepting writes; nothing was written", Err: err,
 	}
 }
 
@@ -42,14 +42,14 @@ func busy(what string, err error) *stream.Error {
 func tooLarge(size, limit int) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal,
-		Message: fmt.Sprintf("a publish to a Quorum stream may be %d bytes, not %d", limit, size),
+		Message: fmt.Sprintf("a publish to a Quorum stream is limited to %d bytes, got %d", limit, size),
 	}
 }
 
 func unknownOutcome(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeLeadershipLost, Retry: wire.RetryOutcomeUnknown,
-		Message: "the write was handed to the replicas and nobody knows yet whether it is committed", Err: errors.Join(stream.ErrOutcomeUnknown, err),
+		Message: "the write was sent to the replicas, but its commit is unconfirmed", Err: errors.Join(stream.ErrOutcomeUnknown, err),
 	}
 }
 
@@ -61,9 +61,9 @@ func publishError(err error) *stream.Error {
 	case errors.Is(err, quorum.ErrStuck):
 		return storageRefusal(err)
 	case errors.Is(err, quorum.ErrBusy):
-		return busy("too much is under way to the replicas; nothing was written", err)
+		return busy("too many writes are in flight to the replicas; nothing was written", err)
 	case errors.Is(err, quorum.ErrTooLarge):
-		return &stream.Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: "the publish is larger than the replicas take", Err: err}
+		return &stream.Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: "the publish exceeds the replication entry size limit", Err: err}
 	}
 	return unknownOutcome(err)
 }

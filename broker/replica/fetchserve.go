@@ -106,7 +106,7 @@ func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 			if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged {
 				s.damaged(err)
 			}
-			g.cfg.Log.Warn("records that another broker asked for cannot be read", "shard", s.key, "from", q.from, "err", err)
+			g.cfg.Log.Warn("failed to read records requested by another broker", "shard", s.key, "from", q.from, "err", err)
 		}
 	}
 	g.cfg.Metrics.Sent(len(frames))

@@ -34,7 +34,7 @@ const (
 	statusUnreadable = 4 // ask another broker
 )
 
-var errFetchProtocol = errors.New("replica: fetch: not what was asked for")
+var errFetchProtocol = errors.New("replica: fetch: protocol violation")
 
 type request struct {
 	group    uint32

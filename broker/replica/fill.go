@@ -19,7 +19,7 @@ const (
 )
 
 // errNoRecords says that a broker was asked in vain.
-var errNoRecords = errors.New("replica: fetch: that broker does not have the records")
+var errNoRecords = errors.New("replica: fetch: the peer does not have the records")
 
 // filling fetches what a shard's log lacks, page by page. Records that were committed
 // are the same on every broker, so that any may be asked. The caller holds the shard's mu.
@@ -105,13 +105,13 @@ func (f *filling) from(ctx context.Context, node string) error {
 		}
 		if f.done() {
 			if f.bytes > 0 {
-				g.cfg.Log.Info("fetched what was missing", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.s.log.Next())
+				g.cfg.Log.Info("fetched missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.s.log.Next())
 			}
 			return nil
 		}
 		if time.Since(told) >= fetchProgress {
 			told = time.Now()
-			g.cfg.Log.Info("fetching what is missing", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.s.log.Next(), "of", f.upTo)
+			g.cfg.Log.Info("fetching missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.s.log.Next(), "of", f.upTo)
 		}
 	}
 	return ErrNoShard
@@ -177,7 +177,7 @@ func (f *filling) reset(base uint64) error {
 		}
 		return err
 	}); err != nil {
-		return fmt.Errorf("begin the log anew at offset %d: %w", base, err)
+		return fmt.Errorf("reset the log to offset %d: %w", base, err)
 	}
 	f.resets++
 	f.rebuild, f.oldest = false, max(f.oldest, base)

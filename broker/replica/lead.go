@@ -105,7 +105,7 @@ func (g *Group) serve(ctx context.Context) {
 	n := len(g.bySlot)
 	g.mu.Unlock()
 	if still {
-		g.cfg.Log.Info("this broker leads the group", "shards", n)
+		g.cfg.Log.Info("became group leader", "shards", n)
 		g.cfg.Changed()
 	}
 }
@@ -120,7 +120,7 @@ func (g *Group) pause() {
 	g.mu.Unlock()
 	g.proposer.drop(notLeading(nil))
 	if was {
-		g.cfg.Log.Info("this broker leads the group no longer")
+		g.cfg.Log.Info("lost group leadership")
 		g.cfg.Changed()
 	}
 }

@@ -21,7 +21,7 @@ const (
 
 var (
 	castagnoli     = crc32.MakeTable(crc32.Castagnoli)
-	errBadManifest = errors.New("replica: manifest is damaged or of another version")
+	errBadManifest = errors.New("replica: manifest is corrupt or has an unsupported version")
 )
 
 type manifest struct {
@@ -83,7 +83,7 @@ func parseManifest(group uint32, b []byte) (*manifest, error) {
 	r := reader{b: body[12:]}
 	m := &manifest{group: r.u32(), nextSlot: r.u32()}
 	if m.group != group {
-		return nil, fmt.Errorf("%w: it is of group %d, not %d", errBadManifest, m.group, group)
+		return nil, fmt.Errorf("%w: belongs to group %d, expected %d", errBadManifest, m.group, group)
 	}
 	n := r.u32()
 	if uint64(n)*manifestShard > uint64(len(r.b)) {

@@ -62,7 +62,7 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	case w.closed != nil:
 		err = w.closed
 	case len(w.waiting) > 0 && w.bytes+len(p.Records.Bytes) > w.g.cfg.QueueBytes:
-		err = busy("too many publishes wait for the replicas; nothing was written", nil)
+		err = busy("too many publishes are waiting for replication; nothing was written", nil)
 	}
 	if err != nil {
 		w.mu.Unlock()

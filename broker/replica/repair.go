@@ -30,7 +30,7 @@ func (g *Group) repairing() {
 			wait = repairRetry
 			if text := err.Error(); said[s] != text && g.ctx.Err() == nil {
 				said[s] = text
-				g.cfg.Log.Warn("a shard could not be repaired yet, it is tried again", "shard", s.key, "err", err)
+				g.cfg.Log.Warn("failed to repair shard; retrying", "shard", s.key, "err", err)
 			}
 		}
 		if !g.waitForRepairs(wait) {
@@ -56,7 +56,7 @@ func (g *Group) waitForRepairs(again time.Duration) bool {
 	return true
 }
 
-var errLeads = errors.New("replica: it leads, and no other broker has taken over")
+var errLeads = errors.New("replica: this broker is still the leader; no other broker has taken over")
 
 func (g *Group) repairOne(s *shard) error {
 	if g.State().Leading { // nobody has more than the leader: another must be it
@@ -90,7 +90,7 @@ func (s *shard) repair(ctx context.Context) error {
 	}
 	s.trouble.Store(nil)
 	s.Repaired()
-	s.g.cfg.Log.Info("a shard is whole again", "shard", s.key)
+	s.g.cfg.Log.Info("shard repaired", "shard", s.key)
 	s.g.mu.Lock()
 	s.lead()
 	s.g.mu.Unlock()

@@ -71,7 +71,7 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 		s := g.find(e.Key)
 		if s == nil {
 			if s, err = g.open(e.Opening, e.slot, stream.ReplicaState{First: e.First, Next: e.First, Oldest: e.First}); err != nil {
-				err = fmt.Errorf("open it: %w", err)
+				err = fmt.Errorf("open: %w", err)
 			} else {
 				fresh = append(fresh, s)
 			}

@@ -51,7 +51,7 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 	s.log = log
 	cfg, err := g.cfg.Shard(o)
 	if err = errors.Join(err, cfg.Validate()); err != nil { // the same on every broker of this version: it must not stop the group
-		g.cfg.Log.Error("a shard's settings cannot be read, it is served with defaults", "shard", o.Key, "err", err)
+		g.cfg.Log.Error("failed to decode shard settings, using defaults", "shard", o.Key, "err", err)
 		cfg = stream.Config{Shard: o.Key.Shard}
 	}
 	s.readSettings(o.Spec)
@@ -81,7 +81,7 @@ func (s *shard) opening() Opening { return *s.spec.Load() }
 func (s *shard) readSettings(spec []byte) {
 	settings, err := s.g.cfg.Settings(spec)
 	if err != nil {
-		s.g.cfg.Log.Error("a shard's settings cannot be read, they stay as they are", "shard", s.key, "err", err)
+		s.g.cfg.Log.Error("failed to decode shard settings, keeping the current settings", "shard", s.key, "err", err)
 		if s.settings.Load() != nil {
 			return
 		}
@@ -112,7 +112,7 @@ func (s *shard) check() {
 func (s *shard) fail(err error) {
 	if s.trouble.Swap(&stuck{err}) == nil {
 		s.g.cfg.Metrics.Broken()
-		s.g.cfg.Log.Error("a shard is not whole on this broker, it is repaired from others", "shard", s.key, "err", err)
+		s.g.cfg.Log.Error("shard replica is corrupt or incomplete, repairing it from other brokers", "shard", s.key, "err", err)
 	}
 	wake(s.g.repairs)
 }

@@ -63,7 +63,7 @@ func (s *shard) mend() {
 		return
 	}
 	if err := s.anew(s.log.reopen); err != nil {
-		s.g.cfg.Log.Warn("a log that has failed cannot be opened anew yet", "shard", s.key, "err", err)
+		s.g.cfg.Log.Warn("cannot reopen a failed log yet", "shard", s.key, "err", err)
 		return
 	}
 	s.check()

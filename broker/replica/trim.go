@@ -42,7 +42,7 @@ func (g *Group) proposeTrims() {
 		// What takes nothing more until it has room may have all its records in one segment.
 		point, err := s.log.TrimPoint(maxBytes, set.MaxAge, set.KeepAll)
 		if err != nil {
-			g.cfg.Log.Warn("retention cannot look at a shard", "shard", s.key, "err", err)
+			g.cfg.Log.Warn("failed to check shard retention", "shard", s.key, "err", err)
 			continue
 		}
 		if point = min(point, s.Mark()); point > s.Oldest() && len(trims) < maxTrims {
@@ -55,7 +55,7 @@ func (g *Group) proposeTrims() {
 	p := g.Propose(appendTrims(nil, trims))
 	<-p.Done() // within the quorum group's patience
 	if _, err := p.Result(); err != nil {
-		g.cfg.Log.Debug("retention waits for the next time", "err", err)
+		g.cfg.Log.Debug("retention postponed until the next check", "err", err)
 	}
 }
 

@@ -54,16 +54,16 @@ type Config struct {
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Table == nil {
-		errs = append(errs, errors.New("route: no table"))
+		errs = append(errs, errors.New("route: routing table is required"))
 	}
 	if c.Dial == nil {
-		errs = append(errs, errors.New("route: nothing to connect with"))
+		errs = append(errs, errors.New("route: dialer is required"))
 	}
 	for name, v := range map[string]int64{
-		"hold time": int64(c.HoldTime), "held publishes": int64(c.MaxHeld), "answer timeout": int64(c.AnswerTimeout),
+		"hold time": int64(c.HoldTime), "held publishes": int64(c.MaxHeld), "response timeout": int64(c.AnswerTimeout),
 		"silence timeout": int64(c.SilenceTimeout), "dial timeout": int64(c.DialTimeout), "idle timeout": int64(c.IdleTimeout),
-		"bytes of a shard": c.ShardBytes, "bytes of an owner": c.OwnerBytes, "window bytes": c.WindowBytes,
-		"entries of a shard": int64(c.ShardEntries), "entries of an owner": int64(c.OwnerEntries),
+		"bytes per shard": c.ShardBytes, "bytes per owner": c.OwnerBytes, "window bytes": c.WindowBytes,
+		"entries per shard": int64(c.ShardEntries), "entries per owner": int64(c.OwnerEntries),
 		"window entries": int64(c.WindowEntries),
 	} {
 		if v < 0 {

@@ -152,7 +152,7 @@ func (f *Forwarder) Stats() Stats {
 
 // complain says that a connection failed, or did not come about.
 func (f *Forwarder) complain(node string, err error, lost int) {
-	f.log.Warn("connection to forward publishes failed", slog.String("broker", node), slog.Int("unanswered", lost), slog.Any("error", err))
+	f.log.Warn("publish forwarding connection failed", slog.String("broker", node), slog.Int("unanswered", lost), slog.Any("error", err))
 }
 
 func (f *Forwarder) allLinks() []*link {

@@ -24,7 +24,7 @@ const (
 	maxIncarnation = 255
 )
 
-var errFrame = errors.New("route: malformed frame of a forwarding connection")
+var errFrame = errors.New("route: malformed frame on a forwarding connection")
 
 // head is the fixed part of a frame.
 type head struct {
@@ -83,7 +83,7 @@ func readHead(r io.Reader, b *[headLen]byte) (head, error) {
 	case h.length > wire.MaxRecordsBytes:
 		return h, fmt.Errorf("%w: %d bytes of records", errFrame, h.length)
 	case h.kind == kindPing && h.incarnation+h.length != 0:
-		return h, fmt.Errorf("%w: a ping with something in it", errFrame)
+		return h, fmt.Errorf("%w: ping has a payload", errFrame)
 	}
 	return h, nil
 }

@@ -100,7 +100,7 @@ func (in *incoming) publish(h *head) error {
 	const around = 512
 	bytes := int64(h.length) + around
 	if !in.r.room.take(to.key, bytes) {
-		in.answer(h.id, stream.Result{Err: overloaded("too many publishes wait for the shard")}, nil)
+		in.answer(h.id, stream.Result{Err: overloaded("too many publishes are queued for the shard")}, nil)
 		_, err := in.in.Discard(h.length)
 		return err
 	}

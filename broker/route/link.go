@@ -187,7 +187,7 @@ func (l *link) over(err error) {
 		case e.hasEarly:
 			r = e.early
 		case maybe[i]:
-			r.Err = unknown("the connection to the shard's broker was lost; it may have been written")
+			r.Err = unknown("the connection to the shard's broker was lost; the publish may have been written")
 		}
 		e.place.answered(e, r, true)
 	}

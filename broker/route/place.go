@@ -137,7 +137,7 @@ func (p *Place) refusing(e *entry) error {
 		return nil
 	case len(p.waiting)+len(p.back)+p.underway >= cfg.ShardEntries,
 		p.bytes+p.underwayBytes > 0 && p.bytes+p.underwayBytes+e.size() > cfg.ShardBytes:
-		return overloaded("too many publishes wait for the shard's broker")
+		return overloaded("too many publishes are queued for the shard's broker")
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (p *Place) answered(e *entry, r stream.Result, remote bool) {
 			p.takeBack(e, r.Err)
 			return
 		case e.maybe && !isRefused(r.Err):
-			r.Err = unknown("an earlier attempt to write it may have succeeded")
+			r.Err = unknown("an earlier attempt to write the publish may have succeeded")
 		}
 	}
 	p.mu.Lock()

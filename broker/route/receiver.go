@@ -28,10 +28,10 @@ type ReceiverConfig struct {
 func (c *ReceiverConfig) Validate() error {
 	var errs []error
 	if c.Table == nil {
-		errs = append(errs, errors.New("route: no table"))
+		errs = append(errs, errors.New("route: routing table is required"))
 	}
 	if c.Bytes < 0 || c.ShardBytes < 0 || c.AnswerTimeout < 0 {
-		errs = append(errs, fmt.Errorf("route: a bound is negative: %d, %d, %s", c.Bytes, c.ShardBytes, c.AnswerTimeout))
+		errs = append(errs, fmt.Errorf("route: Bytes (%d), ShardBytes (%d) and AnswerTimeout (%s) must not be negative", c.Bytes, c.ShardBytes, c.AnswerTimeout))
 	}
 	return errors.Join(errs...)
 }
@@ -71,7 +71,7 @@ func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 	_ = conn.Close() // the end of the writer as well
 	writing.Wait()
 	if err != nil && ctx.Err() == nil {
-		r.cfg.Log.Debug("connection for forwarded publishes is over",
+		r.cfg.Log.Debug("publish forwarding connection closed",
 			slog.String("remote", conn.RemoteAddr().String()), slog.Any("error", err))
 	}
 }

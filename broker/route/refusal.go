@@ -32,7 +32,7 @@ func draining() *stream.Error {
 func unavailable(reason string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: cmp.Or(reason, stream.ReasonNotReady),
-		Message: "no broker took the publish in time; nothing was written",
+		Message: "no broker accepted the publish before the timeout; nothing was written",
 	}
 }
 
@@ -90,7 +90,7 @@ func judge(err error, remote bool) verdict {
 // expired is what the publisher of e is told when its time is over.
 func (e *entry) expired(reason string) error {
 	if e.maybe {
-		return unknown("the brokers that may have written it did not say so in time")
+		return unknown("timed out waiting for an acknowledgement; the publish may have been written")
 	}
 	if last, ok := errors.AsType[*stream.Error](e.last); ok && last.Code == wire.CodeNotFound {
 		return last

@@ -24,7 +24,7 @@ const (
 )
 
 var (
-	errSilent = errors.New("route: the broker is silent")
+	errSilent = errors.New("route: the broker is unresponsive")
 	errIdle   = errors.New("route: nothing to forward")
 )
 
@@ -217,10 +217,10 @@ func (s *session) read() error {
 	for {
 		h, err := frames.Next()
 		if err != nil {
-			return fmt.Errorf("route: answers of %s: %w", s.l.node, err)
+			return fmt.Errorf("route: read responses from %s: %w", s.l.node, err)
 		}
 		if buf, err = frames.Payload(h, buf); err != nil {
-			return fmt.Errorf("route: answers of %s: %w", s.l.node, err)
+			return fmt.Errorf("route: read responses from %s: %w", s.l.node, err)
 		}
 		s.heard.Store(s.l.f.now().UnixNano())
 		if h.Flags == 0 && h.Length == 0 {
@@ -228,7 +228,7 @@ func (s *session) read() error {
 		}
 		a, err := wire.DecodeAck(h.Flags, buf)
 		if err != nil {
-			return fmt.Errorf("route: answers of %s: %w", s.l.node, err)
+			return fmt.Errorf("route: read responses from %s: %w", s.l.node, err)
 		}
 		if err := s.l.answer(&a); err != nil {
 			return err

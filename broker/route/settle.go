@@ -15,7 +15,7 @@ func (l *link) answer(a *wire.Ack) error {
 	switch {
 	case a.RequestID > l.started:
 		l.mu.Unlock()
-		return fmt.Errorf("%w: answer of %s to publish %d, which it did not get", errFrame, l.node, a.RequestID)
+		return fmt.Errorf("%w: response from %s to unknown publish %d", errFrame, l.node, a.RequestID)
 	case e == nil:
 		l.mu.Unlock()
 		return nil
@@ -113,7 +113,7 @@ func (l *link) expire(now time.Time) {
 	l.out = keep
 	l.mu.Unlock()
 	for _, e := range late {
-		e.place.gaveUp(e, unknown("the shard's broker did not say in time whether it has written it"))
+		e.place.gaveUp(e, unknown("timed out waiting for the shard's broker; the publish may have been written"))
 	}
 	for _, e := range unsent {
 		e.place.gaveUp(e, e.expired(stream.ReasonOwnerUnavailable))

@@ -116,7 +116,7 @@ func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
 		if cutErr := l.cutBadTail(w, pos); errors.Is(cutErr, ErrPoisoned) {
 			return cutErr // they may be back: that is not a plain refusal
 		} else if cutErr != nil {
-			l.log.Warn("bytes of a failed append stay behind the end for now", "dir", l.cfg.Dir, "err", cutErr)
+			l.log.Warn("failed to truncate the log after a failed append", "dir", l.cfg.Dir, "err", cutErr)
 		}
 	} else {
 		w.fill.claim(pos)
@@ -127,7 +127,7 @@ func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
 // cutBadTail removes the bytes of a failed append, for good.
 func (l *Log) cutBadTail(w *writer, pos int64) error {
 	if err := w.fill.truncate(w.file, pos); err != nil {
-		final, err := classify(fmt.Sprintf("cut %s", w.seg.path), err)
+		final, err := classify(fmt.Sprintf("truncate %s", w.seg.path), err)
 		if final {
 			l.poison(err)
 		}

@@ -104,7 +104,7 @@ func (c *Config) Validate() error {
 		bad("segment bytes %d is negative", c.SegmentBytes)
 	}
 	if c.IndexEvery < 0 {
-		bad("index every %d is negative", c.IndexEvery)
+		bad("index interval %d is negative", c.IndexEvery)
 	}
 	if c.Fsync > FsyncManual {
 		bad("unknown fsync mode %d", c.Fsync)
@@ -113,10 +113,10 @@ func (c *Config) Validate() error {
 		bad("journal max %d is negative", c.JournalMax)
 	}
 	if c.Fsync == FsyncManual && (c.MaxBytes != 0 || c.MaxAge != 0) {
-		bad("retention with fsync mode %d", c.Fsync)
+		bad("retention is not supported with fsync mode %d", c.Fsync)
 	}
 	if c.FsyncEvery < 0 {
-		bad("fsync every %s is negative", c.FsyncEvery)
+		bad("fsync interval %s is negative", c.FsyncEvery)
 	}
 	if c.MaxBytes < 0 {
 		bad("max bytes %d is negative", c.MaxBytes)
@@ -125,7 +125,7 @@ func (c *Config) Validate() error {
 		bad("max age %s is negative", c.MaxAge)
 	}
 	if c.SnapshotState != nil && c.RestoreState == nil {
-		bad("snapshot state without restore state")
+		bad("SnapshotState requires RestoreState")
 	}
 	return errors.Join(errs...)
 }

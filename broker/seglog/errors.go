@@ -35,7 +35,7 @@ type CorruptionError struct {
 }
 
 func (e *CorruptionError) Error() string {
-	return fmt.Sprintf("seglog: segment %s is damaged at byte %d (offset %d): %s", segmentName(e.Segment), e.Pos, e.Offset, e.Reason)
+	return fmt.Sprintf("seglog: segment %s is corrupt at byte %d (offset %d): %s", segmentName(e.Segment), e.Pos, e.Offset, e.Reason)
 }
 
 // TooOldError says that retention has removed the requested offset. Reading on is
@@ -46,7 +46,7 @@ type TooOldError struct {
 }
 
 func (e *TooOldError) Error() string {
-	return fmt.Sprintf("seglog: offset %d is no longer kept, the oldest is %d", e.Requested, e.Oldest)
+	return fmt.Sprintf("seglog: offset %d is no longer retained, the oldest is %d", e.Requested, e.Oldest)
 }
 
 // classify gives a failed write the error that tells the owner what to do next.

@@ -94,7 +94,7 @@ func appendIndex(dst []byte, base uint64, incarnation [16]byte, x *index) []byte
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
-var errBadIndex = errors.New("index is damaged or of another segment")
+var errBadIndex = errors.New("index is corrupt or belongs to another segment")
 
 func parseIndex(b []byte, base uint64, incarnation [16]byte) (*index, error) {
 	if len(b) < indexHeaderLen+4 || string(b[:8]) != indexMagic {

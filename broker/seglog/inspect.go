@@ -65,7 +65,7 @@ func (in *inspector) segments() error {
 	}
 	if len(bases) == 0 {
 		if floor := in.floor(); floor > 0 {
-			in.problem(&Problem{Reason: fmt.Sprintf("there is no segment, but the log once reached offset %d", floor)}, nil)
+			in.problem(&Problem{Reason: fmt.Sprintf("no segments found, but the log previously reached offset %d", floor)}, nil)
 		}
 		return nil
 	}
@@ -90,7 +90,7 @@ func (in *inspector) floor() uint64 {
 		next, incarnation, parseErr := parseMark(b)
 		switch {
 		case err != nil || parseErr != nil:
-			in.note("%s is damaged; it is not needed", markName)
+			in.note("%s is corrupt; the log can be opened without it", markName)
 		case in.known && incarnation != in.rep.Incarnation:
 			in.note("%s belongs to another log", markName)
 		default:
@@ -133,7 +133,7 @@ func (in *inspector) segment(i int, base uint64) error {
 	case !in.known:
 		in.rep.Incarnation, in.known = h.incarnation, true
 	case h.incarnation != in.rep.Incarnation:
-		in.problem(&Problem{Segment: base, Offset: base, Reason: fmt.Sprintf("it belongs to another log: incarnation %x, not %x", h.incarnation, in.rep.Incarnation)}, &row)
+		in.problem(&Problem{Segment: base, Offset: base, Reason: fmt.Sprintf("the segment belongs to another log: incarnation %x, expected %x", h.incarnation, in.rep.Incarnation)}, &row)
 		return nil
 	}
 	last := i == len(in.ls.segments)-1
@@ -154,14 +154,14 @@ func (in *inspector) segment(i int, base uint64) error {
 	if sc.next != following {
 		reason := scanErr.Error()
 		if errors.Is(scanErr, errEnd) {
-			reason = fmt.Sprintf("it ends at offset %d but the next segment begins at %d", sc.next, following)
+			reason = fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", sc.next, following)
 		}
 		in.problem(&Problem{Segment: base, Pos: sc.pos, Offset: min(sc.next, following), Reason: reason}, &row)
 	}
 	x, err := readIndex(in.fs, pathIn(in.rep.Dir, base, indexSuffix), base, h.incarnation)
 	row.IndexOK = err == nil && x.next == following && x.end <= size
 	if !row.IndexOK {
-		in.note("%s has no good index; it is rebuilt when it is needed", segmentName(base))
+		in.note("%s has no valid index; the index is rebuilt on demand", segmentName(base))
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (in *inspector) tail(sc *scanner, scanErr error, row *SegmentReport) error 
 	case end.cut != nil:
 		in.problem(&Problem{
 			Segment: row.Base, Pos: end.cut.Pos, Offset: end.cut.Offset, Torn: true,
-			Reason: fmt.Sprintf("%s; %d bytes are cut when it is opened", end.cut.Reason, end.cut.Bytes),
+			Reason: fmt.Sprintf("%s; %d bytes will be truncated when the log is opened", end.cut.Reason, end.cut.Bytes),
 		}, row)
 	}
 	return nil
@@ -215,10 +215,10 @@ func (in *inspector) leftovers() {
 		}
 	}
 	for _, name := range in.ls.temps {
-		in.note("%s is unfinished", name)
+		in.note("%s is incomplete", name)
 	}
 	for _, name := range in.ls.other {
-		in.note("%s is not the log's", name)
+		in.note("%s is not part of the log", name)
 	}
 	slices.Sort(in.rep.Notes)
 }

@@ -70,11 +70,11 @@ func TestInspect(t *testing.T) {
 				d.write(d.path(104, segmentSuffix), b[:len(b)-3])
 				d.flip(d.path(100, segmentSuffix), 70, 1)
 			},
-			verdict: VerdictRefused, problem: "00000000000000000100.log damaged at byte 64 (offset 100)", next: 100,
+			verdict: VerdictRefused, problem: "00000000000000000100.log corrupt at byte 64 (offset 100)", next: 100,
 		},
 		"header": {
 			damage:  func(d *disk) { d.flip(d.path(104, segmentSuffix), 3, 1) },
-			verdict: VerdictRefused, problem: "00000000000000000104.log damaged at byte 0", next: 104,
+			verdict: VerdictRefused, problem: "00000000000000000104.log corrupt at byte 0", next: 104,
 		},
 		"of another log": {
 			damage: func(d *disk) {
@@ -86,15 +86,15 @@ func TestInspect(t *testing.T) {
 		},
 		"nothing left": {
 			damage:  func(d *disk) { d.remove(d.path(100, segmentSuffix)); d.remove(d.path(104, segmentSuffix)) },
-			verdict: VerdictRefused, problem: "there is no segment", next: 0,
+			verdict: VerdictRefused, problem: "no segments found", next: 0,
 		},
-		"index": {damage: func(d *disk) { d.write(d.path(100, indexSuffix), nil) }, next: 106, note: "no good index"},
+		"index": {damage: func(d *disk) { d.write(d.path(100, indexSuffix), nil) }, next: 106, note: "no valid index"},
 		"odds": {damage: func(d *disk) {
 			d.write(diskDir+"/x.tmp", nil)
 			d.write(d.path(7, stateSuffix), nil)
 			d.write(diskDir+"/"+markName, []byte("?"))
 			d.write(diskDir+"/README", nil)
-		}, next: 106, note: "00000000000000000007.state belongs to no segment\nREADME is not the log's\ndurable.mark is damaged; it is not needed\nx.tmp is unfinished"},
+		}, next: 106, note: "00000000000000000007.state belongs to no segment\nREADME is not part of the log\ndurable.mark is corrupt; the log can be opened without it\nx.tmp is incomplete"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			image := &disk{t: t, fs: crashed.fs.CrashImage(faultfs.Keep, 0)}

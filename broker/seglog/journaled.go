@@ -59,7 +59,7 @@ func (l *Log) journalFloor(floor uint64) (uint64, error) {
 	return floor, nil
 }
 
-var errNotOurs = errors.New("what the journal holds is not of this log's last segment")
+var errNotOurs = errors.New("journal records do not match the log's last segment")
 
 // eachJournaled calls f with the records of one append, as they were written to s.
 func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordHeader, record []byte) error) error {
@@ -80,7 +80,7 @@ func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordH
 		from, data = h.next(), data[h.size():]
 	}
 	if from != next {
-		return fmt.Errorf("%w: it ends at offset %d, not %d", errNotOurs, from, next)
+		return fmt.Errorf("%w: ends at offset %d, expected %d", errNotOurs, from, next)
 	}
 	return nil
 }
@@ -94,10 +94,10 @@ func (l *Log) takeFromJournal(s *segment, r *repair, rec *Recovery) error {
 		return l.refuse("open segment", err)
 	}
 	if err := l.rewriteFrom(f, s, r, rec); err != nil {
-		return errors.Join(l.refuse("take records from the journal", err), f.Close())
+		return errors.Join(l.refuse("replay journal", err), f.Close())
 	}
 	if err := f.Close(); err != nil {
-		return l.refuse("take records from the journal", err)
+		return l.refuse("replay journal", err)
 	}
 	return nil
 }

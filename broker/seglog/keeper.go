@@ -76,7 +76,7 @@ func (l *Log) runKeeper() {
 		}
 		if err := l.fillAhead(); err != nil {
 			notBefore = time.Now().Add(fillRetry)
-			l.log.Debug("segments are not filled ahead for a while", "dir", l.cfg.Dir, "err", err)
+			l.log.Debug("segment preallocation paused", "dir", l.cfg.Dir, "err", err)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func (l *Log) trimAndLog() {
 		trouble = err.Error()
 	}
 	if trouble != l.trimTrouble && trouble != "" {
-		l.log.Warn("retention cannot remove old segments, it tries again from time to time", "dir", l.cfg.Dir, "err", trouble)
+		l.log.Warn("retention cannot remove old segments; retrying periodically", "dir", l.cfg.Dir, "err", trouble)
 	}
 	l.trimTrouble = trouble
 }
@@ -104,7 +104,7 @@ func (l *Log) finishClosed() bool {
 		end := w.seg.end.Load()
 		if size, err := w.file.Size(); err != nil || size > end {
 			if err = w.file.Truncate(end); err != nil {
-				l.log.Debug("zeros stay behind a closed segment", "segment", w.seg.path, "err", err)
+				l.log.Debug("failed to truncate preallocated space of a closed segment", "segment", w.seg.path, "err", err)
 			}
 		}
 		w.close()

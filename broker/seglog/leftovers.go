@@ -25,7 +25,7 @@ func (l *Log) removeLeftovers(ls *listing, rec *Recovery) {
 	names = append(names, ls.temps...)
 	for _, name := range names {
 		if err := l.fs.Remove(filepath.Join(l.cfg.Dir, name)); err != nil {
-			l.log.Debug("left-over file stays", "dir", l.cfg.Dir, "name", name, "err", err)
+			l.log.Debug("failed to remove leftover file", "dir", l.cfg.Dir, "name", name, "err", err)
 			continue
 		}
 		rec.Removed = append(rec.Removed, name)

@@ -161,7 +161,7 @@ func (l *Log) poison(err error) {
 	}
 	l.mu.Unlock()
 	if first {
-		l.log.Error("log poisoned: no append succeeds until it is reopened", "dir", l.cfg.Dir, "err", err)
+		l.log.Error("log poisoned: appends fail until it is reopened", "dir", l.cfg.Dir, "err", err)
 	}
 	wake(l.kick) // the flusher tells the owner
 }
@@ -233,7 +233,7 @@ func (l *Log) writeMark() {
 	}
 	err := vfs.WriteFileAtomic(l.fs, filepath.Join(l.cfg.Dir, markName), appendMark(nil, next, l.cfg.Incarnation), filePerm)
 	if err != nil {
-		l.log.Warn("no mark of a clean close was written", "dir", l.cfg.Dir, "err", err)
+		l.log.Warn("failed to write the clean-shutdown marker", "dir", l.cfg.Dir, "err", err)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // errNotManual is a caller's mistake.
-var errNotManual = errors.New("seglog: only a log in FsyncManual mode is told what to remove")
+var errNotManual = errors.New("seglog: manual removal requires FsyncManual mode")
 
 // Sync flushes what was appended before it was called, and returns when that is
 // done. Appends and retention go on meanwhile.

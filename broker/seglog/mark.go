@@ -36,7 +36,7 @@ func appendMark(dst []byte, next uint64, incarnation [16]byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
-var errBadMark = errors.New("mark is damaged")
+var errBadMark = errors.New("clean-shutdown marker is corrupt")
 
 func parseMark(b []byte) (next uint64, incarnation [16]byte, err error) {
 	if len(b) != markLen || string(b[:8]) != markMagic || binary.BigEndian.Uint16(b[8:]) != formatVersion ||

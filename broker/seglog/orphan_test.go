@@ -66,13 +66,13 @@ func TestIndexAndSegmentOrphans(t *testing.T) {
 		}, corrupt: -1},
 		{name: "foreign files", damage: func(d *disk) { d.write(diskDir+"/README", garbage) }, corrupt: -1},
 		{name: "newest segment missing after a crash", damage: func(d *disk) { d.remove(segment(n - 1)) }, corrupt: -1, next: bases[n-1], onlyAt: "crashed"},
-		{name: "newest segment missing after a close", damage: func(d *disk) { d.remove(segment(n - 1)) }, corrupt: n - 2, reason: "had been durable", onlyAt: "closed"},
-		{name: "newest two missing but an index left", damage: func(d *disk) { d.remove(segment(n - 1)); d.remove(segment(n - 2)) }, corrupt: n - 3, reason: "had been durable"},
+		{name: "newest segment missing after a close", damage: func(d *disk) { d.remove(segment(n - 1)) }, corrupt: n - 2, reason: "were already durable", onlyAt: "closed"},
+		{name: "newest two missing but an index left", damage: func(d *disk) { d.remove(segment(n - 1)); d.remove(segment(n - 2)) }, corrupt: n - 3, reason: "were already durable"},
 		{name: "all segments missing but indexes", damage: func(d *disk) {
 			for i := range n {
 				d.remove(segment(i))
 			}
-		}, corrupt: 0, reason: "it is missing"},
+		}, corrupt: 0, reason: "the segment is missing"},
 		{name: "middle segment missing", damage: func(d *disk) { d.remove(segment(1)) }, corrupt: 0, reason: "the next segment begins at"},
 		{name: "empty segment behind", damage: func(d *disk) { d.write(d.path(1000, segmentSuffix), nil) }, corrupt: n - 1, reason: "the next segment begins at"},
 		{name: "segment with a hole before it", damage: func(d *disk) {

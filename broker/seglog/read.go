@@ -264,7 +264,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		case c.next > h.base:
 			part, err := wire.AppendFrom(nil, body, c.next)
 			if err != nil {
-				return 0, false, fmt.Errorf("seglog: enter the frame at offset %d: %w", h.base, err)
+				return 0, false, fmt.Errorf("seglog: slice the frame at offset %d: %w", h.base, err)
 			}
 			w += copy(raw[w:], part)
 			page.Records++
@@ -285,7 +285,7 @@ func (c *Cursor) damage(reason error) *CorruptionError {
 	}
 	text := reason.Error()
 	if f := c.seg.following.Load(); f != nil && (errors.Is(reason, errNotRecord) || errors.Is(reason, errShort)) {
-		text = fmt.Sprintf("it ends at offset %d but the next segment begins at %d", c.at, f.base)
+		text = fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", c.at, f.base)
 	}
 	return &CorruptionError{Segment: c.seg.base, Offset: c.at, Pos: c.pos, Reason: text}
 }

@@ -104,9 +104,9 @@ var (
 	errShort      = errors.New("the file ends inside a record")
 	errHeaderCRC  = errors.New("record header checksum does not match")
 	errBodyCRC    = errors.New("record body checksum does not match")
-	errBadHeader  = errors.New("record header holds impossible values")
-	errNotRecord  = errors.New("no record begins here")
-	errNoContinue = errors.New("record does not continue the offsets")
+	errBadHeader  = errors.New("record header has invalid values")
+	errNotRecord  = errors.New("no record header at this position")
+	errNoContinue = errors.New("record offset is not contiguous")
 )
 
 // parseRecordHeader decodes the header that b starts with. errShort means that b
@@ -186,7 +186,7 @@ func checkRecord(r *Record, want uint64) error {
 	switch r.Kind {
 	case KindGenerationStart:
 		if r.Count != 1 {
-			return fmt.Errorf("seglog: append: a generation start takes one offset, not %d", r.Count)
+			return fmt.Errorf("seglog: append: a generation-start record must span one offset, got %d", r.Count)
 		}
 	case KindEvents:
 		info, err := wire.PeekOffsetFrame(r.Frame)
@@ -194,14 +194,14 @@ func checkRecord(r *Record, want uint64) error {
 			return fmt.Errorf("seglog: append: body is not an offset frame: %w", err)
 		}
 		if info.Base != r.Base || info.Count != r.Count || info.Size != len(r.Frame) {
-			return fmt.Errorf("seglog: append: frame says base %d, count %d, size %d; record says %d, %d, %d",
+			return fmt.Errorf("seglog: append: frame has base %d, count %d, size %d; record has %d, %d, %d",
 				info.Base, info.Count, info.Size, r.Base, r.Count, len(r.Frame))
 		}
 	default:
 		return fmt.Errorf("seglog: append: unknown kind %d", r.Kind)
 	}
 	if r.Base > math.MaxUint64-uint64(r.Count) {
-		return fmt.Errorf("seglog: append: offsets run past 64 bits at %d", r.Base)
+		return fmt.Errorf("seglog: append: offsets overflow 64 bits at %d", r.Base)
 	}
 	return nil
 }

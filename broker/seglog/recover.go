@@ -73,7 +73,7 @@ func (l *Log) recoverEmpty(floor uint64) {
 	l.next.Store(first)
 	if floor > first {
 		l.next.Store(floor)
-		l.corrupt = &CorruptionError{Segment: first, Offset: first, Reason: fmt.Sprintf("it is missing, and the log once reached offset %d", floor)}
+		l.corrupt = &CorruptionError{Segment: first, Offset: first, Reason: fmt.Sprintf("the segment is missing, but the log previously reached offset %d", floor)}
 		return
 	}
 	l.pending = &repair{}

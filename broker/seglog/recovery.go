@@ -35,16 +35,16 @@ type Cut struct {
 
 func (l *Log) logRecovery(rec *Recovery) {
 	if rec.Cut != nil {
-		l.log.Warn("torn tail cut", "dir", l.cfg.Dir, "segment", segmentName(rec.Cut.Segment),
+		l.log.Warn("truncated torn tail", "dir", l.cfg.Dir, "segment", segmentName(rec.Cut.Segment),
 			"pos", rec.Cut.Pos, "offset", rec.Cut.Offset, "bytes", rec.Cut.Bytes, "reason", rec.Cut.Reason)
 	}
 	if rec.Journaled > 0 {
-		l.log.Info("records taken from the journal", "dir", l.cfg.Dir, "records", rec.Journaled, "next", l.next.Load())
+		l.log.Info("recovered records from the journal", "dir", l.cfg.Dir, "records", rec.Journaled, "next", l.next.Load())
 	}
 	if rec.StateLost {
-		l.log.Warn("owner's state is lost, what the kept records say is all there is", "dir", l.cfg.Dir, "offset", rec.StateFrom)
+		l.log.Warn("state snapshot is lost, rebuilding state from the retained records only", "dir", l.cfg.Dir, "offset", rec.StateFrom)
 	}
 	if rec.ReadOnly != nil {
-		l.log.Error("log opened for reading only", "dir", l.cfg.Dir, "err", rec.ReadOnly)
+		l.log.Error("log opened read-only", "dir", l.cfg.Dir, "err", rec.ReadOnly)
 	}
 }

@@ -66,7 +66,7 @@ type Problem struct {
 }
 
 func (p *Problem) String() string {
-	what := "damaged"
+	what := "corrupt"
 	if p.Torn {
 		what = "torn"
 	}

@@ -25,7 +25,7 @@ func (l *Log) roll() error {
 			return err
 		}
 		if err := l.writeState(base); err != nil {
-			return l.refuse("write owner's state", err)
+			return l.refuse("write state snapshot", err)
 		}
 	}
 	w, err := l.createSegment(base)

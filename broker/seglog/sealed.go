@@ -39,7 +39,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 		s.newest.Store(x.newest)
 		return nil
 	}
-	reason := fmt.Sprintf("it ends at offset %d but the next segment begins at %d", sc.next, following)
+	reason := fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", sc.next, following)
 	if !errors.Is(err, errEnd) {
 		reason = err.Error()
 	}

@@ -59,7 +59,7 @@ func parseSegmentHeader(b []byte) (segmentHeader, error) {
 		return segmentHeader{}, errHeaderCRC
 	}
 	if v := binary.BigEndian.Uint16(b[8:]); v != formatVersion {
-		return segmentHeader{}, fmt.Errorf("%w: version %d, this program reads version %d", ErrFormat, v, formatVersion)
+		return segmentHeader{}, fmt.Errorf("%w: version %d, this release supports version %d", ErrFormat, v, formatVersion)
 	}
 	if binary.BigEndian.Uint32(b[12:]) != segmentHeaderLen {
 		return segmentHeader{}, errBadHeader
@@ -88,7 +88,7 @@ func readSegmentHeader(f vfs.File, base uint64) (segmentHeader, error) {
 	case err != nil:
 		return h, &CorruptionError{Segment: base, Offset: base, Reason: err.Error()}
 	case h.base != base:
-		return h, &CorruptionError{Segment: base, Offset: base, Reason: fmt.Sprintf("its header says that it begins at offset %d", h.base)}
+		return h, &CorruptionError{Segment: base, Offset: base, Reason: fmt.Sprintf("the header has unexpected base offset %d", h.base)}
 	}
 	return h, nil
 }

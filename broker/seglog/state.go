@@ -26,7 +26,7 @@ const (
 	stateHeaderLen = 40
 )
 
-var errBadState = errors.New("state is damaged or of another segment")
+var errBadState = errors.New("state snapshot is corrupt or belongs to another segment")
 
 func appendState(dst []byte, base uint64, incarnation [16]byte, state []byte) []byte {
 	start := len(dst)
@@ -69,7 +69,7 @@ func (l *Log) writeState(base uint64) error {
 	}
 	state := l.cfg.SnapshotState()
 	if uint64(len(state)) > math.MaxUint32 {
-		return errors.New("seglog: owner's state is over 4 GiB")
+		return errors.New("seglog: state snapshot exceeds 4 GiB")
 	}
 	data := appendState(make([]byte, 0, stateHeaderLen+len(state)+4), base, l.cfg.Incarnation, state)
 	return vfs.WriteFileSynced(l.fs, l.path(base, stateSuffix), data, filePerm)
@@ -99,13 +99,13 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 			return i, nil
 		}
 		if i > 0 || base != l.cfg.First { // the first segment never has one
-			l.log.Warn("owner's state is not usable, an older one is tried", "dir", l.cfg.Dir, "offset", base, "err", err)
+			l.log.Warn("state snapshot is unusable, trying an older one", "dir", l.cfg.Dir, "offset", base, "err", err)
 		}
 	}
 	rec.StateFrom = segs[0].base
 	rec.StateLost = segs[0].base != l.cfg.First
 	if rec.StateLost && unreadable != nil {
-		return 0, l.wrap("read owner's state", unreadable)
+		return 0, l.wrap("read state snapshot", unreadable)
 	}
 	return 0, nil
 }

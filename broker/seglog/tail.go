@@ -25,7 +25,7 @@ func judgeTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) 
 		return tail{}, err
 	}
 	var ev evidence
-	reason := "it ends here"
+	reason := "the segment ends at this position"
 	if lastByte > sc.pos {
 		if ev, err = searchBeyond(sc.f, sc.pos, lastByte, sc.seed, sc.next); err != nil {
 			return tail{}, err
@@ -38,7 +38,7 @@ func judgeTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) 
 	if acked := max(floor, ev.stable); acked > sc.next {
 		return tail{next: max(acked, ev.next), bad: &CorruptionError{
 			Segment: segment, Offset: sc.next, Pos: sc.pos,
-			Reason: fmt.Sprintf("%s, but offsets below %d had been durable", reason, acked),
+			Reason: fmt.Sprintf("%s, but offsets below %d were already durable", reason, acked),
 		}}, nil
 	}
 	if lastByte == sc.pos {

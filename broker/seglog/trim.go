@@ -131,7 +131,7 @@ func (l *Log) unlinkTrimmed() error {
 	for _, suffix := range []string{indexSuffix, stateSuffix} {
 		err := l.fs.Remove(l.path(s.base, suffix))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			l.log.Debug("left-over file stays until the next open", "segment", s.path, "suffix", suffix, "err", err)
+			l.log.Debug("failed to remove leftover file; retrying at the next open", "segment", s.path, "suffix", suffix, "err", err)
 		}
 	}
 	return nil

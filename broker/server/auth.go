@@ -14,7 +14,7 @@ import (
 // authenticate serves the first frame of a stream.
 func (s *session) authenticate(m *wire.Auth) error {
 	if s.principal != nil {
-		return fatal(wire.CodeInvalidRequest, "the stream has authenticated already")
+		return fatal(wire.CodeInvalidRequest, "the stream is already authenticated")
 	}
 	// Whether a refusal may carry a code is said in the very message that is refused.
 	s.offer.Features = m.ClientFeatures

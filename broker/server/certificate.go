@@ -23,7 +23,7 @@ func LoadCertificate(certFile, keyFile string, now func() time.Time, log *slog.L
 	c.pair.files, c.pair.read, c.pair.now = []string{certFile, keyFile}, c.read, now
 	c.pair.changed = func(pair *tls.Certificate, err error) {
 		if err != nil {
-			log.Error("certificate not reloaded, the last good one stays in use", slog.String("file", certFile), slog.Any("error", err))
+			log.Error("certificate not reloaded, using the last valid certificate", slog.String("file", certFile), slog.Any("error", err))
 			return
 		}
 		log.Info("certificate reloaded", slog.String("file", certFile), slog.Time("notAfter", pair.Leaf.NotAfter))
@@ -49,7 +49,7 @@ func (c *CertificateFiles) read() (*tls.Certificate, error) {
 		return nil, fmt.Errorf("%s with key %s: %w", c.certFile, c.keyFile, err)
 	}
 	if pair.Leaf == nil {
-		return nil, fmt.Errorf("%s: no leaf", c.certFile)
+		return nil, fmt.Errorf("%s: no leaf certificate", c.certFile)
 	}
 	return &pair, nil
 }

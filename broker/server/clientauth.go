@@ -74,13 +74,13 @@ func LoadClientCAs(file string, now func() time.Time, log *slog.Logger) (*Client
 	}
 	c.pool.changed = func(_ caBundle, err error) {
 		if err != nil {
-			log.Error("CA certificates of clients not reloaded, the last good ones stay in use", slog.String("file", file), slog.Any("error", err))
+			log.Error("client CA certificates not reloaded, using the last valid certificates", slog.String("file", file), slog.Any("error", err))
 			return
 		}
-		log.Info("CA certificates of clients reloaded", slog.String("file", file))
+		log.Info("client CA certificates reloaded", slog.String("file", file))
 	}
 	if err := follow(&c.pool); err != nil {
-		return nil, fmt.Errorf("server: CA certificates of clients: %w", err)
+		return nil, fmt.Errorf("server: client CA certificates: %w", err)
 	}
 	return c, nil
 }

@@ -171,7 +171,7 @@ func (c *connection) authenticate() {
 
 func (c *connection) close(code quic.ApplicationErrorCode, text string) {
 	if err := c.quic.CloseWithError(code, text); err != nil {
-		c.srv.log.Debug("connection was gone already", slog.String("remote", c.remote), slog.Any("error", err))
+		c.srv.log.Debug("connection was already closed", slog.String("remote", c.remote), slog.Any("error", err))
 	}
 }
 

@@ -19,7 +19,7 @@ func (s *Server) watchPaths() {
 		case now := <-tick.C:
 			for _, c := range s.open() {
 				if c.path.Dead(now, c.quic.ConnectionStats()) {
-					s.log.Warn("connection closed: the client is heard, but nothing it is sent arrives; large datagrams may be lost on the way",
+					s.log.Warn("connection closed: packets arrive from the client, but it acknowledges none; the network may be dropping large datagrams",
 						slog.String("remote", c.remote))
 					c.close(closePathLost, "path lost")
 				}

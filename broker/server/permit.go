@@ -125,7 +125,7 @@ func (s *Server) review(ctx context.Context, due []*permit) {
 		})
 	}
 	if err := g.Wait(); err != nil && ctx.Err() == nil {
-		s.log.Warn("permissions of clients at work could not be looked up again, they hold until they can", slog.Any("error", err))
+		s.log.Warn("failed to refresh permissions of active clients, keeping the cached permissions", slog.Any("error", err))
 	}
 }
 
@@ -136,7 +136,7 @@ func (s *Server) withdraw(p *permit) {
 	}
 	s.permits.release(p)
 	s.m.Kubernetes.Withdrawn.Inc()
-	s.log.Info("permission withdrawn from a client at work", slog.String("principal", p.who.Subject),
+	s.log.Info("permission revoked for an active client", slog.String("principal", p.who.Subject),
 		slog.String("action", string(p.action)), slog.String("stream", nameOf(p.stream).String()))
 	if p.onGone != nil {
 		p.onGone()
@@ -182,7 +182,7 @@ func (s *session) decide(action auth.Action, name stream.Name) (auth.Decision, *
 // undecided refuses what nobody has decided: nothing was written, and another broker,
 // or this one later, may know.
 func undecided() *stream.Error {
-	return refuseAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, undecidedFor, "the permission could not be looked up")
+	return refuseAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, undecidedFor, "the permission could not be checked")
 }
 
 // newPermit is the permit for what was just decided; nil: it holds for ever.

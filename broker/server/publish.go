@@ -175,7 +175,7 @@ func (s *session) checkRecords(r wire.Records) *stream.Error {
 		return nil
 	}
 	if err := r.CheckSizes(s.srv.cfg.MaxRecordBytes); err != nil {
-		return refuse(wire.CodeInvalidRequest, "%v; nothing of the batch was written", err)
+		return refuse(wire.CodeInvalidRequest, "%v; nothing was written", err)
 	}
 	if len(r.Bytes) <= s.srv.cfg.MaxBatchBytes {
 		return nil
@@ -188,7 +188,7 @@ func (s *session) checkRecords(r wire.Records) *stream.Error {
 		}
 	}
 	return refuse(wire.CodeInvalidRequest,
-		"the batch of %d bytes is above the limit of %d, which record %d passes; nothing of it was written",
+		"the batch of %d bytes exceeds the limit of %d at record %d; nothing was written",
 		len(r.Bytes), s.srv.cfg.MaxBatchBytes, first)
 }
 

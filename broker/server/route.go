@@ -79,5 +79,5 @@ func (r *route) room(c *connection, i uint32) *shardRoom {
 }
 
 func forbiddenTenant() *stream.Error {
-	return refuse(wire.CodeForbidden, "the request is for another tenant than the stream authenticated for")
+	return refuse(wire.CodeForbidden, "the request's tenant differs from the authenticated tenant")
 }

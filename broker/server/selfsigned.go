@@ -48,10 +48,10 @@ func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, er
 	}
 	certPEM, keyPEM, err := makeSelfSigned(hosts, now)
 	if err != nil {
-		return s, fmt.Errorf("server: make certificate: %w", err)
+		return s, fmt.Errorf("server: generate certificate: %w", err)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return s, fmt.Errorf("server: make certificate: %w", err)
+		return s, fmt.Errorf("server: generate certificate: %w", err)
 	}
 	err = errors.Join(
 		vfs.WriteFileAtomic(vfs.OS, s.KeyFile, keyPEM, 0o600),
@@ -74,7 +74,7 @@ func (s SelfSigned) fits(hosts []string, now time.Time) (bool, error) {
 	}
 	pair, err := tls.LoadX509KeyPair(s.CertFile, s.KeyFile)
 	if err != nil {
-		return false, fmt.Errorf("server: certificate %s: %w; remove it to have a new one made", s.CertFile, err)
+		return false, fmt.Errorf("server: certificate %s: %w; delete it to generate a new one", s.CertFile, err)
 	}
 	leaf := pair.Leaf
 	if now.Before(leaf.NotBefore) || now.Add(selfSignedRenew).After(leaf.NotAfter) {

@@ -147,7 +147,7 @@ func (s *Server) accept() {
 		qc, err := s.socket.listener.Accept(context.Background())
 		if err != nil {
 			if !s.draining.Load() {
-				s.failure = fmt.Errorf("server: no more connections are accepted: %w", err)
+				s.failure = fmt.Errorf("server: stopped accepting connections: %w", err)
 				close(s.failed)
 			}
 			return
@@ -196,12 +196,12 @@ func (s *Server) Drain(ctx context.Context) error {
 		_ = s.socket.listener.Close() // it has no error
 	}
 	if !poll(ctx, s.ingress.idle) {
-		return fmt.Errorf("server: %d publishes left unanswered: %w", s.owed.Load(), context.Cause(ctx))
+		return fmt.Errorf("server: %d publishes left unacknowledged: %w", s.owed.Load(), context.Cause(ctx))
 	}
 	ctx, cancel := context.WithTimeout(ctx, answersEnd)
 	defer cancel()
 	if !poll(ctx, func() bool { return s.owed.Load() == 0 }) {
-		s.log.Warn("answers to publishes were left unread by their clients", slog.Int64("answers", s.owed.Load()))
+		s.log.Warn("clients did not read all publish acknowledgements", slog.Int64("answers", s.owed.Load()))
 	}
 	return nil
 }

@@ -155,7 +155,7 @@ func (s *session) frame(h wire.Header) error {
 	case kind == wire.KindPublish:
 		return s.publishFrame(h)
 	default:
-		return fatal(wire.CodeInvalidRequest, "a client does not send %s frames", kind)
+		return fatal(wire.CodeInvalidRequest, "clients must not send %s frames", kind)
 	}
 }
 
@@ -179,7 +179,7 @@ func (s *session) messageFrame(h wire.Header) error {
 		return s.publishIdempotent(m)
 	}
 	if s.out == nil {
-		return fatal(wire.CodeInvalidRequest, "%s cannot be answered on a unidirectional stream", m.MessageType())
+		return fatal(wire.CodeInvalidRequest, "%s requires a bidirectional stream", m.MessageType())
 	}
 	return s.request(m)
 }
@@ -200,7 +200,7 @@ func (s *session) request(m wire.Message) error {
 	case *wire.Extension, *wire.Unknown:
 		return s.unsupported(m)
 	}
-	return fatal(wire.CodeInvalidRequest, "a client does not send %s", m.MessageType())
+	return fatal(wire.CodeInvalidRequest, "clients must not send %s", m.MessageType())
 }
 
 func (s *session) readMessage(h wire.Header) (wire.Message, error) {
@@ -228,7 +228,7 @@ func (s *session) readMessage(h wire.Header) (wire.Message, error) {
 // needs none, so that this is not the end of it: reading says when that is.
 func (s *session) answer(m wire.Message) {
 	if err := s.out.send(m); err != nil {
-		s.srv.log.Debug("answer not sent", slog.String("remote", s.conn.remote), slog.Any("error", err))
+		s.srv.log.Debug("failed to send response", slog.String("remote", s.conn.remote), slog.Any("error", err))
 	}
 }
 

@@ -56,10 +56,10 @@ func (s *session) describe(m *wire.StreamShards) (d Description, refusal *stream
 
 // loop refuses to look upstream for a relay that is downstream of this one.
 func (s *Server) loop(m *wire.StreamShards) *stream.Error {
-	s.log.Error("relays are each other's upstream, or too many stand in a row: nothing can be served through them",
+	s.log.Error("relay chain has a loop or is too long, rejecting requests",
 		slog.String("relay", s.cfg.RelayID), slog.Any("via", m.Via))
 	return refuseAfter(wire.CodeShardUnavailable, "relay_loop", loopRetry,
-		"relays are each other's upstream, or too many stand in a row")
+		"relay chain has a loop or is too long")
 }
 
 // loopRetry is when it is worth asking again whether somebody has untied relays.

@@ -42,7 +42,7 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 	}
 	engine, ok := s.conn.addSubscription()
 	if !ok {
-		s.refuseRequest(refuse(wire.CodeLimitExceeded, "the connection has %d subscriptions already", s.srv.cfg.MaxSubscriptions))
+		s.refuseRequest(refuse(wire.CodeLimitExceeded, "the connection has reached its limit of %d subscriptions", s.srv.cfg.MaxSubscriptions))
 		return nil
 	}
 	options := s.subscribeOptions(m)
@@ -163,7 +163,7 @@ func (s *session) openEventStream(id uint64) (*eventStream, *stream.Error) {
 	if _, err := out.Write(wire.AppendMessage(nil, &wire.EventStreamHello{SubscriptionID: id})); err != nil {
 		out.CancelWrite(egress.ResetLost)
 		return nil, refuseAfter(wire.CodeOverloaded, "event_streams", s.srv.cfg.OverloadRetry,
-			"the client's connection window has no room for another event stream")
+			"the client's connection flow-control window is too full to open another event stream")
 	}
 	_ = out.SetWriteDeadline(time.Time{})
 	return &eventStream{SendStream: out, conn: s.conn}, nil
@@ -195,19 +195,19 @@ func (c *connection) subscriptionOver(sub *stream.Subscription, end stream.End) 
 func endLine(reason metrics.EndReason) (slog.Level, string) {
 	switch reason {
 	case metrics.EndLagged:
-		return slog.LevelWarn, "subscription ended: its reader is too slow and passed its lag bound; it may resume at the offset"
+		return slog.LevelWarn, "subscription ended: the subscriber is too slow and exceeded its lag limit; it can resume at the logged offset"
 	case metrics.EndSlow:
-		return slog.LevelWarn, "subscription ended: its reader took nothing for the slow-consumer timeout; it may resume at the offset"
+		return slog.LevelWarn, "subscription ended: the subscriber read nothing for the slow-consumer timeout; it can resume at the logged offset"
 	case metrics.EndTooOld:
-		return slog.LevelWarn, "subscription ended: retention has removed what its reader needs next"
+		return slog.LevelWarn, "subscription ended: retention removed the subscriber's next record"
 	case metrics.EndStorage:
-		return slog.LevelError, "subscription ended: the log cannot be read on"
+		return slog.LevelError, "subscription ended: failed to read the log"
 	case metrics.EndForbidden:
-		return slog.LevelInfo, "subscription ended: its reader may not read the stream any more"
+		return slog.LevelInfo, "subscription ended: the subscriber's permission was revoked"
 	case metrics.EndAdmin:
-		return slog.LevelInfo, "subscription ended by an operator"
+		return slog.LevelInfo, "subscription ended by an administrator"
 	default:
-		return slog.LevelDebug, "subscription over"
+		return slog.LevelDebug, "subscription closed"
 	}
 }
 

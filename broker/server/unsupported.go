@@ -15,7 +15,7 @@ func (s *session) unsupported(m wire.Message) error {
 		return nil
 	}
 	if strings.HasPrefix(m.MessageType(), "cache_") {
-		s.refuseRequest(refuse(wire.CodeInvalidRequest, "this broker serves no caches"))
+		s.refuseRequest(refuse(wire.CodeInvalidRequest, "this broker does not support caches"))
 		return nil
 	}
 	return fatal(wire.CodeInvalidRequest, "unknown request %q", clip(m.MessageType(), 64))

@@ -117,7 +117,7 @@ func (s *Shard) appendNew(records []seglog.Record) error {
 	if r := &records[0]; r.Base < have { // it was written together with less
 		rest, err := wire.AppendFrom(nil, r.Frame, have)
 		if err != nil {
-			return fmt.Errorf("stream: %s shard %d: cut the record at %d to what is missing from %d: %w", s.cfg.Name, s.cfg.Shard, r.Base, have, err)
+			return fmt.Errorf("stream: %s shard %d: slice the record at %d from offset %d: %w", s.cfg.Name, s.cfg.Shard, r.Base, have, err)
 		}
 		r.Count -= uint32(have - r.Base)
 		r.Base, r.Frame, r.HasProducer = have, rest, false

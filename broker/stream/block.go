@@ -121,7 +121,7 @@ func (s *Shard) waitForRoom(since time.Time, publishes int) error {
 			s.blocked.Add(uint64(publishes))
 			return &Error{
 				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: blockedRetry, Reason: ReasonSubscriberBlocking,
-				Message: "a subscriber under OnFull=Block has no room; nothing was written",
+				Message: "a subscriber's queue is full and OnFull is Block; nothing was written",
 			}
 		}
 		if giveUp.Before(deadline) {

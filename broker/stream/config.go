@@ -104,10 +104,10 @@ func (c *Config) Validate() error {
 		bad("queue bytes", c.Queue.Bytes)
 	}
 	if c.BlockTimeout < 0 || c.PublishWait < 0 || c.PollInterval < 0 {
-		bad("a timeout", min(c.BlockTimeout, c.PublishWait, c.PollInterval))
+		bad("timeout", min(c.BlockTimeout, c.PublishWait, c.PollInterval))
 	}
 	if c.BatchEvents < 0 || c.BatchBytes < 0 || c.BatchBytes > wire.MaxRecordsBytes {
-		bad("batch bounds", fmt.Sprintf("%d events, %d bytes", c.BatchEvents, c.BatchBytes))
+		bad("batch limits", fmt.Sprintf("%d events, %d bytes", c.BatchEvents, c.BatchBytes))
 	}
 	return errors.Join(errs...)
 }

@@ -44,13 +44,13 @@ func (s segments) Reader(from uint64) Reader {
 func appendError(err error) *Error {
 	switch {
 	case errors.Is(err, seglog.ErrDiskFull), errors.Is(err, seglog.ErrReadOnly):
-		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the log cannot be written now", Err: err}
+		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the log is temporarily unwritable", Err: err}
 	case errors.Is(err, seglog.ErrPoisoned):
 		return commitError(err)
 	case errors.Is(err, seglog.ErrClosed):
 		return &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: "not_ready", Message: "the shard is closing", Err: err}
 	}
-	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log refuses writes; nothing was written", Err: err}
+	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log is rejecting writes; nothing was written", Err: err}
 }
 
 // commitError is for publishes that may have been written but are not committed.

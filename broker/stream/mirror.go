@@ -96,7 +96,7 @@ func (s *Shard) Holds(offset uint64) bool {
 }
 
 // ErrFedAlready refuses records that are below the mirror's mark: readers have passed it.
-var ErrFedAlready = errors.New("stream: a mirror was fed records that it has")
+var ErrFedAlready = errors.New("stream: a mirror received duplicate records")
 
 // OpenMirror makes a shard whose records come through Feed. It takes subscriptions at
 // once: what lies below m.Next is read from the history.
@@ -124,7 +124,7 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 // after anything else Jump comes first. One goroutine at a time feeds.
 func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	if base < s.next {
-		return fmt.Errorf("%w: %s shard %d has everything below %d, and was given %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, base)
+		return fmt.Errorf("%w: %s shard %d expects offset %d, got %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, base)
 	}
 	if s.rep.sealed {
 		return closedError(EndDeleted)
@@ -153,7 +153,7 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 // The feeding goroutine's.
 func (s *Shard) Jump(next uint64) error {
 	if next < s.next {
-		return fmt.Errorf("%w: %s shard %d has everything below %d, and cannot go back to %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, next)
+		return fmt.Errorf("%w: %s shard %d is at offset %d and cannot rewind to %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, next)
 	}
 	s.tail.clear() // before the mark moves: at the ring's end a reader takes what follows for hidden
 	s.next = next
@@ -174,7 +174,7 @@ func (s *Shard) TrimRing(limit int64) { s.tail.trim(limit) }
 type kept struct{ History }
 
 func (k kept) Append([]seglog.Record) error {
-	return errors.New("stream: a mirror's records are written where they are kept")
+	return errors.New("stream: cannot append directly to a mirror")
 }
 
 func (k kept) Next() uint64        { return 0 }

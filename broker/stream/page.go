@@ -69,7 +69,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	return 0, false
 }
 
-var errEmptyPage = errors.New("stream: the log gave an empty page below the committed mark")
+var errEmptyPage = errors.New("stream: the log returned an empty page below the committed mark")
 
 // dropLarge gives up the memory that a large frame took, once that is written.
 func (s *Subscription) dropLarge() {

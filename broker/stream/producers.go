@@ -182,13 +182,13 @@ func (ps *producers) restore(b []byte) error {
 	byID := make(map[uint64]*producer, min(n, maxProducers))
 	for range n {
 		if len(b) < entry {
-			return fmt.Errorf("%w: cut short", errProducersState)
+			return fmt.Errorf("%w: truncated", errProducersState)
 		}
 		id, k := binary.LittleEndian.Uint64(b), &producer{next: binary.LittleEndian.Uint64(b[8:])}
 		count := int(b[16])
 		b = b[entry:]
 		if len(b) < count*batch || count > rememberedBatches {
-			return fmt.Errorf("%w: cut short", errProducersState)
+			return fmt.Errorf("%w: truncated", errProducersState)
 		}
 		for range count {
 			m := batchMark{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint32(b[8:]), binary.LittleEndian.Uint64(b[12:])}

@@ -109,7 +109,7 @@ func (r *replica) encode(ps *producers) []byte {
 // and State.Next is to be in the log before anybody reads. The applying goroutine's.
 func (s *Shard) Restore(st ReplicaState) error {
 	if st.Next < st.First || st.Oldest > st.Next {
-		return fmt.Errorf("stream: %s shard %d: a state from offset %d to %d, readable from %d, cannot be", s.cfg.Name, s.cfg.Shard, st.First, st.Next, st.Oldest)
+		return fmt.Errorf("stream: %s shard %d: invalid replica state: first offset %d, next %d, oldest %d", s.cfg.Name, s.cfg.Shard, st.First, st.Next, st.Oldest)
 	}
 	producers := newProducers()
 	if len(st.Producers) > 0 {
@@ -234,6 +234,6 @@ func (r *replica) proposed(at position) position {
 func notLeading() *Error {
 	return &Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonMoving,
-		RetryAfter: 100 * time.Millisecond, Message: "another broker leads the shard, or will in a moment", Err: ErrNotLeader,
+		RetryAfter: 100 * time.Millisecond, Message: "another broker leads the shard, or leadership is changing", Err: ErrNotLeader,
 	}
 }

@@ -19,8 +19,8 @@ func (p *Publish) Room() int64 { return int64(len(p.Records.Bytes) + wire.Offset
 func NoRoom(maxBytes int64) *Error {
 	return &Error{
 		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: fullRetry, Reason: ReasonStreamFull,
-		Message: fmt.Sprintf("the shard is full: it keeps %d bytes and refuses what is new (RejectNew); nothing was written; "+
-			"a larger retention in bytes, a retention time, or deleting the stream makes room", maxBytes),
+		Message: fmt.Sprintf("the shard is full: it reached its retention limit of %d bytes (RejectNew); "+
+			"nothing was written; increase the retention size, set a retention time, or delete the stream", maxBytes),
 	}
 }
 

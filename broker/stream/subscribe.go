@@ -93,7 +93,7 @@ type damage struct {
 func (d *damage) refusal() *Error {
 	return &Error{
 		Code: wire.CodeStorage, Retry: wire.RetryFatal, Err: d.err,
-		Message: fmt.Sprintf("the log is damaged at offset %d and cannot be read from there", d.offset),
+		Message: fmt.Sprintf("the log is corrupt at offset %d and cannot be read past it", d.offset),
 	}
 }
 

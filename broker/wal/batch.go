@@ -64,7 +64,7 @@ func (l *Log) begin(o owner, size int) (*batch, error) {
 	}
 	err := l.errLocked()
 	if s.forgotten {
-		err = fmt.Errorf("wal: %s was forgotten: %w", s.key, ErrClosed)
+		err = fmt.Errorf("wal: key %s was removed: %w", s.key, ErrClosed)
 	}
 	if err != nil {
 		l.mu.Unlock()

@@ -111,7 +111,7 @@ func (l *Log) write(b *batch) (pos int64, err error) {
 		return 0, l.fail("write "+f.path+" in", err)
 	}
 	if err := f.fillAhead(pos+int64(len(b.buf)), l.cfg.FileBytes); err != nil {
-		l.log.Debug("the file is not filled ahead", "file", f.path, "err", err)
+		l.log.Debug("failed to preallocate write-ahead log file", "file", f.path, "err", err)
 	}
 	if err := l.sync(f); err != nil {
 		err = fmt.Errorf("%w: flush %s: %w", ErrPoisoned, f.path, err)

@@ -68,13 +68,13 @@ func (c *Config) Validate() error {
 		bad("dir is empty")
 	}
 	if c.FileBytes < 0 || c.FileBytes > maxFileBytes {
-		bad("file bytes %d are not between 0 and %d", c.FileBytes, maxFileBytes)
+		bad("file bytes %d: must be between 0 and %d", c.FileBytes, maxFileBytes)
 	}
 	if c.MaxBytes < 0 {
 		bad("max bytes %d is negative", c.MaxBytes)
 	}
 	if c.BatchBytes < 0 || c.BatchBytes > maxBatchBytes {
-		bad("batch bytes %d are not between 0 and %d", c.BatchBytes, maxBatchBytes)
+		bad("batch bytes %d: must be between 0 and %d", c.BatchBytes, maxBatchBytes)
 	}
 	return errors.Join(errs...)
 }

@@ -31,7 +31,7 @@ func (l *Log) runKeeper() {
 			timer.Reset(dropRetry)
 		}
 		if trouble != l.dropTrouble && trouble != "" {
-			l.log.Warn("files of the write-ahead log cannot be dropped, it is tried again", "dir", l.cfg.Dir, "err", trouble)
+			l.log.Warn("failed to drop write-ahead log files; retrying", "dir", l.cfg.Dir, "err", trouble)
 		}
 		l.dropTrouble = trouble
 		if stop {
@@ -82,7 +82,7 @@ func (l *Log) dropFiles() error {
 		l.mu.Unlock()
 		if !keep {
 			if err := l.fs.Remove(path); err != nil {
-				l.log.Debug("a dropped file stays until the next open", "file", path, "err", err)
+				l.log.Debug("failed to remove a dropped file; retrying at the next open", "file", path, "err", err)
 			}
 		}
 	}

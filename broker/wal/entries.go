@@ -197,7 +197,7 @@ func (e *Entries) keep(entries []Entry, refs []entryRef) {
 	e.cache.add(entries)
 }
 
-var errEntryGap = errors.New("an entry does not follow the last one")
+var errEntryGap = errors.New("entry index is not contiguous")
 
 // recovered takes an entry that recovery found; with Log.mu held.
 func (e *Entries) recoveredLocked(index uint64, ref entryRef) error {

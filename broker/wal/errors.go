@@ -26,7 +26,7 @@ var (
 	// ErrNotFound says that a store holds no entry with the index asked for.
 	ErrNotFound = errors.New("wal: no such entry")
 	// ErrGap says that an entry does not follow the last one. Trying again doesn't help.
-	ErrGap = errors.New("wal: entry does not follow the last one")
+	ErrGap = errors.New("wal: entry index is not contiguous")
 )
 
 // CorruptionError says that bytes which had been durable are no longer what was
@@ -38,7 +38,7 @@ type CorruptionError struct {
 }
 
 func (e *CorruptionError) Error() string {
-	return fmt.Sprintf("wal: %s is damaged at byte %d: %s", e.File, e.Pos, e.Reason)
+	return fmt.Sprintf("wal: %s is corrupt at byte %d: %s", e.File, e.Pos, e.Reason)
 }
 
 // classify gives a failed write the error that tells the caller what to do next.

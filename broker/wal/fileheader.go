@@ -53,7 +53,7 @@ func encodeFileHeader(h *fileHeader) []byte {
 // seed ties the checksums of a file's batches to this use of the file.
 func (h *fileHeader) seed() uint32 { return crc32.Checksum(encodeFileHeader(h)[16:56], castagnoli) }
 
-var errBadFileHeader = errors.New("its header is damaged")
+var errBadFileHeader = errors.New("file header is corrupt")
 
 // parseFileHeader returns ErrFormat for a header that is whole but not ours to read.
 func parseFileHeader(b []byte) (fileHeader, error) {
@@ -63,7 +63,7 @@ func parseFileHeader(b []byte) (fileHeader, error) {
 		return h, errBadFileHeader
 	}
 	if v := binary.BigEndian.Uint16(b[8:]); v != formatVersion {
-		return h, fmt.Errorf("%w: version %d, this program reads version %d", ErrFormat, v, formatVersion)
+		return h, fmt.Errorf("%w: version %d, this release supports version %d", ErrFormat, v, formatVersion)
 	}
 	if binary.BigEndian.Uint32(b[12:]) != fileHeaderLen {
 		return h, errBadFileHeader
@@ -90,7 +90,7 @@ func readFileHeader(f vfs.File, number uint64) (fileHeader, error) {
 	case err != nil:
 		return h, &CorruptionError{File: f.Name(), Reason: err.Error()}
 	case h.number != number:
-		return h, &CorruptionError{File: f.Name(), Reason: fmt.Sprintf("its header says that it is file %d", h.number)}
+		return h, &CorruptionError{File: f.Name(), Reason: fmt.Sprintf("the header has unexpected file number %d", h.number)}
 	}
 	return h, nil
 }

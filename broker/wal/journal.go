@@ -164,7 +164,7 @@ func (j *Journal) Replay(f func(from, next uint64, data []byte) error) error {
 		}
 		var r record
 		if err := parseRecord(b, &r); err != nil || r.kind != kindJournal {
-			return &CorruptionError{File: at.file.path, Pos: int64(at.pos), Reason: fmt.Sprintf("no journal record: %v", err)}
+			return &CorruptionError{File: at.file.path, Pos: int64(at.pos), Reason: fmt.Sprintf("invalid journal record: %v", err)}
 		}
 		if r.b <= released {
 			continue

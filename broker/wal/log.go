@@ -195,7 +195,7 @@ func (l *Log) poison(err error) {
 	}
 	l.mu.Unlock()
 	if first {
-		l.log.Error("write-ahead log poisoned: nothing is appended until it is reopened", "dir", l.cfg.Dir, "err", err)
+		l.log.Error("write-ahead log poisoned: appends fail until it is reopened", "dir", l.cfg.Dir, "err", err)
 	}
 }
 

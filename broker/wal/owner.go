@@ -26,7 +26,7 @@ func (s *stream) common() *stream { return s }
 
 func checkKey(key string) error {
 	if key == "" || len(key) > maxKeyBytes {
-		return fmt.Errorf("wal: a key has 1 to %d bytes, not %d", maxKeyBytes, len(key))
+		return fmt.Errorf("wal: key must be 1 to %d bytes, got %d", maxKeyBytes, len(key))
 	}
 	return nil
 }

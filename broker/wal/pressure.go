@@ -22,7 +22,7 @@ func (l *Log) runPressure() {
 		if len(keys) == 0 || l.cfg.Pressure == nil {
 			continue
 		}
-		l.log.Debug("write-ahead log is full, its oldest file is asked for", "dir", l.cfg.Dir, "keys", len(keys))
+		l.log.Debug("write-ahead log is full, requesting release of its oldest file", "dir", l.cfg.Dir, "keys", len(keys))
 		l.cfg.Pressure(keys)
 		timer.Reset(pressAgain)
 	}

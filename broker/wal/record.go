@@ -65,8 +65,8 @@ type record struct {
 }
 
 var (
-	errShortRecord = errors.New("a record is cut off")
-	errBadRecord   = errors.New("a record holds impossible values")
+	errShortRecord = errors.New("truncated record")
+	errBadRecord   = errors.New("record has invalid values")
 	errEntryCRC    = errors.New("an entry's checksum does not match")
 )
 

@@ -85,10 +85,10 @@ func (l *Log) report(rec *Recovery) {
 	slices.Sort(rec.Journals)
 	slices.Sort(rec.Entries)
 	if rec.Cut != nil {
-		l.log.Warn("write-ahead log: torn tail cut", "file", rec.Cut.File, "pos", rec.Cut.Pos, "bytes", rec.Cut.Bytes, "reason", rec.Cut.Reason)
+		l.log.Warn("write-ahead log: truncated torn tail", "file", rec.Cut.File, "pos", rec.Cut.Pos, "bytes", rec.Cut.Bytes, "reason", rec.Cut.Reason)
 	}
 	if rec.ReadOnly != nil {
-		l.log.Error("write-ahead log opened for reading only", "dir", l.cfg.Dir, "err", rec.ReadOnly)
+		l.log.Error("write-ahead log opened read-only", "dir", l.cfg.Dir, "err", rec.ReadOnly)
 	}
 }
 
@@ -99,7 +99,7 @@ func (l *Log) readFiles(numbers []uint64, rec *Recovery) error {
 	var log [16]byte
 	for i, number := range numbers {
 		if i > 0 && number != numbers[i-1]+1 {
-			return &CorruptionError{File: l.path(number - 1), Reason: fmt.Sprintf("it is missing, between files %d and %d", numbers[i-1], number)}
+			return &CorruptionError{File: l.path(number - 1), Reason: fmt.Sprintf("file is missing between files %d and %d", numbers[i-1], number)}
 		}
 		h, err := l.openFile(number)
 		if err != nil {
@@ -109,7 +109,7 @@ func (l *Log) readFiles(numbers []uint64, rec *Recovery) error {
 			log, l.number = h.log, h.first
 		}
 		if h.log != log {
-			return fmt.Errorf("%w: %s is of log %x, not %x", ErrFormat, l.path(number), h.log, log)
+			return fmt.Errorf("%w: %s belongs to log %x, expected %x", ErrFormat, l.path(number), h.log, log)
 		}
 	}
 	l.id = log
@@ -160,7 +160,7 @@ func (l *Log) openFile(number uint64) (fileHeader, error) {
 func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
 	sc := &scanner{w: window{f: f.f, size: f.filled}, path: f.path, seed: f.seed, pos: fileHeaderLen, next: l.number}
 	if f.first != l.number {
-		return nil, &CorruptionError{File: f.path, Reason: fmt.Sprintf("it begins with batch %d, not %d", f.first, l.number)}
+		return nil, &CorruptionError{File: f.path, Reason: fmt.Sprintf("the file begins with batch %d, expected %d", f.first, l.number)}
 	}
 	known := make(ids)
 	for {
@@ -246,7 +246,7 @@ func (l *Log) judgeTail(sc *scanner, rec *Recovery) error {
 		return l.wrap("read "+sc.path, err)
 	}
 	if later {
-		return &CorruptionError{File: sc.path, Pos: sc.pos, Reason: sc.reason + ", but it had been durable: a later one is there"}
+		return &CorruptionError{File: sc.path, Pos: sc.pos, Reason: sc.reason + ", but a later batch shows that it was already durable"}
 	}
 	if sc.torn > 0 {
 		rec.Cut = &Cut{File: sc.path, Pos: sc.pos, Bytes: sc.torn, Reason: sc.reason}

@@ -101,7 +101,7 @@ func (l *Log) makeDir() error {
 func (l *Log) removeTemps(names []string) {
 	for _, name := range names {
 		if err := l.fs.Remove(filepath.Join(l.cfg.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			l.log.Debug("left-over file stays", "dir", l.cfg.Dir, "name", name, "err", err)
+			l.log.Debug("failed to remove leftover file", "dir", l.cfg.Dir, "name", name, "err", err)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 	}
 	h, ok := parseBatchHeader(b, s.seed)
 	if !ok || h.number != s.next {
-		s.reason, s.torn = "no batch begins here", 0
+		s.reason, s.torn = "no batch header at this position", 0
 		return false, nil
 	}
 	if b, err = s.w.peek(s.pos, h.size()); err != nil {
@@ -90,7 +90,7 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 		n++
 	}
 	if n != h.records {
-		return false, &CorruptionError{File: s.path, Pos: s.pos, Reason: fmt.Sprintf("a batch says %d records and holds %d", h.records, n)}
+		return false, &CorruptionError{File: s.path, Pos: s.pos, Reason: fmt.Sprintf("batch declares %d records but contains %d", h.records, n)}
 	}
 	s.last = s.pos
 	s.pos += int64(h.size())

@@ -48,7 +48,7 @@ type FlagsError struct {
 }
 
 func (e *FlagsError) Error() string {
-	return fmt.Sprintf("impossible frame flags %#04x: %s", uint16(e.Flags), e.Reason)
+	return fmt.Sprintf("invalid frame flags %#04x: %s", uint16(e.Flags), e.Reason)
 }
 
 // Is makes a FlagsError match ErrMalformed.

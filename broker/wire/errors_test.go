@@ -13,7 +13,7 @@ func TestErrors(t *testing.T) {
 		malformed bool
 	}{
 		{decodeErr("header", &UnknownFlagsError{Flags: 0x8000}), "decode header: unknown frame flags 0x8000", false},
-		{flagsErr(0x0101, "idempotent without acked"), "decode flags: impossible frame flags 0x0101: idempotent without acked", true},
+		{flagsErr(0x0101, "idempotent without acked"), "decode flags: invalid frame flags 0x0101: idempotent without acked", true},
 		{&TooLargeError{Length: 5, Limit: 4}, "frame payload of 5 bytes is above the limit of 4", false},
 		{&RecordTooLargeError{Index: 1, Length: 5, Limit: 4}, "record 1 of the batch has 5 bytes, above the limit of 4", false},
 		{publishErr("key"), "decode publish: malformed frame: bad key", true},

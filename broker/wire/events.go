@@ -76,7 +76,7 @@ func DecodeEvents(f Flags, payload []byte) (Events, error) {
 	case c.bad != "":
 		return Events{}, malformed("events", "bad "+c.bad)
 	case e.Base > math.MaxUint64-uint64(e.Records.Count):
-		return Events{}, malformed("events", "offsets run past 64 bits")
+		return Events{}, malformed("events", "offsets overflow 64 bits")
 	case e.Skipped > e.Base:
 		return Events{}, malformed("events", "more offsets skipped than there are before the batch")
 	}

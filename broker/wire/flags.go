@@ -88,7 +88,7 @@ func (f Flags) Kind() (Kind, error) {
 	}
 	switch {
 	case f&^allowed != 0:
-		return 0, flagsErr(f, "a modifier of another kind of frame")
+		return 0, flagsErr(f, "modifier flag does not apply to this frame kind")
 	case f.Has(FlagPublishIdempotent) && !f.Has(FlagPublishAcked):
 		return 0, flagsErr(f, "idempotent without acked")
 	case f.Has(FlagEventSkipped) && !f.Has(FlagEventOffsets):
@@ -96,7 +96,7 @@ func (f Flags) Kind() (Kind, error) {
 	case f.Has(FlagAckDetail) && !f.Has(FlagAckCode):
 		return 0, flagsErr(f, "detail without code")
 	case f.Has(FlagAckCode) && f.Has(FlagAckOffset):
-		return 0, flagsErr(f, "code of a failure beside the offset of a success")
+		return 0, flagsErr(f, "both an error code and a success offset")
 	}
 	return kind, nil
 }

@@ -53,7 +53,7 @@ func PeekOffsetFrame(b []byte) (FrameInfo, error) {
 	}
 	fi.Base = binary.BigEndian.Uint64(b[HeaderLen:])
 	if fi.Base > math.MaxUint64-uint64(fi.Count) {
-		return FrameInfo{}, malformed("offset frame", "offsets run past 64 bits")
+		return FrameInfo{}, malformed("offset frame", "offsets overflow 64 bits")
 	}
 	return fi, nil
 }
@@ -78,11 +78,11 @@ func peekFrame(b []byte, want Flags, overhead int) (FrameInfo, error) {
 	case h.Flags != want:
 		return FrameInfo{}, flagsErr(h.Flags, "not the expected event frame")
 	case h.Length < uint32(fixed) || h.Length > MaxPayload:
-		return FrameInfo{}, malformed("event frame", "impossible length")
+		return FrameInfo{}, malformed("event frame", "invalid length")
 	}
 	count := binary.BigEndian.Uint32(b[overhead-4:])
 	if count == 0 || uint64(count)*recordOverhead > uint64(h.Length)-uint64(fixed) {
-		return FrameInfo{}, malformed("event frame", "impossible count")
+		return FrameInfo{}, malformed("event frame", "invalid count")
 	}
 	return FrameInfo{Count: count, Size: HeaderLen + int(h.Length)}, nil
 }
@@ -119,7 +119,7 @@ func AppendFrom(dst, offsetFrame []byte, from uint64) ([]byte, error) {
 	case from <= fi.Base:
 		return append(dst, offsetFrame...), nil
 	case from-fi.Base >= uint64(fi.Count):
-		return dst, malformed("offset frame", "it ends before the offset asked for")
+		return dst, malformed("offset frame", "frame ends before the requested offset")
 	}
 	skip := uint32(from - fi.Base)
 	rest := offsetFrame[OffsetFrameOverhead:]

@@ -32,11 +32,11 @@ func ParseRecords(count uint32, b []byte) (Records, error) {
 // overhead bytes.
 func checkRecords(count uint32, b []byte, overhead int) error {
 	if uint64(count)*uint64(overhead) > uint64(len(b)) {
-		return malformed("records", "count cannot fit the bytes left")
+		return malformed("records", "record count exceeds the remaining bytes")
 	}
 	for range count {
 		if len(b) < overhead {
-			return malformed("records", "record cut short")
+			return malformed("records", "truncated record")
 		}
 		n := binary.BigEndian.Uint32(b[overhead-4:])
 		b = b[overhead:]

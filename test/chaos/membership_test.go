@@ -122,7 +122,7 @@ func TestForeignDataIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Contains(string(bytes.ToLower(text)), "another cluster") || away.over()
+		return strings.Contains(string(bytes.ToLower(text)), "cluster id mismatch") || away.over()
 	})
 	s, err := c.status()
 	if err != nil {

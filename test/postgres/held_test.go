@@ -199,7 +199,7 @@ func TestPreparedTransactionHoldsTheStream(t *testing.T) {
 		if err == nil {
 			t.Fatalf("published at %d", at)
 		}
-		return strings.Contains(err.Error(), "held")
+		return strings.Contains(err.Error(), " lock")
 	})
 	silent(t, sub)
 	exec(t, c, "COMMIT PREPARED '"+d.name+"'")

@@ -36,7 +36,7 @@ func TestDatabaseGoesBackAndOn(t *testing.T) {
 		wants(t, sub, uint64(i), payload)
 	}
 	rewound(t, d, 20, 400)
-	b.problem("not the one that they have seen")
+	b.problem("has changed; restore")
 	silent(t, sub)
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
@@ -91,7 +91,7 @@ func TestHistoryOfALogThatWentBack(t *testing.T) {
 			}
 		}
 		cancel()
-		b.problem("has gone back") // it was noticed by that
+		b.problem("was rolled back") // it was noticed by that
 	}
 }
 
@@ -109,7 +109,7 @@ func TestAnotherDatabase(t *testing.T) {
 		appendTo(t, c, "other")
 	}
 	d.write(other.dsn())
-	b.problem("another one")
+	b.problem("or replaced")
 	silent(t, sub)
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
@@ -174,7 +174,7 @@ func TestFailover(t *testing.T) {
 	appendTo(t, c, "b")
 	wants(t, sub, 1, "b")
 	d.write(replica.dsn())
-	b.problem("has gone back")
+	b.problem("was rolled back")
 	exec(t, r, "SELECT pg_wal_replay_resume()")
 	b.problem("")
 	appendTo(t, c, "c")
@@ -195,7 +195,7 @@ func TestFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.write(replica.dsn())
-	b.problem("has gone back")
+	b.problem("was rolled back")
 	// It was replayed with the rest of what it had received; the record is taken away, as if it had not.
 	exec(t, r, "SELECT pg_wal_replay_resume()")
 	exec(t, r, "SELECT pg_promote()")
@@ -203,7 +203,7 @@ func TestFailover(t *testing.T) {
 	for range 3 {
 		appendTo(t, r, "other")
 	}
-	b.problem("not the one that they have seen")
+	b.problem("has changed; restore")
 	silent(t, sub)
 	_, err := b.publish("x")
 	if err == nil || errors.Is(err, client.ErrOutcomeUnknown) {

@@ -211,7 +211,7 @@ func TestWrongPasswordIsRotatedIn(t *testing.T) {
 	wants(t, sub, 3, "d")
 	for i, text := range []string{"", "hello=there%zz://"} {
 		d.write(text)
-		until(t, "a note", func() bool { return strings.Contains(b.note(), "connection string") })
+		until(t, "a note", func() bool { return strings.Contains(b.note(), "does not contain a PostgreSQL connection string") })
 		if strings.Contains(b.note(), "hello") {
 			t.Error("the text of the file is shown")
 		}
@@ -256,7 +256,7 @@ func TestDatabaseGoesBack(t *testing.T) {
 	}
 	wants(t, sub, 0, "a", "b", "c")
 	exec(t, c, "DELETE FROM felix.records WHERE log_offset >= 1")
-	b.problem("gone back")
+	b.problem("rolled back")
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
 	}
@@ -264,7 +264,7 @@ func TestDatabaseGoesBack(t *testing.T) {
 		appendTo(t, c, "other")
 	}
 	silent(t, sub)
-	b.problem("gone back")
+	b.problem("rolled back")
 	exec(t, c, "DELETE FROM felix.records WHERE log_offset >= 1")
 	exec(t, c, "SELECT felix.open_stream('orders', 7)")
 	b.problem("")

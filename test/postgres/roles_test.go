@@ -149,8 +149,8 @@ func TestNamesThatMislead(t *testing.T) {
 			return strings.Contains(b.shard(shown).Error+b.shard(shown).Detail, "SELECT felix.open_stream")
 		})
 		text := b.shard(shown).Error + b.shard(shown).Detail
-		_, text, _ = strings.Cut(text, "next offset is 0; ")
-		text, _, _ = strings.Cut(text, " has it go on")
+		_, text, _ = strings.Cut(text, "next offset is 0; run ")
+		text, _, _ = strings.Cut(text, " to resume after")
 		exec(t, c, text)
 		until(t, "going on", func() bool { return b.shard(shown).Error == "" })
 	}

@@ -107,7 +107,7 @@ func TestBrokerThatReadsOnly(t *testing.T) {
 	wants(t, sub, 0, "a")
 	appendTo(t, c, "b")
 	wants(t, sub, 1, "b")
-	if _, err := b.publish("never"); err == nil || !strings.Contains(err.Error(), "does not let this broker write") || errors.Is(err, client.ErrRetryable) {
+	if _, err := b.publish("never"); err == nil || !strings.Contains(err.Error(), "does not allow this broker to write") || errors.Is(err, client.ErrRetryable) {
 		t.Errorf("published: %v", err)
 	}
 }

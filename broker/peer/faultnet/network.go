@@ -49,7 +49,7 @@ func New(tb TB, seed uint64) *Network {
 	for seed == 0 {
 		seed = rand.Uint64() //nolint:gosec // it is to be repeated, not to be secret
 	}
-	tb.Logf("faultnet: seed %d (FELIX_SEED=%d plays it again)", seed, seed)
+	tb.Logf("faultnet: seed %d (replay with FELIX_SEED=%d)", seed, seed)
 	n := &Network{
 		seed: seed, changed: make(chan struct{}), addrs: map[string]string{}, nodes: map[string]string{},
 		links: map[link]rule{}, lonely: map[string]bool{}, gone: map[string]bool{},

@@ -32,7 +32,7 @@ func CreateCA(dir string, now time.Time) error {
 	certFile, keyFile := filepath.Join(dir, caCert), filepath.Join(dir, caKey)
 	for _, name := range []string{certFile, keyFile} {
 		if _, err := os.Lstat(name); err == nil {
-			return fmt.Errorf("pki: %s: %w: a cluster's CA is made once", name, fs.ErrExist)
+			return fmt.Errorf("pki: %s: %w: refusing to overwrite the cluster CA", name, fs.ErrExist)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("pki: new CA: %w", err)
 		}
@@ -80,11 +80,11 @@ func loadCA(dir string) (cert *x509.Certificate, pemText []byte, key crypto.Sign
 	}
 	keyText, err := readFile(keyFile)
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("key of the CA: %w", err)
+		return nil, nil, nil, fmt.Errorf("CA key: %w", err)
 	}
 	key, err = parseKey(keyText)
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("key of the CA %s: %w", keyFile, err)
+		return nil, nil, nil, fmt.Errorf("CA key %s: %w", keyFile, err)
 	}
 	// The file may hold an older CA too, while one takes over from the other.
 	for _, c := range certs {
@@ -92,5 +92,5 @@ func loadCA(dir string) (cert *x509.Certificate, pemText []byte, key crypto.Sign
 			return c, pemText, key, nil
 		}
 	}
-	return nil, nil, nil, fmt.Errorf("%s belongs to no certificate of %s", keyFile, certFile)
+	return nil, nil, nil, fmt.Errorf("%s does not match any certificate in %s", keyFile, certFile)
 }

@@ -108,7 +108,7 @@ func (f *Files) report(what, file string, changed bool, err error, last *string)
 	switch {
 	case err != nil && err.Error() != *last:
 		*last = err.Error()
-		f.log.Error(what+" not reloaded, the last good ones stay in use", slog.String("file", file), slog.Any("error", err))
+		f.log.Error(what+" not reloaded, using the last valid files", slog.String("file", file), slog.Any("error", err))
 	case err == nil && (changed || *last != ""):
 		*last = ""
 		f.log.Info(what+" reloaded", slog.String("file", file))
@@ -123,7 +123,7 @@ func (f *Files) readPair() (changed bool, err error) {
 	}
 	key, err := readFile(f.paths.Key)
 	if err != nil {
-		return false, fmt.Errorf("key of the certificate: %w", err)
+		return false, fmt.Errorf("certificate key: %w", err)
 	}
 	return f.pair.take(bytes.Join([][]byte{cert, key}, []byte{0}), func() (*tls.Certificate, error) {
 		pair, err := tls.X509KeyPair(cert, key)

@@ -37,7 +37,7 @@ func IssueFor(caDir, dir, node string, now time.Time, validFor time.Duration) er
 
 func issue(caDir, dir, node string, now time.Time, validFor time.Duration) error {
 	if node == "" {
-		return errors.New("a node has a name")
+		return errors.New("node name is required")
 	}
 	ca, caPEM, caKey, err := loadCA(caDir)
 	if err != nil {

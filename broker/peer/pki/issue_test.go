@@ -128,7 +128,7 @@ func TestIssueAfterChangeOfCA(t *testing.T) {
 	}
 
 	write(t, filepath.Join(ca, "ca.crt"), read(t, filepath.Join(older, "ca.crt")))
-	if err := Issue(ca, ca, "a", time.Now()); err == nil || !strings.Contains(err.Error(), "belongs to no certificate") {
+	if err := Issue(ca, ca, "a", time.Now()); err == nil || !strings.Contains(err.Error(), "does not match any certificate") {
 		t.Errorf("issued with a key of another CA: %v", err)
 	}
 }

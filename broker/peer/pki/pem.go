@@ -28,7 +28,7 @@ func readFile(name string) ([]byte, error) {
 		return nil, err
 	}
 	if info.Size() > maxFile {
-		return nil, fmt.Errorf("%s: %d bytes are too many for certificates", name, info.Size())
+		return nil, fmt.Errorf("%s: certificate file is too large (%d bytes)", name, info.Size())
 	}
 	return os.ReadFile(name)
 }
@@ -42,7 +42,7 @@ func parsePool(text []byte) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	for _, c := range certs {
 		if !c.IsCA {
-			return nil, fmt.Errorf("certificate of %q is not one of a CA", c.Subject)
+			return nil, fmt.Errorf("certificate %q is not a CA certificate", c.Subject)
 		}
 		pool.AddCert(c)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNotInstalled says that there is no PostgreSQL on this machine.
-var ErrNotInstalled = errors.New("pgserver: no PostgreSQL is installed here (initdb and postgres are not found): hack/need.sh postgres installs it on Debian")
+var ErrNotInstalled = errors.New("pgserver: PostgreSQL is not installed (initdb and postgres not found): on Debian, run hack/need.sh postgres")
 
 // Find is the folder with initdb and postgres: FELIX_POSTGRES_BIN, the newest that Debian
 // has, or one of the PATH.

@@ -108,9 +108,9 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 		select {
 		case <-gone:
-			return errors.New("pgserver: postgres has ended: " + s.Log())
+			return errors.New("pgserver: postgres exited: " + s.Log())
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("pgserver: postgres takes no connections: %w", err), s.Kill())
+			return errors.Join(fmt.Errorf("pgserver: postgres is not accepting connections: %w", err), s.Kill())
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

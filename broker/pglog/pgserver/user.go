@@ -31,7 +31,7 @@ func whom() (*as, error) {
 			return &as{uint32(uid), uint32(gid)}, nil
 		}
 	}
-	return nil, errors.New("pgserver: PostgreSQL does not run as root, and there is neither a user postgres nor nobody")
+	return nil, errors.New("pgserver: PostgreSQL cannot run as root, and neither user 'postgres' nor user 'nobody' exists")
 }
 
 // apply has a command run as the user, in a process group of its own.

@@ -26,7 +26,7 @@ func TestFrameScanner(t *testing.T) {
 		`{"type":"auth","tenant_id":"t1","token":"(hidden)"} (49 bytes)`,
 		"publish, flags 0x0009, 32 bytes: 00 00 00 00 00 00 00 07",
 		"events, flags 0x0004, 0 bytes: ",
-		"flags 0x0011, 3 bytes: decode flags: impossible frame flags 0x0011: more than one kind of frame",
+		"flags 0x0011, 3 bytes: decode flags: invalid frame flags 0x0011: more than one kind of frame",
 	}
 
 	for _, step := range []int{1, 2, 11, 12, 13, 50, whole, len(in)} {
