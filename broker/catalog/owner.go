@@ -34,7 +34,7 @@ func (o Owner) Validate() error {
 // String is "namespace/name (uid)".
 func (o Owner) String() string {
 	if o == (Owner{}) {
-		return "nobody"
+		return "no owner"
 	}
 	return o.Namespace + "/" + o.Name + " (" + o.UID + ")"
 }

@@ -117,7 +117,7 @@ func (c *Config) Validate() error {
 	add(c.Book == nil || c.Peer == nil || c.Node == nil || c.NewMachine == nil, "Book, Peer, Node and NewMachine are required")
 	add(!c.Found && len(c.Join) == 0 && c.Book != nil && c.Book.Cluster() == "", "this broker belongs to no cluster: set found to bootstrap a cluster, or join to join one")
 	t := c.Timings
-	add(min(t.Exchange, t.Retry, t.Call, t.Change, t.Propose, t.Settle) < 0, "allow_ttl, deny_ttl and timeout must not be negative")
+	add(min(t.Exchange, t.Retry, t.Call, t.Change, t.Propose, t.Settle) < 0, "intervals and timeouts must not be negative")
 	return errors.Join(errs...)
 }
 

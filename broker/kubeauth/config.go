@@ -59,7 +59,7 @@ func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("kubeauth: "+format, args...)) }
 	if c.Reviews == nil {
-		fail("no peer address is known")
+		fail("Reviews is required")
 	}
 	if c.Audience == "" {
 		fail("audience is required: without it any token of the cluster would be accepted")
