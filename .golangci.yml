@@ -4,7 +4,7 @@ version: "2"
 run:
   # Files behind these tags are compiled by `make conformance`, `make test-chaos` and `make e2e`, and are held to the same
   # rules.
-  build-tags: [chaos, chart, conformance, controllers, e2e, newcomer]
+  build-tags: [chaos, chart, compat, conformance, controllers, e2e, install, newcomer]
   timeout: 15m
   modules-download-mode: readonly
 
@@ -98,7 +98,7 @@ linters:
 
         product:
           list-mode: lax
-          files: ["$all", "!$test", "!**/test/**", "!**/hack/**"]
+          files: ["$all", "!$test", "!**/test/**", "!**/hack/**", "!**/internal/testkit/**"]
           deny:
             - { pkg: "log$", desc: "use log/slog, passed in" }
             - { pkg: "testing", desc: "it is for tests" }
@@ -180,7 +180,7 @@ linters:
         client:
           list-mode: lax
           files: ["**/client/**/*.go", "!$test"]
-          allow: ["felix.dev/felix/broker/wire", "felix.dev/felix/broker/udp", "felix.dev/felix/client"]
+          allow: ["felix.dev/felix/broker/wire", "felix.dev/felix/broker/udp", "felix.dev/felix/client", "felix.dev/felix/internal/freeport"]
           deny:
             - { pkg: "felix.dev/felix", desc: "the client knows the wire, not the broker" }
         command:

@@ -2,90 +2,25 @@ package broker
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"io"
-	"math/big"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 )
-
-// clientCA signs certificates of the admin's clients.
-type clientCA struct {
-	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-}
-
-func newClientCA(t *testing.T) *clientCA {
-	t.Helper()
-	c := &clientCA{t: t}
-	c.cert = c.sign(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}).Leaf
-	return c
-}
-
-func (c *clientCA) sign(as *x509.Certificate) tls.Certificate {
-	c.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	as.SerialNumber, as.NotBefore, as.NotAfter = big.NewInt(time.Now().UnixNano()), time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, by := as, key
-	if c.key != nil {
-		parent, by = c.cert, c.key
-	} else {
-		c.key = key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, as, parent, &key.PublicKey, by)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
-}
-
-func (c *clientCA) operator() tls.Certificate {
-	u, err := url.Parse(admin.OperatorURI)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return c.sign(&x509.Certificate{URIs: []*url.URL{u}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-}
-
-// write puts CAs into a file, as whoever changes them does.
-func write(t *testing.T, file string, cas ...*clientCA) {
-	t.Helper()
-	var text []byte
-	for _, c := range cas {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.cert.Raw})...)
-	}
-	next := file + ".next"
-	if err := errors.Join(os.WriteFile(next, text, 0o600), os.Rename(next, file)); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // The operator needs no token, and its CA can be changed while the broker serves. // O28
 func TestOperatorByCertificate(t *testing.T) {
-	old, next := newClientCA(t), newClientCA(t)
+	old, next := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	file := filepath.Join(t.TempDir(), "ca.crt")
-	write(t, file, old)
+	testkit.WriteCAs(t, file, old)
 	r := run(t, t.TempDir(), func(c *Config) { c.Admin.TLS, c.Admin.ClientCAFile = true, file })
 	as := func(certs ...tls.Certificate) error {
 		pool := x509.NewCertPool()
@@ -99,23 +34,23 @@ func TestOperatorByCertificate(t *testing.T) {
 		_, err = client.Streams(r.ctx(), "", "")
 		return err
 	}
-	if err := as(old.operator()); err != nil {
+	if err := as(old.Client(admin.OperatorURI)); err != nil {
 		t.Error(err)
 	}
 	if err := as(); !errors.Is(err, &admin.Error{Code: admin.CodeUnauthenticated}) {
 		t.Errorf("without a certificate: got %v", err)
 	}
-	if err := as(next.operator()); err == nil {
+	if err := as(next.Client(admin.OperatorURI)); err == nil {
 		t.Error("of a CA that is not trusted: accepted")
 	}
-	write(t, file, old, next)
-	eventually(t, "both are trusted", func() bool { return as(next.operator()) == nil })
-	if err := as(old.operator()); err != nil {
+	testkit.WriteCAs(t, file, old, next)
+	testkit.Eventually(t, "both are trusted", func() bool { return as(next.Client(admin.OperatorURI)) == nil })
+	if err := as(old.Client(admin.OperatorURI)); err != nil {
 		t.Error(err)
 	}
-	write(t, file, next)
-	eventually(t, "the old one is not trusted any more", func() bool { return as(old.operator()) != nil })
-	if err := as(next.operator()); err != nil {
+	testkit.WriteCAs(t, file, next)
+	testkit.Eventually(t, "the old one is not trusted any more", func() bool { return as(old.Client(admin.OperatorURI)) != nil })
+	if err := as(next.Client(admin.OperatorURI)); err != nil {
 		t.Error(err)
 	}
 }
@@ -156,8 +91,8 @@ func TestHealthPort(t *testing.T) {
 func TestLivenessDoesNotDependOnOthers(t *testing.T) {
 	c := newTestCluster(t)
 	b := c.add("a", func(cfg *Config) {
-		cfg.Cluster.Join = []string{freeAddr(t, "tcp")} // nobody is there
-		cfg.Health.Listen = freeAddr(t, "tcp")
+		cfg.Cluster.Join = []string{testkit.FreeAddr(t)} // nobody is there
+		cfg.Health.Listen = testkit.FreeAddr(t)
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	started := make(chan error, 1)
@@ -166,7 +101,7 @@ func TestLivenessDoesNotDependOnOthers(t *testing.T) {
 		started <- err
 	}()
 	base := "http://" + b.cfg.Health.Listen
-	eventually(t, "the broker lives and is not ready", func() bool {
+	testkit.Eventually(t, "the broker lives and is not ready", func() bool {
 		live, _ := get(ctx, t, base+"/healthz")
 		ready, body := get(ctx, t, base+"/readyz")
 		return live == http.StatusOK && ready == http.StatusServiceUnavailable && strings.Contains(body, "cluster")

@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // What `felix serve --dev` promises: a context file is all that it takes to publish,
@@ -80,7 +81,7 @@ func TestMetricsAreServed(t *testing.T) {
 		`version="v1.2.3"`, "felix_subscriptions_started_total 1",
 	} {
 		// Totals that are carried over show with the next scrape, and what was sent is counted behind that.
-		eventually(t, line, func() bool { return strings.Contains(scrape(), line) })
+		testkit.Eventually(t, line, func() bool { return strings.Contains(scrape(), line) })
 	}
 }
 
@@ -125,7 +126,7 @@ func TestRunUntilTold(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- Run(ctx, devConfig(dir)) }()
-	eventually(t, "it serves", func() bool { _, err := os.Stat(DevContext(dir)); return err == nil })
+	testkit.Eventually(t, "it serves", func() bool { _, err := os.Stat(DevContext(dir)); return err == nil })
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fullDisk is a disk on which files can be made and written over, and none can grow, as
@@ -48,7 +49,7 @@ func TestRestartWithAFullDisk(t *testing.T) {
 	disk := &fullDisk{FS: vfs.OS}
 	a := c.add("a").start()
 	c.add("b").start()
-	z := c.add("z", func(cfg *Config) { cfg.FS, cfg.Health.Listen = disk, freeAddr(t, "tcp") }).start()
+	z := c.add("z", func(cfg *Config) { cfg.FS, cfg.Health.Listen = disk, testkit.FreeAddr(t) }).start()
 	c.settled(3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
 	defer cancel()
@@ -83,7 +84,7 @@ func TestRestartWithAFullDisk(t *testing.T) {
 		}
 		return false
 	}
-	eventually(t, "it says that its disk is full", full)
+	testkit.Eventually(t, "it says that its disk is full", full)
 	if status, body := get(ctx, t, "http://"+z.cfg.Health.Listen+"/healthz"); status != http.StatusOK { // O13
 		t.Errorf("does it live? %d, %s", status, body)
 	}
@@ -94,7 +95,7 @@ func TestRestartWithAFullDisk(t *testing.T) {
 	if z.broker = <-started; z.broker == nil {
 		t.FailNow()
 	}
-	eventually(t, "it says that there is room", func() bool { return !full() })
+	testkit.Eventually(t, "it says that there is room", func() bool { return !full() })
 	publish(20)
 	c.settled(3)
 	n := 0
@@ -104,7 +105,7 @@ func TestRestartWithAFullDisk(t *testing.T) {
 	if n != published {
 		t.Errorf("%d records of %d are there", n, published)
 	}
-	eventually(t, "z is in sync", func() bool {
+	testkit.Eventually(t, "z is in sync", func() bool {
 		for _, b := range a.broker.member.cluster.Status(ctx).Brokers {
 			if b.NodeID == "z" {
 				return b.InSync

@@ -8,15 +8,16 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Any broker says what each of them is on: whether the kernel gives it the buffers that
 // it wants, what room its disk has, when its certificates end and whom it trusts. // O39
 func TestFacts(t *testing.T) {
 	c := newTestCluster(t)
-	ca := newClientCA(t)
+	ca := testkit.NewCA(t, "clients")
 	file := t.TempDir() + "/ca.crt"
-	write(t, file, ca)
+	testkit.WriteCAs(t, file, ca)
 	a := c.add("a").start()
 	b := c.add("b", func(cfg *Config) {
 		cfg.Admin = Admin{Listen: "127.0.0.1:0", TLS: true, ClientCAFile: file}
@@ -25,7 +26,7 @@ func TestFacts(t *testing.T) {
 	defer cancel()
 	api := clusterAPI{a.broker.member.cluster}
 	var of map[string]*admin.BrokerFacts
-	eventually(t, "both say what they are on, and are ready", func() bool {
+	testkit.Eventually(t, "both say what they are on, and are ready", func() bool {
 		for _, m := range []*memberBroker{a, b} {
 			m.broker.facts.look() // as happens every few seconds
 		}
@@ -62,7 +63,7 @@ func TestFacts(t *testing.T) {
 		t.Errorf("a: %+v", of["a"].Certificates)
 	}
 	last := of["b"].Certificates[len(of["b"].Certificates)-1]
-	if last.Name != "admin" || !slices.Equal(last.Trusts, []string{ca.cert.SerialNumber.Text(16)}) {
+	if last.Name != "admin" || !slices.Equal(last.Trusts, []string{ca.Cert().SerialNumber.Text(16)}) {
 		t.Errorf("b: %+v", last)
 	}
 }
@@ -75,7 +76,7 @@ func TestLoad(t *testing.T) {
 	r.publish(c, "demo", 0, 100)
 	r.read(c, "demo", client.Earliest(), 0, 100)
 	r.broker.facts.lookAtQueues()
-	eventually(t, "what was delivered is counted", func() bool { return r.broker.facts.load().EgressBytes > before.EgressBytes })
+	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.facts.load().EgressBytes > before.EgressBytes })
 	after := r.broker.facts.load()
 	if got := after.IngressBytes - before.IngressBytes; got != 190 { // ten of one digit, ninety of two
 		t.Errorf("%d bytes published, want 190", got)
@@ -116,7 +117,7 @@ func TestShardsHaveReplicas(t *testing.T) {
 			t.Fatalf("got %+v, %v", st.Spec.Owner, err)
 		}
 		want := map[catalog.Durability]int{catalog.Quorum: 3, catalog.Durable: 1}[durability]
-		eventually(t, "all replicas are in sync", func() bool {
+		testkit.Eventually(t, "all replicas are in sync", func() bool {
 			st, err := a.broker.Admin().Stream(ctx, name)
 			if err != nil {
 				t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A broker that is the only one stops and starts within the time that it is given, and has
@@ -25,7 +26,7 @@ func TestOnlyBrokerRestarts(t *testing.T) {
 	for i := range 20 {
 		at := a.client()
 		// It may be refused for a while after the start: then it is not written.
-		eventually(t, "a publish is taken", func() bool {
+		testkit.Eventually(t, "a publish is taken", func() bool {
 			_, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: fmt.Append(nil, i)})
 			if err != nil && !errors.Is(err, client.ErrRetryable) {
 				t.Fatal(err)
@@ -41,7 +42,7 @@ func TestOnlyBrokerRestarts(t *testing.T) {
 	if n := c.count(ctx, a, "s", 0); n != 20 {
 		t.Errorf("%d records of 20 are there", n)
 	}
-	eventually(t, "it is ready", func() bool { return a.broker.member.check().Ready })
+	testkit.Eventually(t, "it is ready", func() bool { return a.broker.member.check().Ready })
 }
 
 // A broker whose cluster has lost its majority stops within the time that it is given: a

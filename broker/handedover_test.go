@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A broker that has handed a durable shard to another one takes nothing more for it, also
@@ -48,7 +49,7 @@ func TestHandedOverStaysSo(t *testing.T) {
 	move := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: e.Places[0].Epoch, To: to.node}
 	propose := func(cmd catalog.Command) {
 		t.Helper()
-		eventually(t, fmt.Sprintf("%T", cmd), func() bool {
+		testkit.Eventually(t, fmt.Sprintf("%T", cmd), func() bool {
 			r, err := owner.broker.member.cluster.Propose(ctx, cmd)
 			return err == nil && r.Err == nil
 		})
@@ -61,7 +62,7 @@ func TestHandedOverStaysSo(t *testing.T) {
 	}
 	owner.stop()
 	owner.start()
-	eventually(t, "the shard is open again", func() bool { return owner.broker.member.where.ownedShard(k) != nil })
+	testkit.Eventually(t, "the shard is open again", func() bool { return owner.broker.member.where.ownedShard(k) != nil })
 	if entry(owner).Places[0].Moving == to.node { // the cluster may have called it off meanwhile
 		if at := owner.broker.member.where.Lookup(k); at.Local != nil {
 			t.Errorf("it serves a shard that it has handed over: %+v", at)
@@ -74,7 +75,7 @@ func TestHandedOverStaysSo(t *testing.T) {
 		t.Log("the move was called off")
 	}
 	propose(catalog.CancelMove{MoveShard: move})
-	eventually(t, "it is served again", func() bool { return owner.broker.member.where.Lookup(k).Local != nil })
+	testkit.Eventually(t, "it is served again", func() bool { return owner.broker.member.where.Lookup(k).Local != nil })
 	if got, err := owner.client().Publish(ctx, streamOf("s"), client.Message{Payload: []byte("two")}); err != nil || got.Offset != 1 {
 		t.Errorf("publish: %+v, %v", got, err)
 	}
@@ -126,7 +127,7 @@ func TestMovedOntoWhatWasLeft(t *testing.T) {
 		t.Fatal(err, r.Err)
 	}
 	k := keyOf(e, 0)
-	eventually(t, "the shard is served where it was moved to", func() bool { return to.broker.member.where.Lookup(k).Local != nil })
+	testkit.Eventually(t, "the shard is served where it was moved to", func() bool { return to.broker.member.where.Lookup(k).Local != nil })
 	sub, err := to.client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
 	if err != nil {
 		t.Fatal(err)

@@ -152,17 +152,6 @@ func (r *running) expect(sub *client.Subscription, first, n int) {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(testWait)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", testWait, what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 // logLines keeps what was logged.
 type logLines struct {
 	slog.Handler

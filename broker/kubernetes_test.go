@@ -20,6 +20,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 const kubeAudience = "felix.dev/prod/broker"
@@ -218,7 +219,7 @@ func kubernetes(t *testing.T, w *witness) {
 		t.Fatal(err)
 	}
 	// A client asks for the topology by itself, on a stream of its own.
-	eventually(t, "nobody is about to come", func() bool { return n.since(`felix_auth_total{result="ok"}`) == 3 })
+	testkit.Eventually(t, "nobody is about to come", func() bool { return n.since(`felix_auth_total{result="ok"}`) == 3 })
 
 	// The API server goes away: who is at work stays, who comes is told to come again.
 	c.set(func() { c.away = true })
@@ -226,7 +227,7 @@ func kubernetes(t *testing.T, w *witness) {
 		t.Errorf("got %+v", m)
 	}
 	failed := `felix_kubernetes_access_reviews_total{result="failed"}`
-	eventually(t, "a review of who is at work to fail", func() bool { return n.since(failed) > 0 })
+	testkit.Eventually(t, "a review of who is at work to fail", func() bool { return n.since(failed) > 0 })
 	if got := k.try("demo"); got != "ok" {
 		t.Errorf("while the API server is away: answered %s", got)
 	}
@@ -239,7 +240,7 @@ func kubernetes(t *testing.T, w *witness) {
 	if !ok || refused.Code != wire.CodeForbidden {
 		t.Errorf("the subscription ended with %v, want the reason", lost)
 	}
-	eventually(t, "the publisher to be refused", func() bool { return k.try("demo") == "forbidden" })
+	testkit.Eventually(t, "the publisher to be refused", func() bool { return k.try("demo") == "forbidden" })
 	gone := kubeToken("dev:gone")
 	c.set(func() { c.revoked[gone] = true })
 	if _, m := n.peer().auth(tenant, gone); !strings.Contains(refusalOf(m), "unauthenticated fatal") {

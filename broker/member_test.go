@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"net"
 	"path/filepath"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // testCluster is some brokers of one cluster in this process.
@@ -63,24 +63,6 @@ func newTestCluster(t *testing.T) *testCluster {
 	return c
 }
 
-func freeAddr(t *testing.T, network string) string {
-	t.Helper()
-	if network == "udp" {
-		l, err := net.ListenPacket("udp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = l.Close() }()
-		return l.LocalAddr().String()
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
-}
-
 // add prepares a broker that joins those that there are; the first founds the cluster.
 func (c *testCluster) add(node string, change ...func(*Config)) *memberBroker {
 	c.t.Helper()
@@ -90,7 +72,7 @@ func (c *testCluster) add(node string, change ...func(*Config)) *memberBroker {
 	}
 	paths := pki.In(filepath.Join(dir, "pki"))
 	own := clusterTimes
-	own.Listen = freeAddr(c.t, "tcp")
+	own.Listen = testkit.FreeAddr(c.t)
 	own.Advertise = own.Listen
 	own.CAFile, own.CertFile, own.KeyFile = paths.CA, paths.Cert, paths.Key
 	for _, b := range c.brokers {
@@ -98,7 +80,7 @@ func (c *testCluster) add(node string, change ...func(*Config)) *memberBroker {
 			own.Join = append(own.Join, b.cfg.Cluster.Listen)
 		}
 	}
-	udp := freeAddr(c.t, "udp")
+	udp := testkit.FreeAddr(c.t)
 	b := &memberBroker{c: c, node: node, cfg: Config{
 		DataDir: filepath.Join(dir, "data"), NodeID: node, Listen: udp, Advertise: udp, Admin: Admin{Disabled: true},
 		Auth: Auth{Keys: map[string]string{devTenant: c.keys}}, TLS: TLS{CertFile: c.served.Cert, KeyFile: c.served.Key},
@@ -158,7 +140,7 @@ func (b *memberBroker) client(change ...func(*client.Config)) *client.Client {
 // settled waits until every group has that many voters and a leader.
 func (c *testCluster) settled(voters int) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("all groups with %d voters and a leader", voters), func() bool {
+	testkit.Eventually(c.t, fmt.Sprintf("all groups with %d voters and a leader", voters), func() bool {
 		for _, b := range c.brokers {
 			if b.broker == nil || b.broker.member == nil {
 				continue
@@ -186,7 +168,7 @@ func TestThreeBrokersServeOneStream(t *testing.T) {
 	z := c.add("z").start()
 	c.settled(3)
 	knows := func(b *memberBroker, name string) {
-		eventually(t, b.node+" knows the stream", func() bool {
+		testkit.Eventually(t, b.node+" knows the stream", func() bool {
 			_, err := b.broker.Admin().Stream(t.Context(), named(name))
 			return err == nil
 		})
@@ -226,7 +208,7 @@ func TestThreeBrokersServeOneStream(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := z.broker.Admin().Stream(ctx, named(name)); err == nil {
-				eventually(t, "the stream is gone everywhere", func() bool {
+				testkit.Eventually(t, "the stream is gone everywhere", func() bool {
 					_, err := z.broker.Admin().Stream(ctx, named(name))
 					return err != nil
 				})

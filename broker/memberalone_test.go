@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A broker that waits for its cluster says so: it lives, is not ready, and answers who
@@ -16,8 +17,8 @@ import (
 func TestWaitingForTheClusterCanBeAsked(t *testing.T) {
 	c := newTestCluster(t)
 	b := c.add("a", func(cfg *Config) {
-		cfg.Cluster.Join = []string{freeAddr(t, "tcp")} // nobody is there
-		cfg.Admin = Admin{Listen: freeAddr(t, "tcp")}
+		cfg.Cluster.Join = []string{testkit.FreeAddr(t)} // nobody is there
+		cfg.Admin = Admin{Listen: testkit.FreeAddr(t)}
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	started := make(chan error, 1)
@@ -39,7 +40,7 @@ func TestWaitingForTheClusterCanBeAsked(t *testing.T) {
 		_ = json.NewDecoder(r.Body).Decode(&body) // whatever it is
 		return r.StatusCode, body
 	}
-	eventually(t, "the broker lives", func() bool { status, _ := get("/healthz"); return status == http.StatusOK })
+	testkit.Eventually(t, "the broker lives", func() bool { status, _ := get("/healthz"); return status == http.StatusOK })
 	if status, body := get("/readyz"); status != http.StatusServiceUnavailable {
 		t.Errorf("ready: %d %v", status, body)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // metric is one series of a broker, 0 if it has none: `name` or `name{label}` with the
@@ -55,7 +56,7 @@ func TestClusterMetricsTellTheTruth(t *testing.T) {
 		return total
 	}
 	groups := float64(clusterTimes.Groups + 1)
-	eventually(t, "every group has one leader and two followers", func() bool {
+	testkit.Eventually(t, "every group has one leader and two followers", func() bool {
 		return sum("felix_group_replicas{leader}") == groups && sum("felix_group_replicas{follower}") == 2*groups &&
 			sum("felix_cluster_brokers{up}") == 9 && sum("felix_groups_without_leader") == 0
 	})
@@ -68,7 +69,7 @@ func TestClusterMetricsTellTheTruth(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "3 proposals for 3 publishes that waited for each other", func() bool {
+	testkit.Eventually(t, "3 proposals for 3 publishes that waited for each other", func() bool {
 		return sum("felix_quorum_proposals_total{committed}")-committed >= 3
 	})
 	if n := sum("felix_quorum_store_seconds") - stored; n < 6 {
@@ -95,8 +96,8 @@ func TestClusterMetricsTellTheTruth(t *testing.T) {
 	if err := all[0].broker.member.cluster.TransferLeader(ctx, group, to); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the reader was told to go elsewhere", func() bool {
+	testkit.Eventually(t, "the reader was told to go elsewhere", func() bool {
 		return c.brokers[from].metric("felix_subscriptions_ended_total{moved}")+c.brokers[from].metric("felix_subscriptions_ended_total{deposed}") == 1
 	})
-	eventually(t, "a leadership that began is counted", func() bool { return c.brokers[to].metric("felix_quorum_leaderships_total") > 0 })
+	testkit.Eventually(t, "a leadership that began is counted", func() bool { return c.brokers[to].metric("felix_quorum_leaderships_total") > 0 })
 }

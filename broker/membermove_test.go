@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // holds is how much of a node's the cluster still counts on.
@@ -59,9 +60,9 @@ func TestDrainedBrokerHoldsNothing(t *testing.T) {
 	if err := a.broker.member.cluster.SetDraining(ctx, "b", true); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "nothing is on the drained broker", func() bool { return c.holds(a, "b") == "" })
+	testkit.Eventually(t, "nothing is on the drained broker", func() bool { return c.holds(a, "b") == "" })
 	logs := filepath.Join(b.cfg.DataDir, streamsName, "*", "*", "s-Quorum", "*", "*", "*.log")
-	eventually(t, "nothing of the groups is on the drained broker's disk", func() bool {
+	testkit.Eventually(t, "nothing of the groups is on the drained broker's disk", func() bool {
 		left, err := filepath.Glob(logs)
 		return err == nil && len(left) == 0
 	})

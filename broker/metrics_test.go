@@ -23,6 +23,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // witness remembers which series have moved, over several brokers.
@@ -232,7 +233,7 @@ func tokens(t *testing.T, w *witness) {
 	rejected := func(reason string, want float64) {
 		t.Helper()
 		s := `felix_sessions_rejected_total{reason="` + reason + `"}`
-		eventually(t, s, func() bool { return n.since(s) == want })
+		testkit.Eventually(t, s, func() bool { return n.since(s) == want })
 	}
 	rejected("protocol", 1)
 	n.peer().open(wire.AppendMessage(nil, &wire.Topology{}))
@@ -255,7 +256,7 @@ func limits(t *testing.T, w *witness) {
 			t.Errorf("%s: second connection: %v", reason, err)
 		}
 		s := `felix_sessions_rejected_total{reason="` + reason + `"}`
-		eventually(t, s, func() bool { return n.scrape()[s] > 0 })
+		testkit.Eventually(t, s, func() bool { return n.scrape()[s] > 0 })
 	}
 }
 
@@ -270,7 +271,7 @@ func publishes(t *testing.T, w *witness) {
 	})
 	answered := func(want float64) {
 		t.Helper()
-		eventually(t, "answers are counted behind them", func() bool { return n.since("felix_publish_ack_seconds") == want })
+		testkit.Eventually(t, "answers are counted behind them", func() bool { return n.since("felix_publish_ack_seconds") == want })
 	}
 	answered(3)
 	if got := n.since("felix_log_sync_seconds"); got < 1 || got > 10 {
@@ -417,12 +418,12 @@ func noRoom(t *testing.T, w *witness) {
 	if got := b.answer(); got != "ok" {
 		t.Errorf("after the wait: %s", got)
 	}
-	eventually(t, "nothing is held", func() bool { return n.scrape()["felix_ingress_bytes"] == 0 })
+	testkit.Eventually(t, "nothing is held", func() bool { return n.scrape()["felix_ingress_bytes"] == 0 })
 
 	n.create("blocked", queue(1, "Block"))
 	n.subscribe(n.dial(), "blocked", client.Latest())
 	reader := `felix_publish_shed_total{reason="readers"}`
-	eventually(t, "the reader has no room", func() bool {
+	testkit.Eventually(t, "the reader has no room", func() bool {
 		b.send("blocked", 30<<10)
 		return b.answer() == "overloaded"
 	})
@@ -446,8 +447,8 @@ func endOfBroker(t *testing.T, w *witness) {
 		defer close(down)
 		n.stop()
 	}()
-	eventually(t, "the broker is not ready any more", func() bool { return n.scrape()["felix_ready"] == 0 })
-	eventually(t, "publishes are refused", func() bool {
+	testkit.Eventually(t, "the broker is not ready any more", func() bool { return n.scrape()["felix_ready"] == 0 })
+	testkit.Eventually(t, "publishes are refused", func() bool {
 		k.send("demo", 100)
 		return k.answer() == "draining"
 	})
@@ -473,11 +474,11 @@ func readers(t *testing.T, w *witness) {
 	n.create("history", queue(0, "CatchUp"))
 	n.publish(c, "history", 100)
 	s := n.subscribe(c, "history", client.Earliest())
-	eventually(t, "it reads from the log", func() bool { return n.scrape()[state("behind")] == 1 })
+	testkit.Eventually(t, "it reads from the log", func() bool { return n.scrape()[state("behind")] == 1 })
 	if st := n.stateOf("history"); st != "behind" && st != "blocked" {
 		t.Errorf("who reads the log and does not go on is %s", st)
 	}
-	eventually(t, "its write goes nowhere", func() bool { return n.scrape()[state("blocked")] == 1 })
+	testkit.Eventually(t, "its write goes nowhere", func() bool { return n.scrape()[state("blocked")] == 1 })
 	if st := n.stateOf("history"); st != "blocked" {
 		t.Errorf("who does not read is %s", st)
 	}
@@ -492,11 +493,11 @@ func readers(t *testing.T, w *witness) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "it has everything", func() bool { return n.scrape()[state("waiting")] == 1 })
+	testkit.Eventually(t, "it has everything", func() bool { return n.scrape()[state("waiting")] == 1 })
 	for range 5 { // it stops to read while it is live
 		n.publish(c, "history", 1)
 	}
-	eventually(t, "it is live", func() bool { n.publish(c, "history", 1); return n.scrape()[state("live")] == 1 })
+	testkit.Eventually(t, "it is live", func() bool { n.publish(c, "history", 1); return n.scrape()[state("live")] == 1 })
 	if got := n.scrape()["felix_egress_log_reads_total"]; got == 0 || got > 100 {
 		t.Errorf("%v pages were read", got)
 	}
@@ -510,7 +511,7 @@ func readers(t *testing.T, w *witness) {
 func (n *node) ended(reason string, want float64) {
 	n.t.Helper()
 	s := `felix_subscriptions_ended_total{reason="` + reason + `"}`
-	eventually(n.t, s, func() bool { return n.since(s) == want })
+	testkit.Eventually(n.t, s, func() bool { return n.since(s) == want })
 }
 
 // endsOfReaders sees each reason for the end of a reader.
@@ -547,7 +548,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 	}
 	ended("stream_deleted")
 	t.Logf("deleted: %v", n.readToEnd(s))
-	eventually(t, "its log is removed", func() bool {
+	testkit.Eventually(t, "its log is removed", func() bool {
 		left, err := n.disk.ReadDir(gone)
 		return err == nil && len(left) == 0
 	})
@@ -573,7 +574,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 	n.publish(c, "trimmed", 100)
 	s = n.subscribe(c, "trimmed", client.Earliest())
 	page := n.since("felix_egress_log_reads_total")
-	eventually(t, "it reads", func() bool { return n.since("felix_egress_log_reads_total") >= max(page, 1) })
+	testkit.Eventually(t, "it reads", func() bool { return n.since("felix_egress_log_reads_total") >= max(page, 1) })
 	const first = `felix_log_segments_trimmed_total`
 	trimmed := func() bool {
 		st, err := n.http().Stream(n.ctx(), adminName("trimmed"))
@@ -582,7 +583,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 		}
 		return st.Shards[0].OldestOffset > 100
 	}
-	eventually(t, "retention takes what it has not read", func() bool { n.publish(c, "trimmed", 20); return trimmed() })
+	testkit.Eventually(t, "retention takes what it has not read", func() bool { n.publish(c, "trimmed", 20); return trimmed() })
 	t.Logf("too old: %v", n.readToEnd(s))
 	ended("too_old")
 	if got := n.since(first); got < 5 {

@@ -193,17 +193,6 @@ func (n *node) stateOf(stream string) string {
 	return l[0].State
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(patience)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", patience, what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 // in says whether a file belongs to a stream.
 func in(stream string) func(name string) bool {
 	return func(name string) bool { return strings.Contains(name, "/"+stream+"/") }

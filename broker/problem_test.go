@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // readyText is the detail of a check of /readyz; the broker has to be ready.
@@ -125,7 +126,7 @@ func TestDamageIsShown(t *testing.T) {
 	if l := n.log.with("ERROR acknowledged records are corrupt", "stream=dev/default/s"); len(l) != 1 {
 		t.Errorf("the log says %q", l)
 	}
-	eventually(t, "each end is said", func() bool {
+	testkit.Eventually(t, "each end is said", func() bool {
 		return len(n.log.with("ERROR subscription ended: failed to read the log", "offset=7")) == 3
 	})
 	// Publishing goes on, and what lies in segments behind can be read from there on.
@@ -167,11 +168,11 @@ func TestCertificateExpiryIsShown(t *testing.T) {
 		t.Errorf("the metric says that it expires in %s", d)
 	}
 	made(100 * 24 * time.Hour)
-	eventually(t, "the new certificate is taken", func() bool {
+	testkit.Eventually(t, "the new certificate is taken", func() bool {
 		return n.readyText("certificate") == "" && n.scrape()["felix_certificate_expiry_timestamp_seconds"] > soon
 	})
 	made(-time.Hour)
-	eventually(t, "one that has expired is shown", func() bool { return strings.HasPrefix(n.readyText("certificate"), "expired at ") })
+	testkit.Eventually(t, "one that has expired is shown", func() bool { return strings.HasPrefix(n.readyText("certificate"), "expired at ") })
 }
 
 // A key file that cannot be used any more is shown; its keys go on to be good.
@@ -209,9 +210,9 @@ func TestBadKeyFileIsShown(t *testing.T) {
 		t.Errorf("readiness says %q", text)
 	}
 	write([]byte("{}"))
-	eventually(t, "the file is shown", func() bool { return authenticates() && strings.Contains(n.readyText("keys"), "tenant shop") })
+	testkit.Eventually(t, "the file is shown", func() bool { return authenticates() && strings.Contains(n.readyText("keys"), "tenant shop") })
 	write(good)
-	eventually(t, "it is valid again", func() bool { return authenticates() && n.readyText("keys") == "" })
+	testkit.Eventually(t, "it is valid again", func() bool { return authenticates() && n.readyText("keys") == "" })
 	if len(n.log.with("ERROR key file", "tenant=shop")) != 1 || len(n.log.with("INFO key file is valid again")) != 1 {
 		t.Errorf("the log says %q", n.log.with("key file"))
 	}

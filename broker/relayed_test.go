@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // lone is a broker that is alone, with the keys and the certificate of the cluster.
@@ -43,7 +44,7 @@ func (c *testCluster) relay(node string, of []*memberBroker, change ...func(*Con
 // on makes a stream at a broker.
 func (b *memberBroker) create(spec admin.StreamSpec) {
 	b.c.t.Helper()
-	eventually(b.c.t, "the stream is made", func() bool { // a cluster that elects refuses it for now
+	testkit.Eventually(b.c.t, "the stream is made", func() bool { // a cluster that elects refuses it for now
 		_, _, err := b.broker.Admin().CreateStream(b.c.t.Context(), spec, "")
 		if e, ok := errors.AsType[*admin.Error](err); err != nil && (!ok || e.Retry == admin.RetryFatal) {
 			b.c.t.Fatal(err)
@@ -105,7 +106,7 @@ func TestRelayServesReadersFromOneSubscription(t *testing.T) {
 		wg.Go(func() { r.expect(sub, int(sub.StartOffset()), 100-int(sub.StartOffset())) })
 	}
 	wg.Wait()
-	eventually(t, "one subscription at the core", func() bool { return core.readers("s") == 1 })
+	testkit.Eventually(t, "one subscription at the core", func() bool { return core.readers("s") == 1 })
 	if got := relay.readers("s"); got != len(subs) {
 		t.Errorf("%d readers at the relay", got)
 	}
@@ -148,7 +149,7 @@ func TestRelayHistoryMeetsTheRing(t *testing.T) {
 	r.publish(through, "s", before, 200)
 	r.expect(live, before, 200)
 	wg.Wait()
-	eventually(t, "history subscriptions are given back", func() bool { return core.readers("s") == 1 })
+	testkit.Eventually(t, "history subscriptions are given back", func() bool { return core.readers("s") == 1 })
 }
 
 // What upstream says of a position is what the reader is told.
@@ -201,7 +202,7 @@ func TestRelayEndsWithTheStream(t *testing.T) {
 	}
 	core.create(admin.StreamSpec{Name: named("s")})
 	var first client.Receipt
-	eventually(t, "the new stream takes records", func() bool {
+	testkit.Eventually(t, "the new stream takes records", func() bool {
 		first, err = through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("new")})
 		return err == nil
 	})
@@ -227,7 +228,7 @@ func TestRelayForgetsWhatNobodyUses(t *testing.T) {
 	through := relay.client()
 	r.publish(through, "s", 0, 10)
 	r.read(through, "s", client.Earliest(), 0, 10)
-	eventually(t, "nothing is left upstream", func() bool { return core.readers("s") == 0 && len(relay.broker.streams.all()) == 0 })
+	testkit.Eventually(t, "nothing is left upstream", func() bool { return core.readers("s") == 0 && len(relay.broker.streams.all()) == 0 })
 	r.publish(through, "s", 10, 10)
 	r.read(through, "s", client.At(7), 7, 13)
 	if err := ctx.Err(); err != nil {
@@ -271,12 +272,12 @@ func TestRelayCounts(t *testing.T) {
 		"felix_relay_upstream_lost_total":    func(v float64) bool { return v == 0 },
 		"felix_publish_records_total":        func(v float64) bool { return v == 6 },
 	} {
-		eventually(t, name, func() bool { return want(value(name)) })
+		testkit.Eventually(t, name, func() bool { return want(value(name)) })
 	}
 	core.stop()
-	eventually(t, "a lost subscription is counted", func() bool { return value("felix_relay_upstream_lost_total") > 0 })
+	testkit.Eventually(t, "a lost subscription is counted", func() bool { return value("felix_relay_upstream_lost_total") > 0 })
 	if _, err := through.Publish(ctx, streamOf("s"), client.Message{}); err == nil {
 		t.Error("a publish is taken without upstream")
 	}
-	eventually(t, "a refused publish is counted", func() bool { return value("felix_relay_publishes_total") == 7 })
+	testkit.Eventually(t, "a refused publish is counted", func() bool { return value("felix_relay_publishes_total") == 7 })
 }

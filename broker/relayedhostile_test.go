@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // reasonOf is the reason of a refusal; empty: it is none.
@@ -77,7 +78,7 @@ func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 				b.start()
 			}
 			through := relays[0].client()
-			eventually(t, "the loop is seen in time", func() bool { // where a relay is slow to begin, by the next one who asks
+			testkit.Eventually(t, "the loop is seen in time", func() bool { // where a relay is slow to begin, by the next one who asks
 				ctx, cancel := context.WithTimeout(ctx, relayOpenWait) // what asking itself would take
 				defer cancel()
 				_, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true})
@@ -187,7 +188,7 @@ func TestRelayBlocksForItsReaders(t *testing.T) {
 			t.Fatalf("record %d: %v", i, err)
 		}
 	}
-	eventually(t, "publishers go on", func() bool {
+	testkit.Eventually(t, "publishers go on", func() bool {
 		_, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("last")})
 		return err == nil
 	})
@@ -267,7 +268,7 @@ func TestRelayBoundsItsRings(t *testing.T) {
 		}
 		return sum
 	}
-	eventually(t, "the rings are within their bound", func() bool { h := held(); return h > 0 && h <= bound })
+	testkit.Eventually(t, "the rings are within their bound", func() bool { h := held(); return h > 0 && h <= bound })
 	for i, sub := range subs {
 		for k := range n {
 			if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(k) || e.Gap != 0 {

@@ -16,6 +16,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // anyRelay connects to relays in an order of its own.
@@ -100,7 +101,7 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 	}
 	w := &relayCrowd{t: t}
 	w.follow(ctx, func(i int) *client.Client { return clients[i%len(clients)] }, "s", readers, records)
-	eventually(t, "the core sends the stream once to each relay", func() bool {
+	testkit.Eventually(t, "the core sends the stream once to each relay", func() bool {
 		upstream := 0
 		for _, b := range core {
 			upstream += b.readers("s")
@@ -122,9 +123,9 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 		}
 		published <- p.Close(ctx)
 	}()
-	eventually(t, "the readers read", func() bool { return w.least() > 50 })
+	testkit.Eventually(t, "the readers read", func() bool { return w.least() > 50 })
 	relays[0].stop()
-	eventually(t, "the readers read on after a relay has gone", func() bool { return w.least() > 200 })
+	testkit.Eventually(t, "the readers read on after a relay has gone", func() bool { return w.least() > 200 })
 	for _, b := range core {
 		if k := b.broker.streams.all()[0].shard(0); k != nil && k.Leads() {
 			b.stop()
@@ -136,7 +137,7 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 	}
 	w.wg.Wait()
 	for _, r := range relays[1:] {
-		eventually(t, "no reader reads history any more", func() bool {
+		testkit.Eventually(t, "no reader reads history any more", func() bool {
 			n, err := gathered(r, "felix_relay_history_subscriptions")
 			return err == nil && n == 0
 		})
@@ -172,7 +173,7 @@ func TestRelayDrainsToItsPool(t *testing.T) {
 	}
 	// It knows one address, and learns the others. It goes to whom it is sent, however long that takes.
 	through := relays[0].client(func(cfg *client.Config) { cfg.DialStagger = cfg.DialTimeout })
-	eventually(t, "the pool is in the topology", func() bool {
+	testkit.Eventually(t, "the pool is in the topology", func() bool {
 		all, err := through.Topology(ctx)
 		return err == nil && len(all) == len(relays)
 	})
@@ -196,7 +197,7 @@ func TestRelayDrainsToItsPool(t *testing.T) {
 	half.Wait()
 	relays[0].stop()
 	r.publish(core.client(), "s", 20, 20)
-	eventually(t, "they are spread over the others", func() bool {
+	testkit.Eventually(t, "they are spread over the others", func() bool {
 		return relays[1].readers("s") == 4 && relays[2].readers("s") == 4
 	})
 	close(done)
@@ -213,7 +214,7 @@ func TestRelayOfARelay(t *testing.T) {
 	r.publish(through, "s", 0, 100)
 	r.read(through, "s", client.Earliest(), 0, 100)
 	r.read(through, "s", client.At(30), 30, 70)
-	eventually(t, "one subscription at the core and one at the relay", func() bool {
+	testkit.Eventually(t, "one subscription at the core and one at the relay", func() bool {
 		return core.readers("s") == 1 && near.readers("s") == 1
 	})
 	// Records of a key are on the shard that a publisher at the core would use.
@@ -292,9 +293,9 @@ func TestRelayWithoutUpstream(t *testing.T) {
 	if got, err := through.Shards(ctx, streamOf("s")); err != nil || got.Count != 1 {
 		t.Errorf("what is open is not known any more: %+v, %v", got, err)
 	}
-	eventually(t, "/readyz says so", func() bool { return strings.Contains(relay.broker.relayed.check().Message, "upstream") })
+	testkit.Eventually(t, "/readyz says so", func() bool { return strings.Contains(relay.broker.relayed.check().Message, "upstream") })
 	core.start()
-	eventually(t, "publishes are taken again", func() bool {
+	testkit.Eventually(t, "publishes are taken again", func() bool {
 		_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("5")})
 		return err == nil
 	})

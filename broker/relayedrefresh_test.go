@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // What changes of a stream upstream counts at the relay once that has asked again: whose it
@@ -42,7 +43,7 @@ func TestRelayNoticesChangesOfAStream(t *testing.T) {
 	goesOn := func(what string) {
 		t.Helper()
 		p := core.client()
-		eventually(t, what+": a record is taken", func() bool {
+		testkit.Eventually(t, what+": a record is taken", func() bool {
 			_, err := p.Publish(ctx, streamOf("s"), client.Message{Payload: fmt.Append(nil, published)})
 			return err == nil
 		})
@@ -65,7 +66,7 @@ func TestRelayNoticesChangesOfAStream(t *testing.T) {
 		t.Errorf("readers: %+v, %v", subs, err)
 	}
 	change(admin.StreamChange{Shards: new(uint32(3))})
-	eventually(t, "there are three shards", func() bool {
+	testkit.Eventually(t, "there are three shards", func() bool {
 		got, err := through.Shards(ctx, streamOf("s"))
 		return err == nil && got.Count == 3
 	})

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A stream that was deleted and made anew while the relay could not see it is another one:
@@ -33,7 +34,7 @@ func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 
 	core.stop()
 	at := core.cfg.Listen
-	core.cfg.Listen = freeAddr(t, "udp") // where the relay does not look
+	core.cfg.Listen = testkit.FreeAddr(t) // where the relay does not look
 	core.start()
 	if err := core.broker.Admin().DeleteStream(ctx, named("s")); err != nil {
 		t.Fatal(err)
@@ -132,7 +133,7 @@ func TestRelayReadersOfHistoryLeave(t *testing.T) {
 	for _, sub := range subs {
 		_ = sub.Close()
 	}
-	eventually(t, "only the live reader is left", func() bool { return relay.readers("s") == 1 && core.readers("s") == 1 })
+	testkit.Eventually(t, "only the live reader is left", func() bool { return relay.readers("s") == 1 && core.readers("s") == 1 })
 	r.publish(at, "s", 50, 1)
 	r.expect(live, 50, 1)
 }
@@ -186,7 +187,7 @@ func TestRelayMayNot(t *testing.T) {
 	write(mint("stream.subscribe:stream:dev/default/*", "stream.publish:stream:dev/default/*"))
 	other.stop() // connections are made with what is in the file then
 	other.start()
-	eventually(t, "the new token is used", func() bool {
+	testkit.Eventually(t, "the new token is used", func() bool {
 		_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("0")})
 		return err == nil
 	})

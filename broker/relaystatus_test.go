@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A relay says how it is and how much it has to do, as a cluster of itself, and that there is nothing to change. // O42
@@ -18,7 +19,7 @@ func TestARelayShowsItself(t *testing.T) {
 	r.read(through, "s", client.Earliest(), 0, 20)
 	api := relayAPI{relay.broker}
 	var self admin.ClusterBroker
-	eventually(t, "it is ready, and has delivered", func() bool {
+	testkit.Eventually(t, "it is ready, and has delivered", func() bool {
 		relay.broker.facts.look() // as happens every few seconds
 		st, err := api.ClusterStatus(ctx)
 		if err != nil || len(st.Brokers) != 1 || st.Cluster != "" || len(st.Groups) != 0 {

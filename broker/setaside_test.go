@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/internal/testkit"
 )
 
 // What is set aside is all that makes a broker this one, and nothing else; a crash
@@ -89,9 +90,9 @@ func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 	if err := a.broker.member.cluster.SetDraining(ctx, "z", true); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "nothing is on z", func() bool { return c.holds(a, "z") == "" })
+	testkit.Eventually(t, "nothing is on z", func() bool { return c.holds(a, "z") == "" })
 	z.stop()
-	eventually(t, "z is removed", func() bool { return a.broker.member.cluster.Remove(ctx, "z", false) == nil })
+	testkit.Eventually(t, "z is removed", func() bool { return a.broker.member.cluster.Remove(ctx, "z", false) == nil })
 	publish(20)
 
 	z.cfg.Cluster.Rejoin = false

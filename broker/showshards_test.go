@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Whichever broker of a cluster is asked, it says how a stream stands, also if others serve it; and if they do not
@@ -30,7 +31,7 @@ func TestEveryBrokerShowsTheSameStream(t *testing.T) {
 			}
 		}
 		for _, at := range []*memberBroker{a, b} {
-			eventually(t, at.node+" shows "+name, func() bool {
+			testkit.Eventually(t, at.node+" shows "+name, func() bool {
 				st, err := at.broker.Admin().Stream(ctx, named(name))
 				if err != nil {
 					return false

@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // refusedAsFull says whether a publisher was told that the stream is full; be it of a batch that was sent twice, whose
@@ -104,7 +105,7 @@ func TestAFullStream(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the oldest are dropped", func() bool { return r.oldest("ledger") > oldest })
+	testkit.Eventually(t, "the oldest are dropped", func() bool { return r.oldest("ledger") > oldest })
 	r.retain("ledger", keep)
 	if st, err := r.admin().Stream(r.ctx(), named("ledger")); err != nil || st.Spec.Retention != keep {
 		t.Errorf("%+v, %v", st.Spec.Retention, err)
@@ -134,7 +135,7 @@ func TestAFullMemoryStream(t *testing.T) {
 // While a cluster elects it may be refused for that; it is never taken.
 func fullFor(t *testing.T, c *client.Client, name string) {
 	t.Helper()
-	eventually(t, "the stream is said to be full", func() bool {
+	testkit.Eventually(t, "the stream is said to be full", func() bool {
 		got, err := c.Publish(t.Context(), streamOf(name), client.Message{Payload: make([]byte, 16<<10)})
 		if err == nil {
 			t.Fatalf("a full stream has taken a record at %d", got.Offset)
@@ -163,7 +164,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 		fullFor(t, b.client(), "Durable")
 	}
 	leader := -1
-	eventually(t, "somebody leads", func() bool {
+	testkit.Eventually(t, "somebody leads", func() bool {
 		leader = slices.IndexFunc(brokers, func(b *memberBroker) bool {
 			v, err := b.broker.streams.lookup(named("Quorum").CatalogName())
 			return err == nil && v.shard(0) != nil && v.shard(0).Leads()
@@ -174,7 +175,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 	left := brokers[(leader+1)%len(brokers)]
 	fullFor(t, left.client(), "Quorum")
 	keep.MaxBytes *= 2
-	eventually(t, "the stream is changed", func() bool { // which a cluster that elects refuses
+	testkit.Eventually(t, "the stream is changed", func() bool { // which a cluster that elects refuses
 		_, err := left.broker.Admin().UpdateStream(r.ctx(), named("Quorum"), admin.StreamChange{Retention: &keep})
 		return err == nil
 	})
@@ -182,7 +183,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "there is room", func() bool { // as soon as its leader has heard of it
+	testkit.Eventually(t, "there is room", func() bool { // as soon as its leader has heard of it
 		pending, err := p.Publish(r.ctx(), client.Message{Payload: make([]byte, 16<<10)})
 		if err == nil {
 			_, err = pending.Wait(r.ctx())

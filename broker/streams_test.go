@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // B88: a create that is tried again is the same success.
@@ -56,7 +57,7 @@ func TestDeletedAndRecreated(t *testing.T) {
 			if err := r.admin().DeleteStream(r.ctx(), named("s")); !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 				t.Errorf("deleted twice: %v", err)
 			}
-			eventually(t, "its data is gone", func() bool { _, err := os.Stat(dir); return os.IsNotExist(err) })
+			testkit.Eventually(t, "its data is gone", func() bool { _, err := os.Stat(dir); return os.IsNotExist(err) })
 
 			fresh := r.create(admin.StreamSpec{Name: named("s"), Durability: durability})
 			first := fresh.Shards[0].NextOffset

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // B04: who is slow? A reader that stalls has a name while it does, in the list and in
@@ -42,7 +43,7 @@ func TestWhoIsSlow(t *testing.T) {
 				}
 			}
 			var l []admin.Subscription
-			eventually(t, "one is blocked and the other has everything", func() bool {
+			testkit.Eventually(t, "one is blocked and the other has everything", func() bool {
 				l = n.readers("s")
 				return len(l) == 2 && l[0].State == "blocked" && l[1].State == "waiting"
 			})
@@ -64,8 +65,8 @@ func TestWhoIsSlow(t *testing.T) {
 			}
 
 			c.end(n, bad)
-			eventually(t, "it is over", func() bool { return n.since(`felix_subscriptions_ended_total{reason="`+c.reason+`"}`) == 1 })
-			eventually(t, "it is not listed any more", func() bool { return len(n.readers("s")) == 1 })
+			testkit.Eventually(t, "it is over", func() bool { return n.since(`felix_subscriptions_ended_total{reason="`+c.reason+`"}`) == 1 })
+			testkit.Eventually(t, "it is not listed any more", func() bool { return len(n.readers("s")) == 1 })
 			warnings := n.log.with("WARN", "subscription")
 			lines := n.log.with("WARN subscription ended", c.text, "subscription="+strconv.FormatUint(slow.ID, 10), "stream=dev/default/s",
 				"shard=0", "remote="+slow.Remote, "principal=dev/developer", "reason="+c.reason, "offset=", "behind=")
@@ -86,7 +87,7 @@ func TestLagOfAReaderOfHistory(t *testing.T) {
 	p := n.dial()
 	n.publish(p, "s", 100)
 	s := n.subscribe(n.dial(), "s", client.Earliest())
-	eventually(t, "it does not go on by itself", func() bool { return n.stateOf("s") == "blocked" })
+	testkit.Eventually(t, "it does not go on by itself", func() bool { return n.stateOf("s") == "blocked" })
 	before := n.readers("s")[0]
 	// In history nobody has counted batches and bytes.
 	if before.LagRecords < 80 || before.LagEntries+before.LagBytes != 0 {
@@ -97,13 +98,13 @@ func TestLagOfAReaderOfHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "it has everything", func() bool {
+	testkit.Eventually(t, "it has everything", func() bool {
 		l := n.readers("s")[0]
 		return l.State == "waiting" && l.LagRecords+l.LagEntries+l.LagBytes+l.Dropped == 0 && l.Delivered == 100
 	})
 	// Under CatchUp nothing is bounded, but what there is is counted.
 	n.publish(p, "s", 40)
-	eventually(t, "it stalls again", func() bool {
+	testkit.Eventually(t, "it stalls again", func() bool {
 		l := n.readers("s")[0]
 		return l.LagRecords > 0 && l.LagEntries == l.LagRecords && l.LagBytes > l.LagRecords*4<<10
 	})

@@ -1,84 +1,25 @@
 package admin
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"math/big"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"felix.dev/felix/internal/testkit"
 )
-
-// signer signs certificates of clients.
-type signer struct {
-	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-}
-
-func newSigner(t *testing.T) *signer {
-	t.Helper()
-	s := &signer{t: t}
-	pair := s.sign(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
-	s.cert = pair.Leaf
-	return s
-}
-
-// sign signs with the signer's key, or has it sign itself.
-func (s *signer) sign(template *x509.Certificate) tls.Certificate {
-	s.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	template.SerialNumber = big.NewInt(7)
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, by := template, key
-	if s.key == nil {
-		s.key = key
-	} else {
-		parent, by = s.cert, s.key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, by)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
-}
-
-func (s *signer) client(names ...string) tls.Certificate {
-	c := &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
-	for _, n := range names {
-		u, err := url.Parse(n)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		c.URIs = append(c.URIs, u)
-	}
-	return s.sign(c)
-}
 
 // Who shows the certificate of the operator may do everything; who shows another one,
 // or none, is asked for a token.
 func TestOperatorsCertificate(t *testing.T) {
 	h, f := newClusterHouse(t)
-	trusted := newSigner(t)
-	pool := x509.NewCertPool()
-	pool.AddCert(trusted.cert)
+	trusted := testkit.NewCA(t, "clients")
 	srv := httptest.NewUnstartedServer(h.server.Config.Handler)
-	srv.TLS = &tls.Config{ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: pool, MinVersion: tls.VersionTLS12}
+	srv.TLS = &tls.Config{ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: trusted.Pool(), MinVersion: tls.VersionTLS12}
 	srv.StartTLS()
 	defer srv.Close()
 	roots := x509.NewCertPool()
@@ -89,7 +30,7 @@ func TestOperatorsCertificate(t *testing.T) {
 		return &Client{BaseURL: srv.URL, Token: token, HTTP: &http.Client{Transport: transport}}
 	}
 	ctx := t.Context()
-	op := as("", trusted.client(OperatorURI))
+	op := as("", trusted.Client(OperatorURI))
 	if _, err := op.ClusterStatus(ctx); err != nil {
 		t.Error(err)
 	}
@@ -101,16 +42,16 @@ func TestOperatorsCertificate(t *testing.T) {
 	}
 	for what, c := range map[string]*Client{
 		"no certificate":                         as(""),
-		"another name":                           as("", trusted.client("felix://node/a", "felix://operator/x", "https://operator")),
-		"a name in no URI":                       as("", trusted.client()),
-		"another name, and a token that may not": as(h.token("t1", "stream.manage:*"), trusted.client("felix://node/a")),
+		"another name":                           as("", trusted.Client("felix://node/a", "felix://operator/x", "https://operator")),
+		"a name in no URI":                       as("", trusted.Client()),
+		"another name, and a token that may not": as(h.token("t1", "stream.manage:*"), trusted.Client("felix://node/a")),
 	} {
 		_, err := c.ClusterStatus(ctx)
 		if !errors.Is(err, &Error{Code: CodeUnauthenticated}) && !errors.Is(err, &Error{Code: CodeForbidden}) {
 			t.Errorf("%s: got %v", what, err)
 		}
 	}
-	if _, err := as("", newSigner(t).client(OperatorURI)).ClusterStatus(ctx); err == nil {
+	if _, err := as("", testkit.NewCA(t, "clients").Client(OperatorURI)).ClusterStatus(ctx); err == nil {
 		t.Error("a certificate that somebody else has signed: accepted")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/testkit"
 )
 
 // server of "a1" is node a with instance 1.
@@ -116,7 +117,7 @@ func tableView(self, members, reported, voters, learners, registered, away, behi
 // arrive at it, never leave the group without a majority that is there, and never
 // let anybody vote who has not caught up.
 func TestStepsArrive(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	for range 500 {
 		if err := arrives(r); err != nil {

@@ -22,6 +22,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/testkit"
 )
 
 // patience is how long a test waits for what must happen.
@@ -42,7 +43,7 @@ func newTown(t *testing.T) *town {
 	t.Helper()
 	t.Parallel() // most of the time it waits
 	w := &town{
-		t: t, net: faultnet.New(t, 0), certs: t.TempDir(), names: make(map[string]string),
+		t: t, net: faultnet.New(t, testkit.Seed(t)), certs: t.TempDir(), names: make(map[string]string),
 		// Many brokers share a process, and a busy one is not to change leaders all the time.
 		times: quorum.Timings{Heartbeat: time.Second, Election: time.Second, Lease: time.Second, Commit: 100 * time.Millisecond},
 	}
@@ -229,16 +230,10 @@ func (w *town) balanced(all ...*house) {
 	})
 }
 
-// until waits until a condition holds.
-func (w *town) until(what string, is func() error) {
+// until waits until check returns nil.
+func (w *town) until(what string, check func() error) {
 	w.t.Helper()
-	var err error
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if err = is(); err == nil {
-			return
-		}
-	}
-	w.t.Fatalf("%s: %v", what, err)
+	testkit.Retry(w.t, what, 100*time.Millisecond, func(context.Context) error { return check() })
 }
 
 // whole waits until these brokers are all that the cluster has, and every group is

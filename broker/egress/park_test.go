@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/testkit"
 )
 
 // spin lets others run for a random moment.
@@ -23,8 +24,7 @@ func spin(rng *rand.Rand, n int) {
 func TestNoWakeUpIsLost(t *testing.T) {
 	for _, readers := range []int{1, inlineWakes, inlineWakes + 1, 3 * inlineWakes} {
 		t.Run(fmt.Sprint(readers), func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := testkit.Seed(t)
 			rng := rand.New(rand.NewPCG(seed, 0))
 			x := newFixture(t, Config{Lanes: 1}, stream.Config{PollInterval: time.Hour})
 			var subs []*stream.Subscription
@@ -54,8 +54,7 @@ func TestNoWakeUpIsLost(t *testing.T) {
 
 // A reader ends when its client goes or an operator says so, whatever it is doing.
 func TestNoEndIsLost(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	x := newFixture(t, Config{Lanes: 1}, stream.Config{PollInterval: time.Hour})
 	for i := range uint64(1000) {
 		w := newFakeStream(1 << 20)

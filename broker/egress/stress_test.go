@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // clients are readers that stall, drop their streams, are removed by an operator or
@@ -109,7 +110,7 @@ func (x *clients) check(start uint64, w *fakeStream, e stream.End) uint64 {
 // everything that readers do: nobody gets a record twice in a row or misses one, and
 // nothing is left behind (B01, B02, B16, B67).
 func TestFeedersUnderStress(t *testing.T) {
-	first := rand.Uint64()
+	first := testkit.Seed(t)
 	for i := range 6 {
 		seed := first + uint64(i)
 		if !t.Run("", func(t *testing.T) { runStress(t, seed, i) }) {

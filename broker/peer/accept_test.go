@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer/pki"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestRefusals: every way not to be let in, by either side.
@@ -95,7 +96,7 @@ func TestRefusals(t *testing.T) {
 	if err := second.Close(); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "room for a connection", func() bool {
+	testkit.Eventually(t, "room for a connection", func() bool {
 		c, err := a.Dial(t.Context(), "crowded", KindRaft, "")
 		if err == nil {
 			c.Close()
@@ -213,8 +214,8 @@ func TestHostileClient(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "nothing is left of them", func() bool { return count(hurried)+count(patient) == 0 })
-	eventually(t, "all are reported", func() bool { return strings.Count(log.String(), "peer connection refused") == len(cases) })
+	testkit.Eventually(t, "nothing is left of them", func() bool { return count(hurried)+count(patient) == 0 })
+	testkit.Eventually(t, "all are reported", func() bool { return strings.Count(log.String(), "peer connection refused") == len(cases) })
 	a := d.node("a")
 	c, err := a.Dial(t.Context(), "b", KindRaft, "")
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 type greetingBody struct {
@@ -120,7 +122,7 @@ func TestCall(t *testing.T) {
 	if err := a.Call(t.Context(), "nobody", "greet", nil, nil); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("calling nobody: %v", err)
 	}
-	eventually(t, "pools without connections are forgotten", func() bool {
+	testkit.Eventually(t, "pools without connections are forgotten", func() bool {
 		a.calls.mu.Lock()
 		defer a.calls.mu.Unlock()
 		return len(a.calls.of) <= 2

@@ -7,6 +7,8 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestPeerGoesAway: a call that was sent is unanswered; one that finds only dead connections gets a new one.
@@ -33,7 +35,7 @@ func TestPeerGoesAway(t *testing.T) {
 	if err := <-failed; !errors.Is(err, ErrUnanswered) {
 		t.Errorf("got %v", err)
 	}
-	eventually(t, "the dead connections are noticed", func() bool { return len(connsOf(a)) == 0 })
+	testkit.Eventually(t, "the dead connections are noticed", func() bool { return len(connsOf(a)) == 0 })
 	if err := a.Call(t.Context(), "b", "ok", nil, nil); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("calling one that is gone: %v", err)
 	}
@@ -98,7 +100,7 @@ func TestHostileAnswers(t *testing.T) {
 			} else if !errors.Is(err, ErrUnanswered) || !errors.Is(err, c.is) {
 				t.Errorf("got %v, want %v", err, c.is)
 			}
-			eventually(t, "the connection is gone", func() bool { return count(a) == 0 })
+			testkit.Eventually(t, "the connection is gone", func() bool { return count(a) == 0 })
 		})
 	}
 }

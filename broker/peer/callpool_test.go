@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestCallAtOnce: many calls at once get their own answers, within the bound.
@@ -40,7 +42,7 @@ func TestCallAtOnce(t *testing.T) {
 	if most.Load() > bound {
 		t.Errorf("%d calls at once, want at most %d", most.Load(), bound)
 	}
-	eventually(t, "few connections are kept", func() bool { return len(connsOf(b)) <= maxIdle })
+	testkit.Eventually(t, "few connections are kept", func() bool { return len(connsOf(b)) <= maxIdle })
 }
 
 // TestCallWaitsForRoom: and no longer than its context.
@@ -77,9 +79,9 @@ func TestIdleConnectionsEnd(t *testing.T) {
 		if err := a.Call(t.Context(), "b", "ok", nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "idle connections end", func() bool { return count(a) == 0 && count(b) == 0 })
+		testkit.Eventually(t, "idle connections end", func() bool { return count(a) == 0 && count(b) == 0 })
 	}
-	eventually(t, "no pool is left", func() bool {
+	testkit.Eventually(t, "no pool is left", func() bool {
 		a.calls.mu.Lock()
 		defer a.calls.mu.Unlock()
 		return len(a.calls.of) == 0

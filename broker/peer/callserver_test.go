@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestCallerGoesAway: a handler hears of it.
@@ -102,7 +104,7 @@ func TestHostileCaller(t *testing.T) {
 		})
 	}
 	for _, b := range []*Transport{patient, hurried} {
-		eventually(t, "nothing is left of them", func() bool { return count(b) == 0 })
+		testkit.Eventually(t, "nothing is left of them", func() bool { return count(b) == 0 })
 		if !b.largeCalls.TryAcquire(largeCalls * int64(b.cfg.MaxCallBytes)) {
 			t.Error("memory of calls is still held")
 		}
@@ -130,5 +132,5 @@ func TestCallerThatDoesNotRead(t *testing.T) {
 			}
 		}
 	})
-	eventually(t, "it is let go", func() bool { return count(b) == 0 })
+	testkit.Eventually(t, "it is let go", func() bool { return count(b) == 0 })
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestDial(t *testing.T) {
@@ -58,7 +60,7 @@ func TestDial(t *testing.T) {
 			}
 		}
 	}
-	eventually(t, "connections that were closed are forgotten", func() bool { return count(a) == 0 && count(b) == 0 })
+	testkit.Eventually(t, "connections that were closed are forgotten", func() bool { return count(a) == 0 && count(b) == 0 })
 }
 
 // server is something else that listens where a peer should.
@@ -184,7 +186,7 @@ func TestMove(t *testing.T) {
 		t.Error(err)
 	}
 	d.moved("b", d.node("c").Addr().String()) // somebody else has its address now
-	eventually(t, "the connection is given up", func() bool { return len(connsOf(a)) == 0 })
+	testkit.Eventually(t, "the connection is given up", func() bool { return len(connsOf(a)) == 0 })
 	if _, err := call(); !errors.Is(err, ErrCertificate) {
 		t.Errorf("another node was taken for it: %v", err)
 	}

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer/faultnet"
+	"felix.dev/felix/internal/testkit"
 )
 
 // onNetwork starts nodes that reach each other through a network that fails on demand.
 func onNetwork(t *testing.T, change func(*Config), names ...string) (*faultnet.Network, map[string]*Transport) {
 	t.Helper()
-	d, nw, nodes := newTown(t), faultnet.New(t, 0), map[string]*Transport{}
+	d, nw, nodes := newTown(t), faultnet.New(t, testkit.Seed(t)), map[string]*Transport{}
 	for _, name := range names {
 		n := nw.Node(name)
 		tr := d.node(name, func(c *Config) {
@@ -137,5 +138,5 @@ func TestChurn(t *testing.T) {
 		t.Error("no call came through")
 	}
 	nw.HealAll()
-	eventually(t, "all is well", func() bool { return nodes["a"].Call(t.Context(), "b", "ok", nil, nil) == nil })
+	testkit.Eventually(t, "all is well", func() bool { return nodes["a"].Call(t.Context(), "b", "ok", nil, nil) == nil })
 }

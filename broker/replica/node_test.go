@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"time"
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/testkit"
 )
 
 // open starts a node from what its disk and its newest manifest say.
@@ -259,9 +259,5 @@ func (b *bed) settle(nodes ...*node) {
 
 func (b *bed) until(what string, ok func() bool) {
 	b.t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("waited for %s in vain", what)
-		}
-	}
+	testkit.Eventually(b.t, what, ok)
 }

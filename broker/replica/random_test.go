@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // history is one run of the model: what was acknowledged, and where.
@@ -28,15 +27,8 @@ type history struct {
 // Whatever happens to replicas, in whatever order, what was acknowledged is on all of
 // them at its offset, and they are the same.
 func TestRandomHistories(t *testing.T) {
-	seed, runs := rand.Uint64(), 6
-	if s := os.Getenv("FELIX_SEED"); s != "" {
-		n, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		seed, runs = n, 1
-	}
-	for run := range uint64(runs) {
+	seed := testkit.Seed(t)
+	for run := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed+run), func(t *testing.T) {
 			h := &history{
 				bed: newBed(t, 3, nil), rng: rand.New(rand.NewPCG(seed+run, 3)),

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // rig is three brokers with a group each over raft and a network that fails.
@@ -63,7 +65,7 @@ func calm(n *quorum.NodeConfig, _ *Config) {
 // newRig starts brokers on disks in memory, or under dir if that is given.
 func newRig(t testing.TB, n int, dir string, tune func(*quorum.NodeConfig, *Config)) *rig {
 	t.Helper()
-	r := &rig{t: t, nw: faultnet.New(t, 0), ca: t.TempDir(), tune: tune}
+	r := &rig{t: t, nw: faultnet.New(t, testkit.Seed(t)), ca: t.TempDir(), tune: tune}
 	if err := pki.CreateCA(r.ca, time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -219,16 +221,15 @@ func (h *host) kill() {
 
 func (r *rig) until(what string, ok func() bool) {
 	r.t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			for _, h := range r.hosts {
-				if g := h.g.Load(); g != nil {
-					r.t.Logf("%s: %+v %+v", h.name, h.q.State(), g.Status())
-				}
+	testkit.Eventually(r.t, what, ok, func() string {
+		var states strings.Builder
+		for _, h := range r.hosts {
+			if g := h.g.Load(); g != nil {
+				fmt.Fprintf(&states, "%s: %+v %+v\n", h.name, h.q.State(), g.Status())
 			}
-			r.t.Fatalf("waited for %s in vain", what)
 		}
-	}
+		return states.String()
+	})
 }
 
 // leader waits until a broker serves.

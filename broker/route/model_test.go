@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // world is a cluster whose shards change their leaders, whose brokers hear of it when they
@@ -174,11 +173,7 @@ func waitOf(c *call) <-chan struct{} {
 // Whatever happens to leaders, to what brokers know and to connections: each publish is
 // answered once and truly, none overtakes another, and idempotent ones are there once.
 func TestModel(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	if s, err := strconv.ParseUint(os.Getenv("ROUTE_SEED"), 10, 64); err == nil {
-		seed = s
-	}
-	t.Logf("ROUTE_SEED=%d", seed)
+	seed := testkit.Seed(t)
 	for i := range uint64(3) {
 		synctest.Test(t, func(t *testing.T) { runWorld(t, seed+i) })
 	}

@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // realNode is a broker on a network, with TLS.
@@ -28,7 +29,7 @@ type realNode struct {
 // startReal starts brokers a and b on a network that fails on demand, with the times that are given.
 func startReal(t testing.TB, times Config) (map[string]*realNode, *faultnet.Network) {
 	t.Helper()
-	network := faultnet.New(t, 0)
+	network := faultnet.New(t, testkit.Seed(t))
 	ca := t.TempDir()
 	if err := pki.CreateCA(ca, time.Now()); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -223,17 +222,6 @@ func checkDense(t testing.TB, l *Log, from, to uint64) {
 		if e.offset != from+uint64(i) {
 			t.Fatalf("event %d is offset %d, want %d", i, e.offset, from+uint64(i))
 		}
-	}
-}
-
-// eventually polls for what a log's keeper does in its own time on a real disk.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 20 s: %s", what)
-		}
-		time.Sleep(time.Millisecond)
 	}
 }
 

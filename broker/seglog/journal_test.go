@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // memJournal is a journal in memory that can lose power: what is known to be durable
@@ -239,7 +240,7 @@ func TestJournalAndSegmentInTurn(t *testing.T) {
 	mustAppend(t, l, batch(2, 1, 10), batch(3, 1, 10))
 	mustAppend(t, l, batch(4, 1, 1000))
 	mustAppend(t, l, batch(5, 1, 10))
-	eventually(t, "the journal has the small ones", func() bool { return l.inJournal.Load() == 0 })
+	testkit.Eventually(t, "the journal has the small ones", func() bool { return l.inJournal.Load() == 0 })
 	if l.Durable() != 1 || c.committed() != 1 {
 		t.Fatalf("durable to %d, committed to %d, while offset 1 is not", l.Durable(), c.committed())
 	}
@@ -272,7 +273,7 @@ func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	mustAppend(t, l, batch(0, 2, 1000)) // large
 	<-entered
 	mustAppend(t, l, batch(2, 3, 10)) // takes 2 to 5 in the journal
-	eventually(t, "it is there", func() bool { return l.inJournal.Load() == 0 })
+	testkit.Eventually(t, "it is there", func() bool { return l.inJournal.Load() == 0 })
 	left := j.crash(nothingMore)
 	image := d.crash(faultfs.Drop, 1)
 	release()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // B43: indexes that are missing, empty, stale or damaged, segments without index and
@@ -18,7 +19,7 @@ func TestIndexAndSegmentOrphans(t *testing.T) {
 	cfg.Committed = c.report
 	l, _ := mustOpen(t, cfg)
 	fillLog(t, l, c, 150, 100)
-	eventually(t, "indexes of closed segments", func() bool { return len(d.bases(indexSuffix)) == len(d.bases(segmentSuffix))-1 })
+	testkit.Eventually(t, "indexes of closed segments", func() bool { return len(d.bases(indexSuffix)) == len(d.bases(segmentSuffix))-1 })
 	bases := d.bases(segmentSuffix)
 	n := len(bases)
 	if n < 4 {

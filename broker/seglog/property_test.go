@@ -4,32 +4,23 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"syscall"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestRandomHistories does random things to a log, power cuts at random moments
 // among them, and compares it with a model after each. A failure prints the seed;
-// FELIX_SEED=n runs that one alone.
+// FELIX_SEED=n starts with that seed.
 func TestRandomHistories(t *testing.T) {
-	if s := os.Getenv("FELIX_SEED"); s != "" {
-		seed, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		randomHistory(t, seed)
-		return
-	}
 	seeds := 300
 	if testing.Short() || raceEnabled {
 		seeds = 40
 	}
-	start := uint64(time.Now().UnixNano()) % 1_000_000_000 // new ones each time
+	start := testkit.Seed(t)
 	for seed := start; seed < start+uint64(seeds); seed++ {
 		if t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { randomHistory(t, seed) }); t.Failed() {
 			return
@@ -174,7 +165,7 @@ func (h *history) append() {
 			if err := h.c.wait(h.next); err != nil {
 				h.t.Fatal(err)
 			}
-			eventually(h.t, "a flush", func() bool { return h.l.Durable() == h.next })
+			testkit.Eventually(h.t, "a flush", func() bool { return h.l.Durable() == h.next })
 			h.safe = h.next
 		}
 	default:

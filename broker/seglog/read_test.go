@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestPages(t *testing.T) {
@@ -271,7 +272,7 @@ func TestIdleSegmentsAreClosed(t *testing.T) {
 	}
 	for range 2 {
 		checkDense(t, l, 0, l.Next())
-		eventually(t, "closed segments are closed", func() bool { return d.fs.OpenFiles() <= keepOpen+1 })
+		testkit.Eventually(t, "closed segments are closed", func() bool { return d.fs.OpenFiles() <= keepOpen+1 })
 	}
 }
 

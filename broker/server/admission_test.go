@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestBudget(t *testing.T) {
@@ -103,11 +105,13 @@ func TestPatienceIsForTheWholeFrame(t *testing.T) {
 func TestBudgetAtRandom(t *testing.T) {
 	b := newBudget(1000)
 	var wg sync.WaitGroup
-	for range 16 {
+	seed := testkit.Seed(t)
+	for i := range uint64(16) {
 		wg.Go(func() {
+			rng := rand.New(rand.NewPCG(seed, i))
 			p := patience{limit: time.Millisecond}
 			for range 300 {
-				n := rand.Int64N(1500)
+				n := rng.Int64N(1500)
 				p.begin()
 				if b.acquire(n, &p) {
 					if held := b.held(); held > 1500 {

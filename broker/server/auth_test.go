@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestAuthAnswers(t *testing.T) {
@@ -258,7 +259,7 @@ func TestAnnouncedBytesBeforeAuth(t *testing.T) {
 	if code := c.closeCode(); code != closeUnauthenticated {
 		t.Errorf("close code %d", code)
 	}
-	eventually(t, "sessions are gone", func() bool { return h.server.Stats().Streams == 0 })
+	testkit.Eventually(t, "sessions are gone", func() bool { return h.server.Stats().Streams == 0 })
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.TotalAlloc - before.TotalAlloc); grown > 64<<20 {
@@ -274,7 +275,7 @@ func TestStreamsReadBeforeAuth(t *testing.T) {
 	for range 100 {
 		c.open().write(header)
 	}
-	eventually(t, "16 sessions", func() bool { return h.server.Stats().Streams == 16 })
+	testkit.Eventually(t, "16 sessions", func() bool { return h.server.Stats().Streams == 16 })
 	// The 17th waits for a place, and gets it when one of them ends.
 	blocked := c.open()
 	blocked.send(&wire.Auth{TenantID: testTenant, Token: "good"})
@@ -293,7 +294,7 @@ func TestRefusedTokenLeavesNothing(t *testing.T) {
 		k.wantEnd()
 		k.fin()
 	}
-	eventually(t, "no sessions", func() bool { return h.server.Stats().Streams == 0 })
+	testkit.Eventually(t, "no sessions", func() bool { return h.server.Stats().Streams == 0 })
 }
 
 func TestUndecidedTokenMayBeTriedAgain(t *testing.T) {

@@ -2,15 +2,10 @@ package server
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"log/slog"
-	"math/big"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -20,61 +15,8 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
-
-// authority signs certificates of clients.
-type authority struct {
-	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-}
-
-func newAuthority(t *testing.T) *authority {
-	t.Helper()
-	a := &authority{t: t}
-	a.cert, a.key = a.sign(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, nil)
-	return a
-}
-
-func (a *authority) sign(c, by *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
-	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	c.SerialNumber, c.NotBefore, c.NotAfter = big.NewInt(1), time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	signer := key
-	if by == nil {
-		by = c
-	} else {
-		signer = a.key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, by, key.Public(), signer)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return leaf, key
-}
-
-// client is a certificate for a client.
-func (a *authority) client(usage x509.ExtKeyUsage) tls.Certificate {
-	a.t.Helper()
-	leaf, key := a.sign(&x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{usage}}, a.cert)
-	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
-}
-
-// write makes the authority the one of a file.
-func (a *authority) write(file string) {
-	a.t.Helper()
-	b := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
-	if err := os.WriteFile(file, b, 0o600); err != nil {
-		a.t.Fatal(err)
-	}
-}
 
 // connects says whether a client with these certificates is served.
 func (h *harness) connects(conf *tls.Config, certs ...tls.Certificate) bool {
@@ -107,14 +49,14 @@ func (h *harness) connects(conf *tls.Config, certs ...tls.Certificate) bool {
 }
 
 func TestClientCertificates(t *testing.T) {
-	ours, other := newAuthority(t), newAuthority(t)
+	ours, other := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	ours.write(file)
+	testkit.WriteCAs(t, file, ours)
 	cas, err := LoadClientCAs(file, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	good, foreign, server := ours.client(x509.ExtKeyUsageClientAuth), other.client(x509.ExtKeyUsageClientAuth), ours.client(x509.ExtKeyUsageServerAuth)
+	good, foreign, server := ours.Client(), other.Client(), ours.Server()
 	for _, tt := range []struct {
 		mode ClientAuth
 		// With no certificate, a good one, one of somebody else, one for servers.
@@ -142,21 +84,16 @@ func TestClientCertificates(t *testing.T) {
 // Who was let in yesterday is held against the CAs of today, also with a session of
 // yesterday.
 func TestClientCertificatesAreNotResumed(t *testing.T) {
-	ours, next := newAuthority(t), newAuthority(t)
+	ours, next := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	var today atomic.Pointer[x509.CertPool]
-	trust := func(a *authority) {
-		pool := x509.NewCertPool()
-		pool.AddCert(a.cert)
-		today.Store(pool)
-	}
-	trust(ours)
+	today.Store(ours.Pool())
 	h := start(t, func(c *Config) { c.ClientAuth, c.ClientCAs = ClientAuthRequired, today.Load })
-	conf, cert := clientTLS(), ours.client(x509.ExtKeyUsageClientAuth)
+	conf, cert := clientTLS(), ours.Client()
 	conf.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	if !h.connects(conf, cert) {
 		t.Fatal("refused with a good certificate")
 	}
-	trust(next)
+	today.Store(next.Pool())
 	if h.connects(conf, cert) {
 		t.Error("let in with a certificate of an authority that is out")
 	}
@@ -165,19 +102,19 @@ func TestClientCertificatesAreNotResumed(t *testing.T) {
 func TestClientCAsReload(t *testing.T) {
 	now := time.Now()
 	lines := newLogLines()
-	first, second := newAuthority(t), newAuthority(t)
+	first, second := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	if _, err := LoadClientCAs(file, nil, nil); err == nil {
 		t.Error("a missing file was loaded")
 	}
-	first.write(file)
+	testkit.WriteCAs(t, file, first)
 	cas, err := LoadClientCAs(file, func() time.Time { return now }, slog.New(lines))
 	if err != nil {
 		t.Fatal(err)
 	}
-	takes := func(a *authority) bool {
+	takes := func(a *testkit.CA) bool {
 		now = now.Add(followEvery)
-		leaf := a.client(x509.ExtKeyUsageClientAuth).Leaf
+		leaf := a.Client().Leaf
 		_, err := leaf.Verify(x509.VerifyOptions{Roots: cas.Pool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		return err == nil
 	}
@@ -195,7 +132,7 @@ func TestClientCAsReload(t *testing.T) {
 	if n := lines.count(slog.LevelError); n != 3 {
 		t.Errorf("%d errors logged", n)
 	}
-	second.write(file)
+	testkit.WriteCAs(t, file, second)
 	if takes(first) || !takes(second) {
 		t.Error("not the authority of the new file")
 	}

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fakePlace is a shard somewhere. The zero value is nowhere and keeps what is published.
@@ -300,7 +301,7 @@ func TestRefusedPublishLeavesTheNextAlone(t *testing.T) {
 		t.Fatalf("got %+v", a)
 	}
 	k.publish(publish(2, "nowhere", "x"))
-	eventually(t, "it is there", func() bool {
+	testkit.Eventually(t, "it is there", func() bool {
 		nowhere.mu.Lock()
 		defer nowhere.mu.Unlock()
 		return len(nowhere.kept) == 1
@@ -317,7 +318,7 @@ func TestRefusedPublishLeavesTheNextAlone(t *testing.T) {
 		if a := k.ack(); a.OK || a.Code != code || a.Retry != wire.RetryOutcomeUnknown {
 			t.Fatalf("got %+v", a)
 		}
-		eventually(t, "it is counted", func() bool {
+		testkit.Eventually(t, "it is counted", func() bool {
 			return testutil.ToFloat64(h.server.m.Publish.Requests.With(metrics.PublishResult(code.String()))) == 1
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A stream that was deleted gives its memory back, though a publisher that once wrote
@@ -23,6 +24,6 @@ func TestDeletedStreamsAreForgotten(t *testing.T) {
 		t.Fatalf("the stream holds %d bytes", held)
 	}
 	h.remove("gone")
-	eventually(t, "its memory is given back", func() bool { return heapInUse()-before < 4<<20 })
+	testkit.Eventually(t, "its memory is given back", func() bool { return heapInUse()-before < 4<<20 })
 	k.alive()
 }

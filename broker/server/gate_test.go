@@ -11,6 +11,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestGate(t *testing.T) {
@@ -46,7 +47,7 @@ func TestGate(t *testing.T) {
 		t.Errorf("%d connections", n)
 	}
 	leaveA()
-	eventually(t, "a place is free", func() bool {
+	testkit.Eventually(t, "a place is free", func() bool {
 		_, _, err := from("2001:db8::2") // the same /64
 		return err == nil
 	})
@@ -75,7 +76,7 @@ func TestConnectionCap(t *testing.T) {
 		t.Fatalf("got %v, want CONNECTION_REFUSED", err)
 	}
 	_ = first.conn.CloseWithError(0, "")
-	eventually(t, "another one fits", func() bool {
+	testkit.Eventually(t, "another one fits", func() bool {
 		conn, err := quic.DialAddr(ctx, h.server.Addr().String(), clientTLS(), nil)
 		if err == nil {
 			_ = conn.CloseWithError(0, "")
@@ -113,15 +114,15 @@ func TestConnectionsThatVanish(t *testing.T) {
 			_ = tr.Close()
 			_ = socket.Close()
 		}
-		eventually(t, "no connection is left", func() bool {
+		testkit.Eventually(t, "no connection is left", func() bool {
 			h.server.gate.mu.Lock()
 			defer h.server.gate.mu.Unlock()
 			return h.server.gate.total == 0 && len(h.server.gate.byAddr) == 0
 		})
-		eventually(t, "goroutines are back", func() bool { return runtime.NumGoroutine() <= before+5 })
+		testkit.Eventually(t, "goroutines are back", func() bool { return runtime.NumGoroutine() <= before+5 })
 	}
-	eventually(t, "nothing is counted", func() bool { return h.server.Stats() == Stats{} })
-	eventually(t, "no windows are granted", func() bool {
+	testkit.Eventually(t, "nothing is counted", func() bool { return h.server.Stats() == Stats{} })
+	testkit.Eventually(t, "no windows are granted", func() bool {
 		h.server.windows.mu.Lock()
 		defer h.server.windows.mu.Unlock()
 		return len(h.server.windows.byConn) == 0

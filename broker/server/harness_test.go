@@ -339,18 +339,6 @@ func (a *fakeAuth) Verify(ctx context.Context, tenant, token string) (*auth.Prin
 	return nil, &auth.Error{Reason: auth.ReasonSignature}
 }
 
-// eventually polls until ok, and fails the test after a while.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(testWait)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", testWait, what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-}
-
 // logLines counts log records by level.
 type logLines struct {
 	slog.Handler

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"math/rand/v2"
 	"runtime"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // allocatedWhile is what the process allocates until do is through and nothing
@@ -129,7 +129,7 @@ func TestUnreadAnswersHoldUpNobodyElse(t *testing.T) {
 		}()
 	}
 	var last uint64
-	eventually(t, "all three are held up", func() bool {
+	testkit.Eventually(t, "all three are held up", func() bool {
 		now := shardsOf(st)[0].Mark()
 		stopped := now > 0 && now == last
 		last = now
@@ -179,7 +179,7 @@ func TestAnswersNeverRead(t *testing.T) {
 	for i := range 30 {
 		requests.send(&wire.StreamShards{TenantID: testTenant, Namespace: "default", Stream: "s", RequestID: uint64(i)})
 	}
-	eventually(t, "both streams are given up", func() bool { return h.server.Stats().Streams == 0 })
+	testkit.Eventually(t, "both streams are given up", func() bool { return h.server.Stats().Streams == 0 })
 	if n := h.server.owed.Load(); n != 0 {
 		t.Errorf("%d answers owed", n)
 	}
@@ -200,7 +200,7 @@ func TestDrainDoesNotWaitForUnreadAnswers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "all are committed", func() bool { return shardsOf(st)[0].Mark() == 100 })
+	testkit.Eventually(t, "all are committed", func() bool { return shardsOf(st)[0].Mark() == 100 })
 	ctx, cancel := context.WithTimeout(t.Context(), testWait)
 	defer cancel()
 	begun := time.Now()
@@ -225,7 +225,7 @@ func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
 	for range 4 {
 		hostile.authed().publish(publish(1, "stuck", strings.Repeat("x", 50<<10)))
 	}
-	eventually(t, "the first is with its shard", func() bool { return stuck.appended() == 1 })
+	testkit.Eventually(t, "the first is with its shard", func() bool { return stuck.appended() == 1 })
 	k := h.dial().authed()
 	begun := time.Now()
 	k.publish(publish(1, "healthy", strings.Repeat("x", 120<<10)))
@@ -291,7 +291,7 @@ func TestOwedAnswersComeBeforeTheEnd(t *testing.T) {
 	k.publish(publish(1, "slow", "x"))
 	k.publish(publish(2, "slow", "x"))
 	k.send(&wire.Subscribed{})
-	eventually(t, "both are with their shard", func() bool { return slow.appended() > 0 })
+	testkit.Eventually(t, "both are with their shard", func() bool { return slow.appended() > 0 })
 	time.Sleep(20 * time.Millisecond) // in which an error would be on its way
 	slow.release()
 	for id := range uint64(2) {
@@ -305,6 +305,7 @@ func TestOwedAnswersComeBeforeTheEnd(t *testing.T) {
 
 // A connection that completes its handshake while the server closes is closed too.
 func TestCloseMeetsNewConnections(t *testing.T) {
+	rng := testkit.Rand(t)
 	for range 5 {
 		h := start(t, func(c *Config) { c.AuthTimeout = time.Hour })
 		ctx, stopped := context.WithCancel(t.Context())
@@ -316,7 +317,7 @@ func TestCloseMeetsNewConnections(t *testing.T) {
 				<-conn.Context().Done()
 			}
 		}()
-		time.Sleep(rand.N(5 * time.Millisecond))
+		time.Sleep(time.Duration(rng.IntN(5000)) * time.Microsecond)
 		begun := time.Now()
 		h.stop()
 		if took := time.Since(begun); took > testWait/2 {

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // durable makes a stream of one shard on disk.
@@ -86,7 +87,7 @@ func TestStalledReadersOfLargeRecords(t *testing.T) {
 			for _, gone := range []*client{c, other} {
 				_ = gone.conn.CloseWithError(0, "")
 			}
-			eventually(t, "their memory is given back", func() bool { return heapInUse()-before < size })
+			testkit.Eventually(t, "their memory is given back", func() bool { return heapInUse()-before < size })
 		})
 	}
 }

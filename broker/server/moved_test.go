@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fakeReplica is a group of one: what is proposed is applied at once.
@@ -94,7 +95,7 @@ func TestShardMoved(t *testing.T) {
 			}
 			shard.Unlead(v.reason, v.to)
 			label := metrics.EndReason(v.reason.String())
-			defer eventually(t, "it is counted", func() bool {
+			defer testkit.Eventually(t, "it is counted", func() bool {
 				return testutil.ToFloat64(h.server.m.Subscriptions.Ended.With(label)) == 1
 			})
 			if v.want == nil {
@@ -155,5 +156,5 @@ func TestSubscribeWhileTheLeaderStepsDown(t *testing.T) {
 	}
 	t.Logf("%d served, %d refused", served, refused)
 	// The last one is gone a moment after its end was sent.
-	eventually(t, "no subscription is left", func() bool { return len(shard.Subscriptions()) == 0 })
+	testkit.Eventually(t, "no subscription is left", func() bool { return len(shard.Subscriptions()) == 0 })
 }

@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fakeJudge allows what a test says, for a minute each.
@@ -128,7 +129,7 @@ func TestJudgeIsAskedOncePerStream(t *testing.T) {
 		t.Errorf("%d permits, want 1", n)
 	}
 	k.fin()
-	eventually(t, "the session's permit to be given back", func() bool { return h.permitCount() == 0 })
+	testkit.Eventually(t, "the session's permit to be given back", func() bool { return h.permitCount() == 0 })
 
 	j.set(func() { clear(j.allowed) })
 	k = c.authedJudged()
@@ -179,7 +180,7 @@ func TestPermissionIsWithdrawn(t *testing.T) {
 	}
 	events := c.acceptEvents()
 	// The subscription's comes after its answer.
-	eventually(t, "two permits", func() bool { return h.permitCount() == 2 })
+	testkit.Eventually(t, "two permits", func() bool { return h.permitCount() == 2 })
 
 	j.set(func() { j.err = errAway })
 	h.reviewAll()
@@ -197,7 +198,7 @@ func TestPermissionIsWithdrawn(t *testing.T) {
 	if code := events.resetCode(); code != 1 {
 		t.Errorf("reset with %d, want 1", code)
 	}
-	eventually(t, "the end to be counted", func() bool {
+	testkit.Eventually(t, "the end to be counted", func() bool {
 		return testutil.ToFloat64(h.server.m.Subscriptions.Ended.With(metrics.EndForbidden)) == 1
 	})
 	if n := testutil.ToFloat64(h.server.m.Kubernetes.Withdrawn); n != 2 {
@@ -226,7 +227,7 @@ func TestPermitOfASubscription(t *testing.T) {
 		t.Fatalf("%d permits, want 1", n)
 	}
 	events.s.CancelRead(0)
-	eventually(t, "the permit to be given back", func() bool { return h.permitCount() == 0 })
+	testkit.Eventually(t, "the permit to be given back", func() bool { return h.permitCount() == 0 })
 }
 
 // Elsewhere than at home only those may know of a stream who may use it: the answer does

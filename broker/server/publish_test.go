@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestPublishAcked(t *testing.T) {
@@ -114,7 +115,7 @@ func TestPublishOnUnidirectionalStream(t *testing.T) {
 	if _, err := s.Write(b); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "three records", func() bool { return shardsOf(st)[0].Mark() == 3 })
+	testkit.Eventually(t, "three records", func() bool { return shardsOf(st)[0].Mark() == 3 })
 	// A request that would need an answer ends it.
 	if _, err := s.Write(wire.AppendMessage(nil, &wire.Topology{})); err != nil {
 		t.Fatal(err)
@@ -290,7 +291,7 @@ func TestUnackedPublishesAreShed(t *testing.T) {
 		t.Errorf("%d of 8 were taken", n)
 	}
 	stuck.release()
-	eventually(t, "room", h.server.open()[0].ingress.idle) // which is given back last
+	testkit.Eventually(t, "room", h.server.open()[0].ingress.idle) // which is given back last
 	k.publish(publish(2, "stuck", "x"))
 	if a := k.ack(); !a.OK {
 		t.Errorf("after the release: %+v", a)
@@ -324,7 +325,7 @@ func TestUnreadAnswersStopReading(t *testing.T) {
 		return shardsOf(st)[0].Mark()
 	}
 	var last uint64
-	eventually(t, "publishing stops", func() bool {
+	testkit.Eventually(t, "publishing stops", func() bool {
 		now := mark()
 		stopped := now > limit && now == last
 		last = now
@@ -470,7 +471,7 @@ func TestPublishAllocations(t *testing.T) {
 	h.memory("s", 4, nil)
 	c := h.dial()
 	c.authed()
-	eventually(t, "a connection", func() bool { return len(h.server.open()) == 1 })
+	testkit.Eventually(t, "a connection", func() bool { return len(h.server.open()) == 1 })
 	frame := publish(1, "s", strings.Repeat("x", 256))
 	frame.Keyed, frame.Key = true, []byte("k")
 	s := newSession(h.server.open()[0], &repeat{b: wire.AppendPublish(nil, frame)}, discardStream{io.Discard}, 0)

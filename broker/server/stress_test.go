@@ -16,14 +16,14 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/broker/wire/frameio"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Clients that do anything at any moment, to streams that come and go: nothing of
 // them is left when they are gone, and who behaves well is served all the while.
 func TestHostileClientsAtRandom(t *testing.T) {
 	const clients = 10
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	h := startWith(t, egress.Config{SlowConsumerTimeout: 300 * time.Millisecond}, func(c *Config) {
 		c.AnswerTimeout, c.IdleTimeout = 200*time.Millisecond, testWait/3 // for those whose last packet was lost
 		c.EventStreamWait, c.PublishIngressWait = 100*time.Millisecond, 20*time.Millisecond
@@ -70,8 +70,7 @@ func TestHostileClientsAtRandom(t *testing.T) {
 
 // A server that closes in the middle of it all ends in time, and leaves nothing.
 func TestShutdownUnderAttack(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	h := startWith(t, egress.Config{SlowConsumerTimeout: 2 * time.Second}, func(c *Config) {
 		c.AuthTimeout, c.AnswerTimeout, c.EventStreamWait = time.Minute, time.Minute, time.Minute
 		c.ConnectionIngressBytes, c.ShardIngressBytes = 192<<10, 96<<10
@@ -166,7 +165,7 @@ func (h *harness) churn(ctx context.Context, r *rand.Rand, slow *heldLog, seen m
 				}
 			}
 		}
-		time.Sleep(rand.N(20 * time.Millisecond))
+		time.Sleep(time.Duration(r.IntN(20_000)) * time.Microsecond)
 	}
 }
 
@@ -453,7 +452,7 @@ func TestEveryByteMayBeTheLast(t *testing.T) {
 			end.do(k.s)
 		}
 	}
-	eventually(t, "only subscriptions are left", func() bool {
+	testkit.Eventually(t, "only subscriptions are left", func() bool {
 		st, err := h.dir.Stream(streamName("s"))
 		return err == nil && h.server.Stats().Streams == len(shardsOf(st)[0].Subscriptions()) && h.server.owed.Load() == 0
 	})

@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fill publishes n records: their own offsets as text.
@@ -127,8 +128,8 @@ func TestSubscribeRefusals(t *testing.T) {
 		t.Fatalf("third subscription: %+v", refused)
 	}
 	first.s.CancelRead(0)
-	eventually(t, "the first is freed", func() bool { return shardOf(t, h, "s").Info().Subscriptions == 0 })
-	eventually(t, "there is room again", func() bool {
+	testkit.Eventually(t, "the first is freed", func() bool { return shardOf(t, h, "s").Info().Subscriptions == 0 })
+	testkit.Eventually(t, "there is room again", func() bool {
 		_, ok := c.subscribe(&wire.Subscribe{Stream: "s"}).(*wire.Subscribed)
 		return ok
 	})
@@ -206,7 +207,7 @@ func TestSubscriptionOutlivesItsControlStream(t *testing.T) {
 		}
 		e.s.CancelRead(0)
 	}
-	eventually(t, "only the publisher's stream is open", func() bool { return h.server.Stats().Streams == 1 })
+	testkit.Eventually(t, "only the publisher's stream is open", func() bool { return h.server.Stats().Streams == 1 })
 }
 
 // A dropped event stream is noticed without a record to send.
@@ -216,12 +217,12 @@ func TestStopSendingFreesAtOnce(t *testing.T) {
 	c := h.dial()
 	_, e := c.mustSubscribe(&wire.Subscribe{Stream: "s"})
 	e.s.CancelRead(0)
-	eventually(t, "no subscription", func() bool { return shardOf(t, h, "s").Info().Subscriptions == 0 })
+	testkit.Eventually(t, "no subscription", func() bool { return shardOf(t, h, "s").Info().Subscriptions == 0 })
 
 	c.mustSubscribe(&wire.Subscribe{Stream: "s"})
 	_ = c.conn.CloseWithError(0, "")
-	eventually(t, "no subscription", func() bool { return shardOf(t, h, "s").Info().Subscriptions == 0 })
-	eventually(t, "nothing open", func() bool { return h.server.Stats() == Stats{} })
+	testkit.Eventually(t, "no subscription", func() bool { return shardOf(t, h, "s").Info().Subscriptions == 0 })
+	testkit.Eventually(t, "nothing open", func() bool { return h.server.Stats() == Stats{} })
 }
 
 // B59: streams are closed on both sides, so that the limits of neither are used up.
@@ -237,7 +238,7 @@ func TestSubscribeAndCancelManyTimes(t *testing.T) {
 		_, e := c.mustSubscribe(&wire.Subscribe{Stream: "s"})
 		e.s.CancelRead(0)
 	}
-	eventually(t, "nothing open", func() bool {
+	testkit.Eventually(t, "nothing open", func() bool {
 		return h.server.Stats().Streams == 0 && shardOf(t, h, "s").Info().Subscriptions == 0
 	})
 }
@@ -257,7 +258,7 @@ func TestEventStreamCredit(t *testing.T) {
 		t.Errorf("%d subscriptions", n)
 	}
 	e.s.CancelRead(0)
-	eventually(t, "a new one works", func() bool {
+	testkit.Eventually(t, "a new one works", func() bool {
 		k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: "s"})
 		_, ok := k.message().(*wire.Subscribed)
 		return ok
@@ -404,7 +405,7 @@ func TestShutdown(t *testing.T) {
 	_, e := c.mustSubscribe(&wire.Subscribe{Stream: "s"})
 	k := c.authed()
 	k.publish(publish(1, "stuck", "x"))
-	eventually(t, "the publish is taken", func() bool { return stuck.appended() == 1 })
+	testkit.Eventually(t, "the publish is taken", func() bool { return stuck.appended() == 1 })
 	k.fill("s", 0, 5)
 
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

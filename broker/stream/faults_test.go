@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // told is what the publishers of a shard were answered, by payload.
@@ -47,7 +48,7 @@ func (a *told) publish(t *testing.T, s *Shard, payload string, done func()) {
 // is opened again: what was acknowledged is at its offset, what was refused is
 // nowhere, and only what has an unknown outcome may be there or not (B93).
 func TestWhatPublishersAreToldIsTrue(t *testing.T) {
-	first := rand.Uint64()
+	first := testkit.Seed(t)
 	for i := range uint64(40) {
 		if !t.Run("", func(t *testing.T) { runFaults(t, first+i) }) {
 			t.Fatalf("seed %d", first+i)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // openMirror makes a mirror of a log that the test fills.
@@ -43,8 +44,7 @@ func keep(t *testing.T, l *fakeLog, hidden bool, payloads ...string) (base uint6
 // A reader of a mirror gets every record once and in order, wherever it begins, while
 // the mirror is fed, loses touch and jumps, and its ring forgets.
 func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for range 20 {
 		log := newReplicaLog(uint64(rng.IntN(50)))

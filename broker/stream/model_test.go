@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/testkit"
 )
 
 // model is what a shard must have, kept in the simplest way: one entry an offset.
@@ -219,7 +220,7 @@ func TestShardAgainstAModel(t *testing.T) {
 	if testing.Short() {
 		seeds = 20
 	}
-	first := rand.Uint64()
+	first := testkit.Seed(t)
 	for i := range seeds {
 		seed := first + uint64(i)
 		if !t.Run("", func(t *testing.T) { runModel(t, seed) }) {

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // sink is a proposer that keeps what it is given until the test applies it.
@@ -99,8 +100,7 @@ func randomEntries(rng *rand.Rand, n int) (out []entryOf) {
 // from an older state over a log that is further, merges other batches into its
 // records, and leads meanwhile (B33).
 func TestReplicasEndIdentical(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for range 50 {
 		entries := randomEntries(rng, 40)

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // openSegments opens a durable shard over a real log in dir; close ends both.
@@ -43,8 +44,7 @@ func openSegments(t *testing.T, dir string, cfg Config) (s *Shard, closeAll func
 // Over a real log with small segments and a small ring: publishers at full speed,
 // readers that start anywhere, and everything again after reopening (B16, B25, B46).
 func TestDurableShardOverSegments(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	dir := t.TempDir()
 	const publishers, each = 8, 200

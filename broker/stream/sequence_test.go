@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // While a sync is under way, what arrives waits for it and then shares one append.
@@ -179,8 +180,7 @@ func idempotent(s *Shard, id, seq uint64, payloads ...string) <-chan Result {
 // B16, B25: whatever the schedule, every reader sees start..end with no hole and no
 // repeat, or is told an exact offset to go on at.
 func TestReadersSeeEveryRecordOnce(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	const publishers, each, readers = 4, 500, 20
 	for _, onFull := range []OnFull{DropNew, CatchUp} {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/testkit"
 )
 
 // asyncLog is a fakeLog that commits from a goroutine of its own, in its own time,
@@ -218,7 +219,7 @@ func (x *stress) read(rng *rand.Rand, sub *Subscription, wake waker, next uint64
 // middle: every publish is answered exactly once, no offset is given twice, and
 // readers see at each offset what its publisher was told is there (B16, B25).
 func TestShardUnderStress(t *testing.T) {
-	first := rand.Uint64()
+	first := testkit.Seed(t)
 	for i := range 12 {
 		seed := first + uint64(i)
 		if !t.Run("", func(t *testing.T) { runStress(t, seed, i) }) {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // All who come while a flush is under way share the next one, journals and stores
@@ -42,7 +43,7 @@ func TestOneFlushForAllThatWait(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "everybody waits", func() bool {
+	testkit.Eventually(t, "everybody waits", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return len(l.pending.waiters) == 200
@@ -82,7 +83,7 @@ func TestWhatWaitsIsBounded(t *testing.T) {
 		defer close(through)
 		j.Append(3, 4, make([]byte, 1<<10), a.done)
 	}()
-	eventually(t, "somebody waits for room", func() bool {
+	testkit.Eventually(t, "somebody waits for room", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.crowd == 1

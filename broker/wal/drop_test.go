@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // While there is too much, those who keep the oldest file are asked, and only they;
@@ -40,7 +41,7 @@ func TestPressure(t *testing.T) {
 		do(t, put(mustJournal(t, l, fmt.Sprintf("j%d", i)), 0, 1, make([]byte, 600)))
 		do(t, mustEntries(t, l, fmt.Sprintf("e%d", i)).Append(entryRange(5, 5, 1, 600)))
 	}
-	eventually(t, "there is room again", func() bool { return l.Stats().Bytes <= 3000 })
+	testkit.Eventually(t, "there is room again", func() bool { return l.Stats().Bytes <= 3000 })
 	mu.Lock()
 	defer mu.Unlock()
 	if len(asked) == 0 || !slices.IsSortedFunc(asked, func(a, b string) int { return int(a[1]) - int(b[1]) }) || slices.Contains(asked, "j3") {
@@ -66,13 +67,13 @@ func TestFilesGoOldestFirst(t *testing.T) {
 	}
 	do(t, b.TruncateTo(2))
 	a.Release(1)
-	eventually(t, "two files are dropped", func() bool { return l.Stats().Dropped == 2 })
+	testkit.Eventually(t, "two files are dropped", func() bool { return l.Stats().Dropped == 2 })
 	if diff := cmp.Diff([]string{"a"}, l.Stats().Pinned); diff != "" {
 		t.Errorf("pinned (-want +got):\n%s", diff)
 	}
 	do(t, b.Forget())
 	a.Forget()
-	eventually(t, "all but the last are dropped", func() bool { return l.Stats().Files == 1 })
+	testkit.Eventually(t, "all but the last are dropped", func() bool { return l.Stats().Files == 1 })
 }
 
 // A disk that refuses to drop files is tried again; nothing is lost meanwhile.
@@ -89,7 +90,7 @@ func TestDropFails(t *testing.T) {
 		do(t, e.Append(entryRange(4, 4, 1, 100))) // the truncation does not begin a file then
 		fsys.Inject(faultfs.Fault{Op: op, Times: 2, Err: syscall.EIO})
 		do(t, e.TruncateTo(4))
-		eventually(t, "it works in the end", func() bool { return l.Stats().Dropped >= 3 })
+		testkit.Eventually(t, "it works in the end", func() bool { return l.Stats().Dropped >= 3 })
 		again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
 		if diff := cmp.Diff(entryRange(4, 4, 1, 100), all(t, mustEntries(t, again, "e"))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", op, diff)
@@ -114,7 +115,7 @@ func TestCarry(t *testing.T) {
 	want := replayed(t, j)
 	for range 3 {
 		do(t, j.Carry())
-		eventually(t, "the old files are dropped", func() bool {
+		testkit.Eventually(t, "the old files are dropped", func() bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			return j.pins(l.files[0].pins[j]) || e.pins(l.files[0].pins[e])
@@ -133,5 +134,5 @@ func TestCarry(t *testing.T) {
 	}
 	do(t, e.TruncateTo(6))
 	do(t, j.Carry())
-	eventually(t, "only what was carried is left", func() bool { return l.Stats().Files <= 5 })
+	testkit.Eventually(t, "only what was carried is left", func() bool { return l.Stats().Files <= 5 })
 }

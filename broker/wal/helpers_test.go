@@ -148,13 +148,3 @@ func (a *acks) wait(n int) ([]uint64, []error) {
 	}
 	return slices.Clone(a.next), slices.Clone(a.errs)
 }
-
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 20 s: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}

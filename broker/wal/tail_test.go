@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // written makes a log of one file with ten batches of one entry and returns where each
@@ -161,7 +162,7 @@ func TestRecycledFile(t *testing.T) {
 		do(t, e.Append(entryRange(i+1, i+1, 1, 100)))
 		if i%5 == 4 {
 			do(t, e.TruncateTo(i-2))
-			eventually(t, "unneeded files are dropped", func() bool { return l.Stats().Files <= 2 })
+			testkit.Eventually(t, "unneeded files are dropped", func() bool { return l.Stats().Files <= 2 })
 		}
 		image := fsys.CrashImage(faultfs.Drop, 1)
 		again, rec := mustOpen(t, testConfig(image))

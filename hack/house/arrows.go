@@ -20,6 +20,8 @@ var level = map[string]int{
 	"broker/udp":     0,
 	"broker/bufpool": 0,
 
+	"internal/freeport": 0,
+
 	"broker/wire/frameio":  1,
 	"broker/vfs/faultfs":   1,
 	"broker/metrics":       1,
@@ -73,7 +75,7 @@ var level = map[string]int{
 
 // only narrows a package further than its level does: of the house it may import these and nothing else.
 var only = map[string][]string{
-	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp"},
+	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
 	"broker/udp":          {},
@@ -81,7 +83,7 @@ var only = map[string][]string{
 	"broker/metrics":      {},
 	// The command line speaks to a broker through the assembly, the admin client and the Go client, like
 	// anyone. It reads logs and makes keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport"},
 	"broker/placement": {"broker/catalog"},
 
 	"api/v1alpha1":            {},
@@ -136,6 +138,7 @@ var testOnly = []string{
 	"go.uber.org/goleak",
 	"pgregory.net/rapid",
 	"github.com/rogpeppe/go-internal",
+	module + "/internal/testkit",
 	module + "/broker/vfs/faultfs",
 	module + "/broker/peer/faultnet",
 	module + "/controllers/fleet/fleettest",

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -21,20 +23,6 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(code)
 	}))
-}
-
-// seeded is the randomness of a test.
-func seeded(t *testing.T) *rand.Rand {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if s := os.Getenv("FELIX_CHAOS_SEED"); s != "" {
-		var err error
-		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatalf("FELIX_CHAOS_SEED: %v", err)
-		}
-	}
-	t.Logf("FELIX_CHAOS_SEED=%d", seed)
-	return rand.New(rand.NewPCG(seed, 0))
 }
 
 // rounds is how often the broker is killed.
@@ -95,7 +83,7 @@ const overlap = 1_000
 // TestKillUnderLoad kills the broker again and again while it is published to and read
 // from, and verifies after each restart (B35, B48).
 func TestKillUnderLoad(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	p := newProcess(t)
 	p.start()
 	l := startLoad(p, rng)
@@ -149,7 +137,7 @@ func TestKillUnderLoad(t *testing.T) {
 // TestTerminateUnderLoad asks the broker to end under load: everything it has taken is
 // answered, its logs are clean, and readers and publishers go on with the next one.
 func TestTerminateUnderLoad(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	p := newProcess(t)
 	p.idle = 30 * time.Second // nobody dies here: who is silent for a while has other things to do
 	p.start()
@@ -176,7 +164,7 @@ func TestTerminateUnderLoad(t *testing.T) {
 // TestPauseUnderLoad stops the broker's process for a while, for less and for longer
 // than a connection lives without a sign of it, and kills it while it is stopped.
 func TestPauseUnderLoad(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	p := newProcess(t)
 	p.start()
 	l := startLoad(p, rng)

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // onDisk runs publishers and readers while something is done to the disk of a leader or a follower, and undone. again says that
 // acknowledgements go on in the meantime.
 func onDisk(t *testing.T, follower bool, do func(d *disk), check func(w *crowd, m *inproc)) {
 	t.Helper()
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c, _ := newInproc(t, 3, rng.Uint64())
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
@@ -64,7 +65,7 @@ func TestB82DiskFullOnTheLeader(t *testing.T) {
 func TestDiskFullOnAFollower(t *testing.T) {
 	onDisk(t, true, func(d *disk) { d.fill() }, func(w *crowd, m *inproc) {
 		w.underWay()
-		w.letRun(seeded(w.t), 2*time.Second, 3*time.Second)
+		w.letRun(testkit.Rand(w.t), 2*time.Second, 3*time.Second)
 		w.underWay()
 	})
 }

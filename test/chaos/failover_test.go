@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // publishAll publishes records [from, to), which say their numbers, through a client, and wants all of them acknowledged.
@@ -66,7 +67,7 @@ func (c *cluster) expect(sub *client.Subscription, from, to int) {
 // The leader is killed in the middle of 64 publishes in flight of each publisher, through itself and through others (B63): all
 // of idempotent ones are acknowledged, nothing is lost, nothing repeated; others hear of each within 10 s.
 func TestB63LeaderKilledInFlight(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
@@ -179,7 +180,7 @@ func TestB30LatestOverAFailover(t *testing.T) {
 
 // B37: from the end means from the end, on every broker, while records flow.
 func TestB37LatestWhileRecordsFlow(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)

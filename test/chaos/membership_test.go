@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/ports"
+	"felix.dev/felix/internal/testkit"
 )
 
 // lagBound is how many entries a broker that is ready may be behind under load: less than a second's worth.
@@ -24,7 +24,7 @@ const lagBound = 500
 // B31, B84: all brokers are restarted one after the other under load, each when the one before says that it is ready. Readiness
 // means that it has caught up: no number is lost, none comes twice, and they come in order.
 func TestB31RollingRestart(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
@@ -70,7 +70,7 @@ func TestB31RollingRestart(t *testing.T) {
 // B87: a follower's volume is wiped and the leader is killed at once. Who has lost what it voted for does not vote, so nobody leads
 // until somebody is there who has it all; nothing that was acknowledged is lost.
 func TestB87VolumeWiped(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
@@ -198,7 +198,7 @@ func terms(s *admin.ClusterStatus) string {
 
 // B80, B81: a broker comes back at other addresses, and then all of them do at once.
 func TestB80AddressesChange(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
@@ -206,7 +206,7 @@ func TestB80AddressesChange(t *testing.T) {
 	w.underWay()
 	move := func(p *process, seeds []string) {
 		cfg := p.config()
-		cfg.Listen, cfg.Admin.Listen, cfg.Cluster.Listen = ports.Free(t), ports.Free(t), ports.Free(t)
+		cfg.Listen, cfg.Admin.Listen, cfg.Cluster.Listen = testkit.FreeAddr(t), testkit.FreeAddr(t), testkit.FreeAddr(t)
 		cfg.Advertise, cfg.Cluster.Advertise = cfg.Listen, cfg.Cluster.Listen
 		cfg.Cluster.Join = seeds
 		p.addr, p.admin = cfg.Listen, cfg.Admin.Listen
@@ -247,7 +247,7 @@ func TestB80AddressesChange(t *testing.T) {
 // B47: a follower is paused while the leader's retention takes what it has not stored. When it leads afterwards, all that is
 // retained is there.
 func TestB47RetentionAndAPausedFollower(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamParts, "Quorum", func(s *admin.StreamSpec) { s.Retention.MaxBytes = 256 << 10 })
 	w := newCrowd(c)
@@ -274,7 +274,7 @@ func TestB47RetentionAndAPausedFollower(t *testing.T) {
 // A follower that was away while more was published than logs keep catches up by a snapshot of each group, installed once, in
 // bounded memory.
 func TestFollowerFarBehind(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c := newProcesses(t, 3, func(_ string, cfg *broker.Config) { cfg.Streams.SegmentBytes = 8 << 20 })
 	c.create(streamQuorum, "Quorum")
 	away := c.process(c.index(c.others(c.leader(streamQuorum, 0))[0]))

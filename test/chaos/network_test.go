@@ -11,12 +11,13 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A minority refuses writes, says why, and its clients move over: who knows the others is acknowledged, who does not is told within the
 // time that a broker holds a publish. What the deposed leader had taken and the others had not never reaches a reader.
 func TestMinorityRefuses(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64())
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
@@ -48,7 +49,7 @@ func TestMinorityRefuses(t *testing.T) {
 
 // Links are cut in one direction: the leader's to one, to both, and from both.
 func TestOneWayCuts(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64())
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
@@ -76,7 +77,7 @@ func TestOneWayCuts(t *testing.T) {
 
 // Nobody can talk to anybody for a while: then everybody is answered soon, whatever was under way.
 func TestNobodyTalks(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64())
 	w := gather(c, rng)
 	for range 8 {
@@ -99,7 +100,7 @@ func TestNobodyTalks(t *testing.T) {
 
 // B90: one slow follower does not slow acknowledgements: a majority is the leader and the faster one.
 func TestB90SlowFollower(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64(), steady)
 	c.create(streamQuorum, "Quorum")
 	c.untilBalanced() // or the slow one might come to lead
@@ -137,7 +138,7 @@ func TestB90SlowFollower(t *testing.T) {
 
 // B76: a broker that was alone for long comes back and unseats nobody: groups that others lead keep leader and term.
 func TestB76IsolatedBrokerReturns(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64(), steady)
 	c.create(streamQuorum, "Quorum")
 	for _, m := range c.members {
@@ -195,7 +196,7 @@ func (c *cluster) untilBalanced() {
 // The wall clocks are stepped, forwards and backwards, of the leader and of a follower: nobody's lease depends on them, and what is
 // retained by age is not gone early.
 func TestClockSteps(t *testing.T) {
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	c, _ := newInproc(t, 3, rng.Uint64())
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)

@@ -24,7 +24,7 @@ import (
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/ports"
+	"felix.dev/felix/internal/testkit"
 )
 
 const (
@@ -77,7 +77,7 @@ func newProcess(t *testing.T) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &process{t: t, felix: felix, dir: t.TempDir(), name: "chaos", addr: ports.Free(t), admin: ports.Free(t)}
+	p := &process{t: t, felix: felix, dir: t.TempDir(), name: "chaos", addr: testkit.FreeAddr(t), admin: testkit.FreeAddr(t)}
 	p.idle = 800 * time.Millisecond // what was killed is to be noticed before it is killed again
 	made, err := server.EnsureSelfSigned(p.dir, nil, time.Now())
 	if err != nil {
@@ -205,17 +205,10 @@ func (p *process) run() {
 	}()
 }
 
-// until polls for a condition. why may say more when the time is up.
-func (p *process) until(what string, ok func() bool, why ...func() string) {
+// until polls for a condition and logs the diagnostics on timeout.
+func (p *process) until(what string, ok func() bool, diagnostics ...func() string) {
 	p.t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			for _, say := range why {
-				p.t.Log(say())
-			}
-			p.t.Fatalf("not within %s: %s", patience, what)
-		}
-	}
+	testkit.Eventually(p.t, what, ok, diagnostics...)
 }
 
 // kill is kill -9. The broker may have ended by itself.

@@ -15,7 +15,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/ports"
+	"felix.dev/felix/internal/testkit"
 )
 
 // newRelays are relays of a cluster that know each other, each a process that runs and serves.
@@ -30,7 +30,7 @@ func (c *cluster) newRelays(n int, like broker.Config) []*process {
 		upstream = append(upstream, m.clientAddr())
 	}
 	for range n {
-		pool = append(pool, ports.Free(c.t))
+		pool = append(pool, testkit.FreeAddr(c.t))
 	}
 	var relays []*process
 	for i := range n {
@@ -40,7 +40,7 @@ func (c *cluster) newRelays(n int, like broker.Config) []*process {
 		}
 		cfg := like
 		cfg.NodeID, cfg.DataDir, cfg.Cluster = filepath.Base(dir), filepath.Join(dir, "data"), nil
-		cfg.Listen, cfg.Advertise, cfg.Admin.Listen = pool[i], pool[i], ports.Free(c.t)
+		cfg.Listen, cfg.Advertise, cfg.Admin.Listen = pool[i], pool[i], testkit.FreeAddr(c.t)
 		cfg.Streams = broker.StreamDefaults{}
 		cfg.Relay = &broker.Relay{Upstream: broker.Upstream{Addrs: upstream, CAFile: c.ca, TokenFile: token}, Pool: pool}
 		p := c.newMember(cfg)

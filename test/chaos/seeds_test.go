@@ -3,50 +3,32 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"strconv"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
-// chaosFor is how long seeds are tried in all, half with clusters of processes and half with clusters in this process:
-// CHAOS_FOR, 20 minutes if it is not set.
-func chaosFor(t *testing.T) time.Duration {
-	t.Helper()
-	s := os.Getenv("CHAOS_FOR")
-	if s == "" {
-		return 20 * time.Minute
-	}
-	d, err := time.ParseDuration(s)
-	if err != nil || d < 0 {
-		t.Fatalf("CHAOS_FOR=%q is no time", s)
-	}
-	return d
-}
-
-// trySeeds runs one seed after the other until the time is up or one has failed. FELIX_CHAOS_SEED is the only one, if it is
-// set.
+// trySeeds runs the seed of FELIX_SEED. With CHAOS_FOR it continues with the following seeds, until one fails or half of
+// that time has passed: two tests share the time.
 func trySeeds(t *testing.T, run func(t *testing.T, rng *rand.Rand)) {
 	t.Helper()
-	only := os.Getenv("FELIX_CHAOS_SEED")
-	deadline := time.Now().Add(chaosFor(t) / 2)
-	seed := uint64(time.Now().UnixNano())
-	if only != "" {
-		var err error
-		if seed, err = strconv.ParseUint(only, 10, 64); err != nil {
-			t.Fatalf("FELIX_CHAOS_SEED: %v", err)
-		}
+	total, err := time.ParseDuration(cmp.Or(os.Getenv("CHAOS_FOR"), "0"))
+	if err != nil {
+		t.Fatalf("CHAOS_FOR: %v", err)
 	}
-	for n := 0; n == 0 || only == "" && !t.Failed() && time.Now().Before(deadline); n++ {
-		t.Run(fmt.Sprintf("FELIX_CHAOS_SEED=%d", seed), func(t *testing.T) {
-			run(t, rand.New(rand.NewPCG(seed, 0)))
-		})
-		seed++
+	deadline := time.Now().Add(total / 2)
+	for seed := testkit.Seed(t); ; seed++ {
+		passed := t.Run(fmt.Sprintf("FELIX_SEED=%d", seed), func(t *testing.T) { run(t, rand.New(rand.NewPCG(seed, 0))) })
+		if !passed || !time.Now().Before(deadline) {
+			return
+		}
 	}
 }
 

@@ -4,11 +4,14 @@ package chaos
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // untilReady waits until a broker says that it serves.
@@ -34,14 +37,13 @@ func (c *cluster) until(what string, ok func() bool, last ...*any) {
 	c.t.Helper()
 	const long = 10 * time.Second
 	begin := time.Now()
-	for ; !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(begin) > patience {
-			for _, l := range last {
-				c.t.Logf("last: %+v", *l)
-			}
-			c.t.Fatalf("not within %s: %s", patience, what)
+	testkit.Eventually(c.t, what, ok, func() string {
+		var values strings.Builder
+		for _, l := range last {
+			fmt.Fprintf(&values, "last: %+v\n", *l)
 		}
-	}
+		return values.String()
+	})
 	if took := time.Since(begin); took > long {
 		c.t.Logf("%s it took %v until %s", time.Now().Format("15:04:05.000"), took.Round(time.Millisecond), what)
 	}

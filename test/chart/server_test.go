@@ -21,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
 )
 
 // patience is how long a test waits for the API server to take note of something.
@@ -45,26 +46,6 @@ func namespace(t *testing.T, c client.Client, name string) {
 	}
 }
 
-// eventually asks until check is content.
-func eventually(t *testing.T, what string, check func(ctx context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := check(ctx)
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
-}
-
 // kind reads one of our kinds at the API server.
 func kind(t *testing.T, c client.Client, plural string) *apiextensions.CustomResourceDefinition {
 	t.Helper()
@@ -83,7 +64,7 @@ func removeKinds(t *testing.T, c client.Client) {
 		if err := client.IgnoreNotFound(c.Delete(t.Context(), crd)); err != nil {
 			t.Error(err)
 		}
-		eventually(t, plural+" are gone", func(ctx context.Context) error {
+		testkit.Retry(t, plural+" are gone", 200*time.Millisecond, func(ctx context.Context) error {
 			err := c.Get(ctx, client.ObjectKeyFromObject(crd), crd)
 			if err == nil {
 				err = errors.New("it is there")
@@ -123,7 +104,7 @@ func TestServerTakesEverything(t *testing.T) {
 		u := &all[i]
 		name := u.GetKind() + " " + u.GetNamespace() + "/" + u.GetName()
 		// A kind that was made a moment ago is not served at once.
-		eventually(t, name+" is accepted", func(ctx context.Context) error {
+		testkit.Retry(t, name+" is accepted", 200*time.Millisecond, func(ctx context.Context) error {
 			return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(u.DeepCopy()), client.FieldOwner("test"), client.DryRunAll, client.ForceOwnership)
 		})
 		if template := podTemplate(t, u); template != nil {

@@ -27,6 +27,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	operator "felix.dev/felix/controllers"
 	"felix.dev/felix/controllers/fleet/fleettest"
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/controllers/podsim"
 )
 
@@ -119,24 +120,10 @@ func (l *lab) must(err error) {
 	}
 }
 
-// eventually waits until something is so. What it last was instead is what the test fails with.
-func (l *lab) eventually(what string, is func() error) {
+// eventually waits until check returns nil.
+func (l *lab) eventually(what string, check func() error) {
 	l.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		err := is()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			l.Fatalf("%s: %v", what, err)
-		}
-		select {
-		case <-l.Context().Done():
-			l.Fatalf("%s: %v", what, err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+	testkit.Retry(l, what, 50*time.Millisecond, func(context.Context) error { return check() })
 }
 
 // always watches for a while that something stays so.

@@ -26,6 +26,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	felixv1 "felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
 )
 
 // kubernetesWorld is the cluster.
@@ -76,24 +77,8 @@ func until(within time.Duration, check func(ctx context.Context) error) (time.Du
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(begun, within)
 	defer cancel()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	var last error
-	for {
-		err := check(ctx)
-		if err == nil {
-			return time.Since(began), nil
-		}
-		// What the nearing end of the time makes of a request is not what was wrong.
-		if last == nil || time.Since(began) < within-time.Second {
-			last = err
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return 0, last
-		}
-	}
+	err := testkit.Poll(ctx, 200*time.Millisecond, check)
+	return time.Since(began), err
 }
 
 // always asks for so long, and fails as soon as check is not content.

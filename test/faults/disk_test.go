@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestPowerCutKeepsWhatWasAcknowledged is B48: whatever of the un-synced bytes and
@@ -19,7 +20,7 @@ import (
 // log that is left, where it was said to be.
 func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 	t.Parallel()
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	fs := faultfs.New(rng.Uint64())
 	fs.SetWriteback(0.2)
 	k := startStack(t, fs)

@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // wantCursor checks a typed refusal of a position.
@@ -123,7 +124,7 @@ func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
 	if err := reading.Wait(); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "only live subscriptions are left", func() bool {
+	testkit.Eventually(t, "only live subscriptions are left", func() bool {
 		m := n.metrics()
 		return sum(m, "felix_subscriptions") == conns*streams &&
 			sum(m, "felix_subscriptions_started_total")-sum(m, "felix_subscriptions_ended_total") == conns*streams
@@ -157,7 +158,7 @@ func TestSubscribeAndUnsubscribeForEver(t *testing.T) {
 	if conns := c.Connections(); len(conns) != 1 {
 		t.Errorf("%d connections, want one", len(conns))
 	}
-	eventually(t, "no event stream is left", func() bool {
+	testkit.Eventually(t, "no event stream is left", func() bool {
 		m := n.metrics()
 		return sum(m, "felix_subscriptions") == 0 && sum(m, "felix_streams_open") <= 4
 	})
@@ -200,7 +201,7 @@ func TestRetentionThenRestart(t *testing.T) {
 	p := publisher(t, n.dial(), s)
 	publish(t, p, 1, 0, 200, 1<<10) // three segments and some
 	next := uint64(200)
-	eventually(t, "retention has taken the first segments", func() bool {
+	testkit.Eventually(t, "retention has taken the first segments", func() bool {
 		publish(t, p, 1, next, 10, 1<<10)
 		next += 10
 		return n.shard("s").OldestOffset > 0

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestIdleLogsNeverSync is B56: many streams that are synced by interval cost
@@ -37,7 +38,7 @@ func TestIdleLogsNeverSync(t *testing.T) {
 		}
 		was := synced()
 		publish(t, busy, 1, i, 1, 100)
-		eventually(t, "the interval has come round", func() bool { return synced() > was })
+		testkit.Eventually(t, "the interval has come round", func() bool { return synced() > was })
 	}
 	if n := synced() - before; n > 2*rounds {
 		t.Errorf("%v syncs while one stream was written to %d times", n, rounds)
@@ -67,14 +68,14 @@ func TestIdleReadersCostNothing(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				eventually(t, "all readers wait", func() bool {
+				testkit.Eventually(t, "all readers wait", func() bool {
 					return sum(n.metrics(), "felix_subscriptions", `state="waiting"`) == sum(n.metrics(), "felix_subscriptions")
 				})
 				// The commit of the last event and the first poll after it wake readers once each, however late they get to it.
 				// From then on there is nothing.
-				eventually(t, "many polls pass and cost nothing", func() bool {
+				testkit.Eventually(t, "many polls pass and cost nothing", func() bool {
 					before, since := n.metrics(), time.Now()
-					eventually(t, "many polls have passed", func() bool { return time.Since(since) > 20*poll })
+					testkit.Eventually(t, "many polls have passed", func() bool { return time.Since(since) > 20*poll })
 					after := n.metrics()
 					for _, work := range []string{"felix_egress_wakeups_total", "felix_egress_writes_total", "felix_egress_log_reads_total"} {
 						if d := sum(after, work) - sum(before, work); d != 0 {

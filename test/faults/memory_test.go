@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestReplaysHoldBoundedMemory is B07: fifty readers that go through an old log as
@@ -131,8 +132,8 @@ func TestConnectionsThatComeToNothing(t *testing.T) {
 	if n := sum(p.metrics(), "felix_connections_accepted_total"); n < float64(attempts) {
 		t.Errorf("%v connections were accepted of %d", n, 2*attempts)
 	}
-	eventually(t, "only the publisher's connection is left", func() bool { return sum(p.metrics(), "felix_connections") <= 1 })
-	eventually(t, "the goroutines have ended", func() bool { return sum(p.metrics(), "go_goroutines") <= goroutines+2 })
+	testkit.Eventually(t, "only the publisher's connection is left", func() bool { return sum(p.metrics(), "felix_connections") <= 1 })
+	testkit.Eventually(t, "the goroutines have ended", func() bool { return sum(p.metrics(), "go_goroutines") <= goroutines+2 })
 	if grown := p.heap() - heap; grown > 8<<20 {
 		t.Errorf("the heap has grown by %d bytes", grown)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestPathMTUShrinks is B62: when large datagrams stop getting through, both ways go
@@ -100,7 +101,7 @@ func TestOneWayCut(t *testing.T) {
 				t.Errorf("it took %s to notice", took)
 			}
 			way.cut(path).Store(false)
-			eventually(t, "the publisher finds its way back", func() bool {
+			testkit.Eventually(t, "the publisher finds its way back", func() bool {
 				_, err := tryPublish(ctx, p, 9, 1, 1, 100)
 				return err == nil
 			})
@@ -311,7 +312,7 @@ func TestBacklogDoesNotStarveLiveSubscriptions(t *testing.T) {
 			}
 		}
 	})
-	eventually(t, "the replay is under way", func() bool { return past.Load() > 0 })
+	testkit.Eventually(t, "the replay is under way", func() bool { return past.Load() > 0 })
 	var passed []uint64
 	var took []time.Duration
 	for i := range rounds {

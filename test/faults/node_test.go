@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/ports"
+	"felix.dev/felix/internal/testkit"
 )
 
 const (
@@ -103,7 +103,7 @@ func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
 
 // comesBack is for a broker that is restarted: its addresses are its own until then.
 func comesBack(t testing.TB) func(*broker.Config) {
-	addr := ports.Free(t)
+	addr := testkit.FreeAddr(t)
 	return func(c *broker.Config) { c.Listen, c.Admin.Listen = addr, addr }
 }
 

@@ -4,30 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
-
-// seeded gives the randomness of a test; FELIX_FAULTS_SEED repeats a run.
-func seeded(t *testing.T) *rand.Rand {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if s, err := strconv.ParseUint(os.Getenv("FELIX_FAULTS_SEED"), 10, 64); err == nil {
-		seed = s
-	}
-	t.Logf("FELIX_FAULTS_SEED=%d", seed)
-	return rand.New(rand.NewPCG(seed, 0))
-}
 
 // witness holds what any reader or publisher has seen at an offset: nobody else may
 // see something different there.
@@ -67,7 +53,7 @@ func raise(v *atomic.Uint64, n uint64) {
 // the ones that are cut off are told where, exactly.
 func TestJoinsUnderLoad(t *testing.T) {
 	t.Parallel()
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	readers := scaled(200, 48)
 	most := scaled(16_000, 4_000) // records; publishers stop there if readers take for ever
 	n := startNode(t)
@@ -97,7 +83,7 @@ func TestJoinsUnderLoad(t *testing.T) {
 			return nil
 		})
 	}
-	eventually(t, "there is something to read", func() bool { return end.Load() > 100 })
+	testkit.Eventually(t, "there is something to read", func() bool { return end.Load() > 100 })
 
 	var subs []*reader
 	for i := range readers {
@@ -190,7 +176,7 @@ func TestLongReplayIsNotCutShort(t *testing.T) {
 // of many segments never jump.
 func TestOffsetsAreConsecutiveAcrossSegments(t *testing.T) {
 	t.Parallel()
-	rng := seeded(t)
+	rng := testkit.Rand(t)
 	records := scaled(60_000, 20_000)
 	segment := int64(256 << 10)
 	if raceEnabled {

@@ -24,18 +24,6 @@ func scaled(n, underRace uint64) uint64 {
 	return n
 }
 
-// eventually polls until ok, and fails the test after a while.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(testWait)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", testWait, what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-}
-
 // bounded is a context of the test that ends after testWait, so that what hangs says
 // where it hangs.
 func bounded(t *testing.T) context.Context {

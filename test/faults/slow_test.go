@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // resumeAt is where an ended subscription says that its reader goes on.
@@ -145,7 +146,7 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 
 	// Who is slow? While it is blocked it has a name, in the list and in the metrics.
 	var slow admin.Subscription
-	eventually(t, "the stalled subscription is listed as lagging", func() bool {
+	testkit.Eventually(t, "the stalled subscription is listed as lagging", func() bool {
 		l, err := n.http().Subscriptions(bounded(t), admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 1})
 		if err != nil {
 			t.Fatal(err)
@@ -158,7 +159,7 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 	if slow.Name != adminName("s") || slow.Remote == "" || slow.Principal == "" {
 		t.Errorf("the slow subscription is shown as %+v", slow)
 	}
-	eventually(t, "the stalled subscription is ended as slow", func() bool {
+	testkit.Eventually(t, "the stalled subscription is ended as slow", func() bool {
 		return sum(n.metrics(), "felix_subscriptions_ended_total", `reason="slow_consumer"`) == 1
 	})
 	publish(t, p, 1, 1, 100, 100)
@@ -182,7 +183,7 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 		t.Errorf("subscriptions ended: %v in all", ended)
 	}
 	id := `subscription="` + strconv.FormatUint(n.subscriptions("s")[0].ID, 10) + `"`
-	eventually(t, "a reader that has everything has no lag", func() bool { // it may have the last record before the broker notes it
+	testkit.Eventually(t, "a reader that has everything has no lag", func() bool { // it may have the last record before the broker notes it
 		return sum(n.metrics(), "felix_subscription_lag_records", `stream="t1/default/s"`, id) == 0
 	})
 }
@@ -211,11 +212,11 @@ func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 	}
 	// Each gets more than its window and its queue hold.
 	publish(t, pub, 1, 1, 4*records, 16<<10)
-	eventually(t, "all subscriptions are over", func() bool { return len(p.subscriptions("s")) == 0 })
+	testkit.Eventually(t, "all subscriptions are over", func() bool { return len(p.subscriptions("s")) == 0 })
 	if n := sum(p.metrics(), "felix_subscriptions"); n != 0 {
 		t.Errorf("the gauge says %v subscriptions", n)
 	}
-	eventually(t, "as many have ended as were started", func() bool { // each is counted after it has left the list
+	testkit.Eventually(t, "as many have ended as were started", func() bool { // each is counted after it has left the list
 		m := p.metrics()
 		return sum(m, "felix_subscriptions_started_total") == conns*each && sum(m, "felix_subscriptions_ended_total") == conns*each
 	})
@@ -230,7 +231,7 @@ func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 		}
 	}
 	for _, gauge := range []string{"felix_connections", "felix_streams_open", "go_goroutines", "felix_stream_subscriptions"} {
-		eventually(t, gauge+" is back where it was", func() bool { return sum(p.metrics(), gauge) <= sum(before, gauge) })
+		testkit.Eventually(t, gauge+" is back where it was", func() bool { return sum(p.metrics(), gauge) <= sum(before, gauge) })
 	}
 }
 
@@ -375,7 +376,7 @@ func TestGaugesSurviveTheRace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "all subscriptions are over", func() bool {
+	testkit.Eventually(t, "all subscriptions are over", func() bool {
 		m := n.metrics()
 		return sum(m, "felix_subscriptions") == 0 && sum(m, "felix_stream_subscriptions") == 0 &&
 			sum(m, "felix_subscriptions_started_total") == workers*loops &&

@@ -17,65 +17,44 @@ import (
 	"felix.dev/felix/client"
 )
 
-// TestNumbers measures what docs/benchmarks.md has in its table, and prints its rows: with FELIX_POSTGRES_NUMBERS=1 and
-// nothing else on the machine.
-func TestNumbers(t *testing.T) {
-	if os.Getenv("FELIX_POSTGRES_NUMBERS") == "" {
-		return // it says nothing on a machine that tests as well
+// BenchmarkPostgres measures the PostgreSQL figures of docs/benchmarks.md. Each case applies its load for a fixed time,
+// so run it with -benchtime 1x.
+func BenchmarkPostgres(b *testing.B) {
+	s := ownServer(b) // with fsync
+	run := func(name string, measure func(*testing.B, *database)) {
+		b.Run(name, func(b *testing.B) {
+			measure(b, newDatabaseOf(b, s, true))
+			b.ReportMetric(0, "ns/op")
+		})
 	}
-	s := ownServer(t) // with its disk
-	var table strings.Builder
-	row := func(what, unit string, one, other string) {
-		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", what, unit, one, other)
-	}
-	// measure has what it starts ended before the next begins.
-	measure := func(what string, f func(t *testing.T, d *database) string) (cell string) {
-		t.Run(what, func(t *testing.T) { cell = f(t, newDatabaseOf(t, s, true)) })
-		return cell
-	}
-	for _, way := range []struct {
-		what string
-		make func(*testing.T, *database, int) func(context.Context, int) error
-	}{{"SQL", bySQL}, {"QUIC", byQUIC}} {
-		cells := make(map[int]string)
-		for _, writers := range []int{1, 32} {
-			cells[writers] = measure(fmt.Sprintf("%s %d", way.what, writers), func(t *testing.T, d *database) string {
-				return fmt.Sprintf("%.0f", rate(t, writers, way.make(t, d, writers)))
-			})
-		}
-		row("appends through "+way.what+", 1 and 32 writers", "1/s", cells[1], cells[32])
+	for _, writers := range []int{1, 32} {
+		run(fmt.Sprintf("append/via=SQL/writers=%d", writers), func(b *testing.B, d *database) {
+			b.ReportMetric(rate(b, writers, bySQL(b, d, writers)), "appends/s")
+		})
+		run(fmt.Sprintf("append/via=QUIC/writers=%d", writers), func(b *testing.B, d *database) {
+			b.ReportMetric(rate(b, writers, byQUIC(b, d)), "appends/s")
+		})
 	}
 	for _, listen := range []bool{true, false} {
-		what, p99 := map[bool]string{true: "with the listener", false: "with the poll of 5 s only"}[listen], ""
-		p50 := measure(what, func(t *testing.T, d *database) string {
-			mid, most := latency(t, d, listen)
-			p99 = inMilliseconds(most)
-			return inMilliseconds(mid)
-		})
-		row("COMMIT to receipt "+what+", p50 and p99", "ms", p50, p99)
-	}
-	cells := make(map[int]string)
-	for _, readers := range []int{1, 1000} {
-		cells[readers] = measure(fmt.Sprintf("%d subscriptions", readers), func(t *testing.T, d *database) string {
-			return inMilliseconds(databaseCPU(t, d, s.PID(), readers))
+		run(fmt.Sprintf("delivery/listen=%t", listen), func(b *testing.B, d *database) {
+			p50, p99 := latency(b, d, listen)
+			b.ReportMetric(milliseconds(p50), "p50-ms")
+			b.ReportMetric(milliseconds(p99), "p99-ms")
 		})
 	}
-	row("CPU of the database for 1,000 appends in 20 s, 1 and 1,000 subscriptions", "ms", cells[1], cells[1000])
-	fmt.Printf("\n| | | first | second |\n|---|---|---|---|\n%s\n", table.String())
+	for _, subscriptions := range []int{1, 1000} {
+		run(fmt.Sprintf("databaseCPU/subscriptions=%d", subscriptions), func(b *testing.B, d *database) {
+			b.ReportMetric(milliseconds(databaseCPU(b, d, s.PID(), subscriptions)), "cpu-ms")
+		})
+	}
 }
 
-func inMilliseconds(d time.Duration) string {
-	n := float64(d.Microseconds()) / 1000
-	if n < 100 {
-		return strconv.FormatFloat(n, 'f', 2, 64)
-	}
-	return strconv.FormatFloat(n, 'f', 0, 64)
-}
+func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 const measured = 5 * time.Second
 
 // rate is how many appends writers manage in a second.
-func rate(t *testing.T, writers int, appendOne func(context.Context, int) error) float64 {
+func rate(t testing.TB, writers int, appendOne func(context.Context, int) error) float64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), measured)
 	defer cancel()
@@ -100,7 +79,7 @@ func rate(t *testing.T, writers int, appendOne func(context.Context, int) error)
 	return float64(n) / measured.Seconds()
 }
 
-func bySQL(t *testing.T, d *database, writers int) func(context.Context, int) error {
+func bySQL(t testing.TB, d *database, writers int) func(context.Context, int) error {
 	t.Helper()
 	exec(t, d.connect(), "SELECT felix.create_stream('orders')")
 	conns := make([]*pgx.Conn, writers)
@@ -113,7 +92,7 @@ func bySQL(t *testing.T, d *database, writers int) func(context.Context, int) er
 	}
 }
 
-func byQUIC(t *testing.T, d *database, _ int) func(context.Context, int) error {
+func byQUIC(t testing.TB, d *database) func(context.Context, int) error {
 	t.Helper()
 	b := startBroker(t)
 	b.create(d)
@@ -124,7 +103,7 @@ func byQUIC(t *testing.T, d *database, _ int) func(context.Context, int) error {
 }
 
 // latency is from COMMIT to the reader's receipt.
-func latency(t *testing.T, d *database, listen bool) (p50, p99 time.Duration) {
+func latency(t testing.TB, d *database, listen bool) (p50, p99 time.Duration) {
 	t.Helper()
 	n, pause := 1000, 2*time.Millisecond
 	if !listen {
@@ -173,7 +152,7 @@ func latency(t *testing.T, d *database, listen bool) (p50, p99 time.Duration) {
 
 // databaseCPU is what all processes of the server use in twenty seconds, in which a thousand records are appended and
 // read by many.
-func databaseCPU(t *testing.T, d *database, pid, readers int) time.Duration {
+func databaseCPU(t testing.TB, d *database, pid, readers int) time.Duration {
 	t.Helper()
 	b := startBroker(t, polls(5*time.Second))
 	b.create(d)
@@ -207,7 +186,7 @@ func databaseCPU(t *testing.T, d *database, pid, readers int) time.Duration {
 }
 
 // groupCPU adds up what a process and its children have used, those that have ended included.
-func groupCPU(t *testing.T, pid int) (sum time.Duration) {
+func groupCPU(t testing.TB, pid int) (sum time.Duration) {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

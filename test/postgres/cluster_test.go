@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net"
 	"path/filepath"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // member is a broker of a cluster.
@@ -59,20 +59,13 @@ func startCluster(t *testing.T) []*member {
 	})
 	check(err)
 	in := &access{keys: keys, token: token, served: served}
-	var lc net.ListenConfig
 	var join []string
 	var members []*member
 	for i := range 3 {
 		node := fmt.Sprintf("n%d", i)
 		check(pki.Issue(ca, filepath.Join(dir, node, "pki"), node, time.Now()))
 		paths := pki.In(filepath.Join(dir, node, "pki"))
-		tcp, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-		check(err)
-		udp, err := lc.ListenPacket(t.Context(), "udp", "127.0.0.1:0")
-		check(err)
-		peerAddr, addr := tcp.Addr().String(), udp.LocalAddr().String()
-		check(tcp.Close())
-		check(udp.Close())
+		peerAddr, addr := testkit.FreeAddr(t), testkit.FreeAddr(t)
 		b, err := broker.Start(bounded(t), broker.Config{
 			DataDir: filepath.Join(dir, node, "data"), NodeID: node, Listen: addr, Advertise: addr, Admin: broker.Admin{Disabled: true},
 			Auth: broker.Auth{Keys: map[string]string{tenant: keys}}, TLS: broker.TLS{CertFile: served.Cert, KeyFile: served.Key},
@@ -109,7 +102,7 @@ func TestEveryBrokerServes(t *testing.T) {
 	appendTo(t, c, "a")
 	subs := make([]*client.Subscription, len(members))
 	for i, m := range members {
-		until(t, "a stream at every broker", func() bool {
+		testkit.Eventually(t, "a stream at every broker", func() bool {
 			st, err := m.Admin().Stream(bounded(t), nameOf(orders))
 			return err == nil && st.Shards[0].NextOffset == 1
 		})
@@ -152,7 +145,7 @@ func TestClusterDeletesAndMakesAgain(t *testing.T) {
 		}
 		at := appendTo(t, d.connect(), "a")
 		for _, m := range members {
-			until(t, "a stream at every broker", func() bool {
+			testkit.Eventually(t, "a stream at every broker", func() bool {
 				st, err := m.Admin().Stream(bounded(t), nameOf(orders))
 				return err == nil && st.Shards[0].NextOffset == at+1
 			})

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // createMany makes n streams in a database, called s0, s1, ...
@@ -29,7 +30,7 @@ func (b *brokerOf) createNamed(name string, db admin.Database) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	until(b.t, "stream "+name, func() bool { return b.shard(name).Error == "" })
+	testkit.Eventually(b.t, "stream "+name, func() bool { return b.shard(name).Error == "" })
 }
 
 // connections of a broker to a database.
@@ -194,7 +195,7 @@ func TestPreparedTransactionHoldsTheStream(t *testing.T) {
 	appendTo(t, tx, "never")
 	exec(t, tx, "ROLLBACK TO s")
 	exec(t, tx, "PREPARE TRANSACTION '"+d.name+"'")
-	until(t, "a publish that is refused for it", func() bool { // and not because something else took too long
+	testkit.Eventually(t, "a publish that is refused for it", func() bool { // and not because something else took too long
 		at, err := b.publish("never")
 		if err == nil {
 			t.Fatalf("published at %d", at)

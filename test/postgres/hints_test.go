@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // cutListeners ends the connections that listen in a database.
@@ -131,12 +132,12 @@ func TestQueueOfNotificationsIsFull(t *testing.T) {
 	exec(t, stuck, "COMMIT")
 	exec(t, stuck, "UNLISTEN *")
 	b.listening()
-	until(t, "an empty queue", func() bool {
+	testkit.Eventually(t, "an empty queue", func() bool {
 		return c.QueryRow(bounded(t), "SELECT pg_notification_queue_usage()").Scan(&usage) == nil && usage == 0
 	})
 	appendTo(t, c, "5")
 	wants(t, sub, 5, "5")
-	until(t, "a hint", func() bool { return b.count("felix_postgres_notifications_total") > hints })
+	testkit.Eventually(t, "a hint", func() bool { return b.count("felix_postgres_notifications_total") > hints })
 }
 
 // What somebody sets felix.notify_below to is no reason for his appends to fail.

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // rewound is a database that was set back behind what readers have seen, and has gone on since: what a failover that
@@ -127,7 +128,7 @@ func TestAnotherDatabase(t *testing.T) {
 	// And one that is the same: a move, with the log.
 	exec(t, connect(t, shared.DSN()), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1", d.name)
 	moved := &database{t: t, server: shared, name: d.name + "_moved", file: d.file}
-	until(t, "a copy", func() bool {
+	testkit.Eventually(t, "a copy", func() bool {
 		_, err := connect(t, shared.DSN()).Exec(bounded(t), "CREATE DATABASE "+moved.name+" TEMPLATE "+d.name+" STRATEGY file_copy")
 		if err != nil {
 			exec(t, connect(t, shared.DSN()), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1", d.name)
@@ -168,7 +169,7 @@ func TestFailover(t *testing.T) {
 		}
 		return n
 	}
-	until(t, "a replica that follows", func() bool { return count(r) == 1 })
+	testkit.Eventually(t, "a replica that follows", func() bool { return count(r) == 1 })
 
 	exec(t, r, "SELECT pg_wal_replay_pause()")
 	appendTo(t, c, "b")
@@ -182,9 +183,9 @@ func TestFailover(t *testing.T) {
 
 	// The primary is lost with a commit that readers have seen.
 	d.write(d.dsn())
-	until(t, "the primary", func() bool { _, err := b.publish("d"); return err == nil })
+	testkit.Eventually(t, "the primary", func() bool { _, err := b.publish("d"); return err == nil })
 	wants(t, sub, 3, "d")
-	until(t, "a replica that follows", func() bool {
+	testkit.Eventually(t, "a replica that follows", func() bool {
 		var n int
 		return r.QueryRow(bounded(t), "SELECT e.next_offset FROM felix.streams s, felix.ends(s.id) e").Scan(&n) == nil && n == 4
 	})

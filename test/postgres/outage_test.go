@@ -14,10 +14,11 @@ import (
 
 	"felix.dev/felix/broker/pglog/pgserver"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // serverDir is a folder for a server's data, which runs as another user.
-func serverDir(t *testing.T) string {
+func serverDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "felix-postgres")
 	if err != nil {
@@ -31,7 +32,7 @@ func serverDir(t *testing.T) string {
 }
 
 // ownServer is a server that a test may do anything to.
-func ownServer(t *testing.T) *pgserver.Server {
+func ownServer(t testing.TB) *pgserver.Server {
 	t.Helper()
 	s, err := pgserver.Start(bounded(t), serverDir(t))
 	if err != nil {
@@ -99,7 +100,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 			return len(acked) >= n
 		}
 	}
-	until(t, "load", busy(50))
+	testkit.Eventually(t, "load", busy(50))
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +115,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 	mu.Lock()
 	before := len(acked)
 	mu.Unlock()
-	until(t, "load again", busy(before+50))
+	testkit.Eventually(t, "load again", busy(before+50))
 	close(stop)
 	wg.Wait()
 	b.problem("")
@@ -192,7 +193,7 @@ func TestWrongPasswordIsRotatedIn(t *testing.T) {
 	wants(t, sub, 0, "a")
 
 	d.write(d.dsnOf(role, "wrong"))
-	until(t, "a note", func() bool { return strings.Contains(b.note(), "password authentication failed") })
+	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "password authentication failed") })
 	if s := b.shard(orders); s.Error != "" || !strings.Contains(s.Note, "password authentication failed") {
 		t.Errorf("the stream has error %q and note %q", s.Error, s.Note)
 	}
@@ -205,13 +206,13 @@ func TestWrongPasswordIsRotatedIn(t *testing.T) {
 
 	exec(t, c, "ALTER ROLE "+role+" PASSWORD 'second'")
 	d.write(d.dsnOf(role, "second"))
-	until(t, "no note", func() bool { return b.note() == "" })
+	testkit.Eventually(t, "no note", func() bool { return b.note() == "" })
 	exec(t, c, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1", role)
 	appendTo(t, c, "d")
 	wants(t, sub, 3, "d")
 	for i, text := range []string{"", "hello=there%zz://"} {
 		d.write(text)
-		until(t, "a note", func() bool { return strings.Contains(b.note(), "does not contain a PostgreSQL connection string") })
+		testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "does not contain a PostgreSQL connection string") })
 		if strings.Contains(b.note(), "hello") {
 			t.Error("the text of the file is shown")
 		}
@@ -240,7 +241,7 @@ func TestReadOnlyReplica(t *testing.T) {
 	if !errors.As(err, &refused) || errors.Is(err, client.ErrOutcomeUnknown) || errors.Is(err, client.ErrRetryable) {
 		t.Errorf("published: %v", err)
 	}
-	until(t, "a note", func() bool { return strings.Contains(b.note(), "LISTEN") })
+	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "LISTEN") })
 	b.problem("") // it is served
 }
 

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Publishes over QUIC and appends in SQL are one log.
@@ -209,7 +210,7 @@ func TestWithoutPreparedStatements(t *testing.T) {
 		}
 		wants(t, sub, first, payloads...)
 		b.retain(admin.Retention{MaxBytes: 3, MaxAge: admin.Duration(time.Hour)}) // now that they were read
-		until(t, "retention", func() bool { return b.shard(orders).OldestOffset > first })
+		testkit.Eventually(t, "retention", func() bool { return b.shard(orders).OldestOffset > first })
 		b.restart()
 		wants(t, b.subscribe(client.At(first+3)), first+3, "d")
 		if err := b.Admin().DeleteStream(bounded(t), nameOf(orders)); err != nil {

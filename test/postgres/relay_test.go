@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // startRelay runs a relay in front of brokers, with a client that knows only the relay.
@@ -22,15 +22,7 @@ func startRelay(t *testing.T, upstream []*member) *member {
 	if err := os.WriteFile(token, []byte(in.token), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var lc net.ListenConfig
-	udp, err := lc.ListenPacket(t.Context(), "udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := udp.LocalAddr().String()
-	if err := udp.Close(); err != nil {
-		t.Fatal(err)
-	}
+	addr := testkit.FreeAddr(t)
 	r := &broker.Relay{Upstream: broker.Upstream{CAFile: in.served.CA, TokenFile: token}, Backfill: 8}
 	for _, m := range upstream {
 		r.Upstream.Addrs = append(r.Upstream.Addrs, m.addr)
@@ -76,7 +68,7 @@ func TestRelayOfADatabase(t *testing.T) {
 	exec(t, c, "SELECT felix.append_batch('orders', (SELECT array_agg(convert_to(lpad(i::text, 200, '0'), 'UTF8') ORDER BY i) FROM generate_series(0, 999) i))")
 	next += before
 	for _, m := range members {
-		until(t, "the history at every broker", func() bool {
+		testkit.Eventually(t, "the history at every broker", func() bool {
 			st, err := m.Admin().Stream(bounded(t), nameOf(orders))
 			return err == nil && st.Shards[0].NextOffset == next
 		})

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Retention takes what a tailer has not read yet, and what a reader has not: they are told what the oldest is now.
@@ -27,7 +28,7 @@ func TestRetentionOvertakesTheTailer(t *testing.T) {
 		t.Fatal(err)
 	}
 	var oldest uint64
-	until(t, "what is the oldest", func() bool { oldest = b.shard(orders).OldestOffset; return oldest > 200 })
+	testkit.Eventually(t, "what is the oldest", func() bool { oldest = b.shard(orders).OldestOffset; return oldest > 200 })
 	_, err := sub.Next(bounded(t))
 	cursor, is := errors.AsType[*client.CursorError](err)
 	if !is || cursor.Reason != "too_old" || cursor.Available != oldest {
@@ -139,7 +140,7 @@ func TestClockJumps(t *testing.T) {
 		wants(t, sub, uint64(i), at)
 	}
 	b.retain(admin.Retention{MaxAge: admin.Duration(time.Hour)}) // now that they were read
-	until(t, "the first three to go", func() bool { return b.shard(orders).OldestOffset == 3 })
+	testkit.Eventually(t, "the first three to go", func() bool { return b.shard(orders).OldestOffset == 3 })
 	wants(t, b.subscribe(client.Earliest()), 3, "5 minutes", "-5 minutes")
 }
 
@@ -172,5 +173,5 @@ func TestRetentionIsTriedAgain(t *testing.T) {
 		t.Fatalf("the oldest is %d", at)
 	}
 	exec(t, c, "GRANT felix_owner TO "+role)
-	until(t, "retention", func() bool { return b.shard(orders).OldestOffset == 15 })
+	testkit.Eventually(t, "retention", func() bool { return b.shard(orders).OldestOffset == 15 })
 }

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A role may do what its name says and nothing else.
@@ -145,14 +146,14 @@ func TestNamesThatMislead(t *testing.T) {
 		_ = sub.Close()
 		// The statement that a person is to run does what it says.
 		exec(t, c, "DELETE FROM felix.records r USING felix.streams s WHERE s.id = r.stream AND s.name = $1", name)
-		until(t, "gone back", func() bool {
+		testkit.Eventually(t, "gone back", func() bool {
 			return strings.Contains(b.shard(shown).Error+b.shard(shown).Detail, "SELECT felix.open_stream")
 		})
 		text := b.shard(shown).Error + b.shard(shown).Detail
 		_, text, _ = strings.Cut(text, "next offset is 0; run ")
 		text, _, _ = strings.Cut(text, " to resume after")
 		exec(t, c, text)
-		until(t, "going on", func() bool { return b.shard(shown).Error == "" })
+		testkit.Eventually(t, "going on", func() bool { return b.shard(shown).Error == "" })
 	}
 	if _, err := c.Exec(bounded(t), "SELECT felix.create_stream(repeat('n', 256))"); stateOf(err) != "23514" {
 		t.Errorf("256 bytes: %v", err)
@@ -176,7 +177,7 @@ func TestOneNameInTwoTenants(t *testing.T) {
 			t.Fatal(err)
 		}
 		exec(t, d.connect(), "SELECT felix.append('orders', 'a') FROM generate_series(0, $1) i", i)
-		until(t, "records", func() bool {
+		testkit.Eventually(t, "records", func() bool {
 			st, err := b.Admin().Stream(bounded(t), name)
 			return err == nil && st.Shards[0].NextOffset == uint64(i+1)
 		})

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Four who migrate at once do it once; a second time there is nothing to do.
@@ -125,7 +126,7 @@ func TestMigrationIsInterrupted(t *testing.T) {
 		_, err := pglog.Migrate(bounded(t), d.dsn())
 		done <- err
 	}()
-	until(t, "a migration in the middle", func() bool {
+	testkit.Eventually(t, "a migration in the middle", func() bool {
 		var n int
 		err := c.QueryRow(bounded(t), "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname = $1 AND wait_event = 'advisory'", d.name).Scan(&n)
 		return err == nil && n == 1

@@ -9,11 +9,12 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // mounted is a folder as a kubelet mounts a Secret: each key a link into a folder of one state, which one link changes.
 type mounted struct {
-	t   *testing.T
+	t   testing.TB
 	dir string
 	n   int
 }
@@ -64,7 +65,7 @@ func TestFolderOfASecret(t *testing.T) {
 	exec(t, c, "DROP ROLE IF EXISTS felix_mounted")
 	exec(t, c, "CREATE ROLE felix_mounted LOGIN PASSWORD 'second' IN ROLE felix_owner")
 	m.hold(map[string]string{tenant + ".shop_uri": d.dsnOf("felix_mounted", "second")})
-	until(t, "the broker as the other user", func() bool {
+	testkit.Eventually(t, "the broker as the other user", func() bool {
 		var n int
 		err := c.QueryRow(bounded(t), "SELECT count(*) FROM pg_stat_activity WHERE usename = 'felix_mounted' AND datname = current_database()").Scan(&n)
 		return err == nil && n > 0

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A record that no frame carries is refused with a typed error, in SQL however it is put there, and over QUIC. The
@@ -124,7 +125,7 @@ func TestRetention(t *testing.T) {
 	b.create(d, func(s *admin.StreamSpec) { s.Retention.MaxBytes = 10_000 })
 	c := d.connect()
 	exec(t, c, "SELECT felix.append('orders', convert_to(repeat('x', 100), 'UTF8')) FROM generate_series(1, 3000)")
-	until(t, "100 records", func() bool { s := b.shard(orders); return s.OldestOffset == 2900 && s.NextOffset == 3000 })
+	testkit.Eventually(t, "100 records", func() bool { s := b.shard(orders); return s.OldestOffset == 2900 && s.NextOffset == 3000 })
 	if s := b.shard(orders); s.LogBytes != 10_000 {
 		t.Errorf("%+v", s)
 	}
@@ -143,10 +144,10 @@ func TestRetention(t *testing.T) {
 	// By age, and never what is newer.
 	exec(t, c, "UPDATE felix.records SET at = at - interval '2 hours' WHERE log_offset < 2950")
 	b.retain(admin.Retention{MaxAge: admin.Duration(time.Hour)})
-	until(t, "50 records", func() bool { return b.shard(orders).OldestOffset == 2950 })
+	testkit.Eventually(t, "50 records", func() bool { return b.shard(orders).OldestOffset == 2950 })
 	// Everything is gone, and offsets go on.
 	b.retain(admin.Retention{MaxBytes: 1})
-	until(t, "no records", func() bool { return b.shard(orders).OldestOffset == 3000 })
+	testkit.Eventually(t, "no records", func() bool { return b.shard(orders).OldestOffset == 3000 })
 	if at := appendTo(t, c, "a"); at != 3000 {
 		t.Errorf("offset %d", at)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Above read committed a transaction is told to begin again also if the append that it has not seen is gone already.
@@ -130,7 +131,7 @@ func TestPlansOfAnEmptyTable(t *testing.T) {
 		wants(t, sub, uint64(3*i), "a", "b", "c")
 	}
 	b.stop() // what its connections count is known with their end
-	until(t, "their end", func() bool { return connections(t, c, d.name) == 0 })
+	testkit.Eventually(t, "their end", func() bool { return connections(t, c, d.name) == 0 })
 	scans(&after)
 	if after != before {
 		t.Errorf("%d scans of whole tables", after-before)

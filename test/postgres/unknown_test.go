@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // through has the broker reach its database through a proxy.
@@ -51,7 +52,7 @@ func TestAnswerIsLost(t *testing.T) {
 			p.lose("felix.publish(") // nobody else's: the broker may need another connection to send it
 			pending := publish("b")
 			c := d.connect()
-			until(t, "a commit", func() bool {
+			testkit.Eventually(t, "a commit", func() bool {
 				var n int
 				return c.QueryRow(bounded(t), "SELECT count(*) FROM felix.records").Scan(&n) == nil && n == 2
 			})
@@ -61,7 +62,7 @@ func TestAnswerIsLost(t *testing.T) {
 			if idempotent && (err != nil || r.Offset != 1) || !idempotent && !errors.Is(err, client.ErrOutcomeUnknown) {
 				t.Errorf("offset %d, %v", r.Offset, err)
 			}
-			until(t, "a publish", func() bool { // refused, with nothing written, while the broker has not looked
+			testkit.Eventually(t, "a publish", func() bool { // refused, with nothing written, while the broker has not looked
 				r, err = publish("c").Wait(bounded(t))
 				return err == nil
 			})
@@ -88,7 +89,7 @@ func TestDatabaseHangs(t *testing.T) {
 	appendTo(t, d.connect(), "b")
 	b.problem("database")
 	other := client.Stream{Namespace: "default", Name: "s0"}
-	until(t, "a publish to another database", func() bool {
+	testkit.Eventually(t, "a publish to another database", func() bool {
 		_, err := b.client.Publish(bounded(t), other, client.Message{Payload: []byte("x")})
 		return err == nil
 	})
@@ -128,7 +129,7 @@ func TestPublishIsCancelled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a publish that is cancelled", func() bool {
+	testkit.Eventually(t, "a publish that is cancelled", func() bool {
 		var n int
 		err := c.QueryRow(bounded(t), "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE datname = $1 AND wait_event = 'PgSleep'", d.name).Scan(&n)
 		return err == nil && n == 1

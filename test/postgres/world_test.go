@@ -24,6 +24,7 @@ import (
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/pglog/pgserver"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 const (
@@ -39,7 +40,7 @@ var ordersStream = client.Stream{Namespace: "default", Name: orders}
 
 // database is one of a test's own, with the schema.
 type database struct {
-	t      *testing.T
+	t      testing.TB
 	server *pgserver.Server
 	name   string
 	file   string // with its DSN
@@ -47,7 +48,7 @@ type database struct {
 
 func newDatabase(t *testing.T) *database { return newDatabaseOf(t, shared, true) }
 
-func newDatabaseOf(t *testing.T, s *pgserver.Server, migrate bool) *database {
+func newDatabaseOf(t testing.TB, s *pgserver.Server, migrate bool) *database {
 	t.Helper()
 	d := &database{t: t, server: s, name: "t" + strings.ToLower(rand.Text()[:12]), file: filepath.Join(t.TempDir(), "dsn")}
 	c := connect(t, s.DSN())
@@ -268,7 +269,7 @@ func (b *brokerOf) declare(d *database, change ...func(*admin.StreamSpec)) admin
 // the stream is open. After that a broker that is deaf and never polls knows of nothing that nobody tells it.
 func (b *brokerOf) looked() {
 	b.t.Helper()
-	until(b.t, "the tailer's first look", func() bool { return b.count("felix_postgres_reads_total") > 0 })
+	testkit.Eventually(b.t, "the tailer's first look", func() bool { return b.count("felix_postgres_reads_total") > 0 })
 }
 
 // retain changes what is kept of the stream orders.
@@ -293,21 +294,10 @@ func (b *brokerOf) shard(stream string) admin.Shard {
 	return st.Shards[0]
 }
 
-// until waits for something that comes about by itself.
-func until(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !is(); {
-		if time.Now().After(end) {
-			t.Fatalf("waited for: %s", what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 // problem waits until the stream has a problem that says something; empty: until it has none.
 func (b *brokerOf) problem(want string) {
 	b.t.Helper()
-	until(b.t, "problem "+want, func() bool {
+	testkit.Eventually(b.t, "problem "+want, func() bool {
 		s := b.shard(orders)
 		return want == "" && s.Error == "" || want != "" && strings.Contains(s.Error+s.Detail, want)
 	})
@@ -333,7 +323,7 @@ func (b *brokerOf) count(name string) (n float64) {
 // listening waits until the broker hears the database.
 func (b *brokerOf) listening() {
 	b.t.Helper()
-	until(b.t, "a listener", func() bool { return b.count("felix_postgres_listeners") == 1 })
+	testkit.Eventually(b.t, "a listener", func() bool { return b.count("felix_postgres_listeners") == 1 })
 }
 
 func (b *brokerOf) subscribe(from client.Start) *client.Subscription {
@@ -384,7 +374,7 @@ func (b *brokerOf) publish(payload string) (uint64, error) {
 // published publishes until it is taken: of what is refused because a statement took too long nothing is written.
 func (b *brokerOf) published(payload string) (offset uint64) {
 	b.t.Helper()
-	until(b.t, "a publish", func() bool {
+	testkit.Eventually(b.t, "a publish", func() bool {
 		var err error
 		offset, err = b.publish(payload)
 		if errors.Is(err, client.ErrOutcomeUnknown) {

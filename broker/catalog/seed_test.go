@@ -1,0 +1,5 @@
+package catalog
+
+import "felix.dev/felix/internal/testkit"
+
+func init() { testkit.SeedRapid() }

@@ -1,0 +1,5 @@
+package placement
+
+import "felix.dev/felix/internal/testkit"
+
+func init() { testkit.SeedRapid() }

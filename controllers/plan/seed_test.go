@@ -1,0 +1,5 @@
+package plan
+
+import "felix.dev/felix/internal/testkit"
+
+func init() { testkit.SeedRapid() }
