@@ -57,3 +57,19 @@ func TestSeed(t *testing.T) {
 		}
 	}
 }
+
+func (r *recorder) Errorf(format string, args ...any) { r.Fatalf(format, args...) }
+
+func TestTimeLimitFailsOnlyWhenEnabled(t *testing.T) {
+	for _, tt := range []struct {
+		setting string
+		took    time.Duration
+		fails   bool
+	}{{"", time.Minute, false}, {"1", time.Second, false}, {"1", time.Minute, true}} {
+		t.Setenv("FELIX_TIME_LIMITS", tt.setting)
+		r := &recorder{TB: t}
+		if TimeLimit(r, "failover", tt.took, time.Second); (r.failure != "") != tt.fails {
+			t.Errorf("%+v: failure %q", tt, r.failure)
+		}
+	}
+}
