@@ -24,13 +24,13 @@ import (
 // newcomerNamespace is what the newcomer's kubectl is set to.
 const newcomerNamespace = "felix-e2e-newcomer"
 
-// The commands of README.md for a cluster, word for word, on a cluster that has nothing of ours. E2E_IMAGE takes the
-// place of the image there, and nothing else is changed.
+// TestNewcomer runs the Kubernetes quick start, which includes the README's commands, on a cluster without Felix.
+// The only change is that E2E_IMAGE replaces the placeholder image.
 func TestNewcomer(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	const root = "../.."
-	blocks, err := newcomer.Path(filepath.Join(root, "README.md"), newcomer.Cluster)
+	blocks, err := newcomer.Path(filepath.Join(root, newcomer.ClusterPage), newcomer.Cluster)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,9 +55,9 @@ func TestNewcomer(t *testing.T) {
 		world.keepEverything(title(t))
 		t.Fatal(err)
 	}
-	measured("README.md's way to a cluster and away again", time.Since(began))
+	measured("quick start, from install to uninstall", time.Since(began))
 
-	// What each block is to show, in the order of README.md.
+	// The expected output of each block.
 	want := [][]string{
 		{`STATUS: deployed`, `felixbroker.felix.dev/felix created`, `felixstream.felix.dev/orders created`, `felixbroker.felix.dev/felix condition met`, `felixstream.felix.dev/orders condition met`},
 		{

@@ -3,56 +3,95 @@
 package newcomer
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
-// TestLaptop goes along the laptop's path in a clean clone of what is committed.
-func TestLaptop(t *testing.T) {
-	clone := filepath.Join(t.TempDir(), "felix")
-	if out, err := exec.CommandContext(t.Context(), "git", "clone", "--quiet", root, clone).CombinedOutput(); err != nil {
-		t.Fatalf("git clone: %v\n%s", err, out)
-	}
-	blocks, err := Path(filepath.Join(clone, "README.md"), Laptop)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if blocks, err = Without(blocks, tested); err != nil {
-		t.Fatal(err)
-	}
-	s := Shell{Dir: clone, Env: newcomers(), Ready: func(out string) bool { return strings.Contains(out, "Felix is serving.") }}
-	printed, err := s.Run(t.Context(), blocks)
-	if err != nil {
-		t.Fatal(err)
-	}
-	// What each block is to show, in the order of README.md.
-	want := [][]string{
+var devBrokerOutput = []string{`127\.0\.0\.1:5000 \(QUIC\)`, `context +data/dev/context\.yaml`}
+
+// expectedOutput lists, for each marked block of a page, the patterns that its output must match. File blocks print nothing.
+var expectedOutput = map[string][][]string{
+	readme: {
 		{`publisher +offset +0  hello 1 .* on disk after`, `published [0-9]+ records; the readers got [0-9]+ and [0-9]+ of them`},
-		{`records +127\.0\.0\.1:5000 \(QUIC\)`, `context +data/dev/context\.yaml`},
+		devBrokerOutput,
+		nil,
+		{`created orders \(Durable, 1 shard\)`, `on disk at offset 0`, `(?m)^from Go$`},
+	},
+	"docs/start/local.md": {
+		devBrokerOutput,
+		{`created events \(Durable, 1 shard\)`, `published 3 records`, `(?m)^one\ntwo\nthree$`},
 		{
-			`created orders \(Durable, 1 shard\)`, `published 3 records`, `(?m)^one\ntwo\nthree$`, `published 3000 records`,
+			`published 3000 records`,
 			`\{"offset":2998,"shard":0,"payload":"2996"\}\n(.*\n){3}\{"offset":3002,"shard":0,"payload":"3000"\}`,
-			`orders +Durable +1 +3003 `,
+			`events +Durable +1 +3003 `,
 		},
 		{`DropNew`, `CatchUp`, `Block`, `deliveries`},
-		nil, // the program
-		{`on disk at offset 3003`},
+		{`(?m)^n3 +127\.0\.0\.1:`},
+		{`created ledger \(Quorum, 1 shard\)`, `(?m)^replicated$`, `SYNC +STOP`},
+	},
+	"docs/start/go-client.md": {
+		devBrokerOutput,
+		nil,
+		{`(?m)^0: payment 0\n1: payment 1\n2: payment 2\nresume at 3$`},
+	},
+	"docs/start/python-client.md": {
+		devBrokerOutput,
+		{`Successfully installed .*felix.client`},
+		nil,
+		{`(?m)^0 b'from Python'$`},
+	},
+}
+
+// TestLaptop runs each page's local commands in a clone of HEAD. The pages share the build, but not their data.
+func TestLaptop(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute) // allows for a cold build cache
+	defer cancel()
+	clone := filepath.Join(t.TempDir(), "felix")
+	if out, err := exec.CommandContext(ctx, "git", "clone", "--quiet", root, clone).CombinedOutput(); err != nil {
+		t.Fatalf("git clone: %v\n%s", err, out)
 	}
-	if err := Shown(blocks, printed, want); err != nil {
-		t.Error(err)
+	s := Shell{Dir: clone, Env: cleanEnv(), Ready: func(out string) bool { return strings.Contains(out, " is serving.") }}
+	for _, page := range pages(t) {
+		if expectedOutput[page] == nil && !strings.Contains(read(t, page), "<!-- test: "+Laptop) {
+			continue
+		}
+		t.Run(filepath.Base(page), func(t *testing.T) { runPage(ctx, t, s, page) })
 	}
-	// A newcomer's checkout is as clean afterwards as before, but for the file that README.md asks for.
-	out, err := exec.CommandContext(t.Context(), "git", "-C", clone, "status", "--porcelain").CombinedOutput()
+	// Only the example programs may be left untracked.
+	out, err := exec.CommandContext(ctx, "git", "-C", clone, "status", "--porcelain").CombinedOutput()
 	if err != nil || string(out) != "?? _try/\n" {
 		t.Errorf("git status afterwards: %v\n%s", err, out)
 	}
 }
 
-// newcomers have nothing set that is of Felix, nor of the make that runs this test.
-func newcomers() []string {
+func runPage(ctx context.Context, t *testing.T, s Shell, page string) {
+	t.Helper()
+	if err := os.RemoveAll(filepath.Join(s.Dir, "data")); err != nil {
+		t.Fatal(err)
+	}
+	blocks, err := Path(filepath.Join(s.Dir, page), Laptop)
+	if err == nil && page == readme {
+		blocks, err = Without(blocks, tested)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	printed, err := s.Run(ctx, blocks)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Shown(blocks, printed, expectedOutput[page]); err != nil {
+		t.Error(err)
+	}
+}
+
+// cleanEnv returns the environment without the variables of Felix and of the calling make.
+func cleanEnv() []string {
 	var env []string
 	for _, e := range os.Environ() {
 		if !strings.HasPrefix(e, "FELIX_") && !strings.HasPrefix(e, "MAKE") && !strings.HasPrefix(e, "MFLAGS=") {

@@ -8,16 +8,19 @@ import (
 	"strings"
 )
 
-// The paths through README.md.
+// The paths that a block can be marked for.
 const (
 	Laptop  = "laptop"
 	Cluster = "cluster"
 )
 
-// Image stands in README.md for an image of the reader's own.
+// ClusterPage is the page whose cluster path the end-to-end tests run. README.md shows an excerpt of it.
+const ClusterPage = "docs/start/kubernetes.md"
+
+// Image is the pages' placeholder for the user's own image.
 const Image = "registry.example.com/felix:1.0"
 
-// Block is a marked block of README.md.
+// Block is a marked block of a page.
 type Block struct {
 	Line int    // of its first line
 	Text string // what is between the fences
@@ -124,7 +127,7 @@ func Without(blocks []Block, command string) ([]Block, error) {
 	return rest, nil
 }
 
-// Shown holds what blocks have printed against what each is to show, as regular expressions.
+// Shown checks each block's output against its regular expressions.
 func Shown(blocks []Block, printed []string, want [][]string) error {
 	if len(printed) != len(want) {
 		return fmt.Errorf("the path has %d blocks, and this test knows of %d", len(printed), len(want))

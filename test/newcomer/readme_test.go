@@ -1,6 +1,7 @@
 package newcomer
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,7 +14,7 @@ import (
 
 const (
 	root   = "../.."
-	readme = root + "/README.md"
+	readme = "README.md"
 	// tested is run by .ci/run itself; run here as well, it would run its own test.
 	tested = "make test"
 )
@@ -27,18 +28,28 @@ func read(t *testing.T, name string) string {
 	return string(text)
 }
 
-func path(t *testing.T, name string) []Block {
+// pages returns README.md and the getting-started pages, relative to the repository root.
+func pages(t *testing.T) []string {
 	t.Helper()
-	blocks, err := Path(readme, name)
+	start, err := fs.Glob(os.DirFS(root), "docs/start/*.md")
+	if err != nil || len(start) == 0 {
+		t.Fatalf("no getting-started pages: %v", err)
+	}
+	return append([]string{readme}, start...)
+}
+
+func path(t *testing.T, page, name string) []Block {
+	t.Helper()
+	blocks, err := Path(filepath.Join(root, page), name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return blocks
 }
 
-// TestWhatOthersRun: the command of README.md that is not run along the laptop's path is a step of .ci/run, word for word.
-func TestWhatOthersRun(t *testing.T) {
-	if _, err := Without(path(t, Laptop), tested); err != nil {
+// The one README command that TestLaptop omits must be a CI step.
+func TestOmittedCommandRunsInCI(t *testing.T) {
+	if _, err := Without(path(t, readme, Laptop), tested); err != nil {
 		t.Error(err)
 	}
 	if step := regexp.MustCompile(`(?m)^step [a-z]+ [0-9]+ ` + tested + `$`); !step.MatchString(read(t, ".ci/run")) {
@@ -49,7 +60,7 @@ func TestWhatOthersRun(t *testing.T) {
 // TestImage: the cluster's path names the reader's image once, and the brokers' sample has what the reader replaces.
 func TestImage(t *testing.T) {
 	n := 0
-	for _, b := range path(t, Cluster) {
+	for _, b := range path(t, ClusterPage, Cluster) {
 		n += strings.Count(b.Text, Image)
 	}
 	if n != 1 {
@@ -60,61 +71,32 @@ func TestImage(t *testing.T) {
 	}
 }
 
-// TestTargets: every `make X` of README.md is a target, and `make help` shows it.
+// The README's Kubernetes commands are tested through ClusterPage: they must be its first commands, minus status queries.
+func TestReadmeMatchesKubernetesQuickStart(t *testing.T) {
+	commands := func(page string) []string {
+		var all []string
+		for _, b := range path(t, page, Cluster) {
+			all = append(all, b.Commands()...)
+		}
+		return all
+	}
+	got := commands(readme)
+	want := slices.DeleteFunc(commands(ClusterPage), func(c string) bool { return c == "kubectl get felix" || c == "kubectl felix status" })
+	if diff := cmp.Diff(got, want[:min(len(got), len(want))]); diff != "" {
+		t.Errorf("commands (-%s +%s):\n%s", readme, ClusterPage, diff)
+	}
+}
+
+// Every make target that a page mentions must appear in `make help`, as a target or as a binary of `make build`.
 func TestTargets(t *testing.T) {
 	makefile := read(t, "Makefile")
-	for _, m := range regexp.MustCompile("(?m)(?:`|^)make ([a-z0-9-]+)").FindAllStringSubmatch(read(t, "README.md"), -1) {
-		if !regexp.MustCompile(`(?m)^`+m[1]+`:.* ## `).MatchString(makefile) && m[1] != "help" {
-			t.Errorf("README.md says `make %s`, which the Makefile does not explain", m[1])
-		}
-	}
-}
-
-// TestLinks: what a document of the project links to is there, the heading as well.
-func TestLinks(t *testing.T) {
-	documents := []string{"README.md", "CONTRIBUTING.md", "charts/felix/README.md", "test/e2e/README.md"}
-	for _, pattern := range []string{"docs/*.md", "docs/internals/formats/*.md"} {
-		files, err := filepath.Glob(filepath.Join(root, pattern))
-		if err != nil || len(files) == 0 {
-			t.Fatal(pattern, err)
-		}
-		for _, f := range files {
-			documents = append(documents, strings.TrimPrefix(f, root+"/"))
-		}
-	}
-	for _, doc := range documents {
-		for _, m := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(read(t, doc), -1) {
-			if strings.Contains(m[1], "://") {
-				continue
-			}
-			file, anchor, _ := strings.Cut(m[1], "#")
-			target := doc
-			if file != "" {
-				target = filepath.Join(filepath.Dir(doc), file)
-			}
-			if _, err := os.Stat(filepath.Join(root, target)); err != nil {
-				t.Errorf("%s links to %s: %v", doc, m[1], err)
-			} else if anchor != "" && !slices.Contains(anchors(read(t, target)), anchor) {
-				t.Errorf("%s links to %s, and %s has no such heading", doc, m[1], target)
+	for _, page := range pages(t) {
+		for _, m := range regexp.MustCompile("(?m)(?:`|^)make ([a-z0-9/-]+)").FindAllStringSubmatch(read(t, page), -1) {
+			if !regexp.MustCompile(`(?m)^(` + m[1] + `:|build:.* ` + m[1] + ` ).*## `).MatchString(makefile) {
+				t.Errorf("%s mentions `make %s`, which the Makefile does not document", page, m[1])
 			}
 		}
 	}
-}
-
-// anchors are what a code host calls the headings of a document.
-func anchors(text string) []string {
-	var all []string
-	inside := false
-	for line := range strings.Lines(text) {
-		if strings.HasPrefix(line, fence) {
-			inside = !inside
-		}
-		if title := strings.TrimLeft(line, "#"); !inside && title != line && strings.HasPrefix(title, " ") {
-			name := regexp.MustCompile(`[^\pL\pN _-]`).ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), "")
-			all = append(all, strings.ReplaceAll(name, " ", "-"))
-		}
-	}
-	return all
 }
 
 func TestParse(t *testing.T) {

@@ -18,34 +18,30 @@ import (
 type Shell struct {
 	Dir string   // the checkout
 	Env []string // what the terminals begin with
-	// Ready says whether what a terminal that stays has printed lets the reader go on to the next one.
+	// Ready reports whether a server's output shows that it has started.
 	Ready func(printed string) bool
 }
 
-// patience is how long a terminal that stays may take to end after Ctrl-C.
-const patience = 30 * time.Second
+// stopTimeout is how long a server may take to exit after Ctrl-C.
+const stopTimeout = 30 * time.Second
 
-// Run goes along a path and returns what each block has printed, in its order. All that it has started has ended when it
-// returns. The first command that fails is an error, with what there was to see until then.
+// Run executes the blocks in order and returns the output of each. A server runs until the next server's block or the
+// end of the path. Run stops at the first failed command, and waits for every process that it started.
 func (s Shell) Run(ctx context.Context, blocks []Block) ([]string, error) {
 	printed := make([]string, 0, len(blocks))
-	var open []*terminal
-	finish := func(err error) ([]string, error) {
-		for _, t := range open {
-			err = errors.Join(err, t.stop())
-		}
-		return printed, err
-	}
+	var server *terminal
+	finish := func(err error) ([]string, error) { return printed, errors.Join(err, server.stop()) }
 	for len(blocks) > 0 {
 		if b := blocks[0]; b.Stays {
-			t, err := s.stay(ctx, b)
-			if t != nil {
-				open = append(open, t)
+			err := server.stop()
+			if err != nil {
+				return printed, err
 			}
+			server, err = s.stay(ctx, b)
 			if err != nil {
 				return finish(err)
 			}
-			printed, blocks = append(printed, t.out.String()), blocks[1:]
+			printed, blocks = append(printed, server.out.String()), blocks[1:]
 			continue
 		}
 		n := 1
@@ -98,7 +94,7 @@ func (s Shell) bash(ctx context.Context, script string) *exec.Cmd {
 	cmd.Dir, cmd.Env = s.Dir, s.Env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = patience
+	cmd.WaitDelay = stopTimeout
 	return cmd
 }
 
@@ -135,12 +131,15 @@ func (t *terminal) early(err error) error {
 	return fmt.Errorf("the block at line %d was to stay until Ctrl-C, and has ended (%w)\n%s%s", t.block.Line, err, t.block.Text, t.out.String())
 }
 
-// stop is Ctrl-C, which has to end everything in good order.
+// stop sends Ctrl-C and requires a clean exit. It does nothing if t is nil.
 func (t *terminal) stop() error {
-	if syscall.Kill(-t.cmd.Process.Pid, syscall.SIGINT) != nil { // nobody is there any more
+	if t == nil {
+		return nil
+	}
+	if syscall.Kill(-t.cmd.Process.Pid, syscall.SIGINT) != nil { // already exited
 		return t.early(<-t.ended)
 	}
-	late := time.AfterFunc(patience, func() { _ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGKILL) })
+	late := time.AfterFunc(stopTimeout, func() { _ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGKILL) })
 	defer late.Stop()
 	// bash itself dies of the signal when the command that it waits for has ended.
 	err := <-t.ended

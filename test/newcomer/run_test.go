@@ -31,6 +31,14 @@ func TestRun(t *testing.T) {
 	}
 }
 
+// Two servers of one page may use the same port.
+func TestRunStopsServerBeforeStartingNext(t *testing.T) {
+	server := Block{Text: "mkdir port\ntrap 'rmdir port; exit 0' INT\necho here\nwhile :; do read -rt 0.1 <> <(:) || :; done\n", Stays: true}
+	if _, err := shell(t).Run(t.Context(), []Block{server, server, {Text: "test -d port\n"}}); err != nil {
+		t.Error(err)
+	}
+}
+
 // A command that fails ends the path, also in the middle of a pipe, and is named.
 func TestRunFails(t *testing.T) {
 	for name, blocks := range map[string][]Block{
