@@ -90,7 +90,8 @@ test-postgres: ## Streams that are kept in PostgreSQL, against a real one that t
 	hack/test.sh -count=1 -timeout 20m ./test/postgres
 
 .PHONY: test-newcomer
-test-newcomer: ## The commands of README.md, word for word, in a clean clone of what is committed (ports 5000 and 5001)
+test-newcomer: ## Run the commands of README.md and docs/start in a clean clone of HEAD (ports 5000 and 5001)
+	hack/need.sh python
 	RACE=0 hack/test.sh -tags newcomer -count=1 -timeout 15m ./test/newcomer
 
 .PHONY: conformance

@@ -42,7 +42,7 @@ func settings(v reflect.Value, prefix string, yield func(name string, v reflect.
 
 // Every setting is in the table of docs/reference/configuration.md, with the default that it has.
 func TestConfigurationIsDocumented(t *testing.T) {
-	_, text, ok := strings.Cut(document(t, "configuration.md"), "\n## Fields\n")
+	_, text, ok := strings.Cut(document(t, "reference/configuration.md"), "\n## Fields\n")
 	if !ok {
 		t.Fatal("there is no section on the fields")
 	}
@@ -88,11 +88,15 @@ func inBytes(s string) string {
 	return strconv.Itoa(n<<map[string]int{"KiB": 10, "MiB": 20, "GiB": 30}[m[2]] - less)
 }
 
-// What the document tells to watch is there to be watched.
+// Every metric that the operations pages mention must exist.
 func TestAlertsNameMetrics(t *testing.T) {
-	metrics := document(t, "metrics.md")
+	metrics := document(t, "reference/metrics.md")
 	name := regexp.MustCompile(`felix_[a-z_]+`)
-	for _, m := range name.FindAllString(document(t, "operations.md"), -1) {
+	var text strings.Builder
+	for _, page := range []string{"operations/alerts.md", "operations/monitoring.md", "operations/sizing.md", "concepts/slow-subscribers.md"} {
+		text.WriteString(document(t, page))
+	}
+	for _, m := range name.FindAllString(text.String(), -1) {
 		if !strings.Contains(metrics, "`"+strings.TrimSuffix(m, "_bucket")+"`") {
 			t.Errorf("%s is no metric", m)
 		}

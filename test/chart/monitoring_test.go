@@ -29,7 +29,7 @@ var (
 func documented(t *testing.T) map[string]metric {
 	t.Helper()
 	metrics := map[string]metric{}
-	for _, document := range []string{"metrics.md", "kubernetes.md"} {
+	for _, document := range []string{"reference/metrics.md", "guides/kubernetes.md"} {
 		for line := range strings.Lines(read(t, filepath.Join(root, "docs", document))) {
 			cells := strings.Split(line, "|")
 			if !strings.HasPrefix(line, "| `felix_") || len(cells) < 6 {
@@ -37,7 +37,7 @@ func documented(t *testing.T) map[string]metric {
 			}
 			m := metric{kind: strings.TrimSpace(cells[2])}
 			labels := cells[4]
-			if document == "kubernetes.md" {
+			if document == "guides/kubernetes.md" {
 				labels = cells[3]
 			}
 			for _, label := range word.FindAllStringSubmatch(labels, -1) {

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestEveryAlertIsExplained: docs/operations.md has a heading for each alert of the chart, and for no other.
+// TestEveryAlertIsExplained: docs/operations/alerts.md has a heading for each alert of the chart, and for no other.
 func TestEveryAlertIsExplained(t *testing.T) {
 	names := func(pattern, file string) []string {
 		var all []string
@@ -19,8 +19,8 @@ func TestEveryAlertIsExplained(t *testing.T) {
 		return all
 	}
 	alerts := names(`(?m)^ +- alert: (\w+)$`, "/charts/felix/files/alerts.yaml")
-	headings := names(`(?m)^### (Felix\w+)$`, "/docs/operations.md")
+	headings := names(`(?m)^### (Felix\w+)$`, "/docs/operations/alerts.md")
 	if diff := cmp.Diff(alerts, headings); len(alerts) == 0 || diff != "" {
-		t.Errorf("alerts (-of the chart +docs/operations.md):\n%s", diff)
+		t.Errorf("alerts (-of the chart +docs/operations/alerts.md):\n%s", diff)
 	}
 }
