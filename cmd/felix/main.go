@@ -4,9 +4,10 @@ import (
 	"os"
 
 	"felix.dev/felix/cmd/felix/internal/cli"
+	"felix.dev/felix/internal/buildinfo"
 )
 
 // version is set by the linker.
-var version = "dev"
+var version = buildinfo.Unstamped
 
-func main() { os.Exit(cli.Main(version)) }
+func main() { os.Exit(cli.Main(buildinfo.Version(version))) }

@@ -20,7 +20,8 @@ var level = map[string]int{
 	"broker/udp":     0,
 	"broker/bufpool": 0,
 
-	"internal/freeport": 0,
+	"internal/buildinfo": 0,
+	"internal/freeport":  0,
 
 	"broker/wire/frameio":  1,
 	"broker/vfs/faultfs":   1,
@@ -83,7 +84,7 @@ var only = map[string][]string{
 	"broker/metrics":      {},
 	// The command line speaks to a broker through the assembly, the admin client and the Go client, like
 	// anyone. It reads logs and makes keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/buildinfo"},
 	"broker/placement": {"broker/catalog"},
 
 	"api/v1alpha1":            {},
@@ -98,7 +99,7 @@ var only = map[string][]string{
 	"controllers":             append([]string{"controllers/felixbroker", "controllers/felixstream"}, reconciler...),
 	"cmd/felix-operator":      {"controllers"},
 	// The plugin knows what things are called, and speaks to brokers like anyone.
-	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "controllers/desired"},
+	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "controllers/desired", "internal/buildinfo"},
 }
 
 // reconciler is what a controller is made of.
