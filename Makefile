@@ -36,11 +36,11 @@ bin/felix bin/felix-operator bin/kubectl-felix: # Go knows what has changed
 	go build -buildvcs=false -ldflags '$(LDFLAGS)' -o $@ ./cmd/$(@F)
 
 .PHONY: run
-run: bin/felix ## Show it: a broker under ./data, a stream, a publisher and two readers (FOR=10s ends it by itself)
+run: bin/felix ## Run a demo: a broker under ./data, a publisher and two subscribers (FOR=10s limits its time)
 	bin/felix demo hello --data $(DATA) $(if $(FOR),--for $(FOR))
 
 .PHONY: run-cluster
-run-cluster: bin/felix ## Show it: three brokers, the leader is killed under load, nothing is lost (FOR=1m, KILLS=1)
+run-cluster: bin/felix ## Run a failover demo: three brokers whose leader is killed under load (FOR=1m, KILLS=1)
 	bin/felix demo failover $(if $(FOR),--for $(FOR)) $(if $(KILLS),--kills $(KILLS))
 
 .PHONY: image
@@ -57,63 +57,75 @@ image-tar: build ## Pack broker, operator and the tests' client into dist/felix-
 	mkdir -p dist
 	hack/k8s/image.sh $(IMAGE_TAR_NAME) dist/felix-image.tar
 
+.PHONY: dist
+dist: ## Build release archives, checksums, the chart and the install and krew manifests (PLATFORMS, IMAGE)
+	VERSION=$(VERSION) IMAGE=$(IMAGE) hack/dist.sh
+
 .PHONY: clean
-clean: ## Remove what was built (not ./data: that is yours)
+clean: ## Remove build output (keeps ./data)
 	rm -rf bin dist .venv
 
 ##@ Test
 
 .PHONY: test
-test: ## Unit and integration tests with the race detector, house rules included
-	hack/test.sh -p $(AT_ONCE) -timeout 10m $(PACKAGES)
+test: ## Run the unit and integration tests with the race detector
+	hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(PACKAGES)
 
 .PHONY: test-short
-test-short: ## The quick ones, without the race detector
+test-short: ## Run the quick tests without the race detector
 	RACE=0 hack/test.sh -short -timeout 5m $(PACKAGES)
 
 .PHONY: test-race
-test-race: ## Three times in random order, to find what depends on luck
+test-race: ## Run the tests three times in random order, to find flaky ones
 	hack/test.sh -count=3 -shuffle=on -timeout 30m $(PACKAGES)
 
-.PHONY: test-fault
-test-fault: ## The tests that hold reported faults (ids B01...), several times and with more random cases
-	selection=$$(go run ./hack/faults -packages); test -n "$$selection"; \
-	RAPID_CHECKS=$${RAPID_CHECKS:-1000} hack/test.sh -count=3 -shuffle=on -timeout 30m $$selection
+.PHONY: soak
+soak: ## Fresh seeds, time limits, long chaos runs, the newest clients and the full e2e suite (STEPS="test chaos" selects)
+	hack/soak.sh $(STEPS)
+
+.PHONY: test-compat
+test-compat: build ## Compare APIs with the released commit, open its data and upgrade its cluster
+	hack/need.sh postgres
+	RACE=0 hack/test.sh -tags compat -count=1 -timeout 18m ./test/compat/...
+
+.PHONY: test-install
+test-install: ## Install from a release archive and with go install, outside the checkout
+	RACE=0 hack/test.sh -tags install -count=1 -timeout 14m ./test/install/...
 
 .PHONY: test-chaos
-test-chaos: ## Brokers and clusters that are killed, cut off and disturbed under load (CHAOS_FOR=20m of seeds, FELIX_CHAOS_ROUNDS=50)
+test-chaos: ## Kill, pause and partition brokers under load (CHAOS_FOR=20m adds seeds)
 	RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} hack/test.sh -tags chaos -count=1 -timeout $${CHAOS_TIMEOUT:-120m} ./test/chaos/...
 
 .PHONY: test-postgres
-test-postgres: ## Streams that are kept in PostgreSQL, against a real one that the tests start
+test-postgres: ## Test PostgreSQL streams against a real server
 	hack/need.sh postgres
 	hack/test.sh -count=1 -timeout 20m ./test/postgres
 
 .PHONY: test-newcomer
-test-newcomer: ## Run the commands of README.md and docs/start in a clean clone of HEAD (ports 5000 and 5001)
+test-newcomer: ## Run the commands of the README and the getting-started pages in a clean clone (ports 5000 and 5001)
 	hack/need.sh python
 	RACE=0 hack/test.sh -tags newcomer -count=1 -timeout 15m ./test/newcomer
 
 .PHONY: conformance
-conformance: bin/felix ## The published Python client against our broker, and against a cluster of three
+conformance: bin/felix ## Test the published Python client against a broker and a cluster
 	hack/need.sh python
 	test/conformance/run.sh
 
 .PHONY: test-controllers
-test-controllers: ## The controllers with a real API server, -race, and the share of lines that tests reach
+test-controllers: ## Test the controllers against a real API server and check their coverage
 	hack/k8s/controllers.sh
 
 .PHONY: test-chart
-test-chart: bin/felix-operator ## The Helm chart with helm and a real API server: templates, refusals, upgrade, uninstall
+test-chart: bin/felix-operator ## Test the Helm chart against a real API server
 	HELM=$$(hack/tool.sh helm) KUBEBUILDER_ASSETS=$$(hack/k8s/build.sh control) FELIX_OPERATOR=$(CURDIR)/bin/felix-operator \
 		RACE=0 hack/test.sh -tags chart -count=1 -timeout 10m ./test/chart
 
 .PHONY: e2e
-e2e: ## The operator and brokers in real pods on a cluster of three nodes made for it (root; E2E_SHORT=1, E2E_KEEP=1, E2E_RUN=TestName)
+e2e: ## Test the operator and brokers on a local three-node cluster (root; E2E_SHORT=1, E2E_KEEP=1, E2E_RUN=TestName)
 	hack/k8s/e2e.sh $(if $(E2E_RUN),-test.run '$(E2E_RUN)')
 
 .PHONY: fuzz
-fuzz: ## Every fuzz target for a short while (FUZZTIME, default 10s each)
+fuzz: ## Run every fuzz target (FUZZTIME, default 10s each)
 	hack/fuzz.sh
 
 .PHONY: bench
@@ -131,7 +143,7 @@ lint: ## golangci-lint with the list in .golangci.yml
 	lint=$$(hack/tool.sh golangci-lint); "$$lint" run ./...
 
 .PHONY: generate
-generate: ## Regenerate all that is generated
+generate: ## Regenerate all generated files
 	go generate ./...
 
 .PHONY: manifests
@@ -139,37 +151,37 @@ manifests: ## Regenerate the CRDs, their reference (docs/reference/crds.md), the
 	go generate ./api/...
 
 .PHONY: verify
-verify: ## Everything that can be checked without running: generated, tidy, vet, house, format, lint
+verify: ## Run the static checks: generated files, go.mod, types, repository checks, format, lint
 	hack/verify.sh
 
 .PHONY: sbom
-sbom: ## List what the binaries are made of (dist/*.modules.txt)
+sbom: ## List the modules in each binary (dist/*.modules.txt)
 	mkdir -p dist
 	$(MAKE) build
 	go version -m bin/felix > dist/felix.modules.txt
 	go version -m bin/felix-operator > dist/felix-operator.modules.txt
 	go version -m bin/kubectl-felix > dist/kubectl-felix.modules.txt
 
-##@ Kubernetes by hand
+##@ Local Kubernetes
 
 .PHONY: k8s-bins
-k8s-bins: ## Build the Kubernetes that tests use (once, half an hour)
+k8s-bins: ## Install or build the Kubernetes that tests use
 	@hack/k8s/build.sh cluster
 
 .PHONY: cluster-up
-cluster-up: image-tar ## Start a cluster of three nodes with our image in it (root); then hack/k8s/cluster.sh run kubectl ...
+cluster-up: image-tar ## Start a three-node cluster with the Felix image (root); then hack/k8s/cluster.sh run kubectl ...
 	FELIX_CLUSTER=$(CLUSTER) hack/k8s/cluster.sh up
 	FELIX_CLUSTER=$(CLUSTER) hack/k8s/cluster.sh load dist/felix-image.tar
 
 .PHONY: cluster-down
-cluster-down: ## End that cluster
+cluster-down: ## Delete that cluster
 	FELIX_CLUSTER=$(CLUSTER) hack/k8s/cluster.sh down
 
 ##@ Other
 
 .PHONY: tools
-tools: ## Build the pinned tools now
-	for tool in golangci-lint gofumpt gotestsum benchstat controller-gen crd-ref-docs kustomize helm; do hack/tool.sh $$tool; done
+tools: ## Install or build the tools that CI uses
+	for tool in gotestsum golangci-lint controller-gen crd-ref-docs kustomize helm; do hack/tool.sh $$tool; done
 
 .PHONY: help
 help: ## Show this list

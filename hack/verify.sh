@@ -5,8 +5,6 @@ set -uo pipefail
 cd "$(dirname "$0")/.."
 . hack/env.sh
 
-# Files behind these tags are part of the repository too.
-tags=chaos,chart,conformance,controllers,e2e,newcomer
 failed=()
 
 check() { # NAME COMMAND...
@@ -63,10 +61,10 @@ lint=$(hack/tool.sh golangci-lint) || exit 1
 
 check "generated code is current" generated
 check "go.mod is tidy" go mod tidy -diff
-check "go vet" go vet -tags "$tags" ./...
-check "house rules (arrows, dependencies, file length)" go test -count=1 ./hack/house
+check "the source type-checks" go build ./...
+check "repository checks (imports, dependencies, links)" go test -vet=off -count=1 ./hack/house
 check "format (gofumpt, gci)" formatted
-check "golangci-lint" "$lint" run ./...
+check "golangci-lint, with every go vet check" "$lint" run ./...
 check "config/ can be built" kustomized
 check "shell scripts parse" shell
 

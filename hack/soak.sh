@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# `make soak`: the checks that are too long or not repeatable enough for CI. Run it on an otherwise idle host, because it
+# enforces the tests' wall-clock limits.
+#
+#   hack/soak.sh                        every step
+#   hack/soak.sh test chaos             only these
+#   FELIX_SEED=123 hack/soak.sh test    repeat the cases of an earlier run
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. hack/steps.sh
+
+all=(test postgres clients felixctl chaos dist controllers e2e)
+[ $# -gt 0 ] || set -- "${all[@]}"
+for name; do
+	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
+done
+
+export FELIX_SEED=${FELIX_SEED:-$((RANDOM * 32768 + RANDOM + 1))} FELIX_TIME_LIMITS=1 FELIX_FROM_SOURCE=${FELIX_FROM_SOURCE-1}
+echo "FELIX_SEED=$FELIX_SEED"
+make bin/felix
+
+for name; do
+	case $name in
+	test) step test 40 env RAPID_CHECKS="${RAPID_CHECKS:-1000}" make test ;;
+	postgres) step postgres 25 make test-postgres ;;
+	clients) step clients 20 env FELIX_CLIENTS=latest make conformance ;;
+	felixctl) step felixctl 30 test/conformance/felixctl.sh ;;
+	chaos) step chaos 125 env CHAOS_FOR="${CHAOS_FOR:-20m}" make test-chaos ;;
+	dist) step dist 45 make dist ;;
+	controllers) step controllers 75 make test-controllers test-chart ;;
+	e2e) step e2e 120 make e2e ;;
+	esac
+done
+echo "FELIX_SEED=$FELIX_SEED"
+summary
