@@ -75,12 +75,12 @@ func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Pri
 		}
 		token, ok := bearer(r)
 		if !ok {
-			return unauthenticated("want a bearer token")
+			return unauthenticated("a bearer token is required")
 		}
 		p, err := s.cfg.Authorizer.Authorize(r.Context(), token)
 		if err != nil {
 			if refused, ok := errors.AsType[*auth.Error](err); ok {
-				return unauthenticated("token refused: " + string(refused.Reason))
+				return unauthenticated("token rejected: " + string(refused.Reason))
 			}
 			return err
 		}
@@ -163,7 +163,7 @@ func mayReadEach(ctx context.Context, p Principal, names []Name) ([]bool, error)
 func forbidden(actions string, n Name) *Error {
 	return &Error{
 		Status: http.StatusForbidden, Code: CodeForbidden, Retry: RetryFatal,
-		Message: "this needs " + actions + " on stream " + n.String(),
+		Message: "requires permission " + actions + " on stream " + n.String(),
 	}
 }
 
@@ -188,6 +188,6 @@ func requireOwning(ctx context.Context, p Principal) error {
 	}
 	return &Error{
 		Status: http.StatusForbidden, Code: CodeForbidden, Retry: RetryFatal,
-		Message: "only who may change the cluster says for which object a stream is (owner)",
+		Message: "setting a stream's owner requires permission to change the cluster",
 	}
 }

@@ -13,8 +13,7 @@ import (
 	"strings"
 )
 
-// Client speaks to a broker's admin port. Its fields must not be changed while it
-// is in use.
+// Client calls a broker's admin API. Its fields must not change while it is in use.
 type Client struct {
 	// BaseURL is scheme, host and port: "https://felix-0.felix:8443".
 	BaseURL string
@@ -30,8 +29,7 @@ type Client struct {
 // maxAnswer bounds what is read of an answer.
 const maxAnswer = 64 << 20
 
-// CreateStream makes a stream, or finds that it is there because of the same
-// request id or with the same settings. It can be retried.
+// CreateStream creates a stream. It is idempotent for the same request id or settings.
 func (c *Client) CreateStream(ctx context.Context, spec StreamSpec, requestID string) (st Stream, created bool, err error) {
 	status, err := c.do(ctx, http.MethodPost, "/v1/streams", nil, CreateRequest{RequestID: requestID, Spec: spec}, &st)
 	return st, status == http.StatusCreated, err
@@ -79,8 +77,7 @@ func (c *Client) DeleteStream(ctx context.Context, name Name) error {
 	return c.DeleteStreamIf(ctx, name, StreamCondition{})
 }
 
-// DeleteStreamIf removes a stream and its records if it is the one that is meant; the
-// error of another one has code CodeConflict.
+// DeleteStreamIf deletes a stream if it matches the condition. A mismatch has code CodeConflict.
 func (c *Client) DeleteStreamIf(ctx context.Context, name Name, only StreamCondition) error {
 	var body any
 	if only != (StreamCondition{}) {
@@ -98,7 +95,7 @@ type SubscriptionQuery struct {
 	Limit  int    // 0: as many as the broker gives
 }
 
-// Subscriptions returns readers, and how many there are in all.
+// Subscriptions lists the broker's subscriptions and their total count.
 func (c *Client) Subscriptions(ctx context.Context, query SubscriptionQuery) (SubscriptionList, error) {
 	q := url.Values{}
 	if query.Stream != (Name{}) {
@@ -115,7 +112,7 @@ func (c *Client) Subscriptions(ctx context.Context, query SubscriptionQuery) (Su
 	return list, err
 }
 
-// EndSubscription ends one reader; its connection lives on.
+// EndSubscription ends a subscription and leaves its connection open.
 func (c *Client) EndSubscription(ctx context.Context, id uint64) error {
 	_, err := c.do(ctx, http.MethodDelete, "/v1/subscriptions/"+strconv.FormatUint(id, 10), nil, nil, nil)
 	return err
@@ -189,7 +186,7 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	}
 	req, err := http.NewRequestWithContext(ctx, method, address, body)
 	if err != nil {
-		return nil, fmt.Errorf("admin: make request: %w", err)
+		return nil, fmt.Errorf("admin: create request: %w", err)
 	}
 	if in != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -216,7 +213,7 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 
 func readAnswer(resp *http.Response, out any) error {
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out); err != nil {
-		return fmt.Errorf("admin: read answer: %w", err)
+		return fmt.Errorf("admin: read response: %w", err)
 	}
 	return nil
 }
@@ -236,7 +233,7 @@ func answerError(resp *http.Response) error {
 	text := strings.TrimSpace(string(data[:min(len(data), 200)]))
 	e = &Error{
 		Status: resp.StatusCode, Code: CodeInternal, Retry: RetryOutcomeUnknown,
-		Message: strings.TrimSpace(fmt.Sprintf("answer %s is not from a broker: %q", resp.Status, text)),
+		Message: strings.TrimSpace(fmt.Sprintf("response %s is not from a broker: %q", resp.Status, text)),
 	}
 	return errors.Join(e, err)
 }

@@ -23,7 +23,7 @@ func TestAnswersThatAreNotFromABroker(t *testing.T) {
 		{"json without a code", 500, `{"error":"x"}`, CodeInternal, "error"},
 		{"without a retry class", 429, `{"code":"overloaded","message":"m"}`, CodeOverloaded, "m"},
 		{"code of a later release", 400, `{"code":"brand_new","message":"m","retry":"fatal"}`, "brand_new", "m"},
-		{"success without json", 200, "hello", "", "read answer"},
+		{"success without json", 200, "hello", "", "read response"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

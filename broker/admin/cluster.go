@@ -9,169 +9,220 @@ import (
 // which is reported as internal.
 type Cluster interface {
 	ClusterStatus(ctx context.Context) (ClusterStatus, error)
-	// SetDraining has a broker give away everything that it holds, or take part
-	// again. It returns once that is decided.
+	// SetDraining starts or cancels a drain. It returns when the change is committed.
 	SetDraining(ctx context.Context, node string, draining bool) error
-	// RemoveBroker takes a broker that holds nothing out of the cluster, for good.
-	// Force gives up the shards that only it has.
+	// RemoveBroker permanently removes a drained broker. Force abandons its unreplicated shards.
 	RemoveBroker(ctx context.Context, node string, force bool) error
-	// MoveReplica has a replica of a group go from one broker to another.
+	// MoveReplica moves a group's replica between brokers.
 	MoveReplica(ctx context.Context, group uint32, from, to string) error
-	// TransferLeader has another broker lead a group; empty: the one that should.
+	// TransferLeader transfers a group's leadership, to the preferred leader if to is empty.
 	TransferLeader(ctx context.Context, group uint32, to string) error
-	// BalanceLeaders has leaders go where they belong, now.
+	// BalanceLeaders rebalances leaders immediately.
 	BalanceLeaders(ctx context.Context) error
-	// SetCluster changes how many brokers hold each group, or vote about the catalog.
-	// It returns once that is decided.
+	// SetCluster sets the replication factor or increases the voter count.
+	// It returns when the change is committed; ClusterStatus reports progress.
 	SetCluster(ctx context.Context, change ClusterChange) error
 }
 
-// ClusterChange is what may be changed of a cluster's settings; 0 leaves one as it is.
+// ClusterChange is an update to cluster settings. Zero leaves a setting unchanged.
 type ClusterChange struct {
-	// Replicas are the brokers that are to hold each group: 1, 3, 5 or 7. With fewer
-	// brokers it is as many as there are, and an odd number beyond two.
+	// Replication factor (1, 3, 5 or 7). With fewer brokers, their count is used, rounded down to odd above two.
 	Replicas int `json:"replicas,omitempty"`
-	// Voters are the brokers that are to vote about the catalog: 1, 3 or 5.
+	// Metadata group voters (1, 3 or 5). Cannot decrease.
 	Voters int `json:"voters,omitempty"`
 }
 
-// ClusterStatus is the cluster as one broker sees it. It is the answer of
-// GET /v1/cluster.
+// ClusterStatus is one broker's view of the cluster.
 type ClusterStatus struct {
-	Cluster  string          `json:"cluster"`
-	Asked    string          `json:"asked"`             // the broker that says so
-	Leader   string          `json:"leader,omitempty"`  // of the metadata group; empty: nobody, or it is not known
-	Problem  string          `json:"problem,omitempty"` // why nothing can be changed; empty: it can
-	Index    uint64          `json:"index"`             // of the catalog here
-	Replicas int             `json:"replicas"`          // that groups are to have
-	Voters   int             `json:"voters"`            // that the metadata group is to have
-	Brokers  []ClusterBroker `json:"brokers"`
-	Groups   []ClusterGroup  `json:"groups"`
-	Moves    []ClusterMove   `json:"moves,omitempty"` // shards on their way to another owner
+	// Cluster id.
+	Cluster string `json:"cluster"`
+	// Node id of the responding broker.
+	Asked string `json:"asked"`
+	// Leader of the metadata group, if known.
+	Leader string `json:"leader,omitempty"`
+	// Why the cluster cannot accept changes.
+	Problem string `json:"problem,omitempty"`
+	// Last catalog index applied on the responding broker.
+	Index uint64 `json:"index"`
+	// Configured replication factor.
+	Replicas int `json:"replicas"`
+	// Configured number of metadata group voters.
+	Voters int `json:"voters"`
+	// Cluster members.
+	Brokers []ClusterBroker `json:"brokers"`
+	// Raft groups.
+	Groups []ClusterGroup `json:"groups"`
+	// Shard migrations in progress.
+	Moves []ClusterMove `json:"moves,omitempty"`
 }
 
-// ClusterBroker is one broker.
+// ClusterBroker is the state of one cluster member.
 type ClusterBroker struct {
-	Node     string    `json:"node"`
-	Instance string    `json:"instance"` // another one when its data directory is
-	Peer     string    `json:"peer"`
-	Client   string    `json:"client,omitempty"`
-	Admin    string    `json:"admin,omitempty"`
-	Zone     string    `json:"zone,omitempty"`
-	Version  string    `json:"version,omitempty"`
-	Joined   time.Time `json:"joined"`
-	Draining bool      `json:"draining,omitempty"`
-	Up       bool      `json:"up"`
-	Trouble  string    `json:"trouble,omitempty"` // why it does not answer
-	Heard    time.Time `json:"heard,omitzero"`    // when it answered last
-	// What it holds: replicas of groups, groups that it leads, shards that only it
-	// has, and a vote in the metadata group.
-	Replicas int  `json:"replicas"`
-	Leads    int  `json:"leads"`
-	Shards   int  `json:"shards"`
-	Voter    bool `json:"voter,omitempty"`
-	// InSync says that all that it holds is up to date, CanStop that no group loses
-	// its majority if it stops now; Because says why not. Who restarts brokers one
-	// after the other waits for both.
-	InSync  bool     `json:"in_sync"`
-	CanStop bool     `json:"can_stop"`
+	// Node id.
+	Node string `json:"node"`
+	// Id of the broker's data directory.
+	Instance string `json:"instance"`
+	// Address for other brokers.
+	Peer string `json:"peer"`
+	// Address for clients.
+	Client string `json:"client,omitempty"`
+	// Address of the admin API.
+	Admin string `json:"admin,omitempty"`
+	// Failure domain.
+	Zone string `json:"zone,omitempty"`
+	// Broker version.
+	Version string `json:"version,omitempty"`
+	// Time at which the broker joined.
+	Joined time.Time `json:"joined"`
+	// Whether the broker is marked for draining.
+	Draining bool `json:"draining,omitempty"`
+	// Whether the broker is reachable.
+	Up bool `json:"up"`
+	// Why the broker is unreachable.
+	Trouble string `json:"trouble,omitempty"`
+	// Time of the last response.
+	Heard time.Time `json:"heard,omitzero"`
+	// Number of group replicas on the broker.
+	Replicas int `json:"replicas"`
+	// Number of groups that the broker leads.
+	Leads int `json:"leads"`
+	// Number of unreplicated shards that the broker owns.
+	Shards int `json:"shards"`
+	// Whether the broker votes in the metadata group.
+	Voter bool `json:"voter,omitempty"`
+	// Whether all of the broker's replicas are caught up.
+	InSync bool `json:"in_sync"`
+	// Whether every group keeps its majority if the broker stops now.
+	CanStop bool `json:"can_stop"`
+	// Reasons why the broker is not in sync or cannot stop.
 	Because []string `json:"because,omitempty"`
-	// Facts are what the broker last said of the machine that it is on. Nil: nothing was
-	// heard of it, or it runs a release that does not say.
+	// Last status report, if the broker has sent one.
 	Facts *BrokerFacts `json:"facts,omitempty"`
 }
 
-// BrokerFacts are what a broker says of itself and of the machine that it is on.
+// BrokerFacts is a broker's report on its process and host.
 type BrokerFacts struct {
-	Started time.Time `json:"started,omitzero"` // this process
-	// Ready is what its /readyz answers.
-	Ready   bool       `json:"ready"`
-	Clients int        `json:"clients"` // connections of clients
-	UDP     UDPBuffers `json:"udp,omitzero"`
-	Disk    Disk       `json:"disk,omitzero"` // zero: it keeps nothing on disk
-	// Certificates are those that it serves with, by name: "server",
-	// "peer", and "admin" for the CA certificates of who may do everything.
+	// Process start time.
+	Started time.Time `json:"started,omitzero"`
+	// Result of the readiness probe.
+	Ready bool `json:"ready"`
+	// Number of client connections.
+	Clients int `json:"clients"`
+	// Socket buffer sizes.
+	UDP UDPBuffers `json:"udp,omitzero"`
+	// Disk usage. Unset without a data directory.
+	Disk Disk `json:"disk,omitzero"`
+	// Certificates in use.
 	Certificates []Certificate `json:"certificates,omitempty"`
-	// Load is how much it has to do; nil: an earlier release, which does not say.
+	// Load counters. Older releases omit them.
 	Load *Load `json:"load,omitempty"`
 }
 
-// Load is how much a broker has to do. Counters count from Started on.
+// Load is a sample of a broker's load. Counters reset when the process starts.
 type Load struct {
-	At           time.Time `json:"at"`            // by the broker's clock
-	IngressBytes uint64    `json:"ingress_bytes"` // counter: payload of publishes that were ok
-	EgressBytes  uint64    `json:"egress_bytes"`  // counter: events that QUIC has taken
-	CPUSeconds   float64   `json:"cpu_seconds"`   // counter; 0: not known on this system
-	// QueueFill is how full the queues of its readers are on average, from 0 to 1, up to
-	// 5 s ago.
+	// Sample time, by the broker's clock.
+	At time.Time `json:"at"`
+	// Total payload bytes of successful publishes.
+	IngressBytes uint64 `json:"ingress_bytes"`
+	// Total event bytes written to QUIC.
+	EgressBytes uint64 `json:"egress_bytes"`
+	// Total CPU time, or 0 if the platform does not report it.
+	CPUSeconds float64 `json:"cpu_seconds"`
+	// Mean subscription lag as a fraction of the limit, from 0 to 1. Up to 5 s old.
 	QueueFill float64 `json:"queue_fill"`
 }
 
-// UDPBuffers are the sizes of the buffers that the kernel gives the socket of clients.
-// Zero sizes are not known.
+// UDPBuffers is the buffer configuration of the client socket. Zero means unknown.
 type UDPBuffers struct {
-	Wanted  int `json:"wanted,omitempty"` // of each
+	// Requested bytes for each buffer.
+	Wanted int `json:"wanted,omitempty"`
+	// Receive buffer bytes granted by the kernel.
 	Receive int `json:"receive,omitempty"`
-	Send    int `json:"send,omitempty"`
+	// Send buffer bytes granted by the kernel.
+	Send int `json:"send,omitempty"`
 }
 
-// Sufficient says that both are as large as was wanted, or that it is not known.
+// Sufficient reports whether each buffer has at least the requested size or an unknown size.
 func (u UDPBuffers) Sufficient() bool {
 	return (u.Receive == 0 || u.Receive >= u.Wanted) && (u.Send == 0 || u.Send >= u.Wanted)
 }
 
 // Disk is the file system of a broker's data directory.
 type Disk struct {
-	Total int64 `json:"total,omitempty"` // bytes
-	Free  int64 `json:"free,omitempty"`  // bytes that the broker can still take
-	// Full says that writing failed for want of room, and has not succeeded since.
-	// Problem is why writing fails, for this or any other reason.
-	Full    bool   `json:"full,omitempty"`
+	// Capacity in bytes.
+	Total int64 `json:"total,omitempty"`
+	// Bytes available to the broker.
+	Free int64 `json:"free,omitempty"`
+	// Whether a write failed for lack of space and none has succeeded since.
+	Full bool `json:"full,omitempty"`
+	// Why writes are failing.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Certificate is one that a broker uses, or the bundle of those that it trusts.
+// Certificate is a certificate or CA bundle that a broker uses.
 type Certificate struct {
-	Name     string    `json:"name"`
-	Serial   string    `json:"serial,omitempty"` // hexadecimal
+	// Purpose. "admin" is the CA bundle for admin clients.
+	// One of server, peer, admin.
+	Name string `json:"name"`
+	// Serial number in hexadecimal.
+	Serial string `json:"serial,omitempty"`
+	// Expiry time.
 	NotAfter time.Time `json:"not_after,omitzero"`
-	// Trusts are the serial numbers of the CA certificates that the broker trusts beside
-	// it, sorted: who changes the CA waits until all brokers trust the next one.
-	Trusts  []string `json:"trusts,omitempty"`
-	Problem string   `json:"problem,omitempty"` // the files cannot be used; the last good ones are
+	// Sorted serial numbers of the trusted CAs, for tracking a CA rotation.
+	Trusts []string `json:"trusts,omitempty"`
+	// Why the files could not be reloaded. The last valid version stays in use.
+	Problem string `json:"problem,omitempty"`
 }
 
-// Holds says that the broker holds something that keeps it from being removed.
+// Holds reports whether the broker has replicas, leaders, shards or a vote that prevent its removal.
 func (b *ClusterBroker) Holds() bool { return b.Replicas+b.Leads+b.Shards > 0 || b.Voter }
 
-// ClusterGroup is one quorum group.
+// ClusterGroup is the state of one Raft group.
 type ClusterGroup struct {
-	Group   uint32          `json:"group"`            // 0 is the metadata group
-	Target  []string        `json:"target"`           // brokers that are to hold it, the one that should lead first
-	Leader  string          `json:"leader,omitempty"` // empty: nobody, or it is not known
-	Term    uint64          `json:"term"`
+	// Group number. Group 0 is the metadata group.
+	Group uint32 `json:"group"`
+	// Assigned brokers, with the preferred leader first.
+	Target []string `json:"target"`
+	// Current leader, if known.
+	Leader string `json:"leader,omitempty"`
+	// Raft term.
+	Term uint64 `json:"term"`
+	// Current members.
 	Members []ClusterMember `json:"members"`
-	Next    string          `json:"next,omitempty"` // what is being done about the members, or waited for
+	// Membership change that is pending or in progress.
+	Next string `json:"next,omitempty"`
 }
 
-// ClusterMember is one member of a group.
+// ClusterMember is one replica of a Raft group.
 type ClusterMember struct {
-	Node     string `json:"node"`
+	// Node id.
+	Node string `json:"node"`
+	// Id of the broker's data directory.
 	Instance string `json:"instance"`
-	Voter    bool   `json:"voter,omitempty"` // false: it learns
-	Up       bool   `json:"up"`
-	CaughtUp bool   `json:"caught_up"`
-	Lag      uint64 `json:"lag"` // entries
-	Applied  uint64 `json:"applied"`
-	State    string `json:"state,omitempty"` // what it is busy with, or why it is stuck
+	// Whether the replica is a voter. Otherwise it is a learner.
+	Voter bool `json:"voter,omitempty"`
+	// Whether the broker is reachable.
+	Up bool `json:"up"`
+	// Whether the replica has caught up with the leader.
+	CaughtUp bool `json:"caught_up"`
+	// Entries behind the leader.
+	Lag uint64 `json:"lag"`
+	// Last applied index.
+	Applied uint64 `json:"applied"`
+	// Current activity, or why the replica is stalled.
+	State string `json:"state,omitempty"`
 }
 
-// ClusterMove is a shard with one owner that is on its way to another.
+// ClusterMove is the migration of an unreplicated shard.
 type ClusterMove struct {
 	Name
 
-	Shard   uint32 `json:"shard"`
-	From    string `json:"from"`
-	To      string `json:"to"`
-	Problem string `json:"problem,omitempty"` // of the last attempt
+	// Shard index.
+	Shard uint32 `json:"shard"`
+	// Current owner.
+	From string `json:"from"`
+	// Destination broker.
+	To string `json:"to"`
+	// Error of the last attempt.
+	Problem string `json:"problem,omitempty"`
 }

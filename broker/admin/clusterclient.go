@@ -7,27 +7,25 @@ import (
 	"strconv"
 )
 
-// ClusterStatus shows the broker's cluster; the error of a broker that is alone
-// has code CodeNotFound.
+// ClusterStatus returns the broker's view of the cluster. A standalone broker returns CodeNotFound.
 func (c *Client) ClusterStatus(ctx context.Context) (ClusterStatus, error) {
 	var st ClusterStatus
 	_, err := c.do(ctx, http.MethodGet, "/v1/cluster", nil, nil, &st)
 	return st, err
 }
 
-// DrainBroker has a broker give away everything that it holds. ClusterStatus shows
-// how far it has come.
+// DrainBroker starts moving all leaders, replicas and shards off a broker.
+// ClusterStatus reports progress.
 func (c *Client) DrainBroker(ctx context.Context, node, requestID string) error {
 	return c.changeCluster(ctx, brokerPath(node)+"/drain", ClusterRequest{RequestID: requestID})
 }
 
-// UndrainBroker has a broker take part again.
+// UndrainBroker makes a broker eligible for placement again.
 func (c *Client) UndrainBroker(ctx context.Context, node, requestID string) error {
 	return c.changeCluster(ctx, brokerPath(node)+"/undrain", ClusterRequest{RequestID: requestID})
 }
 
-// RemoveBroker takes a broker that holds nothing out of the cluster, for good.
-// Force gives up the shards that only it has.
+// RemoveBroker permanently removes a drained broker. Force abandons its unreplicated shards.
 func (c *Client) RemoveBroker(ctx context.Context, node string, force bool, requestID string) error {
 	q := url.Values{}
 	if force {
@@ -37,23 +35,23 @@ func (c *Client) RemoveBroker(ctx context.Context, node string, force bool, requ
 	return err
 }
 
-// MoveReplica has a replica of a group go from one broker to another.
+// MoveReplica moves a group's replica between brokers.
 func (c *Client) MoveReplica(ctx context.Context, group uint32, from, to, requestID string) error {
 	return c.changeCluster(ctx, groupPath(group)+"/move", ClusterRequest{RequestID: requestID, From: from, To: to})
 }
 
-// TransferLeader has another broker lead a group; empty: the one that should.
+// TransferLeader transfers a group's leadership, to the preferred leader if to is empty.
 func (c *Client) TransferLeader(ctx context.Context, group uint32, to, requestID string) error {
 	return c.changeCluster(ctx, groupPath(group)+"/transfer", ClusterRequest{RequestID: requestID, To: to})
 }
 
-// BalanceLeaders has leaders go where they belong, now.
+// BalanceLeaders rebalances leaders immediately.
 func (c *Client) BalanceLeaders(ctx context.Context, requestID string) error {
 	return c.changeCluster(ctx, "/v1/cluster/balance", ClusterRequest{RequestID: requestID})
 }
 
-// SetCluster changes settings of the cluster: the replicas of groups may grow and
-// shrink, the voters only grow. ClusterStatus shows how far it has come.
+// SetCluster sets the replication factor or increases the voter count.
+// It returns when the change is committed; ClusterStatus reports progress.
 func (c *Client) SetCluster(ctx context.Context, change ClusterChange, requestID string) error {
 	req := SetClusterRequest{RequestID: requestID, ClusterChange: change}
 	_, err := c.do(ctx, http.MethodPatch, "/v1/cluster", nil, req, nil)

@@ -8,19 +8,20 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// ClusterRequest is the body of what changes something about the cluster. A body
-// may be left out where all of it is optional.
+// ClusterRequest is the body of a cluster operation.
 type ClusterRequest struct {
-	// RequestID is for the logs: all of these requests can be sent again, and what
-	// is done already is a success.
+	// Identifier for the log, up to 128 bytes.
 	RequestID string `json:"request_id,omitempty"`
-	From      string `json:"from,omitempty"` // node that a replica leaves
-	To        string `json:"to,omitempty"`   // node that takes a replica or a leadership
+	// Node id of the source broker. Required for a move.
+	From string `json:"from,omitempty"`
+	// Node id of the destination broker. Required for a move.
+	To string `json:"to,omitempty"`
 }
 
-// SetClusterRequest is the body of PATCH /v1/cluster.
+// SetClusterRequest is a request to change cluster settings.
 type SetClusterRequest struct {
-	RequestID string `json:"request_id,omitempty"` // for the logs
+	// Identifier for the log, up to 128 bytes.
+	RequestID string `json:"request_id,omitempty"`
 	ClusterChange
 }
 
@@ -43,7 +44,7 @@ func (t tokenPrincipal) AllowsCluster(ctx context.Context, change bool) (bool, e
 	return t.everywhere && (t.p.Allows(auth.TenantManage, clusterResource) || !change && t.p.Allows(auth.StreamManage, clusterResource)), nil
 }
 
-func (s *Server) clusterRoutes(mux *http.ServeMux) {
+func (s *Server) clusterRoutes(mux router) {
 	post := func(do func(r *http.Request, req *ClusterRequest) error) http.Handler {
 		return s.methods(map[string]handler{http.MethodPost: s.authenticated(s.changeCluster(do))})
 	}
@@ -73,7 +74,7 @@ func (s *Server) clusterRoutes(mux *http.ServeMux) {
 			return err
 		}
 		if req.From == "" || req.To == "" {
-			return invalid("want from and to, both of them brokers")
+			return invalid("moving a replica requires the node ids from and to")
 		}
 		return c.MoveReplica(r.Context(), group, req.From, req.To)
 	}))
@@ -112,10 +113,10 @@ func (s *Server) setCluster(w http.ResponseWriter, r *http.Request, p Principal)
 	case len(req.RequestID) > maxRequestID:
 		return invalid("request_id is longer than %d bytes", maxRequestID)
 	case req.ClusterChange == (ClusterChange{}):
-		return invalid("want replicas, voters, or both")
+		return invalid("at least one of replicas and voters is required")
 	}
 	err := s.cfg.Cluster.SetCluster(r.Context(), req.ClusterChange)
-	s.cfg.Log.Info("change of the cluster", "path", r.URL.Path, "method", r.Method, "replicas", req.Replicas, "voters", req.Voters,
+	s.cfg.Log.Info("cluster change requested", "path", r.URL.Path, "method", r.Method, "replicas", req.Replicas, "voters", req.Voters,
 		"request", req.RequestID, "by", p.ID(), "error", err)
 	if err != nil {
 		return err
@@ -140,7 +141,7 @@ func (s *Server) changeCluster(do func(*http.Request, *ClusterRequest) error) fu
 			return invalid("request_id is longer than %d bytes", maxRequestID)
 		}
 		err := do(r, &req)
-		s.cfg.Log.Info("change of the cluster", "path", r.URL.Path, "method", r.Method, "from", req.From, "to", req.To,
+		s.cfg.Log.Info("cluster change requested", "path", r.URL.Path, "method", r.Method, "from", req.From, "to", req.To,
 			"request", req.RequestID, "by", p.ID(), "error", err)
 		if err != nil {
 			return err
@@ -167,7 +168,7 @@ func (s *Server) requireCluster(ctx context.Context, p Principal, change bool) e
 		}
 		return &Error{
 			Status: http.StatusForbidden, Code: CodeForbidden, Retry: RetryFatal,
-			Message: "this needs " + need + " on " + clusterResource + ", of the system's tenant (auth.system_tenant), " +
+			Message: "requires permission " + need + " on " + clusterResource + " in a token of the system tenant (auth.system_tenant), " +
 				"or in Kubernetes the verb " + verb + " on the FelixBroker",
 		}
 	}

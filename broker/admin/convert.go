@@ -47,8 +47,7 @@ func (c StreamCondition) CatalogCondition() catalog.Condition {
 	return out
 }
 
-// SpecOf is a catalog's settings as they travel. The owner is no setting there: it is the
-// entry's.
+// SpecOf converts catalog settings to their API form. It leaves Owner unset.
 func SpecOf(s catalog.StreamSpec) StreamSpec {
 	return StreamSpec{
 		Name: nameOf(s.Name), Shards: s.Shards, Durability: string(s.Durability), Routing: s.Routing.String(),
@@ -60,8 +59,7 @@ func SpecOf(s catalog.StreamSpec) StreamSpec {
 	}
 }
 
-// SetPlace notes who has the shard, as a cluster's catalog has it. Who leads a group
-// is not the catalog's to know.
+// SetPlace copies the shard's assignment from the catalog, which does not determine Leader.
 func (s *Shard) SetPlace(p catalog.ShardPlace) {
 	s.Group, s.Owner, s.Moving = p.Group, p.Owner, p.Moving
 }

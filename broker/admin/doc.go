@@ -1,35 +1,24 @@
-// Package admin is the broker's HTTP side: liveness, readiness, metrics, and the
-// calls that create, change and remove streams, show who is slow, and look after
-// the cluster. Client is
-// the typed client of it; the command line and the operator use it, so that
-// nobody needs to reach into a broker.
+// Package admin implements the broker's HTTP admin API and its [Client]. The API serves
+// probes and metrics, and manages streams, subscriptions and cluster membership.
+// See docs/reference/admin-api.md for the endpoints and their permissions.
 //
-// It holds no state of its own and does none of the work: Streams and
-// Subscriptions are interfaces that the broker's assembly implements. It is not
-// the data path; records never pass through it.
+// The [Server] stores no broker state and carries no records. It delegates to the
+// [Streams], [Subscriptions] and [Cluster] interfaces, which package broker implements.
 //
-// /healthz, /readyz and /metrics are open; a server may serve nothing else. Everything
-// under /v1 needs the client certificate of the operator, which may do everything, or a
-// bearer token: reading a stream needs stream.subscribe or stream.manage on it,
-// changing it and looking at its subscriptions needs stream.manage. Lists hold
-// what the caller may see. The cluster is the business of the system's tenant:
-// looking at it needs stream.manage or tenant.manage on "cluster", changing it
-// tenant.manage.
+// /healthz, /readyz and /metrics are unauthenticated. Every path under /v1 requires a
+// bearer token or the operator's client certificate.
 //
 // # Invariants
 //
-//   - Whether the caller may do something is decided before it is looked at
-//     whether the thing exists, so that an answer does not tell.
-//   - Every error is an Error in JSON, with a code, whether a retry helps, and no
-//     inside of the broker that the caller has no use for.
-//   - Creating a stream can be retried with the same request id, and deleting or
-//     ending what is gone answers not_found, which a retry may read as success.
-//   - Bodies, headers, connections and times are bounded before anything is
-//     authenticated.
+//   - A response does not reveal whether an object exists unless the caller may access it.
+//   - API errors are an [Error] in JSON, with a code and retry class. The text of an
+//     unexpected error is logged and not returned.
+//   - Stream creation is idempotent for the same request id. A repeated deletion returns
+//     not_found, which a retry can treat as success.
+//   - Size, connection and time limits apply before authentication.
 //
-// # Goroutines
+// # Concurrency
 //
-// Serve runs until its context ends and waits for the requests under way.
-// Handlers run on net/http's goroutines; the interfaces are called concurrently.
-// A Client may be used from any goroutine.
+// [Server.Serve] runs until its context is canceled and then waits for requests in flight.
+// Handlers call the interfaces concurrently. A Client is safe for concurrent use.
 package admin

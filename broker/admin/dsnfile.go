@@ -8,18 +8,17 @@ import (
 // maxFileName is how long a file's name may be, and the key of a Kubernetes Secret.
 const maxFileName = 253
 
-// FlatDSNFile is the file that a stream of a tenant means by the name of its DSN file,
-// in a folder that tenants share: tenant, a dot, name. Dots in the tenant are doubled,
-// and the name begins with none, so that no two tenants can name the same file.
+// FlatDSNFile returns the name of a tenant's DSN file in a shared directory: TENANT.NAME.
+// Dots in the tenant are doubled and NAME cannot start with a dot, so tenants never collide.
 func FlatDSNFile(tenant, name string) (string, error) {
 	file := strings.ReplaceAll(tenant, ".", "..") + "." + name
 	switch {
 	case tenant == "" || name == "":
-		return "", fmt.Errorf("DSN file %q of tenant %q: both are needed", name, tenant)
+		return "", fmt.Errorf("DSN file %q of tenant %q: file name and tenant are required", name, tenant)
 	case strings.HasPrefix(name, ".") || strings.ContainsAny(name+tenant, "/\x00"):
-		return "", fmt.Errorf("DSN file %q: want the name of a file of the tenant, without a dot at its beginning and without a folder", name)
+		return "", fmt.Errorf("DSN file %q: the name must not start with a dot or contain a directory", name)
 	case len(file) > maxFileName:
-		return "", fmt.Errorf("DSN file %q of tenant %q: together they have %d bytes, and a file's name may have %d", name, tenant, len(file), maxFileName)
+		return "", fmt.Errorf("DSN file %q of tenant %q: the combined file name is %d bytes, above the limit of %d", name, tenant, len(file), maxFileName)
 	}
 	return file, nil
 }

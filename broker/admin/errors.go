@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Code says what kind of error it is. Most are those of the wire protocol.
+// Code identifies the kind of error. Most codes are shared with the wire protocol.
 type Code string
 
 // Codes.
@@ -22,18 +22,18 @@ const (
 	CodeNotFound         Code = "not_found"
 	CodeInvalidRequest   Code = "invalid_request"
 	CodeAlreadyExists    Code = "already_exists" // with other settings
-	CodeConflict         Code = "conflict"       // not the stream that was meant: another owner's, or another incarnation
+	CodeConflict         Code = "conflict"       // the owner or incarnation does not match
 	CodeLimitExceeded    Code = "limit_exceeded"
 	CodeOverloaded       Code = "overloaded"
 	CodeDraining         Code = "draining"
 	CodeShardUnavailable Code = "shard_unavailable"
 	CodeStorage          Code = "storage"
-	CodeNoLeader         Code = "no_leader" // the cluster cannot agree on anything now
-	CodeRefused          Code = "refused"   // not safe as things are; the message says what has to change
+	CodeNoLeader         Code = "no_leader" // the cluster cannot commit changes
+	CodeRefused          Code = "refused"   // unsafe in the current state
 	CodeInternal         Code = "internal"
 )
 
-// Retry says what may be done about an error, in the words of the wire protocol.
+// Retry is an error's retry class, as in the wire protocol.
 type Retry string
 
 // Retry classes.
@@ -44,20 +44,26 @@ const (
 	RetryFatal          Retry = "fatal"           // will fail again
 )
 
-// Detail is what else is known about an error.
+// Detail is additional information about an error.
 type Detail struct {
-	Reason       string `json:"reason,omitempty"`
+	// Machine-readable cause.
+	Reason string `json:"reason,omitempty"`
+	// Suggested delay before retrying, in milliseconds.
 	RetryAfterMS uint64 `json:"retry_after_ms,omitempty"`
 }
 
-// Error is an answer that is not a success, in the form in which it travels. The
-// broker may return one from its interfaces, and the client returns them.
+// Error is the body of an error response.
 type Error struct {
-	Status  int     `json:"-"` // of HTTP; 0: the usual one of the code
-	Code    Code    `json:"code"`
-	Message string  `json:"message"`
-	Retry   Retry   `json:"retry"`
-	Detail  *Detail `json:"detail,omitempty"`
+	// HTTP status. Zero selects the default for the code.
+	Status int `json:"-"`
+	// Machine-readable error code.
+	Code Code `json:"code"`
+	// Explanation, whose wording may change between releases.
+	Message string `json:"message"`
+	// Retry class.
+	Retry Retry `json:"retry"`
+	// Reason and retry delay, if any.
+	Detail *Detail `json:"detail,omitempty"`
 }
 
 // Error is the code and the message.
@@ -116,7 +122,7 @@ func toError(err error) *Error {
 	if e := auth.AsUndecided(err); e != nil {
 		return &Error{
 			Status: http.StatusServiceUnavailable, Code: CodeInternal, Retry: RetryAfter,
-			Message: "the " + e.What + " could not be checked; nothing was done",
+			Message: "the " + e.What + " could not be checked; the request was not applied",
 			Detail:  &Detail{Reason: "undecided", RetryAfterMS: uint64(e.RetryAfter.Milliseconds())},
 		}
 	}
@@ -152,7 +158,7 @@ func toError(err error) *Error {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &Error{
 			Status: http.StatusServiceUnavailable, Code: CodeInternal, Retry: RetryOutcomeUnknown,
-			Message: "the request took too long or was given up",
+			Message: "the request timed out or was canceled",
 		}
 	}
 	return &Error{Code: CodeInternal, Retry: RetryOutcomeUnknown, Message: "internal error, see the broker's log"}

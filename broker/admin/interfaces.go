@@ -18,12 +18,11 @@ type StreamReader interface {
 // StreamWriter creates, changes and removes streams. An error may be an *Error,
 // one of package catalog, or anything else, which is reported as internal.
 type StreamWriter interface {
-	// CreateStream makes a stream, or finds that the same request or the same
-	// settings have made it already.
+	// CreateStream creates a stream. It is idempotent for the same request id or settings.
 	CreateStream(ctx context.Context, spec StreamSpec, requestID string) (s Stream, created bool, err error)
 	UpdateStream(ctx context.Context, name Name, change StreamChange) (Stream, error)
 	DeleteStream(ctx context.Context, name Name) error
-	// DeleteStreamIf removes a stream if it is the one that is meant.
+	// DeleteStreamIf deletes a stream if it matches the condition. A mismatch has code CodeConflict.
 	DeleteStreamIf(ctx context.Context, name Name, only StreamCondition) error
 }
 
@@ -41,11 +40,11 @@ type Subscriptions interface {
 	// Subscription returns one reader; the error of one that is not there has
 	// code CodeNotFound.
 	Subscription(ctx context.Context, id uint64) (Subscription, error)
-	// EndSubscription ends one reader and nothing else of its connection.
+	// EndSubscription ends a subscription and leaves its connection open.
 	EndSubscription(ctx context.Context, id uint64) error
 }
 
-// Principal is who calls.
+// Principal is an authenticated caller.
 type Principal interface {
 	// ID names the caller in logs.
 	ID() string
@@ -54,8 +53,8 @@ type Principal interface {
 	Allows(ctx context.Context, action auth.Action, stream Name) (bool, error)
 }
 
-// Authorizer turns a bearer token into who calls. A refusal is an *auth.Error;
-// any other error, as *auth.UndecidedError, means that it could not be found out.
+// Authorizer authenticates a bearer token. It returns *auth.Error for an invalid token.
+// Any other error, such as *auth.UndecidedError, means that verification could not complete.
 type Authorizer interface {
 	Authorize(ctx context.Context, token string) (Principal, error)
 }

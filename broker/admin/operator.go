@@ -7,8 +7,7 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// OperatorURI names, in a client certificate, who looks after the broker from outside:
-// the operator of Kubernetes. The CA that signs such certificates decides who that is.
+// OperatorURI is the URI SAN that grants a verified client certificate full access.
 const OperatorURI = "felix://operator"
 
 // operator may do everything, also before there are any streams, tokens or keys.

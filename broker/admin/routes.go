@@ -16,20 +16,30 @@ type handler func(http.ResponseWriter, *http.Request) error
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", s.methods(map[string]handler{http.MethodGet: s.metrics()}))
-	mux.Handle("/healthz", s.methods(map[string]handler{http.MethodGet: s.healthz}))
-	mux.Handle("/readyz", s.methods(map[string]handler{http.MethodGet: s.readyz}))
-	if !s.cfg.HealthOnly {
-		s.apiRoutes(mux)
-	}
+	s.register(mux)
 	mux.Handle("/", s.wrap(func(_ http.ResponseWriter, r *http.Request) error {
 		return notFound("no such path: %s", r.URL.Path)
 	}))
 	return mux
 }
 
-// apiRoutes are those that somebody has to be somebody for.
-func (s *Server) apiRoutes(mux *http.ServeMux) {
+// router is the registration method of http.ServeMux, which cannot list its patterns.
+type router interface {
+	Handle(pattern string, h http.Handler)
+}
+
+// register adds the routes described in docs/reference/admin-api.openapi.yaml.
+func (s *Server) register(mux router) {
+	mux.Handle("/metrics", s.methods(map[string]handler{http.MethodGet: s.metrics()}))
+	mux.Handle("/healthz", s.methods(map[string]handler{http.MethodGet: s.healthz}))
+	mux.Handle("/readyz", s.methods(map[string]handler{http.MethodGet: s.readyz}))
+	if !s.cfg.HealthOnly {
+		s.apiRoutes(mux)
+	}
+}
+
+// apiRoutes adds the routes that require authentication.
+func (s *Server) apiRoutes(mux router) {
 	mux.Handle("/v1/streams", s.methods(map[string]handler{
 		http.MethodGet:  s.authenticated(s.listStreams),
 		http.MethodPost: s.authenticated(s.createStream),
@@ -98,7 +108,7 @@ func readJSON(r *http.Request, v any) error {
 	err := dec.Decode(v)
 	if err == nil {
 		if _, extra := dec.Token(); !errors.Is(extra, io.EOF) {
-			err = errors.New("there is more after the object")
+			err = errors.New("unexpected data after the JSON object")
 		}
 	}
 	if err == nil {

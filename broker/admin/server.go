@@ -21,7 +21,7 @@ type Config struct {
 	Streams       Streams
 	Subscriptions Subscriptions
 	Authorizer    Authorizer
-	// Cluster is the broker's. Nil: it is alone.
+	// Cluster is nil for a standalone broker.
 	Cluster Cluster
 	// HealthOnly serves /healthz, /readyz and /metrics and nothing else, for a port that
 	// probes reach without TLS. Streams, Subscriptions and Authorizer may be nil.
@@ -34,8 +34,7 @@ type Config struct {
 	// Liveness is an error when the process should be restarted. Nil: it never
 	// should.
 	Liveness func() error
-	// TLS serves HTTPS. Nil: plain HTTP, for a port that nobody else can reach. Who shows
-	// a certificate that it verifies and that names OperatorURI may do everything.
+	// TLS enables HTTPS if set. A verified client certificate with OperatorURI has full access.
 	TLS *tls.Config
 	// MaxBodyBytes bounds the body of a request. 0: 1 MiB.
 	MaxBodyBytes int64
@@ -44,7 +43,7 @@ type Config struct {
 	// ShutdownTimeout is how long requests under way may still take when Serve
 	// has to end. 0: 5 s.
 	ShutdownTimeout time.Duration
-	// Log is told of changes and of errors. Nil: nobody is.
+	// Log receives changes and errors. If nil, nothing is logged.
 	Log *slog.Logger
 }
 
@@ -104,8 +103,7 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Handler is the server's handler, for tests and for whoever has a server of
-// their own.
+// Handler returns the server's HTTP handler.
 func (s *Server) Handler() http.Handler { return s.handler }
 
 // Serve answers requests until ctx ends, lets those under way finish, and closes

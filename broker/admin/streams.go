@@ -8,23 +8,25 @@ import (
 	"strconv"
 )
 
-// CreateRequest is the body of POST /v1/streams.
+// CreateRequest is a request to create a stream.
 type CreateRequest struct {
-	// RequestID makes a retry of the same request a success. May be empty; then
-	// only a retry with the same settings is.
-	RequestID string     `json:"request_id,omitempty"`
-	Spec      StreamSpec `json:"spec"`
+	// Idempotency key of up to 128 bytes. Without it, a retry succeeds only if the settings match.
+	RequestID string `json:"request_id,omitempty"`
+	// Settings of the new stream.
+	Spec StreamSpec `json:"spec"`
 }
 
-// DeleteRequest is the body of DELETE of a stream; it may be left out.
+// DeleteRequest is the optional body of a stream deletion.
 type DeleteRequest struct {
+	// Precondition for the deletion.
 	If StreamCondition `json:"if,omitzero"`
 }
 
-// StreamList is the answer of GET /v1/streams.
+// StreamList is one page of streams, ordered by tenant, namespace and name.
 type StreamList struct {
+	// Streams visible to the caller.
 	Streams []Stream `json:"streams"`
-	// Next is the value of after for the next page; empty: this was the last.
+	// Value of the "after" parameter for the next page. Unset on the last page.
 	Next string `json:"next,omitempty"`
 }
 

@@ -116,7 +116,7 @@ func TestCreateRefuses(t *testing.T) {
 		{"no body", ``, 400, "EOF"},
 		{"no json", `{`, 400, "body"},
 		{"no object", `[]`, 400, "body"},
-		{"more than one", `{}{}`, 400, "more"},
+		{"more than one", `{}{}`, 400, "unexpected data after"},
 		{"unknown setting", `{"spec":{"tenant":"t1","stream":"s","shard":2}}`, 400, `"shard"`},
 		{"no name", `{"spec":{}}`, 400, "tenant"},
 		{"bad name", `{"spec":{"tenant":"t1","stream":"a/b"}}`, 400, "stream"},

@@ -18,10 +18,12 @@ const (
 	SortDropped = "dropped" // most records dropped first
 )
 
-// SubscriptionList is the answer of GET /v1/subscriptions.
+// SubscriptionList is a list of subscriptions on one broker.
 type SubscriptionList struct {
+	// Subscriptions in the requested order.
 	Subscriptions []Subscription `json:"subscriptions"`
-	Total         int            `json:"total"` // of those that the caller may see, before the limit
+	// Number of matching subscriptions visible to the caller, before the limit.
+	Total int `json:"total"`
 }
 
 // maxSubscriptions bounds what one list answers with.

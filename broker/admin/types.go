@@ -21,150 +21,213 @@ func (d *Duration) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Name is what a stream is called.
+// Name is the full name of a stream.
 type Name struct {
-	Tenant    string `json:"tenant"`
+	// Tenant name.
+	Tenant string `json:"tenant"`
+	// Namespace within the tenant. Defaults to "default" when creating a stream.
 	Namespace string `json:"namespace"`
-	Stream    string `json:"stream"`
+	// Stream name.
+	Stream string `json:"stream"`
 }
 
 // String is "tenant/namespace/stream".
 func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }
 
-// Retention bounds what a stream keeps. Zero: no bound.
+// Retention is a stream's retention policy. Zero means unlimited.
 type Retention struct {
-	MaxBytes int64    `json:"max_bytes,omitempty"`
-	MaxAge   Duration `json:"max_age,omitzero"`
-	OnFull   string   `json:"on_full,omitempty"` // at MaxBytes: DropOldest, RejectNew; empty: DropOldest
+	// Maximum size in bytes, divided equally among the shards.
+	MaxBytes int64 `json:"max_bytes,omitempty"`
+	// Maximum record age. At least 1s.
+	MaxAge Duration `json:"max_age,omitzero"`
+	// Action at the size limit. Defaults to DropOldest.
+	// One of DropOldest, RejectNew.
+	OnFull string `json:"on_full,omitempty"`
 }
 
-// Queue bounds how far a subscription may lag. Zero: the broker's default.
+// Queue is the lag limit of each subscription. Unset fields use the broker's defaults.
 type Queue struct {
-	Entries int    `json:"entries,omitempty"`
-	Bytes   int64  `json:"bytes,omitempty"`
-	OnFull  string `json:"on_full,omitempty"` // DropNew, Block, CatchUp
+	// Maximum lag in frames.
+	Entries int `json:"entries,omitempty"`
+	// Maximum lag in bytes.
+	Bytes int64 `json:"bytes,omitempty"`
+	// Action at the lag limit. Memory streams cannot use CatchUp.
+	// One of DropNew, Block, CatchUp.
+	OnFull string `json:"on_full,omitempty"`
 }
 
-// Fsync says when a log is synced. Zero: the broker's default.
+// Fsync is a log's sync policy. Unset fields use the broker's defaults.
 type Fsync struct {
-	Mode  string   `json:"mode,omitempty"` // Always, Interval
+	// Whether to sync before each acknowledgement or periodically.
+	// One of Always, Interval.
+	Mode string `json:"mode,omitempty"`
+	// Sync interval. Requires mode Interval.
 	Every Duration `json:"every,omitzero"`
 }
 
-// Database is where the records of a Postgres stream are.
+// Database is the location of a Postgres stream's records.
 type Database struct {
-	// DSNFile is a file on every broker that holds the connection string.
+	// File on every broker that contains the connection string.
 	DSNFile string `json:"dsn_file,omitempty"`
-	Stream  string `json:"stream,omitempty"` // its name there; empty: that of the stream
+	// Stream name in the database. Defaults to the Felix stream name.
+	Stream string `json:"stream,omitempty"`
 }
 
-// Owner is the object that a stream is made for, somewhere outside: the FelixStream.
-// The zero Owner is nobody.
+// Owner is the FelixStream that owns a stream. An empty value means no owner.
 type Owner struct {
+	// Kubernetes namespace.
 	Namespace string `json:"namespace,omitempty"`
-	Name      string `json:"name,omitempty"`
-	UID       string `json:"uid,omitempty"` // another one when the object was deleted and made again
+	// Object name.
+	Name string `json:"name,omitempty"`
+	// Object UID, which changes when the object is recreated.
+	UID string `json:"uid,omitempty"`
 }
 
-// StreamSpec is what somebody wants a stream to be.
+// StreamSpec is the name and settings of a stream.
 type StreamSpec struct {
 	Name
 
-	Shards     uint32    `json:"shards,omitempty"`     // 0: 1
-	Durability string    `json:"durability,omitempty"` // Memory, Durable, Postgres, and in a cluster Quorum; empty: Durable
-	Routing    string    `json:"routing,omitempty"`    // modulo, jump_hash; empty: modulo
-	Retention  Retention `json:"retention,omitzero"`
-	Queue      Queue     `json:"queue,omitzero"`
-	TailBytes  int64     `json:"tail_bytes,omitempty"`
-	Fsync      Fsync     `json:"fsync,omitzero"`
-	Database   Database  `json:"database,omitzero"` // of a Postgres stream
-	// Owner is who it is for; it can change. A stream that is there with the same
-	// settings for another owner is not the one that is wanted.
+	// Number of shards, up to 256. Defaults to 1.
+	Shards uint32 `json:"shards,omitempty"`
+	// Storage mode. Defaults to Durable. Quorum requires a cluster. Immutable.
+	// One of Memory, Durable, Quorum, Postgres.
+	Durability string `json:"durability,omitempty"`
+	// Mapping from key to shard. Defaults to modulo. Immutable.
+	// One of modulo, jump_hash.
+	Routing string `json:"routing,omitempty"`
+	// Retention limits.
+	Retention Retention `json:"retention,omitzero"`
+	// Lag limits for subscriptions.
+	Queue Queue `json:"queue,omitzero"`
+	// Tail ring size per shard, 64 KiB to 16 GiB. Defaults to the broker's setting.
+	TailBytes int64 `json:"tail_bytes,omitempty"`
+	// Sync policy. Durable streams only.
+	Fsync Fsync `json:"fsync,omitzero"`
+	// Database location. Postgres streams only. Immutable.
+	Database Database `json:"database,omitzero"`
+	// Owning FelixStream. Setting it requires permission to change the cluster.
 	Owner Owner `json:"owner,omitzero"`
 }
 
-// StreamChange is what may be changed of a stream; nil leaves a setting as it is.
+// StreamChange is an update to a stream. Each field that is set replaces that whole setting.
 type StreamChange struct {
-	Shards    *uint32    `json:"shards,omitempty"` // may only grow
+	// New shard count. Cannot decrease.
+	Shards *uint32 `json:"shards,omitempty"`
+	// New retention policy.
 	Retention *Retention `json:"retention,omitempty"`
-	Queue     *Queue     `json:"queue,omitempty"`
-	TailBytes *int64     `json:"tail_bytes,omitempty"`
-	Fsync     *Fsync     `json:"fsync,omitempty"`
-	Owner     *Owner     `json:"owner,omitempty"` // the zero Owner: nobody's from now on
-	// If says which stream it has to be; any other is left as it is (CodeConflict).
+	// New lag limits.
+	Queue *Queue `json:"queue,omitempty"`
+	// New tail ring size per shard.
+	TailBytes *int64 `json:"tail_bytes,omitempty"`
+	// New sync policy.
+	Fsync *Fsync `json:"fsync,omitempty"`
+	// New owner. An empty value removes the owner.
+	Owner *Owner `json:"owner,omitempty"`
+	// Precondition for the update.
 	If StreamCondition `json:"if,omitzero"`
 }
 
-// StreamCondition says which stream is meant beside its name. What is left out is not
-// looked at. It is decided with the change, not before: two who want different things
-// do not both get them.
+// StreamCondition is a precondition checked atomically with a change. A mismatch returns code conflict.
 type StreamCondition struct {
+	// Expected incarnation. Not checked if unset.
 	Incarnation string `json:"incarnation,omitempty"`
-	Owner       *Owner `json:"owner,omitempty"` // the zero Owner: it is nobody's
+	// Expected owner. Not checked if unset; an empty value requires no owner.
+	Owner *Owner `json:"owner,omitempty"`
 }
 
-// Stream is a stream as the broker has it.
+// Stream is a stream's settings and state.
 type Stream struct {
-	Spec        StreamSpec `json:"spec"`
-	Incarnation string     `json:"incarnation"`
-	CreatedAt   time.Time  `json:"created_at"`
-	Shards      []Shard    `json:"shards"`
+	// Current settings.
+	Spec StreamSpec `json:"spec"`
+	// Random id that changes when the stream is recreated.
+	Incarnation string `json:"incarnation"`
+	// Creation time.
+	CreatedAt time.Time `json:"created_at"`
+	// State of each shard.
+	Shards []Shard `json:"shards"`
 }
 
-// Shard is one shard of a stream.
+// Shard is the state of one shard.
 type Shard struct {
-	Shard         uint32 `json:"shard"`
-	OldestOffset  uint64 `json:"oldest_offset"` // first that can be read
-	NextOffset    uint64 `json:"next_offset"`   // of the next record
-	LogBytes      int64  `json:"log_bytes"`
-	TailBytes     int64  `json:"tail_bytes"`
-	Subscriptions int    `json:"subscriptions"`
-	// Who has the shard, in a cluster: a quorum group, and the broker that leads it as
-	// far as that is known; or one owner, and the broker that it is being moved to.
-	Group  uint32 `json:"group,omitempty"`
+	// Shard index, from 0.
+	Shard uint32 `json:"shard"`
+	// Oldest retained offset.
+	OldestOffset uint64 `json:"oldest_offset"`
+	// Offset of the next record.
+	NextOffset uint64 `json:"next_offset"`
+	// Size of the log.
+	LogBytes int64 `json:"log_bytes"`
+	// Bytes in the tail ring.
+	TailBytes int64 `json:"tail_bytes"`
+	// Number of subscriptions.
+	Subscriptions int `json:"subscriptions"`
+	// Quorum group of a replicated shard.
+	Group uint32 `json:"group,omitempty"`
+	// Node id of the group's leader, if known.
 	Leader string `json:"leader,omitempty"`
-	Owner  string `json:"owner,omitempty"`
+	// Node id of the broker that stores an unreplicated shard. Clusters only.
+	Owner string `json:"owner,omitempty"`
+	// Node id of the broker that the shard is migrating to.
 	Moving string `json:"moving,omitempty"`
-	// Replicas are the brokers that hold it, and InSync those of them that have all of
-	// it and are there, as far as is known; the owner is one of each. Only in a cluster.
+	// Brokers that store the shard. Clusters only.
 	Replicas []string `json:"replicas,omitempty"`
-	InSync   []string `json:"in_sync,omitempty"`
-	// Error says why the shard cannot be written or read on, and what to do about it;
-	// empty: it can. Detail is what the error was that the broker met.
-	Error  string `json:"error,omitempty"`
+	// Replicas known to be reachable and caught up.
+	InSync []string `json:"in_sync,omitempty"`
+	// Why the shard cannot be read or written, and the remedy.
+	Error string `json:"error,omitempty"`
+	// Underlying cause of the error.
 	Detail string `json:"detail,omitempty"`
-	// Note says what is not as it should be although the shard works.
+	// Warning about a shard that is still usable.
 	Note string `json:"note,omitempty"`
 }
 
-// Subscription is one reader: what somebody needs to know who asks who is slow.
+// Subscription is the delivery state of one subscription.
 type Subscription struct {
-	ID uint64 `json:"id"` // the one in metrics and logs
+	// Identifier on this broker, as used in logs.
+	ID uint64 `json:"id"`
 	Name
 
-	Shard      uint32    `json:"shard"`
-	Remote     string    `json:"remote"` // address of its connection
-	Principal  string    `json:"principal"`
-	State      string    `json:"state"` // live, behind, waiting, blocked
-	OnFull     string    `json:"on_full"`
-	NextOffset uint64    `json:"next_offset"` // first that it has not been sent
-	LagRecords uint64    `json:"lag_records"`
-	LagEntries uint64    `json:"lag_entries"`
-	LagBytes   uint64    `json:"lag_bytes"`
-	Delivered  uint64    `json:"delivered"`
-	Dropped    uint64    `json:"dropped"`
-	Since      time.Time `json:"since"`
+	// Shard index.
+	Shard uint32 `json:"shard"`
+	// Client address.
+	Remote string `json:"remote"`
+	// Authenticated identity of the subscriber.
+	Principal string `json:"principal"`
+	// Sending from the ring (live) or log (behind), idle (waiting), or stalled for 1 s (blocked).
+	State string `json:"state"`
+	// Action at the lag limit.
+	// One of DropNew, Block, CatchUp.
+	OnFull string `json:"on_full"`
+	// First offset not yet sent.
+	NextOffset uint64 `json:"next_offset"`
+	// Lag in records.
+	LagRecords uint64 `json:"lag_records"`
+	// Lag in frames.
+	LagEntries uint64 `json:"lag_entries"`
+	// Lag in bytes.
+	LagBytes uint64 `json:"lag_bytes"`
+	// Records sent.
+	Delivered uint64 `json:"delivered"`
+	// Records dropped because of lag.
+	Dropped uint64 `json:"dropped"`
+	// Start time.
+	Since time.Time `json:"since"`
 }
 
-// Check is one thing that readiness depends on.
+// Check is the result of one health check.
 type Check struct {
-	Name    string `json:"name"`
-	Ready   bool   `json:"ready"`
+	// Name of the check.
+	Name string `json:"name"`
+	// Whether the check passed.
+	Ready bool `json:"ready"`
+	// Failure cause or warning.
 	Message string `json:"message,omitempty"`
 }
 
-// Readiness is the answer of /readyz.
+// Readiness is the result of the readiness probe.
 type Readiness struct {
-	Ready  bool    `json:"ready"`
+	// Whether all checks passed.
+	Ready bool `json:"ready"`
+	// Individual results.
 	Checks []Check `json:"checks"`
 }

@@ -1,0 +1,1071 @@
+# The tests in broker/admin check this file against the routes and Go types.
+openapi: 3.1.0
+info:
+  title: Felix admin API
+  version: v1
+  description: >-
+    Manages streams, subscriptions and cluster membership. See docs/reference/admin-api.md for permissions and
+    retries. The format go-duration is a Go duration string, such as "1h30m".
+  license: {name: Apache-2.0, identifier: Apache-2.0}
+servers:
+  - url: http://127.0.0.1:5001
+security:
+  - bearerToken: []
+  - operatorCertificate: []
+paths:
+  /healthz:
+    get:
+      operationId: getLiveness
+      summary: Check liveness
+      security: []
+      responses:
+        '200':
+          description: The broker is live.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Check'}
+        '503':
+          description: The broker should be restarted.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Check'}
+  /readyz:
+    get:
+      operationId: getReadiness
+      summary: Check readiness
+      security: []
+      responses:
+        '200':
+          description: The broker is ready.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Readiness'}
+        '503':
+          description: The broker is not ready.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Readiness'}
+  /metrics:
+    get:
+      operationId: getMetrics
+      summary: Scrape Prometheus metrics
+      security: []
+      responses:
+        '200':
+          description: Metrics in the Prometheus exposition format.
+          content:
+            text/plain:
+              schema: {type: string}
+  /v1/streams:
+    get:
+      operationId: listStreams
+      summary: List streams
+      parameters:
+        - name: tenant
+          in: query
+          description: Filter by tenant.
+          schema: {type: string}
+        - name: namespace
+          in: query
+          description: Filter by namespace.
+          schema: {type: string}
+        - name: after
+          in: query
+          description: The `next` value of the previous page.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum results. Larger values are reduced to 1000.
+          schema: {type: integer, minimum: 1, default: 1000}
+      responses:
+        '200':
+          description: A page of streams.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StreamList'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: createStream
+      summary: Create a stream
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CreateRequest'}
+            example: {spec: {tenant: shop, stream: payments, shards: 4, retention: {max_age: 24h}}}
+      responses:
+        '200':
+          description: The stream already exists with the same request id, or the same settings and owner.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        '201':
+          description: The stream was created.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/streams/{tenant}/{namespace}/{stream}:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+    get:
+      operationId: getStream
+      summary: Get a stream and its shards
+      responses:
+        '200':
+          description: The stream.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      operationId: updateStream
+      summary: Update a stream
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StreamChange'}
+            example: {queue: {on_full: CatchUp}}
+      responses:
+        '200':
+          description: The updated stream.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteStream
+      summary: Delete a stream
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DeleteRequest'}
+            example: {if: {owner: {}}}
+      responses:
+        '204':
+          description: The stream was deleted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/subscriptions:
+    get:
+      operationId: listSubscriptions
+      summary: List this broker's subscriptions
+      parameters:
+        - name: stream
+          in: query
+          description: Filter by `TENANT/NAMESPACE/STREAM`.
+          schema: {type: string}
+        - name: sort
+          in: query
+          description: Order by ascending id, descending lag or descending dropped records.
+          schema: {type: string, enum: [id, lag, dropped], default: id}
+        - name: limit
+          in: query
+          description: Maximum results. Larger values are reduced to 10000.
+          schema: {type: integer, minimum: 1, default: 10000}
+      responses:
+        '200':
+          description: The subscriptions.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SubscriptionList'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/subscriptions/{id}:
+    parameters:
+      - name: id
+        in: path
+        required: true
+        description: Subscription id.
+        schema: {type: integer, format: uint64}
+        example: 7
+    delete:
+      operationId: endSubscription
+      summary: End a subscription
+      responses:
+        '204':
+          description: The event stream was reset. The connection stays open, and the client may resubscribe.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster:
+    get:
+      operationId: getCluster
+      summary: Get cluster status
+      responses:
+        '200':
+          description: The cluster status.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterStatus'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      operationId: updateCluster
+      summary: Set the replication factor or voter count
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SetClusterRequest'}
+            example: {replicas: 5}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/balance:
+    post:
+      operationId: balanceLeaders
+      summary: Rebalance leaders
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/brokers/{node}:
+    parameters:
+      - name: node
+        in: path
+        required: true
+        description: Node id of a broker.
+        schema: {type: string}
+        example: broker-2
+    delete:
+      operationId: removeBroker
+      summary: Remove a drained broker
+      parameters:
+        - name: force
+          in: query
+          description: Abandon unreplicated shards on the broker. Their records are lost.
+          schema: {type: boolean, default: false}
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/brokers/{node}/drain:
+    parameters:
+      - name: node
+        in: path
+        required: true
+        description: Node id of a broker.
+        schema: {type: string}
+        example: broker-2
+    post:
+      operationId: drainBroker
+      summary: Move all leaders, replicas and shards off a broker
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/brokers/{node}/undrain:
+    parameters:
+      - name: node
+        in: path
+        required: true
+        description: Node id of a broker.
+        schema: {type: string}
+        example: broker-2
+    post:
+      operationId: undrainBroker
+      summary: Make a broker eligible for placement again
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/groups/{group}/move:
+    parameters:
+      - name: group
+        in: path
+        required: true
+        description: Raft group number.
+        schema: {type: integer, format: uint32}
+        example: 1
+    post:
+      operationId: moveReplica
+      summary: Move a replica between brokers
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {from: broker-2, to: broker-3}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/groups/{group}/transfer:
+    parameters:
+      - name: group
+        in: path
+        required: true
+        description: Raft group number.
+        schema: {type: integer, format: uint32}
+        example: 1
+    post:
+      operationId: transferLeader
+      summary: Transfer leadership, by default to the preferred leader
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {to: broker-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+components:
+  securitySchemes:
+    bearerToken:
+      type: http
+      scheme: bearer
+      description: A signed Felix token or a Kubernetes ServiceAccount token.
+    operatorCertificate:
+      type: mutualTLS
+      description: A certificate with the URI felix://operator, issued by a CA in admin.client_ca_file.
+  responses:
+    Error:
+      description: The request failed. See docs/reference/errors.md#admin-api-codes.
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+  schemas:
+    CreateRequest:
+      description: A request to create a stream.
+      type: object
+      required: [spec]
+      properties:
+        request_id:
+          description: Idempotency key of up to 128 bytes. Without it, a retry succeeds only if the settings match.
+          type: string
+        spec:
+          description: Settings of the new stream.
+          $ref: '#/components/schemas/StreamSpec'
+    DeleteRequest:
+      description: The optional body of a stream deletion.
+      type: object
+      properties:
+        if:
+          description: Precondition for the deletion.
+          $ref: '#/components/schemas/StreamCondition'
+    StreamSpec:
+      description: The name and settings of a stream.
+      type: object
+      required: [tenant, stream]
+      properties:
+        tenant:
+          description: Tenant name.
+          type: string
+        namespace:
+          description: Namespace within the tenant. Defaults to "default" when creating a stream.
+          type: string
+        stream:
+          description: Stream name.
+          type: string
+        shards:
+          description: Number of shards, up to 256. Defaults to 1.
+          type: integer
+          format: uint32
+        durability:
+          description: Storage mode. Defaults to Durable. Quorum requires a cluster. Immutable.
+          type: string
+          enum: [Memory, Durable, Quorum, Postgres]
+        routing:
+          description: Mapping from key to shard. Defaults to modulo. Immutable.
+          type: string
+          enum: [modulo, jump_hash]
+        retention:
+          description: Retention limits.
+          $ref: '#/components/schemas/Retention'
+        queue:
+          description: Lag limits for subscriptions.
+          $ref: '#/components/schemas/Queue'
+        tail_bytes:
+          description: Tail ring size per shard, 64 KiB to 16 GiB. Defaults to the broker's setting.
+          type: integer
+          format: int64
+        fsync:
+          description: Sync policy. Durable streams only.
+          $ref: '#/components/schemas/Fsync'
+        database:
+          description: Database location. Postgres streams only. Immutable.
+          $ref: '#/components/schemas/Database'
+        owner:
+          description: Owning FelixStream. Setting it requires permission to change the cluster.
+          $ref: '#/components/schemas/Owner'
+    Retention:
+      description: A stream's retention policy. Zero means unlimited.
+      type: object
+      properties:
+        max_bytes:
+          description: Maximum size in bytes, divided equally among the shards.
+          type: integer
+          format: int64
+        max_age:
+          description: Maximum record age. At least 1s.
+          type: string
+          format: go-duration
+        on_full:
+          description: Action at the size limit. Defaults to DropOldest.
+          type: string
+          enum: [DropOldest, RejectNew]
+    Queue:
+      description: The lag limit of each subscription. Unset fields use the broker's defaults.
+      type: object
+      properties:
+        entries:
+          description: Maximum lag in frames.
+          type: integer
+          format: int64
+        bytes:
+          description: Maximum lag in bytes.
+          type: integer
+          format: int64
+        on_full:
+          description: Action at the lag limit. Memory streams cannot use CatchUp.
+          type: string
+          enum: [DropNew, Block, CatchUp]
+    Fsync:
+      description: A log's sync policy. Unset fields use the broker's defaults.
+      type: object
+      properties:
+        mode:
+          description: Whether to sync before each acknowledgement or periodically.
+          type: string
+          enum: [Always, Interval]
+        every:
+          description: Sync interval. Requires mode Interval.
+          type: string
+          format: go-duration
+    Database:
+      description: The location of a Postgres stream's records.
+      type: object
+      properties:
+        dsn_file:
+          description: File on every broker that contains the connection string.
+          type: string
+        stream:
+          description: Stream name in the database. Defaults to the Felix stream name.
+          type: string
+    Owner:
+      description: The FelixStream that owns a stream. An empty value means no owner.
+      type: object
+      properties:
+        namespace:
+          description: Kubernetes namespace.
+          type: string
+        name:
+          description: Object name.
+          type: string
+        uid:
+          description: Object UID, which changes when the object is recreated.
+          type: string
+    StreamChange:
+      description: An update to a stream. Each field that is set replaces that whole setting.
+      type: object
+      properties:
+        shards:
+          description: New shard count. Cannot decrease.
+          type: integer
+          format: uint32
+        retention:
+          description: New retention policy.
+          $ref: '#/components/schemas/Retention'
+        queue:
+          description: New lag limits.
+          $ref: '#/components/schemas/Queue'
+        tail_bytes:
+          description: New tail ring size per shard.
+          type: integer
+          format: int64
+        fsync:
+          description: New sync policy.
+          $ref: '#/components/schemas/Fsync'
+        owner:
+          description: New owner. An empty value removes the owner.
+          $ref: '#/components/schemas/Owner'
+        if:
+          description: Precondition for the update.
+          $ref: '#/components/schemas/StreamCondition'
+    StreamCondition:
+      description: A precondition checked atomically with a change. A mismatch returns code conflict.
+      type: object
+      properties:
+        incarnation:
+          description: Expected incarnation. Not checked if unset.
+          type: string
+        owner:
+          description: Expected owner. Not checked if unset; an empty value requires no owner.
+          $ref: '#/components/schemas/Owner'
+    StreamList:
+      description: One page of streams, ordered by tenant, namespace and name.
+      type: object
+      properties:
+        streams:
+          description: Streams visible to the caller.
+          type: array
+          items: {$ref: '#/components/schemas/Stream'}
+        next:
+          description: Value of the "after" parameter for the next page. Unset on the last page.
+          type: string
+    Stream:
+      description: A stream's settings and state.
+      type: object
+      properties:
+        spec:
+          description: Current settings.
+          $ref: '#/components/schemas/StreamSpec'
+        incarnation:
+          description: Random id that changes when the stream is recreated.
+          type: string
+        created_at:
+          description: Creation time.
+          type: string
+          format: date-time
+        shards:
+          description: State of each shard.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/Shard'}
+    Shard:
+      description: The state of one shard.
+      type: object
+      properties:
+        shard:
+          description: Shard index, from 0.
+          type: integer
+          format: uint32
+        oldest_offset:
+          description: Oldest retained offset.
+          type: integer
+          format: uint64
+        next_offset:
+          description: Offset of the next record.
+          type: integer
+          format: uint64
+        log_bytes:
+          description: Size of the log.
+          type: integer
+          format: int64
+        tail_bytes:
+          description: Bytes in the tail ring.
+          type: integer
+          format: int64
+        subscriptions:
+          description: Number of subscriptions.
+          type: integer
+          format: int64
+        group:
+          description: Quorum group of a replicated shard.
+          type: integer
+          format: uint32
+        leader:
+          description: Node id of the group's leader, if known.
+          type: string
+        owner:
+          description: Node id of the broker that stores an unreplicated shard. Clusters only.
+          type: string
+        moving:
+          description: Node id of the broker that the shard is migrating to.
+          type: string
+        replicas:
+          description: Brokers that store the shard. Clusters only.
+          type: array
+          items: {type: string}
+        in_sync:
+          description: Replicas known to be reachable and caught up.
+          type: array
+          items: {type: string}
+        error:
+          description: Why the shard cannot be read or written, and the remedy.
+          type: string
+        detail:
+          description: Underlying cause of the error.
+          type: string
+        note:
+          description: Warning about a shard that is still usable.
+          type: string
+    SubscriptionList:
+      description: A list of subscriptions on one broker.
+      type: object
+      properties:
+        subscriptions:
+          description: Subscriptions in the requested order.
+          type: array
+          items: {$ref: '#/components/schemas/Subscription'}
+        total:
+          description: Number of matching subscriptions visible to the caller, before the limit.
+          type: integer
+          format: int64
+    Subscription:
+      description: The delivery state of one subscription.
+      type: object
+      properties:
+        id:
+          description: Identifier on this broker, as used in logs.
+          type: integer
+          format: uint64
+        tenant:
+          description: Tenant name.
+          type: string
+        namespace:
+          description: Namespace within the tenant. Defaults to "default" when creating a stream.
+          type: string
+        stream:
+          description: Stream name.
+          type: string
+        shard:
+          description: Shard index.
+          type: integer
+          format: uint32
+        remote:
+          description: Client address.
+          type: string
+        principal:
+          description: Authenticated identity of the subscriber.
+          type: string
+        state:
+          description: Sending from the ring (live) or log (behind), idle (waiting), or stalled for 1 s (blocked).
+          type: string
+          enum: [live, behind, waiting, blocked]
+        on_full:
+          description: Action at the lag limit.
+          type: string
+          enum: [DropNew, Block, CatchUp]
+        next_offset:
+          description: First offset not yet sent.
+          type: integer
+          format: uint64
+        lag_records:
+          description: Lag in records.
+          type: integer
+          format: uint64
+        lag_entries:
+          description: Lag in frames.
+          type: integer
+          format: uint64
+        lag_bytes:
+          description: Lag in bytes.
+          type: integer
+          format: uint64
+        delivered:
+          description: Records sent.
+          type: integer
+          format: uint64
+        dropped:
+          description: Records dropped because of lag.
+          type: integer
+          format: uint64
+        since:
+          description: Start time.
+          type: string
+          format: date-time
+    ClusterRequest:
+      description: The body of a cluster operation.
+      type: object
+      properties:
+        request_id:
+          description: Identifier for the log, up to 128 bytes.
+          type: string
+        from:
+          description: Node id of the source broker. Required for a move.
+          type: string
+        to:
+          description: Node id of the destination broker. Required for a move.
+          type: string
+    SetClusterRequest:
+      description: A request to change cluster settings.
+      type: object
+      properties:
+        request_id:
+          description: Identifier for the log, up to 128 bytes.
+          type: string
+        replicas:
+          description: Replication factor (1, 3, 5 or 7). With fewer brokers, their count is used, rounded down to odd above two.
+          type: integer
+          format: int64
+        voters:
+          description: Metadata group voters (1, 3 or 5). Cannot decrease.
+          type: integer
+          format: int64
+    ClusterStatus:
+      description: One broker's view of the cluster.
+      type: object
+      properties:
+        cluster:
+          description: Cluster id.
+          type: string
+        asked:
+          description: Node id of the responding broker.
+          type: string
+        leader:
+          description: Leader of the metadata group, if known.
+          type: string
+        problem:
+          description: Why the cluster cannot accept changes.
+          type: string
+        index:
+          description: Last catalog index applied on the responding broker.
+          type: integer
+          format: uint64
+        replicas:
+          description: Configured replication factor.
+          type: integer
+          format: int64
+        voters:
+          description: Configured number of metadata group voters.
+          type: integer
+          format: int64
+        brokers:
+          description: Cluster members.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/ClusterBroker'}
+        groups:
+          description: Raft groups.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/ClusterGroup'}
+        moves:
+          description: Shard migrations in progress.
+          type: array
+          items: {$ref: '#/components/schemas/ClusterMove'}
+    ClusterBroker:
+      description: The state of one cluster member.
+      type: object
+      properties:
+        node:
+          description: Node id.
+          type: string
+        instance:
+          description: Id of the broker's data directory.
+          type: string
+        peer:
+          description: Address for other brokers.
+          type: string
+        client:
+          description: Address for clients.
+          type: string
+        admin:
+          description: Address of the admin API.
+          type: string
+        zone:
+          description: Failure domain.
+          type: string
+        version:
+          description: Broker version.
+          type: string
+        joined:
+          description: Time at which the broker joined.
+          type: string
+          format: date-time
+        draining:
+          description: Whether the broker is marked for draining.
+          type: boolean
+        up:
+          description: Whether the broker is reachable.
+          type: boolean
+        trouble:
+          description: Why the broker is unreachable.
+          type: string
+        heard:
+          description: Time of the last response.
+          type: string
+          format: date-time
+        replicas:
+          description: Number of group replicas on the broker.
+          type: integer
+          format: int64
+        leads:
+          description: Number of groups that the broker leads.
+          type: integer
+          format: int64
+        shards:
+          description: Number of unreplicated shards that the broker owns.
+          type: integer
+          format: int64
+        voter:
+          description: Whether the broker votes in the metadata group.
+          type: boolean
+        in_sync:
+          description: Whether all of the broker's replicas are caught up.
+          type: boolean
+        can_stop:
+          description: Whether every group keeps its majority if the broker stops now.
+          type: boolean
+        because:
+          description: Reasons why the broker is not in sync or cannot stop.
+          type: array
+          items: {type: string}
+        facts:
+          description: Last status report, if the broker has sent one.
+          $ref: '#/components/schemas/BrokerFacts'
+    BrokerFacts:
+      description: A broker's report on its process and host.
+      type: object
+      properties:
+        started:
+          description: Process start time.
+          type: string
+          format: date-time
+        ready:
+          description: Result of the readiness probe.
+          type: boolean
+        clients:
+          description: Number of client connections.
+          type: integer
+          format: int64
+        udp:
+          description: Socket buffer sizes.
+          $ref: '#/components/schemas/UDPBuffers'
+        disk:
+          description: Disk usage. Unset without a data directory.
+          $ref: '#/components/schemas/Disk'
+        certificates:
+          description: Certificates in use.
+          type: array
+          items: {$ref: '#/components/schemas/Certificate'}
+        load:
+          description: Load counters. Older releases omit them.
+          $ref: '#/components/schemas/Load'
+    Load:
+      description: A sample of a broker's load. Counters reset when the process starts.
+      type: object
+      properties:
+        at:
+          description: Sample time, by the broker's clock.
+          type: string
+          format: date-time
+        ingress_bytes:
+          description: Total payload bytes of successful publishes.
+          type: integer
+          format: uint64
+        egress_bytes:
+          description: Total event bytes written to QUIC.
+          type: integer
+          format: uint64
+        cpu_seconds:
+          description: Total CPU time, or 0 if the platform does not report it.
+          type: number
+        queue_fill:
+          description: Mean subscription lag as a fraction of the limit, from 0 to 1. Up to 5 s old.
+          type: number
+    UDPBuffers:
+      description: The buffer configuration of the client socket. Zero means unknown.
+      type: object
+      properties:
+        wanted:
+          description: Requested bytes for each buffer.
+          type: integer
+          format: int64
+        receive:
+          description: Receive buffer bytes granted by the kernel.
+          type: integer
+          format: int64
+        send:
+          description: Send buffer bytes granted by the kernel.
+          type: integer
+          format: int64
+    Disk:
+      description: The file system of a broker's data directory.
+      type: object
+      properties:
+        total:
+          description: Capacity in bytes.
+          type: integer
+          format: int64
+        free:
+          description: Bytes available to the broker.
+          type: integer
+          format: int64
+        full:
+          description: Whether a write failed for lack of space and none has succeeded since.
+          type: boolean
+        problem:
+          description: Why writes are failing.
+          type: string
+    Certificate:
+      description: A certificate or CA bundle that a broker uses.
+      type: object
+      properties:
+        name:
+          description: Purpose. "admin" is the CA bundle for admin clients.
+          type: string
+          enum: [server, peer, admin]
+        serial:
+          description: Serial number in hexadecimal.
+          type: string
+        not_after:
+          description: Expiry time.
+          type: string
+          format: date-time
+        trusts:
+          description: Sorted serial numbers of the trusted CAs, for tracking a CA rotation.
+          type: array
+          items: {type: string}
+        problem:
+          description: Why the files could not be reloaded. The last valid version stays in use.
+          type: string
+    ClusterGroup:
+      description: The state of one Raft group.
+      type: object
+      properties:
+        group:
+          description: Group number. Group 0 is the metadata group.
+          type: integer
+          format: uint32
+        target:
+          description: Assigned brokers, with the preferred leader first.
+          type: [array, 'null']
+          items: {type: string}
+        leader:
+          description: Current leader, if known.
+          type: string
+        term:
+          description: Raft term.
+          type: integer
+          format: uint64
+        members:
+          description: Current members.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/ClusterMember'}
+        next:
+          description: Membership change that is pending or in progress.
+          type: string
+    ClusterMember:
+      description: One replica of a Raft group.
+      type: object
+      properties:
+        node:
+          description: Node id.
+          type: string
+        instance:
+          description: Id of the broker's data directory.
+          type: string
+        voter:
+          description: Whether the replica is a voter. Otherwise it is a learner.
+          type: boolean
+        up:
+          description: Whether the broker is reachable.
+          type: boolean
+        caught_up:
+          description: Whether the replica has caught up with the leader.
+          type: boolean
+        lag:
+          description: Entries behind the leader.
+          type: integer
+          format: uint64
+        applied:
+          description: Last applied index.
+          type: integer
+          format: uint64
+        state:
+          description: Current activity, or why the replica is stalled.
+          type: string
+    ClusterMove:
+      description: The migration of an unreplicated shard.
+      type: object
+      properties:
+        tenant:
+          description: Tenant name.
+          type: string
+        namespace:
+          description: Namespace within the tenant. Defaults to "default" when creating a stream.
+          type: string
+        stream:
+          description: Stream name.
+          type: string
+        shard:
+          description: Shard index.
+          type: integer
+          format: uint32
+        from:
+          description: Current owner.
+          type: string
+        to:
+          description: Destination broker.
+          type: string
+        problem:
+          description: Error of the last attempt.
+          type: string
+    Check:
+      description: The result of one health check.
+      type: object
+      properties:
+        name:
+          description: Name of the check.
+          type: string
+        ready:
+          description: Whether the check passed.
+          type: boolean
+        message:
+          description: Failure cause or warning.
+          type: string
+    Readiness:
+      description: The result of the readiness probe.
+      type: object
+      properties:
+        ready:
+          description: Whether all checks passed.
+          type: boolean
+        checks:
+          description: Individual results.
+          type: array
+          items: {$ref: '#/components/schemas/Check'}
+    Error:
+      description: The body of an error response.
+      type: object
+      required: [code, message, retry]
+      properties:
+        code:
+          description: Machine-readable error code.
+          type: string
+        message:
+          description: Explanation, whose wording may change between releases.
+          type: string
+        retry:
+          description: Retry class.
+          type: string
+          enum: [retry, retry_after, redirect, outcome_unknown, fatal]
+        detail:
+          description: Reason and retry delay, if any.
+          $ref: '#/components/schemas/Detail'
+    Detail:
+      description: Additional information about an error.
+      type: object
+      properties:
+        reason:
+          description: Machine-readable cause.
+          type: string
+        retry_after_ms:
+          description: Suggested delay before retrying, in milliseconds.
+          type: integer
+          format: uint64
