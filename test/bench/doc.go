@@ -1,25 +1,21 @@
-// Command bench makes the table of measured cells in docs/design.md: it runs
-// `felix bench` and the reference programs in turn, several times, and prints the
-// medians against their targets as Markdown.
+// Command bench produces the measurements for docs/benchmarks.md. It alternates between
+// `felix bench` and the reference programs, and prints a Markdown table of medians.
 //
-//	test/bench/table.sh                       build everything, then this
+//	test/bench/table.sh    # builds the programs first
 //	go run ./test/bench -felix bin/felix -quiclimit PATH -natsbench PATH
 //
-// The reference programs are not part of this repository: quiclimit is what
-// quic-go can do without a broker around it, natsbench puts the same load on an
-// embedded NATS server. Cells without their reference are left out, and said so.
+// The reference programs are not in this repository. quiclimit measures quic-go without a
+// broker, and natsbench applies the same load to an embedded NATS server. Comparisons
+// whose reference program is missing are skipped.
 //
 // # Method
 //
-// A group is what has to be run within the same minute to be compared. Each round
-// runs every group once, in an order that turns around from round to round, so
-// that a machine that slows down hits both sides. A cell compares the median of
-// one side's rounds with the median of the other's. Every run's own output is kept
-// as a JSON line, so that another question can be asked of it later.
+// A group is a set of commands that run back to back for comparison. Each round runs every
+// group once. The order reverses between rounds, so drift on the host affects both sides.
+// A cell is one row of the table and compares the two sides' medians. With -raw, the output
+// of every run is saved as a JSON line.
 //
-// Some groups are run in the first round only, as they repeat by themselves what matters: the kills of a failover, and a
-// cluster that is watched at rest. A cell that is told has no target.
+// The failover and idle cluster groups take their own samples and run only in the first round.
 //
-// A run of the product that fails (a record is not accounted for) fails the cell,
-// whatever its rate.
+// A run that cannot account for every record fails its cell, regardless of its rate.
 package main

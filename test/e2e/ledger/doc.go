@@ -1,7 +1,7 @@
-// Package ledger keeps account of numbered records: what was acknowledged, what was read, and what of it contradicts
-// the promises. It knows nothing of brokers, and the same account is filled by any number of publishers and readers. A
-// follower is the account of one reader of many, who does not know what was acknowledged.
+// Package ledger compares acknowledged and delivered records to detect loss, duplication and reordering. It does not
+// depend on the broker, and any number of publishers and subscribers can share one ledger. A follower checks a single
+// subscriber without knowing which records were acknowledged.
 //
-// Invariants: a publisher numbers from 0 without holes; an account only grows; every answer and every record read is
-// entered once.
+// Each publisher must number its records consecutively from 0, and each response and delivery must be recorded once.
+// Entries are never removed.
 package ledger

@@ -1,4 +1,2 @@
-// Package report is what the load client in its pod tells the test that started it, as JSON.
-//
-// It is not the counting itself: that is package ledger's.
+// Package report defines the JSON results that the load client returns to an end-to-end test.
 package report
