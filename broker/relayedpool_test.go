@@ -315,15 +315,15 @@ func TestRelayConfig(t *testing.T) {
 		t.Fatal(cfg.Validate())
 	}
 	for want, change := range map[string]func(*Config){
-		"no broker address":               func(c *Config) { c.Relay.Upstream.Addrs = nil },
+		"no broker address":                func(c *Config) { c.Relay.Upstream.Addrs = nil },
 		"token_file or tokens is required": func(c *Config) { c.Relay.Upstream.TokenFile = "" },
-		"both are required":               func(c *Config) { c.Relay.Upstream.Tokens = map[string]string{"t": ""} },
-		"cannot be a cluster member":          func(c *Config) { c.Cluster = &Cluster{} },
-		"run in development mode":             func(c *Config) { c.Dev = true },
-		"on_full Block":                   func(c *Config) { c.Streams.OnFull = "Block" },
-		"mutually exclusive":                func(c *Config) { c.Relay.Pool, c.Relay.PoolSRV = []string{"a:1"}, "b" },
-		"must not be negative":                     func(c *Config) { c.Relay.Backfill = -1 },
-		"pool: address":                   func(c *Config) { c.Relay.Pool = []string{"a"} },
+		"both are required":                func(c *Config) { c.Relay.Upstream.Tokens = map[string]string{"t": ""} },
+		"cannot be a cluster member":       func(c *Config) { c.Cluster = &Cluster{} },
+		"run in development mode":          func(c *Config) { c.Dev = true },
+		"on_full Block":                    func(c *Config) { c.Streams.OnFull = "Block" },
+		"mutually exclusive":               func(c *Config) { c.Relay.Pool, c.Relay.PoolSRV = []string{"a:1"}, "b" },
+		"must not be negative":             func(c *Config) { c.Relay.Backfill = -1 },
+		"pool: address":                    func(c *Config) { c.Relay.Pool = []string{"a"} },
 	} {
 		cfg := good()
 		change(&cfg)

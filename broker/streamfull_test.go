@@ -215,9 +215,9 @@ func TestAFullStreamIsGivenShards(t *testing.T) {
 func TestRejectNewIsRefused(t *testing.T) {
 	r := run(t, t.TempDir())
 	for want, spec := range map[string]admin.StreamSpec{
-		"requires a retention size":  {Name: named("s"), Retention: admin.Retention{OnFull: "RejectNew"}},
-		"bypass the broker": {Name: named("s"), Durability: "Postgres", Database: admin.Database{DSNFile: "/dsn"}, Retention: admin.Retention{MaxBytes: 1, OnFull: "RejectNew"}},
-		"DropOldest":  {Name: named("s"), Retention: admin.Retention{MaxBytes: 1, OnFull: "Explode"}},
+		"requires a retention size": {Name: named("s"), Retention: admin.Retention{OnFull: "RejectNew"}},
+		"bypass the broker":         {Name: named("s"), Durability: "Postgres", Database: admin.Database{DSNFile: "/dsn"}, Retention: admin.Retention{MaxBytes: 1, OnFull: "RejectNew"}},
+		"DropOldest":                {Name: named("s"), Retention: admin.Retention{MaxBytes: 1, OnFull: "Explode"}},
 	} {
 		_, _, err := r.admin().CreateStream(r.ctx(), spec, "")
 		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeInvalidRequest || !strings.Contains(e.Message, want) {

@@ -1,5 +1,6 @@
-// Package bufpool gives memory for the bytes of frames, and takes it back.
+// Package bufpool pools frame buffers.
 //
-// It bounds nothing: whoever asks has counted what he asks for. A buffer has one owner at
-// a time, who gives it back once. Any goroutine may take and give.
+// The pool enforces no limit: callers account for the memory that they request. A buffer
+// has one owner at a time and must be returned only once. All functions are safe for
+// concurrent use.
 package bufpool

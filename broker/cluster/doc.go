@@ -1,72 +1,40 @@
-// Package cluster is a broker's part in its cluster: how it finds, founds or joins
-// it, the catalog that all brokers agree on, which replicas of the quorum groups
-// are here, and how members, leaders and shards get where they are to be.
+// Package cluster manages a broker's cluster membership. It discovers, bootstraps or joins
+// the cluster, replicates the catalog, opens the local Raft group replicas, and moves
+// members, leaders and shards to their assigned brokers.
 //
-// The catalog is the state machine of the metadata group (group 0), of which every
-// broker is a member: up to five vote, the others learn. Any broker can change it
-// (Propose), and each has it in memory (State).
+// The catalog is the state machine of the metadata group (group 0). Every broker is a
+// member of that group: up to five are voters and the rest are learners. Any broker can
+// change the catalog with Propose and read its in-memory copy with State.
 //
-// It is not the data path: what the groups of streams carry is the business of the
-// machines that Config.NewMachine makes. It decides nothing about placement
-// itself: package placement does, and this package acts on it.
+// Stream data is handled by the state machines that Config.NewMachine creates. Package
+// placement computes assignments, and this package carries them out. The formats of the
+// metadata log and the address book ([Book]) are in docs/internals/formats/cluster.md.
 //
 // # Invariants
 //
-//   - A server of a group is a node with one data directory. Another data directory
-//     is another server, which begins as a learner and votes once it has caught up;
-//     the one that it replaces is taken out first.
-//   - Members of a group change one at a time, by the group's leader, and each
-//     change is in the catalog before the next one begins.
-//   - A group is begun once, by the broker that founded the cluster.
-//   - A replica is removed only after it was closed and the newest catalog has said
-//     that it is not to be here.
-//   - A broker that was removed or replaced is told so, stops (Done), and has no
-//     way to unseat anybody meanwhile.
-//   - Brokers do not expire: one that is away keeps its place until a person drains
-//     or removes it.
-//   - A command is applied once, however often it is offered to leaders.
+//   - A Raft server is identified by its node and its data directory. A node with a new
+//     data directory is a new server. The old server is removed first; the new one joins as
+//     a learner and becomes a voter after catching up.
+//   - A group's leader changes membership one server at a time. Each change is recorded in
+//     the catalog before the next begins.
+//   - Each group is bootstrapped once, by the broker that bootstrapped the cluster.
+//   - A replica is removed only after it is closed and the latest catalog confirms that it
+//     is not assigned to this broker.
+//   - A removed or replaced broker is notified and stops (Done). It cannot depose a leader
+//     in the meantime.
+//   - Membership does not expire. A broker that is down retains its assignments until it is
+//     drained or removed.
+//   - A command is applied once, even if it is proposed several times.
 //
-// What is in the metadata group's log, and in the file that a broker remembers its
-// cluster by, is docs/internals/formats/cluster.md.
+// # Concurrency
 //
-// # Goroutines
+// New starts no goroutines. Start starts the following, and Close stops and waits for them:
 //
-// New starts none. Start starts: one for each other broker, which exchanges reports
-// with it every few seconds and when there is news; one that follows the catalog;
-// one for each open replica, which sleeps unless this broker leads it and its
-// members have to change; one that opens and closes replicas; one that is the
-// steward of the cluster while this broker leads the metadata group; and one that
-// brings shards here. Close ends and waits for all of them.
-//
-// # Files
-//
-//	cluster.go     Cluster, New, Start, Close: the whole
-//	config.go      Config
-//	errors.go      Error and its codes, and how errors travel
-//	book.go        Book: what a broker remembers, and where the others are
-//	messages.go    what brokers say to each other
-//	calls.go       who answers what; Sync, handing over a leadership
-//	enter.go       finding and founding the cluster
-//	register.go    being let in
-//	admit.go       letting others in
-//	machine.go     the catalog as a state machine
-//	propose.go     changing the catalog
-//	spread.go      waiting until the others have the change
-//	neighbours.go  hearing from the other brokers
-//	report.go      what this broker says about itself
-//	leaders.go     who leads what
-//	replicas.go    opening and closing replicas
-//	closing.go     how long what is open is waited for
-//	converge.go    acting on the members of a group
-//	step.go        deciding on the next change of a group's members
-//	steward.go     what the metadata leader does for all
-//	place.go       having the catalog follow the placement
-//	balance.go     deciding which leadership to hand over
-//	moves.go       bringing shards with one owner here
-//	operations.go  what an admin may ask for
-//	status.go      Status
-//	statusof.go    putting a status together
-//	insync.go      whether this broker is up to date
-//	lateness.go    what replicas of a broker lack, said once
-//	notify.go      waking whoever waits
+//   - one per peer, which exchanges status reports periodically and on changes;
+//   - one that watches the catalog, and one that propagates its commits;
+//   - one per open replica, which changes the group's membership while this broker leads
+//     it;
+//   - one that opens and closes replicas;
+//   - the placement controller, which acts while this broker leads the metadata group;
+//   - one that migrates shards to this broker.
 package cluster

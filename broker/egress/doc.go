@@ -1,29 +1,24 @@
-// Package egress takes subscriptions from their cursors to their QUIC streams.
+// Package egress writes subscriptions to their QUIC streams.
 //
-// A [feeder] is a goroutine for each subscription that has something to send: it asks
-// for the next piece, writes it in one blocking Write and moves the cursor. An idle
-// subscription has none. quic-go's Write returns when all but one packet is sent, so
-// each subscription has exactly one write in flight, a blocked stream holds up only
-// itself, and the back-pressure is bounded. A [lane] owns the waking of a set of
-// feeders: a commit tells each lane once, and the lane serves those that are parked: a
-// small frame that came alone is written in their stead, otherwise they run again.
+// A feeder serves one subscription. It reads the next piece, sends it in one blocking Write
+// and advances the cursor. It has a goroutine only while there is data to send. Write in
+// quic-go returns when all but the last packet has been sent, so each subscription has at
+// most one write in flight, a blocked stream blocks only its own feeder, and buffering is
+// bounded.
 //
-// What it is not: it decides nothing about lag, history or offsets (package stream),
-// and it opens no streams and knows no sessions (package server).
+// A lane wakes a set of feeders. A commit notifies each lane once. For each parked feeder,
+// the lane either writes a single small frame directly or restarts the feeder's goroutine.
+//
+// Package stream handles lag, history and offsets. Package server opens streams and manages
+// sessions.
 //
 // # Invariants
 //
-//   - A cursor moves only after its bytes were accepted by the QUIC stream.
-//   - A frame that was cut by a deadline or an error is followed by nothing: the stream is reset.
-//   - FIN means over, RESET means resume: only a notice (lagged, moved) or a deleted stream ends in FIN.
-//   - What a feeder has of its own beyond 256 KiB is counted before it is allocated.
-//   - Every feeder ends before Engine.Close returns.
-//
-// # Files
-//
-//	engine.go  settings, totals, and the start of a subscription
-//	feeder.go  one subscription to one QUIC stream, to its end
-//	park.go    feeders without a goroutine, and who serves them meanwhile
-//	large.go   memory for large frames
-//	lane.go    who wakes them: lanes, and a lane's group for each shard
+//   - A cursor advances only after the QUIC stream has accepted the bytes.
+//   - If a deadline or an error interrupts a frame, the stream is reset and nothing follows
+//     the partial frame.
+//   - FIN ends a subscription, and RESET tells the client to resume. Only a notice (lagged,
+//     moved) or a stream deletion ends with FIN.
+//   - A feeder reserves private memory above 256 KiB from a budget before allocating it.
+//   - Every feeder exits before Engine.Close returns.
 package egress

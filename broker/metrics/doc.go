@@ -1,28 +1,24 @@
-// Package metrics holds every metric of the data path, by name, in one place.
+// Package metrics defines all Prometheus metrics of the data path.
 //
-// What happens often is a counter that its owner updates: Sessions, Publish,
-// Egress, Subscriptions, Log and Network group them by who that is. What is
-// a state rather than an event (how many connections, how far behind is who) is
-// not counted up and down but read from the owner at each scrape through a
-// Source, so that a gauge cannot drift from what it stands for. So are counters that
-// their owner keeps anyway.
+// Components record events in the counters and histograms of their own group, such as
+// [Sessions], [Publish] or [Log]. Current state, such as connection counts and lag, is read
+// through a [Source] on every scrape so that gauges cannot drift. Totals that a component
+// already maintains are read the same way.
 //
-// The package is not a registry and serves nothing: the registry is passed in.
-// It does not measure; it is told.
+// The caller supplies the registry and serves it over HTTP.
 //
 // # Invariants
 //
-//   - Every label has a bounded set of values. Label values of counters are
-//     closed sets, and a value outside falls under "other". At most MaxStreams
-//     streams have series of their own, the others share the stream label
-//     "(other)"; at most MaxSubscriptions subscriptions do, those that lag most.
-//   - Counters never go down, also when a stream moves between its own series
-//     and "(other)".
-//   - Every metric is a line of docs/reference/metrics.md and the other way round; a test
-//     compares.
+//   - Every label has bounded cardinality. Counter labels have fixed sets of values, and
+//     any other value is counted as "other". At most MaxStreams streams have their own
+//     series; the rest share the stream label "(other)". Only the MaxSubscriptions
+//     subscriptions with the highest lag have a series.
+//   - Counters never decrease, even when a stream moves between its own series and
+//     "(other)".
+//   - docs/reference/metrics.md lists exactly these metrics. A test verifies this.
 //
-// # Goroutines
+// # Concurrency
 //
-// The package starts none. Counters may be updated from anywhere. A scrape calls
-// the Source on the goroutine that gathers, one scrape at a time.
+// The package starts no goroutines. Counters are safe for concurrent use. Scrapes are
+// serialized and call the Source on the gathering goroutine.
 package metrics

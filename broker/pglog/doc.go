@@ -1,57 +1,39 @@
-// Package pglog keeps the records of streams in PostgreSQL: it brings the schema there,
-// reads what applications append inside their own transactions, and appends what is
-// published over QUIC.
+// Package pglog stores streams in PostgreSQL. It installs the schema, reads the records
+// that applications append in their own transactions, and appends the records published
+// over QUIC.
 //
-// What it is not: it orders nothing. The database does: an append locks the stream's row
-// until its transaction ends, so that offsets are dense and in the order of commits. A
-// shard is a mirror (stream.OpenMirror) that one tailer feeds, however many read it, and
-// readers of what is no longer in its ring get pages of the database.
+// The database orders records. An append locks the stream's row until its transaction ends,
+// so offsets are contiguous and in commit order. Each shard is a mirror (stream.OpenMirror)
+// fed by one tailer, regardless of the number of subscribers. Subscribers behind the tail
+// ring read pages from the database.
 //
-// # How a record travels
+// # Data flow
 //
-//	felix.append in a transaction -> COMMIT -> NOTIFY felix (a hint) -> listener -> kick
-//	                                        -> the poll interval, if the hint is lost
-//	tailer: one page of rows by key -> Shard.Feed -> readers
+//	felix.append -> COMMIT -> NOTIFY felix -> listener wakes the tailer
+//	                       -> or the next poll, if the notification is lost
+//	tailer: one page of rows by key -> Shard.Feed -> subscribers
 //
 // # Invariants
 //
-//   - A tailer passes a record only with every earlier one: whatever is visible of a
-//     stream was committed after all that lies below it.
-//   - A hint is never needed. The tailer looks at each poll interval; a listener that is
-//     away costs that interval and nothing else.
-//   - A database that is away, or whose schema is another version's, stops its own
-//     streams only: their readers wait, publishes to them are refused.
-//   - What cannot be told from a change of a log that readers have seen (the database
-//     went back to an earlier state, or is another one) stops the stream until a person
-//     has looked. Every read looks, in its own snapshot, at the last record that readers
-//     know, so that it does not matter how far such a log has gone on.
-//   - What may wait for long in the database (publishes to streams that transactions
-//     hold, history, retention) takes a share of the connections, and never the last one.
-//   - Offsets of a name are never used twice in one database: the row of a stream that
-//     was dropped stays, and a stream begins at the offset that the catalog says.
+//   - The tailer never skips a record: every visible record was committed after all records
+//     with lower offsets.
+//   - Notifications only reduce latency. The tailer also polls, so a failed listener delays
+//     records by at most one poll interval.
+//   - An unavailable database or an incompatible schema affects only that database's
+//     streams. Their subscribers wait and their publishes are rejected.
+//   - If records that were already served may have changed, because the database was rolled
+//     back or replaced, the stream stops until an administrator intervenes. Every read
+//     verifies the last served record in its own snapshot, so this is detected even if the
+//     log has grown since.
+//   - Operations that can block for a long time (publishes to locked streams, history
+//     reads, retention) use a limited share of the connections and never the last one.
+//   - Offsets are never reused under a name in one database. A dropped stream's row is
+//     retained, and a stream starts at the offset that the catalog specifies.
 //
-// # Goroutines
+// # Concurrency
 //
-// A database has two: one looks after it (its DSN file, its schema, whether it answers)
-// and one listens. A stream has its tailer, one that removes what is too old, and while
-// something is published one that appends. Close waits for all of them. Methods may be called from any goroutine.
-//
-// # Files
-//
-//	schema.go, migrate.go   the versions of the schema, and how they are applied
-//	config.go, errors.go    what it is told, and what it says
-//	dsn.go, pool.go         who the database is, by a file that may change; its connections
-//	databases.go            the databases of a broker, by their DSN files
-//	database.go             one: whether it answers, and who reads it
-//	listen.go               the hints
-//	log.go                  a stream: its begin and its end
-//	open.go                 how it begins: what is there, and where it goes on
-//	tail.go                 the tailer
-//	seen.go                 by what a log is recognised
-//	page.go                 rows of the database, and frames of rows
-//	history.go, cache.go    what readers get that the ring does not have
-//	publish.go, commit.go   what is published over QUIC, batched
-//	outcome.go              what came of it
-//	retain.go               retention
-//	rest.go                 how long to wait
+// Each database has one goroutine that checks its DSN file, schema and availability, and
+// one that listens for notifications. Each stream has a tailer, a retention goroutine and,
+// while publishes are pending, an appender. Close waits for all of them. All methods are
+// safe for concurrent use.
 package pglog

@@ -1,35 +1,21 @@
-// Package placement decides where things are in a cluster: which brokers hold a
-// quorum group and which of them should lead it, who owns a shard that is not
-// replicated, and which group carries a Quorum shard.
+// Package placement computes cluster assignments: the replicas and preferred leader of each
+// Raft group, the owner of each unreplicated shard, and the group of each Quorum shard.
 //
-// It is pure: a function of the catalog's state and of which brokers are believed
-// to be down. It moves nothing and talks to nobody; package cluster does.
+// A plan is a pure function of the catalog state and the set of brokers considered down.
+// Package cluster carries it out. This package has no I/O, goroutines or locks.
 //
 // # Invariants
 //
-//   - No two replicas of a group are on one broker, and they are spread over zones
-//     as evenly as the brokers allow.
-//   - A draining broker gets nothing, and holds nothing while another one is there.
-//   - What is well placed stays. A broker that is down keeps what it holds.
-//   - The same view gives the same plan, and planning again once a plan is in the
-//     state changes nothing.
+//   - A group's replicas are on different brokers and are spread across zones as evenly as
+//     possible.
+//   - A draining broker receives no new assignments and loses its existing ones if another
+//     broker is available.
+//   - Valid, balanced assignments do not change. A broker that is down retains its
+//     assignments.
+//   - The same view yields the same plan. Planning again after a plan is applied yields no
+//     changes.
 //
-// Replicas and leaders are balanced by moving one along a path from a broker with
-// many to one with at least two less: each step makes the whole more even, so it
-// ends, and nothing is moved that does not make it so.
-//
-// # Goroutines
-//
-// None, and no locks.
-//
-// # Files
-//
-//	plan.go      what has to change, of all
-//	groups.go    which brokers hold a group
-//	set.go       the replicas of one group, and their spread over zones
-//	balance.go   paths from who has much to who has little
-//	leaders.go   who should lead
-//	owners.go    who owns a shard that is not replicated
-//	choose.go    where new shards go
-//	brokers.go   the brokers that may take something
+// Balancing moves one replica or leader at a time along a path from a loaded broker to a
+// broker with at least two fewer. Every move reduces the imbalance, so balancing terminates
+// and makes no unnecessary moves.
 package placement

@@ -1,45 +1,36 @@
-// Package relay serves streams whose records other brokers keep: it has one upstream
-// subscription for each shard that somebody reads here, however many readers there are,
-// and passes publishes on.
+// Package relay serves streams stored on upstream brokers. It opens one upstream
+// subscription per active shard, shares it among all local subscribers, and forwards
+// publishes upstream.
 //
-// What it is not: it has no log, no catalog and no opinion about who may read what; it
-// serves no client itself. The tail ring, the readers and their bounds are those of
-// package stream, whose mirrors are fed here.
+// The package has no log or catalog, and leaves client connections and authorization to
+// package server. It feeds the mirrors of package stream, which provide the tail ring,
+// subscriptions and lag limits.
 //
-// # How a record travels
+// # Data flow
 //
-//	upstream -> feed (frames as they came) -> stream.Shard.Feed -> ring -> readers
-//	publisher -> stream.Shard -> client.Forwarder -> upstream -> the answer, as it is
+//	upstream -> feed (unmodified frames) -> stream.Shard.Feed -> tail ring -> subscribers
+//	publisher -> stream.Shard -> client.Forwarder -> upstream -> unmodified response
 //
-// A reader that begins below the ring reads from upstream himself until he meets it
-// (history.go); how many may do so at a time is bounded.
+// A subscriber that starts behind the tail ring uses a separate upstream subscription until
+// it reaches the ring. History slots limit how many subscribers do so at once.
 //
 // # Invariants
 //
-//   - Offsets, hidden offsets, lost positions and ends are upstream's: a reader who changes
-//     from one relay to another, or to the core, goes on without a gap or a repeat.
-//   - A shard is fed in order by one goroutine. After a loss it goes on where it stood; if
-//     that is not kept upstream any more, readers are sent back to ask for themselves.
-//   - A stream that was deleted upstream ends here as it does there, and one that is made
-//     anew under its name is another one: nothing of the first is served under it.
-//   - What upstream says of a position (too old, in the future) is what the reader is told.
-//   - A publish is answered once, with upstream's answer. One whose answer is lost is sent
-//     again only if it carries its publisher's number.
-//   - Nothing is kept of a stream that nobody has used for the idle time.
+//   - Offsets, skipped offsets, lost positions and stream ends come from upstream. A
+//     subscriber can switch to another relay or to an upstream broker without gaps or
+//     duplicates.
+//   - One goroutine feeds each shard in order and resumes at its last offset after an
+//     interruption. If upstream no longer retains that offset, subscribers must
+//     resubscribe.
+//   - A stream deleted upstream ends the same way on the relay. A recreated stream never
+//     serves records of its predecessor.
+//   - Subscribers receive upstream's offset errors (too old, in the future).
+//   - Each publish receives one response, upstream's. If that response is lost, the publish
+//     is resent only if it is idempotent.
+//   - All state of a stream is released after the idle timeout.
 //
-// # Goroutines
+// # Concurrency
 //
-// A relay has one that looks after idle streams. A shard that is read has one that feeds
-// it; a stream that ends has one until its readers are gone. Close waits for all of them.
-//
-// # Files
-//
-//	config.go      what it is told               relay.go       streams by name; the end
-//	upstream.go    a client for each tenant      idle.go        what is not used goes
-//	lookup.go      what upstream says of a name, open or not
-//	streams.go     a stream and its shards       shard.go       a shard as the server sees it
-//	activate.go    a shard begins to be fed      feed.go        the upstream subscription
-//	prepare.go     where a reader begins         history.go     what is older than the ring
-//	turns.go       who may read that now         rings.go       what rings hold together
-//	publish.go     publishes, passed on          refusal.go     what upstream says, to clients
+// A relay has one goroutine that closes idle streams and one per active shard. A closing
+// stream has one until its subscribers have left. Close waits for all of them.
 package relay

@@ -1,52 +1,39 @@
-// Package route takes publishes to the broker that serves their shard. A client may
-// publish to any broker of a cluster and is never redirected, so that this is what makes
-// a cluster out of brokers as far as publishers can tell.
+// Package route forwards publishes to the broker that serves their shard, so that clients
+// can publish to any broker without being redirected.
 //
-// A [Forwarder] has a [Place] for each shard, which hands a batch to the shard if it is
-// here, sends it to its owner over a connection of package peer if not, and holds it for
-// a while if nobody is known. A [Receiver] is the other end of such connections. Who
-// serves what is the assembly's to say: a [Table]. docs/internals/formats/forward.md has the bytes.
+// A [Forwarder] has a [Place], or shard handle, for each shard. The handle passes a batch
+// to the local shard, sends it to the owner over a peer connection, or holds it briefly if
+// no owner is known. A [Receiver] serves the other end of those connections. The format is
+// in docs/internals/formats/forward.md.
 //
-// What it is not: it decides nothing about who serves a shard, and knows no catalog, no
-// group and no client. Subscriptions are redirected by package server.
+// Shard ownership comes from the caller's [Table]; the package is independent of the
+// catalog, Raft groups and clients. Package server redirects subscriptions.
 //
 // # Invariants
 //
-//   - Every publish is answered exactly once, within Config.AnswerTimeout of when it was
-//     first held or sent to another broker.
-//   - A refusal of a retry class other than outcome_unknown means that nothing was written.
-//     What may have been written is never sent again unless it is idempotent.
-//   - What a place has under way is with one taker at a time, in order, and nothing follows
-//     until what came back is in order again: no batch overtakes another of its shard. The
-//     owner helps: of a round of which it refused something it takes nothing more.
-//   - A Receiver never sends on. A hint of an owner is believed only if it is of a later
-//     generation than was asked.
-//   - A shard is named by its stream's incarnation: nothing that was meant for a deleted
-//     stream reaches its successor.
-//   - What waits is bounded in bytes and entries for each shard and each owner, and held
-//     publishes in number; a stuck shard has a window of its connection and no more.
-//   - Records are copied at most once on each side, from the publisher's frame to the
-//     connection, and belong to the publisher again when he is answered.
-//   - What waits is sent when the table changes, not by polling. Only an owner that is
-//     known and takes nothing is asked again after a while.
+//   - Every publish receives exactly one response, within Config.AnswerTimeout of first
+//     being held or forwarded.
+//   - An error with a retry class other than outcome_unknown means that nothing was
+//     written. A publish that may have been written is resent only if it is idempotent.
+//   - A shard's batches are never reordered. They are in flight to one destination at a
+//     time, and sending pauses until returned batches are requeued in order. After
+//     rejecting a batch, the owner rejects the rest of that round.
+//   - A Receiver never forwards. An owner hint is used only if its generation is newer than
+//     the request's.
+//   - A shard is identified by its stream's incarnation, so a publish to a deleted stream
+//     never reaches a recreated one.
+//   - Queues are limited in bytes and entries per shard and per owner, and held publishes
+//     are limited in number. A stalled shard occupies only its own window of the
+//     connection.
+//   - Records are copied at most once on each side. The publisher regains ownership of its
+//     buffer with the response.
+//   - Table changes trigger the sending of held publishes. Only a known owner that accepts
+//     nothing is retried on a timer.
 //
-// # Goroutines
+// # Concurrency
 //
-// A Forwarder has one that looks after what waits, and three for each open connection: it
-// is written, read and watched. Forwarder.Close waits for them. Answers come from these or
-// from whoever commits. Receiver.Serve has a second one that writes answers and waits for it.
-//
-// # Files
-//
-// Sending:
-//
-//	table.go      who serves what               config.go     what a Forwarder is told
-//	forwarder.go  all places and links          place.go      one shard, as this broker sees it
-//	pump.go       what waits goes on            watch.go      what waits is looked after
-//	entry.go      one publish                   refusal.go    what refusals mean
-//	link.go       the connection to an owner    session.go    while it lasts
-//	settle.go     its answers
-//
-// Receiving: receiver.go, incoming.go (one connection). Both
-// sides: frame.go (publishes), answer.go (results and acks).
+// A Forwarder has one goroutine that monitors pending publishes, and a writer, a reader and
+// a watchdog per connection. Forwarder.Close waits for them. Responses are delivered on
+// these goroutines or on the committing goroutine. Receiver.Serve starts one goroutine to
+// write responses and waits for it.
 package route

@@ -1,55 +1,37 @@
-// Package server is the QUIC side of a broker: the listener, its connections,
-// and a session for each stream that a client opens.
+// Package server implements the broker's QUIC endpoint: the listener, its connections, and
+// a session for each stream that a client opens.
 //
-// What it is not: it holds no records and no catalog. A stream's shards come from
-// a [Directory], tokens are judged by an [Authenticator], and what a subscription
-// delivers is written by package egress.
-//
-// # Who runs where
-//
-// A connection has two accept loops, one for each kind of client stream, and a
-// goroutine for each stream that is open. Answers to publishes come from the
-// goroutine that commits them: they are appended to the stream's [answers] and
-// written from a goroutine that lives as long as there are some, so that nothing a
-// client does can hold up a commit. The feeder of a subscription belongs to egress.
+// The server stores no records or catalog. It looks up shards in a [Directory], verifies
+// tokens with an [Authenticator] and delivers subscriptions through package egress.
 //
 // # Invariants
 //
-//   - Before a stream has authenticated nothing of it is kept but one frame of at
-//     most 64 KiB, and at most 16 such streams of a connection are read at a time.
-//     A connection that opens hundreds of them is closed.
-//   - A length that was announced reserves 8 KiB before its bytes arrive, and from
-//     then on at most eight times what has arrived; the bytes of a connection's
-//     publishes are bounded whatever they announce.
-//   - What waits for the client (for the rest of a frame, for its answers to be read)
-//     holds nothing that its other streams or other connections wait for, but for a
-//     frame of at most 64 KiB; answers that are not read end their stream.
-//   - Every acked publish gets exactly one answer, and an unacked one none: not
-//     even when it is refused.
-//   - A bit, code or field is sent only to a client that offered it on that stream.
-//   - An answer is handed to QUIC before its stream is finished.
-//   - A subscription's hello is written before anything else on its event stream,
-//     and "subscribed" before its first event.
-//   - Whoever has to be asked for permissions is asked when a stream is published to
-//     for the first time on a QUIC stream, at a subscribe, and by a goroutine of its
-//     own as the answers grow old: never for a publish. Who is at work goes on while
-//     nobody can be asked.
-//   - Locks are leaves, but for connection.mu, which is held while a budget.mu is
-//     taken (docs/internals/locks.md).
+//   - An unauthenticated stream buffers one frame of at most 64 KiB. At most 16 such
+//     streams per connection are read at a time, and a connection that opens hundreds is
+//     closed.
+//   - A declared frame length reserves 8 KiB before the payload arrives, and then at most
+//     eight times the bytes received. A connection's publish memory is limited regardless
+//     of declared lengths.
+//   - A stream that is waiting for its client to finish a frame or read responses holds no
+//     resource that other streams or connections wait for, except a frame of at most 64
+//     KiB. A stream whose responses are not read is closed.
+//   - An acked publish receives exactly one response. An unacked publish receives none,
+//     even if it is rejected.
+//   - A flag, code or field is sent only if the client offered support for it on that
+//     stream.
+//   - A response is passed to QUIC before its stream is closed.
+//   - A subscription's hello is the first frame on its event stream, and "subscribed" is
+//     written before its first event.
+//   - An external authorizer is called on subscribe, on a session's first publish to a
+//     stream, and in the background when a cached grant expires. Later publishes never call
+//     it. Active clients continue while the authorizer is unavailable.
+//   - Locks are leaves, except as listed in docs/internals/locks.md: for example, budget.mu
+//     is acquired under connection.mu.
 //
-// # Files
+// # Concurrency
 //
-//	server.go      lifecycle                   listener.go   TLS and QUIC settings
-//	gate.go        connections in total        window.go     receive windows in total
-//	connection.go  accept loops, deadline      session.go    one stream: frames in
-//	answers.go     one stream: answers out     admission.go  bytes of publishes held
-//	route.go       name to stream, decided     refusal.go    errors to answers
-//	permit.go      permissions that may be taken back
-//	path.go        connections whose path is lost
-//	buffers.go     frames into memory          eventstream.go  where a feeder writes
-//	elsewhere.go   shards of other brokers
-//	config.go      what it is told             selfsigned.go   a certificate of its own
-//	followed.go    files that are followed: certificate.go, clientauth.go
-//	auth.go, publish.go, publishjson.go, producer.go, subscribe.go, topology.go,
-//	shards.go, unsupported.go: a request kind each
+// A connection has two accept loops, for bidirectional and unidirectional streams, and one
+// goroutine per open stream. The committing goroutine only queues acknowledgements. A
+// separate goroutine writes them and exits when the queue is empty, so a client cannot
+// block a commit. Package egress owns the subscription feeders.
 package server

@@ -1,23 +1,20 @@
-// Package vfs is the seam between the broker's storage and the operating
-// system: the few file operations that logs and catalogs need, as interfaces.
+// Package vfs defines the file system interfaces used by the broker's logs and catalog.
 //
-// It is not a general file system abstraction. Everything is addressed by path,
-// files are read and written by position only, and there is no notion of a
-// current directory or of links that point elsewhere.
+// The interfaces are minimal: files are addressed by path and read and written by position.
+// There is no working directory and there are no symbolic links.
 //
-// What the interfaces promise, and what callers rely on:
+// # Guarantees
 //
-//   - File.Datasync returns nil only when every byte written through any handle
-//     of that file before the call is on stable storage, together with the size
-//     needed to read it back. After it has returned an error nothing is known
-//     about those bytes, and a later nil says nothing about them either.
-//   - FS.SyncDir makes the names in one directory durable: creations, renames and
-//     removals in it. It doesn't reach into sub-directories, nor does it make the
-//     directory's own name durable in its parent (see MkdirAllSync).
+//   - File.Datasync returns nil only when all bytes previously written through any handle
+//     of the file are on stable storage, along with the file size needed to read them.
+//     After an error, the state of those bytes is unknown, even if a later call succeeds.
+//   - FS.SyncDir makes creations, renames and removals in one directory durable. It does
+//     not sync subdirectories or the directory's own entry in its parent (see
+//     MkdirAllSync).
 //   - FS.Rename replaces an existing target atomically.
-//   - Errors wrap the operating system's error numbers, so that
-//     errors.Is(err, syscall.ENOSPC) and errors.Is(err, fs.ErrNotExist) work.
+//   - Errors wrap the operating system's error numbers, so errors.Is works with
+//     syscall.ENOSPC and fs.ErrNotExist.
 //
-// All methods may be called from any goroutine. vfs.OS is the real file system;
-// vfs/faultfs is one in memory that loses power on demand.
+// All methods are safe for concurrent use. [OS] is the real file system. Package faultfs is
+// an in-memory implementation that simulates power loss.
 package vfs

@@ -1,45 +1,31 @@
-// Package wal is a write-ahead log that many share: what all of them want on disk at
-// one moment costs one write and one flush.
+// Package wal implements a shared write-ahead log with group commit: concurrent appends
+// from all writers cost one write and one flush.
 //
-// There are two ways to use it, each by key. A [Journal] holds bytes of a log that has
-// files of its own, until these are flushed. [Entries] holds numbered entries, for a
-// raft log; it is where they live, and they can be read. The package knows nothing of
-// records, streams or raft, and takes no snapshot: what is in it must be released, or
-// it grows. The format is in docs/internals/formats/wal.md.
+// Each writer has a key and uses one of two interfaces. A [Journal] holds the bytes of
+// another log until that log flushes its own files. [Entries] is the primary, readable
+// store for indexed entries, such as a Raft log.
 //
-// Invariants:
+// The package treats data as opaque and takes no snapshots, so the log grows until writers
+// release their data. The format is in docs/internals/formats/wal.md.
 //
-//   - What was reported as durable survives a power cut, in the order in which it was
-//     appended under its key. What was refused is not there afterwards.
-//   - One commit is under way at a time. So a batch that has a later one behind it was
-//     flushed: if it can't be read, that is damage, a *CorruptionError, and nothing is
-//     changed. Only the last batch can be torn.
-//   - After the first failed flush nothing is appended until the log is opened again;
-//     the last batch is then written once more before anything relies on it.
-//   - A batch that is refused takes all that waits with it: what comes later under the
-//     same key must not be there without what came before.
-//   - Files go oldest first, and only when nobody needs anything in them. A file that
-//     is used again has another seed: what it held before is never read as its own.
-//   - Nobody appends, nothing is written: what is only noted (a release) goes along
-//     with the next commit, or with Close.
-//   - What waits is bounded in bytes, and so are the entries kept in memory.
+// # Invariants
 //
-// Goroutines: everything may be called from any. The log owns three: the committer,
-// who alone writes; the keeper, who drops files; and one that asks for relief, which
-// may block in Config.Pressure. Close waits for them. Journals are told of commits from
-// the committer.
+//   - Data reported as durable survives power loss, in append order for each key. A
+//     rejected append leaves no data.
+//   - Only one commit is in progress at a time, so only the last batch can be torn. An
+//     unreadable batch that has a successor is a *CorruptionError, and nothing is modified.
+//   - After a failed flush, appends fail until the log is reopened. Open rewrites the last
+//     batch before relying on it.
+//   - A rejected batch also fails all queued appends, so that no key has a gap.
+//   - Files are dropped oldest first, and only when all their data is released. A recycled
+//     file gets a new seed, so its old contents are never read as valid.
+//   - An idle log writes nothing. Releases are recorded with the next commit or by Close.
+//   - Queued appends and cached entries are limited in bytes.
 //
-// # Files
+// # Concurrency
 //
-//	log.go, config.go, errors.go    a log: its fields, its life, what it is given, what it says
-//	owner.go                        what has a key
-//	journal.go, replay.go, carry.go  bytes of another log: in, out, and out of the way
-//	entries.go, truncate.go         numbered entries: added and read, removed
-//	cache.go                        the recent ones in memory
-//	batch.go, commit.go             what waits, and its way to the disk
-//	file.go, roll.go                one file; the next one
-//	drop.go, pressure.go            files that go, and asking for it
-//	recover.go, repair.go           what Open finds, and writes again
-//	scan.go                         from batch to batch
-//	fileheader.go, batchheader.go, record.go, names.go  the format
+// All methods are safe for concurrent use. A log has three goroutines. The committer
+// performs all writes and notifies journals of commits. The keeper drops files. The third
+// calls Config.Pressure, which may block, to ask writers to release data. Close waits for
+// all three.
 package wal

@@ -1,25 +1,19 @@
-// Package wire is the client wire protocol: frames, binary bodies, JSON
-// messages, error codes and the shard hash.
+// Package wire implements the client wire protocol: frames, binary bodies, JSON messages,
+// error codes and the shard hash. The layout is in docs/reference/wire-protocol.md.
 //
-// It is pure: no I/O, no clock, no goroutines. Reading frames from a stream is
-// the job of wire/frameio; deciding what may be sent to which peer (a flag or
-// message only goes to a peer that offered it) is the job of the caller.
+// The package has no I/O, clock or goroutines. Package frameio reads frames from a stream.
+// The caller must send a flag or message only to peers that offered support for it.
 //
-// Invariants:
+// # Invariants
 //
-//   - Decoding never trusts a number from the wire. A count or a length is
-//     checked against the bytes that are there before it is used, and nothing
-//     is allocated that the received bytes do not cover.
-//   - [DecodePublish], [DecodeEvents], [ParseRecords] and the Peek functions do
-//     not allocate; what they return are sub-slices of their input and live as
-//     long as it does. [DecodeAck] and [DecodeMessage] copy.
-//   - A flag that is not known, or not possible on its frame, is refused and
-//     never masked off.
-//   - A record region ([Records].Bytes) has the same bytes in a publish and in
-//     an event frame, so that a batch is never re-encoded on its way through.
+//   - Decoders validate every count and length against the available bytes before using it,
+//     and never allocate for bytes that were not received.
+//   - [DecodePublish], [DecodeEvents], [ParseRecords] and the Peek functions do not
+//     allocate; their results alias the input. [DecodeAck] and [DecodeMessage] copy.
+//   - A flag that is unknown or invalid for its frame is rejected, never ignored.
+//   - A record region ([Records].Bytes) has the same encoding in publish and event frames,
+//     so the broker never re-encodes a batch.
 //
-// All functions may be called from any goroutine. Values are plain data and
-// are not synchronised.
-//
-// The layout is described in docs/reference/wire-protocol.md.
+// All functions are safe for concurrent use. Values are plain data and are not
+// synchronized.
 package wire

@@ -1,11 +1,9 @@
-// Package faultnet is a network between the brokers of one process that fails on
-// demand. It is for tests.
+// Package faultnet injects network faults between brokers in one test process.
 //
-// Connections are real TCP connections over loopback with a relay in the middle, in
-// the Network, that has both directions pass as the rules of the moment say. So a
-// fault is felt by connections that exist, by both their ends, and sockets have the
-// buffers and deadlines that they always have. All of it is at the dialing end: the
-// listening one knows of nothing.
+// Connections are real loopback TCP connections through a proxy that applies the current
+// rules to each direction. Faults therefore affect both ends of existing connections, and
+// socket buffers and deadlines behave normally. Only the dialing side needs to use the
+// package.
 //
 //	nw := faultnet.New(t, 0)
 //	a := nw.Node("a")
@@ -16,32 +14,27 @@
 //
 // # Faults
 //
-// Cut, CutOneWay, Isolate and Partition are a cable that is pulled: what is sent
-// waits, in the order it was sent, and so do ends of connections; connections stay,
-// and dialing waits until its context ends. When the cut is healed everything that
-// waited comes, as TCP would send it again. Some hundred KiB are taken from a sender
-// before it must wait. Refuse is a process that is gone from a host that is there:
-// dialing fails at once. Reset closes the connections that exist, Strand has them pass
-// nothing ever again while new ones work. Delay has what
-// passes arrive later without making a link narrower, Flaky closes connections at
-// random.
+//   - Cut, CutOneWay, Isolate and Partition simulate a broken link. Connections stay open,
+//     data and closes are queued in order, and dials block until their context ends. A
+//     sender blocks after a few hundred KiB. Healing the link delivers the queue, as TCP
+//     retransmission would.
+//   - Refuse simulates a stopped process on a running host: dials fail immediately.
+//   - Reset closes existing connections.
+//   - Strand permanently stalls existing connections, while new ones work.
+//   - Delay adds latency without reducing bandwidth.
+//   - Flaky closes connections at random.
 //
-// A node that restarts on another port says so with SetAddr; others resolve it there
-// from then on, and those that dial the old address find nobody.
+// A node that restarts on another port calls SetAddr. It then resolves to the new address,
+// and dials to the old address fail.
 //
 // # Seeds
 //
-// What is random comes from the seed, which New logs: for each connection by its ends
-// and by how many there were between them before. The order in which goroutines run is
-// not in it.
+// Each connection derives its randomness from the seed, its endpoints and the number of
+// earlier connections between them. New logs the seed. The seed does not control goroutine
+// scheduling.
 //
-// # Goroutines
+// # Concurrency
 //
-// Each connection has four: two that read and two that write. New's cleanup closes
-// every connection and waits for all.
-//
-// # Files
-//
-// network.go: nodes and where they are. rules.go: what is wrong with which link.
-// dial.go: a connection and its relay. relay.go: one direction of it.
+// Each connection has two reader and two writer goroutines. The cleanup that New registers
+// closes all connections and waits for them.
 package faultnet

@@ -1,31 +1,25 @@
-// Package pki makes and reads the certificates by which the brokers of a cluster
-// know each other: a CA that belongs to the cluster, and a certificate for each node
-// that it signs. All of it is PEM files and crypto/x509; any other CA will do as well.
+// Package pki issues and loads the certificates that brokers use to authenticate each
+// other: a cluster CA and one certificate per node. These are standard X.509 PEM files, so
+// any other CA can issue them.
 //
-// It is not for the certificates that clients see, has no revocation (take the CA
-// out of the trusted file, or let certificates be short-lived) and starts no
-// goroutines.
+// The package does not handle client-facing certificates and starts no goroutines. It does
+// not support revocation: remove the CA from the trust file, or use short-lived
+// certificates.
 //
 // # Names
 //
-// A node's certificate is one that a trusted CA signed, for servers and for clients,
-// with an alternative name that names the node: the DNS name <node>, exactly, or the
-// URI felix://node/<node>. With the DNS name felix-peer it names every node, for
-// clusters whose brokers share one certificate; whoever has its key can then speak
-// for any of them. Host names and addresses do not matter: a broker is who it is
-// wherever it runs.
+// A node certificate must be signed by a trusted CA and be valid for server and client
+// authentication. Its subject alternative names must include the exact DNS name <node> or
+// the URI felix://node/<node>. The DNS name felix-peer matches every node, for clusters
+// that share one certificate; any holder of its key can act as any broker. Host names and
+// addresses are not checked, so a broker's identity is independent of where it runs.
 //
-// # Files that change
+// # Rotation
 //
-// Files reads its files at each handshake, so that what was replaced is used without
-// a restart. What cannot be read, or does not fit together (a certificate was
-// replaced and its key was not yet), is reported once, and the last good one stays
-// in use. To change the CA have both in the trusted file of every broker first, then
-// replace certificates, then take the old one out.
+// [Files] reads its files at each handshake, so replacements take effect without a restart.
+// An unreadable file, or a certificate that does not match its key, is reported once and
+// the last valid files stay in use.
 //
-// # Files
-//
-// name.go: which node a certificate names. ca.go: a new CA. issue.go: a certificate
-// for a node. files.go: files that are read again when they change. pem.go: what is
-// in the files.
+// To rotate the CA, add the new CA to every broker's trust file, replace the node
+// certificates, and then remove the old CA.
 package pki

@@ -1,11 +1,6 @@
-// Package pgserver starts a PostgreSQL of its own in a temporary directory, on loopback,
-// for tests and for the demonstration. What it is not: a way to run a database. Nothing
-// of it outlives Stop, and no password protects it from other users of the machine
-// beyond the one it is made with.
+// Package pgserver runs a temporary PostgreSQL server on loopback for tests and the demo.
 //
-// # Files
-//
-//	server.go   its life: initdb, start, stop, kill
-//	find.go     where the programs are
-//	user.go     as whom they run: PostgreSQL refuses root
+// It is not for production use. Stop deletes all data, and the password set at creation is
+// the only protection from other users of the host. PostgreSQL cannot run as root, so a
+// root caller's server runs as an unprivileged user.
 package pgserver

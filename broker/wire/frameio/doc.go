@@ -1,14 +1,14 @@
-// Package frameio reads frames of the client protocol from a stream of bytes.
+// Package frameio reads client protocol frames from a byte stream.
 //
-// It knows headers, limits and ends of streams, not what a payload means; that
-// is wire's. It does not write: a writer hands whole frames to its stream.
+// It handles headers, size limits and the end of the stream. Package wire decodes the
+// payloads. There is no writer, because callers write whole frames directly.
 //
-// Invariants:
+// # Invariants
 //
-//   - Nothing is allocated because of a length that was only announced. The
-//     memory for a payload grows as its bytes arrive.
-//   - io.EOF is returned at a frame boundary and nowhere else; an end inside a
-//     frame is io.ErrUnexpectedEOF.
+//   - A payload buffer grows as bytes arrive. A declared length alone never determines an
+//     allocation.
+//   - io.EOF is returned only at a frame boundary. A stream that ends inside a frame
+//     returns io.ErrUnexpectedEOF.
 //
-// A Reader belongs to one goroutine.
+// A Reader is not safe for concurrent use.
 package frameio
