@@ -41,7 +41,7 @@ type Broker struct {
 	databases  *pglog.Databases
 	engine     *egress.Engine
 	server     *server.Server
-	facts      *facts
+	nodeInfo   *nodeInfo
 
 	admin, health         net.Listener // nil: none
 	stopAdmin, stopHealth context.CancelFunc

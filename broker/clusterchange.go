@@ -77,7 +77,7 @@ func (s *clusterStreams) update(ctx context.Context, n catalog.Name, change cata
 }
 
 // remove deletes a stream: the cluster agrees that it is to go, whoever serves its
-// shards says where they end, and with the last one it is buried.
+// shards says where they end, and with the last one it is tombstoned.
 func (s *clusterStreams) remove(ctx context.Context, n catalog.Name, only catalog.Condition) error {
 	have, err := s.cluster.State().Get(n)
 	if err != nil {

@@ -30,7 +30,7 @@ type Cluster struct {
 	// goes with Join, and not with Found (none).
 	Founder string `json:"founder,omitempty"`
 	// Rejoin has a broker that was removed from its cluster join it again when it is
-	// started, as a new one, with what it had set aside under DataDir/removed (false: it
+	// started, as a new one, with what it had quarantined under DataDir/removed (false: it
 	// refuses to start). It is for brokers whose membership follows from being started.
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Zone is where the broker is; replicas are spread over zones ("").

@@ -201,9 +201,9 @@ func ended(e *catalog.Entry, shard int) bool {
 	return false
 }
 
-// clearBuried removes the data of unreplicated shards whose stream was buried, when
+// clearTombstoned removes the data of unreplicated shards whose stream was tombstoned, when
 // some were closed since it last looked.
-func (s *clusterStreams) clearBuried(st *catalog.State) {
+func (s *clusterStreams) clearTombstoned(st *catalog.State) {
 	if s.swept {
 		return
 	}
@@ -216,18 +216,18 @@ func (s *clusterStreams) clearBuried(st *catalog.State) {
 		if !st.Buried(filepath.Base(dir)) || s.groups.has(filepath.Base(dir)) {
 			continue
 		}
-		if err := s.removeBuried(dir); err != nil {
+		if err := s.removeTombstoned(dir); err != nil {
 			s.log.Warn("failed to remove data of a deleted stream; retrying at the next start", slog.String("dir", dir), slog.Any("error", err))
 		}
 	}
 }
 
-// removeBuried removes a stream's folder that no group has shards in.
-func (s *clusterStreams) removeBuried(dir string) error {
+// removeTombstoned removes a stream's folder that no group has shards in.
+func (s *clusterStreams) removeTombstoned(dir string) error {
 	if err := vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, deletedName), nil, 0o640); err != nil {
 		return err
 	}
-	for _, name := range []string{servedName, handedName} {
+	for _, name := range []string{servedName, transferMarkerName} {
 		notes, err := filepath.Glob(filepath.Join(dir, "*", name))
 		if err != nil {
 			return fmt.Errorf("broker: remove data: %w", err)

@@ -36,7 +36,7 @@ type clusterStreams struct {
 	troubled map[route.Key]string // the loop's: what was said last of shards that do not open
 	specs    shardSpecs           // the loop's
 	known    map[route.Key]bool   // the loop's: shards that places were made for
-	swept    bool                 // the loop's: leftovers of buried streams were removed
+	swept    bool                 // the loop's: leftovers of tombstoned streams were removed
 
 	mu      sync.Mutex // guards seen and advance
 	seen    uint64     // version of the catalog that is served
@@ -93,7 +93,7 @@ func (s *clusterStreams) follow(ctx context.Context, st *catalog.State) (done bo
 	s.where.wake()
 	done = s.endShards(ctx, entries) && done
 	done = s.leadGroups(ctx, st, entries) && done
-	s.clearBuried(st)
+	s.clearTombstoned(st)
 	s.mu.Lock()
 	if done {
 		s.seen = st.Version()

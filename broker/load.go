@@ -9,7 +9,7 @@ import (
 
 // load is how much there is to do, for whoever decides how many brokers there are to be.
 // There are clients already: the engine is there.
-func (f *facts) load() *admin.Load {
+func (f *nodeInfo) load() *admin.Load {
 	return &admin.Load{
 		At: time.Now().UTC(), IngressBytes: f.b.metrics.Publish.Bytes.Total(), EgressBytes: f.b.engine.Stats().Bytes,
 		CPUSeconds: cpuTime().Seconds(), QueueFill: math.Float64frombits(f.fill.Load()),
@@ -18,7 +18,7 @@ func (f *facts) load() *admin.Load {
 
 // lookAtQueues finds out how full those of the readers are. Every reader is asked, so it
 // is not done for each report.
-func (f *facts) lookAtQueues() {
+func (f *nodeInfo) lookAtQueues() {
 	filled, readers := 0.0, 0
 	if f.b.streams != nil {
 		for _, v := range f.b.streams.all() {

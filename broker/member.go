@@ -84,7 +84,7 @@ func (b *Broker) openMember(ctx context.Context) error {
 		},
 		Settings: settings,
 		Peer:     m.peers, Node: m.node, NewMachine: m.groups.machine, Started: m.groups.started, Stopped: m.groups.stopped,
-		MoveShard: m.streams.takeShard, Served: m.streams.caughtUp, Facts: b.facts.encoded, Log: b.log,
+		MoveShard: m.streams.takeShard, Served: m.streams.caughtUp, Facts: b.nodeInfo.encoded, Log: b.log,
 	})
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (b *Broker) openMember(ctx context.Context) error {
 func (b *Broker) joinCluster(ctx context.Context) error {
 	m := b.member
 	if m != nil || b.relayed != nil {
-		b.facts.begin()
+		b.nodeInfo.begin()
 	}
 	if m == nil {
 		return nil
@@ -107,7 +107,7 @@ func (b *Broker) joinCluster(ctx context.Context) error {
 	m.peers.Serve()
 	if err := m.cluster.Start(ctx); err != nil {
 		if b.cfg.Cluster.Rejoin && errors.Is(err, cluster.ErrRemoved) {
-			err = errors.Join(err, cmp.Or(markRemoved(b.cfg.DataDir), errSetAside))
+			err = errors.Join(err, cmp.Or(markRemoved(b.cfg.DataDir), errQuarantine))
 		}
 		return err
 	}

@@ -86,7 +86,7 @@ func (s *clusterStreams) openMoved(e *catalog.Entry, shard int, oldest uint64) (
 	}
 	log, recovery, err := seglog.Open(cfg)
 	if err == nil && recovery.Corruption != nil { // the owner has all of it
-		if err = errors.Join(log.Close(), forgetHanded(cfg.Dir)); err == nil {
+		if err = errors.Join(log.Close(), removeTransferMarker(cfg.Dir)); err == nil {
 			err = seglog.Remove(cfg.FS, cfg.Dir)
 		}
 		if err == nil {
@@ -204,7 +204,7 @@ func (s *clusterStreams) handOver(ctx context.Context, o *ownedShard, to string)
 	if o.Written() > o.Mark() && o.Info().Err == nil {
 		return fmt.Errorf("broker: shard %d of %s has unflushed writes", o.shard, o.entry.Spec.Name)
 	}
-	return noteHanded(shardDir(s.opener.dataDir, &o.entry, o.shard), handed{Epoch: o.entry.Places[o.shard].Epoch, To: to})
+	return writeTransferMarker(shardDir(s.opener.dataDir, &o.entry, o.shard), transferMarker{Epoch: o.entry.Places[o.shard].Epoch, To: to})
 }
 
 // givePage reads a page of an owned shard, after before.

@@ -48,7 +48,7 @@ func (s *clusterStreams) openOwned(e *catalog.Entry, shard int) error {
 			return err
 		}
 		fresh = fresh && e.Places[shard].Epoch == 1
-	} else if gone, err = wasHanded(dir, &e.Places[shard]); err != nil {
+	} else if gone, err = wasTransferred(dir, &e.Places[shard]); err != nil {
 		return err
 	}
 	k, err := s.opener.openShard(e, shard, fresh)

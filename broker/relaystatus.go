@@ -19,12 +19,12 @@ var _ admin.Cluster = relayAPI{}
 func (a relayAPI) ClusterStatus(context.Context) (admin.ClusterStatus, error) {
 	cfg := &a.b.cfg
 	self := admin.ClusterBroker{
-		Node: cfg.NodeID, Client: cfg.Advertise, Version: cfg.Version, Joined: a.b.facts.started, Heard: time.Now().UTC(), Up: true, CanStop: true,
+		Node: cfg.NodeID, Client: cfg.Advertise, Version: cfg.Version, Joined: a.b.nodeInfo.started, Heard: time.Now().UTC(), Up: true, CanStop: true,
 		InSync: true,
 	}
-	var facts admin.BrokerFacts
-	if err := json.Unmarshal(a.b.facts.encoded(), &facts); err == nil {
-		self.Facts, self.InSync = &facts, facts.Ready
+	var nodeInfo admin.BrokerFacts
+	if err := json.Unmarshal(a.b.nodeInfo.encoded(), &nodeInfo); err == nil {
+		self.Facts, self.InSync = &nodeInfo, nodeInfo.Ready
 	}
 	if trouble := a.b.relayed.check().Message; trouble != "" {
 		self.Because = []string{"upstream: " + strings.TrimSpace(trouble)}

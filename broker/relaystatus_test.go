@@ -20,7 +20,7 @@ func TestARelayShowsItself(t *testing.T) {
 	api := relayAPI{relay.broker}
 	var self admin.ClusterBroker
 	testkit.Eventually(t, "it is ready, and has delivered", func() bool {
-		relay.broker.facts.look() // as happens every few seconds
+		relay.broker.nodeInfo.look() // as happens every few seconds
 		st, err := api.ClusterStatus(ctx)
 		if err != nil || len(st.Brokers) != 1 || st.Cluster != "" || len(st.Groups) != 0 {
 			t.Fatalf("got %+v, %v", st, err)

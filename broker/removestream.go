@@ -18,7 +18,7 @@ import (
 )
 
 // remove deletes a stream: no more publishes, readers get the rest and the end, the
-// catalog buries the name, and the data goes once its readers are gone.
+// catalog tombstones the name, and the data goes once its readers are gone.
 func (s *streams) remove(ctx context.Context, n catalog.Name, only catalog.Condition) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -42,7 +42,7 @@ func (s *streams) remove(ctx context.Context, n catalog.Name, only catalog.Condi
 			s.log.Warn("failed to close shard before deletion", slog.String("stream", n.String()), slog.Any("error", err))
 		}
 	}
-	if err := s.bury(have); err != nil {
+	if err := s.writeTombstone(have); err != nil {
 		// It is there still: serve it again. What a memory stream held is lost, which
 		// its owner wanted anyway.
 		_ = closeLogs(wait, have.toClose()) // opening says what is wrong
@@ -63,9 +63,9 @@ func deletedRefusal() *stream.Error {
 	}
 }
 
-// bury makes the deletion durable: first the mark that the data may go, then the
+// writeTombstone makes the deletion durable: first the mark that the data may go, then the
 // catalog, so that data without an entry and without the mark is never removed.
-func (s *streams) bury(have *served) error {
+func (s *streams) writeTombstone(have *served) error {
 	e := &have.entry
 	dir := incarnationDir(s.opener.dataDir, e)
 	if e.Spec.Durability == catalog.Durable {

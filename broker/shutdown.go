@@ -12,7 +12,7 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	b.once.Do(func() {
 		b.shutdown = b.stop(ctx)
 		close(b.down)
-		b.facts.end()
+		b.nodeInfo.end()
 		b.tasks.Wait()
 		if b.lock != nil {
 			b.shutdown = errors.Join(b.shutdown, b.lock.release())

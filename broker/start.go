@@ -24,7 +24,7 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b, err := start(ctx, cfg)
 	// Metrics are registered once: with a registry of the caller's it is for him to start
 	// the broker again.
-	if errors.Is(err, errSetAside) && cfg.Registry == nil {
+	if errors.Is(err, errQuarantine) && cfg.Registry == nil {
 		return start(ctx, cfg)
 	}
 	return b, err
@@ -41,7 +41,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 		cfg.Log.Debug("effective configuration", slog.String("config", string(text)), slog.Any("error", err))
 	}
 	b := &Broker{cfg: cfg, log: cfg.Log, down: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
-	b.facts = newFacts(b)
+	b.nodeInfo = newNodeInfo(b)
 	for _, step := range []func(context.Context) error{
 		b.openData, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases, b.openStreams, b.openAdmin, b.joinCluster,
 		b.openServer, b.openDev,
@@ -65,7 +65,7 @@ func (b *Broker) openData(context.Context) (err error) {
 	if b.lock, err = lockDir(b.cfg.DataDir); err != nil {
 		return err
 	}
-	return setAside(b.cfg.DataDir, b.log)
+	return quarantine(b.cfg.DataDir, b.log)
 }
 
 func (b *Broker) openMetrics(context.Context) (err error) {
@@ -165,7 +165,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 	if b.server, err = server.Start(ctx, *cfg); err != nil {
 		return err
 	}
-	b.facts.server.Store(b.server)
+	b.nodeInfo.server.Store(b.server)
 	b.tasks.Go(func() {
 		select {
 		case <-b.server.Failed():

@@ -61,8 +61,8 @@ func (c ImportStreams) apply(t *transition) error {
 		t.setEntry(&e)
 	}
 	for _, g := range c.Graves {
-		if !slices.ContainsFunc(t.next.graves, func(have grave) bool { return have.name == g.name }) {
-			t.dig(g)
+		if !slices.ContainsFunc(t.next.tombstones, func(have tombstone) bool { return have.name == g.name }) {
+			t.addTombstone(g)
 			t.result.Changed = true
 		}
 	}

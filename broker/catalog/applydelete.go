@@ -76,7 +76,7 @@ func (c ReportEnds) apply(t *transition) error {
 		for i := range e.Ends {
 			ends[i] = e.Ends[i].End
 		}
-		t.bury(&e, ends)
+		t.writeTombstone(&e, ends)
 		return nil
 	}
 	if !slices.Equal(e.Ends, have.Ends) {
@@ -100,13 +100,13 @@ func (c DeleteStream) apply(t *transition) error {
 		ends[known.Shard] = max(ends[known.Shard], known.End)
 	}
 	t.answer(have)
-	t.bury(have, ends)
+	t.writeTombstone(have, ends)
 	return nil
 }
 
-// bury removes a stream whose shards have ended, and leaves a grave.
-func (t *transition) bury(e *Entry, ends []uint64) {
-	g := grave{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors)))}
+// writeTombstone removes a stream whose shards have ended, and leaves a tombstone.
+func (t *transition) writeTombstone(e *Entry, ends []uint64) {
+	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors)))}
 	for i := range g.floors {
 		g.floors[i] = e.firstOffset(i) // a floor never sinks
 		if i < len(ends) {
@@ -114,7 +114,7 @@ func (t *transition) bury(e *Entry, ends []uint64) {
 		}
 	}
 	t.removeEntry(e.Spec.Name)
-	t.dig(g)
+	t.addTombstone(g)
 	if t.old.cluster != "" {
 		t.next.buried = bounded(append(slices.Clone(t.next.buried), e.Incarnation), maxBuried)
 	}

@@ -39,7 +39,7 @@ func (c CreateStream) apply(t *transition) error {
 	if err != nil {
 		return err
 	}
-	g := t.exhume(spec.Name)
+	g := t.takeTombstone(spec.Name)
 	e := (&Entry{
 		Spec: spec, Incarnation: c.Incarnation, CreatedAt: t.at, RequestID: c.RequestID, Owner: c.Owner, Places: places,
 		floors: g.floors, floor: g.floor,

@@ -102,8 +102,8 @@ func TestReserveInACluster(t *testing.T) {
 }
 
 // B17: the next stream of the name starts beyond every end that was reported, and
-// nothing is buried before all of them are known.
-func TestSealAndBury(t *testing.T) {
+// nothing is tombstoned before all of them are known.
+func TestSealAndTombstone(t *testing.T) {
 	c := found(t, 2)
 	e := c.create("s", Durable, on(1), on(2))
 	other := uint32(9)

@@ -18,8 +18,8 @@ import (
 const DefaultMaxStreams = 10_000
 
 const (
-	defaultMaxGraves    = 10_000
-	defaultReserveBlock = 1 << 24
+	defaultMaxTombstones = 10_000
+	defaultReserveBlock  = 1 << 24
 )
 
 // Config configures a Catalog. The zero value of each field is usable, but one of
@@ -67,7 +67,7 @@ func (c Config) withDefaults() Config {
 		c.FS = vfs.OS
 	}
 	c.MaxStreams = cmp.Or(c.MaxStreams, DefaultMaxStreams)
-	c.MaxGraves = cmp.Or(c.MaxGraves, defaultMaxGraves)
+	c.MaxGraves = cmp.Or(c.MaxGraves, defaultMaxTombstones)
 	c.ReserveBlock = cmp.Or(c.ReserveBlock, defaultReserveBlock)
 	if c.Now == nil {
 		c.Now = time.Now

@@ -45,7 +45,7 @@ func (s Settings) MetadataVoters() int { return cmp.Or(s.Voters, defaultVoters) 
 func (s Settings) withDefaults() Settings {
 	return Settings{
 		Groups: cmp.Or(s.Groups, 8), Replicas: cmp.Or(s.Replicas, 3),
-		MaxStreams: cmp.Or(s.MaxStreams, DefaultMaxStreams), MaxGraves: cmp.Or(s.MaxGraves, defaultMaxGraves),
+		MaxStreams: cmp.Or(s.MaxStreams, DefaultMaxStreams), MaxGraves: cmp.Or(s.MaxGraves, defaultMaxTombstones),
 		ReserveBlock: cmp.Or(s.ReserveBlock, defaultReserveBlock), Voters: s.Voters,
 	}
 }

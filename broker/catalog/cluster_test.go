@@ -103,7 +103,7 @@ func on(i int) ShardPlace { return ShardPlace{Owner: node(i)} }
 func in(group uint32) ShardPlace { return ShardPlace{Group: group} }
 
 // equalStates compares everything that two states have.
-var equalStates = cmp.Options{cmp.AllowUnexported(State{}, Entry{}, grave{}), cmpopts.EquateEmpty()}
+var equalStates = cmp.Options{cmp.AllowUnexported(State{}, Entry{}, tombstone{}), cmpopts.EquateEmpty()}
 
 // encoded is the state's form; the state must be as it is read again.
 func encoded(t fellow, s *State) []byte {

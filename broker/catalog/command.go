@@ -30,9 +30,9 @@ type FoundCluster struct {
 
 // ImportStreams brings streams of the founder in, a page at a time.
 type ImportStreams struct {
-	Entries []Entry `json:"entries,omitempty"`
-	Graves  []grave `json:"graves,omitempty"`
-	Floor   uint64  `json:"floor,omitempty"`
+	Entries []Entry     `json:"entries,omitempty"`
+	Graves  []tombstone `json:"graves,omitempty"`
+	Floor   uint64      `json:"floor,omitempty"`
 }
 
 // FinishImport says that all of the founder's streams are in.
@@ -61,7 +61,7 @@ type UpdateStream struct {
 
 // SealStream begins a deletion, if it is the stream that is meant: nothing more is published, and whoever leads or
 // owns a shard says with ReportEnds where it ends. Data may go when the stream
-// was buried, not before.
+// was tombstoned, not before.
 type SealStream struct {
 	Name        Name      `json:"name"`
 	Incarnation string    `json:"incarnation"`
@@ -69,7 +69,7 @@ type SealStream struct {
 }
 
 // ReportEnds says where shards of a sealed stream end. The last one that was
-// missing buries the stream.
+// missing tombstones the stream.
 type ReportEnds struct {
 	Name        Name       `json:"name"`
 	Incarnation string     `json:"incarnation"`

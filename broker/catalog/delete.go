@@ -1,7 +1,7 @@
 package catalog
 
 // Delete removes a stream. ends are the ends of its shards: the offset that the
-// next record of each would have had. What stays is a grave that makes the next
+// next record of each would have had. What stays is a tombstone that makes the next
 // stream of the name start beyond them: a cursor of the deleted stream, one that
 // stands at its very end included, is older than anything the new one has, and
 // every client understands that.

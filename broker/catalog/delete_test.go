@@ -63,7 +63,7 @@ func TestFloorsOutliveSmallerIncarnations(t *testing.T) {
 	same(t, open(t, cfg), c)
 }
 
-func TestGravesAreBounded(t *testing.T) {
+func TestTombstonesAreBounded(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.MaxGraves = 3
 	c := open(t, cfg)
@@ -74,7 +74,7 @@ func TestGravesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := len(c.current.Load().graves); got != 3 {
+	if got := len(c.current.Load().tombstones); got != 3 {
 		t.Errorf("got %d graves", got)
 	}
 	c = open(t, cfg)

@@ -30,10 +30,10 @@ type fileEnvelope struct {
 }
 
 type fileBody struct {
-	Floor   uint64       `json:"floor"`
-	Streams []fileStream `json:"streams"`           // ordered by name
-	Graves  []fileGrave  `json:"graves"`            // oldest first
-	Cluster *fileCluster `json:"cluster,omitempty"` // from version 2 on
+	Floor   uint64          `json:"floor"`
+	Streams []fileStream    `json:"streams"`           // ordered by name
+	Graves  []fileTombstone `json:"graves"`            // oldest first
+	Cluster *fileCluster    `json:"cluster,omitempty"` // from version 2 on
 }
 
 // encode gives the same bytes for the same state. What a single broker has is
@@ -41,13 +41,13 @@ type fileBody struct {
 // if they wrote it again is version 3, a stream in a database version 4, and one that
 // refuses what it has no room for version 5.
 func encode(s *State) ([]byte, error) {
-	body := fileBody{Floor: s.floor, Streams: make([]fileStream, 0, len(s.entries)), Graves: make([]fileGrave, 0, len(s.graves))}
+	body := fileBody{Floor: s.floor, Streams: make([]fileStream, 0, len(s.entries)), Graves: make([]fileTombstone, 0, len(s.tombstones))}
 	for _, e := range s.entries {
 		body.Streams = append(body.Streams, toFile(e))
 	}
 	slices.SortFunc(body.Streams, func(a, b fileStream) int { return compareNames(a.name(), b.name()) })
-	for i := range s.graves {
-		body.Graves = append(body.Graves, graveToFile(&s.graves[i]))
+	for i := range s.tombstones {
+		body.Graves = append(body.Graves, tombstoneToFile(&s.tombstones[i]))
 	}
 	body.Cluster = clusterToFile(s)
 	version := versionOf(s, body.Cluster != nil)
@@ -130,7 +130,7 @@ func decode(path string, data []byte) (*State, error) {
 		st.entries[key] = e
 	}
 	for _, g := range body.Graves {
-		st.graves = append(st.graves, graveFromFile(g))
+		st.tombstones = append(st.tombstones, tombstoneFromFile(g))
 	}
 	if err := clusterFromFile(body.Cluster, st); err != nil {
 		return nil, corrupt("content", err)

@@ -58,7 +58,7 @@ type fileStream struct {
 	Ends     []ShardEnd   `json:"ends,omitempty"`
 }
 
-type fileGrave struct {
+type fileTombstone struct {
 	fileName
 
 	Floors []uint64 `json:"floors"`
@@ -120,11 +120,13 @@ func fromFile(f fileStream) (*Entry, error) {
 	return e.withShards(f.Shards), nil
 }
 
-func graveToFile(g *grave) fileGrave {
-	return fileGrave{fileName: fileName(g.name), Floors: g.floors, Floor: g.floor}
+func tombstoneToFile(g *tombstone) fileTombstone {
+	return fileTombstone{fileName: fileName(g.name), Floors: g.floors, Floor: g.floor}
 }
 
-func graveFromFile(f fileGrave) grave { return grave{name: f.name(), floors: f.Floors, floor: f.Floor} }
+func tombstoneFromFile(f fileTombstone) tombstone {
+	return tombstone{name: f.name(), floors: f.Floors, floor: f.Floor}
+}
 
 // strictly reads JSON that this release has to understand completely.
 func strictly(data []byte, into any) error {
@@ -170,15 +172,15 @@ func (e *Entry) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// MarshalJSON writes the grave as it is in the catalog's file.
-func (g grave) MarshalJSON() ([]byte, error) { return json.Marshal(graveToFile(&g)) }
+// MarshalJSON writes the tombstone as it is in the catalog's file.
+func (g tombstone) MarshalJSON() ([]byte, error) { return json.Marshal(tombstoneToFile(&g)) }
 
 // UnmarshalJSON reads what MarshalJSON wrote.
-func (g *grave) UnmarshalJSON(data []byte) error {
-	var f fileGrave
+func (g *tombstone) UnmarshalJSON(data []byte) error {
+	var f fileTombstone
 	if err := strictly(data, &f); err != nil {
 		return err
 	}
-	*g = graveFromFile(f)
+	*g = tombstoneFromFile(f)
 	return nil
 }

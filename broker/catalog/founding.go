@@ -36,7 +36,7 @@ func founding(found FoundCluster, single *State, limit int) ([]Command, error) {
 		}
 		page.Entries = append(page.Entries, e)
 	}
-	for _, g := range single.graves {
+	for _, g := range single.tombstones {
 		if err := add(g); err != nil {
 			return nil, err
 		}

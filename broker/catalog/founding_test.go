@@ -70,8 +70,8 @@ func TestFounding(t *testing.T) {
 			}
 		}
 	}
-	if c.state.floor != single.floor || len(c.state.graves) != 2 {
-		t.Errorf("floor %d, want %d; %d graves", c.state.floor, single.floor, len(c.state.graves))
+	if c.state.floor != single.floor || len(c.state.tombstones) != 2 {
+		t.Errorf("floor %d, want %d; %d graves", c.state.floor, single.floor, len(c.state.tombstones))
 	}
 	encoded(t, c.state)
 }

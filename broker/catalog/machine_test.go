@@ -132,7 +132,7 @@ func bytesOf(t *rapid.T, s *State) []byte {
 	return data
 }
 
-// noteOffsets keeps the ends of what was buried.
+// noteOffsets keeps the ends of what was tombstoned.
 func noteOffsets(highest map[string][]uint64, e *Entry, s *State) {
 	if s.entries[e.Spec.Name.String()] != nil {
 		return

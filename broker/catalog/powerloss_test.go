@@ -69,7 +69,7 @@ func TestPowerLoss(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Path, cfg.FS, cfg.MaxGraves = "/data/catalog.json", watch, 2
 	c := open(t, cfg)
-	opts := cmp.Options{cmp.AllowUnexported(State{}, Entry{}, grave{}), cmpopts.EquateEmpty()}
+	opts := cmp.Options{cmp.AllowUnexported(State{}, Entry{}, tombstone{}), cmpopts.EquateEmpty()}
 	cuts := 0
 	check := func(when string, image *faultfs.FS, allowed ...*State) {
 		t.Helper()

@@ -12,11 +12,11 @@ import (
 // which are not to be changed.
 type State struct {
 	entries map[string]*Entry // by Name.String()
-	// graves are the deleted names that have no living stream, oldest first, and
+	// tombstones are the deleted names that have no living stream, oldest first, and
 	// at most the configured number of them.
-	graves []grave
-	// floor is where streams start whose name has no grave: beyond everything
-	// that was in graves that had to be forgotten.
+	tombstones []tombstone
+	// floor is where streams start whose name has no tombstone: beyond everything
+	// that was in tombstones that had to be forgotten.
 	floor uint64
 
 	// What follows is empty for a single broker.

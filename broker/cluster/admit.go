@@ -35,7 +35,7 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 	// Whoever else is asked to reach the broker has to know where it is before the
 	// catalog says so.
 	if b, ok := c.State().Broker(from); !req.Passed && ok && b.Instance == req.Broker.Instance {
-		c.cfg.Book.hear(map[string]heardOf{from: {position{Instance: req.Broker.Instance, Peer: req.Broker.Peer}, req.Since}})
+		c.cfg.Book.hear(map[string]reportedPosition{from: {position{Instance: req.Broker.Instance, Peer: req.Broker.Peer}, req.Since}})
 		c.around.follow()
 	}
 	if meta.State().Leading {
@@ -146,11 +146,11 @@ func (c *Cluster) noLeaderReason() string {
 	if st := meta.State(); st.Leading || st.LeaderKnown && c.around.answers(st.Leader.Node) {
 		return ""
 	}
-	return describeMinority(c.State(), c.cfg.Self.Node, c.around.words())
+	return describeMinority(c.State(), c.cfg.Self.Node, c.around.lastReports())
 }
 
 // describeMinority says which voters of the metadata group are missing.
-func describeMinority(st *catalog.State, self string, words map[string]word) string {
+func describeMinority(st *catalog.State, self string, lastReports map[string]lastReport) string {
 	g, _ := st.Group(catalog.MetadataGroup)
 	var missing []string
 	voters := 0
@@ -159,7 +159,7 @@ func describeMinority(st *catalog.State, self string, words map[string]word) str
 			continue
 		}
 		voters++
-		if w := words[m.Node]; m.Node != self && (w.failed != "" || w.at.IsZero() || w.report.Instance != m.Instance) {
+		if w := lastReports[m.Node]; m.Node != self && (w.failed != "" || w.at.IsZero() || w.report.Instance != m.Instance) {
 			missing = append(missing, m.Node)
 		}
 	}

@@ -21,7 +21,7 @@ func (h *house) kill() {
 // B87: a broker whose volume was wiped comes back as another server. The old one is
 // taken out of every group, the new one learns and votes once it has caught up.
 func TestWipedVolume(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	for range 20 {
 		if err := add(t.Context(), all, 1); err != nil {
@@ -52,15 +52,15 @@ func TestWipedVolume(t *testing.T) {
 	// What is left of the old one may not come back.
 	again := &house{w: w, node: "c", instance: old, dir: t.TempDir()}
 	all[2].stop()
-	if err := again.start(patience, joins(all[0])); !errors.Is(err, ErrRemoved) {
+	if err := again.start(waitTimeout, joins(all[0])); !errors.Is(err, ErrRemoved) {
 		t.Errorf("the old instance comes back: %v", err)
 	}
 }
 
 // A node id is one broker's: another one is refused as long as the first lives.
 func TestNodeIDIsTaken(t *testing.T) {
-	w := newTown(t)
-	patient := func(c *Config) { c.Timings.Call = patience } // who is slow to answer counts as gone
+	w := newTestCluster(t)
+	patient := func(c *Config) { c.Timings.Call = waitTimeout } // who is slow to answer counts as gone
 	a, b := w.house("a").must(founds, patient), w.house("b")
 	b.must(joins(a), patient)
 	w.whole(a, b)
@@ -72,7 +72,7 @@ func TestNodeIDIsTaken(t *testing.T) {
 	w.mu.Lock()
 	w.names[b.name()] = addr // opening the twin took the name; it is still the other's
 	w.mu.Unlock()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	err := twin.cluster.Start(ctx)
 	if !errors.Is(err, ErrTaken) {
@@ -81,7 +81,7 @@ func TestNodeIDIsTaken(t *testing.T) {
 }
 
 func TestDrainAndRemove(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(4)
 	ctx := t.Context()
 	if err := w.answer(func() error { return all[0].cluster.Remove(ctx, "c", false) }); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "drain it") {
@@ -123,7 +123,7 @@ func TestDrainAndRemove(t *testing.T) {
 	w.until("a is removed", func() error { return all[2].cluster.Remove(ctx, "a", false) })
 	select {
 	case <-all[0].cluster.Done():
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("a does not stop")
 	}
 	if err := all[0].cluster.Err(); !errors.Is(err, ErrRemoved) {
@@ -135,7 +135,7 @@ func TestDrainAndRemove(t *testing.T) {
 	w.whole(all[1:]...)
 	// With its data it is refused, without it it is a new broker.
 	all[0].stop()
-	if err := all[0].start(patience, joins(all[1])); !errors.Is(err, ErrRemoved) {
+	if err := all[0].start(waitTimeout, joins(all[1])); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a comes back with its data: %v", err)
 	}
 	all[0].wipe()
@@ -146,7 +146,7 @@ func TestDrainAndRemove(t *testing.T) {
 // B76: a broker that was away while it was removed comes back, learns that it was,
 // and unseats nobody.
 func TestRemovedWhileAway(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	w.calm()
 	all := w.found(4)
 	ctx := t.Context()
@@ -160,7 +160,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	w.net.HealAll()
 	select {
 	case <-all[3].cluster.Done():
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("d does not stop")
 	}
 	if err := all[3].cluster.Err(); !errors.Is(err, ErrRemoved) {
@@ -173,7 +173,7 @@ func TestRemovedWhileAway(t *testing.T) {
 
 // B80: every broker comes back with another address behind its name, at once.
 func TestAllAddressesChange(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	version := all[0].cluster.State().Version()
 	restartAll(t, all)
@@ -189,7 +189,7 @@ func TestAllAddressesChange(t *testing.T) {
 // B81: brokers that register numbers come back on other ports: one of them, which
 // tells the others, and all of them, which need a list of where to ask.
 func TestNewPorts(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	a := w.house("a")
 	b, c := w.house("b"), w.house("c")
 	all := []*house{a, b, c}
@@ -227,7 +227,7 @@ func restartAll(t *testing.T, all []*house, change ...func(*Config)) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, h := range all {
 		go func() { started <- h.cluster.Start(ctx) }()
@@ -241,7 +241,7 @@ func restartAll(t *testing.T, all []*house, change ...func(*Config)) {
 
 // A broker that is cut off refuses changes and says why; the others go on.
 func TestMinorityRefuses(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	w.net.Isolate("a")
 	w.until("the others go on", func() error {

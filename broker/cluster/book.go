@@ -30,11 +30,11 @@ type Book struct {
 
 	writing sync.Mutex // one change of the file at a time
 
-	mu       sync.Mutex          // guards what follows; never held while the disk is waited for
-	page     page                // what is in the file, or is to be once the disk has room
-	owed     bool                // the file is older
-	heard    map[string]heardOf  // by node; newer than the file
-	recorded map[string]position // by node, as the catalog last had it
+	mu       sync.Mutex                  // guards what follows; never held while the disk is waited for
+	page     page                        // what is in the file, or is to be once the disk has room
+	owed     bool                        // the file is older
+	heard    map[string]reportedPosition // by node; newer than the file
+	recorded map[string]position         // by node, as the catalog last had it
 }
 
 // page is the file.
@@ -58,9 +58,9 @@ type position struct {
 	Peer     string `json:"peer"`
 }
 
-// heardOf is a position that a broker has told, or that somebody has heard from
-// it. Since says which start of that broker it is of: a later one tells more.
-type heardOf struct {
+// reportedPosition is a position reported by the broker itself or relayed by a peer. Since
+// identifies the broker start that it belongs to; a later start takes precedence.
+type reportedPosition struct {
 	position
 
 	Since int64 `json:"since"`
@@ -71,7 +71,7 @@ type heardOf struct {
 func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	b := &Book{
 		fs: fsys, path: filepath.Join(dir, BookName), page: page{Version: bookVersion},
-		heard: make(map[string]heardOf), recorded: make(map[string]position),
+		heard: make(map[string]reportedPosition), recorded: make(map[string]position),
 	}
 	data, err := vfs.ReadFile(fsys, b.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -207,7 +207,7 @@ func (b *Book) written() page {
 }
 
 // hear takes positions that others told, unless something later is known.
-func (b *Book) hear(told map[string]heardOf) {
+func (b *Book) hear(told map[string]reportedPosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for node, h := range told {
@@ -227,7 +227,7 @@ func (b *Book) hear(told map[string]heardOf) {
 const maxHeard = 1000
 
 // tell is what this broker has heard of the positions of others.
-func (b *Book) tell() map[string]heardOf {
+func (b *Book) tell() map[string]reportedPosition {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return maps.Clone(b.heard)

@@ -79,7 +79,7 @@ func TestBookHears(t *testing.T) {
 		}
 	}
 	hear := func(instance, addr string, since int64) {
-		b.hear(map[string]heardOf{"b": {position{instance, addr}, since}})
+		b.hear(map[string]reportedPosition{"b": {position{instance, addr}, since}})
 	}
 	record("2", "b:1")
 	b.resolves(t, "b", "b:1")

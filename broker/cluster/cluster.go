@@ -22,15 +22,15 @@ type Cluster struct {
 
 	catalog *notifier // another catalog
 	leaders *notifier // another leader of some group, as far as it is known here
-	table   atomic.Pointer[map[uint32]claim]
+	table   atomic.Pointer[map[uint32]leaderReport]
 
-	around    *neighbours
-	replicas  *replicas
-	steward   *steward
-	moves     *moves
-	committed kick          // an entry of the metadata group was committed here
-	asked     atomic.Int64  // when Lacks had the leaders asked last
-	readyTerm atomic.Uint64 // in which this broker, leading, has applied all of its predecessors'
+	around              *peerMonitor
+	replicas            *replicas
+	placementController *placementController
+	moves               *moves
+	committed           kick          // an entry of the metadata group was committed here
+	asked               atomic.Int64  // when Lacks had the leaders asked last
+	readyTerm           atomic.Uint64 // in which this broker, leading, has applied all of its predecessors'
 
 	ctx    context.Context // of everything that runs
 	cancel context.CancelFunc
@@ -68,11 +68,11 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.machine = newMachine(c.catalogChanged, c.fail)
-	c.around = newNeighbours(c)
+	c.around = newPeerMonitor(c)
 	c.replicas = newReplicas(c)
-	c.steward = newSteward(c)
+	c.placementController = newPlacementController(c)
 	c.moves = newMoves(c)
-	c.table.Store(&map[uint32]claim{})
+	c.table.Store(&map[uint32]leaderReport{})
 	c.answerCalls()
 	return c, nil
 }
@@ -99,7 +99,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	}
 	c.known.Store(true)
 	c.replicas.start()
-	c.steward.start()
+	c.placementController.start()
 	c.moves.start()
 	c.cfg.Log.Info("joined the cluster", "cluster", c.State().Cluster(), "broker", c.cfg.Self.String(), "brokers", len(c.State().Brokers()))
 	return nil
@@ -112,7 +112,7 @@ func (c *Cluster) Close(ctx context.Context) error {
 	c.closeOnce.Do(func() {
 		longer, cancel := orderly(ctx)
 		defer cancel()
-		c.steward.stop()
+		c.placementController.stop()
 		c.moves.stop()
 		err := c.replicas.stop(ctx)
 		if meta := c.meta.Load(); meta != nil {

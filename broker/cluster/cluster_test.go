@@ -8,7 +8,7 @@ import (
 )
 
 func TestFoundAlone(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	a := w.found(1)[0]
 	st := a.cluster.State()
 	if st.Cluster() == "" || len(st.Brokers()) != 1 || st.Settings().Groups != 3 {
@@ -26,7 +26,7 @@ func TestFoundAlone(t *testing.T) {
 }
 
 func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	for range 10 {
 		for group := range uint32(3) {
@@ -67,7 +67,7 @@ func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
 // Who closes without any time leaves no replica behind: its files may be opened again
 // at once.
 func TestCloseWithoutTime(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	over, cancel := context.WithCancel(t.Context())
 	cancel()

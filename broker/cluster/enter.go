@@ -100,7 +100,7 @@ func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
 func (c *Cluster) metadataLed(l quorum.Leadership) {
 	c.cfg.Log.Info("metadata group leadership changed", "leading", l.Leading, "term", l.Term)
 	c.led(catalog.MetadataGroup)
-	c.steward.wake.now()
+	c.placementController.wake.now()
 }
 
 // askToFound asks every address of the join list whether there is a cluster. It

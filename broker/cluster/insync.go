@@ -18,10 +18,10 @@ func (c *Cluster) Lacks() []string {
 	if !ok || !c.known.Load() {
 		return []string{"the catalog is not loaded yet"}
 	}
-	words := c.around.words()
-	words[c.cfg.Self.Node] = word{report: c.report(), at: time.Now()}
+	lastReports := c.around.lastReports()
+	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
 	up := func(node, instance string) bool {
-		w := words[node]
+		w := lastReports[node]
 		return !w.at.IsZero() && w.failed == "" && w.report.Instance == instance
 	}
 	leader := func(id uint32) (string, uint64) {
@@ -31,11 +31,11 @@ func (c *Cluster) Lacks() []string {
 	var groups []GroupStatus
 	for _, g := range st.Groups() {
 		if g.ID == catalog.MetadataGroup || holdsGroup(&g, c.cfg.Self) {
-			groups = append(groups, groupStatus(&g, words, leader, up))
+			groups = append(groups, groupStatus(&g, lastReports, leader, up))
 		}
 	}
 	s := BrokerStatus{Broker: b, Up: true}
-	judge(&s, groups)
+	assess(&s, groups)
 	if s.InSync {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 // B84: a broker that was away knows that it lacks something until the leaders say
 // that it does not.
 func TestLacks(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	upToDate := func(h *house) func() error {
 		return func() error {

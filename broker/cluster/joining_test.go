@@ -15,7 +15,7 @@ import (
 
 // A broker with another cluster's data refuses to join, and says so.
 func TestAnotherClustersData(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	a, x := w.house("a").must(founds), w.house("x").must(founds)
 	x.stop()
 	x.must(joins(a)) // it has its cluster, and needs nobody of the list
@@ -25,7 +25,7 @@ func TestAnotherClustersData(t *testing.T) {
 	w.whole(x, y)
 	x.stop()
 	y.stop()
-	if err := y.start(patience, joins(a)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.cluster.State().Cluster()) {
+	if err := y.start(waitTimeout, joins(a)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.cluster.State().Cluster()) {
 		t.Errorf("got %v", err)
 	}
 	if n := len(a.cluster.State().Brokers()); n != 1 {
@@ -35,7 +35,7 @@ func TestAnotherClustersData(t *testing.T) {
 
 // A broker with streams of its own does not join with them.
 func TestStreamsOfItsOwn(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	a := w.house("a").must(founds)
 	single, err := catalog.Open(catalog.Config{InMemory: true})
 	if err != nil {
@@ -46,7 +46,7 @@ func TestStreamsOfItsOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	own := func(c *Config) { c.Import = single.State() }
-	if err := w.house("b").start(patience, joins(a), own); !errors.Is(err, ErrForeign) {
+	if err := w.house("b").start(waitTimeout, joins(a), own); !errors.Is(err, ErrForeign) {
 		t.Errorf("got %v", err)
 	}
 	c := w.house("c").must(founds, own)
@@ -58,11 +58,11 @@ func TestStreamsOfItsOwn(t *testing.T) {
 
 // A data directory keeps its node id.
 func TestAnotherNodesData(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	a := w.house("a").must(founds)
 	a.stop()
 	b := &house{w: w, node: "b", instance: a.instance, dir: a.dir}
-	if err := b.start(patience); !errors.Is(err, ErrForeign) {
+	if err := b.start(waitTimeout); !errors.Is(err, ErrForeign) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -70,7 +70,7 @@ func TestAnotherNodesData(t *testing.T) {
 // All brokers start at once with one configuration, of which one is to found: there
 // is one cluster in the end, whoever comes first.
 func TestAllStartAtOnce(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	var all []*house
 	for _, node := range []string{"a", "b", "c"} {
 		all = append(all, w.house(node))
@@ -82,7 +82,7 @@ func TestAllStartAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	started := make(chan error, len(all))
 	for _, h := range slices.Backward(all) {
@@ -99,7 +99,7 @@ func TestAllStartAtOnce(t *testing.T) {
 // Who is to found does not while somebody of the list has not answered: that one
 // may belong to a cluster.
 func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	a, b := w.house("a"), w.house("b")
 	err := a.start(time.Second, founds, joins(a, b))
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "b.test:1") {
@@ -112,13 +112,13 @@ func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
 
 // A broker whose part of the metadata group is gone does not pretend to be new.
 func TestMetadataIsGone(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	all[1].stop()
 	book := all[1].dir
 	all[1].dir = t.TempDir()
 	copyFile(t, book+"/"+BookName, all[1].dir+"/"+BookName)
-	err := all[1].start(patience)
+	err := all[1].start(waitTimeout)
 	var e *Error
 	if !errors.As(err, &e) || e.Code != CodeDamaged {
 		t.Errorf("got %v", err)
@@ -128,7 +128,7 @@ func TestMetadataIsGone(t *testing.T) {
 // Brokers are stopped and started one after the other, as an upgrade does, each
 // once the others are in sync (B84); nothing that was counted is lost.
 func TestRollingRestart(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	counted := 0
 	for _, h := range all {
@@ -168,7 +168,7 @@ func TestRollingRestart(t *testing.T) {
 // B79: a raft file that is damaged is said, and ends the broker; rebuilt from the
 // others it is whole again.
 func TestDamagedRaftFiles(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	for _, group := range []string{"g0", "g1"} {
 		all[2].stop()
@@ -176,12 +176,12 @@ func TestDamagedRaftFiles(t *testing.T) {
 		if err := os.WriteFile(file, []byte("this is no bolt file, and never was"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := all[2].start(patience)
+		err := all[2].start(waitTimeout)
 		if err == nil {
 			select {
 			case <-all[2].cluster.Done():
 				err = all[2].cluster.Err()
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 			}
 		}
 		if err == nil || !strings.Contains(err.Error(), file) {

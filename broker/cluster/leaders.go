@@ -7,8 +7,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// claim is a broker's word that it leads a group.
-type claim struct {
+// leaderReport is a broker's report that it leads a group.
+type leaderReport struct {
 	node string
 	term uint64
 }
@@ -34,20 +34,20 @@ func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
 
 // learnLeaders makes the table anew of everything that was heard.
 func (c *Cluster) learnLeaders() {
-	table := make(map[uint32]claim)
-	better := func(group uint32, is claim) {
+	table := make(map[uint32]leaderReport)
+	better := func(group uint32, is leaderReport) {
 		if is.node != "" && is.term >= table[group].term {
 			table[group] = is
 		}
 	}
 	st := c.State()
 	for _, g := range st.Groups() {
-		better(g.ID, claim{g.Leader, g.Term})
+		better(g.ID, leaderReport{g.Leader, g.Term})
 	}
-	for node, w := range c.around.words() {
+	for node, w := range c.around.lastReports() {
 		for _, g := range w.report.Groups {
 			if g.Leading {
-				better(g.Group, claim{node, g.Term})
+				better(g.Group, leaderReport{node, g.Term})
 			}
 		}
 	}
@@ -66,14 +66,14 @@ func (c *Cluster) metadataLeader() (node string, ok bool) {
 // leader have said last.
 func (c *Cluster) fitToLead() func(group uint32, node string) bool {
 	st := c.State()
-	words := c.around.words()
-	words[c.cfg.Self.Node] = word{report: c.report(), at: time.Now()}
+	lastReports := c.around.lastReports()
+	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
 	return func(group uint32, node string) bool {
 		b, ok := st.Broker(node)
 		if !ok || b.Draining || !c.around.up(serverOf(b)) {
 			return false
 		}
-		own := words[node].report.group(group)
+		own := lastReports[node].report.group(group)
 		if own == nil || own.Stuck != "" {
 			return false
 		}
@@ -81,7 +81,7 @@ func (c *Cluster) fitToLead() func(group uint32, node string) bool {
 		if !ok || leader == node {
 			return ok
 		}
-		led := words[leader].report.group(group)
+		led := lastReports[leader].report.group(group)
 		return led != nil && led.caughtUp(serverOf(b))
 	}
 }

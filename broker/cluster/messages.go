@@ -52,15 +52,15 @@ type joinAnswer struct {
 
 // report is what a broker says about itself.
 type report struct {
-	Node     string             `json:"node"`
-	Instance string             `json:"instance"`
-	Peer     string             `json:"peer"`
-	Since    int64              `json:"since"`              // which start of the broker this is
-	Commands int                `json:"commands,omitempty"` // catalog.Knows; 0: 1
-	Heard    map[string]heardOf `json:"heard,omitempty"`
-	Groups   []groupReport      `json:"groups,omitempty"`
-	Moves    []moveReport       `json:"moves,omitempty"`
-	Facts    json.RawMessage    `json:"facts,omitempty"` // of Config.Facts
+	Node     string                      `json:"node"`
+	Instance string                      `json:"instance"`
+	Peer     string                      `json:"peer"`
+	Since    int64                       `json:"since"`              // which start of the broker this is
+	Commands int                         `json:"commands,omitempty"` // catalog.Knows; 0: 1
+	Heard    map[string]reportedPosition `json:"heard,omitempty"`
+	Groups   []groupReport               `json:"groups,omitempty"`
+	Moves    []moveReport                `json:"moves,omitempty"`
+	Facts    json.RawMessage             `json:"facts,omitempty"` // of Config.Facts
 }
 
 // groupReport is about a replica of a group.

@@ -30,7 +30,7 @@ func (m *mover) move(_ context.Context, s ShardMove) error {
 // Shards with one owner leave a broker that is drained: durable ones are brought by
 // their new owner, which tries again, those in memory just go.
 func TestShardsLeaveABrokerThatIsDrained(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	movers := map[string]*mover{"a": {}, "b": {}}
 	moving := func(node string) func(*Config) { return func(c *Config) { c.MoveShard = movers[node].move } }
 	a := w.house("a").must(founds, moving("a"))

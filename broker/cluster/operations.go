@@ -113,8 +113,8 @@ func (c *Cluster) operateHere(ctx context.Context, op operation) error {
 	case operationMove:
 		return c.moveReplica(ctx, op)
 	case operationBalance:
-		c.steward.rush.Store(true)
-		c.steward.wake.now()
+		c.placementController.rush.Store(true)
+		c.placementController.wake.now()
 		return nil
 	}
 	return refuse(CodeVersion, "broker %s does not support operation %q: it runs a different release", c.cfg.Self.Node, op.Name)

@@ -11,7 +11,7 @@ import (
 
 // A replica goes where it is told to and stays there, and a leadership, too.
 func TestMoveAndTransfer(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(4)
 	ctx := t.Context()
 	c := all[1].cluster
@@ -63,7 +63,7 @@ func TestMoveAndTransfer(t *testing.T) {
 
 // The metadata group's own leader can be moved like any other.
 func TestTransferOfTheMetadataGroup(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3, func(c *Config) { c.Timings.Settle = time.Hour })
 	leader, _ := all[0].cluster.metadataLeader()
 	for _, h := range all {
@@ -86,7 +86,7 @@ func TestTransferOfTheMetadataGroup(t *testing.T) {
 
 // Groups shrink and grow while they are used, and nothing that was counted is lost.
 func TestReplicasAreChanged(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	one := func(c *Config) { c.Settings.Voters = 1 }
 	all := []*house{w.house("a").must(founds, one)}
 	for _, node := range []string{"b", "c"} {

@@ -20,7 +20,7 @@ const movesAtOnce = 4
 const downAfter = 3
 
 // place proposes what the placement wants to be different.
-func (s *steward) place(ctx context.Context) (more bool, err error) {
+func (s *placementController) place(ctx context.Context) (more bool, err error) {
 	c := s.c
 	st := c.State()
 	down := c.down(st)
@@ -63,7 +63,7 @@ func (s *steward) place(ctx context.Context) (more bool, err error) {
 // send begins moves of shards with one owner, a few at a time. A shard in memory
 // has nothing to copy: its new owner goes on beyond every offset that the old one
 // may have used.
-func (s *steward) send(ctx context.Context, moves []catalog.MoveShard) error {
+func (s *placementController) send(ctx context.Context, moves []catalog.MoveShard) error {
 	c := s.c
 	under := movesUnderWay(c.State())
 	for _, m := range moves {

@@ -22,7 +22,7 @@ const repeatAfter = 150 * time.Millisecond
 // It goes on trying until ctx ends, or for Timings.Propose if it has no end. A
 // command that is offered twice on the way is carried out once.
 func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
-	if err := allKnow(c.State(), c.around.words(), c.cfg.Self.Node, catalog.CommandVersion(cmd)); err != nil {
+	if err := allKnow(c.State(), c.around.lastReports(), c.cfg.Self.Node, catalog.CommandVersion(cmd)); err != nil {
 		return catalog.Result{}, err
 	}
 	id, data, err := newEntry(cmd, c.cfg.Now())
@@ -67,12 +67,12 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 // allKnow refuses a command that a broker of an earlier release would stop at. One that
 // was not heard of is not waited for: if it does not know the command it stops, says so,
 // and goes on with this release.
-func allKnow(st *catalog.State, words map[string]word, self string, version int) error {
+func allKnow(st *catalog.State, lastReports map[string]lastReport, self string, version int) error {
 	if version <= 1 {
 		return nil
 	}
 	for _, b := range st.Brokers() {
-		w, heard := words[b.NodeID]
+		w, heard := lastReports[b.NodeID]
 		if b.NodeID == self || !heard || w.at.IsZero() || w.report.Instance != b.Instance || max(1, w.report.Commands) >= version {
 			continue
 		}

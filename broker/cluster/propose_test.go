@@ -16,7 +16,7 @@ import (
 // Changes from every broker while the metadata leader is killed: each that is
 // answered is there, once, and each that is not says so.
 func TestChangesOverALeadersDeath(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	leader, _ := all[0].cluster.metadataLeader()
 	var alive []*house
@@ -78,7 +78,7 @@ func TestChangesOverALeadersDeath(t *testing.T) {
 }
 
 func TestSync(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	all := w.found(3)
 	for i := range 10 {
 		n := 100 + i
@@ -151,15 +151,15 @@ func TestConfigIsChecked(t *testing.T) {
 func TestBrokersOfAnEarlierRelease(t *testing.T) {
 	s := newScene(t)
 	refused := func(self string, version int) bool {
-		return allKnow(s.st, s.words, self, version) != nil
+		return allKnow(s.st, s.lastReports, self, version) != nil
 	}
 	if refused("a", 1) || !refused("a", 2) {
 		t.Error("two of an earlier release")
 	}
 	for _, node := range []string{"b", "c"} {
-		w := s.words[node]
+		w := s.lastReports[node]
 		w.report.Commands = 2
-		s.words[node] = w
+		s.lastReports[node] = w
 	}
 	if refused("a", 2) {
 		t.Error("all others know it")
@@ -167,7 +167,7 @@ func TestBrokersOfAnEarlierRelease(t *testing.T) {
 	if !refused("b", 2) {
 		t.Error("a does not")
 	}
-	delete(s.words, "a") // it was not heard of
+	delete(s.lastReports, "a") // it was not heard of
 	if refused("b", 2) {
 		t.Error("who was not heard of is waited for")
 	}

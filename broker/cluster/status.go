@@ -92,10 +92,10 @@ func (c *Cluster) Status(ctx context.Context) Status {
 
 // LastStatus is Status as of what was heard last: it asks nobody and is cheap.
 func (c *Cluster) LastStatus() Status {
-	words := c.around.words()
-	words[c.cfg.Self.Node] = word{report: c.report(), at: time.Now()}
+	lastReports := c.around.lastReports()
+	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
 	leader, _ := c.metadataLeader()
-	s := statusOf(c.State(), words, func(group uint32) (string, uint64) {
+	s := statusOf(c.State(), lastReports, func(group uint32) (string, uint64) {
 		node, term, _ := c.Leader(group)
 		return node, term
 	})

@@ -10,17 +10,17 @@ import (
 )
 
 // statusOf puts a status together of the catalog and of what brokers said last.
-func statusOf(st *catalog.State, words map[string]word, leader func(uint32) (string, uint64)) Status {
+func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(uint32) (string, uint64)) Status {
 	s := Status{Cluster: st.Cluster(), Settings: st.Settings()}
 	up := func(node, instance string) bool {
-		w, ok := words[node]
+		w, ok := lastReports[node]
 		return ok && !w.at.IsZero() && w.failed == "" && w.report.Instance == instance
 	}
 	for _, g := range st.Groups() {
-		s.Groups = append(s.Groups, groupStatus(&g, words, leader, up))
+		s.Groups = append(s.Groups, groupStatus(&g, lastReports, leader, up))
 	}
 	for _, b := range st.Brokers() {
-		w := words[b.NodeID]
+		w := lastReports[b.NodeID]
 		bs := BrokerStatus{Broker: b, Up: up(b.NodeID, b.Instance), Trouble: w.failed, Heard: w.at}
 		if w.report.Instance == b.Instance {
 			bs.Facts = w.report.Facts
@@ -31,19 +31,19 @@ func statusOf(st *catalog.State, words map[string]word, leader func(uint32) (str
 		s.Brokers = append(s.Brokers, bs)
 	}
 	for i := range s.Brokers {
-		judge(&s.Brokers[i], s.Groups)
+		assess(&s.Brokers[i], s.Groups)
 	}
-	s.countShards(st, words)
+	s.countShards(st, lastReports)
 	return s
 }
 
 func groupStatus(
-	g *catalog.Group, words map[string]word, leader func(uint32) (string, uint64), up func(node, instance string) bool,
+	g *catalog.Group, lastReports map[string]lastReport, leader func(uint32) (string, uint64), up func(node, instance string) bool,
 ) GroupStatus {
 	out := GroupStatus{ID: g.ID, Target: g.Target}
 	out.Leader, out.Term = leader(g.ID)
 	var led *groupReport
-	if w, ok := words[out.Leader]; ok {
+	if w, ok := lastReports[out.Leader]; ok {
 		if led = w.report.group(g.ID); led != nil && !led.Leading {
 			led = nil // it says something else
 		}
@@ -62,7 +62,7 @@ func groupStatus(
 			i := slices.IndexFunc(led.Members, func(r memberReport) bool { return r.Node == m.Node && r.Instance == m.Instance })
 			ms.CaughtUp, ms.Lag = led.Members[i].CaughtUp, led.Members[i].Lag
 		}
-		if own := ownWord(words, m, g.ID); own != nil {
+		if own := ownLastReport(lastReports, m, g.ID); own != nil {
 			ms.Applied = own.Applied
 			switch {
 			case own.Stuck != "":
@@ -79,25 +79,25 @@ func groupStatus(
 	return out
 }
 
-// ownWord is what a member says about its replica of a group.
-func ownWord(words map[string]word, m catalog.Member, group uint32) *groupReport {
-	w, ok := words[m.Node]
+// ownLastReport is what a member says about its replica of a group.
+func ownLastReport(lastReports map[string]lastReport, m catalog.Member, group uint32) *groupReport {
+	w, ok := lastReports[m.Node]
 	if !ok || w.report.Instance != m.Instance {
 		return nil
 	}
 	return w.report.group(group)
 }
 
-// judge says what a broker holds in groups, whether that is up to date, and whether
+// assess says what a broker holds in groups, whether that is up to date, and whether
 // the broker may be stopped. // B84
-func judge(b *BrokerStatus, groups []GroupStatus) {
+func assess(b *BrokerStatus, groups []GroupStatus) {
 	b.InSync, b.CanStop = b.Up, true
 	if !b.Up {
 		b.Because = append(b.Because, "it is unreachable")
 	}
 	self := serverOf(b.Broker)
 	var toCome, minority []uint32
-	var late lateness
+	var late lagSummary
 	for i := range groups {
 		g := &groups[i]
 		meta := g.ID == catalog.MetadataGroup
@@ -162,7 +162,7 @@ func (b *BrokerStatus) lacks(format string, args ...any) {
 }
 
 // countShards counts the shards with one owner, and lists those on their way.
-func (s *Status) countShards(st *catalog.State, words map[string]word) {
+func (s *Status) countShards(st *catalog.State, lastReports map[string]lastReport) {
 	at := make(map[string]*BrokerStatus, len(s.Brokers))
 	for i := range s.Brokers {
 		at[s.Brokers[i].NodeID] = &s.Brokers[i]
@@ -174,7 +174,7 @@ func (s *Status) countShards(st *catalog.State, words map[string]word) {
 			}
 			if p.Moving != "" {
 				m := MoveStatus{Stream: e.Spec.Name, Shard: uint32(i), From: p.Owner, To: p.Moving}
-				for _, r := range words[p.Moving].report.Moves {
+				for _, r := range lastReports[p.Moving].report.Moves {
 					if r.Stream == e.Spec.Name.String() && r.Shard == m.Shard {
 						m.Problem = r.Error
 					}

@@ -13,13 +13,13 @@ import (
 // scene is a catalog with brokers a, b and c, group 1 on all of them led by a, and
 // what they have said.
 type scene struct {
-	st    *catalog.State
-	words map[string]word
-	index uint64
+	st          *catalog.State
+	lastReports map[string]lastReport
+	index       uint64
 }
 
 func newScene(t *testing.T) *scene {
-	s := &scene{st: catalog.New(), words: make(map[string]word)}
+	s := &scene{st: catalog.New(), lastReports: make(map[string]lastReport)}
 	s.do(t, catalog.FoundCluster{Cluster: "c1", Settings: catalog.Settings{Groups: 1}, Founder: catalog.Broker{NodeID: "a", Instance: "1", Peer: "a:1"}})
 	for _, node := range []string{"b", "c"} {
 		s.do(t, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: node, Instance: "1", Peer: node + ":1"}})
@@ -44,7 +44,7 @@ func newScene(t *testing.T) *scene {
 			}
 			r.Groups = append(r.Groups, g)
 		}
-		s.words[node] = word{report: r, at: noon}
+		s.lastReports[node] = lastReport{report: r, at: noon}
 	}
 	return s
 }
@@ -59,7 +59,7 @@ func (s *scene) do(t *testing.T, cmd catalog.Command) {
 }
 
 func (s *scene) status() Status {
-	return statusOf(s.st, s.words, func(id uint32) (string, uint64) {
+	return statusOf(s.st, s.lastReports, func(id uint32) (string, uint64) {
 		g, _ := s.st.Group(id)
 		return g.Leader, g.Term
 	})
@@ -90,7 +90,7 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"c up=true sync=true stop=true " + one + " ",
 		}},
 		{"one is behind", func(_ *testing.T, s *scene) {
-			m := &s.words["a"].report.Groups[1].Members[1]
+			m := &s.lastReports["a"].report.Groups[1].Members[1]
 			m.CaughtUp, m.Lag = false, 500
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in group 1",
@@ -98,20 +98,20 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
 		{"one is away", func(_ *testing.T, s *scene) {
-			s.words["c"] = word{report: s.words["c"].report, at: noon, failed: "connection refused"}
+			s.lastReports["c"] = lastReport{report: s.lastReports["c"].report, at: noon, failed: "connection refused"}
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 			"c up=false sync=false stop=true " + one + " it is unreachable",
 		}},
-		{"B82: one is stuck", func(_ *testing.T, s *scene) { s.words["b"].report.Groups[1].Stuck = "no space left on device" }, []string{
+		{"B82: one is stuck", func(_ *testing.T, s *scene) { s.lastReports["b"].report.Groups[1].Stuck = "no space left on device" }, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in group 1",
 			"b up=true sync=false stop=true " + one + " its replica of group 1: no space left on device",
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
 		{"B82: all of its replicas are stuck for one reason", func(_ *testing.T, s *scene) {
-			for i := range s.words["b"].report.Groups {
-				s.words["b"].report.Groups[i].Stuck = "no space left on device"
+			for i := range s.lastReports["b"].report.Groups {
+				s.lastReports["b"].report.Groups[i].Stuck = "no space left on device"
 			}
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
@@ -120,13 +120,13 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 		}},
 		{"B87: one was wiped and is nowhere yet", func(t *testing.T, s *scene) {
 			s.do(t, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "c", Instance: "2", Peer: "c:1"}, Replaces: "1"})
-			s.words["c"] = word{report: report{Node: "c", Instance: "2"}, at: noon}
+			s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 			"c up=true sync=false stop=true {Replicas:0 Leads:0 Shards:0 Voter:false} it is not yet a voter of groups 0 1",
 		}},
-		{"nobody leads", func(_ *testing.T, s *scene) { s.words["a"].report.Groups[1].Leading = false }, []string{
+		{"nobody leads", func(_ *testing.T, s *scene) { s.lastReports["a"].report.Groups[1].Leading = false }, []string{
 			"a up=true sync=false stop=false " + leads + " no known leader for group 1; stopping it would leave no majority in group 1",
 			"b up=true sync=false stop=false " + one + " no known leader for group 1; stopping it would leave no majority in group 1",
 			"c up=true sync=false stop=false " + one + " no known leader for group 1; stopping it would leave no majority in group 1",
@@ -149,9 +149,9 @@ func TestStatusShowsShards(t *testing.T) {
 		Spec: catalog.StreamSpec{Name: name, Shards: 2}, Incarnation: strings.Repeat("ab", 16), Places: []catalog.ShardPlace{{Owner: "b"}, {Owner: "c"}},
 	})
 	s.do(t, catalog.BeginMove{MoveShard: catalog.MoveShard{Name: name, Incarnation: strings.Repeat("ab", 16), Shard: 1, Epoch: 1, To: "a"}})
-	w := s.words["a"]
+	w := s.lastReports["a"]
 	w.report.Moves = []moveReport{{Stream: name.String(), Shard: 1, From: "c", Error: "no route"}}
-	s.words["a"] = w
+	s.lastReports["a"] = w
 	got := s.status()
 	if diff := cmp.Diff(got.Moves, []MoveStatus{{Stream: name, Shard: 1, From: "c", To: "a", Problem: "no route"}}); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
@@ -163,18 +163,18 @@ func TestStatusShowsShards(t *testing.T) {
 
 func TestMinorityIsDescribed(t *testing.T) {
 	s := newScene(t)
-	if got := describeMinority(s.st, "a", s.words); !strings.Contains(got, "electing") {
+	if got := describeMinority(s.st, "a", s.lastReports); !strings.Contains(got, "electing") {
 		t.Errorf("got %q", got)
 	}
-	delete(s.words, "b")
-	s.words["c"] = word{failed: "refused"}
+	delete(s.lastReports, "b")
+	s.lastReports["c"] = lastReport{failed: "refused"}
 	const want = "the metadata group has no majority as seen from broker a: 1 of 3 voters are reachable and 2 are required, missing: b, c"
-	if got := describeMinority(s.st, "a", s.words); got != want {
+	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("got %q", got)
 	}
 	// B87: who answers under that name was wiped, and has no vote.
-	s.words["c"] = word{report: report{Node: "c", Instance: "2"}, at: noon}
-	if got := describeMinority(s.st, "a", s.words); got != want {
+	s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
+	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("with another c: got %q", got)
 	}
 }

@@ -117,7 +117,7 @@ type Engine struct {
 	lanes   []*lane
 	robin   atomic.Uint64
 	feeders sync.WaitGroup
-	large   *room
+	large   *byteBudget
 	pages   shares
 	stats   counters
 }
@@ -141,7 +141,7 @@ func New(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	e := &Engine{cfg: cfg, large: newRoom(cfg.LargeBytes), pages: shares{limit: cfg.MaxBytes}}
+	e := &Engine{cfg: cfg, large: newByteBudget(cfg.LargeBytes), pages: shares{limit: cfg.MaxBytes}}
 	for range cfg.Lanes {
 		e.lanes = append(e.lanes, newLane())
 	}
@@ -178,14 +178,14 @@ type Conn struct {
 	id    uint64
 	pages shares
 	all   *shares // of the engine
-	large *room
+	large *byteBudget
 	lane  atomic.Pointer[lane]
 }
 
 // NewConn makes the share of a connection.
 func (e *Engine) NewConn(id uint64) *Conn {
 	limit := e.cfg.MaxBytesPerConnection
-	return &Conn{id: id, pages: shares{limit: limit}, all: &e.pages, large: newRoom(min(limit, e.cfg.LargeBytes/largeShare))}
+	return &Conn{id: id, pages: shares{limit: limit}, all: &e.pages, large: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
 }
 
 // Subscriptions is how many are running on the connection.

@@ -24,7 +24,7 @@ type feeder struct {
 	end    func(stream.End)
 	unhook func() bool // gives up the notice that w's context ends
 
-	place    place              // guarded by group.mu
+	state    feederState        // guarded by group.mu
 	waiting  context.CancelFunc // ends a wait for memory; guarded by group.mu
 	granted  int                // memory for a large frame that it holds
 	deadline time.Time          // the one that is set on w

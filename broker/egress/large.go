@@ -9,23 +9,23 @@ import (
 // largeShare is the part of Config.LargeBytes that one connection may have.
 const largeShare = 4
 
-// room bounds memory. Whoever asks for more than there is gets all of it, so that no
-// frame is too large to ever be sent.
-type room struct {
+// byteBudget limits memory. A request larger than the budget acquires the whole budget, so
+// that every frame can eventually be sent.
+type byteBudget struct {
 	size int64
 	free *semaphore.Weighted
 }
 
-func newRoom(size int64) *room {
+func newByteBudget(size int64) *byteBudget {
 	size = max(size, 1)
-	return &room{size: size, free: semaphore.NewWeighted(size)}
+	return &byteBudget{size: size, free: semaphore.NewWeighted(size)}
 }
 
-func (r *room) take(ctx context.Context, n int) error { return r.free.Acquire(ctx, r.part(n)) }
+func (r *byteBudget) take(ctx context.Context, n int) error { return r.free.Acquire(ctx, r.part(n)) }
 
-func (r *room) give(n int) { r.free.Release(r.part(n)) }
+func (r *byteBudget) give(n int) { r.free.Release(r.part(n)) }
 
-func (r *room) part(n int) int64 { return min(int64(n), r.size) }
+func (r *byteBudget) part(n int) int64 { return min(int64(n), r.size) }
 
 // takeLarge waits for room for n bytes of memory of the feeder's own: there are
 // thousands of readers, and each could hold a frame of 16 MiB that its client does not

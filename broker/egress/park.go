@@ -16,14 +16,14 @@ const (
 	directGap = 25 * time.Microsecond
 )
 
-// place is where a feeder is. An idle one has no goroutine: ten thousand idle
-// subscriptions cost their state and nothing else.
-type place uint8
+// feederState is the scheduling state of a feeder. An idle feeder has no goroutine, so
+// idle subscriptions cost only their memory.
+type feederState uint8
 
 const (
-	running  place = iota // in its goroutine
-	parked                // in group.parked
-	borrowed              // somebody serves it in its goroutine's stead
+	running  feederState = iota // in its goroutine
+	parked                      // in group.parked
+	borrowed                    // somebody serves it in its goroutine's stead
 )
 
 // park leaves the feeder to the next commit, or to poke, and says so; false: there is
@@ -43,13 +43,13 @@ func (f *feeder) poke() {
 	if f.waiting != nil {
 		f.waiting()
 	}
-	if f.place != parked { // whoever has it looks before it is parked
+	if f.state != parked { // whoever has it looks before it is parked
 		return
 	}
 	i := slices.Index(g.parked, f)
 	g.parked = slices.Delete(g.parked, i, i+1)
 	g.waiting.Store(int32(len(g.parked)))
-	f.place = running
+	f.state = running
 	go f.run()
 }
 
@@ -57,13 +57,13 @@ func (f *feeder) poke() {
 // f can be found, so that a commit or a poke in between is not missed. The caller
 // holds mu and has f.
 func (g *group) put(f *feeder) bool {
-	f.place = parked
+	f.state = parked
 	g.parked = append(g.parked, f)
 	g.waiting.Store(int32(len(g.parked)))
 	if !f.sub.Changed() && f.w.Context().Err() == nil {
 		return true
 	}
-	f.place = running
+	f.state = running
 	g.parked = g.parked[:len(g.parked)-1]
 	g.waiting.Store(int32(len(g.parked)))
 	return false
@@ -79,7 +79,7 @@ func (g *group) serve() {
 	g.parked = nil
 	g.waiting.Store(0)
 	for _, f := range due {
-		f.place = borrowed
+		f.state = borrowed
 	}
 	g.mu.Unlock()
 	woken := uint64(0)
@@ -87,7 +87,7 @@ func (g *group) serve() {
 		idle := direct && f.writeDirect()
 		g.mu.Lock()
 		if !idle || !g.put(f) {
-			f.place = running
+			f.state = running
 			go f.run()
 			woken++
 		}

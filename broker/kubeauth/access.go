@@ -67,8 +67,8 @@ func (a *Authenticator) object(ctx context.Context, s auth.Stream) (o objectName
 	return o, nil
 }
 
-// judge is the auth.Judge of one user.
-type judge struct {
+// authorizer is the auth.Judge of one user.
+type authorizer struct {
 	a *Authenticator
 	u *user
 }
@@ -88,7 +88,7 @@ func verbOf(action auth.Action) string {
 }
 
 // JudgeStream implements auth.Judge.
-func (j *judge) JudgeStream(ctx context.Context, action auth.Action, s auth.Stream) (auth.Decision, error) {
+func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth.Stream) (auth.Decision, error) {
 	verb := verbOf(action)
 	if verb == "" {
 		return auth.Decision{}, nil
@@ -101,7 +101,7 @@ func (j *judge) JudgeStream(ctx context.Context, action auth.Action, s auth.Stre
 }
 
 // JudgeCluster implements auth.Judge: who may get the FelixBroker may look.
-func (j *judge) JudgeCluster(ctx context.Context, change bool) (auth.Decision, error) {
+func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decision, error) {
 	c := &j.a.cfg
 	if c.Broker == "" {
 		return auth.Decision{}, nil
@@ -118,7 +118,7 @@ func (j *judge) JudgeCluster(ctx context.Context, change bool) (auth.Decision, e
 // decide answers one question. An empty object is all of the namespace.
 func (a *Authenticator) decide(ctx context.Context, u *user, verb, resource, namespace, object string) (auth.Decision, error) {
 	key := accessKey{user: u.id, verb: verb, resource: resource, namespace: namespace, objectKey: object}
-	got := a.access.get(ctx, key, func(ctx context.Context) answer[struct{}] { return a.reviewAccess(ctx, u, &key) })
+	got := a.access.get(ctx, key, func(ctx context.Context) reviewResult[struct{}] { return a.reviewAccess(ctx, u, &key) })
 	if got.err != nil {
 		return auth.Decision{}, undecided(ctx, "permission", got.err)
 	}
@@ -126,9 +126,9 @@ func (a *Authenticator) decide(ctx context.Context, u *user, verb, resource, nam
 }
 
 // reviewAccess has the API server decide.
-func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey) answer[struct{}] {
+func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey) reviewResult[struct{}] {
 	var status authorizationv1.SubjectAccessReviewStatus
-	err := a.review(ctx, a.accessLine, "access", func(ctx context.Context) (err error) {
+	err := a.review(ctx, a.accessQueue, "access", func(ctx context.Context) (err error) {
 		status, err = a.cfg.Reviews.Access(ctx, authorizationv1.SubjectAccessReviewSpec{
 			User: u.info.Username, UID: u.info.UID, Groups: u.info.Groups, Extra: extraOf(u.info.Extra),
 			ResourceAttributes: &authorizationv1.ResourceAttributes{
@@ -142,7 +142,7 @@ func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey)
 	switch {
 	case err != nil:
 		count.With(metrics.ReviewFailed).Inc()
-		return answer[struct{}]{err: err}
+		return reviewResult[struct{}]{err: err}
 	case !status.Allowed || status.Denied:
 		count.With(metrics.ReviewDenied).Inc()
 		if k.objectKey != "" { // one for all of a namespace is a shortcut, and no is no refusal
@@ -150,10 +150,10 @@ func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey)
 				slog.String("resource", k.resource+"."+group), slog.String("namespace", k.namespace), slog.String("name", k.objectKey),
 				slog.String("detail", status.Reason+status.EvaluationError))
 		}
-		return answer[struct{}]{until: now.Add(a.cfg.DenyFor)}
+		return reviewResult[struct{}]{until: now.Add(a.cfg.DenyFor)}
 	}
 	count.With(metrics.ReviewAllowed).Inc()
-	return answer[struct{}]{good: true, until: now.Add(a.cfg.AllowFor)}
+	return reviewResult[struct{}]{good: true, until: now.Add(a.cfg.AllowFor)}
 }
 
 func extraOf(in map[string]authenticationv1.ExtraValue) map[string]authorizationv1.ExtraValue {

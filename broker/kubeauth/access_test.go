@@ -51,7 +51,7 @@ var orders = auth.Stream{Tenant: "shop", Namespace: "default", Name: "orders"}
 
 // Each action is one verb on the FelixStream that stands for the stream.
 func TestDecide(t *testing.T) {
-	w := newWorld(t, func(c *Config) {
+	w := newTestEnv(t, func(c *Config) {
 		c.Object = func(_ context.Context, tenant, namespace, stream string) (string, string, error) {
 			switch stream {
 			case "owned":
@@ -110,7 +110,7 @@ func TestDecide(t *testing.T) {
 }
 
 func TestDecideCluster(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	for name, allowed := range map[string]string{"admin": "manage", "viewer": "get"} {
 		w.api.allowed[name+" "+allowed+" prod/orders-broker"] = true
 	}
@@ -125,7 +125,7 @@ func TestDecideCluster(t *testing.T) {
 			t.Errorf("%s: got %v, %v, %v", tc.user, look.Allowed, change.Allowed, err)
 		}
 	}
-	none := newWorld(t, func(c *Config) { c.Broker, c.BrokerNamespace = "", "" })
+	none := newTestEnv(t, func(c *Config) { c.Broker, c.BrokerNamespace = "", "" })
 	p := none.principal(none.userToken("admin"), "shop")
 	if d, err := p.DecideCluster(t.Context(), true); err != nil || d.Allowed {
 		t.Errorf("without a FelixBroker: %v, %v", d, err)
@@ -136,7 +136,7 @@ func TestDecideCluster(t *testing.T) {
 // user; while the API server is away it is used until then.
 func TestHowLongDecisionsAreRemembered(t *testing.T) {
 	log := newLines()
-	w := newWorld(t, func(c *Config) { c.Log = log.logger() })
+	w := newTestEnv(t, func(c *Config) { c.Log = log.logger() })
 	ask := func() (auth.Decision, error) {
 		// A new token each time, as projected ones are.
 		token := jwtOf(t, map[string]any{"aud": audience, "jti": w.now().String()})
@@ -145,7 +145,7 @@ func TestHowLongDecisionsAreRemembered(t *testing.T) {
 			Username: app, UID: "uid of " + app, Groups: []string{"system:serviceaccounts"},
 			Extra: map[string]authenticationv1.ExtraValue{credentialID: {token}, "pod": {"p"}},
 		}, time.Time{})
-		return (&judge{w.Authenticator, u}).JudgeStream(t.Context(), auth.StreamPublish, orders)
+		return (&authorizer{w.Authenticator, u}).JudgeStream(t.Context(), auth.StreamPublish, orders)
 	}
 	step := func(pass time.Duration, allowed bool, asked int) {
 		t.Helper()
@@ -211,7 +211,7 @@ func TestFingerprint(t *testing.T) {
 
 // A list asks for whole namespaces first, and for single objects where that is not allowed.
 func TestJudgeStreams(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	p := w.principal(w.userToken(app), "shop")
 	w.api.allowed[app+" manage shop/"] = true
 	w.api.allowed[app+" manage team/b"] = true

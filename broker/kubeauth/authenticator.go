@@ -28,14 +28,14 @@ type Authenticator struct {
 
 	// Each kind of question has a line of its own: anybody can come with tokens that
 	// nobody knows, and they must not keep the permissions of others waiting.
-	tokenLine, accessLine *line
+	tokenQueue, accessQueue *reviewQueue
 
-	tokens *desk[tokenKey, *user]
-	access *desk[accessKey, struct{}]
+	tokens *reviewCache[tokenKey, *user]
+	access *reviewCache[accessKey, struct{}]
 }
 
-// line is where questions of a kind wait.
-type line struct {
+// reviewQueue queues the review requests of one kind.
+type reviewQueue struct {
 	asking  chan struct{} // holds one for each that is with the API server
 	waiting atomic.Int64  // those without an answer
 }
@@ -63,11 +63,11 @@ func New(cfg Config) (*Authenticator, error) {
 		}
 		cfg.Metrics = &m.Kubernetes
 	}
-	newLine := func() *line { return &line{asking: make(chan struct{}, cfg.MaxAsking)} }
-	a := &Authenticator{cfg: cfg, tokenLine: newLine(), accessLine: newLine()}
+	newReviewQueue := func() *reviewQueue { return &reviewQueue{asking: make(chan struct{}, cfg.MaxAsking)} }
+	a := &Authenticator{cfg: cfg, tokenQueue: newReviewQueue(), accessQueue: newReviewQueue()}
 	a.life, a.end = context.WithCancel(context.Background())
-	a.tokens = newDesk[tokenKey, *user](cfg.MaxTokens, cfg.Now, a.starter(a.tokenLine))
-	a.access = newDesk[accessKey, struct{}](cfg.MaxDecisions, cfg.Now, a.starter(a.accessLine))
+	a.tokens = newReviewCache[tokenKey, *user](cfg.MaxTokens, cfg.Now, a.starter(a.tokenQueue))
+	a.access = newReviewCache[accessKey, struct{}](cfg.MaxDecisions, cfg.Now, a.starter(a.accessQueue))
 	return a, nil
 }
 
@@ -81,13 +81,13 @@ func (a *Authenticator) Close() {
 }
 
 // starter is start for questions of one line.
-func (a *Authenticator) starter(l *line) func(func(context.Context)) bool {
+func (a *Authenticator) starter(l *reviewQueue) func(func(context.Context)) bool {
 	return func(question func(context.Context)) bool { return a.start(l, question) }
 }
 
 // start runs a question on a goroutine of its own, with the time that it has; false:
 // there are too many.
-func (a *Authenticator) start(l *line, question func(context.Context)) bool {
+func (a *Authenticator) start(l *reviewQueue, question func(context.Context)) bool {
 	if l.waiting.Add(1) > int64(a.cfg.MaxWaiting) {
 		l.waiting.Add(-1)
 		return false
@@ -109,7 +109,7 @@ func (a *Authenticator) start(l *line, question func(context.Context)) bool {
 
 // review takes one of the places at the API server and asks. The error says why there
 // is no answer.
-func (a *Authenticator) review(ctx context.Context, l *line, kind string, ask func(context.Context) error) error {
+func (a *Authenticator) review(ctx context.Context, l *reviewQueue, kind string, ask func(context.Context) error) error {
 	select {
 	case l.asking <- struct{}{}:
 		defer func() { <-l.asking }()

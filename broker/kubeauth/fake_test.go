@@ -100,8 +100,8 @@ func (f *fakeReviews) asked() (tokens, access int) {
 
 var errAway = errors.New("connection refused")
 
-// world is an Authenticator with a clock and an API server of the test's.
-type world struct {
+// testEnv is an Authenticator with a clock and an API server of the test's.
+type testEnv struct {
 	*Authenticator
 
 	t    *testing.T
@@ -110,9 +110,9 @@ type world struct {
 	time time.Time
 }
 
-func newWorld(t *testing.T, change ...func(*Config)) *world {
+func newTestEnv(t *testing.T, change ...func(*Config)) *testEnv {
 	t.Helper()
-	w := &world{t: t, api: newFake(), time: epoch}
+	w := &testEnv{t: t, api: newFake(), time: epoch}
 	cfg := Config{Reviews: w.api, Audience: audience, Now: w.now, BrokerNamespace: "prod", Broker: "orders-broker"}
 	for _, c := range change {
 		c(&cfg)
@@ -125,26 +125,26 @@ func newWorld(t *testing.T, change ...func(*Config)) *world {
 	return w
 }
 
-func (w *world) now() time.Time {
+func (w *testEnv) now() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.time
 }
 
-func (w *world) pass(d time.Duration) {
+func (w *testEnv) pass(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.time = w.time.Add(d)
 }
 
 // user makes a token of a user that the API server knows.
-func (w *world) userToken(name string) string {
+func (w *testEnv) userToken(name string) string {
 	token := jwtOf(w.t, map[string]any{"iss": "https://kubernetes", "sub": name, "aud": []string{audience}, "exp": epoch.Add(time.Hour).Unix()})
 	w.api.set(func() { w.api.users[token] = name })
 	return token
 }
 
-func (w *world) principal(token, tenant string) *auth.Principal {
+func (w *testEnv) principal(token, tenant string) *auth.Principal {
 	w.t.Helper()
 	p, err := w.Verify(w.t.Context(), tenant, token)
 	if err != nil {

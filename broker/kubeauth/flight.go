@@ -6,37 +6,37 @@ import (
 	"time"
 )
 
-// answer is what a question came to: a value that allows or refuses, or err.
-type answer[V any] struct {
+// reviewResult is the result of a review: a value that allows or denies, or err.
+type reviewResult[V any] struct {
 	value V
 	good  bool
 	until time.Time
 	err   error // nothing was decided
 }
 
-// desk answers one kind of question: from memory, or by asking, each question once at
-// a time.
-type desk[K comparable, V any] struct {
+// reviewCache serves one kind of review from its cache or from the API server. Concurrent
+// identical requests share one review.
+type reviewCache[K comparable, V any] struct {
 	start func(func(context.Context)) bool // of the Authenticator; false: too many wait
 	now   func() time.Time
 
 	mu      sync.Mutex
-	good    *memory[K, V]         // guarded by mu
-	bad     *memory[K, V]         // guarded by mu
-	flights map[K]chan *answer[V] // guarded by mu; what is being asked: the channel holds its answer for ever
+	good    *lruCache[K, V]             // guarded by mu
+	bad     *lruCache[K, V]             // guarded by mu
+	flights map[K]chan *reviewResult[V] // guarded by mu; what is being asked: the channel holds its answer for ever
 }
 
-func newDesk[K comparable, V any](limit int, now func() time.Time, start func(func(context.Context)) bool) *desk[K, V] {
-	return &desk[K, V]{
-		start: start, now: now, good: newMemory[K, V](limit), bad: newMemory[K, V](max(limit/4, 1)),
-		flights: make(map[K]chan *answer[V]),
+func newReviewCache[K comparable, V any](limit int, now func() time.Time, start func(func(context.Context)) bool) *reviewCache[K, V] {
+	return &reviewCache[K, V]{
+		start: start, now: now, good: newLRUCache[K, V](limit), bad: newLRUCache[K, V](max(limit/4, 1)),
+		flights: make(map[K]chan *reviewResult[V]),
 	}
 }
 
 // get answers key, with ask if nobody knows. ctx is for waiting only.
-func (d *desk[K, V]) get(ctx context.Context, key K, ask func(context.Context) answer[V]) answer[V] {
+func (d *reviewCache[K, V]) get(ctx context.Context, key K, ask func(context.Context) reviewResult[V]) reviewResult[V] {
 	if err := ctx.Err(); err != nil {
-		return answer[V]{err: err}
+		return reviewResult[V]{err: err}
 	}
 	d.mu.Lock()
 	if a, ok := d.recall(key); ok {
@@ -45,10 +45,10 @@ func (d *desk[K, V]) get(ctx context.Context, key K, ask func(context.Context) a
 	}
 	flight, ok := d.flights[key]
 	if !ok {
-		flight = make(chan *answer[V], 1)
+		flight = make(chan *reviewResult[V], 1)
 		if !d.start(func(ctx context.Context) { d.settle(key, flight, ask(ctx)) }) {
 			d.mu.Unlock()
-			return answer[V]{err: errTooMany}
+			return reviewResult[V]{err: errTooMany}
 		}
 		d.flights[key] = flight
 	}
@@ -58,24 +58,24 @@ func (d *desk[K, V]) get(ctx context.Context, key K, ask func(context.Context) a
 		flight <- a // for the next who waits
 		return *a
 	case <-ctx.Done():
-		return answer[V]{err: ctx.Err()}
+		return reviewResult[V]{err: ctx.Err()}
 	}
 }
 
 // recall looks in memory. The caller holds mu.
-func (d *desk[K, V]) recall(key K) (answer[V], bool) {
+func (d *reviewCache[K, V]) recall(key K) (reviewResult[V], bool) {
 	now := d.now()
 	if k, ok := d.good.get(key, now); ok {
-		return answer[V]{value: k.value, good: true, until: k.until}, true
+		return reviewResult[V]{value: k.value, good: true, until: k.until}, true
 	}
 	if k, ok := d.bad.get(key, now); ok {
-		return answer[V]{value: k.value, until: k.until}, true
+		return reviewResult[V]{value: k.value, until: k.until}, true
 	}
-	return answer[V]{}, false
+	return reviewResult[V]{}, false
 }
 
 // settle keeps an answer and hands it out.
-func (d *desk[K, V]) settle(key K, flight chan *answer[V], a answer[V]) {
+func (d *reviewCache[K, V]) settle(key K, flight chan *reviewResult[V], a reviewResult[V]) {
 	d.mu.Lock()
 	delete(d.flights, key)
 	if a.err == nil {
@@ -84,7 +84,7 @@ func (d *desk[K, V]) settle(key K, flight chan *answer[V], a answer[V]) {
 			into, other = d.good, d.bad
 		}
 		other.remove(key)
-		into.put(&kept[K, V]{key: key, value: a.value, until: a.until})
+		into.put(&lruEntry[K, V]{key: key, value: a.value, until: a.until})
 	}
 	d.mu.Unlock()
 	flight <- &a

@@ -18,7 +18,7 @@ const (
 
 // JudgeStreams implements auth.Judge. Who may do it in all of a namespace is asked for
 // once; who may not, for each object.
-func (j *judge) JudgeStreams(ctx context.Context, action auth.Action, all []auth.Stream) ([]bool, error) {
+func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all []auth.Stream) ([]bool, error) {
 	may := make([]bool, len(all))
 	verb := verbOf(action)
 	if verb == "" {
@@ -65,7 +65,7 @@ func (j *judge) JudgeStreams(ctx context.Context, action auth.Action, all []auth
 }
 
 // ask fills in what is allowed of single objects.
-func (j *judge) ask(ctx context.Context, verb string, single map[objectName]*bool) error {
+func (j *authorizer) ask(ctx context.Context, verb string, single map[objectName]*bool) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce)
 	for o, allowed := range single {

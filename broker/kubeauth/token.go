@@ -47,7 +47,7 @@ func (a *Authenticator) VerifyBearer(ctx context.Context, token string) (*auth.P
 }
 
 func (a *Authenticator) principal(u *user, tenant string) *auth.Principal {
-	p := auth.NewJudged(u.info.Username, tenant, u.namespace, &judge{a, u})
+	p := auth.NewJudged(u.info.Username, tenant, u.namespace, &authorizer{a, u})
 	p.Expires = u.expires
 	return p
 }
@@ -58,7 +58,7 @@ func (a *Authenticator) user(ctx context.Context, token string) (*user, error) {
 	if err != nil {
 		return nil, err
 	}
-	got := a.tokens.get(ctx, sha256.Sum256([]byte(token)), func(ctx context.Context) answer[*user] {
+	got := a.tokens.get(ctx, sha256.Sum256([]byte(token)), func(ctx context.Context) reviewResult[*user] {
 		return a.reviewToken(ctx, token, expires)
 	})
 	switch {
@@ -92,9 +92,9 @@ func (a *Authenticator) worthAsking(token string) (expires time.Time, err error)
 }
 
 // reviewToken has the API server check a token.
-func (a *Authenticator) reviewToken(ctx context.Context, token string, expires time.Time) answer[*user] {
+func (a *Authenticator) reviewToken(ctx context.Context, token string, expires time.Time) reviewResult[*user] {
 	var status authenticationv1.TokenReviewStatus
-	err := a.review(ctx, a.tokenLine, "token", func(ctx context.Context) (err error) {
+	err := a.review(ctx, a.tokenQueue, "token", func(ctx context.Context) (err error) {
 		status, err = a.cfg.Reviews.Token(ctx, authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{a.cfg.Audience}})
 		return err
 	})
@@ -103,18 +103,18 @@ func (a *Authenticator) reviewToken(ctx context.Context, token string, expires t
 	switch refused := refusal(&status, a.cfg.Audience); {
 	case err != nil:
 		count.With(metrics.ReviewFailed).Inc()
-		return answer[*user]{err: err}
+		return reviewResult[*user]{err: err}
 	case refused != "":
 		count.With(metrics.ReviewDenied).Inc()
 		a.cfg.Log.Info("the Kubernetes API server rejected a token", slog.String("reason", string(refused)), slog.String("detail", status.Error))
-		return answer[*user]{value: &user{refused: refused}, until: now.Add(a.cfg.DenyFor)}
+		return reviewResult[*user]{value: &user{refused: refused}, until: now.Add(a.cfg.DenyFor)}
 	}
 	count.With(metrics.ReviewAllowed).Inc()
 	until := now.Add(a.cfg.AllowFor)
 	if end := expires.Add(skew); !expires.IsZero() && end.Before(until) {
 		until = end
 	}
-	return answer[*user]{value: newUser(status.User, expires), good: true, until: until}
+	return reviewResult[*user]{value: newUser(status.User, expires), good: true, until: until}
 }
 
 // refusal is why a review does not make a principal; empty: it does.

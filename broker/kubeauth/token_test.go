@@ -18,7 +18,7 @@ import (
 const app = "system:serviceaccount:shop:app"
 
 func TestVerify(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	p := w.principal(w.userToken(app), "shop")
 	if p.Subject != app || p.Tenant != "shop" || !p.Judged() || !p.AtHome() || !p.Expires.Equal(epoch.Add(time.Hour)) {
 		t.Errorf("got %+v", p)
@@ -40,7 +40,7 @@ func TestVerify(t *testing.T) {
 
 // What says itself that it is not good is no load on the API server.
 func TestJunkIsNotAskedFor(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	claims := func(change func(map[string]any)) string {
 		c := map[string]any{"aud": audience, "exp": epoch.Add(time.Hour).Unix()}
 		change(c)
@@ -91,7 +91,7 @@ func TestRefusedTokens(t *testing.T) {
 		"a user without a name":  {func(s *authenticationv1.TokenReviewStatus) { s.User.Username = "" }, auth.ReasonSubject},
 		"good for two audiences": {func(s *authenticationv1.TokenReviewStatus) { s.Audiences = []string{"x", audience} }, ""},
 	} {
-		w := newWorld(t)
+		w := newTestEnv(t)
 		token := w.userToken(app)
 		w.api.change = tc.change
 		for range 2 { // the second answer comes from memory
@@ -109,7 +109,7 @@ func TestRefusedTokens(t *testing.T) {
 // Answers are used as long as they may be and no longer; a refusal is short, and a good
 // token ends with its exp.
 func TestHowLongTokensAreRemembered(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	late := jwtOf(t, map[string]any{"aud": audience, "exp": epoch.Add(10 * time.Second).Unix()})
 	good, unknown := w.userToken(app), jwtOf(t, map[string]any{"aud": audience})
 	w.api.set(func() { w.api.users[late] = app })
@@ -145,7 +145,7 @@ func TestHowLongTokensAreRemembered(t *testing.T) {
 // O29: while the API server is away, answers are used until their time is over, and who
 // is unknown is told that trying again helps. Nothing of it is remembered.
 func TestAPIServerAway(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	known, stranger := w.userToken(app), w.userToken("system:serviceaccount:shop:new")
 	w.principal(known, "shop")
 	w.api.set(func() { w.api.err = errAway })
@@ -168,7 +168,7 @@ func TestAPIServerAway(t *testing.T) {
 // One question is asked once, however many wait; who gives up does not take the answer
 // from the others.
 func TestOneQuestionAtATime(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	token := w.userToken(app)
 	w.api.hold = make(chan struct{})
 	impatient, giveUp := context.WithCancel(t.Context())
@@ -199,7 +199,7 @@ func TestOneQuestionAtATime(t *testing.T) {
 
 // What waits is bounded: in time, in number, and by Close.
 func TestQuestionsAreBounded(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Millisecond })
+	w := newTestEnv(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Millisecond })
 	w.api.hold = make(chan struct{})
 	errs := make(chan error, 3)
 	for _, name := range []string{"a", "b", "c"} {
@@ -226,7 +226,7 @@ func TestQuestionsAreBounded(t *testing.T) {
 // Whoever comes with tokens that nobody knows, one after the other, does not keep the permissions of others waiting.
 func TestStrangersDoNotHoldUpPermissions(t *testing.T) {
 	// Two may wait: what alice has asked may count for a moment after it was answered.
-	w := newWorld(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Second })
+	w := newTestEnv(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Second })
 	p := w.principal(w.userToken("alice"), "shop")
 	w.api.set(func() { w.api.hold, w.api.allowed["alice publish shop/orders"] = make(chan struct{}), true })
 	stranger := w.userToken("a")
@@ -241,7 +241,7 @@ func TestStrangersDoNotHoldUpPermissions(t *testing.T) {
 }
 
 func TestCloseEndsQuestions(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Timeout = time.Hour })
+	w := newTestEnv(t, func(c *Config) { c.Timeout = time.Hour })
 	w.api.hold = make(chan struct{})
 	token := w.userToken(app)
 	errs := make(chan error, 1)
@@ -257,8 +257,8 @@ func TestCloseEndsQuestions(t *testing.T) {
 }
 
 // Junk does not push good tokens out, and neither is kept beyond its bound.
-func TestMemoryIsBounded(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.MaxTokens = 4 })
+func TestLRUCacheIsBounded(t *testing.T) {
+	w := newTestEnv(t, func(c *Config) { c.MaxTokens = 4 })
 	good := w.userToken(app)
 	w.principal(good, "shop")
 	for i := range 20 {
@@ -282,7 +282,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		t.Errorf("%d good tokens are remembered, want 4", got)
 	}
 	w.Close()
-	if len(w.tokens.flights) != 0 || w.tokenLine.waiting.Load() != 0 || w.accessLine.waiting.Load() != 0 {
+	if len(w.tokens.flights) != 0 || w.tokenQueue.waiting.Load() != 0 || w.accessQueue.waiting.Load() != 0 {
 		t.Error("questions were left over")
 	}
 }
@@ -290,7 +290,7 @@ func TestMemoryIsBounded(t *testing.T) {
 // O43: a missing permission of the broker's own is named, and is no refusal of its clients.
 func TestBrokerMayNotAsk(t *testing.T) {
 	log := newLines()
-	w := newWorld(t, func(c *Config) { c.Log = log.logger() })
+	w := newTestEnv(t, func(c *Config) { c.Log = log.logger() })
 	for _, tc := range []struct {
 		err  error
 		want string

@@ -16,7 +16,7 @@ import (
 
 // TestRefusals: every way not to be let in, by either side.
 func TestRefusals(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	b.Handle(KindRaft, echo)
 	busy := d.node("busy", func(c *Config) { c.MaxConns = 1 })
@@ -107,7 +107,7 @@ func TestRefusals(t *testing.T) {
 
 // TestAnswersCluster: the side that knows its cluster refuses, also if it is the one that dialed.
 func TestAnswersCluster(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	var mu sync.Mutex
 	cluster := ""
 	a := d.node("a")
@@ -156,7 +156,7 @@ func secured(t *testing.T, to *Transport, files *pki.Files) *tls.Conn {
 // TestHostileClient: whatever comes instead of a hello ends, is reported, and leaves nothing behind.
 func TestHostileClient(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	var log logBuffer
 	listen := func(timeout time.Duration) *Transport {
 		b := d.node("b", func(c *Config) { c.HandshakeTimeout, c.Log = timeout, log.logger() })
@@ -226,7 +226,7 @@ func TestHostileClient(t *testing.T) {
 
 // TestSilentCrowd: those who say nothing keep nobody out.
 func TestSilentCrowd(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a := d.node("a")
 	b := d.node("b", func(c *Config) {
 		c.HandshakeTimeout = time.Hour

@@ -20,7 +20,7 @@ type greetingBody struct {
 
 func TestCall(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	b.HandleCall("greet", func(_ context.Context, from string, body json.RawMessage) (any, error) {
 		var g greetingBody
@@ -131,7 +131,7 @@ func TestCall(t *testing.T) {
 
 // TestHandlerOutOfTime: the caller's time is the handler's, and its error says that it was that.
 func TestHandlerOutOfTime(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a := d.node("a")
 	a.HandleCall("slow", func(ctx context.Context, _ string, _ json.RawMessage) (any, error) {
 		<-ctx.Done()

@@ -13,7 +13,7 @@ import (
 
 // TestPeerGoesAway: a call that was sent is unanswered; one that finds only dead connections gets a new one.
 func TestPeerGoesAway(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	ok := func(context.Context, string, json.RawMessage) (any, error) { return nil, nil }
 	entered := make(chan struct{}, 1)
@@ -47,7 +47,7 @@ func TestPeerGoesAway(t *testing.T) {
 
 // TestDeadConnectionIsReplaced: one that broke at this side is found out by writing, and nothing was sent.
 func TestDeadConnectionIsReplaced(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	var calls atomic.Int64
 	b.HandleCall("count", func(context.Context, string, json.RawMessage) (any, error) { return calls.Add(1), nil })
@@ -66,7 +66,7 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 
 // TestHostileAnswers: a caller gets an error that says that nothing is known.
 func TestHostileAnswers(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a := d.node("a", func(c *Config) { c.MaxCallBytes = 1000 })
 	b := d.config("b")
 	for _, c := range []struct {

@@ -15,7 +15,7 @@ import (
 // TestCallAtOnce: many calls at once get their own answers, within the bound.
 func TestCallAtOnce(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	const bound = 8
 	a, b := d.node("a", func(c *Config) { c.MaxCallsPerPeer = bound }), d.node("b")
 	var now, most atomic.Int64
@@ -47,7 +47,7 @@ func TestCallAtOnce(t *testing.T) {
 
 // TestCallWaitsForRoom: and no longer than its context.
 func TestCallWaitsForRoom(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a", func(c *Config) { c.MaxCallsPerPeer = 1 }), d.node("b")
 	entered, leave := make(chan struct{}), make(chan struct{})
 	b.HandleCall("hold", func(context.Context, string, json.RawMessage) (any, error) {
@@ -72,7 +72,7 @@ func TestCallWaitsForRoom(t *testing.T) {
 
 func TestIdleConnectionsEnd(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a", func(c *Config) { c.IdleTimeout = 10 * time.Millisecond }), d.node("b")
 	b.HandleCall("ok", func(context.Context, string, json.RawMessage) (any, error) { return nil, nil })
 	for range 3 {

@@ -14,7 +14,7 @@ import (
 
 // TestCallerGoesAway: a handler hears of it.
 func TestCallerGoesAway(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	entered, left := make(chan time.Duration), make(chan error)
 	b.HandleCall("wait", func(ctx context.Context, _ string, _ json.RawMessage) (any, error) {
@@ -42,7 +42,7 @@ func TestCallerGoesAway(t *testing.T) {
 // TestHostileCaller: calls that are no calls end the connection, and are answered where that is possible.
 func TestHostileCaller(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	listen := func(node string, timeout time.Duration) *Transport {
 		b := d.node(node, func(c *Config) {
 			c.CallTimeout, c.IdleTimeout, c.MaxCallBytes = timeout, timeout/2, 128<<10
@@ -114,7 +114,7 @@ func TestHostileCaller(t *testing.T) {
 // TestCallerThatDoesNotRead: its answers go nowhere, and it is let go.
 func TestCallerThatDoesNotRead(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b", func(c *Config) { c.CallTimeout = 200 * time.Millisecond })
 	b.HandleCall("large", func(context.Context, string, json.RawMessage) (any, error) { return strings.Repeat("x", 3<<20), nil })
 	conn, err := a.Dial(t.Context(), "b", KindCall, "")

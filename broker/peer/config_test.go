@@ -9,7 +9,7 @@ import (
 )
 
 func TestConfig(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	good := d.config("a")
 	if err := good.Validate(); err != nil {
 		t.Error(err)

@@ -13,7 +13,7 @@ import (
 // FIN comes from a host that is gone.
 func TestDead(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	hurry := func(c *Config) { c.DeadAfter = time.Second }
 	a, b := d.node("a", hurry), d.node("b", hurry)
 	failed := make(chan error, 1)

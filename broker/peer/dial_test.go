@@ -18,7 +18,7 @@ import (
 )
 
 func TestDial(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	type seen struct {
 		Node, Target string
@@ -94,7 +94,7 @@ func server(t *testing.T, serve func(c net.Conn)) (addr string) {
 // TestHostileServer: dialing one ends in time, with an error that says what it is.
 func TestHostileServer(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, hurried := d.node("a"), d.node("a", func(c *Config) { c.HandshakeTimeout = 300 * time.Millisecond })
 	pair, err := d.certify("b").Certificate()
 	if err != nil {
@@ -169,7 +169,7 @@ func TestHostileServer(t *testing.T) {
 // TestMove is B80 and B81: a node that comes back at another address is reached there at the next connection, also if
 // the address is a name; and one that is at its old address by now is not taken for it.
 func TestMove(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	ok := func(who string) CallHandler {
 		return func(context.Context, string, json.RawMessage) (any, error) { return who, nil }

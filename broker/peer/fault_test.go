@@ -15,7 +15,7 @@ import (
 // onNetwork starts nodes that reach each other through a network that fails on demand.
 func onNetwork(t *testing.T, change func(*Config), names ...string) (*faultnet.Network, map[string]*Transport) {
 	t.Helper()
-	d, nw, nodes := newTown(t), faultnet.New(t, testkit.Seed(t)), map[string]*Transport{}
+	d, nw, nodes := newTestCluster(t), faultnet.New(t, testkit.Seed(t)), map[string]*Transport{}
 	for _, name := range names {
 		n := nw.Node(name)
 		tr := d.node(name, func(c *Config) {

@@ -17,17 +17,17 @@ import (
 // patience is how long a test waits for what must happen soon.
 const patience = time.Minute
 
-// town is a cluster's CA and the addresses of its nodes.
-type town struct {
+// testCluster is a cluster's CA and the addresses of its nodes.
+type testCluster struct {
 	t    *testing.T
 	ca   string
 	mu   sync.Mutex
 	addr map[string]string
 }
 
-func newTown(t *testing.T) *town {
+func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
-	d := &town{t: t, ca: t.TempDir(), addr: map[string]string{}}
+	d := &testCluster{t: t, ca: t.TempDir(), addr: map[string]string{}}
 	if err := pki.CreateCA(d.ca, time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func newTown(t *testing.T) *town {
 }
 
 // certify makes a certificate for a name.
-func (d *town) certify(name string) *pki.Files {
+func (d *testCluster) certify(name string) *pki.Files {
 	d.t.Helper()
 	dir := filepath.Join(d.t.TempDir(), "certs")
 	if err := pki.Issue(d.ca, dir, name, time.Now()); err != nil {
@@ -53,21 +53,21 @@ func open(t *testing.T, dir string) *pki.Files {
 	return f
 }
 
-func (d *town) resolve(node string) (string, bool) {
+func (d *testCluster) resolve(node string) (string, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	addr, ok := d.addr[node]
 	return addr, ok
 }
 
-func (d *town) moved(node, addr string) {
+func (d *testCluster) moved(node, addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.addr[node] = addr
 }
 
 // config is that of a node with its own certificate.
-func (d *town) config(node string) Config {
+func (d *testCluster) config(node string) Config {
 	files := d.certify(node)
 	return Config{
 		NodeID: node, Listen: "127.0.0.1:0", Certificate: files.Certificate, CAs: files.CAs, Resolve: d.resolve,
@@ -76,7 +76,7 @@ func (d *town) config(node string) Config {
 }
 
 // node starts one that serves, and is known by its address.
-func (d *town) node(node string, change ...func(*Config)) *Transport {
+func (d *testCluster) node(node string, change ...func(*Config)) *Transport {
 	d.t.Helper()
 	cfg := d.config(node)
 	for _, c := range change {
@@ -87,7 +87,7 @@ func (d *town) node(node string, change ...func(*Config)) *Transport {
 	return t
 }
 
-func (d *town) listen(cfg Config) *Transport {
+func (d *testCluster) listen(cfg Config) *Transport {
 	d.t.Helper()
 	t, err := Listen(d.t.Context(), cfg)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // expired is a certificate that was good until an hour ago.
-func (d *town) expired(name string) *pki.Files {
+func (d *testCluster) expired(name string) *pki.Files {
 	d.t.Helper()
 	dir := filepath.Join(d.t.TempDir(), "certs")
 	if err := pki.IssueFor(d.ca, dir, name, time.Now().Add(-2*time.Hour), time.Hour); err != nil {
@@ -27,7 +27,7 @@ func (d *town) expired(name string) *pki.Files {
 // TestCertificates: both sides refuse what they must, and both get an error that says so.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
-	d, elsewhere := newTown(t), newTown(t)
+	d, elsewhere := newTestCluster(t), newTestCluster(t)
 	with := func(files *pki.Files) func(*Config) { return func(c *Config) { c.Certificate = files.Certificate } }
 	good := d.node("good")
 	good.Handle(KindRaft, echo)
@@ -70,7 +70,7 @@ func TestCertificates(t *testing.T) {
 
 // TestNoCertificate: TLS 1.3 tells a client only when it reads.
 func TestNoCertificate(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	b := d.node("b")
 	c := tls.Client(raw(t, b), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{protocol}})
 	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
@@ -95,7 +95,7 @@ func TestNoCertificate(t *testing.T) {
 // transports that run; connections that are open stay.
 func TestCertificatesThatChange(t *testing.T) {
 	t.Parallel()
-	d := newTown(t)
+	d := newTestCluster(t)
 	dirs := map[string]string{}
 	start := func(node string) *Transport {
 		dir := filepath.Join(t.TempDir(), node)

@@ -10,7 +10,7 @@ import (
 
 // TestClose: everything that waits ends, and nothing begins anymore.
 func TestClose(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	entered, ended := make(chan struct{}), make(chan error, 1)
 	b.Handle(KindRaft, func(ctx context.Context, c *Conn) {
@@ -61,7 +61,7 @@ func TestClose(t *testing.T) {
 
 // TestCloseWithoutServe: those that wait to be accepted are let go.
 func TestCloseWithoutServe(t *testing.T) {
-	d := newTown(t)
+	d := newTestCluster(t)
 	a := d.node("a")
 	b := d.listen(d.config("b"))
 	failed := make(chan error, 1)

@@ -15,11 +15,11 @@ type database struct {
 	log   *slog.Logger
 	users int // guarded by Databases.mu
 
-	pool    atomic.Pointer[pool]
-	trouble atomic.Pointer[trouble] // why nothing can be done with it; nil: it can
-	rotated atomic.Pointer[trouble] // why a new text of the file is not used; nil: it is
-	deaf    atomic.Pointer[trouble] // why there is no listener; nil: there is one
-	looked  atomic.Bool
+	pool      atomic.Pointer[pool]
+	lastError atomic.Pointer[lastError] // why nothing can be done with it; nil: it can
+	rotated   atomic.Pointer[lastError] // why a new text of the file is not used; nil: it is
+	deaf      atomic.Pointer[lastError] // why there is no listener; nil: there is one
+	looked    atomic.Bool
 
 	mu   sync.Mutex // guards logs
 	logs map[*Log]struct{}
@@ -31,8 +31,8 @@ type database struct {
 	tasks sync.WaitGroup
 }
 
-// trouble is an error that lasts.
-type trouble struct{ err error }
+// lastError holds an error until its cause is resolved.
+type lastError struct{ err error }
 
 func newDatabase(cfg Config, file string) *database {
 	ctx, stop := context.WithCancel(context.Background())
@@ -40,7 +40,7 @@ func newDatabase(cfg Config, file string) *database {
 		cfg: cfg, file: file, log: cfg.Log.With(slog.String("dsn_file", file)), logs: make(map[*Log]struct{}),
 		pages: newCache(cfg.CacheBytes), kick: make(chan struct{}, 1), ear: make(chan struct{}, 1), stop: stop,
 	}
-	d.trouble.Store(&trouble{errNotYet})
+	d.lastError.Store(&lastError{errNotYet})
 	d.tasks.Go(func() { d.run(ctx) })
 	if !cfg.NoListen {
 		d.tasks.Go(func() { d.listen(ctx) })
@@ -57,7 +57,7 @@ func (d *database) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.remember(&d.trouble, err, "database is unavailable", "database is available again")
+		d.remember(&d.lastError, err, "database is unavailable", "database is available again")
 		d.looked.Store(true)
 		wait := jittered(d.cfg.PollInterval, d.cfg.Jitter)
 		if err != nil {
@@ -73,7 +73,7 @@ func (d *database) run(ctx context.Context) {
 }
 
 // remember remembers what is wrong, and says it once.
-func (d *database) remember(at *atomic.Pointer[trouble], err error, bad, good string) {
+func (d *database) remember(at *atomic.Pointer[lastError], err error, bad, good string) {
 	was := at.Load()
 	switch {
 	case err == nil && was != nil:
@@ -81,7 +81,7 @@ func (d *database) remember(at *atomic.Pointer[trouble], err error, bad, good st
 		d.log.Info(good)
 		d.wakeAll()
 	case err != nil && (was == nil || was.err.Error() != err.Error()):
-		at.Store(&trouble{err})
+		at.Store(&lastError{err})
 		d.log.Warn(bad, slog.Any("error", err))
 	}
 }
@@ -127,7 +127,7 @@ func (d *database) change(ctx context.Context, have *pool, dsn string) error {
 
 // ready gives the connections, or why nothing can be done with the database.
 func (d *database) ready() (*pool, error) {
-	if t := d.trouble.Load(); t != nil {
+	if t := d.lastError.Load(); t != nil {
 		return nil, fmt.Errorf("%w: %w", errUnreached, t.err)
 	}
 	return d.pool.Load(), nil
@@ -173,7 +173,7 @@ func (d *database) remove(l *Log) {
 
 // note is what an operator may want to know; empty: nothing.
 func (d *database) note() string {
-	if t := d.trouble.Load(); t != nil {
+	if t := d.lastError.Load(); t != nil {
 		return t.err.Error()
 	}
 	if t := d.rotated.Load(); t != nil {

@@ -51,7 +51,7 @@ func (d *Databases) release(db *database) {
 // Note is what an operator may want to know of a database that can be used: that what its
 // DSN file says now cannot, that hints do not come. Empty: nothing.
 func (l *Log) Note() string {
-	if l.db.trouble.Load() != nil {
+	if l.db.lastError.Load() != nil {
 		return ""
 	}
 	return l.db.note()

@@ -132,7 +132,7 @@ func (l *Log) pageOf(ctx context.Context, from, below uint64) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t := l.trouble.Load(); t != nil && isBack(t.err) { // the tailer looks whether it still is
+	if t := l.lastError.Load(); t != nil && isBack(t.err) { // the tailer looks whether it still is
 		return nil, t.err
 	}
 	if err := p.history.enter(ctx); err != nil {

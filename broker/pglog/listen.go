@@ -21,7 +21,7 @@ const (
 // interval, and it tries again with longer and longer rests.
 func (d *database) listen(ctx context.Context) {
 	r := rest{upTo: listenRest, jitter: d.cfg.Jitter}
-	d.deaf.Store(&trouble{errNotYet})
+	d.deaf.Store(&lastError{errNotYet})
 	for {
 		p := d.pool.Load()
 		if p == nil {

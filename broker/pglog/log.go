@@ -18,13 +18,13 @@ type Log struct {
 	log  *slog.Logger
 	kick chan struct{}
 
-	shard   atomic.Pointer[stream.Shard] // nil: it has not been reached yet
-	seen    atomic.Pointer[seen]         // with the shard; the tailer's to change
-	opened  chan struct{}                // closed with the first shard
-	trouble atomic.Pointer[since]
-	id      atomic.Int64 // in the database; 0: not known yet
-	oldest  atomic.Uint64
-	bytes   atomic.Int64
+	shard     atomic.Pointer[stream.Shard] // nil: it has not been reached yet
+	seen      atomic.Pointer[seen]         // with the shard; the tailer's to change
+	opened    chan struct{}                // closed with the first shard
+	lastError atomic.Pointer[since]
+	id        atomic.Int64 // in the database; 0: not known yet
+	oldest    atomic.Uint64
+	bytes     atomic.Int64
 
 	publisher publisher
 	back      bool // the tailer's: the log went back, and has not gone on properly since
@@ -52,7 +52,7 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 	}
 	l.oldest.Store(cfg.First)
 	l.publisher.l = l
-	l.trouble.Store(&since{errNotYet, time.Now()})
+	l.lastError.Store(&since{errNotYet, time.Now()})
 	db.add(l)
 	go func() {
 		defer close(l.tailed)
@@ -71,7 +71,7 @@ func (l *Log) Opened() <-chan struct{} { return l.opened }
 // Trouble is why nothing new is read and nothing can be published, and since when; nil:
 // all is well.
 func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // a state, not an outcome
-	if t := l.trouble.Load(); t != nil {
+	if t := l.lastError.Load(); t != nil {
 		return t.err, t.at
 	}
 	return nil, time.Time{}
@@ -82,7 +82,7 @@ func (l *Log) unfit() error {
 	if _, err := l.db.ready(); err != nil {
 		return err
 	}
-	if t := l.trouble.Load(); t != nil && lasting(t.err) {
+	if t := l.lastError.Load(); t != nil && lasting(t.err) {
 		return t.err
 	}
 	return nil
@@ -93,16 +93,16 @@ func (l *Log) Bytes() int64 { return l.bytes.Load() }
 
 // remember notes what is wrong, and says it once.
 func (l *Log) remember(err error) {
-	was := l.trouble.Load()
+	was := l.lastError.Load()
 	switch {
 	case err == nil && was != nil:
-		l.trouble.Store(nil)
+		l.lastError.Store(nil)
 		l.log.Info("reading stream from the database")
 	case err != nil && was == nil:
-		l.trouble.Store(&since{err, time.Now()})
+		l.lastError.Store(&since{err, time.Now()})
 		l.log.Warn("failed to read stream from the database", slog.Any("error", err))
 	case err != nil && was.err.Error() != err.Error():
-		l.trouble.Store(&since{err, was.at})
+		l.lastError.Store(&since{err, was.at})
 		l.log.Warn("failed to read stream from the database", slog.Any("error", err))
 	}
 }

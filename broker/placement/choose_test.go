@@ -39,7 +39,7 @@ func TestGroupOf(t *testing.T) {
 }
 
 func TestShards(t *testing.T) {
-	w := newWorld(t, catalog.Settings{Groups: 4}, "", "", "")
+	w := newTestEnv(t, catalog.Settings{Groups: 4}, "", "", "")
 	w.create(catalog.Durable, 1) // n1
 	spec := catalog.StreamSpec{Name: catalog.Name{Tenant: "t", Namespace: "n", Stream: "x"}, Shards: 4}
 	owners := func(from uint32) (out []string) {

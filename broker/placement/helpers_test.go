@@ -16,17 +16,17 @@ type reporter interface {
 	Fatalf(format string, args ...any)
 }
 
-// world is a state that commands are applied to.
-type world struct {
+// testEnv is a state that commands are applied to.
+type testEnv struct {
 	t     reporter
 	state *catalog.State
 	down  map[string]bool
 	made  int
 }
 
-func newWorld(t reporter, settings catalog.Settings, zones ...string) *world {
+func newTestEnv(t reporter, settings catalog.Settings, zones ...string) *testEnv {
 	t.Helper()
-	w := &world{t: t, state: catalog.New(), down: map[string]bool{}}
+	w := &testEnv{t: t, state: catalog.New(), down: map[string]bool{}}
 	for i, zone := range zones {
 		if i == 0 {
 			w.do(catalog.FoundCluster{Cluster: "c", Settings: settings, Founder: broker(i, zone)})
@@ -43,7 +43,7 @@ func broker(i int, zone string) catalog.Broker {
 	return catalog.Broker{NodeID: node(i), Instance: fmt.Sprintf("i%d", i+1), Peer: "x:1", Zone: zone}
 }
 
-func (w *world) do(cmd catalog.Command) catalog.Result {
+func (w *testEnv) do(cmd catalog.Command) catalog.Result {
 	w.t.Helper()
 	next, r := w.state.Apply(w.state.Index()+1, cmd, epoch)
 	if r.Err != nil {
@@ -53,14 +53,14 @@ func (w *world) do(cmd catalog.Command) catalog.Result {
 	return r
 }
 
-func (w *world) join(i int, zone string) { w.do(catalog.RegisterBroker{Broker: broker(i, zone)}) }
+func (w *testEnv) join(i int, zone string) { w.do(catalog.RegisterBroker{Broker: broker(i, zone)}) }
 
-func (w *world) drain(i int) { w.do(catalog.SetDraining{Node: node(i), Draining: true}) }
+func (w *testEnv) drain(i int) { w.do(catalog.SetDraining{Node: node(i), Draining: true}) }
 
-func (w *world) view() View { return View{State: w.state, Down: w.down} }
+func (w *testEnv) view() View { return View{State: w.state, Down: w.down} }
 
 // follow puts a plan into the state, and finishes the moves.
-func (w *world) follow(c Changes) {
+func (w *testEnv) follow(c Changes) {
 	w.t.Helper()
 	w.begin(c)
 	for _, m := range c.Moves {
@@ -69,7 +69,7 @@ func (w *world) follow(c Changes) {
 }
 
 // begin puts a plan into the state.
-func (w *world) begin(c Changes) {
+func (w *testEnv) begin(c Changes) {
 	w.t.Helper()
 	if len(c.Targets) > 0 {
 		w.do(catalog.SetTargets{Targets: c.Targets})
@@ -83,7 +83,7 @@ func (w *world) begin(c Changes) {
 }
 
 // settle plans until nothing changes; the first plan has to be enough.
-func (w *world) settle() Changes {
+func (w *testEnv) settle() Changes {
 	w.t.Helper()
 	c := Plan(w.view())
 	w.follow(c)
@@ -93,7 +93,7 @@ func (w *world) settle() Changes {
 	return c
 }
 
-func (w *world) create(durability catalog.Durability, shards uint32) catalog.Entry {
+func (w *testEnv) create(durability catalog.Durability, shards uint32) catalog.Entry {
 	w.t.Helper()
 	w.made++
 	spec := catalog.StreamSpec{
@@ -106,7 +106,7 @@ func (w *world) create(durability catalog.Durability, shards uint32) catalog.Ent
 
 // replicas counts the groups of streams that each broker shall hold, and leaders
 // those that it should lead, the metadata group included.
-func (w *world) counts() (replicas, leaders map[string]int) {
+func (w *testEnv) counts() (replicas, leaders map[string]int) {
 	replicas, leaders = map[string]int{}, map[string]int{}
 	for _, b := range w.state.Brokers() {
 		if !b.Draining {
@@ -126,7 +126,7 @@ func (w *world) counts() (replicas, leaders map[string]int) {
 }
 
 // streamLeaders counts who is to lead groups of streams.
-func (w *world) streamLeaders() map[string]int {
+func (w *testEnv) streamLeaders() map[string]int {
 	_, out := w.counts()
 	for _, g := range w.state.Groups() {
 		if g.ID == catalog.MetadataGroup {

@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-func owner(t *testing.T, w *world, e *catalog.Entry) catalog.ShardPlace {
+func owner(t *testing.T, w *testEnv, e *catalog.Entry) catalog.ShardPlace {
 	t.Helper()
 	now, err := w.state.Get(e.Spec.Name)
 	if err != nil {
@@ -17,7 +17,7 @@ func owner(t *testing.T, w *world, e *catalog.Entry) catalog.ShardPlace {
 
 // A move whose destination has to go as well is turned round.
 func TestDestinationThatIsDrained(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, "", "", "")
+	w := newTestEnv(t, catalog.Settings{}, "", "", "")
 	w.settle()
 	e := w.create(catalog.Durable, 1)
 	w.drain(0)
@@ -42,7 +42,7 @@ func TestDestinationThatIsDrained(t *testing.T) {
 // What is lost with a volume is not moved: a durable shard would be empty on its
 // new owner, and its offsets would be used again. A memory shard is not lost.
 func TestOwnerWithoutItsVolume(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, "", "")
+	w := newTestEnv(t, catalog.Settings{}, "", "")
 	w.settle()
 	var durable, memory catalog.Entry
 	for range 2 {
@@ -71,7 +71,7 @@ func TestOwnerWithoutItsVolume(t *testing.T) {
 }
 
 func TestDeletingIsNotMoved(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, "", "")
+	w := newTestEnv(t, catalog.Settings{}, "", "")
 	w.settle()
 	e := w.create(catalog.Durable, 1)
 	w.do(catalog.SealStream{Name: e.Spec.Name, Incarnation: e.Incarnation})

@@ -11,7 +11,7 @@ import (
 )
 
 // check is what holds of every plan that was followed.
-func check(w *world) {
+func check(w *testEnv) {
 	w.t.Helper()
 	stay := 0
 	zones := map[string]int{} // brokers that stay, by zone
@@ -71,7 +71,7 @@ func TestPlanOfSizes(t *testing.T) {
 		{1, 1, 1}, {2, 2, 2}, {3, 3, 3}, {4, 3, 3}, {5, 3, 5}, {7, 3, 5},
 	} {
 		t.Run(fmt.Sprint(tc.brokers), func(t *testing.T) {
-			w := newWorld(t, catalog.Settings{}, make([]string, tc.brokers)...)
+			w := newTestEnv(t, catalog.Settings{}, make([]string, tc.brokers)...)
 			w.settle()
 			check(w)
 			for _, g := range w.state.Groups() {
@@ -103,7 +103,7 @@ func TestZones(t *testing.T) {
 		{"one zone that has no name", []string{"", "", "a"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t, catalog.Settings{}, tc.zones...)
+			w := newTestEnv(t, catalog.Settings{}, tc.zones...)
 			w.settle()
 			check(w)
 			if _, leaders := w.counts(); spread(leaders) > 1 && tc.name != "one broker in a zone" {
@@ -116,7 +116,7 @@ func TestZones(t *testing.T) {
 // A broker that joins takes its share and nothing else moves.
 func TestJoinMovesOnlyToTheNewBroker(t *testing.T) {
 	for n := 3; n < 9; n++ {
-		w := newWorld(t, catalog.Settings{}, make([]string, n)...)
+		w := newTestEnv(t, catalog.Settings{}, make([]string, n)...)
 		w.settle()
 		w.join(n, "")
 		before := w.state.Groups()
@@ -134,7 +134,7 @@ func TestJoinMovesOnlyToTheNewBroker(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, make([]string, 5)...)
+	w := newTestEnv(t, catalog.Settings{}, make([]string, 5)...)
 	w.settle()
 	for range 5 {
 		w.create(catalog.Durable, 3)
@@ -161,7 +161,7 @@ func TestDrain(t *testing.T) {
 }
 
 func TestDrainOfAll(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, "", "", "")
+	w := newTestEnv(t, catalog.Settings{}, "", "", "")
 	w.settle()
 	w.create(catalog.Durable, 2)
 	for i := range 3 {
@@ -175,7 +175,7 @@ func TestDrainOfAll(t *testing.T) {
 // A broker that is down keeps what it has, and gets nothing. However long it is away,
 // and whoever was away to look, nobody is expired: a plan knows no time. // B89
 func TestDown(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, make([]string, 5)...)
+	w := newTestEnv(t, catalog.Settings{}, make([]string, 5)...)
 	w.settle()
 	w.down[node(2)] = true
 	if c := w.settle(); !c.Empty() {
@@ -202,7 +202,7 @@ func TestPlanProperties(t *testing.T) {
 			Groups: rapid.Uint32Range(1, 12).Draw(t, "groups"), Replicas: rapid.SampledFrom([]int{1, 2, 3, 4, 5}).Draw(t, "replicas"),
 			Voters: rapid.SampledFrom([]int{0, 1, 3}).Draw(t, "voters"),
 		}
-		w := newWorld(t, settings, rapid.SampledFrom(zones).Draw(t, "zone"))
+		w := newTestEnv(t, settings, rapid.SampledFrom(zones).Draw(t, "zone"))
 		next := 1
 		for range rapid.IntRange(1, 12).Draw(t, "steps") {
 			nodes := w.state.Brokers()
@@ -255,7 +255,7 @@ func TestPlanProperties(t *testing.T) {
 
 // The same view gives the same plan, whatever order maps have.
 func TestPlanIsDeterministic(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, "a", "b", "b", "c", "c", "c", "a")
+	w := newTestEnv(t, catalog.Settings{}, "a", "b", "b", "c", "c", "c", "a")
 	for range 20 {
 		w.create(catalog.Durable, 2)
 	}

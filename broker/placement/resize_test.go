@@ -8,7 +8,7 @@ import (
 
 // Replicas that groups are to have more or less of: what stays, stays, and who leads.
 func TestReplicasGrowAndShrink(t *testing.T) {
-	w := newWorld(t, catalog.Settings{}, make([]string, 5)...)
+	w := newTestEnv(t, catalog.Settings{}, make([]string, 5)...)
 	w.settle()
 	for _, want := range []int{5, 3, 1, 3} {
 		before := map[uint32]catalog.Group{}
@@ -46,7 +46,7 @@ func TestReplicasGrowAndShrink(t *testing.T) {
 }
 
 func TestVotersGrow(t *testing.T) {
-	w := newWorld(t, catalog.Settings{Voters: 1}, make([]string, 5)...)
+	w := newTestEnv(t, catalog.Settings{Voters: 1}, make([]string, 5)...)
 	for _, want := range []int{1, 3, 5} {
 		w.do(catalog.SetSettings{Settings: catalog.Settings{Voters: want}})
 		w.settle()

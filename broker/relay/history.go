@@ -19,15 +19,15 @@ const askAbove = 256 << 10
 
 // held is an upstream subscription of one reader.
 type held struct {
-	turns  *turns
-	turn   *turn
+	slots  *historySlots
+	slot   *historySlot
 	sub    *client.Subscription
 	next   uint64 // where what it gives begins
 	frames []client.Frame
 	since  time.Time
 }
 
-func (h *held) close() { h.turns.end(h.turn) }
+func (h *held) close() { h.slots.end(h.slot) }
 
 // Oldest implements stream.History. What is kept upstream is for upstream to say, when a
 // reader begins.
@@ -71,7 +71,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 		return seglog.Page{}, r.failed(err)
 	}
 	h := r.h
-	defer h.turns.rest(h.turn)
+	defer h.slots.rest(h.slot)
 	if len(h.frames) == 0 {
 		frames, err := h.sub.NextFrames(r.ctx)
 		if err == io.EOF { //nolint:errorlint // deleted, and this was all; a wrapped one is a lost connection
@@ -95,7 +95,7 @@ func (r *reader) open() error {
 	if r.h == nil {
 		r.h = r.shard.unpark(r.next)
 	}
-	if r.h != nil && r.h.turns.read(r.h.turn) {
+	if r.h != nil && r.h.slots.read(r.h.slot) {
 		return nil
 	}
 	var err error

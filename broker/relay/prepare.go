@@ -60,7 +60,7 @@ func (k *shard) ask(ctx context.Context, start client.Start) (stream.Prepared, e
 
 func (k *shard) park(h *held) {
 	h.since = time.Now()
-	h.turns.rest(h.turn)
+	h.slots.rest(h.slot)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.parked = append(k.parked, h)
@@ -99,18 +99,18 @@ func (k *shard) dropParked(before time.Time) {
 // openHistory begins an upstream subscription for one reader, when it is his turn.
 func (k *shard) openHistory(ctx context.Context, start client.Start) (*held, error) {
 	r, tenant := k.stream.relay, k.stream.Name.Tenant
-	if err := r.turns.wait(ctx, tenant); err != nil {
+	if err := r.slots.wait(ctx, tenant); err != nil {
 		return nil, err
 	}
 	sub, err := k.subscribe(ctx, start)
 	if err != nil {
-		r.turns.pass(tenant)
+		r.slots.pass(tenant)
 		return nil, err
 	}
 	r.cfg.Metrics.Relay.History.Inc()
-	turn := r.turns.begin(tenant, func() {
+	slot := r.slots.begin(tenant, func() {
 		_ = sub.Close() // it only says that it is closed
 		r.cfg.Metrics.Relay.History.Dec()
 	})
-	return &held{turns: r.turns, turn: turn, sub: sub, next: sub.StartOffset()}, nil
+	return &held{slots: r.slots, slot: slot, sub: sub, next: sub.StartOffset()}, nil
 }

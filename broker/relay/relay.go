@@ -17,7 +17,7 @@ const openWait = 5 * time.Second
 // Relay serves streams of upstream. Its methods may be called from any goroutine.
 type Relay struct {
 	cfg   Config
-	turns *turns // of readers of history
+	slots *historySlots // of readers of history
 
 	life  context.Context // ends with Close
 	end   context.CancelFunc
@@ -51,7 +51,7 @@ func New(cfg Config) (*Relay, error) {
 		return nil, err
 	}
 	r := &Relay{
-		cfg: cfg, turns: newTurns(cfg.HistoryReaders),
+		cfg: cfg, slots: newHistorySlots(cfg.HistoryReaders),
 		upstreams: make(map[string]*upstream), streams: make(map[stream.Name]*opening), tenants: make(map[string]int),
 		known: make(map[stream.Name]*lookup), askingOf: make(map[string]int),
 	}

@@ -20,7 +20,7 @@ func BenchmarkPublish(b *testing.B) {
 	for _, publishers := range []int{1, 64} {
 		b.Run(fmt.Sprint(publishers), func(b *testing.B) {
 			var entries atomic.Int64
-			r := newRig(b, 3, b.TempDir(), func(n *quorum.NodeConfig, c *Config) {
+			r := newTestCluster(b, 3, b.TempDir(), func(n *quorum.NodeConfig, c *Config) {
 				n.Timings = quorum.Timings{}
 				c.Metrics.Proposed = func(int, int) { entries.Add(1) }
 			})

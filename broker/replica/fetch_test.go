@@ -38,7 +38,7 @@ func (c countedConn) Read(b []byte) (int, error) {
 func TestCatchingUpIsResumed(t *testing.T) {
 	var read atomic.Int64
 	var cut atomic.Bool
-	b := newBed(t, 2, func(c *Config) {
+	b := newFixture(t, 2, func(c *Config) {
 		dial := c.Dial
 		c.Dial = func(ctx context.Context, node string) (net.Conn, error) {
 			conn, err := dial(ctx, node)
@@ -90,7 +90,7 @@ func TestCatchingUpIsResumed(t *testing.T) {
 // What retention has taken at the leader is not waited for; a follower that was away
 // for longer begins with what is left (B47).
 func TestCatchingUpBehindRetention(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a, f := b.lead(0), b.nodes[2]
 	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 40 << 10})})
 	a.must(key, "first")
@@ -134,7 +134,7 @@ func TestCatchingUpBehindRetention(t *testing.T) {
 // what is there is skipped.
 func TestPowerCuts(t *testing.T) {
 	for _, policy := range []faultfs.Policy{faultfs.Drop, faultfs.Random, faultfs.Keep} {
-		b := newBed(t, 2, nil)
+		b := newFixture(t, 2, nil)
 		a, f := b.lead(0), b.nodes[1]
 		keys := []ShardKey{b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{First: 3})}
 		for round := range 4 {
@@ -158,7 +158,7 @@ func TestPowerCuts(t *testing.T) {
 
 // A replica whose logs are gone fetches them from others, before it leads.
 func TestLostLogsAreFetched(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a, f := b.lead(0), b.nodes[1]
 	key := b.openShard(a, 0, Opening{First: 4})
 	for i := range 50 {
@@ -181,7 +181,7 @@ func TestLostLogsAreFetched(t *testing.T) {
 // A reader that meets damage makes its broker give leadership away and fetch the
 // shard anew, without a restart. // O12
 func TestDamageIsRepaired(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	for i := range 60 {
@@ -247,7 +247,7 @@ func damage(t *testing.T, k *node, key ShardKey, which int, pos int64) {
 // Nobody is asked for what a broker has lost while it is the only one that has the
 // rest: what is there stays.
 func TestDamageWithoutOthers(t *testing.T) {
-	b := newBed(t, 1, nil)
+	b := newFixture(t, 1, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	for i := range 60 {
@@ -268,7 +268,7 @@ func TestDamageWithoutOthers(t *testing.T) {
 // Damage that is found as a broker starts is repaired as well, before it can lead. // O12
 func TestDamageAtStart(t *testing.T) {
 	var broken atomic.Int64
-	b := newBed(t, 3, func(c *Config) { c.Metrics.Broken = func() { broken.Add(1) } })
+	b := newFixture(t, 3, func(c *Config) { c.Metrics.Broken = func() { broken.Add(1) } })
 	a, f := b.lead(0), b.nodes[1]
 	key := b.openShard(a, 0, Opening{})
 	for i := range 17 {
@@ -294,7 +294,7 @@ func TestDamageAtStart(t *testing.T) {
 // A follower whose log is damaged and that was away catches up all the same; what the
 // leader cannot read itself comes from a third broker.
 func TestCatchingUpOverDamage(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a, f := b.lead(0), b.nodes[1]
 	key, gone := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{})
 	for i := range 17 {
@@ -338,7 +338,7 @@ func TestCatchingUpOverDamage(t *testing.T) {
 // for one that has dropped it: who catches up would begin the shard anew without its
 // records. One that has dropped it is.
 func TestCatchingUpFromOneThatBegins(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a, f := b.lead(0), b.nodes[2]
 	f.pause(true)
 	key, dropped := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{})
@@ -383,7 +383,7 @@ func TestCatchingUpFromOneThatBegins(t *testing.T) {
 // What a reader found damaged is fetched by catching up too, which calls the shard whole.
 func TestCatchingUpRepairsWhatReadersFound(t *testing.T) {
 	var alone atomic.Bool
-	b := newBed(t, 2, func(c *Config) {
+	b := newFixture(t, 2, func(c *Config) {
 		dial := c.Dial
 		c.Dial = func(ctx context.Context, node string) (net.Conn, error) {
 			if alone.Load() {

@@ -16,7 +16,7 @@ import (
 
 // same holds all running nodes' shards against the first's, byte for byte of what they
 // say in a manifest, and record for record.
-func (b *bed) same(keys ...ShardKey) {
+func (b *fixture) same(keys ...ShardKey) {
 	b.t.Helper()
 	b.settle()
 	var first *node
@@ -54,7 +54,7 @@ func (b *bed) same(keys ...ShardKey) {
 // Publishes to many shards are answered with their offsets, in order, and all replicas
 // hold the same.
 func TestPublishesOfManyShards(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	var keys []ShardKey
 	for i := range 5 {
@@ -93,7 +93,7 @@ func TestPublishesOfManyShards(t *testing.T) {
 
 // Whoever does not lead refuses in a way that says: nothing was written, ask another.
 func TestFollowersRefuse(t *testing.T) {
-	b := newBed(t, 2, nil)
+	b := newFixture(t, 2, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	a.must(key, "x")
@@ -112,7 +112,7 @@ func TestFollowersRefuse(t *testing.T) {
 
 // Who is elected before it has applied everything serves nobody until it has. // B85
 func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	b.settle()
@@ -152,7 +152,7 @@ func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
 // A new leader replays everything, not only what it has seen live; offsets go on behind
 // the hidden record of its term (B24, B27, B37).
 func TestNewLeaderReplaysEverything(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	for i := range 10 {
@@ -185,7 +185,7 @@ func TestNewLeaderReplaysEverything(t *testing.T) {
 
 // Who asks for new records only gets none of those that are there, while others flow (B37).
 func TestLatestWhileRecordsFlow(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	for i := range 15 {
@@ -246,7 +246,7 @@ func readAll(t *testing.T, sub *stream.Subscription) (out []string) {
 // A reader that asked for new records only gets all of those that come after a change
 // of leader, from where it stood (B30).
 func TestNewOnlyAcrossFailover(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	a.must(key, "old")
@@ -277,7 +277,7 @@ func TestNewOnlyAcrossFailover(t *testing.T) {
 // An idempotent batch that is sent again after a change of leader is answered with its
 // offset; other bytes under its sequence are refused (B33).
 func TestIdempotenceAcrossFailover(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	send := func(k *node, sequence uint64, payload string) stream.Result {
@@ -315,7 +315,7 @@ func TestIdempotenceAcrossFailover(t *testing.T) {
 
 // A shard is sealed, which gives its exact end, then dropped with its data on all.
 func TestSealAndDrop(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	key, other := b.openShard(a, 0, Opening{First: 5}), b.openShard(a, 1, Opening{})
 	a.must(key, "x", "y")
@@ -348,7 +348,7 @@ func TestSealAndDrop(t *testing.T) {
 
 // Settings change on all replicas.
 func TestConfigureOnAll(t *testing.T) {
-	b := newBed(t, 2, nil)
+	b := newFixture(t, 2, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{Entries: 5})})
 	if err := a.g.Configure(t.Context(), key, []byte("{")); err == nil {

@@ -99,7 +99,7 @@ func (k *node) stop() {
 	}
 }
 
-func (b *bed) close() {
+func (b *fixture) close() {
 	for _, k := range b.nodes {
 		k.stop()
 	}
@@ -110,7 +110,7 @@ func (b *bed) close() {
 }
 
 // lead makes a node the leader of a new term.
-func (b *bed) lead(i int) *node {
+func (b *fixture) lead(i int) *node {
 	b.t.Helper()
 	b.mu.Lock()
 	old := b.leader
@@ -240,7 +240,7 @@ func (k *node) pause(on bool) {
 }
 
 // settle waits until the nodes have applied everything.
-func (b *bed) settle(nodes ...*node) {
+func (b *fixture) settle(nodes ...*node) {
 	b.t.Helper()
 	if len(nodes) == 0 {
 		nodes = b.nodes
@@ -257,7 +257,7 @@ func (b *bed) settle(nodes ...*node) {
 	})
 }
 
-func (b *bed) until(what string, ok func() bool) {
+func (b *fixture) until(what string, ok func() bool) {
 	b.t.Helper()
 	testkit.Eventually(b.t, what, ok)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // sizes are the numbers of batches in the entries of publishes.
-func (b *bed) sizes() (out []int) {
+func (b *fixture) sizes() (out []int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range b.entries {
@@ -23,7 +23,7 @@ func (b *bed) sizes() (out []int) {
 	return out
 }
 
-func (b *bed) publishMany(k *node, key ShardKey, n, bytes int) (out []<-chan stream.Result) {
+func (b *fixture) publishMany(k *node, key ShardKey, n, bytes int) (out []<-chan stream.Result) {
 	for i := range n {
 		p := region(fmt.Sprint(i) + string(make([]byte, bytes)))
 		out = append(out, k.begin(key, &stream.Publish{Records: p}))
@@ -34,7 +34,7 @@ func (b *bed) publishMany(k *node, key ShardKey, n, bytes int) (out []<-chan str
 // A publish alone goes at once; what comes while one is under way shares the next
 // entry, unless it is a lot.
 func TestPublishesShareEntries(t *testing.T) {
-	b := newBed(t, 1, nil)
+	b := newFixture(t, 1, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	a.pause(true)
@@ -60,7 +60,7 @@ func TestPublishesShareEntries(t *testing.T) {
 
 // What may be under way and what may wait is bounded; what is beyond is refused at once.
 func TestProposerIsBounded(t *testing.T) {
-	b := newBed(t, 1, func(c *Config) { c.InflightEntries, c.QueueBytes, c.EntryBytes = 2, 1<<20, 300<<10 })
+	b := newFixture(t, 1, func(c *Config) { c.InflightEntries, c.QueueBytes, c.EntryBytes = 2, 1<<20, 300<<10 })
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	a.pause(true)
@@ -90,7 +90,7 @@ func TestProposerIsBounded(t *testing.T) {
 // When leadership is lost, what was handed to the replicas has an unknown outcome, and
 // what was not has none: each is answered, once.
 func TestLeadershipIsLostUnderPublishes(t *testing.T) {
-	b := newBed(t, 1, nil)
+	b := newFixture(t, 1, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	a.pause(true)
@@ -127,7 +127,7 @@ func TestLeadershipIsLostUnderPublishes(t *testing.T) {
 
 // A group that is closed answers everything.
 func TestCloseAnswersEverything(t *testing.T) {
-	b := newBed(t, 1, nil)
+	b := newFixture(t, 1, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	s := a.shard(key)

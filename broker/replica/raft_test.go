@@ -18,7 +18,7 @@ import (
 // repeat nothing, a reader that follows sees every record once, and all replicas end
 // the same (B24, B30, B33).
 func TestFailoversUnderLoad(t *testing.T) {
-	r := newRig(t, 3, "", func(n *quorum.NodeConfig, _ *Config) { n.SnapshotEntries = 200 })
+	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, _ *Config) { n.SnapshotEntries = 200 })
 	key := r.open(0, Opening{})
 	const publishers, each = 4, 120
 	var all sync.WaitGroup
@@ -67,7 +67,7 @@ func TestFailoversUnderLoad(t *testing.T) {
 // manifest and fetched records, once (B50, B75).
 func TestFollowerFarBehind(t *testing.T) {
 	var fetched, installed atomic.Int64
-	r := newRig(t, 3, "", func(n *quorum.NodeConfig, c *Config) {
+	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, c *Config) {
 		n.SnapshotBytes, n.TrailingBytes = 1<<20, 256<<10
 		n.Metrics.Installed = func(uint32, time.Duration, error) { installed.Add(1) }
 		c.Metrics.Fetched = func(n int) { fetched.Add(int64(n)) }
@@ -110,7 +110,7 @@ func TestFollowerFarBehind(t *testing.T) {
 
 // A leader whose disk is full lets another lead; when there is room it goes on (B82).
 func TestLeaderWithAFullDisk(t *testing.T) {
-	r := newRig(t, 3, "", func(n *quorum.NodeConfig, _ *Config) { n.AppendTimeout = 300 * time.Millisecond })
+	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, _ *Config) { n.AppendTimeout = 300 * time.Millisecond })
 	key := r.open(0, Opening{})
 	if _, err := r.send(key, 1, 0, "before"); err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestLeaderWithAFullDisk(t *testing.T) {
 
 // A hand-over in order sends readers to the next leader, behind all that was committed.
 func TestTransferSendsReadersOn(t *testing.T) {
-	r := newRig(t, 3, "", func(n *quorum.NodeConfig, c *Config) {
+	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, c *Config) {
 		calm(n, c)
 		c.HandOver = patience // the next leader may be slow to say so
 	})
@@ -164,7 +164,7 @@ func TestTransferSendsReadersOn(t *testing.T) {
 
 // The largest publish that a client can send is one entry, and one page of a fetch.
 func TestLargestPublish(t *testing.T) {
-	r := newRig(t, 3, "", func(n *quorum.NodeConfig, c *Config) { // it takes a busy machine long to copy them
+	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, c *Config) { // it takes a busy machine long to copy them
 		calm(n, c)
 		n.AppendTimeout, n.ProposeTimeout = patience, patience
 	})

@@ -16,7 +16,7 @@ import (
 
 // history is one run of the model: what was acknowledged, and where.
 type history struct {
-	*bed
+	*fixture
 	rng   *rand.Rand
 	keys  []ShardKey
 	acked map[ShardKey]map[uint64]string
@@ -31,7 +31,7 @@ func TestRandomHistories(t *testing.T) {
 	for run := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed+run), func(t *testing.T) {
 			h := &history{
-				bed: newBed(t, 3, nil), rng: rand.New(rand.NewPCG(seed+run, 3)),
+				fixture: newFixture(t, 3, nil), rng: rand.New(rand.NewPCG(seed+run, 3)),
 				acked: map[ShardKey]map[uint64]string{}, next: map[ShardKey]uint64{}, last: map[ShardKey]string{},
 			}
 			h.lead(0)

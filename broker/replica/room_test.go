@@ -23,7 +23,7 @@ func numbered(sequence uint64, payload string) *stream.Publish {
 // The leader refuses what a full shard has no room for, whoever leads; nothing is removed for its
 // size, and all of it once it is too old.
 func TestAFullShard(t *testing.T) {
-	b := newBed(t, 3, nil)
+	b := newFixture(t, 3, nil)
 	a := b.lead(0)
 	set := testSpec{MaxBytes: 100 << 10, KeepAll: true}
 	key := b.openShard(a, 0, Opening{Spec: spec(set)})
@@ -85,7 +85,7 @@ func TestAFullShard(t *testing.T) {
 
 // What is under way takes room, and gives it back if it is not written.
 func TestRoomOfWhatIsUnderWay(t *testing.T) {
-	b := newBed(t, 1, nil)
+	b := newFixture(t, 1, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 100 << 10, KeepAll: true})})
 	a.pause(true)

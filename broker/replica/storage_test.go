@@ -22,7 +22,7 @@ func TestStorageRefuses(t *testing.T) {
 		}, func(f *faultfs.FS) { f.Heal() }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBed(t, 3, nil)
+			b := newFixture(t, 3, nil)
 			a := b.lead(0)
 			key, other := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{})
 			a.must(key, "before")
@@ -48,7 +48,7 @@ func TestStorageRefuses(t *testing.T) {
 
 // A shard that cannot be opened for want of room is opened when there is some.
 func TestOpeningIsInsistedOn(t *testing.T) {
-	b := newBed(t, 2, nil)
+	b := newFixture(t, 2, nil)
 	b.lead(0)
 	f := b.nodes[1]
 	f.fs.SetReadOnly(true)
@@ -61,7 +61,7 @@ func TestOpeningIsInsistedOn(t *testing.T) {
 
 // An entry that this release cannot read stops the replica; it is not passed over.
 func TestUnreadableEntryStops(t *testing.T) {
-	b := newBed(t, 1, nil)
+	b := newFixture(t, 1, nil)
 	a := b.lead(0)
 	p := a.Propose([]byte{entryVersion + 1, kindBatch})
 	b.until("it is stuck", func() bool { return a.g.Stuck() != nil })
@@ -75,7 +75,7 @@ func TestUnreadableEntryStops(t *testing.T) {
 // Settings that cannot be used are refused, and if they come in an entry all the same,
 // as of another release, they do not stop the group.
 func TestImpossibleSettings(t *testing.T) {
-	b := newBed(t, 2, nil)
+	b := newFixture(t, 2, nil)
 	a := b.lead(0)
 	for _, bad := range [][]byte{[]byte("{"), spec(testSpec{Entries: 1 << 30})} {
 		if err := a.g.OpenShard(t.Context(), Opening{Key: testKey(0), Spec: bad}); err == nil {
@@ -103,7 +103,7 @@ func TestImpossibleSettings(t *testing.T) {
 // A flush that fails as a snapshot is taken is not the end of snapshots: the log is opened
 // anew, also if nothing is appended to it any more.
 func TestSnapshotAfterFailedFlush(t *testing.T) {
-	b := newBed(t, 2, nil)
+	b := newFixture(t, 2, nil)
 	a := b.lead(0)
 	key := b.openShard(a, 0, Opening{})
 	a.must(key, "one", "two")

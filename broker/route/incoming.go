@@ -99,7 +99,7 @@ func (in *incoming) publish(h *head) error {
 	}
 	const around = 512
 	bytes := int64(h.length) + around
-	if !in.r.room.take(to.key, bytes) {
+	if !in.r.byteBudget.take(to.key, bytes) {
 		in.answer(h.id, stream.Result{Err: overloaded("too many publishes are queued for the shard")}, nil)
 		_, err := in.in.Discard(h.length)
 		return err
@@ -114,7 +114,7 @@ func (in *incoming) publish(h *head) error {
 	}
 	if err != nil {
 		buf.Give()
-		in.r.room.give(to.key, bytes)
+		in.r.byteBudget.give(to.key, bytes)
 		return err
 	}
 	t, ok := takens.Get().(*taken)
@@ -187,7 +187,7 @@ func (t *taken) answered(r stream.Result) { t.answer(r, nil) }
 // answer answers a publish and gives back what it held. It does not block.
 func (t *taken) answer(r stream.Result, s *State) {
 	if r.Err != nil {
-		switch v := judge(r.Err, true); {
+		switch v := classify(r.Err, true); {
 		case v == again:
 			t.to.closeTo(t.round, r.Err)
 		case v == unsure && t.pub.HasProducer: // what comes behind it is not written, for sure
@@ -195,7 +195,7 @@ func (t *taken) answer(r stream.Result, s *State) {
 		}
 	}
 	t.in.answer(t.id, r, s)
-	t.in.r.room.give(t.to.key, t.bytes)
+	t.in.r.byteBudget.give(t.to.key, t.bytes)
 	t.buf.Give()
 	*t = taken{pub: stream.Publish{Done: t.pub.Done}}
 	takens.Put(t)
@@ -248,7 +248,7 @@ func (in *incoming) end() {
 // write writes answers until the connection ends.
 func (in *incoming) write() {
 	var spare []byte
-	var p patience
+	var p writeDeadline
 	for {
 		select {
 		case <-in.kick:

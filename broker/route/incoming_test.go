@@ -203,7 +203,7 @@ func TestUnreadAnswers(t *testing.T) {
 }
 
 // Room is counted for each shard: one that is stuck leaves the rest to others.
-func TestReceiverRoom(t *testing.T) {
+func TestReceiverByteBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other := Key{Incarnation: shard0.Incarnation, Shard: 1}
 		table := newFakeTable()

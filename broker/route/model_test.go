@@ -14,18 +14,18 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// world is a cluster whose shards change their leaders, whose brokers hear of it when they
+// testEnv is a cluster whose shards change their leaders, whose brokers hear of it when they
 // do, and whose connections break, with publishers on every broker.
-type world struct {
+type testEnv struct {
 	t      *testing.T
 	c      *cluster
 	rand   func(n int) int
-	shards []*worldShard
+	shards []*modelShard
 	end    time.Time
 	tasks  sync.WaitGroup
 }
 
-type worldShard struct {
+type modelShard struct {
 	key  Key
 	book *book
 
@@ -36,7 +36,7 @@ type worldShard struct {
 }
 
 // propose is what the replica of one broker does: only who leads in truth appends.
-func (w *world) propose(s *worldShard, name string, p *stream.Publish) {
+func (w *testEnv) propose(s *modelShard, name string, p *stream.Publish) {
 	s.mu.Lock()
 	leads := s.leader == name
 	var r stream.Result
@@ -61,7 +61,7 @@ func (w *world) propose(s *worldShard, name string, p *stream.Publish) {
 }
 
 // elect changes the leader of a shard, and has every broker hear of it some time later.
-func (w *world) elect(s *worldShard) {
+func (w *testEnv) elect(s *modelShard) {
 	s.mu.Lock()
 	s.leader = string(rune('a' + w.rand(3)))
 	s.generation++
@@ -88,7 +88,7 @@ func (w *world) elect(s *worldShard) {
 	}
 }
 
-func (w *world) disturb() {
+func (w *testEnv) disturb() {
 	for time.Now().Before(w.end) {
 		n := w.c.nodes[string(rune('a'+w.rand(3)))]
 		switch w.rand(6) {
@@ -107,7 +107,7 @@ func (w *world) disturb() {
 
 // publisher publishes to one shard through one broker, some at a time, and holds the
 // answers against the book.
-func (w *world) publisher(id int, s *worldShard, n *node, once bool) {
+func (w *testEnv) publisher(id int, s *modelShard, n *node, once bool) {
 	type sent struct {
 		text string
 		call *call
@@ -175,23 +175,23 @@ func waitOf(c *call) <-chan struct{} {
 func TestModel(t *testing.T) {
 	seed := testkit.Seed(t)
 	for i := range uint64(3) {
-		synctest.Test(t, func(t *testing.T) { runWorld(t, seed+i) })
+		synctest.Test(t, func(t *testing.T) { runModel(t, seed+i) })
 	}
 }
 
-// worldTime is how long a world lasts, on its own clock.
-const worldTime = 30 * time.Second
+// modelTime is how long a world lasts, on its own clock.
+const modelTime = 30 * time.Second
 
-func runWorld(t *testing.T, seed uint64) {
+func runModel(t *testing.T, seed uint64) {
 	var mu sync.Mutex
 	r := rand.New(rand.NewPCG(seed, 1))
-	w := &world{t: t, c: newCluster(t, nil, "a", "b", "c"), end: time.Now().Add(worldTime), rand: func(n int) int {
+	w := &testEnv{t: t, c: newCluster(t, nil, "a", "b", "c"), end: time.Now().Add(modelTime), rand: func(n int) int {
 		mu.Lock()
 		defer mu.Unlock()
 		return r.IntN(n)
 	}}
 	for i := range uint32(3) {
-		s := &worldShard{key: Key{Incarnation: shard0.Incarnation, Shard: i}, book: &book{}, replicas: make(map[string]*replica)}
+		s := &modelShard{key: Key{Incarnation: shard0.Incarnation, Shard: i}, book: &book{}, replicas: make(map[string]*replica)}
 		for name := range w.c.nodes {
 			rep := newReplica(t, s.book)
 			rep.does(func(p *stream.Publish) { w.propose(s, name, p) })

@@ -14,7 +14,7 @@ import (
 // Place is one shard, as this broker sees it, and what is published to it from here. It
 // is a stream.Place.
 //
-// What is under way is always with one taker, in the order it came. If something of it
+// What is under way is always with one destination, in the order it came. If something of it
 // comes back, nothing is sent until all of it is answered or back; then it goes on in
 // the old order. So a batch never overtakes another of its shard.
 type Place struct {
@@ -28,7 +28,7 @@ type Place struct {
 	written uint64 // behind the last one that is known to be written
 	bytes   int64  // of waiting and back
 
-	to            taker // of what is under way
+	to            destination // of what is under way
 	underway      int
 	underwayBytes int64
 	round         uint32 // of what is sent to others; a new one begins after something came back
@@ -50,17 +50,17 @@ type Place struct {
 	due      time.Time // not later than the first entry is to be given up
 }
 
-// taker is who takes the publishes of a shard: it, if it is here, or its owner.
-type taker struct {
+// destination receives a shard's publishes: either the local shard or its remote owner.
+type destination struct {
 	shard *stream.Shard
 	link  *link
 	owner *stream.Owner // of link
 }
 
-func (t *taker) none() bool { return t.shard == nil && t.link == nil }
+func (t *destination) none() bool { return t.shard == nil && t.link == nil }
 
 // same says whether t is still who is meant; only a link's name of its owner may differ.
-func (t *taker) same(s *State) bool {
+func (t *destination) same(s *State) bool {
 	if s.Local != nil {
 		return t.shard == s.Local
 	}
@@ -114,7 +114,7 @@ func (p *Place) Publish(pub *stream.Publish) {
 	if !p.pumping && len(p.waiting)+len(p.back) == 0 {
 		// Publishers of a shard that is here do not wait for each other.
 		if s := p.f.cfg.Table.Lookup(p.key); s.Local != nil && (p.underway == 0 || p.to.shard == s.Local) {
-			p.to = taker{shard: s.Local}
+			p.to = destination{shard: s.Local}
 			p.underway++
 			p.mu.Unlock()
 			pub.Done = e.local
@@ -161,7 +161,7 @@ func (p *Place) soonest(t time.Time) {
 // answered is called once for each entry that was sent.
 func (p *Place) answered(e *entry, r stream.Result, remote bool) {
 	if r.Err != nil {
-		switch v := judge(r.Err, remote); {
+		switch v := classify(r.Err, remote); {
 		case v == again, v == unsure && e.pub.HasProducer:
 			e.maybe = e.maybe || v == unsure
 			p.takeBack(e, r.Err)
@@ -247,7 +247,7 @@ func (p *Place) takeBack(e *entry, err error) {
 	p.f.look(p)
 }
 
-// retryLater waits longer each time that a taker takes nothing. The caller holds mu.
+// retryLater waits longer each time that a destination takes nothing. The caller holds mu.
 func (p *Place) retryLater(now time.Time, err error) {
 	p.why = stream.ReasonNotReady
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Code == wire.CodeShardUnavailable {

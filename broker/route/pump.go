@@ -88,7 +88,7 @@ func (p *Place) next(refused *[]*entry) *entry {
 		p.hold(stream.ReasonMoving, refused)
 		return nil
 	case !same || p.to.link != nil && p.to.owner.Generation != s.Generation:
-		p.to = p.taker(&s)
+		p.to = p.destination(&s)
 	}
 	if s.Generation > p.newest { // not one that was asked already
 		p.newest, p.backoff, p.retryAt = s.Generation, 0, time.Time{}
@@ -127,11 +127,11 @@ func (p *Place) next(refused *[]*entry) *entry {
 	return e
 }
 
-func (p *Place) taker(s *State) taker {
+func (p *Place) destination(s *State) destination {
 	if s.Local != nil {
-		return taker{shard: s.Local}
+		return destination{shard: s.Local}
 	}
-	return taker{link: p.f.link(s.Node), owner: &stream.Owner{NodeID: s.Node, Addr: s.Addr, Generation: s.Generation}}
+	return destination{link: p.f.link(s.Node), owner: &stream.Owner{NodeID: s.Node, Addr: s.Addr, Generation: s.Generation}}
 }
 
 // drop refuses the newest n entries of the queue. The caller holds mu, and tells their

@@ -39,8 +39,8 @@ func (c *ReceiverConfig) Validate() error {
 // Receiver takes publishes from other brokers. Its methods may be called from any
 // goroutine.
 type Receiver struct {
-	cfg  ReceiverConfig
-	room *room
+	cfg        ReceiverConfig
+	byteBudget *byteBudget
 }
 
 // NewReceiver makes one. It has nothing to close: Serve ends with its connection.
@@ -54,7 +54,7 @@ func NewReceiver(cfg ReceiverConfig) (*Receiver, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Receiver{cfg: cfg, room: newRoom(cfg.Bytes, cfg.ShardBytes)}, nil
+	return &Receiver{cfg: cfg, byteBudget: newByteBudget(cfg.Bytes, cfg.ShardBytes)}, nil
 }
 
 // Serve serves one connection of kind peer.KindForward until that ends or ctx is over,
@@ -77,11 +77,11 @@ func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 }
 
 // Bytes is what other brokers' publishes hold now.
-func (r *Receiver) Bytes() int64 { return r.room.held() }
+func (r *Receiver) Bytes() int64 { return r.byteBudget.held() }
 
-// room bounds bytes, in all and for each shard, without anybody waiting: the brokers
-// before it have bounds of their own, so that who finds none is one of very many.
-type room struct {
+// byteBudget limits bytes in total and per shard, and never blocks. Forwarding brokers
+// have their own limits, so the budget runs out only when very many forward at once.
+type byteBudget struct {
 	all, each int64
 
 	mu    sync.Mutex
@@ -89,10 +89,12 @@ type room struct {
 	byKey map[Key]int64
 }
 
-func newRoom(all, each int64) *room { return &room{all: all, each: each, byKey: make(map[Key]int64)} }
+func newByteBudget(all, each int64) *byteBudget {
+	return &byteBudget{all: all, each: each, byKey: make(map[Key]int64)}
+}
 
 // take takes n bytes; one that is alone with its shard always gets them.
-func (r *room) take(k Key, n int64) bool {
+func (r *byteBudget) take(k Key, n int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	have := r.byKey[k]
@@ -104,7 +106,7 @@ func (r *room) take(k Key, n int64) bool {
 	return true
 }
 
-func (r *room) give(k Key, n int64) {
+func (r *byteBudget) give(k Key, n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used -= n
@@ -115,7 +117,7 @@ func (r *room) give(k Key, n int64) {
 	}
 }
 
-func (r *room) held() int64 {
+func (r *byteBudget) held() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.used

@@ -57,10 +57,10 @@ const (
 	unsure                // it may have been written: again if that is harmless
 )
 
-// judge says what a refusal means for one publish. What the shard of this broker says is
+// classify says what a refusal means for one publish. What the shard of this broker says is
 // the last word on the stream and on the broker; another broker may only be behind, or
 // be leaving.
-func judge(err error, remote bool) verdict {
+func classify(err error, remote bool) verdict {
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
 	case !ok:

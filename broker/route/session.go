@@ -30,19 +30,19 @@ var (
 
 // session is one connection of a link while it lasts.
 type session struct {
-	l        *link
-	conn     net.Conn
-	heard    atomic.Int64 // when the owner was last heard, or took a part of a large publish; ns since the epoch
-	patience              // the writer's
-	buf      []byte       // the writer's
-	batch    []*entry     // the writer's
+	l             *link
+	conn          net.Conn
+	heard         atomic.Int64 // when the owner was last heard, or took a part of a large publish; ns since the epoch
+	writeDeadline              // the writer's
+	buf           []byte       // the writer's
+	batch         []*entry     // the writer's
 }
 
-// patience moves a write deadline at most once in an eighth of its time: to set it costs as
-// much as a small write.
-type patience struct{ until time.Time }
+// writeDeadline extends a write deadline at most once per eighth of the timeout, because
+// setting a deadline costs as much as a small write.
+type writeDeadline struct{ until time.Time }
 
-func (p *patience) extend(conn net.Conn, now time.Time, limit time.Duration) error {
+func (p *writeDeadline) extend(conn net.Conn, now time.Time, limit time.Duration) error {
 	if p.until.Sub(now) >= limit {
 		return nil
 	}

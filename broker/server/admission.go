@@ -87,8 +87,8 @@ func (b *budget) try(n int64) bool {
 
 func (b *budget) fits(n int64) bool { return b.used == 0 || b.used+n <= b.limit }
 
-// acquire takes n bytes, waiting for them as long as p has patience.
-func (b *budget) acquire(n int64, p *patience) bool {
+// acquire takes n bytes, waiting for them until p is spent.
+func (b *budget) acquire(n int64, p *waitBudget) bool {
 	if b.try(n) {
 		return true
 	}
@@ -158,9 +158,9 @@ func (b *budget) idle() bool {
 	return b.used == 0 && len(b.waiting) == 0
 }
 
-// patience is how long one frame may wait in all, whatever it waits for. The
-// clock starts with the first wait. It belongs to one goroutine.
-type patience struct {
+// waitBudget is the total time that one frame may spend waiting. The clock starts at the
+// first wait. It is not safe for concurrent use.
+type waitBudget struct {
 	limit time.Duration   // 0: no end
 	gone  <-chan struct{} // closed when there is nobody left to wait for
 
@@ -169,7 +169,7 @@ type patience struct {
 	spent   bool // the timer's one value was taken
 }
 
-// longOver is what a patience without end is not, and one that is spent is.
+// longOver is the state of a wait budget that is spent.
 var longOver = func() <-chan time.Time {
 	c := make(chan time.Time)
 	close(c)
@@ -177,9 +177,9 @@ var longOver = func() <-chan time.Time {
 }()
 
 // begin is for a new frame.
-func (p *patience) begin() { p.started, p.spent = false, false }
+func (p *waitBudget) begin() { p.started, p.spent = false, false }
 
-func (p *patience) over() <-chan time.Time {
+func (p *waitBudget) over() <-chan time.Time {
 	switch {
 	case p.limit == 0:
 		return nil
@@ -194,7 +194,7 @@ func (p *patience) over() <-chan time.Time {
 	return p.timer.C
 }
 
-func (p *patience) stop() {
+func (p *waitBudget) stop() {
 	if p.timer != nil {
 		p.timer.Stop()
 	}

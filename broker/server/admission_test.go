@@ -44,7 +44,7 @@ func TestBudgetWaiting(t *testing.T) {
 		var wg sync.WaitGroup
 		wait := func(i int, n int64, limit time.Duration) {
 			wg.Go(func() {
-				p := patience{limit: limit, gone: gone}
+				p := waitBudget{limit: limit, gone: gone}
 				p.begin()
 				defer p.stop()
 				ok := b.acquire(n, &p)
@@ -78,12 +78,12 @@ func TestBudgetWaiting(t *testing.T) {
 	})
 }
 
-func TestPatienceIsForTheWholeFrame(t *testing.T) {
+func TestWaitBudgetCoversTheWholeFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second := newBudget(1), newBudget(1)
 		first.try(1)
 		second.try(1)
-		p := patience{limit: time.Second}
+		p := waitBudget{limit: time.Second}
 		for range 2 { // the timer is used again
 			p.begin()
 			time.AfterFunc(600*time.Millisecond, func() { first.release(1) })
@@ -109,7 +109,7 @@ func TestBudgetAtRandom(t *testing.T) {
 	for i := range uint64(16) {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(seed, i))
-			p := patience{limit: time.Millisecond}
+			p := waitBudget{limit: time.Millisecond}
 			for range 300 {
 				n := rng.Int64N(1500)
 				p.begin()

@@ -12,7 +12,7 @@ import (
 // the last good pair stays in use. Safe for concurrent use.
 type CertificateFiles struct {
 	certFile, keyFile string
-	pair              followed[*tls.Certificate]
+	pair              reloadable[*tls.Certificate]
 }
 
 // LoadCertificate reads a PEM certificate chain and its key. A nil now is the
@@ -28,7 +28,7 @@ func LoadCertificate(certFile, keyFile string, now func() time.Time, log *slog.L
 		}
 		log.Info("certificate reloaded", slog.String("file", certFile), slog.Time("notAfter", pair.Leaf.NotAfter))
 	}
-	if err := follow(&c.pair); err != nil {
+	if err := newReloadable(&c.pair); err != nil {
 		return nil, fmt.Errorf("server: certificate: %w", err)
 	}
 	return c, nil

@@ -46,7 +46,7 @@ func (a ClientAuth) tls() tls.ClientAuthType {
 // ClientCAs are the certificates of a file that sign those of clients, taken anew when
 // it changes. Connections that are open outlive a change. Safe for concurrent use.
 type ClientCAs struct {
-	pool followed[caBundle]
+	pool reloadable[caBundle]
 }
 
 // caBundle are the certificates of one file.
@@ -79,7 +79,7 @@ func LoadClientCAs(file string, now func() time.Time, log *slog.Logger) (*Client
 		}
 		log.Info("client CA certificates reloaded", slog.String("file", file))
 	}
-	if err := follow(&c.pool); err != nil {
+	if err := newReloadable(&c.pool); err != nil {
 		return nil, fmt.Errorf("server: client CA certificates: %w", err)
 	}
 	return c, nil

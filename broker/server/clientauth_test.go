@@ -113,7 +113,7 @@ func TestClientCAsReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	takes := func(a *testkit.CA) bool {
-		now = now.Add(followEvery)
+		now = now.Add(reloadEvery)
 		leaf := a.Client().Leaf
 		_, err := leaf.Verify(x509.VerifyOptions{Roots: cas.Pool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		return err == nil

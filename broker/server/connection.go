@@ -52,7 +52,7 @@ type connection struct {
 	early           atomic.Int64
 
 	mu      sync.Mutex
-	budgets map[stream.Place]*shardRoom
+	budgets map[stream.Place]*shardLimiter
 	subs    int          // subscriptions, those being set up included
 	egress  *egress.Conn // nil until the first subscription
 
@@ -66,17 +66,17 @@ func newConnection(s *Server, qc *quic.Conn) *connection {
 		arriving:        newBudget(s.cfg.ConnectionIngressBytes),
 		authenticated:   make(chan struct{}),
 		unauthenticated: make(chan struct{}, s.cfg.MaxUnauthenticated),
-		budgets:         make(map[stream.Place]*shardRoom),
+		budgets:         make(map[stream.Place]*shardLimiter),
 	}
 }
 
 // run serves the connection until it is gone and nothing of it is left.
 func (c *connection) run() {
-	patience := c.srv.cfg.AuthTimeout
-	if c.srv.gate.crowded() {
-		patience /= crowdedShare
+	timeout := c.srv.cfg.AuthTimeout
+	if c.srv.connLimiter.crowded() {
+		timeout /= crowdedShare
 	}
-	deadline := time.AfterFunc(patience, c.authTimeout)
+	deadline := time.AfterFunc(timeout, c.authTimeout)
 	defer deadline.Stop()
 	var accepting sync.WaitGroup
 	accepting.Go(func() {
@@ -175,14 +175,14 @@ func (c *connection) close(code quic.ApplicationErrorCode, text string) {
 	}
 }
 
-// shardRoom bounds what is under way to one shard.
-type shardRoom struct {
+// shardLimiter limits the publishes in flight to one shard.
+type shardLimiter struct {
 	own *budget // of the connection
 	all *budget // of all of them
 }
 
-// shardRoom is that for a shard.
-func (c *connection) shardRoom(p stream.Place) *shardRoom {
+// shardLimiter returns the limiter for a shard.
+func (c *connection) shardLimiter(p stream.Place) *shardLimiter {
 	all := c.srv.shards.budget(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -196,7 +196,7 @@ func (c *connection) shardRoom(p stream.Place) *shardRoom {
 			}
 		}
 	}
-	b := &shardRoom{own: newShardBudget(c.srv.cfg.ShardIngressBytes, c.srv.cfg.MaxUnanswered/shardShare), all: all}
+	b := &shardLimiter{own: newShardBudget(c.srv.cfg.ShardIngressBytes, c.srv.cfg.MaxUnanswered/shardShare), all: all}
 	c.budgets[p] = b
 	return b
 }

@@ -237,13 +237,13 @@ func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
 
 // A frame whose patience ran out just when it was given room has none left for its
 // next wait, rather than no end of it.
-func TestPatienceRunsOutOnce(t *testing.T) {
+func TestWaitBudgetExpiresOnce(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {
 			first, second := newBudget(1), newBudget(1)
 			first.try(1)
 			second.try(1)
-			p := &patience{limit: time.Second}
+			p := &waitBudget{limit: time.Second}
 			defer p.stop()
 			go func() {
 				time.Sleep(time.Second)
@@ -262,8 +262,8 @@ func TestPatienceRunsOutOnce(t *testing.T) {
 
 // Strangers who take up the places are given less time to say who they are.
 func TestStrangersHaveLittleTimeWhenItIsCrowded(t *testing.T) {
-	const patience = 10 * time.Second
-	h := start(t, func(c *Config) { c.MaxConnections, c.MaxConnectionsPerAddress, c.AuthTimeout = 8, 8, patience })
+	const timeout = 10 * time.Second
+	h := start(t, func(c *Config) { c.MaxConnections, c.MaxConnectionsPerAddress, c.AuthTimeout = 8, 8, timeout })
 	early := h.dial()
 	h.dial().authed()
 	for range 3 {
@@ -272,7 +272,7 @@ func TestStrangersHaveLittleTimeWhenItIsCrowded(t *testing.T) {
 	begun := time.Now()
 	h.dial()
 	late := h.dial() // the seventh: more than three quarters are taken
-	if code := late.closeCode(); code != closeAuthTimeout || time.Since(begun) > patience/2 {
+	if code := late.closeCode(); code != closeAuthTimeout || time.Since(begun) > timeout/2 {
 		t.Errorf("close code %d after %s", code, time.Since(begun))
 	}
 	select {

@@ -65,14 +65,14 @@ func (s *session) publishFrame(h wire.Header) error {
 // readPublish reads a publish and finds it a place; nil: it was answered, or needs
 // no answer.
 func (s *session) readPublish(h wire.Header) (*publishing, stream.Place, error) {
-	s.patience.begin()
+	s.waitBudget.begin()
 	// A large frame may be long on its way: while it arrives it takes no room that
 	// others publish in.
 	cost, room := frameCost(h.Length), s.conn.ingress
 	if h.Length > largeFrame {
 		room = s.conn.arriving
 	}
-	if !room.acquire(cost, &s.patience) {
+	if !room.acquire(cost, &s.waitBudget) {
 		return nil, nil, s.shedFrame(h)
 	}
 	p := s.newPublishing()
@@ -87,7 +87,7 @@ func (s *session) readPublish(h wire.Header) (*publishing, stream.Place, error) 
 		p.free()
 		return nil, nil, err
 	}
-	s.patience.begin() // how long the client took to send it is not ours
+	s.waitBudget.begin() // how long the client took to send it is not ours
 	m, err := wire.DecodePublish(h.Flags, p.frame.B)
 	if m.Acked {
 		p.form, p.id, p.since = replyAck, m.RequestID, time.Now()
@@ -158,7 +158,7 @@ func (s *session) place(p *publishing, tenant, namespace, name, key []byte, keye
 		if *b.held != nil {
 			continue
 		}
-		if !b.budget.acquire(p.cost, &s.patience) {
+		if !b.budget.acquire(p.cost, &s.waitBudget) {
 			return nil, s.overloaded(b.reason)
 		}
 		*b.held = b.budget

@@ -43,7 +43,7 @@ func (s *session) publishIdempotent(m *wire.PublishIdempotent) error {
 }
 
 func (s *session) publishRecords(p *publishing, tenant, namespace, name string, key []byte, records wire.Records) {
-	s.patience.begin()
+	s.waitBudget.begin()
 	p.pub.Records = records
 	p.pub.Keyed, p.pub.Key = key != nil, key
 	p.cost = frameCost(uint32(len(records.Bytes)))

@@ -12,12 +12,12 @@ const (
 )
 
 // route is a stream that a session may publish to. It holds as long as the
-// directory's generation is the one it was found in, and the permit.
+// directory's generation is the one it was found in, and the grant.
 type route struct {
-	generation uint64
-	stream     *stream.Stream
-	permit     *permit
-	rooms      []*shardRoom // by shard; nil until used
+	generation  uint64
+	stream      *stream.Stream
+	cachedGrant *cachedGrant
+	rooms       []*shardLimiter // by shard; nil until used
 }
 
 // routes remembers decisions, so that a publish to a known name costs a comparison.
@@ -34,7 +34,7 @@ func (s *session) publishRoute(tenant, namespace, name []byte) (*route, *stream.
 	}
 	generation := s.srv.cfg.Directory.Generation()
 	rs := &s.routes
-	if r := rs.last; r != nil && r.generation == generation && r.permit.holds() &&
+	if r := rs.last; r != nil && r.generation == generation && r.cachedGrant.holds() &&
 		string(name) == r.stream.Name.Stream && string(namespace) == r.stream.Name.Namespace {
 		return r, nil
 	}
@@ -42,13 +42,13 @@ func (s *session) publishRoute(tenant, namespace, name []byte) (*route, *stream.
 	if keep {
 		rs.key = append(rs.key[:0], byte(len(namespace)>>8), byte(len(namespace)))
 		rs.key = append(append(rs.key, namespace...), name...)
-		if r := rs.byName[string(rs.key)]; r != nil && r.generation == generation && r.permit.holds() {
+		if r := rs.byName[string(rs.key)]; r != nil && r.generation == generation && r.cachedGrant.holds() {
 			rs.last = r
 			return r, nil
 		}
 	}
 	full := stream.Name{Tenant: s.principal.Tenant, Namespace: string(namespace), Stream: string(name)}
-	p, refusal := s.publishPermit(full)
+	p, refusal := s.publishGrant(full)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -56,7 +56,7 @@ func (s *session) publishRoute(tenant, namespace, name []byte) (*route, *stream.
 	if err != nil {
 		return nil, asRefusal(err)
 	}
-	r := &route{generation: generation, stream: st, permit: p, rooms: make([]*shardRoom, len(st.Places()))}
+	r := &route{generation: generation, stream: st, cachedGrant: p, rooms: make([]*shardLimiter, len(st.Places()))}
 	if !keep {
 		return r, nil
 	}
@@ -69,11 +69,11 @@ func (s *session) publishRoute(tenant, namespace, name []byte) (*route, *stream.
 }
 
 // room is what this connection has for shard i.
-func (r *route) room(c *connection, i uint32) *shardRoom {
+func (r *route) room(c *connection, i uint32) *shardLimiter {
 	if b := r.rooms[i]; b != nil {
 		return b
 	}
-	b := c.shardRoom(r.stream.Places()[i])
+	b := c.shardLimiter(r.stream.Places()[i])
 	r.rooms[i] = b
 	return b
 }

@@ -44,9 +44,9 @@ type Server struct {
 	log *slog.Logger
 	m   *metrics.Metrics
 
-	gate    *gate
-	windows *windows
-	socket  *socket
+	connLimiter *gate
+	windows     *windows
+	socket      *socket
 
 	ingress     *budget
 	shards      *shardBudgets
@@ -55,8 +55,8 @@ type Server struct {
 	connections atomic.Uint64 // ids
 	subIDs      atomic.Uint64
 
-	draining atomic.Bool
-	permits  permits
+	draining     atomic.Bool
+	cachedGrants cachedGrants
 
 	mu    sync.Mutex
 	conns map[*connection]struct{}
@@ -93,9 +93,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		}
 		s.m = m
 	}
-	s.gate = newGate(cfg.MaxConnections, cfg.MaxConnectionsPerAddress, s.m.Sessions.Rejected)
+	s.connLimiter = newConnLimiter(cfg.MaxConnections, cfg.MaxConnectionsPerAddress, s.m.Sessions.Rejected)
 	var err error
-	if s.socket, err = listen(ctx, &s.cfg, s.gate, s.windows, s.m); err != nil {
+	if s.socket, err = listen(ctx, &s.cfg, s.connLimiter, s.windows, s.m); err != nil {
 		return nil, err
 	}
 	s.network = s.socket.network
@@ -103,7 +103,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s.tasks.Go(s.watchPaths)
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.endLife = end
-	s.tasks.Go(func() { s.reviewPermits(life) })
+	s.tasks.Go(func() { s.refreshGrants(life) })
 	return s, nil
 }
 
@@ -152,7 +152,7 @@ func (s *Server) accept() {
 			}
 			return
 		}
-		s.gate.completed(qc.Context())
+		s.connLimiter.completed(qc.Context())
 		s.m.Sessions.Accepted.Inc()
 		c := newConnection(s, qc)
 		s.mu.Lock()
@@ -180,7 +180,7 @@ type Stats struct {
 // Stats reads the state for metrics.
 func (s *Server) Stats() Stats {
 	return Stats{
-		Connections:  s.gate.connections(),
+		Connections:  s.connLimiter.connections(),
 		Streams:      int(s.streamsOpen.Load()),
 		IngressBytes: s.ingress.held(),
 	}

@@ -42,19 +42,19 @@ type session struct {
 	id     uint64   // of the QUIC stream
 	frames *frameio.Reader
 
-	principal *auth.Principal // nil until authenticated
-	offer     wire.Offer
-	routes    routes
-	permits   map[stream.Name]*permit // to publish; nil while nobody judges it
-	undecided time.Time               // until then no judge is asked
-	patience  patience
+	principal    *auth.Principal // nil until authenticated
+	offer        wire.Offer
+	routes       routes
+	cachedGrants map[stream.Name]*cachedGrant // to publish; nil while nobody authorizers it
+	undecided    time.Time                    // until then no authorizer is asked
+	waitBudget   waitBudget
 }
 
 func newSession(c *connection, in incoming, out answerStream, id uint64) *session {
 	s := &session{
 		srv: c.srv, conn: c, in: in, id: id,
-		frames:   frameio.NewReader(in, readBuffer),
-		patience: patience{limit: c.srv.cfg.PublishIngressWait, gone: c.ctx.Done()},
+		frames:     frameio.NewReader(in, readBuffer),
+		waitBudget: waitBudget{limit: c.srv.cfg.PublishIngressWait, gone: c.ctx.Done()},
 	}
 	if out != nil {
 		s.out = newAnswers(out, c.srv.cfg.MaxUnanswered, c.srv.cfg.AnswerTimeout, &c.srv.owed, func() { in.CancelRead(0) })
@@ -65,8 +65,8 @@ func newSession(c *connection, in incoming, out answerStream, id uint64) *sessio
 func (s *session) run() {
 	stop := context.AfterFunc(s.conn.ctx, func() { s.out.fail(context.Cause(s.conn.ctx)) })
 	defer stop()
-	defer s.patience.stop()
-	defer s.releasePermits()
+	defer s.waitBudget.stop()
+	defer s.releaseGrants()
 	err := s.loop()
 	var end *fatalError
 	switch {
@@ -206,7 +206,7 @@ func (s *session) request(m wire.Message) error {
 func (s *session) readMessage(h wire.Header) (wire.Message, error) {
 	if h.Length > smallMessage {
 		cost := frameCost(h.Length)
-		forever := patience{gone: s.conn.ctx.Done()}
+		forever := waitBudget{gone: s.conn.ctx.Done()}
 		if !s.conn.arriving.acquire(cost, &forever) {
 			return nil, context.Cause(s.conn.ctx)
 		}

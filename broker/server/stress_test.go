@@ -187,9 +187,9 @@ func leftovers(h *harness) error {
 	if st := s.Stats(); st != (Stats{}) || s.owed.Load() != 0 || len(s.open()) != 0 {
 		return fmt.Errorf("%+v, %d answers owed, %d connections", st, s.owed.Load(), len(s.open()))
 	}
-	s.gate.mu.Lock()
-	total, addrs := s.gate.total, len(s.gate.byAddr)
-	s.gate.mu.Unlock()
+	s.connLimiter.mu.Lock()
+	total, addrs := s.connLimiter.total, len(s.connLimiter.byAddr)
+	s.connLimiter.mu.Unlock()
 	s.windows.mu.Lock()
 	granted, conns := s.windows.granted, len(s.windows.byConn)
 	s.windows.mu.Unlock()

@@ -68,9 +68,9 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 	s.conn.tasks.Add(1)
 	s.srv.streamsOpen.Add(1)
 	conn := s.conn // not s: the subscription outlives the session and its buffers
-	permit := s.newPermit(auth.StreamSubscribe, name, allowed, func() { sub.Stop(stream.EndForbidden) })
+	cachedGrant := s.newCachedGrant(auth.StreamSubscribe, name, allowed, func() { sub.Stop(stream.EndForbidden) })
 	s.srv.cfg.Egress.Start(engine, sub, out, func(end stream.End) {
-		conn.srv.permits.release(permit)
+		conn.srv.cachedGrants.release(cachedGrant)
 		conn.subscriptionOver(sub, end)
 	})
 	return nil

@@ -22,7 +22,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		}
 		return nil
 	}
-	c := newClaim()
+	c := newWriteGroup()
 	defer c.release()
 	s.admitBatches(c, term, batches, results)
 	if len(c.publishes) == 0 {
@@ -57,8 +57,8 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 }
 
 // admitBatches answers batches that were sent again, refuses wrong ones and gives the
-// others their offsets: they are the claim's publishes.
-func (s *Shard) admitBatches(c *claim, term uint64, batches []Batch, results []Result) {
+// others their offsets: they are the write group's publishes.
+func (s *Shard) admitBatches(c *writeGroup, term uint64, batches []Batch, results []Result) {
 	r := s.rep
 	if cap(r.publishes) < len(batches)+1 {
 		r.publishes = make([]Publish, len(batches)+1)

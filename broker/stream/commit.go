@@ -31,8 +31,8 @@ func (s *Shard) logCommitted(next uint64, err error) {
 	}
 }
 
-// commit makes claims readable, wakes who waits for them, and answers.
-func (s *Shard) commit(cs ...*claim) {
+// commit makes write groups readable, wakes who waits for them, and answers.
+func (s *Shard) commit(cs ...*writeGroup) {
 	if len(cs) == 0 {
 		return
 	}

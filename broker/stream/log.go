@@ -10,7 +10,7 @@ import (
 // Log is what a shard needs of the thing that keeps its records. A shard without
 // one is a memory stream; Segments makes one of a segmented log.
 type Log interface {
-	// Append takes one claim. It returns before the claim is committed; the log
+	// Append takes one write group. It returns before the write group is committed; the log
 	// reports commits through the callback it was opened with, in order.
 	Append(records []seglog.Record) error
 	// Reader reads on from an offset; it belongs to one goroutine and needs no close.

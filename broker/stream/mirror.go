@@ -129,7 +129,7 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	if s.rep.sealed {
 		return closedError(EndDeleted)
 	}
-	c := newClaim()
+	c := newWriteGroup()
 	defer c.release()
 	publishes := make([]Publish, len(batches))
 	for i := range batches {

@@ -43,7 +43,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		case errors.As(err, &old):
 			return s.ended(EndTooOld, err), true
 		case errors.As(err, &bad):
-			s.shard.damaged.Store(&damage{s.next.Load(), err})
+			s.shard.damaged.Store(&corruption{s.next.Load(), err})
 			if r := s.shard.rep; r != nil && r.Damaged != nil {
 				r.Damaged(err)
 			}

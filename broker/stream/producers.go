@@ -45,7 +45,7 @@ type producer struct {
 // sequencer owns it, and recovery before there is a sequencer.
 type producers struct {
 	byID    map[uint64]*producer
-	pending []pendingBatch // of the claim under way, not yet in the log
+	pending []pendingBatch // of the write group under way, not yet in the log
 	changes uint64         // of byID
 }
 
@@ -102,7 +102,7 @@ func (b *batchMark) match(p *Publish) (*batchMark, error) {
 	return b, nil
 }
 
-// hold notes a batch of the claim under way; keep or forget follows.
+// hold notes a batch of the write group under way; keep or forget follows.
 func (ps *producers) hold(p *Publish) {
 	ps.pending = append(ps.pending, pendingBatch{p.Producer, p.Sequence, batchMark{p.offset, p.Records.Count, p.digest}})
 }
@@ -154,7 +154,7 @@ func (ps *producers) evict() {
 	delete(ps.byID, victim)
 }
 
-// snapshot encodes the state without the claim under way: the same state as the same bytes.
+// snapshot encodes the state without the write group under way: the same state as the same bytes.
 func (ps *producers) snapshot() []byte {
 	b := binary.LittleEndian.AppendUint32([]byte{producersVersion}, uint32(len(ps.byID)))
 	for _, id := range slices.Sorted(maps.Keys(ps.byID)) {

@@ -111,11 +111,11 @@ func TestIdempotentResendOfACommittedBatch(t *testing.T) {
 	first := idempotent(s, 1, 0, "a")
 	l.commit()
 	<-first
-	for range claimPublishes {
+	for range writeGroupPublishes {
 		publish(s, "x")
 	}
 	var again []<-chan Result
-	for range claimPublishes {
+	for range writeGroupPublishes {
 		again = append(again, idempotent(s, 1, 0, "a"))
 	}
 	if l.Next() == 1 || s.Mark() != 1 {

@@ -3,10 +3,10 @@ package stream
 import "sync"
 
 const (
-	// claimPublishes and claimBytes bound what one append takes.
-	claimPublishes = 64
-	claimBytes     = 1 << 20
-	// holdBytes is how much is worth writing while an earlier claim is still being
+	// writeGroupPublishes and writeGroupBytes bound what one append takes.
+	writeGroupPublishes = 64
+	writeGroupBytes     = 1 << 20
+	// holdBytes is how much is worth writing while an earlier write group is still being
 	// synced; less waits for that sync and then shares the next one.
 	holdBytes = 256 << 10
 )
@@ -18,25 +18,25 @@ type queue struct {
 	waiting  []*Publish
 	bytes    int
 	running  bool
-	closed   error    // non-nil: refuse
-	inflight []*claim // appended, not committed; oldest first
+	closed   error         // non-nil: refuse
+	inflight []*writeGroup // appended, not committed; oldest first
 }
 
 // holds says that what waits is better written together after the sync under way.
 // The caller holds queue.mu.
 func (s *Shard) holds() bool {
 	q := &s.queue
-	return len(q.inflight) > 0 && len(q.waiting) < claimPublishes && q.bytes < holdBytes
+	return len(q.inflight) > 0 && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
 }
 
-// take cuts the next claim off the queue. The caller holds mu.
-func (q *queue) take() *claim {
+// take cuts the next write group off the queue. The caller holds mu.
+func (q *queue) take() *writeGroup {
 	n, bytes := 0, 0
-	for n < len(q.waiting) && n < claimPublishes && (n == 0 || bytes+len(q.waiting[n].Records.Bytes) <= claimBytes) {
+	for n < len(q.waiting) && n < writeGroupPublishes && (n == 0 || bytes+len(q.waiting[n].Records.Bytes) <= writeGroupBytes) {
 		bytes += len(q.waiting[n].Records.Bytes)
 		n++
 	}
-	c := newClaim()
+	c := newWriteGroup()
 	c.publishes = append(c.publishes, q.waiting[:n]...)
 	rest := copy(q.waiting, q.waiting[n:])
 	clear(q.waiting[rest:])
@@ -45,8 +45,8 @@ func (q *queue) take() *claim {
 	return c
 }
 
-// remove takes back a claim that the log refused.
-func (q *queue) remove(c *claim) bool {
+// remove takes back a write group that the log refused.
+func (q *queue) remove(c *writeGroup) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := len(q.inflight)

@@ -24,9 +24,9 @@ func NoRoom(maxBytes int64) *Error {
 	}
 }
 
-// room is how many bytes the claim at hand may add. What is too old is removed first, if
+// room is how many bytes the write group at hand may add. What is too old is removed first, if
 // there is not enough for all of it. The sequencer's.
-func (s *Shard) room(c *claim) int64 {
+func (s *Shard) room(c *writeGroup) int64 {
 	if s.cfg.MaxBytes == 0 {
 		return math.MaxInt64
 	}

@@ -57,7 +57,7 @@ func TestAFullShardRefuses(t *testing.T) {
 	}
 }
 
-// What is in flight takes room like what is committed, and of one claim goes what fits.
+// What is in flight takes room like what is committed, and of one write group goes what fits.
 func TestRoomIsTakenInFlight(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{MaxBytes: 1000}, l)

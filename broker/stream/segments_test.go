@@ -127,8 +127,8 @@ func TestDamageIsMetOnce(t *testing.T) {
 		t.Fatalf("status %v after %d records, end %+v", st, len(got), end)
 	}
 	var refused *Error
-	var damage *seglog.CorruptionError
-	if _, err := s.Subscribe(from(2, offered(0), end.Next)); !errors.As(err, &refused) || refused.Retry != wire.RetryFatal || !errors.As(err, &damage) {
+	var corruption *seglog.CorruptionError
+	if _, err := s.Subscribe(from(2, offered(0), end.Next)); !errors.As(err, &refused) || refused.Retry != wire.RetryFatal || !errors.As(err, &corruption) {
 		t.Errorf("back at the damage: %v, want a refusal that says so", err)
 	}
 	if got, st := drain(t, subscribe(t, s, from(3, offered(0), 39))); len(got) != 1 || st != Idle {

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// inlineClaims bounds how long a publisher's goroutine sequences for others.
-const inlineClaims = 16
+// inlineWriteGroups bounds how long a publisher's goroutine sequences for others.
+const inlineWriteGroups = 16
 
 // Publish queues a batch. It never waits for a reader or for a commit; the bound
 // on what may be queued is the caller's admission. Done is called exactly once.
@@ -59,7 +59,7 @@ func (s *Shard) begin() {
 func (s *Shard) sequence(inline bool) {
 	q := &s.queue
 	for n := 0; ; n++ {
-		if inline && (n == inlineClaims || s.blockers.any()) {
+		if inline && (n == inlineWriteGroups || s.blockers.any()) {
 			s.tasks.Go(func() { s.sequence(false) })
 			return
 		}
@@ -82,9 +82,9 @@ func (s *Shard) sequence(inline bool) {
 	}
 }
 
-// append encodes a claim into the ring, gives it to the log and, for a memory
-// stream, commits it. A claim that the log refuses leaves nothing behind.
-func (s *Shard) append(c *claim) {
+// append encodes a write group into the ring, gives it to the log and, for a memory
+// stream, commits it. A write group that the log refuses leaves nothing behind.
+func (s *Shard) append(c *writeGroup) {
 	if err := s.refusing(); err != nil {
 		c.fail(err)
 		return
@@ -121,7 +121,7 @@ func (s *Shard) append(c *claim) {
 		if errors.Is(err, seglog.ErrPoisoned) { // before the log's own word
 			s.failed.Store(failure)
 		}
-		if s.queue.remove(c) { // else the log was poisoned and the claim is answered
+		if s.queue.remove(c) { // else the log was poisoned and the write group is answered
 			s.tail.unstage(place.c, place.n)
 			s.next, s.staging = from, place
 			c.fail(failure)
@@ -132,9 +132,9 @@ func (s *Shard) append(c *claim) {
 }
 
 // admitProducers assigns offsets, answers re-sent idempotent batches and refuses
-// wrong ones and those without room; what is left in the claim is to be appended and
+// wrong ones and those without room; what is left in the write group is to be appended and
 // ends at end.
-func (s *Shard) admitProducers(c *claim) (end uint64) {
+func (s *Shard) admitProducers(c *writeGroup) (end uint64) {
 	room := s.room(c)
 	keep, next := c.publishes[:0], s.next
 	for _, p := range c.publishes {
@@ -180,9 +180,9 @@ func (s *Shard) reserve(end uint64) error {
 }
 
 // echo answers a re-sent batch when the first one is committed.
-func (s *Shard) echo(c *claim, p *Publish, first batchMark) {
+func (s *Shard) echo(c *writeGroup, p *Publish, first batchMark) {
 	p.offset = first.offset
-	if first.offset >= s.next { // of this very claim
+	if first.offset >= s.next { // of this very write group
 		c.echoes = append(c.echoes, p)
 		return
 	}

@@ -50,23 +50,23 @@ func TestPublishesShareTheNextAppend(t *testing.T) {
 	})
 }
 
-// A full claim is written while the last one is still being synced.
-func TestAFullClaimIsPipelined(t *testing.T) {
+// A full write group is written while the last one is still being synced.
+func TestFullWriteGroupIsPipelined(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{}, l)
 	publish(s, "0")
-	for range claimPublishes {
+	for range writeGroupPublishes {
 		publish(s, "x")
 	}
 	if l.appends != 2 {
 		t.Errorf("%d appends, want the full claim written before the first commit", l.appends)
 	}
-	s.logCommitted(claimPublishes, nil) // a part of a claim is not committed
+	s.logCommitted(writeGroupPublishes, nil) // a part of a write group is not committed
 	if s.Mark() != 1 {
 		t.Errorf("mark %d, want the first claim alone", s.Mark())
 	}
 	l.commit()
-	if s.Mark() != claimPublishes+1 {
+	if s.Mark() != writeGroupPublishes+1 {
 		t.Errorf("mark %d after one commit of both claims", s.Mark())
 	}
 }
@@ -93,9 +93,9 @@ func TestARefusedAppendLeavesNothing(t *testing.T) {
 	}
 }
 
-// A log that fails while it is given a claim still reads it: the claim is not used
+// A log that fails while it is given a write group still reads it: the write group is not used
 // again before Append has returned.
-func TestAClaimStaysWhileItIsAppended(t *testing.T) {
+func TestWriteGroupIsRetainedDuringAppend(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{}, l)
 	l.during = func(rs []seglog.Record) {

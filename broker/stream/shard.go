@@ -19,9 +19,9 @@ type Shard struct {
 
 	subsQueue atomic.Pointer[Queue] // the bounds of subscriptions to come
 
-	mark    atomic.Uint64          // committed: readers stop here
-	failed  atomic.Pointer[Error]  // the log is poisoned
-	damaged atomic.Pointer[damage] // the last place where the log could not be read
+	mark    atomic.Uint64              // committed: readers stop here
+	failed  atomic.Pointer[Error]      // the log is poisoned
+	damaged atomic.Pointer[corruption] // the last place where the log could not be read
 	tail    *tail
 
 	queue queue
@@ -32,7 +32,7 @@ type Shard struct {
 	staging   staging
 	producers *producers
 
-	done []*claim // the committer's scratch
+	done []*writeGroup // the committer's scratch
 
 	watchers watchers
 	blockers blockers

@@ -17,7 +17,7 @@ type staging struct {
 // stage encodes one frame from publish i on: as many small plain publishes as the
 // batch bounds allow, or one idempotent publish, whose record must stay its own. Without
 // ring the frame goes to the log only.
-func (s *Shard) stage(c *claim, i int, now int64, ring bool) (after int) {
+func (s *Shard) stage(c *writeGroup, i int, now int64, ring bool) (after int) {
 	first := c.publishes[i]
 	if first.hidden {
 		s.next++

@@ -82,15 +82,15 @@ func (s *Shard) resolve(w wire.Start, mark uint64) (uint64, error) {
 	}
 }
 
-// damage is where a reader met a log that cannot be read on.
-type damage struct {
+// corruption records the offset at which a reader found the log corrupt.
+type corruption struct {
 	offset uint64
 	err    error
 }
 
 // refusal is for readers that would begin at the damage: those who were ended there
 // come back to it, and would for ever.
-func (d *damage) refusal() *Error {
+func (d *corruption) refusal() *Error {
 	return &Error{
 		Code: wire.CodeStorage, Retry: wire.RetryFatal, Err: d.err,
 		Message: fmt.Sprintf("the log is corrupt at offset %d and cannot be read past it", d.offset),

@@ -31,8 +31,8 @@ type Files struct {
 	log   *slog.Logger
 
 	mu   sync.Mutex
-	pair followed[*tls.Certificate]
-	cas  followed[trusted]
+	pair reloadable[*tls.Certificate]
+	cas  reloadable[trusted]
 }
 
 // trusted are the CAs of a file.
@@ -41,8 +41,8 @@ type trusted struct {
 	serials []string
 }
 
-// followed is something made of a file's text.
-type followed[T any] struct {
+// reloadable is a value parsed from a file's contents.
+type reloadable[T any] struct {
 	good    []byte // the text that value was made of; nil: there is none yet
 	value   T
 	trouble string // that was reported last
@@ -150,7 +150,7 @@ func (f *Files) readCAs() (changed bool, err error) {
 }
 
 // take makes the value anew if the text is another.
-func (f *followed[T]) take(text []byte, parse func() (T, error)) (changed bool, err error) {
+func (f *reloadable[T]) take(text []byte, parse func() (T, error)) (changed bool, err error) {
 	if f.good != nil && bytes.Equal(text, f.good) {
 		return false, nil
 	}

@@ -21,9 +21,9 @@ import (
 
 const patience = 2 * time.Minute
 
-// bed is a few brokers with a replica each. The log that they agree on is the test's:
+// fixture is a few brokers with a replica each. The log that they agree on is the test's:
 // what the leader proposes is an entry at once.
-type bed struct {
+type fixture struct {
 	t     *testing.T
 	nodes []*node
 	later atomic.Int64 // how far the clock is ahead
@@ -56,7 +56,7 @@ func (p *fakeProposal) Result() (any, error)  { return p.result, p.err }
 
 // node is one broker: its disk outlives its group.
 type node struct {
-	b       *bed
+	b       *fixture
 	name    string
 	fs      *faultfs.FS
 	fetches *Fetches
@@ -73,9 +73,9 @@ type node struct {
 	manifestAt int
 }
 
-func newBed(t *testing.T, n int, change func(*Config)) *bed {
+func newFixture(t *testing.T, n int, change func(*Config)) *fixture {
 	t.Helper()
-	b := &bed{t: t, leader: -1, taken: make(map[string]int)}
+	b := &fixture{t: t, leader: -1, taken: make(map[string]int)}
 	b.cond = sync.NewCond(&b.mu)
 	for i := range n {
 		k := &node{b: b, name: string(rune('a' + i)), fs: faultfs.New(uint64(i))}
@@ -92,7 +92,7 @@ func newBed(t *testing.T, n int, change func(*Config)) *bed {
 	return b
 }
 
-func (b *bed) now() time.Time { return time.Now().Add(time.Duration(b.later.Load())) }
+func (b *fixture) now() time.Time { return time.Now().Add(time.Duration(b.later.Load())) }
 
 type testSpec struct {
 	MaxBytes int64
@@ -110,7 +110,7 @@ func spec(s testSpec) []byte {
 	return b
 }
 
-func (b *bed) config(k *node) Config {
+func (b *fixture) config(k *node) Config {
 	return Config{
 		Group: 3,
 		OpenLog: func(o Opening) (Log, error) {
@@ -148,7 +148,7 @@ func (b *bed) config(k *node) Config {
 	}
 }
 
-func (b *bed) settings(raw []byte) (Settings, error) {
+func (b *fixture) settings(raw []byte) (Settings, error) {
 	var s testSpec
 	if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &s); err != nil {
@@ -171,7 +171,7 @@ func queueOf(raw []byte) (stream.Queue, error) {
 func shardPath(k ShardKey) string { return filepath.Join("/data", k.Incarnation, fmt.Sprint(k.Shard)) }
 
 // dial connects to a node's fetches through a pipe.
-func (b *bed) dial(_ context.Context, name string) (net.Conn, error) {
+func (b *fixture) dial(_ context.Context, name string) (net.Conn, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	i := slices.IndexFunc(b.nodes, func(k *node) bool { return k.name == name })
@@ -190,7 +190,7 @@ func testKey(n int) ShardKey {
 }
 
 // openShard opens a shard on all and gives its key.
-func (b *bed) openShard(k *node, n int, o Opening) ShardKey {
+func (b *fixture) openShard(k *node, n int, o Opening) ShardKey {
 	b.t.Helper()
 	o.Key = testKey(n)
 	if err := k.g.OpenShard(b.t.Context(), o); err != nil {

@@ -17,7 +17,7 @@ import (
 // A broker that has handed a durable shard to another one takes nothing more for it, also
 // after it was restarted: the other one may become the owner at any moment, and would not
 // have it. When the move is called off it goes on.
-func TestHandedOverStaysSo(t *testing.T) {
+func TestShardTransferIsPersistent(t *testing.T) {
 	c := newTestCluster(t)
 	brokers := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
 	c.settled(3)

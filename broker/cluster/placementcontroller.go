@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// steward is what the metadata leader does for the cluster: it decides where
-// things are to be, and who is to lead. It also notices that this broker has been
-// cut off for long.
-type steward struct {
+// placementController reconciles placement and leadership while this broker leads the
+// metadata group. It also detects when this broker has been isolated for a long time.
+type placementController struct {
 	c       *Cluster
 	wake    kick
 	balance *balancer
@@ -30,11 +29,11 @@ type placed struct {
 	down    string
 }
 
-func newSteward(c *Cluster) *steward {
-	return &steward{c: c, wake: newKick(), balance: newBalancer(c.cfg.Timings.Settle)}
+func newPlacementController(c *Cluster) *placementController {
+	return &placementController{c: c, wake: newKick(), balance: newBalancer(c.cfg.Timings.Settle)}
 }
 
-func (s *steward) start() {
+func (s *placementController) start() {
 	ctx, cancel := context.WithCancel(s.c.ctx)
 	s.cancel, s.done = cancel, make(chan struct{})
 	s.c.wg.Go(func() {
@@ -43,7 +42,7 @@ func (s *steward) start() {
 	})
 }
 
-func (s *steward) stop() {
+func (s *placementController) stop() {
 	if s.cancel != nil {
 		s.cancel()
 		<-s.done
@@ -51,12 +50,12 @@ func (s *steward) stop() {
 }
 
 // doubts has this broker ask whether it is still one of the cluster.
-func (s *steward) doubts() {
+func (s *placementController) doubts() {
 	s.doubt.Store(true)
 	s.wake.now()
 }
 
-func (s *steward) run(ctx context.Context) {
+func (s *placementController) run(ctx context.Context) {
 	t := s.c.cfg.Timings
 	for {
 		changed, led := s.c.Changed(), s.c.LeadersChanged()
@@ -89,7 +88,7 @@ func (s *steward) run(ctx context.Context) {
 
 // govern brings the catalog's placement up to date and hands over at most one
 // leadership. unsettled says that there is more to come.
-func (s *steward) govern(ctx context.Context) (unsettled bool, err error) {
+func (s *placementController) govern(ctx context.Context) (unsettled bool, err error) {
 	c := s.c
 	s.leaderless = time.Time{}
 	ready, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
@@ -108,7 +107,7 @@ func (s *steward) govern(ctx context.Context) (unsettled bool, err error) {
 }
 
 // level hands over one leadership, if one is at the wrong broker.
-func (s *steward) level(ctx context.Context) (unsettled bool) {
+func (s *placementController) level(ctx context.Context) (unsettled bool) {
 	c := s.c
 	now := time.Now()
 	if s.rush.Swap(false) {
@@ -140,7 +139,7 @@ func (c *Cluster) transfer(ctx context.Context, h handover) error {
 
 // lookForLeader asks around when this broker has not heard of a metadata leader for
 // long: it may have been removed while it was away.
-func (s *steward) lookForLeader(ctx context.Context) {
+func (s *placementController) lookForLeader(ctx context.Context) {
 	c := s.c
 	now := time.Now()
 	_, ok := c.metadataLeader()
@@ -166,7 +165,7 @@ func (s *steward) lookForLeader(ctx context.Context) {
 }
 
 // silent says that nothing has come from the metadata leader for a while.
-func (s *steward) silent() bool {
+func (s *placementController) silent() bool {
 	st := s.c.meta.Load().State()
 	return !st.Leading && !st.LastContact.IsZero() && time.Since(st.LastContact) > s.c.cfg.Timings.Exchange
 }

@@ -13,7 +13,7 @@ import (
 
 // Any broker says what each of them is on: whether the kernel gives it the buffers that
 // it wants, what room its disk has, when its certificates end and whom it trusts. // O39
-func TestFacts(t *testing.T) {
+func TestNodeInfo(t *testing.T) {
 	c := newTestCluster(t)
 	ca := testkit.NewCA(t, "clients")
 	file := t.TempDir() + "/ca.crt"
@@ -28,7 +28,7 @@ func TestFacts(t *testing.T) {
 	var of map[string]*admin.BrokerFacts
 	testkit.Eventually(t, "both say what they are on, and are ready", func() bool {
 		for _, m := range []*memberBroker{a, b} {
-			m.broker.facts.look() // as happens every few seconds
+			m.broker.nodeInfo.look() // as happens every few seconds
 		}
 		st, err := api.ClusterStatus(ctx)
 		if err != nil {
@@ -72,12 +72,12 @@ func TestFacts(t *testing.T) {
 func TestLoad(t *testing.T) {
 	r := run(t, t.TempDir())
 	c := r.client()
-	before := r.broker.facts.load()
+	before := r.broker.nodeInfo.load()
 	r.publish(c, "demo", 0, 100)
 	r.read(c, "demo", client.Earliest(), 0, 100)
-	r.broker.facts.lookAtQueues()
-	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.facts.load().EgressBytes > before.EgressBytes })
-	after := r.broker.facts.load()
+	r.broker.nodeInfo.lookAtQueues()
+	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.nodeInfo.load().EgressBytes > before.EgressBytes })
+	after := r.broker.nodeInfo.load()
 	if got := after.IngressBytes - before.IngressBytes; got != 190 { // ten of one digit, ninety of two
 		t.Errorf("%d bytes published, want 190", got)
 	}
@@ -89,13 +89,13 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-func TestFactsOfAnotherRelease(t *testing.T) {
+func TestNodeInfoFromAnotherRelease(t *testing.T) {
 	for _, data := range []string{"", "null-and-void", `{"started":7}`, `[]`} {
-		if got := readFacts([]byte(data)); got != nil {
+		if got := decodeNodeInfo([]byte(data)); got != nil {
 			t.Errorf("%q: got %+v", data, got)
 		}
 	}
-	if got := readFacts([]byte(`{"ready":true,"later":{"x":1}}`)); got == nil || !got.Ready {
+	if got := decodeNodeInfo([]byte(`{"ready":true,"later":{"x":1}}`)); got == nil || !got.Ready {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// lateness gathers what the replicas of one broker lack. What is the same for many of
-// them is said once: a full disk is one trouble, whatever number of groups it stops.
-type lateness struct {
+// lagSummary collects the reasons why a broker's replicas are not up to date. A shared
+// cause, such as a full disk, is reported once for all affected groups.
+type lagSummary struct {
 	behind, leaderless []uint32
 	lag                uint64
 
@@ -17,7 +17,7 @@ type lateness struct {
 
 // add looks at the broker's replica of a group; led tells whether the group has a
 // leader that says who has caught up.
-func (l *lateness) add(group uint32, own *MemberStatus, led bool) {
+func (l *lagSummary) add(group uint32, own *MemberStatus, led bool) {
 	switch {
 	case own.State != "":
 		if !slices.Contains(l.states, own.State) {
@@ -37,7 +37,7 @@ func (l *lateness) add(group uint32, own *MemberStatus, led bool) {
 }
 
 // reasons says it; nothing if all replicas are up to date.
-func (l *lateness) reasons() (out []string) {
+func (l *lagSummary) reasons() (out []string) {
 	for _, state := range l.states {
 		out = append(out, fmt.Sprintf("%s: %s", replicasText(l.of[state]), state))
 	}

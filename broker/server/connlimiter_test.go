@@ -14,12 +14,12 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestGate(t *testing.T) {
+func TestConnLimiter(t *testing.T) {
 	m, err := metrics.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := newGate(3, 2, m.Sessions.Rejected)
+	g := newConnLimiter(3, 2, m.Sessions.Rejected)
 	from := func(ip string) (context.CancelFunc, context.Context, error) {
 		ctx, cancel := context.WithCancel(t.Context())
 		out, err := g.connContext(ctx, &quic.ClientInfo{RemoteAddr: &net.UDPAddr{IP: net.ParseIP(ip), Port: 1}})
@@ -115,9 +115,9 @@ func TestConnectionsThatVanish(t *testing.T) {
 			_ = socket.Close()
 		}
 		testkit.Eventually(t, "no connection is left", func() bool {
-			h.server.gate.mu.Lock()
-			defer h.server.gate.mu.Unlock()
-			return h.server.gate.total == 0 && len(h.server.gate.byAddr) == 0
+			h.server.connLimiter.mu.Lock()
+			defer h.server.connLimiter.mu.Unlock()
+			return h.server.connLimiter.total == 0 && len(h.server.connLimiter.byAddr) == 0
 		})
 		testkit.Eventually(t, "goroutines are back", func() bool { return runtime.NumGoroutine() <= before+5 })
 	}

@@ -16,25 +16,25 @@ import (
 
 // A broker that was removed from its cluster, and is to join it again, does so as another
 // one: with a new instance and without what it had. The others have gone on without its
-// logs, and would be misled by them. What it had is set aside, not deleted: a removal by
+// logs, and would be misled by them. What it had is quarantined, not deleted: a removal by
 // force may have given up shards that were only there.
 
 const (
-	// removedMark is what the file instance is renamed to when the data is to be set aside.
+	// removedMark is what the file instance is renamed to when the data is to be quarantined.
 	// From then on there is no way back: whoever opens the data directory goes on with it.
 	removedMark = "instance.removed"
-	// removedName is the directory in which data is set aside, by instance.
+	// removedName is the directory in which data is quarantined, by instance.
 	removedName = "removed"
 )
 
-// errSetAside says that the data was marked: the next start joins as a new broker.
-var errSetAside = errors.New("at its next start this broker quarantines its old data and joins as a new instance")
+// errQuarantine says that the data was marked: the next start joins as a new broker.
+var errQuarantine = errors.New("at its next start this broker quarantines its old data and joins as a new instance")
 
 // ofMembership is what a broker has because it is this one. The rest of the directory is
 // the host's: its lock, its certificate, its key of stateless resets.
 var ofMembership = []string{streamsName, raftName, walName, catalogName, cluster.BookName}
 
-// markRemoved decides that the data is to be set aside. It takes no room on the disk.
+// markRemoved decides that the data is to be quarantined. It takes no room on the disk.
 func markRemoved(dir string) error {
 	if err := os.Rename(filepath.Join(dir, instanceName), filepath.Join(dir, removedMark)); err != nil {
 		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
@@ -42,9 +42,9 @@ func markRemoved(dir string) error {
 	return syncDir(dir)
 }
 
-// setAside does what markRemoved has decided, or goes on with it after a crash. What was
-// set aside before goes: it would fill the disk otherwise.
-func setAside(dir string, log *slog.Logger) error {
+// quarantine does what markRemoved has decided, or goes on with it after a crash. What was
+// quarantined before goes: it would fill the disk otherwise.
+func quarantine(dir string, log *slog.Logger) error {
 	mark := filepath.Join(dir, removedMark)
 	text, err := os.ReadFile(mark)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -52,7 +52,7 @@ func setAside(dir string, log *slog.Logger) error {
 	}
 	id := cmp.Or(strings.Trim(filepath.Base(strings.TrimSpace(string(text))), "."), "unknown")
 	if err == nil {
-		err = moveAside(dir, id)
+		err = moveToQuarantine(dir, id)
 	}
 	if err != nil {
 		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
@@ -62,7 +62,7 @@ func setAside(dir string, log *slog.Logger) error {
 	return nil
 }
 
-func moveAside(dir, id string) error {
+func moveToQuarantine(dir, id string) error {
 	all := filepath.Join(dir, removedName)
 	before, err := os.ReadDir(all)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -10,17 +10,16 @@ import (
 )
 
 const (
-	// followEvery is how often at most handshakes look whether files changed.
-	followEvery = time.Second
+	// reloadEvery is how often at most handshakes look whether files changed.
+	reloadEvery = time.Second
 	// racyFor is how young a file's time may be for it to change again without its
 	// time or size telling.
 	racyFor = 2 * time.Second
 )
 
-// followed is something made of files, made anew when they change. A change that
-// cannot be read is reported, and the last good value stays in use. Safe for
-// concurrent use.
-type followed[T any] struct {
+// reloadable is a value loaded from files and reloaded when they change. A failed reload
+// is reported and the last valid value stays in use. It is safe for concurrent use.
+type reloadable[T any] struct {
 	files []string
 	read  func() (T, error)
 	// changed is told of each change, good or bad.
@@ -47,9 +46,9 @@ func (m fileMark) same(o fileMark) bool {
 	return os.SameFile(m.info, o.info) && m.info.ModTime().Equal(o.info.ModTime()) && m.info.Size() == o.info.Size()
 }
 
-// follow reads the files for the first time, when an error is an error. A nil now is
+// newReloadable reads the files for the first time, when an error is an error. A nil now is
 // the system's clock.
-func follow[T any](f *followed[T]) error {
+func newReloadable[T any](f *reloadable[T]) error {
 	if f.now == nil {
 		f.now = time.Now
 	}
@@ -66,10 +65,10 @@ func follow[T any](f *followed[T]) error {
 }
 
 // get is the value of today.
-func (f *followed[T]) get() T {
+func (f *reloadable[T]) get() T {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now := f.now(); now.Sub(f.checked) >= followEvery || now.Before(f.checked) {
+	if now := f.now(); now.Sub(f.checked) >= reloadEvery || now.Before(f.checked) {
 		f.checked = now
 		f.refresh(now)
 	}
@@ -77,7 +76,7 @@ func (f *followed[T]) get() T {
 }
 
 // refresh reads the files again if they may have changed. The caller holds mu.
-func (f *followed[T]) refresh(now time.Time) {
+func (f *reloadable[T]) refresh(now time.Time) {
 	seen, err := f.marks()
 	same := slices.EqualFunc(seen, f.seen, fileMark.same)
 	if same && f.settled {
@@ -97,7 +96,7 @@ func (f *followed[T]) refresh(now time.Time) {
 	}
 }
 
-func (f *followed[T]) marks() ([]fileMark, error) {
+func (f *reloadable[T]) marks() ([]fileMark, error) {
 	marks := make([]fileMark, len(f.files))
 	var errs []error
 	for i, name := range f.files {

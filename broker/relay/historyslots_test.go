@@ -9,7 +9,7 @@ import (
 )
 
 // waiter waits for a turn, and says when it came.
-func waiter(ctx context.Context, ts *turns, tenant string) <-chan error {
+func waiter(ctx context.Context, ts *historySlots, tenant string) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- ts.wait(ctx, tenant) }()
 	synctest.Wait()
@@ -21,9 +21,9 @@ func came(done <-chan error) bool {
 	return len(done) > 0
 }
 
-func TestTurnsPass(t *testing.T) {
+func TestHistorySlotsRotate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ts := newTurns(1)
+		ts := newHistorySlots(1)
 		if err := ts.wait(t.Context(), "t"); err != nil {
 			t.Fatal(err)
 		}
@@ -32,9 +32,9 @@ func TestTurnsPass(t *testing.T) {
 		second, third := waiter(t.Context(), ts, "t"), waiter(t.Context(), ts, "t")
 
 		// Who reads, however long a read takes, keeps his turn; who takes a breath as well.
-		time.Sleep(longTurn - time.Second)
+		time.Sleep(slotMaxTime - time.Second)
 		ts.rest(first)
-		time.Sleep(idleTurn / 2)
+		time.Sleep(slotIdleTime / 2)
 		if !ts.read(first) || came(second) {
 			t.Fatal("a reader lost his turn while he read")
 		}
@@ -52,7 +52,7 @@ func TestTurnsPass(t *testing.T) {
 		// Who rests loses it to who waits.
 		slow := ts.begin("t", func() { stopped++ })
 		ts.rest(slow)
-		time.Sleep(idleTurn + overtakeEvery)
+		time.Sleep(slotIdleTime + overtakeEvery)
 		if !came(third) || ts.read(slow) || stopped != 2 {
 			t.Fatal("who rests keeps others waiting")
 		}
@@ -80,9 +80,9 @@ func TestTurnsPass(t *testing.T) {
 }
 
 // A tenant with many readers who wait does not keep the readers of others waiting.
-func TestTurnsAreSharedByTenants(t *testing.T) {
+func TestHistorySlotsAreSharedByTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ts := newTurns(2)
+		ts := newHistorySlots(2)
 		var many []<-chan error
 		for range 10 {
 			many = append(many, waiter(t.Context(), ts, "many"))

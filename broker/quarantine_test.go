@@ -14,9 +14,9 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// What is set aside is all that makes a broker this one, and nothing else; a crash
+// What is quarantined is all that makes a broker this one, and nothing else; a crash
 // anywhere in between only means that the next start goes on.
-func TestSetAside(t *testing.T) { // O08
+func TestQuarantine(t *testing.T) { // O08
 	names := append([]string{"lock", tlsName, "other"}, ofMembership...)
 	for crash := -1; crash < len(ofMembership); crash++ {
 		t.Run(fmt.Sprint("crash ", crash), func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestSetAside(t *testing.T) { // O08
 				}
 			}
 			for range 2 { // the second time there is nothing to do
-				if err := setAside(dir, slog.New(slog.DiscardHandler)); err != nil {
+				if err := quarantine(dir, slog.New(slog.DiscardHandler)); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -25,11 +25,11 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// patience is how long a test waits for what must happen.
-const patience = 2 * time.Minute
+// waitTimeout is how long a test waits for what must happen.
+const waitTimeout = 2 * time.Minute
 
-// town is where brokers of a test live: a network, a CA and stable names.
-type town struct {
+// testCluster is where brokers of a test live: a network, a CA and stable names.
+type testCluster struct {
 	t     *testing.T
 	net   *faultnet.Network
 	certs string
@@ -39,10 +39,10 @@ type town struct {
 	names map[string]string // address by stable name
 }
 
-func newTown(t *testing.T) *town {
+func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
 	t.Parallel() // most of the time it waits
-	w := &town{
+	w := &testCluster{
 		t: t, net: faultnet.New(t, testkit.Seed(t)), certs: t.TempDir(), names: make(map[string]string),
 		// Many brokers share a process, and a busy one is not to change leaders all the time.
 		times: quorum.Timings{Heartbeat: time.Second, Election: time.Second, Lease: time.Second, Commit: 100 * time.Millisecond},
@@ -54,7 +54,7 @@ func newTown(t *testing.T) *town {
 }
 
 // dial knows the stable names, which it looks up each time, as a resolver does.
-func (w *town) dial(node string) func(context.Context, string) (net.Conn, error) {
+func (w *testCluster) dial(node string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		w.mu.Lock()
 		if at, ok := w.names[addr]; ok {
@@ -67,7 +67,7 @@ func (w *town) dial(node string) func(context.Context, string) (net.Conn, error)
 
 // house is a broker's place: its data directory outlives the broker.
 type house struct {
-	w        *town
+	w        *testCluster
 	node     string
 	instance string
 	dir      string
@@ -78,7 +78,7 @@ type house struct {
 	stop     func()
 }
 
-func (w *town) house(node string) *house {
+func (w *testCluster) house(node string) *house {
 	return &house{w: w, node: node, instance: newInstance(), dir: w.t.TempDir()}
 }
 
@@ -155,7 +155,7 @@ func (h *house) open(change ...func(*Config)) error {
 	var once sync.Once
 	h.stop = func() {
 		once.Do(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 			defer cancel()
 			var errs []error
 			if c != nil {
@@ -200,19 +200,19 @@ func joins(others ...*house) func(*Config) {
 // must start a broker.
 func (h *house) must(change ...func(*Config)) *house {
 	h.w.t.Helper()
-	if err := h.start(patience, change...); err != nil {
+	if err := h.start(waitTimeout, change...); err != nil {
 		h.w.t.Fatalf("%s: %v", h.node, err)
 	}
 	return h
 }
 
 // calm has groups elect late: for tests that hold a leader to stay, while the machine may be busy.
-func (w *town) calm() {
+func (w *testCluster) calm() {
 	w.times.Heartbeat, w.times.Election, w.times.Lease = 3*time.Second, 3*time.Second, 3*time.Second
 }
 
 // found makes a cluster of brokers a, b, c and so on, and waits until it is whole.
-func (w *town) found(n int, change ...func(*Config)) []*house {
+func (w *testCluster) found(n int, change ...func(*Config)) []*house {
 	w.t.Helper()
 	all := []*house{w.house("a").must(append(change, founds)...)}
 	for i := 1; i < n; i++ {
@@ -223,7 +223,7 @@ func (w *town) found(n int, change ...func(*Config)) []*house {
 }
 
 // balanced is whole, without waiting for the cluster to balance itself.
-func (w *town) balanced(all ...*house) {
+func (w *testCluster) balanced(all ...*house) {
 	w.t.Helper()
 	w.until("the cluster is whole", func() error {
 		return errors.Join(all[0].cluster.Balance(w.t.Context()), isWhole(w.t.Context(), all))
@@ -231,14 +231,14 @@ func (w *town) balanced(all ...*house) {
 }
 
 // until waits until check returns nil.
-func (w *town) until(what string, check func() error) {
+func (w *testCluster) until(what string, check func() error) {
 	w.t.Helper()
 	testkit.Retry(w.t, what, 100*time.Millisecond, func(context.Context) error { return check() })
 }
 
 // whole waits until these brokers are all that the cluster has, and every group is
 // where it is to be, led by who should lead it.
-func (w *town) whole(all ...*house) {
+func (w *testCluster) whole(all ...*house) {
 	w.t.Helper()
 	w.until("the cluster is whole", func() error { return isWhole(w.t.Context(), all) })
 }
@@ -279,7 +279,7 @@ var added atomic.Uint64
 func add(ctx context.Context, all []*house, group uint32) error {
 	what := fmt.Append(nil, added.Add(1))
 	err := errors.New("nobody leads")
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		for _, h := range all {
 			if g, ok := h.cluster.Group(group); ok && g.State().Leading {
 				if _, err = g.Propose(what).Wait(ctx); err == nil {
@@ -292,7 +292,7 @@ func add(ctx context.Context, all []*house, group uint32) error {
 }
 
 // answer is what an operation says when it is not put off: a leader may have just been lost.
-func (w *town) answer(ask func() error) error {
+func (w *testCluster) answer(ask func() error) error {
 	w.t.Helper()
 	var err error
 	w.until("there is an answer", func() error {

@@ -16,51 +16,50 @@ import (
 )
 
 const (
-	// permitEvery is how often is looked for permits whose time is over.
-	permitEvery = 5 * time.Second
-	// permitsAtOnce is how many of them are asked for at a time.
-	permitsAtOnce = 8
-	// permitPatience bounds how long one question is waited for.
-	permitPatience = 5 * time.Second
+	// grantRefreshEvery is the interval between checks for expired grants.
+	grantRefreshEvery = 5 * time.Second
+	// grantsAtOnce is how many of them are asked for at a time.
+	grantsAtOnce = 8
+	// grantRefreshTimeout bounds how long one question is waited for.
+	grantRefreshTimeout = 5 * time.Second
 	// undecidedFor is how long a session that could not be told its permission does not
 	// ask again.
 	undecidedFor = time.Second
 )
 
-// permit is a permission that a judge has given and may take back: of what a session
-// publishes to, or of a subscription. Nil is one that holds for ever, as a signed token
-// gives it.
-type permit struct {
+// cachedGrant is a cached, revocable authorization to publish to a stream or to subscribe.
+// A nil grant comes from a signed token and is never revoked.
+type cachedGrant struct {
 	who    *auth.Principal
 	action auth.Action
 	stream auth.Stream
 	onGone func() // called once if it is taken back; nil: who uses it looks
 
 	gone  atomic.Bool
-	until time.Time // guarded by permits.mu; when the judge is asked again
+	until time.Time // guarded by cachedGrants.mu; when the authorizer is asked again
 }
 
-// holds says whether the permit is still good. It is all that a publish pays.
-func (p *permit) holds() bool { return p == nil || !p.gone.Load() }
+// holds says whether the grant is still good. It is all that a publish pays.
+func (p *cachedGrant) holds() bool { return p == nil || !p.gone.Load() }
 
-// permits are those in use.
-type permits struct {
+// cachedGrants is the set of grants in use.
+type cachedGrants struct {
 	mu  sync.Mutex
-	all map[*permit]struct{}
+	all map[*cachedGrant]struct{}
 }
 
-func (ps *permits) add(p *permit) *permit {
+func (ps *cachedGrants) add(p *cachedGrant) *cachedGrant {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.all == nil {
-		ps.all = make(map[*permit]struct{})
+		ps.all = make(map[*cachedGrant]struct{})
 	}
 	ps.all[p] = struct{}{}
 	return p
 }
 
-// release ends the use of a permit; nil: there was none.
-func (ps *permits) release(p *permit) {
+// release ends the use of a grant; nil: there was none.
+func (ps *cachedGrants) release(p *cachedGrant) {
 	if p == nil {
 		return
 	}
@@ -70,8 +69,8 @@ func (ps *permits) release(p *permit) {
 	delete(ps.all, p)
 }
 
-// due are the permits whose time is over.
-func (ps *permits) due(now time.Time) (out []*permit) {
+// due are the grants whose time is over.
+func (ps *cachedGrants) due(now time.Time) (out []*cachedGrant) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for p := range ps.all {
@@ -82,34 +81,34 @@ func (ps *permits) due(now time.Time) (out []*permit) {
 	return out
 }
 
-func (ps *permits) extend(p *permit, until time.Time) {
+func (ps *cachedGrants) extend(p *cachedGrant, until time.Time) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p.until = until
 }
 
-// reviewPermits asks for permits again whose time is over, until ctx ends.
-func (s *Server) reviewPermits(ctx context.Context) {
-	tick := time.NewTicker(permitEvery)
+// refreshGrants rechecks expired grants until ctx is done.
+func (s *Server) refreshGrants(ctx context.Context) {
+	tick := time.NewTicker(grantRefreshEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			s.review(ctx, s.permits.due(now))
+			s.review(ctx, s.cachedGrants.due(now))
 		}
 	}
 }
 
-// review asks for permits again. While the judge cannot be asked they hold: who is at
+// review asks for grants again. While the authorizer cannot be asked they hold: who is at
 // work goes on. One question in vain ends the round.
-func (s *Server) review(ctx context.Context, due []*permit) {
+func (s *Server) review(ctx context.Context, due []*cachedGrant) {
 	g, round := errgroup.WithContext(ctx)
-	g.SetLimit(permitsAtOnce)
+	g.SetLimit(grantsAtOnce)
 	for _, p := range due {
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(round, permitPatience)
+			ctx, cancel := context.WithTimeout(round, grantRefreshTimeout)
 			defer cancel()
 			d, err := p.who.Decide(ctx, p.action, p.stream)
 			switch {
@@ -117,7 +116,7 @@ func (s *Server) review(ctx context.Context, due []*permit) {
 			case err != nil:
 				return err
 			case d.Allowed:
-				s.permits.extend(p, d.Until)
+				s.cachedGrants.extend(p, d.Until)
 			default:
 				s.withdraw(p)
 			}
@@ -129,12 +128,12 @@ func (s *Server) review(ctx context.Context, due []*permit) {
 	}
 }
 
-// withdraw takes a permit back. One that was released meanwhile is of no concern.
-func (s *Server) withdraw(p *permit) {
+// withdraw takes a grant back. One that was released meanwhile is of no concern.
+func (s *Server) withdraw(p *cachedGrant) {
 	if p.gone.Swap(true) {
 		return
 	}
-	s.permits.release(p)
+	s.cachedGrants.release(p)
 	s.m.Kubernetes.Withdrawn.Inc()
 	s.log.Info("permission revoked for an active client", slog.String("principal", p.who.Subject),
 		slog.String("action", string(p.action)), slog.String("stream", nameOf(p.stream).String()))
@@ -162,7 +161,7 @@ func (s *session) decide(action auth.Action, name stream.Name) (auth.Decision, *
 			return auth.Decision{}, undecided()
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, permitPatience)
+		ctx, cancel = context.WithTimeout(ctx, grantRefreshTimeout)
 		defer cancel()
 	}
 	d, err := s.principal.Decide(ctx, action, authStream(name))
@@ -185,38 +184,39 @@ func undecided() *stream.Error {
 	return refuseAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, undecidedFor, "the permission could not be checked")
 }
 
-// newPermit is the permit for what was just decided; nil: it holds for ever.
-func (s *session) newPermit(action auth.Action, name stream.Name, d auth.Decision, onGone func()) *permit {
+// newCachedGrant returns the grant for an authorization decision, or nil if it cannot be
+// revoked.
+func (s *session) newCachedGrant(action auth.Action, name stream.Name, d auth.Decision, onGone func()) *cachedGrant {
 	if !s.principal.Judged() {
 		return nil
 	}
-	return s.srv.permits.add(&permit{who: s.principal, action: action, stream: authStream(name), until: d.Until, onGone: onGone})
+	return s.srv.cachedGrants.add(&cachedGrant{who: s.principal, action: action, stream: authStream(name), until: d.Until, onGone: onGone})
 }
 
-// publishPermit is the session's permit to publish to a stream. It is asked for once,
+// publishGrant is the session's grant to publish to a stream. It is asked for once,
 // however often the stream has to be looked for again.
-func (s *session) publishPermit(name stream.Name) (*permit, *stream.Error) {
-	if p := s.permits[name]; p != nil && p.holds() {
+func (s *session) publishGrant(name stream.Name) (*cachedGrant, *stream.Error) {
+	if p := s.cachedGrants[name]; p != nil && p.holds() {
 		return p, nil
 	}
 	d, refusal := s.decide(auth.StreamPublish, name)
 	if refusal != nil || !s.principal.Judged() {
 		return nil, refusal
 	}
-	if len(s.permits) >= keepRoutes {
-		s.releasePermits()
+	if len(s.cachedGrants) >= keepRoutes {
+		s.releaseGrants()
 	}
-	if s.permits == nil {
-		s.permits = make(map[stream.Name]*permit)
+	if s.cachedGrants == nil {
+		s.cachedGrants = make(map[stream.Name]*cachedGrant)
 	}
-	p := s.newPermit(auth.StreamPublish, name, d, nil)
-	s.permits[name] = p
+	p := s.newCachedGrant(auth.StreamPublish, name, d, nil)
+	s.cachedGrants[name] = p
 	return p, nil
 }
 
-func (s *session) releasePermits() {
-	for _, p := range s.permits {
-		s.srv.permits.release(p)
+func (s *session) releaseGrants() {
+	for _, p := range s.cachedGrants {
+		s.srv.cachedGrants.release(p)
 	}
-	s.permits = nil
+	s.cachedGrants = nil
 }

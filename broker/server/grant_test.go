@@ -19,23 +19,23 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// fakeJudge allows what a test says, for a minute each.
-type fakeJudge struct {
+// fakeAuthorizer allows what a test says, for a minute each.
+type fakeAuthorizer struct {
 	mu      sync.Mutex
 	allowed map[string]bool // "action tenant/namespace/name"
 	err     error
 	asked   int
 }
 
-func newJudge(allowed ...string) *fakeJudge {
-	j := &fakeJudge{allowed: map[string]bool{}}
+func newFakeAuthorizer(allowed ...string) *fakeAuthorizer {
+	j := &fakeAuthorizer{allowed: map[string]bool{}}
 	for _, a := range allowed {
 		j.allowed[a] = true
 	}
 	return j
 }
 
-func (j *fakeJudge) JudgeStream(_ context.Context, action auth.Action, s auth.Stream) (auth.Decision, error) {
+func (j *fakeAuthorizer) JudgeStream(_ context.Context, action auth.Action, s auth.Stream) (auth.Decision, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.asked++
@@ -45,21 +45,21 @@ func (j *fakeJudge) JudgeStream(_ context.Context, action auth.Action, s auth.St
 	return auth.Decision{Allowed: j.allowed[string(action)+" "+nameOf(s).String()], Until: time.Now().Add(time.Minute)}, nil
 }
 
-func (j *fakeJudge) JudgeStreams(context.Context, auth.Action, []auth.Stream) ([]bool, error) {
+func (j *fakeAuthorizer) JudgeStreams(context.Context, auth.Action, []auth.Stream) ([]bool, error) {
 	return nil, errors.New("not asked by a server")
 }
 
-func (j *fakeJudge) JudgeCluster(context.Context, bool) (auth.Decision, error) {
+func (j *fakeAuthorizer) JudgeCluster(context.Context, bool) (auth.Decision, error) {
 	return auth.Decision{}, errors.New("not asked by a server")
 }
 
-func (j *fakeJudge) set(do func()) {
+func (j *fakeAuthorizer) set(do func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	do()
 }
 
-func (j *fakeJudge) questions() int {
+func (j *fakeAuthorizer) questions() int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.asked
@@ -72,10 +72,10 @@ const (
 	subscribeS = "stream.subscribe t1/default/s"
 )
 
-// judged starts a server with the stream "s" and a client whose permissions are a judge's.
-func judged(t *testing.T, home string, allowed ...string) (*harness, *fakeJudge, *client) {
+// judged starts a server with the stream "s" and a client whose permissions are an authorizer's.
+func judged(t *testing.T, home string, allowed ...string) (*harness, *fakeAuthorizer, *client) {
 	t.Helper()
-	j := newJudge(allowed...)
+	j := newFakeAuthorizer(allowed...)
 	h := start(t, func(c *Config) {
 		a, ok := c.Auth.(*fakeAuth)
 		if !ok {
@@ -92,15 +92,15 @@ func (c *client) authedJudged() *control {
 	return c.authedAs("kube", allFlags, allFeatures)
 }
 
-// reviewAll asks again for all permits, as if their time were over.
+// reviewAll asks again for all grants, as if their time were over.
 func (h *harness) reviewAll() {
-	h.server.review(context.Background(), h.server.permits.due(time.Now().Add(time.Hour)))
+	h.server.review(context.Background(), h.server.cachedGrants.due(time.Now().Add(time.Hour)))
 }
 
-func (h *harness) permitCount() int {
-	h.server.permits.mu.Lock()
-	defer h.server.permits.mu.Unlock()
-	return len(h.server.permits.all)
+func (h *harness) grantCount() int {
+	h.server.cachedGrants.mu.Lock()
+	defer h.server.cachedGrants.mu.Unlock()
+	return len(h.server.cachedGrants.all)
 }
 
 func (k *control) wantAck(id uint64, code wire.Code) {
@@ -112,9 +112,9 @@ func (k *control) wantAck(id uint64, code wire.Code) {
 	}
 }
 
-// A judge is asked for the first publish to a stream, and for no other, also when streams
+// A authorizer is asked for the first publish to a stream, and for no other, also when streams
 // come and go.
-func TestJudgeIsAskedOncePerStream(t *testing.T) {
+func TestAuthorizerIsCalledOncePerStream(t *testing.T) {
 	h, j, c := judged(t, "", publishS)
 	k := c.authedJudged()
 	for id := range uint64(5) {
@@ -125,24 +125,24 @@ func TestJudgeIsAskedOncePerStream(t *testing.T) {
 	if n := j.questions(); n != 1 {
 		t.Errorf("%d questions, want 1", n)
 	}
-	if n := h.permitCount(); n != 1 {
+	if n := h.grantCount(); n != 1 {
 		t.Errorf("%d permits, want 1", n)
 	}
 	k.fin()
-	testkit.Eventually(t, "the session's permit to be given back", func() bool { return h.permitCount() == 0 })
+	testkit.Eventually(t, "the session's permit to be given back", func() bool { return h.grantCount() == 0 })
 
 	j.set(func() { clear(j.allowed) })
 	k = c.authedJudged()
 	k.wantAck(1, wire.CodeForbidden)
 	k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: "s"})
 	k.wantError(wire.CodeForbidden)
-	if n := h.permitCount(); n != 0 {
+	if n := h.grantCount(); n != 0 {
 		t.Errorf("%d permits of what is not allowed", n)
 	}
 }
 
-// O29: who is unknown while the judge cannot be asked is told to come again, and the
-// judge is not asked for each of his publishes.
+// O29: who is unknown while the authorizer cannot be asked is told to come again, and the
+// authorizer is not asked for each of his publishes.
 func TestUndecidedIsRetryable(t *testing.T) {
 	h, j, c := judged(t, "", publishS)
 	j.set(func() { j.err = errAway })
@@ -163,12 +163,12 @@ func TestUndecidedIsRetryable(t *testing.T) {
 	}
 	j.set(func() { j.err = nil })
 	c.authedJudged().wantAck(1, 0)
-	if n := h.permitCount(); n != 1 {
+	if n := h.grantCount(); n != 1 {
 		t.Errorf("%d permits, want 1", n)
 	}
 }
 
-// Who is at work goes on while the judge cannot be asked, and not when it says no: a
+// Who is at work goes on while the authorizer cannot be asked, and not when it says no: a
 // publisher is refused, a subscription reset, so that its client hears why.
 func TestPermissionIsWithdrawn(t *testing.T) {
 	h, j, c := judged(t, "", publishS, subscribeS)
@@ -180,7 +180,7 @@ func TestPermissionIsWithdrawn(t *testing.T) {
 	}
 	events := c.acceptEvents()
 	// The subscription's comes after its answer.
-	testkit.Eventually(t, "two permits", func() bool { return h.permitCount() == 2 })
+	testkit.Eventually(t, "two permits", func() bool { return h.grantCount() == 2 })
 
 	j.set(func() { j.err = errAway })
 	h.reviewAll()
@@ -188,7 +188,7 @@ func TestPermissionIsWithdrawn(t *testing.T) {
 	j.set(func() { j.err = nil })
 	h.reviewAll()
 	k.wantAck(3, 0)
-	if n := h.permitCount(); n != 2 {
+	if n := h.grantCount(); n != 2 {
 		t.Fatalf("%d permits, want 2", n)
 	}
 
@@ -204,7 +204,7 @@ func TestPermissionIsWithdrawn(t *testing.T) {
 	if n := testutil.ToFloat64(h.server.m.Kubernetes.Withdrawn); n != 2 {
 		t.Errorf("%v withdrawals were counted, want 2", n)
 	}
-	if n := h.permitCount(); n != 0 {
+	if n := h.grantCount(); n != 0 {
 		t.Errorf("%d permits are left", n)
 	}
 	// It may be given back.
@@ -212,8 +212,8 @@ func TestPermissionIsWithdrawn(t *testing.T) {
 	k.wantAck(5, 0)
 }
 
-// A subscription's permit lives as long as it does, not as long as the control stream.
-func TestPermitOfASubscription(t *testing.T) {
+// A subscription's grant lives as long as it does, not as long as the control stream.
+func TestSubscriptionGrant(t *testing.T) {
 	h, _, c := judged(t, "", subscribeS)
 	k := c.authedJudged()
 	k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: "s"})
@@ -223,11 +223,11 @@ func TestPermitOfASubscription(t *testing.T) {
 	events := c.acceptEvents()
 	k.fin()
 	k.wantEnd()
-	if n := h.permitCount(); n != 1 {
+	if n := h.grantCount(); n != 1 {
 		t.Fatalf("%d permits, want 1", n)
 	}
 	events.s.CancelRead(0)
-	testkit.Eventually(t, "the permit to be given back", func() bool { return h.permitCount() == 0 })
+	testkit.Eventually(t, "the permit to be given back", func() bool { return h.grantCount() == 0 })
 }
 
 // Elsewhere than at home only those may know of a stream who may use it: the answer does
@@ -283,16 +283,16 @@ func (b brokenAuth) Verify(context.Context, string, string) (*auth.Principal, er
 }
 
 // What a session remembers is bounded, and what it forgets is no longer reviewed.
-func TestPermitsOfASessionAreBounded(t *testing.T) {
+func TestSessionGrantsAreBounded(t *testing.T) {
 	allowed := make(map[string]bool)
-	j := newJudge()
+	j := newFakeAuthorizer()
 	s := &session{srv: &Server{}, conn: &connection{ctx: t.Context()}, principal: auth.NewJudged("u", testTenant, "", j)}
-	var first *permit
+	var first *cachedGrant
 	for i := range keepRoutes + 1 {
 		n := stream.Name{Tenant: testTenant, Namespace: "default", Stream: string(rune('a' + i))}
 		allowed["stream.publish "+n.String()] = true
 		j.set(func() { maps.Copy(j.allowed, allowed) })
-		p, refusal := s.publishPermit(n)
+		p, refusal := s.publishGrant(n)
 		if refusal != nil {
 			t.Fatal(refusal)
 		}
@@ -300,31 +300,31 @@ func TestPermitsOfASessionAreBounded(t *testing.T) {
 			first = p
 		}
 	}
-	if len(s.permits) != 1 || len(s.srv.permits.all) != 1 || first.holds() {
-		t.Errorf("%d and %d permits, the first holds: %v", len(s.permits), len(s.srv.permits.all), first.holds())
+	if len(s.cachedGrants) != 1 || len(s.srv.cachedGrants.all) != 1 || first.holds() {
+		t.Errorf("%d and %d permits, the first holds: %v", len(s.cachedGrants), len(s.srv.cachedGrants.all), first.holds())
 	}
-	s.releasePermits()
-	if len(s.srv.permits.all) != 0 {
+	s.releaseGrants()
+	if len(s.srv.cachedGrants.all) != 0 {
 		t.Error("permits are left over")
 	}
 }
 
 // Permits are asked for again as their time is over, not before.
-func TestPermitsAreReviewedInTime(t *testing.T) {
+func TestGrantsAreRefreshedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, err := metrics.New(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		j := newJudge(publishS)
+		j := newFakeAuthorizer(publishS)
 		s := &Server{m: m, log: slog.New(slog.DiscardHandler)}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			s.reviewPermits(ctx)
+			s.refreshGrants(ctx)
 		}()
-		p := s.permits.add(&permit{
+		p := s.cachedGrants.add(&cachedGrant{
 			who: auth.NewJudged("u", testTenant, "", j), action: auth.StreamPublish, stream: authStream(streamName("s")),
 			until: time.Now().Add(time.Minute),
 		})
@@ -332,12 +332,12 @@ func TestPermitsAreReviewedInTime(t *testing.T) {
 		if n := j.questions(); n != 0 {
 			t.Errorf("%d questions before the time is over", n)
 		}
-		time.Sleep(permitEvery + time.Second)
+		time.Sleep(grantRefreshEvery + time.Second)
 		if n := j.questions(); n != 1 || !p.holds() {
 			t.Errorf("%d questions, holds: %v", n, p.holds())
 		}
 		j.set(func() { clear(j.allowed) })
-		time.Sleep(time.Minute + 2*permitEvery)
+		time.Sleep(time.Minute + 2*grantRefreshEvery)
 		if p.holds() {
 			t.Error("it holds for longer than it was given")
 		}

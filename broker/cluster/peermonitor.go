@@ -12,45 +12,45 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// neighbours is what this broker has heard from the others, and the goroutines
-// that ask them: one for each, so that one that hangs holds up nobody else.
-type neighbours struct {
+// peerMonitor stores the latest status report of each peer. It polls each peer on a
+// separate goroutine, so that an unresponsive peer does not delay the others.
+type peerMonitor struct {
 	c *Cluster
 
 	mu      sync.Mutex
-	heard   map[string]word // by node
-	asked   map[string]*asker
+	heard   map[string]lastReport // by node
+	asked   map[string]*peerPoller
 	started bool
 }
 
-// word is the last that was heard of a broker.
-type word struct {
+// lastReport is the most recent status report received from a broker.
+type lastReport struct {
 	report report
 	at     time.Time // zero: never
 	failed string    // why the last question since then was not answered; empty: it was
 }
 
-// asker is the goroutine that asks one broker.
-type asker struct {
+// peerPoller is the goroutine that polls one broker.
+type peerPoller struct {
 	wake  kick
 	stop  context.CancelFunc
 	since time.Time
 }
 
-func newNeighbours(c *Cluster) *neighbours {
-	return &neighbours{c: c, heard: make(map[string]word), asked: make(map[string]*asker)}
+func newPeerMonitor(c *Cluster) *peerMonitor {
+	return &peerMonitor{c: c, heard: make(map[string]lastReport), asked: make(map[string]*peerPoller)}
 }
 
 // start begins to ask those that the book knows.
-func (n *neighbours) start() {
+func (n *peerMonitor) start() {
 	n.mu.Lock()
 	n.started = true
 	n.mu.Unlock()
 	n.follow()
 }
 
-// follow has one asker for every other broker that the book knows.
-func (n *neighbours) follow() {
+// follow has one poller for every other broker that the book knows.
+func (n *peerMonitor) follow() {
 	nodes := n.c.cfg.Book.nodes()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -69,7 +69,7 @@ func (n *neighbours) follow() {
 			continue
 		}
 		ctx, cancel := context.WithCancel(n.c.ctx)
-		a := &asker{wake: newKick(), stop: cancel, since: time.Now()}
+		a := &peerPoller{wake: newKick(), stop: cancel, since: time.Now()}
 		n.asked[node] = a
 		n.c.wg.Go(func() {
 			defer cancel()
@@ -79,7 +79,7 @@ func (n *neighbours) follow() {
 }
 
 // push tells everybody now: something that others should know has changed here.
-func (n *neighbours) push() {
+func (n *peerMonitor) push() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, a := range n.asked {
@@ -90,7 +90,7 @@ func (n *neighbours) push() {
 // ask exchanges reports with a broker: when there is something to tell, and from
 // time to time. Who has just told by himself is not asked; who does not answer is
 // asked a little more often, until he has been away for long.
-func (n *neighbours) ask(ctx context.Context, node string, a *asker) {
+func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
 	t := n.c.cfg.Timings
 	failures := 0
 	timer := time.NewTimer(0)
@@ -122,7 +122,7 @@ func (n *neighbours) ask(ctx context.Context, node string, a *asker) {
 		default:
 			failures++
 			if errors.Is(incoming(err), ErrRemoved) {
-				n.c.steward.doubts()
+				n.c.placementController.doubts()
 			}
 			n.miss(node, err)
 			timer.Reset(jittered(min(t.Retry*time.Duration(failures), t.Exchange)))
@@ -147,23 +147,23 @@ func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessag
 }
 
 // hear takes a broker's report.
-func (n *neighbours) hear(r *report) {
+func (n *peerMonitor) hear(r *report) {
 	c := n.c
 	if r.Node == c.cfg.Self.Node || c.known.Load() && c.State().WasRemoved(r.Node, r.Instance) {
 		return
 	}
 	told := maps.Clone(r.Heard)
 	if told == nil {
-		told = make(map[string]heardOf)
+		told = make(map[string]reportedPosition)
 	}
 	delete(told, c.cfg.Self.Node)
-	told[r.Node] = heardOf{position{Instance: r.Instance, Peer: r.Peer}, r.Since}
+	told[r.Node] = reportedPosition{position{Instance: r.Instance, Peer: r.Peer}, r.Since}
 	c.cfg.Book.hear(told)
 
 	n.mu.Lock()
 	before := n.heard[r.Node]
 	if before.at.IsZero() || r.Since >= before.report.Since || r.Instance != before.report.Instance {
-		n.heard[r.Node] = word{report: *r, at: time.Now()}
+		n.heard[r.Node] = lastReport{report: *r, at: time.Now()}
 	}
 	n.mu.Unlock()
 	n.follow()
@@ -171,11 +171,11 @@ func (n *neighbours) hear(r *report) {
 	if before.at.IsZero() || before.failed != "" || before.report.Instance != r.Instance {
 		c.cfg.Log.Info("peer broker is reachable", "broker", r.Node, "instance", r.Instance, "address", r.Peer)
 		c.replicas.look()
-		c.steward.wake.now()
+		c.placementController.wake.now()
 	}
 }
 
-func (n *neighbours) miss(node string, err error) {
+func (n *peerMonitor) miss(node string, err error) {
 	n.mu.Lock()
 	w := n.heard[node]
 	first := w.failed == ""
@@ -184,11 +184,11 @@ func (n *neighbours) miss(node string, err error) {
 	n.mu.Unlock()
 	if first {
 		n.c.cfg.Log.Warn("peer broker is unreachable", "broker", node, "error", err)
-		n.c.steward.wake.now()
+		n.c.placementController.wake.now()
 	}
 }
 
-func (n *neighbours) heardWithin(node string, d time.Duration) bool {
+func (n *peerMonitor) heardWithin(node string, d time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w := n.heard[node]
@@ -196,7 +196,7 @@ func (n *neighbours) heardWithin(node string, d time.Duration) bool {
 }
 
 // up tells whether a server was heard of lately.
-func (n *neighbours) up(s quorum.Server) bool {
+func (n *peerMonitor) up(s quorum.Server) bool {
 	if s == n.c.cfg.Self {
 		return true
 	}
@@ -209,7 +209,7 @@ func (n *neighbours) up(s quorum.Server) bool {
 // heardOrNew tells whether a server was heard of within the last d, or is known
 // here for less long than that: nobody counts as down before he could have been
 // heard.
-func (n *neighbours) heardOrNew(s quorum.Server, d time.Duration) bool { // B89
+func (n *peerMonitor) heardOrNew(s quorum.Server, d time.Duration) bool { // B89
 	if s == n.c.cfg.Self {
 		return true
 	}
@@ -226,14 +226,14 @@ func (n *neighbours) heardOrNew(s quorum.Server, d time.Duration) bool { // B89
 }
 
 // answers tells whether a broker is not known to be silent.
-func (n *neighbours) answers(node string) bool {
+func (n *peerMonitor) answers(node string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return node == n.c.cfg.Self.Node || n.heard[node].failed == ""
 }
 
-// words is the last of everybody.
-func (n *neighbours) words() map[string]word {
+// lastReports returns the most recent report of every broker.
+func (n *peerMonitor) lastReports() map[string]lastReport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return maps.Clone(n.heard)

@@ -10,7 +10,7 @@ import (
 
 // A file that is written in two goes within one tick of the file system's clock is
 // read again, although neither its time nor its size tells.
-func TestFollowedWithinOneTick(t *testing.T) {
+func TestReloadWithinOneTick(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "f")
 	now := time.Now()
 	tick := now
@@ -21,7 +21,7 @@ func TestFollowedWithinOneTick(t *testing.T) {
 		}
 	}
 	var reports []error
-	f := &followed[string]{
+	f := &reloadable[string]{
 		files: []string{file}, now: func() time.Time { return now },
 		read: func() (string, error) {
 			b, err := os.ReadFile(file)
@@ -33,7 +33,7 @@ func TestFollowedWithinOneTick(t *testing.T) {
 		changed: func(_ string, err error) { reports = append(reports, err) },
 	}
 	write("one.")
-	if err := follow(f); err != nil {
+	if err := newReloadable(f); err != nil {
 		t.Fatal(err)
 	}
 	tick = tick.Add(time.Second)
@@ -43,7 +43,7 @@ func TestFollowedWithinOneTick(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	write("two.") // the same time, the same size
-	now = now.Add(followEvery)
+	now = now.Add(reloadEvery)
 	if got := f.get(); got != "two." {
 		t.Errorf("got %q", got)
 	}
@@ -54,10 +54,10 @@ func TestFollowedWithinOneTick(t *testing.T) {
 	reads, read := 0, f.read
 	f.read = func() (string, error) { reads++; return read() }
 	for range 6 {
-		now = now.Add(followEvery)
+		now = now.Add(reloadEvery)
 		f.get()
 	}
-	if reads > int(racyFor/followEvery) || len(reports) != 2 {
+	if reads > int(racyFor/reloadEvery) || len(reports) != 2 {
 		t.Errorf("%d reads of a file that does not change, %d reports", reads, len(reports))
 	}
 }

@@ -27,8 +27,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// rig is three brokers with a group each over raft and a network that fails.
-type rig struct {
+// testCluster is three brokers with a group each over raft and a network that fails.
+type testCluster struct {
 	t     testing.TB
 	nw    *faultnet.Network
 	ca    string
@@ -38,7 +38,7 @@ type rig struct {
 }
 
 type host struct {
-	r     *rig
+	r     *testCluster
 	name  string
 	fs    vfs.FS
 	fault *faultfs.FS
@@ -62,10 +62,10 @@ func calm(n *quorum.NodeConfig, _ *Config) {
 	n.Timings = quorum.Timings{Heartbeat: late, Election: late, Lease: late, Commit: fast.Commit}
 }
 
-// newRig starts brokers on disks in memory, or under dir if that is given.
-func newRig(t testing.TB, n int, dir string, tune func(*quorum.NodeConfig, *Config)) *rig {
+// newTestCluster starts brokers on disks in memory, or under dir if that is given.
+func newTestCluster(t testing.TB, n int, dir string, tune func(*quorum.NodeConfig, *Config)) *testCluster {
 	t.Helper()
-	r := &rig{t: t, nw: faultnet.New(t, testkit.Seed(t)), ca: t.TempDir(), tune: tune}
+	r := &testCluster{t: t, nw: faultnet.New(t, testkit.Seed(t)), ca: t.TempDir(), tune: tune}
 	if err := pki.CreateCA(r.ca, time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func (h *host) start() {
 
 func (h *host) config(log *slog.Logger) Config {
 	path := func(k ShardKey) string { return filepath.Join(h.dir, "streams", k.Incarnation, fmt.Sprint(k.Shard)) }
-	b := new(bed)
+	b := new(fixture)
 	return Config{
 		Group: 1, Log: log, Settings: b.settings,
 		OpenLog: func(o Opening) (Log, error) {
@@ -219,7 +219,7 @@ func (h *host) kill() {
 	h.r.nw.Rejoin(h.name)
 }
 
-func (r *rig) until(what string, ok func() bool) {
+func (r *testCluster) until(what string, ok func() bool) {
 	r.t.Helper()
 	testkit.Eventually(r.t, what, ok, func() string {
 		var states strings.Builder
@@ -233,7 +233,7 @@ func (r *rig) until(what string, ok func() bool) {
 }
 
 // leader waits until a broker serves.
-func (r *rig) leader() (found *host) {
+func (r *testCluster) leader() (found *host) {
 	r.t.Helper()
 	r.until("a leader that serves", func() bool {
 		i := slices.IndexFunc(r.hosts, func(h *host) bool { g := h.g.Load(); return g != nil && g.Serving() })
@@ -246,7 +246,7 @@ func (r *rig) leader() (found *host) {
 }
 
 // open makes a shard at whoever leads.
-func (r *rig) open(n int, o Opening) ShardKey {
+func (r *testCluster) open(n int, o Opening) ShardKey {
 	r.t.Helper()
 	o.Key = testKey(n)
 	r.until("a shard", func() bool {
@@ -258,7 +258,7 @@ func (r *rig) open(n int, o Opening) ShardKey {
 
 // send publishes at whoever serves, again and again until it is answered: with a
 // producer, so that it is there once.
-func (r *rig) send(key ShardKey, producer, sequence uint64, payload string) (uint64, error) {
+func (r *testCluster) send(key ShardKey, producer, sequence uint64, payload string) (uint64, error) {
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		for _, h := range r.hosts {
 			g := h.g.Load()
@@ -288,7 +288,7 @@ func (r *rig) send(key ShardKey, producer, sequence uint64, payload string) (uin
 }
 
 // same waits until all brokers have the same, and compares.
-func (r *rig) same(keys ...ShardKey) {
+func (r *testCluster) same(keys ...ShardKey) {
 	r.t.Helper()
 	r.until("all to have applied everything", func() bool {
 		var first []ShardInfo
@@ -320,9 +320,9 @@ func (r *rig) same(keys ...ShardKey) {
 	}
 }
 
-func (r *rig) records(h *host, key ShardKey) []string {
+func (r *testCluster) records(h *host, key ShardKey) []string {
 	r.t.Helper()
-	k := node{b: &bed{}, name: h.name, g: h.g.Load()}
+	k := node{b: &fixture{}, name: h.name, g: h.g.Load()}
 	t, ok := r.t.(*testing.T)
 	if !ok {
 		return nil
@@ -332,7 +332,7 @@ func (r *rig) records(h *host, key ShardKey) []string {
 }
 
 // follow reads from whoever serves, resuming where it was ended.
-func (r *rig) follow(key ShardKey, n int) (out []string) {
+func (r *testCluster) follow(key ShardKey, n int) (out []string) {
 	next := uint64(0)
 	for end := time.Now().Add(3 * patience); len(out) < n && time.Now().Before(end); time.Sleep(time.Millisecond) {
 		for _, h := range r.hosts {

@@ -16,37 +16,36 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// factsEvery is how often the machine is looked at.
-const factsEvery = 5 * time.Second
+// diskInfoEvery is how often the machine is looked at.
+const diskInfoEvery = 5 * time.Second
 
-// facts are what a broker says of itself to the others, and a relay to whoever asks, for
-// whoever shows the cluster.
-// What has to be asked of a disk is asked by a goroutine of its own: one that hangs must
-// not keep the broker from saying that it lives.
-type facts struct {
+// nodeInfo collects the information that a broker reports about itself: to its peers in a
+// cluster, or through the admin API on a relay. A separate goroutine reads the disk, so
+// that a hung disk cannot block status reports.
+type nodeInfo struct {
 	b       *Broker
 	started time.Time
 	server  atomic.Pointer[server.Server] // nil: no clients yet
-	slow    atomic.Pointer[slowFacts]
+	slow    atomic.Pointer[diskInfo]
 	fill    atomic.Uint64 // of queues: the bits of a float64
 	done    chan struct{} // closed when run has ended; nil: it was not begun
 }
 
-// slowFacts are those that a disk was asked for.
-type slowFacts struct {
+// diskInfo is the part of the node information that requires disk I/O.
+type diskInfo struct {
 	ready        bool
 	disk         admin.Disk
 	certificates []admin.Certificate
 }
 
-func newFacts(b *Broker) *facts {
-	f := &facts{b: b, started: time.Now()}
-	f.slow.Store(&slowFacts{})
+func newNodeInfo(b *Broker) *nodeInfo {
+	f := &nodeInfo{b: b, started: time.Now()}
+	f.slow.Store(&diskInfo{})
 	return f
 }
 
 // begin has the machine looked at until the broker is down.
-func (f *facts) begin() {
+func (f *nodeInfo) begin() {
 	f.done = make(chan struct{})
 	go func() {
 		defer close(f.done)
@@ -55,21 +54,21 @@ func (f *facts) begin() {
 }
 
 // end waits until nobody looks any more, or leaves whom a disk holds up behind.
-func (f *facts) end() {
+func (f *nodeInfo) end() {
 	if f.done == nil {
 		return
 	}
-	patience := time.NewTimer(time.Second)
-	defer patience.Stop()
+	timeout := time.NewTimer(time.Second)
+	defer timeout.Stop()
 	select {
 	case <-f.done:
-	case <-patience.C:
+	case <-timeout.C:
 	}
 }
 
 // run looks at the machine until the broker is down.
-func (f *facts) run() {
-	tick := time.NewTicker(factsEvery)
+func (f *nodeInfo) run() {
+	tick := time.NewTicker(diskInfoEvery)
 	defer tick.Stop()
 	for {
 		f.look()
@@ -81,10 +80,10 @@ func (f *facts) run() {
 	}
 }
 
-func (f *facts) look() {
+func (f *nodeInfo) look() {
 	f.lookAtQueues()
 	m := f.b.member
-	next := slowFacts{ready: f.b.ready() && (m == nil || m.check().Ready), certificates: f.certificates()}
+	next := diskInfo{ready: f.b.ready() && (m == nil || m.check().Ready), certificates: f.certificates()}
 	var err error
 	if m != nil {
 		next.disk.Total, next.disk.Free, err = diskSpace(f.b.cfg.DataDir)
@@ -99,7 +98,7 @@ func (f *facts) look() {
 }
 
 // encoded are the facts as the others get them.
-func (f *facts) encoded() json.RawMessage {
+func (f *nodeInfo) encoded() json.RawMessage {
 	slow := f.slow.Load()
 	out := admin.BrokerFacts{Started: f.started, Ready: slow.ready, Disk: slow.disk, Certificates: slow.certificates}
 	if s := f.server.Load(); s != nil {
@@ -115,8 +114,8 @@ func (f *facts) encoded() json.RawMessage {
 	return data
 }
 
-// readFacts reads what encoded gave; nil: nothing was said, or in another form.
-func readFacts(data json.RawMessage) *admin.BrokerFacts {
+// decodeNodeInfo reads what encoded gave; nil: nothing was said, or in another form.
+func decodeNodeInfo(data json.RawMessage) *admin.BrokerFacts {
 	if len(data) == 0 {
 		return nil
 	}
@@ -128,7 +127,7 @@ func readFacts(data json.RawMessage) *admin.BrokerFacts {
 }
 
 // troubleWriting is why something cannot be written at present; nil: nothing is known.
-func (f *facts) troubleWriting() error {
+func (f *nodeInfo) troubleWriting() error {
 	m := f.b.member
 	// The metadata group is there before the catalog is, which it may be what waits for room.
 	groups := append([]catalog.Group{{ID: catalog.MetadataGroup}}, m.cluster.State().Groups()...)
@@ -158,7 +157,7 @@ func (f *facts) troubleWriting() error {
 }
 
 // certificates are those in use.
-func (f *facts) certificates() []admin.Certificate {
+func (f *nodeInfo) certificates() []admin.Certificate {
 	served := admin.Certificate{Name: "server"}
 	if c, err := f.b.cert.Certificate(nil); err == nil && c.Leaf != nil {
 		served.Serial, served.NotAfter = pki.Serial(c.Leaf), c.Leaf.NotAfter

@@ -21,8 +21,8 @@ var (
 	errAddress     = errors.New("server: too many connections from this address")
 )
 
-// gate counts connections from their first packet to their end. What it refuses is
-// answered with CONNECTION_REFUSED before any of its handshake is done.
+// gate counts connections from their first packet until they close. A connection
+// over the limit receives CONNECTION_REFUSED before any handshake work is done.
 type gate struct {
 	max, perAddr int
 	rejected     metrics.Counters[metrics.RejectReason]
@@ -33,14 +33,14 @@ type gate struct {
 	byAddr      map[netip.Addr]int
 }
 
-func newGate(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason]) *gate {
+func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason]) *gate {
 	return &gate{max: maximum, perAddr: perAddr, rejected: rejected, byAddr: make(map[netip.Addr]int)}
 }
 
-type gateKey struct{}
+type connSlotKey struct{}
 
-// pass is one connection's place. Its established is guarded by gate.mu.
-type pass struct {
+// connSlot is one connection's slot. connLimiter.mu guards its established field.
+type connSlot struct {
 	addr        netip.Addr
 	established bool
 }
@@ -48,12 +48,12 @@ type pass struct {
 // connContext is quic.Transport's ConnContext. The place is given back when the
 // connection's context ends, however far its handshake came.
 func (g *gate) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
-	p := &pass{addr: addrOf(info.RemoteAddr)}
+	p := &connSlot{addr: addrOf(info.RemoteAddr)}
 	if err := g.enter(p); err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { g.leave(p) })
-	return context.WithValue(ctx, gateKey{}, p), nil
+	return context.WithValue(ctx, connSlotKey{}, p), nil
 }
 
 // verifyAddress is quic.Transport's VerifySourceAddress.
@@ -63,7 +63,7 @@ func (g *gate) verifyAddress(net.Addr) bool {
 	return g.total-g.established >= verifyHandshakes
 }
 
-func (g *gate) enter(p *pass) error {
+func (g *gate) enter(p *connSlot) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -81,7 +81,7 @@ func (g *gate) enter(p *pass) error {
 
 // completed notes that the connection of ctx finished its handshake.
 func (g *gate) completed(ctx context.Context) {
-	p, ok := ctx.Value(gateKey{}).(*pass)
+	p, ok := ctx.Value(connSlotKey{}).(*connSlot)
 	if !ok {
 		return
 	}
@@ -93,7 +93,7 @@ func (g *gate) completed(ctx context.Context) {
 	}
 }
 
-func (g *gate) leave(p *pass) {
+func (g *gate) leave(p *connSlot) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.total--
