@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// The operator needs no token, and its CA can be changed while the broker serves. // O28
+// The operator needs no token, and its CA can be changed while the broker serves.
 func TestOperatorByCertificate(t *testing.T) {
 	old, next := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	file := filepath.Join(t.TempDir(), "ca.crt")
@@ -87,7 +87,7 @@ func TestHealthPort(t *testing.T) {
 }
 
 // A broker that waits for others lives, also while nobody of its cluster answers: a probe
-// that killed it would only make it wait from the start. // O13
+// that killed it would only make it wait from the start.
 func TestLivenessDoesNotDependOnOthers(t *testing.T) {
 	c := newTestCluster(t)
 	b := c.add("a", func(cfg *Config) {

@@ -6,7 +6,7 @@ import (
 )
 
 // One configuration for all brokers says who founds, so that nobody else ever does; with
-// none, nobody does whose volume is lost. // O32
+// none, nobody does whose volume is lost.
 func TestFounder(t *testing.T) {
 	join := []string{"a:5002", "b:5002"}
 	for _, tc := range []struct {

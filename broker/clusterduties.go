@@ -85,7 +85,7 @@ func (s *clusterStreams) leadGroup(ctx context.Context, r *replica.Group, st *ca
 		have[i.Key] = i
 	}
 	// A catalog that lags behind may have a stream that was deleted, whose shards the group
-	// has dropped: they would come back, with offsets that were used (B17).
+	// has dropped: they would come back, with offsets that were used.
 	if slices.ContainsFunc(duties, func(d duty) bool { _, there := have[replica.ShardKey(keyOf(d.entry, d.shard))]; return !there }) {
 		if err := within(ctx, s.cluster.Sync); err != nil {
 			return fmt.Errorf("broker: sync catalog before opening shards: %w", err)

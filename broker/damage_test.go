@@ -57,7 +57,7 @@ func flip(t *testing.T, path string, at int) {
 }
 
 // Acknowledged data that is damaged: what is before it can be read, nothing is
-// appended behind it, and the broker starts and serves the other streams. // O13
+// appended behind it, and the broker starts and serves the other streams.
 func TestDamagedLog(t *testing.T) {
 	r := damaged(t, func(bad, _ string) { flip(t, segmentIn(t, bad), 2000) })
 	c := r.client()
@@ -109,7 +109,7 @@ func TestUnreadableLog(t *testing.T) {
 	}
 }
 
-// B58: a damaged catalog is an error that says so, and nothing is removed because of it.
+// A damaged catalog is an error that says so, and nothing is removed because of it.
 func TestDamagedCatalog(t *testing.T) {
 	for name, tt := range map[string]struct {
 		damage func(path string) error

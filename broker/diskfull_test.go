@@ -85,7 +85,7 @@ func TestRestartWithAFullDisk(t *testing.T) {
 		return false
 	}
 	testkit.Eventually(t, "it says that its disk is full", full)
-	if status, body := get(ctx, t, "http://"+z.cfg.Health.Listen+"/healthz"); status != http.StatusOK { // O13
+	if status, body := get(ctx, t, "http://"+z.cfg.Health.Listen+"/healthz"); status != http.StatusOK { // a restart would not free disk space
 		t.Errorf("does it live? %d, %s", status, body)
 	}
 	if status, body := get(ctx, t, "http://"+z.cfg.Health.Listen+"/readyz"); status != http.StatusServiceUnavailable {

@@ -163,7 +163,7 @@ func TestDurableStreamsShareFlushes(t *testing.T) {
 	}
 }
 
-// B48: power is lost at random moments while many streams are published to, with
+// Power is lost at random moments while many streams are published to, with
 // claims of all sizes and files that come and go: what was acknowledged is there.
 func TestPowerLossUnderManyStreams(t *testing.T) {
 	dataDir := t.TempDir()

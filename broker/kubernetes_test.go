@@ -196,7 +196,7 @@ func TestKubernetesAdmin(t *testing.T) {
 	}
 }
 
-// kubernetes meets all that an API server can say, also while clients are at work. O29
+// kubernetes meets all that an API server can say, also while clients are at work.
 func kubernetes(t *testing.T, w *witness) {
 	c := startCluster(t)
 	n := w.start(t, c.believes(time.Millisecond))

@@ -132,7 +132,7 @@ func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
 }
 
 // A broker that is stopped hands its leaderships over; its readers and publishers go
-// on elsewhere, and nothing is lost or repeated. // B31
+// on elsewhere, and nothing is lost or repeated.
 func TestStoppedLeadersAreFollowed(t *testing.T) {
 	c := newTestCluster(t)
 	brokers := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}

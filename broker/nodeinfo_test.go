@@ -12,7 +12,7 @@ import (
 )
 
 // Any broker says what each of them is on: whether the kernel gives it the buffers that
-// it wants, what room its disk has, when its certificates end and whom it trusts. // O39
+// it wants, what room its disk has, when its certificates end and whom it trusts.
 func TestNodeInfo(t *testing.T) {
 	c := newTestCluster(t)
 	ca := testkit.NewCA(t, "clients")
@@ -68,7 +68,7 @@ func TestNodeInfo(t *testing.T) {
 	}
 }
 
-// A broker counts what it has to do: nobody has to be asked but itself. // O42
+// A broker counts what it has to do: nobody has to be asked but itself.
 func TestLoad(t *testing.T) {
 	r := run(t, t.TempDir())
 	c := r.client()

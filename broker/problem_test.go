@@ -46,7 +46,7 @@ func (n *node) shardText(stream string) string {
 }
 
 // What is wrong with a shard is shown with what to do, in readiness and in the list of
-// streams, and said in the log once, however many publishes meet it (B93).
+// streams, and said in the log once, however many publishes meet it.
 func TestProblemsSayWhatToDo(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault    faultfs.Fault

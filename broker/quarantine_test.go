@@ -16,7 +16,7 @@ import (
 
 // What is quarantined is all that makes a broker this one, and nothing else; a crash
 // anywhere in between only means that the next start goes on.
-func TestQuarantine(t *testing.T) { // O08
+func TestQuarantine(t *testing.T) {
 	names := append([]string{"lock", tlsName, "other"}, ofMembership...)
 	for crash := -1; crash < len(ofMembership); crash++ {
 		t.Run(fmt.Sprint("crash ", crash), func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestQuarantine(t *testing.T) { // O08
 
 // A cluster that grows, shrinks and grows again, with the volume of the last time: the
 // broker joins as a new one, with what the others have agreed on since, and nothing of
-// what it had. // O08
+// what it had.
 func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 	c := newTestCluster(t)
 	rejoin := func(cfg *Config) { cfg.Cluster.Rejoin = true }

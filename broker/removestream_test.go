@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// B17: a publish that was written and is confirmed only after its stream was deleted
+// A publish that was written and is confirmed only after its stream was deleted
 // has an offset that the stream's successor must not use again.
 func TestAStreamEndsBehindWhatIsUnconfirmed(t *testing.T) {
 	fs := faultfs.New(1)

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// B88: a create that is tried again is the same success.
+// A create that is tried again is the same success.
 func TestCreateIsIdempotent(t *testing.T) {
 	r := run(t, t.TempDir())
 	spec := admin.StreamSpec{Name: named("s"), Shards: 2}
@@ -32,7 +32,7 @@ func TestCreateIsIdempotent(t *testing.T) {
 	}
 }
 
-// B17: what was read of a deleted stream says nothing about the one that was created
+// What was read of a deleted stream says nothing about the one that was created
 // under its name afterwards.
 func TestDeletedAndRecreated(t *testing.T) {
 	for _, durability := range []string{"Durable", "Memory"} {
@@ -49,7 +49,7 @@ func TestDeletedAndRecreated(t *testing.T) {
 			if err := r.admin().DeleteStream(r.ctx(), named("s")); err != nil {
 				t.Fatal(err)
 			}
-			// B21: its readers get everything, then the end.
+			// Its readers get everything, then the end.
 			r.expect(sub, 0, 50)
 			if _, err := sub.Next(r.ctx()); !errors.Is(err, client.ErrClosed) && err == nil {
 				t.Error("the subscription goes on")

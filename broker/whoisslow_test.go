@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// B04: who is slow? A reader that stalls has a name while it does, in the list and in
+// A reader that stalls has a name while it does, in the list and in
 // the metrics, and once more in one line of the log when it is ended for it.
 func TestWhoIsSlow(t *testing.T) {
 	for name, c := range map[string]struct {

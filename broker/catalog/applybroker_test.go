@@ -57,7 +57,7 @@ func TestRegisterRefuses(t *testing.T) {
 	c.do(RegisterBroker{Broker: member(MaxBrokers)})
 }
 
-// B87: a volume that was wiped makes another instance. It is let in only in place
+// A volume that was wiped makes another instance. It is let in only in place
 // of the one that is meant, which then may not come back; what only the old one
 // had is not taken for an empty shard.
 func TestReplacedInstance(t *testing.T) {
@@ -115,7 +115,7 @@ func TestRemove(t *testing.T) {
 	if _, ok := c.state.Broker("n4"); ok || !c.state.WasRemoved("n4", "i4") {
 		t.Error("it is still there")
 	}
-	// B76: it returns, and is told; with another volume it is welcome, and a late
+	// It returns, and is told; with another volume it is welcome, and a late
 	// retry of the removal does not throw that one out.
 	c.refused(RegisterBroker{Broker: member(4)}, ErrRemoved)
 	back := member(4)

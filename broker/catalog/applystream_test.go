@@ -25,7 +25,7 @@ func TestCreateInACluster(t *testing.T) {
 	encoded(t, c.state)
 }
 
-// B88: in a cluster, too, a retry is success, whatever places it has chosen anew.
+// In a cluster, too, a retry is success, whatever places it has chosen anew.
 func TestCreateAgainInACluster(t *testing.T) {
 	c := found(t, 2)
 	e := c.create("s", Durable, on(1))
@@ -101,7 +101,7 @@ func TestReserveInACluster(t *testing.T) {
 	}
 }
 
-// B17: the next stream of the name starts beyond every end that was reported, and
+// The next stream of the name starts beyond every end that was reported, and
 // nothing is tombstoned before all of them are known.
 func TestSealAndTombstone(t *testing.T) {
 	c := found(t, 2)
@@ -131,7 +131,7 @@ func TestSealAndTombstone(t *testing.T) {
 	if _, err := c.state.Get(name("s")); !errors.Is(err, ErrNotFound) || !c.state.Buried(e.Incarnation) {
 		t.Errorf("got %v", err)
 	}
-	// B88: who asks again is answered, also when the name lives again.
+	// Who asks again is answered, also when the name lives again.
 	c.do(seal)
 	again := c.create("s", Durable, on(1), on(2))
 	if diff := cmp.Diff([]uint64{51, 71}, again.FirstOffsets); diff != "" {

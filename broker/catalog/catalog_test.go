@@ -180,7 +180,7 @@ func TestInMemory(t *testing.T) {
 	first := create(t, open(t, cfg), memory("m", 1))
 	now = now.Add(time.Millisecond)
 	second := create(t, open(t, cfg), memory("m", 1))
-	// B17: what was handed out before the restart is too old after it.
+	// What was handed out before the restart is too old after it.
 	if second.FirstOffsets[0] <= first.FirstOffsets[0]+100_000 {
 		t.Errorf("got %d after %d", second.FirstOffsets[0], first.FirstOffsets[0])
 	}

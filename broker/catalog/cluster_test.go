@@ -65,7 +65,7 @@ func (c *cluster) try(cmd Command) Result {
 }
 
 // do applies a command that has to succeed, twice: whoever did not get the answer
-// asks again, and that is success without another change (B88).
+// asks again, and that is success without another change.
 func (c *cluster) do(cmd Command) Result {
 	c.t.Helper()
 	first := c.try(cmd)

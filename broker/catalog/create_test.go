@@ -21,7 +21,7 @@ func TestCreate(t *testing.T) {
 	}
 }
 
-// B88: whoever did not get the answer asks again, and that is success.
+// Whoever did not get the answer asks again, and that is success.
 func TestCreateCanBeRetried(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// B17: read to 50, delete, create again: 50 and everything before it is older
+// Read to 50, delete, create again: 50 and everything before it is older
 // than the new stream.
 func TestRecreatedStreamStartsBeyondOldCursors(t *testing.T) {
 	cfg := testConfig(t)

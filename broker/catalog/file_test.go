@@ -76,7 +76,7 @@ func listing(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// B58: damage is refused with a message that helps, and nothing is removed.
+// Damage is refused with a message that helps, and nothing is removed.
 func TestDamagedFile(t *testing.T) {
 	cfg := testConfig(t)
 	sample(t, cfg)

@@ -51,7 +51,7 @@ func goldenCluster(t *testing.T, golden string, st *State) {
 	}
 }
 
-// B58: a snapshot that is damaged is refused, whatever is damaged in it; nobody
+// A snapshot that is damaged is refused, whatever is damaged in it; nobody
 // takes it for a cluster with fewer streams.
 func TestDamagedSnapshot(t *testing.T) {
 	intact := encoded(t, sampleCluster(t))

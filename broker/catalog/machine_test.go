@@ -72,8 +72,8 @@ func aCommand(t *rapid.T, s *State) Command {
 }
 
 // All brokers come to the same state, whether they have applied everything or
-// began with a snapshot; what was done may be asked again (B88); and no offset of a
-// name is ever used twice (B17).
+// began with a snapshot; what was done may be asked again; and no offset of a
+// name is ever used twice.
 func TestMachineProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := found(t, 3)

@@ -34,7 +34,7 @@ func TestOwnerValidate(t *testing.T) {
 }
 
 // Of two that want a stream, one gets it, whatever the order in which they ask.
-func TestOwnersExcludeEachOther(t *testing.T) { // O21
+func TestOwnersExcludeEachOther(t *testing.T) {
 	c := found(t, 1)
 	made := CreateStream{Spec: spec("s"), Incarnation: incarnation(1), Owner: anna, Places: []ShardPlace{{Owner: "n1"}}}
 	c.do(made)

@@ -125,7 +125,7 @@ func TestFailedChangeHasNotHappened(t *testing.T) {
 	}
 }
 
-// B58, B93: a disk that stays full or read-only stops changes and nothing else,
+// A disk that stays full or read-only stops changes and nothing else,
 // and they work again without a restart.
 func TestDiskThatStaysFull(t *testing.T) {
 	cfg := testConfig(t)

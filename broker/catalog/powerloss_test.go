@@ -57,7 +57,7 @@ func (f *watchedFile) Datasync() error {
 }
 
 // Whenever the power goes, the catalog opens with all that was acknowledged: the
-// state before the change under way or the one after it, whole (B58, B88, B93).
+// state before the change under way or the one after it, whole.
 func TestPowerLoss(t *testing.T) {
 	const seed = 7
 	rng := rand.New(rand.NewPCG(seed, 0))

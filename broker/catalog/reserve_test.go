@@ -35,7 +35,7 @@ func TestReserve(t *testing.T) {
 			t.Errorf("up to %d: wrote %v", step.upTo, wrote)
 		}
 	}
-	// B93: after a crash no offset is used again.
+	// After a crash no offset is used again.
 	again, err := open(t, cfg).Get(name("m"))
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ func (h *house) kill() {
 	h.w.net.HealAll()
 }
 
-// B87: a broker whose volume was wiped comes back as another server. The old one is
+// A broker whose volume was wiped comes back as another server. The old one is
 // taken out of every group, the new one learns and votes once it has caught up.
 func TestWipedVolume(t *testing.T) {
 	w := newTestCluster(t)
@@ -143,7 +143,7 @@ func TestDrainAndRemove(t *testing.T) {
 	w.whole(all...)
 }
 
-// B76: a broker that was away while it was removed comes back, learns that it was,
+// A broker that was away while it was removed comes back, learns that it was,
 // and unseats nobody.
 func TestRemovedWhileAway(t *testing.T) {
 	w := newTestCluster(t)
@@ -171,7 +171,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	}
 }
 
-// B80: every broker comes back with another address behind its name, at once.
+// Every broker comes back with another address behind its name, at once.
 func TestAllAddressesChange(t *testing.T) {
 	w := newTestCluster(t)
 	all := w.found(3)
@@ -186,7 +186,7 @@ func TestAllAddressesChange(t *testing.T) {
 	}
 }
 
-// B81: brokers that register numbers come back on other ports: one of them, which
+// Brokers that register numbers come back on other ports: one of them, which
 // tells the others, and all of them, which need a list of where to ask.
 func TestNewPorts(t *testing.T) {
 	w := newTestCluster(t)

@@ -114,7 +114,7 @@ func TestBalanceBacksOff(t *testing.T) {
 
 // All brokers are restarted one after the other, each as soon as the last one is back, as a
 // rolling update does. Two minutes after the last one leaders are where they belong, without
-// anybody asking for it; the placement has them spread evenly. // O14
+// anybody asking for it; the placement has them spread evenly.
 func TestBalanceAfterARoll(t *testing.T) {
 	nodes := []string{"a", "b", "c", "d", "e"}
 	for _, n := range []int{3, 5} {

@@ -65,7 +65,7 @@ func TestBookRemembers(t *testing.T) {
 	}
 }
 
-// B81: what a broker says of itself counts before the catalog has it, and what the
+// What a broker says of itself counts before the catalog has it, and what the
 // catalog still says of the past does not undo it.
 func TestBookHears(t *testing.T) {
 	b := openBook(t, t.TempDir())

@@ -11,7 +11,7 @@ import (
 // something, the leaders are asked again now and then, at most every Timings.Retry.
 //
 // What a replica knows by itself is not enough after a restart: its leader's log may
-// be much longer than it has heard. // B84
+// be much longer than it has heard.
 func (c *Cluster) Lacks() []string {
 	st := c.State()
 	b, ok := st.Broker(c.cfg.Self.Node)

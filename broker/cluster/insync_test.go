@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// B84: a broker that was away knows that it lacks something until the leaders say
+// A broker that was away knows that it lacks something until the leaders say
 // that it does not.
 func TestLacks(t *testing.T) {
 	w := newTestCluster(t)

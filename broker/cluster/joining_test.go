@@ -126,7 +126,7 @@ func TestMetadataIsGone(t *testing.T) {
 }
 
 // Brokers are stopped and started one after the other, as an upgrade does, each
-// once the others are in sync (B84); nothing that was counted is lost.
+// once the others are in sync; nothing that was counted is lost.
 func TestRollingRestart(t *testing.T) {
 	w := newTestCluster(t)
 	all := w.found(3)
@@ -165,7 +165,7 @@ func TestRollingRestart(t *testing.T) {
 	}
 }
 
-// B79: a raft file that is damaged is said, and ends the broker; rebuilt from the
+// A raft file that is damaged is said, and ends the broker; rebuilt from the
 // others it is whole again.
 func TestDamagedRaftFiles(t *testing.T) {
 	w := newTestCluster(t)

@@ -27,7 +27,7 @@ func TestMoveAndTransfer(t *testing.T) {
 		t.Errorf("a broker without a replica is to lead: %v", err)
 	}
 	w.until("it is moved", func() error { return c.Move(ctx, 1, from, to) })
-	if err := w.answer(func() error { return c.Move(ctx, 1, from, to) }); err != nil { // B88
+	if err := w.answer(func() error { return c.Move(ctx, 1, from, to) }); err != nil { // a repeated request succeeds
 		t.Errorf("again: %v", err)
 	}
 	w.whole(all...)

@@ -140,7 +140,7 @@ func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessag
 		return nil, refuse(CodeInvalid, "exchange: peer %s sent a status report as %s", from, r.Node)
 	}
 	if st := c.State(); st.WasRemoved(r.Node, r.Instance) {
-		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // B76: it may not know
+		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // it may not know
 	}
 	c.around.hear(&r)
 	return c.report(), nil
@@ -209,7 +209,7 @@ func (n *peerMonitor) up(s quorum.Server) bool {
 // heardOrNew tells whether a server was heard of within the last d, or is known
 // here for less long than that: nobody counts as down before he could have been
 // heard.
-func (n *peerMonitor) heardOrNew(s quorum.Server, d time.Duration) bool { // B89
+func (n *peerMonitor) heardOrNew(s quorum.Server, d time.Duration) bool {
 	if s == n.c.cfg.Self {
 		return true
 	}

@@ -213,7 +213,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	group, err := c.cfg.Node.Open(ctx, g.ID, cfg)
 	if err != nil {
 		if damaged, ok := errors.AsType[*quorum.DamagedError](err); ok {
-			// B79: it will not mend by itself, and a broker that is half there misleads everybody.
+			// It will not mend by itself, and a broker that is half there misleads everybody.
 			c.fail(refuse(CodeDamaged, "%v: to rebuild this broker from the other replicas, start it with an empty data directory", damaged))
 		}
 		if c.cfg.Stopped != nil {

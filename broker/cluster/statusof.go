@@ -89,7 +89,7 @@ func ownLastReport(lastReports map[string]lastReport, m catalog.Member, group ui
 }
 
 // assess says what a broker holds in groups, whether that is up to date, and whether
-// the broker may be stopped. // B84
+// the broker may be stopped.
 func assess(b *BrokerStatus, groups []GroupStatus) {
 	b.InSync, b.CanStop = b.Up, true
 	if !b.Up {

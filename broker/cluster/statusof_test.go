@@ -73,7 +73,7 @@ func briefly(s Status) (lines []string) {
 	return lines
 }
 
-// B84: who may be restarted next.
+// Who may be restarted next.
 func TestStatusSaysWhoMayStop(t *testing.T) {
 	const (
 		one   = "{Replicas:1 Leads:0 Shards:0 Voter:true}"
@@ -104,12 +104,12 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 			"c up=false sync=false stop=true " + one + " it is unreachable",
 		}},
-		{"B82: one is stuck", func(_ *testing.T, s *scene) { s.lastReports["b"].report.Groups[1].Stuck = "no space left on device" }, []string{
+		{"one is stuck", func(_ *testing.T, s *scene) { s.lastReports["b"].report.Groups[1].Stuck = "no space left on device" }, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in group 1",
 			"b up=true sync=false stop=true " + one + " its replica of group 1: no space left on device",
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
-		{"B82: all of its replicas are stuck for one reason", func(_ *testing.T, s *scene) {
+		{"all of its replicas are stuck for one reason", func(_ *testing.T, s *scene) {
 			for i := range s.lastReports["b"].report.Groups {
 				s.lastReports["b"].report.Groups[i].Stuck = "no space left on device"
 			}
@@ -118,7 +118,7 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"b up=true sync=false stop=true " + one + " its replicas of groups 0 1: no space left on device",
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 		}},
-		{"B87: one was wiped and is nowhere yet", func(t *testing.T, s *scene) {
+		{"one was wiped and is nowhere yet", func(t *testing.T, s *scene) {
 			s.do(t, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "c", Instance: "2", Peer: "c:1"}, Replaces: "1"})
 			s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
 		}, []string{
@@ -172,7 +172,7 @@ func TestMinorityIsDescribed(t *testing.T) {
 	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("got %q", got)
 	}
-	// B87: who answers under that name was wiped, and has no vote.
+	// Who answers under that name was wiped, and has no vote.
 	s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
 	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("with another c: got %q", got)

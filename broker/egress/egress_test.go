@@ -258,7 +258,7 @@ func TestLoneFramesAreWrittenDirectly(t *testing.T) {
 }
 
 // A write that makes no progress ends that subscription only, at the first offset
-// that did not go out; half a frame is followed by nothing (B02, B04, B67).
+// that did not go out; half a frame is followed by nothing.
 func TestSlowConsumerIsResetAtItsOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newFixture(t, Config{SlowConsumerTimeout: 30 * time.Second}, stream.Config{})
@@ -314,7 +314,7 @@ func TestProgressIsEnough(t *testing.T) {
 }
 
 // Past the bound the notice names the first offset that did not go out, and FIN
-// follows it, so that it can be read (B69).
+// follows it, so that it can be read.
 func TestLagNoticeThenFIN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newFixture(t, Config{}, stream.Config{Queue: stream.Queue{Entries: 8}})
@@ -367,7 +367,7 @@ func TestRemovedWhileBlocked(t *testing.T) {
 	})
 }
 
-// B21: the rest of a deleted stream is delivered before FIN.
+// The rest of a deleted stream is delivered before FIN.
 func TestDeletedStreamEndsInFIN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newFixture(t, Config{}, stream.Config{})
@@ -392,7 +392,7 @@ func TestDeletedStreamEndsInFIN(t *testing.T) {
 	})
 }
 
-// B05, B10: when all are gone, nothing is left: registry, share, groups, goroutines.
+// When all are gone, nothing is left: registry, share, groups, goroutines.
 func TestNothingIsLeftBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newFixture(t, Config{}, stream.Config{Queue: stream.Queue{Entries: 4}})

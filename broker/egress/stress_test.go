@@ -108,7 +108,7 @@ func (x *clients) check(start uint64, w *fakeStream, e stream.End) uint64 {
 
 // Publishers at full speed, tiny rings, queues and windows, readers that do
 // everything that readers do: nobody gets a record twice in a row or misses one, and
-// nothing is left behind (B01, B02, B16, B67).
+// nothing is left behind.
 func TestFeedersUnderStress(t *testing.T) {
 	first := testkit.Seed(t)
 	for i := range 6 {

@@ -142,7 +142,7 @@ func TestHowLongTokensAreRemembered(t *testing.T) {
 	}
 }
 
-// O29: while the API server is away, answers are used until their time is over, and who
+// While the API server is away, answers are used until their time is over, and who
 // is unknown is told that trying again helps. Nothing of it is remembered.
 func TestAPIServerAway(t *testing.T) {
 	w := newTestEnv(t)
@@ -287,7 +287,7 @@ func TestLRUCacheIsBounded(t *testing.T) {
 	}
 }
 
-// O43: a missing permission of the broker's own is named, and is no refusal of its clients.
+// A missing permission of the broker's own is named, and is no refusal of its clients.
 func TestBrokerMayNotAsk(t *testing.T) {
 	log := newLines()
 	w := newTestEnv(t, func(c *Config) { c.Log = log.logger() })

@@ -129,7 +129,7 @@ func TestScrape(t *testing.T) {
 	}
 }
 
-// B04: the metrics name the subscription that is slow. B05, B10: what is gone
+// The metrics name the subscription that is slow. What is gone
 // leaves nothing behind, and no gauge is counted down, so none can be negative.
 func TestSubscriptionGaugesFollowTheRegistry(t *testing.T) {
 	src := &fakeSource{streams: []StreamState{{Stream: "t/n/s"}}}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestDead: a connection whose other side takes nothing ends by itself, at either end. B80: no
+// TestDead: a connection whose other side takes nothing ends by itself, at either end. No
 // FIN comes from a host that is gone.
 func TestDead(t *testing.T) {
 	t.Parallel()

@@ -166,7 +166,7 @@ func TestHostileServer(t *testing.T) {
 	})
 }
 
-// TestMove is B80 and B81: a node that comes back at another address is reached there at the next connection, also if
+// TestMove: a node that comes back at another address is reached there at the next connection, also if
 // the address is a name; and one that is at its old address by now is not taken for it.
 func TestMove(t *testing.T) {
 	d := newTestCluster(t)

@@ -74,7 +74,7 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// TestStranded is B80 for calls: a peer that came back without a word costs one call, however many connections idled.
+// TestStranded: a peer that came back without a word costs one call, however many connections idled.
 func TestStranded(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b")

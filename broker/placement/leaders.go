@@ -5,7 +5,7 @@ import "slices"
 // balanceLeaders evens out how many groups brokers should lead: it puts another
 // replica first. Who leads the metadata group stays, and leads as few others as anybody:
 // it counts for half of one, so that with it and without it the numbers of two brokers
-// differ by one at most. // O14
+// differ by one at most.
 func balanceLeaders(nodes []string, sets [][]string, data []int) {
 	const unit = 2
 	leads := make(map[string]int)

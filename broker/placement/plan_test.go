@@ -84,7 +84,7 @@ func TestPlanOfSizes(t *testing.T) {
 				}
 			}
 			replicas, leaders := w.counts()
-			if of := w.streamLeaders(); spread(replicas) > 1 || spread(leaders) > 1 || spread(of) > 1 { // O14
+			if of := w.streamLeaders(); spread(replicas) > 1 || spread(leaders) > 1 || spread(of) > 1 { // leaders must be spread evenly
 				t.Errorf("uneven: replicas %v, leaders %v, of streams %v", replicas, leaders, of)
 			}
 		})
@@ -173,7 +173,7 @@ func TestDrainOfAll(t *testing.T) {
 }
 
 // A broker that is down keeps what it has, and gets nothing. However long it is away,
-// and whoever was away to look, nobody is expired: a plan knows no time. // B89
+// and whoever was away to look, nobody is expired: a plan knows no time.
 func TestDown(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, make([]string, 5)...)
 	w.settle()
@@ -247,7 +247,7 @@ func TestPlanProperties(t *testing.T) {
 		if len(zones) == 1 && len(replicas) > 0 && (spread(replicas) > 1 || spread(leaders) > apart) {
 			t.Fatalf("uneven: replicas %v, leaders %v", replicas, leaders)
 		}
-		if of := w.streamLeaders(); len(zones) == 1 && len(replicas) > 0 && apart == 1 && spread(of) > 1 { // O14
+		if of := w.streamLeaders(); len(zones) == 1 && len(replicas) > 0 && apart == 1 && spread(of) > 1 { // leaders must be spread evenly
 			t.Fatalf("uneven: leaders of streams %v", of)
 		}
 	})

@@ -34,7 +34,7 @@ func (c countedConn) Read(b []byte) (int, error) {
 }
 
 // A follower that was away catches up in pages, goes on where it was when the line was
-// cut or it was ended, and is sent nothing twice (B50, B75).
+// cut or it was ended, and is sent nothing twice.
 func TestCatchingUpIsResumed(t *testing.T) {
 	var read atomic.Int64
 	var cut atomic.Bool
@@ -88,7 +88,7 @@ func TestCatchingUpIsResumed(t *testing.T) {
 }
 
 // What retention has taken at the leader is not waited for; a follower that was away
-// for longer begins with what is left (B47).
+// for longer begins with what is left.
 func TestCatchingUpBehindRetention(t *testing.T) {
 	b := newFixture(t, 3, nil)
 	a, f := b.lead(0), b.nodes[2]
@@ -179,7 +179,7 @@ func TestLostLogsAreFetched(t *testing.T) {
 }
 
 // A reader that meets damage makes its broker give leadership away and fetch the
-// shard anew, without a restart. // O12
+// shard anew, without a restart.
 func TestDamageIsRepaired(t *testing.T) {
 	b := newFixture(t, 3, nil)
 	a := b.lead(0)
@@ -265,7 +265,7 @@ func TestDamageWithoutOthers(t *testing.T) {
 	}
 }
 
-// Damage that is found as a broker starts is repaired as well, before it can lead. // O12
+// Damage that is found as a broker starts is repaired as well, before it can lead.
 func TestDamageAtStart(t *testing.T) {
 	var broken atomic.Int64
 	b := newFixture(t, 3, func(c *Config) { c.Metrics.Broken = func() { broken.Add(1) } })

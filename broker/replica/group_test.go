@@ -110,7 +110,7 @@ func TestFollowersRefuse(t *testing.T) {
 	}
 }
 
-// Who is elected before it has applied everything serves nobody until it has. // B85
+// Who is elected before it has applied everything serves nobody until it has.
 func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
 	b := newFixture(t, 3, nil)
 	a := b.lead(0)
@@ -150,7 +150,7 @@ func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
 }
 
 // A new leader replays everything, not only what it has seen live; offsets go on behind
-// the hidden record of its term (B24, B27, B37).
+// the hidden record of its term.
 func TestNewLeaderReplaysEverything(t *testing.T) {
 	b := newFixture(t, 3, nil)
 	a := b.lead(0)
@@ -183,7 +183,7 @@ func TestNewLeaderReplaysEverything(t *testing.T) {
 	}
 }
 
-// Who asks for new records only gets none of those that are there, while others flow (B37).
+// Who asks for new records only gets none of those that are there, while others flow.
 func TestLatestWhileRecordsFlow(t *testing.T) {
 	b := newFixture(t, 3, nil)
 	a := b.lead(0)
@@ -244,7 +244,7 @@ func readAll(t *testing.T, sub *stream.Subscription) (out []string) {
 }
 
 // A reader that asked for new records only gets all of those that come after a change
-// of leader, from where it stood (B30).
+// of leader, from where it stood.
 func TestNewOnlyAcrossFailover(t *testing.T) {
 	b := newFixture(t, 3, nil)
 	a := b.lead(0)
@@ -275,7 +275,7 @@ func TestNewOnlyAcrossFailover(t *testing.T) {
 }
 
 // An idempotent batch that is sent again after a change of leader is answered with its
-// offset; other bytes under its sequence are refused (B33).
+// offset; other bytes under its sequence are refused.
 func TestIdempotenceAcrossFailover(t *testing.T) {
 	b := newFixture(t, 3, nil)
 	a := b.lead(0)

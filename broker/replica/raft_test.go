@@ -16,7 +16,7 @@ import (
 
 // While leaders are killed one after another, idempotent publishers lose nothing and
 // repeat nothing, a reader that follows sees every record once, and all replicas end
-// the same (B24, B30, B33).
+// the same.
 func TestFailoversUnderLoad(t *testing.T) {
 	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, _ *Config) { n.SnapshotEntries = 200 })
 	key := r.open(0, Opening{})
@@ -64,7 +64,7 @@ func TestFailoversUnderLoad(t *testing.T) {
 }
 
 // A follower that was away for longer than the leader keeps entries catches up through a
-// manifest and fetched records, once (B50, B75).
+// manifest and fetched records, once.
 func TestFollowerFarBehind(t *testing.T) {
 	var fetched, installed atomic.Int64
 	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, c *Config) {
@@ -108,7 +108,7 @@ func TestFollowerFarBehind(t *testing.T) {
 	}
 }
 
-// A leader whose disk is full lets another lead; when there is room it goes on (B82).
+// A leader whose disk is full lets another lead; when there is room it goes on.
 func TestLeaderWithAFullDisk(t *testing.T) {
 	r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, _ *Config) { n.AppendTimeout = 300 * time.Millisecond })
 	key := r.open(0, Opening{})

@@ -12,7 +12,7 @@ import (
 )
 
 // While storage refuses what was agreed on, the group is stuck and says so, publishes
-// are refused with nothing written, and it goes on without a restart (B82, B93).
+// are refused with nothing written, and it goes on without a restart.
 func TestStorageRefuses(t *testing.T) {
 	for name, c := range map[string]struct{ fail, heal func(*faultfs.FS) }{
 		"full":      {func(f *faultfs.FS) { f.SetSpace(1) }, func(f *faultfs.FS) { f.SetSpace(-1) }},

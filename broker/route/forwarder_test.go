@@ -22,7 +22,7 @@ func run(t *testing.T, change func(*Config), test func(*testing.T, *cluster)) {
 	})
 }
 
-// B90, as far as forwarding goes: nothing on the way waits for a tick.
+// No step of forwarding waits for a tick.
 func TestForwardsWithoutDelay(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}
@@ -255,7 +255,7 @@ func TestWhatIsUnderWayComesFirst(t *testing.T) {
 	})
 }
 
-// B63, forwarding's part: the connection to the owner is lost, or nothing comes through
+// The connection to the owner is lost, or nothing comes through
 // it any more. What it may have written is told as such, or sent again where that is
 // harmless; what it did not get goes to the next owner.
 func TestOwnerIsLost(t *testing.T) {

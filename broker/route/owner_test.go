@@ -68,7 +68,7 @@ func TestNoForwardingLoop(t *testing.T) {
 	})
 }
 
-// B17: what is forwarded for a stream that was deleted never reaches the one that is made
+// What is forwarded for a stream that was deleted never reaches the one that is made
 // again under its name: another incarnation is another key.
 func TestOtherIncarnation(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
@@ -110,7 +110,7 @@ func TestOtherIncarnation(t *testing.T) {
 	})
 }
 
-// B11, B38: a shard that is stuck at its owner has its window and its queue; what goes to
+// A shard that is stuck at its owner has its window and its queue; what goes to
 // another shard over the same connection is answered as it is ready.
 func TestStuckShardElsewhere(t *testing.T) {
 	run(t, func(c *Config) { c.WindowEntries, c.ShardEntries = 16, 32 }, func(t *testing.T, c *cluster) {
@@ -146,7 +146,7 @@ func TestStuckShardElsewhere(t *testing.T) {
 				t.Errorf("got %+v", r)
 			}
 		}
-		if took := time.Since(begin); took > 10*time.Second { // B63
+		if took := time.Since(begin); took > 10*time.Second { // a publish must not hang on an unresponsive owner
 			t.Errorf("answered after %s", took)
 		}
 		newCall(t, "still").publish(f.Place(healthy)).ok()
@@ -157,7 +157,7 @@ func TestStuckShardElsewhere(t *testing.T) {
 	})
 }
 
-// B38: answers find their publishes in whatever order they come.
+// Answers find their publishes in whatever order they come.
 func TestAnswersInAnyOrder(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		r := newReplica(t, &book{})
@@ -187,7 +187,7 @@ func TestAnswersInAnyOrder(t *testing.T) {
 	})
 }
 
-// B39: refusals of every kind reach their publisher as they are, and nobody else.
+// Refusals of every kind reach their publisher as they are, and nobody else.
 func TestRefusalsAreCarriedOver(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		r := newReplica(t, &book{})

@@ -122,7 +122,7 @@ func TestOverTLS(t *testing.T) {
 	}
 }
 
-// B63, forwarding's part on real sockets: the owner is cut off in one direction or both,
+// On real sockets: the owner is cut off in one direction or both,
 // with publishes in flight. Their publishers hear of it within 10 s, and the broker is
 // there again once the network is.
 func TestCutOff(t *testing.T) {

@@ -108,7 +108,7 @@ func TestDiskFillsUp(t *testing.T) {
 	}
 }
 
-// B93: a file system that turns read-only and back, under a log that is open.
+// A file system that turns read-only and back, under a log that is open.
 func TestReadOnlyAndBack(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -134,7 +134,7 @@ func TestReadOnlyAndBack(t *testing.T) {
 	checkDense(t, l, 0, l.Next())
 }
 
-// B93: the same when it is found at Open: offsets never begin anew.
+// The same when it is found at Open: offsets never begin anew.
 func TestOpenOnReadOnlyDisk(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()

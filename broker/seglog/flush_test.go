@@ -165,7 +165,7 @@ func TestIntervalPoison(t *testing.T) {
 	})
 }
 
-// B56: logs that nobody appends to never flush, however long they are open, and
+// Logs that nobody appends to never flush, however long they are open, and
 // opening and closing them again doesn't either.
 func TestIdleLogsNeverSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -173,7 +173,7 @@ func journaledDisk(t *testing.T) (*disk, *memJournal, *commits, Config) {
 	return d, j, c, cfg
 }
 
-// B48: what was acknowledged with the journal's flush alone survives a power cut that
+// What was acknowledged with the journal's flush alone survives a power cut that
 // takes everything from the segment, and the owner sees it.
 func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)

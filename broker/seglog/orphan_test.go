@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// B43: indexes that are missing, empty, stale or damaged, segments without index and
+// Indexes that are missing, empty, stale or damaged, segments without index and
 // indexes without segment: the log opens, or refuses appends with one clear message;
 // it never loops and never deletes records.
 func TestIndexAndSegmentOrphans(t *testing.T) {

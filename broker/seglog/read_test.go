@@ -120,7 +120,7 @@ func TestHiddenAcrossSegments(t *testing.T) {
 	}
 }
 
-// Records larger than a page, a window or the caller's buffer come alone (B51).
+// Records larger than a page, a window or the caller's buffer come alone.
 func TestLargeRecords(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.config()
@@ -276,7 +276,7 @@ func TestIdleSegmentsAreClosed(t *testing.T) {
 	}
 }
 
-// B25: readers that begin anywhere see consecutive offsets, over many segments,
+// Readers that begin anywhere see consecutive offsets, over many segments,
 // while the log is appended to and trimmed.
 func TestRandomReaders(t *testing.T) {
 	records, readers, rounds := uint64(1_000_000), 8, 10
@@ -396,7 +396,7 @@ func TestConcurrentUse(t *testing.T) {
 	}
 }
 
-// B07: what readers of history hold is a page each, however long the log is.
+// What readers of history hold is a page each, however long the log is.
 func TestManyHistoryReaders(t *testing.T) {
 	l, _ := mustOpen(t, Config{Dir: t.TempDir(), SegmentBytes: 1 << 20, Fsync: FsyncInterval})
 	for l.Stats().Bytes < 16<<20 {

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// B40: whatever a power cut leaves of the last records, the log opens with the
+// Whatever a power cut leaves of the last records, the log opens with the
 // longest valid prefix and goes on there.
 func TestTruncatedTail(t *testing.T) {
 	d := newDisk(t)
@@ -148,7 +148,7 @@ func checkReadOnlyUpTo(t *testing.T, l *Log, offset uint64) {
 	}
 }
 
-// B42: zeros behind the last record are no reason to refuse anything.
+// Zeros behind the last record are no reason to refuse anything.
 func TestZeroTail(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -266,7 +266,7 @@ func TestFlipInSealedSegment(t *testing.T) {
 	}
 }
 
-// B48: what was reported as committed is there after a power cut.
+// What was reported as committed is there after a power cut.
 func TestAcknowledgedSurvivesPowerCut(t *testing.T) {
 	for _, prefill := range []bool{false, true} {
 		d := newDisk(t)
@@ -305,7 +305,7 @@ func TestAcknowledgedSurvivesPowerCut(t *testing.T) {
 
 var testPrefill = prefillSizes{after: 256, min: 1 << 10, max: 2 << 10, chunk: 512}
 
-// B45: names that weren't synced may be gone, or back, after a power cut; each step
+// Names that weren't synced may be gone, or back, after a power cut; each step
 // that creates or removes one is stopped before its sync.
 func TestUnsyncedNames(t *testing.T) {
 	d := newDisk(t)

@@ -74,7 +74,7 @@ func TestMaxBytesCutsSegments(t *testing.T) {
 	}
 }
 
-// B46: retention, then restart: it begins at the oldest kept offset.
+// Retention, then restart: it begins at the oldest kept offset.
 func TestTrimByAgeThenReopen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)

@@ -129,7 +129,7 @@ func TestProtocolErrorsEndTheStream(t *testing.T) {
 	c.authed().alive()
 }
 
-// B54: each reserved or foreign bit, once on each kind of frame: a typed refusal and
+// Each reserved or foreign bit, once on each kind of frame: a typed refusal and
 // the end of the stream, never a panic and never masked off.
 func TestUnknownFlags(t *testing.T) {
 	h := start(t, nil)
@@ -235,7 +235,7 @@ func TestAuthDeadline(t *testing.T) {
 	}
 }
 
-// B52: 2048 streams that each announce 16 MiB before they authenticate cost
+// 2048 streams that each announce 16 MiB before they authenticate cost
 // kilobytes, and the connection is closed.
 func TestAnnouncedBytesBeforeAuth(t *testing.T) {
 	h := start(t, nil)

@@ -85,7 +85,7 @@ func TestConnectionCap(t *testing.T) {
 	})
 }
 
-// B65: handshakes that never authenticate and connections that vanish leave neither
+// Handshakes that never authenticate and connections that vanish leave neither
 // goroutines nor places behind, once their timeouts have passed.
 func TestConnectionsThatVanish(t *testing.T) {
 	n := 100

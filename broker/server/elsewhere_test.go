@@ -120,9 +120,9 @@ func TestTopologyOfACluster(t *testing.T) {
 	k.want(&wire.TopologyView{Brokers: h.dir.brokers[1:2]})
 }
 
-// O37: whoever comes in by an address that all share is told all brokers, each time in another order: clients that lose their
+// Whoever comes in by an address that all share is told all brokers, each time in another order: clients that lose their
 // broker are spread evenly over the others.
-func TestO37TopologySpreadsClients(t *testing.T) {
+func TestTopologySpreadsClients(t *testing.T) {
 	h := start(t, inCluster)
 	h.dir.brokers = []wire.Broker{{NodeID: "b0", Addr: "b0.example:5000"}, {NodeID: "b1", Addr: "b1.example:5000"}, {NodeID: "b2", Addr: "b2.example:5000"}}
 	const clients = 3000        // ten times 300, for chance to even out
@@ -178,7 +178,7 @@ func TestSubscribeElsewhere(t *testing.T) {
 	}
 }
 
-// B19: the shard stops being served between the look at its place and the registration.
+// The shard stops being served between the look at its place and the registration.
 func TestSubscribeAtAShardThatHasJustMoved(t *testing.T) {
 	h := start(t, inCluster)
 	shard := shardsOf(h.memory("old", 1, nil))[0]
@@ -249,7 +249,7 @@ func TestAckNamesTheOwner(t *testing.T) {
 	}
 }
 
-// B11, B38: a shard elsewhere that does not answer has its share of the stream that it is
+// A shard elsewhere that does not answer has its share of the stream that it is
 // published on and no more: acks of others keep coming on the same stream, and once its
 // share is full it is refused without further waiting.
 func TestStuckPlaceLeavesItsStreamToOthers(t *testing.T) {
@@ -288,7 +288,7 @@ func TestStuckPlaceLeavesItsStreamToOthers(t *testing.T) {
 	}
 }
 
-// B39: what is refused, whether for good or because nobody serves the shard, does not
+// What is refused, whether for good or because nobody serves the shard, does not
 // fail what comes after it on the same stream.
 func TestRefusedPublishLeavesTheNextAlone(t *testing.T) {
 	h := start(t, inCluster)
@@ -328,7 +328,7 @@ func TestRefusedPublishLeavesTheNextAlone(t *testing.T) {
 	}
 }
 
-// B11 beyond one connection: many of them, all stuck at one shard, leave half of the
+// Many connections, all stuck at one shard, leave half of the
 // process's room to the others.
 func TestStuckPlaceLeavesTheProcessToOthers(t *testing.T) {
 	h := start(t, func(c *Config) {

@@ -112,7 +112,7 @@ func (k *control) wantAck(id uint64, code wire.Code) {
 	}
 }
 
-// A authorizer is asked for the first publish to a stream, and for no other, also when streams
+// An authorizer is asked for the first publish to a stream, and for no other, also when streams
 // come and go.
 func TestAuthorizerIsCalledOncePerStream(t *testing.T) {
 	h, j, c := judged(t, "", publishS)
@@ -141,7 +141,7 @@ func TestAuthorizerIsCalledOncePerStream(t *testing.T) {
 	}
 }
 
-// O29: who is unknown while the authorizer cannot be asked is told to come again, and the
+// Who is unknown while the authorizer cannot be asked is told to come again, and the
 // authorizer is not asked for each of his publishes.
 func TestUndecidedIsRetryable(t *testing.T) {
 	h, j, c := judged(t, "", publishS)

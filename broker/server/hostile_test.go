@@ -31,7 +31,7 @@ func allocatedWhile(do func()) int64 {
 	}
 }
 
-// B52, within the limits: a frame that is announced costs what has arrived of it,
+// Within the limits, a frame that is announced costs what has arrived of it,
 // also on a connection that has authenticated, where any number of streams is read.
 func TestAnnouncedBytesWithinTheLimit(t *testing.T) {
 	const streams = 600

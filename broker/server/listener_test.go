@@ -58,7 +58,7 @@ func TestALPN(t *testing.T) {
 	}
 }
 
-// B64: the state of the socket is one line, with the size wanted, and at most one
+// The state of the socket is one line, with the size wanted, and at most one
 // more that complains.
 func TestStartSaysWhatTheSocketHas(t *testing.T) {
 	lines := newLogLines()

@@ -60,7 +60,7 @@ func (h *harness) replica(name string) *stream.Shard {
 	return s
 }
 
-// B19 and section 11.3: a shard that is handed over gives its readers what is committed,
+// A shard that is handed over gives its readers what is committed,
 // then says where it went, to those who read that; the rest are to come back by
 // themselves. One that is lost says nothing.
 func TestShardMoved(t *testing.T) {
@@ -123,7 +123,7 @@ func TestShardMoved(t *testing.T) {
 	}
 }
 
-// B19: a leader that steps down while it is subscribed at. Whatever comes first: a typed
+// A leader that steps down while it is subscribed at. Whatever comes first: a typed
 // refusal, or an event stream that ends; never a subscription that nobody serves.
 func TestSubscribeWhileTheLeaderStepsDown(t *testing.T) {
 	h := start(t, inCluster)

@@ -155,7 +155,7 @@ func TestPublishRefusals(t *testing.T) {
 		{"other tenant", wire.AppendPublish(nil, other), wire.CodeForbidden, wire.RetryFatal, "", "forbidden"},
 		{"unavailable", wire.AppendPublish(nil, publish(1, "open-damaged", "x")), wire.CodeShardUnavailable, wire.RetryNow, "not_ready", "damaged"},
 		{"empty batch", wire.AppendPublish(nil, publish(1, "open-s")), wire.CodeInvalidRequest, wire.RetryFatal, "", "empty"},
-		{"record too large", wire.AppendPublish(nil, publish(1, "open-s", "small", big, "small")), wire.CodeInvalidRequest, wire.RetryFatal, "", "record 1"}, // B49
+		{"record too large", wire.AppendPublish(nil, publish(1, "open-s", "small", big, "small")), wire.CodeInvalidRequest, wire.RetryFatal, "", "record 1"},
 		{"batch too large", wire.AppendPublish(nil, publish(1, "open-s", big[:2000], big[:2000], big[:2000])), wire.CodeInvalidRequest, wire.RetryFatal, "", "record 2"},
 		{"malformed behind the id", malformed, wire.CodeInvalidRequest, wire.RetryFatal, "", ""},
 		{"unknown ack mode", badMode, wire.CodeInvalidRequest, wire.RetryFatal, "", ""},
@@ -171,7 +171,7 @@ func TestPublishRefusals(t *testing.T) {
 			if !strings.Contains(a.Message, tt.text) {
 				t.Errorf("message %q does not say %q", a.Message, tt.text)
 			}
-			// B39: a refusal fails nothing else.
+			// A refusal fails nothing else.
 			k.publish(publish(2, "open-s", "x"))
 			if a := k.ack(); !a.OK || a.RequestID != 2 {
 				t.Errorf("after the refusal: %+v", a)
@@ -186,7 +186,7 @@ func TestPublishRefusals(t *testing.T) {
 	}
 }
 
-// B49: the largest record that fits a frame passes; one that could not be delivered
+// The largest record that fits a frame passes; one that could not be delivered
 // in every event shape is refused with its index.
 func TestLargestRecord(t *testing.T) {
 	if testing.Short() {
@@ -210,7 +210,7 @@ func TestLargestRecord(t *testing.T) {
 	}
 }
 
-// B53: counts from the wire drive no allocation; the broker goes on.
+// Counts from the wire drive no allocation; the broker goes on.
 func TestCountsThatCannotBe(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)
@@ -225,7 +225,7 @@ func TestCountsThatCannotBe(t *testing.T) {
 	k.alive()
 }
 
-// B11, B38: a shard that cannot commit holds up what goes to it and nothing else on
+// A shard that cannot commit holds up what goes to it and nothing else on
 // the connection; answers come as they are ready, each to its own request.
 func TestStuckShardHoldsUpNobodyElse(t *testing.T) {
 	h := start(t, func(c *Config) { c.PublishIngressWait = 100 * time.Millisecond })
@@ -233,7 +233,7 @@ func TestStuckShardHoldsUpNobodyElse(t *testing.T) {
 	h.memory("healthy", 1, nil)
 	c := h.dial()
 
-	// B38 on one stream: the second is answered first.
+	// On one stream, the second is answered first.
 	k := c.authed()
 	k.publish(publish(1, "stuck", "x"))
 	k.publish(publish(2, "healthy", "x"))
@@ -241,7 +241,7 @@ func TestStuckShardHoldsUpNobodyElse(t *testing.T) {
 		t.Fatalf("first answer %+v, want that of 2", a)
 	}
 
-	// B11: the connection's share of the stuck shard fills up and is refused in time.
+	// The connection's share of the stuck shard fills up and is refused in time.
 	full := c.authed()
 	payload := strings.Repeat("x", 512<<10)
 	for i := range 10 {

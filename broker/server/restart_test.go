@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// B63: a broker that is killed says nothing. One that comes back with its key tells
+// A broker that is killed says nothing. One that comes back with its key tells
 // clients of before at once; without it they would wait for their idle timeout.
 func TestRestartIsNoticedAtOnce(t *testing.T) {
 	key := &quic.StatelessResetKey{1, 2, 3}
@@ -43,7 +43,7 @@ func TestRestartIsNoticedAtOnce(t *testing.T) {
 	}
 }
 
-// B63: keep-alives come well before either side takes silence for death.
+// Keep-alives come well before either side takes silence for death.
 func TestKeepAlive(t *testing.T) {
 	for _, idle := range []time.Duration{0, time.Second, time.Minute} {
 		cfg := Config{IdleTimeout: idle}

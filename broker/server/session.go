@@ -45,7 +45,7 @@ type session struct {
 	principal    *auth.Principal // nil until authenticated
 	offer        wire.Offer
 	routes       routes
-	cachedGrants map[stream.Name]*cachedGrant // to publish; nil while nobody authorizers it
+	cachedGrants map[stream.Name]*cachedGrant // to publish; nil without an external authorizer
 	undecided    time.Time                    // until then no authorizer is asked
 	waitBudget   waitBudget
 }

@@ -157,7 +157,7 @@ func TestSubscribeWithoutOffsets(t *testing.T) {
 	}
 }
 
-// B72: the answer comes before the first event, so that a client which reads it
+// The answer comes before the first event, so that a client which reads it
 // first gets a history of many times its stream window.
 func TestHistoryLargerThanTheWindow(t *testing.T) {
 	h := start(t, nil)
@@ -225,7 +225,7 @@ func TestStopSendingFreesAtOnce(t *testing.T) {
 	testkit.Eventually(t, "nothing open", func() bool { return h.server.Stats() == Stats{} })
 }
 
-// B59: streams are closed on both sides, so that the limits of neither are used up.
+// Streams are closed on both sides, so that the limits of neither are used up.
 func TestSubscribeAndCancelManyTimes(t *testing.T) {
 	n := 2000
 	if testing.Short() {
@@ -266,7 +266,7 @@ func TestEventStreamCredit(t *testing.T) {
 	c.acceptEvents()
 }
 
-// B18: ids never collide, and each subscription gets its own stream's events.
+// Ids never collide, and each subscription gets its own stream's events.
 func TestSubscriptionIDs(t *testing.T) {
 	const conns, rounds = 4, 50
 	h := start(t, nil)
@@ -312,7 +312,7 @@ func TestSubscriptionIDs(t *testing.T) {
 	}
 }
 
-// B19: a shard that goes between the decision and the registration: a typed refusal,
+// A shard that goes between the decision and the registration: a typed refusal,
 // or a subscription that ends; never a silent one.
 func TestSubscribeWhileTheStreamIsDeleted(t *testing.T) {
 	h := start(t, nil)
@@ -362,7 +362,7 @@ func TestSubscribeAtAClosedShard(t *testing.T) {
 	}
 }
 
-// B21: what was committed before a stream was deleted is delivered, then FIN.
+// What was committed before a stream was deleted is delivered, then FIN.
 func TestDeletedStreamDeliversTheRest(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)

@@ -197,7 +197,7 @@ func TestAnEndedReaderDoesNotBlock(t *testing.T) {
 	})
 }
 
-// B06: under Block the publisher waits for room, is told after its own wait, and the
+// Under Block the publisher waits for room, is told after its own wait, and the
 // reader is ended after the block timeout; nothing waits for ever.
 func TestBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

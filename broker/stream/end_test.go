@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// B21: a deleted stream's readers get what was committed before they end.
+// A deleted stream's readers get what was committed before they end.
 func TestDeletedStreamDeliversTheRest(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{}, l)

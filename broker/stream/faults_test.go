@@ -46,7 +46,7 @@ func (a *told) publish(t *testing.T, s *Shard, payload string, done func()) {
 
 // What publishers are told about a disk that fills up and fails is true when the log
 // is opened again: what was acknowledged is at its offset, what was refused is
-// nowhere, and only what has an unknown outcome may be there or not (B93).
+// nowhere, and only what has an unknown outcome may be there or not.
 func TestWhatPublishersAreToldIsTrue(t *testing.T) {
 	first := testkit.Seed(t)
 	for i := range uint64(40) {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// smallQueue is B01's: 8 entries.
+// smallQueue holds 8 entries, so a stalled subscriber overflows it quickly.
 var smallQueue = Queue{Entries: 8, Bytes: 64 << 10}
 
 // DropNew: what was within the bound is delivered, then the exact offset is told.
@@ -68,7 +68,7 @@ func TestDropNewJumpsForOldClients(t *testing.T) {
 	}
 }
 
-// The bound in bytes holds even when entries are few (B09).
+// The bound in bytes holds even when entries are few.
 func TestBoundInBytes(t *testing.T) {
 	s := openShard(t, Config{Queue: Queue{Entries: 1000, Bytes: 64 << 10}}, &fakeLog{auto: true})
 	sub := subscribe(t, s, offered(1))
@@ -85,7 +85,7 @@ func TestBoundInBytes(t *testing.T) {
 	}
 }
 
-// B22: history below the live offset is never dropped, however small the bound.
+// History below the live offset is never dropped, however small the bound.
 func TestHistoryIsNeverDropped(t *testing.T) {
 	s := openShard(t, Config{Queue: smallQueue, TailBytes: 1}, &fakeLog{auto: true})
 	for i := range 500 {

@@ -11,7 +11,7 @@ import (
 )
 
 // A replica that does not lead takes no subscription, and one that does counts from
-// what is there (B19, B37).
+// what is there.
 func TestOnlyALeaderTakesReaders(t *testing.T) {
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, nil)
 	refused := func(when string) {
@@ -66,7 +66,7 @@ func TestHandOverDeliversWhatIsCommitted(t *testing.T) {
 }
 
 // While leadership comes and goes and records are applied all the time, readers that
-// resume where they were ended see every record once, in order; none is left silent (B19).
+// resume where they were ended see every record once, in order; none is left silent.
 func TestReadersAcrossChangesOfLeader(t *testing.T) {
 	s := openReplica(t, Config{TailBytes: 64 << 10}, newReplicaLog(0), ReplicaState{}, nil)
 	const total = 3000

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// B33, B88 and the table of the wire document.
+// Idempotent publishes follow the wire protocol's sequence rules: a retry is not written twice.
 func TestIdempotentProducer(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{}, l)

@@ -98,7 +98,7 @@ func randomEntries(rng *rand.Rand, n int) (out []entryOf) {
 
 // Two replicas that apply the same end the same, also when one of them begins again
 // from an older state over a log that is further, merges other batches into its
-// records, and leads meanwhile (B33).
+// records, and leads meanwhile.
 func TestReplicasEndIdentical(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -184,7 +184,7 @@ func wireFlags(t *testing.T, frame []byte) wire.Flags {
 }
 
 // The first record of a term is hidden: it takes an offset, a reader that begins at it
-// gets what follows, and the skip is told (B27).
+// gets what follows, and the skip is told.
 func TestGenerationStartOfATerm(t *testing.T) {
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, nil)
 	s.Lead()
@@ -207,7 +207,7 @@ func TestGenerationStartOfATerm(t *testing.T) {
 	}
 }
 
-// A log that refuses an entry leaves nothing behind, and the same entry is applied later (B82).
+// A log that refuses an entry leaves nothing behind, and the same entry is applied later.
 func TestApplyIsRefusedAndRepeated(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		log := newReplicaLog(0)
@@ -239,7 +239,7 @@ func TestApplyIsRefusedAndRepeated(t *testing.T) {
 }
 
 // Nobody sees a record before the replicas have agreed on it, and a reader gets records
-// in the order of their offsets (B91).
+// in the order of their offsets.
 func TestNothingIsSeenBeforeItIsAgreedOn(t *testing.T) {
 	k := &sink{}
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, k)

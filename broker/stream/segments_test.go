@@ -42,7 +42,7 @@ func openSegments(t *testing.T, dir string, cfg Config) (s *Shard, closeAll func
 }
 
 // Over a real log with small segments and a small ring: publishers at full speed,
-// readers that start anywhere, and everything again after reopening (B16, B25, B46).
+// readers that start anywhere, and everything again after reopening.
 func TestDurableShardOverSegments(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 2))
@@ -75,7 +75,7 @@ func TestDurableShardOverSegments(t *testing.T) {
 	}
 }
 
-// Idempotent producers survive a restart, across segments (B33, B31).
+// Idempotent producers survive a restart, across segments.
 func TestProducersSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	big := string(make([]byte, 4<<10))

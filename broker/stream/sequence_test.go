@@ -111,7 +111,7 @@ func TestWriteGroupIsRetainedDuringAppend(t *testing.T) {
 	}
 }
 
-// B12, on disk: an event waits for the flush under way and its own, however often
+// On disk, an event waits for the flush under way and its own, however often
 // events come; nothing counts from the last one.
 func TestNoEventWaitsForTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -155,7 +155,7 @@ func TestNoEventWaitsForTheNext(t *testing.T) {
 	})
 }
 
-// B12: a lone event is on its way at once; there is no timer to wait for.
+// A lone event is on its way at once; there is no timer to wait for.
 func TestALoneEventDoesNotWait(t *testing.T) {
 	s := openShard(t, Config{}, nil)
 	for i := range 10 {
@@ -177,7 +177,7 @@ func idempotent(s *Shard, id, seq uint64, payloads ...string) <-chan Result {
 	return c
 }
 
-// B16, B25: whatever the schedule, every reader sees start..end with no hole and no
+// Whatever the schedule, every reader sees start..end with no hole and no
 // repeat, or is told an exact offset to go on at.
 func TestReadersSeeEveryRecordOnce(t *testing.T) {
 	seed := testkit.Seed(t)
@@ -255,7 +255,7 @@ func (w waker) Wake() {
 	}
 }
 
-// B17: a memory shard hands out no offset that is not reserved, so that offsets never
+// A memory shard hands out no offset that is not reserved, so that offsets never
 // restart after a crash.
 func TestMemoryOffsetsAreReserved(t *testing.T) {
 	mark, asked, fail := uint64(100), 0, error(nil)

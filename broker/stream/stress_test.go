@@ -217,7 +217,7 @@ func (x *stress) read(rng *rand.Rand, sub *Subscription, wake waker, next uint64
 
 // Everybody at once, with tiny rings and queues, until the shard is closed in the
 // middle: every publish is answered exactly once, no offset is given twice, and
-// readers see at each offset what its publisher was told is there (B16, B25).
+// readers see at each offset what its publisher was told is there.
 func TestShardUnderStress(t *testing.T) {
 	first := testkit.Seed(t)
 	for i := range 12 {

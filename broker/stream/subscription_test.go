@@ -49,7 +49,7 @@ func TestReadsHistoryThenLive(t *testing.T) {
 	}
 }
 
-// What people are told a subscription is at (B04: who is slow?).
+// What people are told a subscription is at, to identify slow subscribers.
 func TestStates(t *testing.T) {
 	now := time.Unix(1000, 0)
 	s := openShard(t, Config{TailBytes: 1, Now: func() time.Time { return now }}, &fakeLog{auto: true})
@@ -99,7 +99,7 @@ func TestStates(t *testing.T) {
 	want(Blocked)
 }
 
-// B14: a stored "first unseen" offset is delivered first, not the one before it.
+// A stored "first unseen" offset is delivered first, not the one before it.
 func TestResumeIsExact(t *testing.T) {
 	s := openShard(t, Config{}, &fakeLog{auto: true})
 	for i := range 12 {
@@ -113,7 +113,7 @@ func TestResumeIsExact(t *testing.T) {
 	}
 }
 
-// B14, entered in the middle of a batch.
+// A subscription that starts in the middle of a batch receives its start offset first.
 func TestResumeInsideABatch(t *testing.T) {
 	for name, l := range map[string]*fakeLog{"durable": {auto: true}, "memory": nil} {
 		t.Run(name, func(t *testing.T) {
@@ -127,7 +127,7 @@ func TestResumeInsideABatch(t *testing.T) {
 	}
 }
 
-// B29, B46: both ends of the log refuse with what they have.
+// Both ends of the log refuse with what they have.
 func TestCursorOutsideTheLog(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{}, l)
@@ -157,7 +157,7 @@ func TestCursorOutsideTheLog(t *testing.T) {
 	}
 }
 
-// B27: hidden records take an offset, are never delivered, and are reported.
+// Hidden records take an offset, are never delivered, and are reported.
 func TestHiddenRecords(t *testing.T) {
 	hide := func(t *testing.T, s *Shard) {
 		t.Helper()
@@ -206,7 +206,7 @@ func TestHiddenRecords(t *testing.T) {
 	}
 }
 
-// B27: hidden records before the first event of a memory stream, and between chunks
+// Hidden records before the first event of a memory stream, and between chunks
 // that are evicted, are no loss.
 func TestHiddenRecordsAtTheEdgesOfTheRing(t *testing.T) {
 	big := string(make([]byte, 100<<10))
@@ -248,7 +248,7 @@ func TestHiddenRecordsAtTheEdgesOfTheRing(t *testing.T) {
 	})
 }
 
-// B27: a log that was written by a cluster already has hidden records when it opens.
+// A log that was written by a cluster already has hidden records when it opens.
 func TestOpensALogWithHiddenRecords(t *testing.T) {
 	old := &fakeLog{auto: true}
 	first, err := Open(Config{}, func(h Hooks) (Log, error) { old.hooks = h; return old, nil })

@@ -13,7 +13,7 @@ type countingWaker struct{ n atomic.Int64 }
 
 func (w *countingWaker) Wake() { w.n.Add(1) }
 
-// A lost wake-up costs one poll interval; a shard that does not move costs nothing (B92).
+// A lost wake-up costs one poll interval; a shard that does not move costs nothing.
 func TestPollIsTheSecondChance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openShard(t, Config{PollInterval: 5 * time.Second}, nil)

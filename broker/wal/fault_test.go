@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// B82: a full disk, met by each write in turn and after any number of its bytes:
+// A full disk, met by each write in turn and after any number of its bytes:
 // nothing of that append is there, not after a crash either, and when there is room it
 // goes on without being reopened.
 func TestDiskFullAtEachWrite(t *testing.T) {
@@ -188,7 +188,7 @@ func TestAnyOperationFails(t *testing.T) {
 	}
 }
 
-// B93: a file system that is read-only when the log is opened, with files and without,
+// A file system that is read-only when the log is opened, with files and without,
 // and later is not.
 func TestOpenOnReadOnlyDisk(t *testing.T) {
 	for _, with := range []bool{false, true} {

@@ -39,7 +39,7 @@ func content(t *testing.T, fsys *faultfs.FS, path string) []byte {
 	return b
 }
 
-// B40: the last batch is cut off after every one of its bytes, or what follows is
+// The last batch is cut off after every one of its bytes, or what follows is
 // zeros: what is before is there, and the log goes on.
 func TestTornTail(t *testing.T) {
 	fsys, path, at := written(t)

@@ -31,9 +31,9 @@ func decodeAll(f Flags) map[string]error {
 	return errs
 }
 
-// TestB54ReservedBits: B54. Each bit that no frame has, on each kind of frame:
+// TestReservedBits: each bit that no frame has, on each kind of frame:
 // a typed refusal that names the bit, by every decoder.
-func TestB54ReservedBits(t *testing.T) {
+func TestReservedBits(t *testing.T) {
 	reserved := ^KnownFlags
 	if bits.OnesCount16(uint16(reserved)) != 1 {
 		t.Fatalf("reserved bits %#04x; this table was made for one", uint16(reserved))
@@ -59,10 +59,10 @@ func TestB54ReservedBits(t *testing.T) {
 	}
 }
 
-// TestB54EveryCombination: B54. Of the 65536 flag words exactly those with one
+// TestEveryFlagCombination: of the 65536 flag words exactly those with one
 // leading bit and its own modifiers are frames; all others are refused with a
 // typed error, none panics.
-func TestB54EveryCombination(t *testing.T) {
+func TestEveryFlagCombination(t *testing.T) {
 	counts := map[Kind]int{}
 	for w := range 1 << 16 {
 		f := Flags(w)

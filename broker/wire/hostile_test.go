@@ -18,9 +18,9 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// TestB53CountsFromTheWire: B53. Small frames that claim up to 2^32-1 records,
+// TestCountsFromTheWire: small frames that claim up to 2^32-1 records,
 // and offsets that overflow, are refused at the cost of an error value.
-func TestB53CountsFromTheWire(t *testing.T) {
+func TestCountsFromTheWire(t *testing.T) {
 	region := RecordsOf([]byte("hello")).Bytes
 	publish := append([]byte{0, 1, 't', 0, 1, 'n', 0, 1, 's', 0, 0, 0, 1}, region...)
 	events := append([]byte{0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 1}, region...)
@@ -65,9 +65,9 @@ func TestB53CountsFromTheWire(t *testing.T) {
 	refused(err)
 }
 
-// TestB53JSON: B53. Large JSON made to become much larger structures is decoded
+// TestJSONAllocationIsBounded: large JSON made to become much larger structures is decoded
 // or refused within a small multiple of its own size.
-func TestB53JSON(t *testing.T) {
+func TestJSONAllocationIsBounded(t *testing.T) {
 	const size = 1 << 20
 	fill := func(s string) string { return strings.Repeat(s, size/len(s)) }
 	names := `"tenant_id":"t","namespace":"n","stream":"s"`

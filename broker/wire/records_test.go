@@ -82,8 +82,8 @@ func TestUnparsedRecordsDoNotPanic(t *testing.T) {
 	}
 }
 
-// B49: a batch with one record above the limit names it.
-func TestB49CheckSizesNamesTheRecord(t *testing.T) {
+// A batch with one record above the limit names it.
+func TestCheckSizesNamesTheRecord(t *testing.T) {
 	r := RecordsOf(make([]byte, 10), make([]byte, 101), make([]byte, 102))
 	err := r.CheckSizes(100)
 	tl, ok := errors.AsType[*RecordTooLargeError](err)

@@ -81,7 +81,7 @@ func (l *load) underWay() {
 const overlap = 1_000
 
 // TestKillUnderLoad kills the broker again and again while it is published to and read
-// from, and verifies after each restart (B35, B48).
+// from, and verifies after each restart.
 func TestKillUnderLoad(t *testing.T) {
 	rng := testkit.Rand(t)
 	p := newProcess(t)

@@ -42,8 +42,8 @@ func onDisk(t *testing.T, follower bool, do func(d *disk), check func(w *crowd, 
 	w.finish()
 }
 
-// B82: the leader's disk is full. Another one leads, publishes go on, the status shows it, and when there is room it takes part again.
-func TestB82DiskFullOnTheLeader(t *testing.T) {
+// The leader's disk is full. Another one leads, publishes go on, the status shows it, and when there is room it takes part again.
+func TestDiskFullOnTheLeader(t *testing.T) {
 	onDisk(t, false, func(d *disk) { d.fill() }, func(w *crowd, m *inproc) {
 		w.underWay()
 		w.c.leader(streamQuorum, 0, m)

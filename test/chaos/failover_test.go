@@ -64,9 +64,9 @@ func (c *cluster) expect(sub *client.Subscription, from, to int) {
 	}
 }
 
-// The leader is killed in the middle of 64 publishes in flight of each publisher, through itself and through others (B63): all
+// The leader is killed in the middle of 64 publishes in flight of each publisher, through itself and through others: all
 // of idempotent ones are acknowledged, nothing is lost, nothing repeated; others hear of each within 10 s.
-func TestB63LeaderKilledInFlight(t *testing.T) {
+func TestLeaderKilledInFlight(t *testing.T) {
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -142,8 +142,8 @@ func TestFailoverTimes(t *testing.T) {
 		len(took), took[len(took)/2].Round(time.Millisecond), took[0].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
 }
 
-// B24: the new leader has all of the history, not only what it has replicated itself.
-func TestB24HistoryFromTheNewLeader(t *testing.T) {
+// The new leader has all of the history, not only what it has replicated itself.
+func TestHistoryFromTheNewLeader(t *testing.T) {
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	c.publishAll(c.dial(c.members[0]), streamQuorum, 0, 100, 10)
@@ -154,8 +154,8 @@ func TestB24HistoryFromTheNewLeader(t *testing.T) {
 	}
 }
 
-// B30: a reader from the end that has got nothing yet goes on where it began, over a change of the leader.
-func TestB30LatestOverAFailover(t *testing.T) {
+// A reader from the end that has got nothing yet goes on where it began, over a change of the leader.
+func TestLatestOverAFailover(t *testing.T) {
 	for _, before := range []int{0, 15} {
 		t.Run(fmt.Sprintf("%d records before", before), func(t *testing.T) {
 			c := newProcesses(t, 3)
@@ -178,8 +178,8 @@ func TestB30LatestOverAFailover(t *testing.T) {
 	}
 }
 
-// B37: from the end means from the end, on every broker, while records flow.
-func TestB37LatestWhileRecordsFlow(t *testing.T) {
+// From the end means from the end, on every broker, while records flow.
+func TestLatestWhileRecordsFlow(t *testing.T) {
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -196,8 +196,8 @@ func TestB37LatestWhileRecordsFlow(t *testing.T) {
 	w.finish()
 }
 
-// B35: kill -9 of all brokers, and a reader that keeps its subscription: it goes on at the next record. // O11
-func TestB35ReaderOverAHardRestart(t *testing.T) {
+// Kill -9 of all brokers, and a reader that keeps its subscription: it goes on at the next record.
+func TestReaderOverAHardRestart(t *testing.T) {
 	for _, durability := range []string{"Quorum", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
 			c := newProcesses(t, 3)
@@ -227,8 +227,8 @@ func TestB35ReaderOverAHardRestart(t *testing.T) {
 	}
 }
 
-// A client that has one address is told, within 10 s, that its broker is gone (B63).
-func TestB63OnlyBrokerKilled(t *testing.T) {
+// A client that has one address is told, within 10 s, that its broker is gone.
+func TestOnlyBrokerKilled(t *testing.T) {
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	leader := c.leader(streamQuorum, 0)

@@ -21,9 +21,9 @@ import (
 // lagBound is how many entries a broker that is ready may be behind under load: less than a second's worth.
 const lagBound = 500
 
-// B31, B84: all brokers are restarted one after the other under load, each when the one before says that it is ready. Readiness
+// All brokers are restarted one after the other under load, each when the one before says that it is ready. Readiness
 // means that it has caught up: no number is lost, none comes twice, and they come in order.
-func TestB31RollingRestart(t *testing.T) {
+func TestRollingRestart(t *testing.T) {
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -67,9 +67,9 @@ func TestB31RollingRestart(t *testing.T) {
 	w.finish()
 }
 
-// B87: a follower's volume is wiped and the leader is killed at once. Who has lost what it voted for does not vote, so nobody leads
+// A follower's volume is wiped and the leader is killed at once. Who has lost what it voted for does not vote, so nobody leads
 // until somebody is there who has it all; nothing that was acknowledged is lost.
-func TestB87VolumeWiped(t *testing.T) {
+func TestVolumeWiped(t *testing.T) {
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -136,8 +136,8 @@ func TestForeignDataIsRefused(t *testing.T) {
 	c.expect(c.subscribe(c.dial(c.members[0]), streamQuorum, client.Earliest()), 0, 10)
 }
 
-// B76: a broker that was removed comes back with what it had. It is told, and disturbs nobody: no term changes.
-func TestB76RemovedBrokerReturns(t *testing.T) {
+// A broker that was removed comes back with what it had. It is told, and disturbs nobody: no term changes.
+func TestRemovedBrokerReturns(t *testing.T) {
 	c := newProcesses(t, 4, steady)
 	c.create(streamQuorum, "Quorum")
 	gone := c.process(3)
@@ -196,8 +196,8 @@ func terms(s *admin.ClusterStatus) string {
 	return b.String()
 }
 
-// B80, B81: a broker comes back at other addresses, and then all of them do at once.
-func TestB80AddressesChange(t *testing.T) {
+// A broker comes back at other addresses, and then all of them do at once.
+func TestAddressesChange(t *testing.T) {
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -244,9 +244,9 @@ func TestB80AddressesChange(t *testing.T) {
 	w.finish()
 }
 
-// B47: a follower is paused while the leader's retention takes what it has not stored. When it leads afterwards, all that is
+// A follower is paused while the leader's retention takes what it has not stored. When it leads afterwards, all that is
 // retained is there.
-func TestB47RetentionAndAPausedFollower(t *testing.T) {
+func TestRetentionAndAPausedFollower(t *testing.T) {
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamParts, "Quorum", func(s *admin.StreamSpec) { s.Retention.MaxBytes = 256 << 10 })

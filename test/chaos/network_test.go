@@ -98,8 +98,8 @@ func TestNobodyTalks(t *testing.T) {
 	w.finish()
 }
 
-// B90: one slow follower does not slow acknowledgements: a majority is the leader and the faster one.
-func TestB90SlowFollower(t *testing.T) {
+// One slow follower does not slow acknowledgements: a majority is the leader and the faster one.
+func TestSlowFollower(t *testing.T) {
 	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64(), steady)
 	c.create(streamQuorum, "Quorum")
@@ -136,8 +136,8 @@ func TestB90SlowFollower(t *testing.T) {
 	}
 }
 
-// B76: a broker that was alone for long comes back and unseats nobody: groups that others lead keep leader and term.
-func TestB76IsolatedBrokerReturns(t *testing.T) {
+// A broker that was alone for long comes back and unseats nobody: groups that others lead keep leader and term.
+func TestIsolatedBrokerReturns(t *testing.T) {
 	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64(), steady)
 	c.create(streamQuorum, "Quorum")

@@ -16,10 +16,10 @@ import (
 	"felix.dev/felix/client"
 )
 
-// B86: a broker with many connections and subscriptions is killed: all of them are back within a minute, at the others, and traffic
+// A broker with many connections and subscriptions is killed: all of them are back within a minute, at the others, and traffic
 // that was there before goes on meanwhile. They do not all come at the same moment. FELIX_CHAOS_CLIENTS is how many there are (200, with 500
 // subscriptions: a small machine has as much to do with the clients as with the brokers).
-func TestB86AllComeBackAtOnce(t *testing.T) {
+func TestAllComeBackAtOnce(t *testing.T) {
 	clients := 200
 	if s := os.Getenv("FELIX_CHAOS_CLIENTS"); s != "" {
 		var err error

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestPowerCutKeepsWhatWasAcknowledged is B48: whatever of the un-synced bytes and
+// TestPowerCutKeepsWhatWasAcknowledged: whatever of the un-synced bytes and
 // names is lost with the power, every record that was acknowledged before is in the
 // log that is left, where it was said to be.
 func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
@@ -141,7 +141,7 @@ func publishUntil(t *testing.T, p *client.Publisher, number *uint64, stop func(e
 	}
 }
 
-// TestDiskThatRefusesWrites is B93, and the full disk of the same kind: publishes are
+// TestDiskThatRefusesWrites: on a read-only or full disk, publishes are
 // refused with a typed error, readers go on, and once the disk takes writes again so
 // does the log, at the next offset. A disk that became read-only in the middle of a
 // flush may need the log reopened; the offsets go on all the same.
@@ -209,7 +209,7 @@ func TestDiskThatRefusesWrites(t *testing.T) {
 	}
 }
 
-// TestReaderStopsAtTheFirstUncommittedRecord is B91 as far as one broker meets it: what
+// TestReaderStopsAtTheFirstUncommittedRecord: what
 // is written and not yet synced is read by nobody, also not by who asks for the end, and
 // then comes in order.
 func TestReaderStopsAtTheFirstUncommittedRecord(t *testing.T) {

@@ -25,7 +25,7 @@ func wantCursor(t *testing.T, err error, want client.CursorError) {
 	}
 }
 
-// TestRecreatedStreamIsAnotherStream is B17: a position in a stream that was deleted
+// TestRecreatedStreamIsAnotherStream: a position in a stream that was deleted
 // is never read as one in the stream that has its name now.
 func TestRecreatedStreamIsAnotherStream(t *testing.T) {
 	t.Parallel()
@@ -63,9 +63,9 @@ func TestRecreatedStreamIsAnotherStream(t *testing.T) {
 	}
 }
 
-// TestSubscriptionsGetTheirOwnEvents is B18: after thousands of subscribes and
+// TestSubscriptionsGetTheirOwnEvents: after thousands of subscribes and
 // unsubscribes on eight connections each live subscription gets its stream's events
-// and no others. The event streams of a connection are few (B59), so those that were
+// and no others. The event streams of a connection are few, so those that were
 // given up must have been closed on both sides.
 func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
 	t.Parallel()
@@ -131,7 +131,7 @@ func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
 	})
 }
 
-// TestSubscribeAndUnsubscribeForEver is B59: a connection that allows few event
+// TestSubscribeAndUnsubscribeForEver: a connection that allows few event
 // streams never runs out of them, and the broker holds none that are over.
 func TestSubscribeAndUnsubscribeForEver(t *testing.T) {
 	t.Parallel()
@@ -164,7 +164,7 @@ func TestSubscribeAndUnsubscribeForEver(t *testing.T) {
 	})
 }
 
-// TestPositionAheadOfARestoredLog is B29: a position past the end of a log that was
+// TestPositionAheadOfARestoredLog: a position past the end of a log that was
 // set back is refused at once and names the end.
 func TestPositionAheadOfARestoredLog(t *testing.T) {
 	t.Parallel()
@@ -192,7 +192,7 @@ func TestPositionAheadOfARestoredLog(t *testing.T) {
 	wantCursor(t, keeps.toEnd(ctx), want) // a subscription that was there all the time
 }
 
-// TestRetentionThenRestart is B46: after retention and a restart the earliest record is
+// TestRetentionThenRestart: after retention and a restart the earliest record is
 // the oldest that was kept, and what is older is refused by name.
 func TestRetentionThenRestart(t *testing.T) {
 	t.Parallel()
@@ -242,7 +242,7 @@ func TestRetentionThenRestart(t *testing.T) {
 	}
 }
 
-// TestCreateCanBeSentAgain is B88: a create whose answer was lost is not refused when
+// TestCreateCanBeSentAgain: a create whose answer was lost is not refused when
 // it is sent again, and what is different is.
 func TestCreateCanBeSentAgain(t *testing.T) {
 	t.Parallel()

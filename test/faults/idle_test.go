@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestIdleLogsNeverSync is B56: many streams that are synced by interval cost
+// TestIdleLogsNeverSync: many streams that are synced by interval cost
 // no sync while nothing is written to them, however often the interval of another one
 // comes round.
 func TestIdleLogsNeverSync(t *testing.T) {
@@ -45,7 +45,7 @@ func TestIdleLogsNeverSync(t *testing.T) {
 	}
 }
 
-// TestIdleReadersCostNothing is B92: readers with nothing to read are not woken,
+// TestIdleReadersCostNothing: readers with nothing to read are not woken,
 // however many polls pass, and get the next event all the same.
 func TestIdleReadersCostNothing(t *testing.T) {
 	t.Parallel()

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestReplaysHoldBoundedMemory is B07: fifty readers that go through an old log as
+// TestReplaysHoldBoundedMemory: fifty readers that go through an old log as
 // slowly as they like cost the broker a page each, not the log.
 func TestReplaysHoldBoundedMemory(t *testing.T) {
 	t.Parallel()
@@ -54,7 +54,7 @@ func TestReplaysHoldBoundedMemory(t *testing.T) {
 	}
 }
 
-// TestStalledTenthCostsNoMemory is B01 and B09 with many readers: of those on one
+// TestStalledTenthCostsNoMemory: of many readers on one
 // stream a tenth has stopped. The others lose nothing, and the broker holds no more
 // than 64 MiB above what it holds without the stalled ones.
 func TestStalledTenthCostsNoMemory(t *testing.T) {
@@ -101,7 +101,7 @@ func TestStalledTenthCostsNoMemory(t *testing.T) {
 	}
 }
 
-// TestConnectionsThatComeToNothing is B65: handshakes that never authenticate and
+// TestConnectionsThatComeToNothing: handshakes that never authenticate and
 // connections that vanish without a word leave neither goroutines nor memory behind.
 func TestConnectionsThatComeToNothing(t *testing.T) {
 	t.Parallel()

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestPathMTUShrinks is B62: when large datagrams stop getting through, both ways go
+// TestPathMTUShrinks: when large datagrams stop getting through, both ways go
 // on with smaller ones, and what is idle but for pings is still good when it is used.
 func TestPathMTUShrinks(t *testing.T) {
 	t.Parallel()
@@ -58,7 +58,7 @@ func TestPathMTUShrinks(t *testing.T) {
 	t.Logf("%d datagrams lost, the reader resumed %d times", path.lost.Load(), lost.Load())
 }
 
-// TestOneWayCut is B63, the cut: when datagrams get through in one direction only, a
+// TestOneWayCut: when datagrams get through in one direction only, a
 // publisher and a reader are told within the time of a dead connection.
 func TestOneWayCut(t *testing.T) {
 	t.Parallel()
@@ -112,7 +112,7 @@ func TestOneWayCut(t *testing.T) {
 // slack is what a busy machine may add to a bound that is in the outcome itself.
 const slack = 5 * time.Second
 
-// TestKillWithAPublishInFlight is B63, the kill: the caller of a publish that is under
+// TestKillWithAPublishInFlight: the caller of a publish that is under
 // way when the broker dies has its answer within 10 s.
 func TestKillWithAPublishInFlight(t *testing.T) {
 	t.Parallel()
@@ -135,8 +135,8 @@ func TestKillWithAPublishInFlight(t *testing.T) {
 	}
 }
 
-// TestKillAndRestartKeepsASubscription is B35: a subscription object outlives kill -9
-// of the broker and goes on at the next offset. It is also B48 as far as a process
+// TestKillAndRestartKeepsASubscription: a subscription object outlives kill -9
+// of the broker and goes on at the next offset. It also checks durability as far as a process
 // meets it: whatever was acknowledged is there.
 func TestKillAndRestartKeepsASubscription(t *testing.T) {
 	t.Parallel()
@@ -174,7 +174,7 @@ func TestKillAndRestartKeepsASubscription(t *testing.T) {
 	}
 }
 
-// TestWithoutOffload is B61: with segmentation offload switched off everything is
+// TestWithoutOffload: with segmentation offload switched off everything is
 // delivered all the same.
 func TestWithoutOffload(t *testing.T) {
 	t.Parallel()
@@ -192,7 +192,7 @@ func TestWithoutOffload(t *testing.T) {
 	}
 }
 
-// TestLagNoticeIsAlwaysReadable is B69: a reader that is slow, not gone, reads all
+// TestLagNoticeIsAlwaysReadable: a reader that is slow, not gone, reads all
 // that it was owed and then the notice; it is never replaced by a reset.
 func TestLagNoticeIsAlwaysReadable(t *testing.T) {
 	t.Parallel()
@@ -215,7 +215,7 @@ func TestLagNoticeIsAlwaysReadable(t *testing.T) {
 	}
 }
 
-// TestRecordLargerThanTheWindow is B51: records many times as large as what the client
+// TestRecordLargerThanTheWindow: records many times as large as what the client
 // lets the broker send ahead are delivered, alone, and so are those around them.
 func TestRecordLargerThanTheWindow(t *testing.T) {
 	t.Parallel()
@@ -241,7 +241,7 @@ func TestRecordLargerThanTheWindow(t *testing.T) {
 	}
 }
 
-// TestReplayLargerThanEveryWindow is B72: a history of many times the stream's and the
+// TestReplayLargerThanEveryWindow: a history of many times the stream's and the
 // connection's window flows to a client that waits for the answer first.
 func TestReplayLargerThanEveryWindow(t *testing.T) {
 	t.Parallel()
@@ -264,7 +264,7 @@ func TestReplayLargerThanEveryWindow(t *testing.T) {
 	}
 }
 
-// TestBacklogDoesNotStarveLiveSubscriptions is B73: on one connection with a
+// TestBacklogDoesNotStarveLiveSubscriptions: on one connection with a
 // subscription that works through a large backlog, 20 others get their events while it
 // has barely moved. What is measured is how much of the backlog went past meanwhile.
 func TestBacklogDoesNotStarveLiveSubscriptions(t *testing.T) {

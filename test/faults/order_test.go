@@ -48,7 +48,7 @@ func raise(v *atomic.Uint64, n uint64) {
 	}
 }
 
-// TestJoinsUnderLoad is B16: readers that subscribe at random offsets while four
+// TestJoinsUnderLoad: readers that subscribe at random offsets while four
 // publishers are at full speed see everything from there to the end, once, in order;
 // the ones that are cut off are told where, exactly.
 func TestJoinsUnderLoad(t *testing.T) {
@@ -130,7 +130,7 @@ func TestJoinsUnderLoad(t *testing.T) {
 	t.Logf("%d records, %d readers, %d lag notices", end.Load(), len(subs), lagged.Load())
 }
 
-// TestLongReplayIsNotCutShort is B22: a reader slower than the publisher gets all of
+// TestLongReplayIsNotCutShort: a reader slower than the publisher gets all of
 // its history; what is below live_offset is never dropped, whatever the queue.
 func TestLongReplayIsNotCutShort(t *testing.T) {
 	t.Parallel()
@@ -172,7 +172,7 @@ func TestLongReplayIsNotCutShort(t *testing.T) {
 	}
 }
 
-// TestOffsetsAreConsecutiveAcrossSegments is B25: readers from random offsets of a log
+// TestOffsetsAreConsecutiveAcrossSegments: readers from random offsets of a log
 // of many segments never jump.
 func TestOffsetsAreConsecutiveAcrossSegments(t *testing.T) {
 	t.Parallel()

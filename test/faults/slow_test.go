@@ -31,7 +31,7 @@ func resumeAt(err error) (uint64, bool) {
 	return 0, false
 }
 
-// TestStalledReaderAmongFastOnes is B01: nine readers that keep reading get every
+// TestStalledReaderAmongFastOnes: nine readers that keep reading get every
 // record in order while a tenth has stopped, and the publisher is refused nothing.
 func TestStalledReaderAmongFastOnes(t *testing.T) {
 	t.Parallel()
@@ -94,7 +94,7 @@ func paced(ctx context.Context, p *client.Publisher, records, chunk uint64, size
 	return nil
 }
 
-// TestStalledSubscriptionOnASharedConnection is B02: of three subscriptions on one
+// TestStalledSubscriptionOnASharedConnection: of three subscriptions on one
 // connection only the stalled one ends.
 func TestStalledSubscriptionOnASharedConnection(t *testing.T) {
 	t.Parallel()
@@ -129,9 +129,9 @@ func TestStalledSubscriptionOnASharedConnection(t *testing.T) {
 	}
 }
 
-// TestSlowConsumerIsNamedAndItsConnectionLives is B04: the subscription goes, the
+// TestSlowConsumerIsNamedAndItsConnectionLives: the subscription goes, the
 // connection and the publisher on it stay, and the operator sees who it was. It is also
-// B67: the write that is given up is in the middle of a frame larger than the window.
+// The write that is given up is in the middle of a frame larger than the window.
 func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 	t.Parallel()
 	// Long enough to ask who it is, on a machine that has other things to do.
@@ -188,7 +188,7 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 	})
 }
 
-// TestNothingIsLeftOfOverflownSubscriptions is B05: registry, goroutines and gauges are
+// TestNothingIsLeftOfOverflownSubscriptions: registry, goroutines and gauges are
 // as before once many subscriptions have overflown and gone.
 func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 	t.Parallel()
@@ -235,7 +235,7 @@ func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 	}
 }
 
-// TestBlockingReaderIsNotWaitedForForEver is B06: under Block a reader that has stopped
+// TestBlockingReaderIsNotWaitedForForEver: under Block a reader that has stopped
 // costs publishers the configured time and no more.
 func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
 	t.Parallel()
@@ -281,7 +281,7 @@ func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
 	}
 }
 
-// TestBytesHeldForAReaderAreBounded is B09: with entries far below their bound it is
+// TestBytesHeldForAReaderAreBounded: with entries far below their bound it is
 // the bytes that end a reader that has stopped, and what is held for it stays below.
 func TestBytesHeldForAReaderAreBounded(t *testing.T) {
 	t.Parallel()
@@ -306,7 +306,7 @@ func TestBytesHeldForAReaderAreBounded(t *testing.T) {
 	}
 }
 
-// TestGaugesSurviveTheRace is B10: after subscribing, overflowing and unsubscribing at
+// TestGaugesSurviveTheRace: after subscribing, overflowing and unsubscribing at
 // random beside a publisher the gauges are 0, and were never below.
 func TestGaugesSurviveTheRace(t *testing.T) {
 	t.Parallel()
@@ -385,7 +385,7 @@ func TestGaugesSurviveTheRace(t *testing.T) {
 	})
 }
 
-// TestHeldUpStreamLeavesTheOthers is B11 as far as one broker meets it: publishes to a
+// TestHeldUpStreamLeavesTheOthers: publishes to a
 // stream that waits (here for a reader under Block) do not hold up those to another
 // stream on the same connection.
 func TestHeldUpStreamLeavesTheOthers(t *testing.T) {

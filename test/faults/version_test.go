@@ -12,7 +12,7 @@ import (
 // known to us is about. `govulncheck` knows more; this holds without a network.
 var floors = map[string]string{
 	// v0.57.0: expansion of HTTP/3 header fields; v0.54.1: panic on an unfinished
-	// handshake; v0.48.2 and before: floods of control frames (B71).
+	// handshake; v0.48.2 and before: floods of control frames.
 	"github.com/quic-go/quic-go":     "v0.57.0",
 	"golang.org/x/net":               "v0.45.0",
 	"golang.org/x/crypto":            "v0.45.0",
@@ -23,7 +23,7 @@ var floors = map[string]string{
 	"github.com/cenkalti/backoff/v5": "v5.0.0",
 }
 
-// TestPinnedVersions is B71: what speaks to strangers is pinned at a version that is
+// TestPinnedVersions: what speaks to strangers is pinned at a version that is
 // not known to be vulnerable.
 func TestPinnedVersions(t *testing.T) {
 	b, err := os.ReadFile("../../go.mod")

@@ -16,7 +16,7 @@ func (d *database) cutListeners(t *testing.T) {
 	exec(t, d.connect(), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1 AND query = 'LISTEN felix'", d.name)
 }
 
-// B92: the listener is cut, and then the log goes quiet but for one record without a hint. It comes within a poll
+// The listener is cut, and then the log goes quiet but for one record without a hint. It comes within a poll
 // interval; and the listener comes back by itself.
 func TestListenerIsCut(t *testing.T) {
 	d := newDatabase(t)
@@ -57,7 +57,7 @@ func TestNobodyCanListen(t *testing.T) {
 	}
 }
 
-// A thousand idle subscriptions cost next to nothing, also while the listener is away again and again (B92).
+// A thousand idle subscriptions cost next to nothing, also while the listener is away again and again.
 func TestIdleCostsNothing(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(time.Second))

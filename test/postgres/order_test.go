@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// B91: two transactions append at once. The second waits for the first, so that a reader never passes what is not
+// Two transactions append at once. The second waits for the first, so that a reader never passes what is not
 // committed yet.
 func TestCommitsAreDeliveredInOrder(t *testing.T) {
 	d := newDatabase(t)

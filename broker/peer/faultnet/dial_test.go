@@ -35,7 +35,7 @@ func TestDialWaits(t *testing.T) {
 	}
 }
 
-// TestRefuse, and B81: a node that comes back on another port is found there.
+// TestRefuse also checks that a node that comes back on another port is found there.
 func TestRefuse(t *testing.T) {
 	nw, a, b, _ := three(t)
 	nw.Refuse("b", true)

@@ -127,9 +127,9 @@ func TestReaderLimit(t *testing.T) {
 	}
 }
 
-// B54: a frame with an unknown flag is refused with its header, and the stream
+// A frame with an unknown flag is refused with its header, and the stream
 // stays on a frame boundary, so that it can be answered.
-func TestB54UnknownFlagsKeepTheBoundary(t *testing.T) {
+func TestUnknownFlagsKeepTheBoundary(t *testing.T) {
 	in := append(frame(wire.FlagPublish|0x8000, "unknown"), frame(0, "next")...)
 	fr := NewReader(bytes.NewReader(in), 0)
 	h, err := fr.Next()
@@ -178,9 +178,9 @@ func TestReaderPassesErrorsOn(t *testing.T) {
 	}
 }
 
-// TestB52AnnouncedLengthCostsNothing: B52. 2048 streams with a header that
+// TestAnnouncedLengthCostsNothing: 2048 streams with a header that
 // announces 16 MiB, and nothing or a little behind it, cost KBs each.
-func TestB52AnnouncedLengthCostsNothing(t *testing.T) {
+func TestAnnouncedLengthCostsNothing(t *testing.T) {
 	const streams = 2048
 	for name, tt := range map[string]struct{ sent, limit int }{
 		"nothing": {0, 24 << 10}, "1 KiB": {1 << 10, 24 << 10}, "64 KiB": {64 << 10, 512 << 10},

@@ -94,10 +94,10 @@ func TestCheckFinds(t *testing.T) {
 			h.Readers[0].Deliveries[1] = Delivery{At: 24, Offset: 1, ID: ID{1, 1}}
 			h.Finals[0].Records[0], h.Finals[0].Records[1] = ID{2, 1}, ID{1, 1}
 		}},
-		{name: "B30: latest begins behind what comes", want: Reordered, linear: true, spoil: func(h *History) {
+		{name: "latest begins behind what comes", want: Reordered, linear: true, spoil: func(h *History) {
 			h.Readers[1].Start, h.Readers[1].Deliveries = 5, nil // a2 was published at 30, the reader was there at 28
 		}},
-		{name: "B37: latest begins in front of what was acked", want: Reordered, linear: true, spoil: func(h *History) {
+		{name: "latest begins in front of what was acked", want: Reordered, linear: true, spoil: func(h *History) {
 			h.Readers[1].Start = 1
 			h.Readers[1].Deliveries = slices.Insert(h.Readers[1].Deliveries, 0, Delivery{At: 29, Offset: 1, ID: ID{2, 1}})
 		}},
