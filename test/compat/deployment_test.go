@@ -1,0 +1,188 @@
+//go:build compat
+
+package compat
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/test/internal/proc"
+)
+
+const pollInterval = 50 * time.Millisecond
+
+// deployment is a standalone broker or a cluster. The released binary generates its configuration, keys,
+// certificates and token; each broker can then run either build.
+type deployment struct {
+	cli       proc.Runner
+	token     string
+	clustered bool
+	brokers   []*broker
+}
+
+type broker struct {
+	name, config, admin string
+	process             *proc.Process
+}
+
+func newStandalone(t *testing.T) *deployment           { return newDeployment(t, 1, false) }
+func newCluster(t *testing.T, brokers int) *deployment { return newDeployment(t, brokers, true) }
+
+var loopbackAddr = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+
+func newDeployment(t *testing.T, brokers int, clustered bool) *deployment {
+	t.Helper()
+	dir := t.TempDir()
+	contextFile := filepath.Join(dir, "context.yaml")
+	d := &deployment{cli: proc.Runner{Dir: dir, Env: []string{"FELIX_CONTEXT=" + contextFile}}, clustered: clustered}
+	d.felix(t, released, "dev-cluster", "--prepare", "--free-ports", "--data", dir, "--brokers", strconv.Itoa(brokers))
+
+	// dev-cluster does not reserve the ports that it picks, so a parallel test could take them.
+	reserved := map[string]string{}
+	reservePorts := func(file string) object {
+		text := loopbackAddr.ReplaceAllStringFunc(string(readFile(t, file)), func(addr string) string {
+			if reserved[addr] == "" {
+				reserved[addr] = testkit.FreeAddr(t)
+			}
+			return reserved[addr]
+		})
+		must(t, os.WriteFile(file, []byte(text), 0o600))
+		return readYAML(t, file)
+	}
+	d.token = as[string](reservePorts(contextFile)["token"])
+	for i := range brokers {
+		b := &broker{name: fmt.Sprintf("n%d", i+1)}
+		b.config = filepath.Join(dir, b.name, "broker.yaml")
+		config := reservePorts(b.config)
+		b.admin = as[string](as[object](config["admin"])["listen"])
+		config["streams"] = object{"segment_bytes": 64 << 10} // so that logs have closed segments too
+		if clustered {
+			as[object](config["cluster"])["groups"] = brokers
+		} else {
+			delete(config, "cluster")
+		}
+		text, err := yaml.Marshal(config)
+		must(t, err)
+		must(t, os.WriteFile(b.config, text, 0o600))
+		d.brokers = append(d.brokers, b)
+	}
+	return d
+}
+
+// felix runs the command line of a build against the deployment.
+func (d *deployment) felix(t *testing.T, with build, args ...string) string {
+	t.Helper()
+	return output(t, d.cli.Start(t, with.felix, args...))
+}
+
+// output waits for a process to succeed and returns its standard output.
+func output(t *testing.T, p *proc.Process) string {
+	t.Helper()
+	must(t, p.Wait(t))
+	return p.Stdout()
+}
+
+func (d *deployment) start(t *testing.T, b *broker, with build) {
+	t.Helper()
+	b.process = d.cli.Start(t, with.felix, "serve", "--config", b.config, "--log-level", "warn")
+}
+
+func (d *deployment) startAll(t *testing.T, with build) {
+	t.Helper()
+	for _, b := range d.brokers {
+		d.start(t, b, with)
+	}
+	d.awaitHealthy(t)
+}
+
+// stop signals the brokers at the same time and waits for them to exit.
+func stop(t *testing.T, signal syscall.Signal, brokers ...*broker) {
+	t.Helper()
+	for _, b := range brokers {
+		b.process.Signal(t, signal)
+	}
+	for _, b := range brokers {
+		if err := b.process.Wait(t); err != nil && signal != syscall.SIGKILL {
+			t.Fatalf("stop %s: %v", b.name, err)
+		}
+	}
+}
+
+// awaitHealthy waits until every broker is ready and, in a cluster, sees every group fully replicated.
+func (d *deployment) awaitHealthy(t *testing.T) {
+	t.Helper()
+	for _, b := range d.brokers {
+		testkit.Retry(t, b.name+" is healthy", pollInterval, func(ctx context.Context) error {
+			for _, each := range d.brokers {
+				each.process.RequireRunning(t)
+			}
+			if _, _, err := b.request(ctx, http.MethodGet, "/readyz", d.token); err != nil || !d.clustered {
+				return err
+			}
+			status, err := d.status(ctx, b)
+			if err != nil {
+				return err
+			}
+			return fullyReplicated(status, len(d.brokers))
+		})
+	}
+}
+
+func fullyReplicated(status admin.ClusterStatus, brokers int) error {
+	if len(status.Brokers) != brokers || status.Problem != "" {
+		return fmt.Errorf("%d of %d brokers joined: %s", len(status.Brokers), brokers, status.Problem)
+	}
+	for _, b := range status.Brokers {
+		if !b.Up || !b.InSync || brokers > 1 && !b.CanStop {
+			return fmt.Errorf("%s is not in sync: %s %q", b.Node, b.Trouble, b.Because)
+		}
+	}
+	for _, g := range status.Groups {
+		if g.Leader == "" || g.Next != "" || len(g.Members) != brokers {
+			return fmt.Errorf("group is not settled: %+v", g)
+		}
+	}
+	return nil
+}
+
+func (d *deployment) status(ctx context.Context, b *broker) (status admin.ClusterStatus, err error) {
+	_, body, err := b.request(ctx, http.MethodGet, "/v1/cluster", d.token)
+	if err == nil {
+		err = json.Unmarshal([]byte(body), &status)
+	}
+	return status, err
+}
+
+// request calls the admin API. For a status other than 200 it returns the response together with an error.
+func (b *broker) request(ctx context.Context, method, path, token string) (http.Header, string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+b.admin+path, nil)
+	if err != nil {
+		return nil, "", err
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	req.Close = true
+	resp, err := (&http.Client{Timeout: testkit.Timeout}).Do(req)
+	if err != nil {
+		return nil, "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, body)
+	}
+	return resp.Header, string(body), err
+}

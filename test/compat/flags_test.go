@@ -1,0 +1,66 @@
+//go:build compat
+
+package compat
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"text/template"
+
+	"felix.dev/felix/test/internal/proc"
+)
+
+// flagProbe describes how to reach a program's flag definitions. Reading them directly makes the check independent
+// of the help text, and includes hidden flags, aliases and defaults.
+type flagProbe struct{ Program, Dir, Package, Call string }
+
+var flagProbes = []flagProbe{
+	{"felix", "internal/cli", "cli", `probeCommand("felix", newRoot(Env{Stdout: os.Stdout}))`},
+	{"kubectl-felix", "internal/cli", "cli", `probeCommand("kubectl felix", newRoot(Env{Stdout: os.Stdout, Getenv: os.Getenv}))`},
+	{
+		"felix-operator", ".", "main",
+		`probeFlags("felix-operator", new(options).flags()); probeFlags("felix-operator "+applyCommand, new(applyOptions).flags())`,
+	},
+}
+
+func TestFlags(t *testing.T) {
+	t.Parallel()
+	tmpl, err := template.ParseFiles("testdata/flags.go.tmpl")
+	must(t, err)
+	for _, p := range flagProbes {
+		t.Run(p.Program, func(t *testing.T) {
+			var source bytes.Buffer
+			must(t, tmpl.Execute(&source, p))
+			before, err := cached(fmt.Sprintf("flags-%.8x", sha256.Sum256(source.Bytes())), func(path string) error {
+				return os.WriteFile(path, []byte(p.run(t, released, source.Bytes())), 0o644)
+			})
+			must(t, err)
+			checkKept(t, strings.Split(string(readFile(t, before)), "\n"), strings.Split(p.run(t, current, source.Bytes()), "\n"))
+		})
+	}
+}
+
+// run adds source to the program through a build overlay, which leaves the tree unchanged, and returns its output.
+func (p flagProbe) run(t *testing.T, b build, source []byte) string {
+	t.Helper()
+	dir := t.TempDir()
+	probe, overlay := filepath.Join(dir, "probe.go"), filepath.Join(dir, "overlay.json")
+	replace, err := json.Marshal(map[string]map[string]string{
+		"Replace": {filepath.Join(b.dir, "cmd", p.Program, p.Dir, "zz_probe.go"): probe},
+	})
+	must(t, err)
+	must(t, os.WriteFile(probe, source, 0o644))
+	must(t, os.WriteFile(overlay, replace, 0o644))
+	// The empty environment keeps defaults such as $HOME/.kube/cache independent of the user.
+	out := proc.Runner{Dir: b.dir, Env: buildEnv}.Run(t, "go", "run", "-overlay", overlay, "-exec", "env -i", "./cmd/"+p.Program)
+	if !strings.Contains(out, " default ") {
+		t.Fatalf("the probe listed no flags:\n%s", out)
+	}
+	return out
+}

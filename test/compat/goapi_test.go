@@ -1,0 +1,94 @@
+//go:build compat
+
+package compat
+
+import (
+	"errors"
+	"fmt"
+	"go/types"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+)
+
+// packageSet maps a directory of the module to its package.
+type packageSet map[string]*types.Package
+
+var (
+	releasedPackages = sync.OnceValues(func() (packageSet, error) { return loadPackages(released) })
+	currentPackages  = sync.OnceValues(func() (packageSet, error) { return loadPackages(current) })
+)
+
+func loadPackages(b build) (packageSet, error) {
+	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Dir: b.dir, Env: append(os.Environ(), buildEnv...)}
+	loaded, err := packages.Load(cfg, "./api/...", "./broker/...", "./client/...", "./controllers/...", "./"+settingsPackage)
+	set := packageSet{}
+	for _, p := range loaded {
+		for _, e := range p.Errors {
+			err = errors.Join(err, fmt.Errorf("load %s: %w", b.dir, e))
+		}
+		set[strings.TrimPrefix(p.PkgPath, module+"/")] = p.Types
+	}
+	return set, err
+}
+
+func bothPackageSets(t *testing.T) (before, after packageSet) {
+	t.Helper()
+	before, err := releasedPackages()
+	must(t, err)
+	after, err = currentPackages()
+	must(t, err)
+	return before, after
+}
+
+func TestGoAPI(t *testing.T) {
+	t.Parallel()
+	before, after := bothPackageSets(t)
+	if before["client"] == nil {
+		t.Fatal("the released packages were not loaded")
+	}
+	for _, dir := range slices.Sorted(maps.Keys(before)) {
+		if slices.Contains(strings.Split(dir, "/"), "internal") {
+			continue
+		}
+		if after[dir] == nil {
+			t.Errorf("%s: package removed", dir)
+			continue
+		}
+		for _, change := range apidiff.Changes(before[dir], after[dir]).Changes {
+			if !change.Compatible && !onlyAliased(change.Message, after) {
+				t.Errorf("%s: %s", dir, change.Message)
+			}
+		}
+	}
+}
+
+var (
+	typeChange    = regexp.MustCompile(`^\S+: changed from (.+) to (.+)$`)
+	qualifiedName = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+\.\w+`)
+)
+
+// onlyAliased reports whether a change disappears once aliases are resolved. apidiff compares types from other
+// packages by name, so it reports every use of a type that was renamed and left an alias.
+func onlyAliased(message string, set packageSet) bool {
+	resolve := func(qualified string) string {
+		dir, name, _ := strings.Cut(strings.TrimPrefix(qualified, module+"/"), ".")
+		if p := set[dir]; p != nil && p.Scope().Lookup(name) != nil {
+			return types.Unalias(p.Scope().Lookup(name).Type()).String()
+		}
+		return qualified
+	}
+	m := typeChange.FindStringSubmatch(message)
+	if m == nil {
+		return false
+	}
+	from := qualifiedName.ReplaceAllStringFunc(m[1], resolve)
+	return from != m[1] && from == qualifiedName.ReplaceAllStringFunc(m[2], resolve)
+}

@@ -1,0 +1,128 @@
+//go:build compat
+
+package compat
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+)
+
+type object = map[string]any
+
+// as returns v as a T, or the zero T if v is absent or has another type.
+func as[T any](v any) T {
+	if typed, ok := v.(T); ok {
+		return typed
+	}
+	var zero T
+	return zero
+}
+
+// schemaBreaks lists the changes to a JSON schema that can reject or reinterpret a document that was valid before.
+// A change to a keyword that is not known to be safe counts as a break.
+func schemaBreaks(path string, before, after object) []string {
+	var breaks []string
+	keywords := object{}
+	maps.Copy(keywords, before)
+	maps.Copy(keywords, after)
+	for _, keyword := range slices.Sorted(maps.Keys(keywords)) {
+		was, is := before[keyword], after[keyword]
+		ok := reflect.DeepEqual(was, is)
+		switch keyword {
+		case "description", "title", "$comment", "example", "examples":
+			continue
+		case "properties", "definitions":
+			for name, property := range as[object](was) {
+				if kept, found := as[object](is)[name]; found {
+					breaks = append(breaks, schemaBreaks(path+"."+name, as[object](property), as[object](kept))...)
+				} else {
+					breaks = append(breaks, path+"."+name+": removed")
+				}
+			}
+			continue
+		case "items", "additionalProperties", "propertyNames":
+			if as[object](was) != nil && as[object](is) != nil {
+				breaks = append(breaks, schemaBreaks(path+"["+keyword+"]", as[object](was), as[object](is))...)
+				continue
+			}
+		case "x-kubernetes-validations":
+			for _, rule := range addedRules(before, after) {
+				breaks = append(breaks, path+": new or changed validation rule on released fields: "+rule)
+			}
+			continue
+		case "enum":
+			ok = is == nil || was != nil && subset(was, is)
+		case "required":
+			ok = subset(is, was)
+		case "minimum", "minLength", "minItems", "minProperties":
+			ok = is == nil || was != nil && as[float64](is) <= as[float64](was)
+		case "maximum", "maxLength", "maxItems", "maxProperties":
+			ok = is == nil || was != nil && as[float64](is) >= as[float64](was)
+		case "pattern", "uniqueItems":
+			ok = ok || is == nil
+		}
+		if !ok {
+			breaks = append(breaks, fmt.Sprintf("%s: %s changed from %v to %v", path, keyword, was, is))
+		}
+	}
+	return breaks
+}
+
+func subset(part, whole any) bool {
+	return !slices.ContainsFunc(as[[]any](part), func(v any) bool { return !slices.Contains(as[[]any](whole), v) })
+}
+
+// guardedRule matches a CEL rule that holds whenever one field is unset.
+var guardedRule = regexp.MustCompile(`^!has\(self\.(\w+)\) \|\|`)
+
+// addedRules lists the new CEL rules, except those that apply only when a new field is set. Messages are ignored.
+func addedRules(before, after object) []string {
+	rules := func(schema object) (all []string) {
+		for _, v := range as[[]any](schema["x-kubernetes-validations"]) {
+			all = append(all, strings.Join(strings.Fields(as[string](as[object](v)["rule"])), " "))
+		}
+		return all
+	}
+	return slices.DeleteFunc(rules(after), func(rule string) bool {
+		guard := guardedRule.FindStringSubmatch(rule)
+		return slices.Contains(rules(before), rule) || guard != nil && as[object](before["properties"])[guard[1]] == nil
+	})
+}
+
+func TestSchemaBreaks(t *testing.T) {
+	for _, c := range []struct {
+		name, before, after string
+		breaks              int
+	}{
+		{"description changed", `{items: {description: a}}`, `{items: {description: b}}`, 0},
+		{"field added", `{properties: {a: {}}}`, `{properties: {a: {}, b: {required: [c]}}}`, 0},
+		{"field named description removed", `{properties: {description: {}}}`, `{}`, 1},
+		{"type changed", `{items: {type: string}}`, `{items: {type: integer}}`, 1},
+		{"default changed", `{default: 1}`, `{default: 2}`, 1},
+		{"enum extended", `{enum: [a]}`, `{enum: [a, b]}`, 0},
+		{"enum narrowed", `{enum: [a, b]}`, `{enum: [a]}`, 1},
+		{"limits widened", `{minimum: 1, maximum: 5}`, `{minimum: 0, maximum: 6}`, 0},
+		{"limits narrowed", `{minimum: 1, maximum: 5}`, `{minimum: 2, maximum: 4}`, 2},
+		{"constraints added", `{}`, `{enum: [a], required: [a], pattern: a, maxLength: 1, additionalProperties: false}`, 5},
+		{"constraints removed", `{enum: [a], required: [a], pattern: a, maxLength: 1}`, `{}`, 0},
+		{"rule message changed", `{x-kubernetes-validations: [{rule: a}]}`, `{x-kubernetes-validations: [{rule: a, message: b}]}`, 0},
+		{"rule on new field", `{}`, `{properties: {a: {}}, x-kubernetes-validations: [{rule: "!has(self.a) || b"}]}`, 0},
+		{"rule on old field", `{properties: {a: {}}}`, `{properties: {a: {}}, x-kubernetes-validations: [{rule: "!has(self.a) || b"}]}`, 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var before, after object
+			must(t, yaml.Unmarshal([]byte(c.before), &before))
+			must(t, yaml.Unmarshal([]byte(c.after), &after))
+			if got := schemaBreaks("", before, after); len(got) != c.breaks {
+				t.Errorf("got %q, want %d breaks", got, c.breaks)
+			}
+		})
+	}
+}

@@ -1,0 +1,138 @@
+//go:build compat
+
+package compat
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/test/internal/proc"
+)
+
+// TestRollingUpgrade replaces three brokers one at a time. The same released publishers and subscribers run
+// throughout, and every record must arrive once and in order.
+func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
+	d := newCluster(t, 3)
+	d.startAll(t, released)
+	quorum := startLoad(t, d)
+
+	for i, b := range d.brokers {
+		d.awaitHealthy(t)
+		stop(t, syscall.SIGTERM, b)
+		quorum.awaitProgress(t) // in the second round the majority is one broker of each build
+		d.start(t, b, current)
+		d.awaitHealthy(t)
+		d.awaitUpgraded(t, i+1)
+		quorum.awaitProgress(t)
+
+		// A catalog change, and shards owned by both builds, used by the clients of both.
+		stream := "created-after-" + b.name
+		d.felix(t, current, "stream", "create", stream, "--shards", "3")
+		d.publish(t, current, stream, 0, 100)
+		d.publish(t, released, stream, 100, 200)
+		d.read(t, current, stream, 200)
+	}
+
+	quorum.finish(t, d)
+	for _, b := range d.brokers {
+		d.read(t, released, "created-after-"+b.name, 200)
+	}
+}
+
+// awaitUpgraded waits until the cluster status shows that want brokers run the current build.
+func (d *deployment) awaitUpgraded(t *testing.T, want int) {
+	t.Helper()
+	testkit.Retry(t, "brokers report their versions", pollInterval, func(ctx context.Context) error {
+		status, err := d.status(ctx, d.brokers[0])
+		if err != nil {
+			return err
+		}
+		got := 0
+		for _, b := range status.Brokers {
+			if b.Version != releaseVersion {
+				got++
+			}
+		}
+		if got != want {
+			return fmt.Errorf("%d brokers are upgraded, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// load is a released publisher and subscriber on one stream.
+type load struct {
+	stream                string
+	input                 recordSource
+	publisher, subscriber *proc.Process
+}
+
+func startLoad(t *testing.T, d *deployment) *load {
+	t.Helper()
+	l := &load{stream: "orders"}
+	d.felix(t, released, "stream", "create", l.stream, "--shards", "3", "--durability", "Quorum")
+	cli := d.cli
+	l.subscriber = cli.Start(t, released.felix, "sub", l.stream, "--from", "earliest", "--json")
+	cli.Stdin = &l.input
+	l.publisher = cli.Start(t, released.felix, pubArgs(l.stream)...)
+	l.awaitProgress(t)
+	return l
+}
+
+// awaitProgress waits until records published after the call have been delivered.
+func (l *load) awaitProgress(t *testing.T) {
+	t.Helper()
+	l.awaitDelivered(t, int(l.input.count.Load())+100, l.publisher, l.subscriber)
+}
+
+func (l *load) awaitDelivered(t *testing.T, want int, running ...*proc.Process) {
+	t.Helper()
+	testkit.Retry(t, "the subscriber receives records", pollInterval, func(context.Context) error {
+		for _, p := range running {
+			p.RequireRunning(t)
+		}
+		if got := strings.Count(l.subscriber.Stdout(), "\n"); got < want {
+			return fmt.Errorf("received %d of %d", got, want)
+		}
+		return nil
+	})
+}
+
+// finish stops publishing and compares the records published, delivered and stored.
+func (l *load) finish(t *testing.T, d *deployment) {
+	t.Helper()
+	l.input.closed.Store(true)
+	output(t, l.publisher) // exits with 0 only if every record was acknowledged
+	count := int(l.input.count.Load())
+	l.awaitDelivered(t, count, l.subscriber)
+	l.subscriber.Signal(t, syscall.SIGTERM)
+	delivered := checkRecords(t, l.stream, output(t, l.subscriber), count)
+	checkOffsetsKept(t, l.stream, delivered, d.read(t, current, l.stream, count))
+	t.Logf("%d records published, delivered and stored", count)
+}
+
+// recordSource yields numbered input lines, at most 500 a second, until closed is set.
+type recordSource struct {
+	count   atomic.Int64
+	closed  atomic.Bool
+	pending strings.Reader
+}
+
+func (s *recordSource) Read(p []byte) (int, error) {
+	if s.pending.Len() == 0 {
+		if s.closed.Load() {
+			return 0, io.EOF
+		}
+		time.Sleep(2 * time.Millisecond)
+		s.pending.Reset(inputLine(int(s.count.Add(1)) - 1))
+	}
+	return s.pending.Read(p)
+}

@@ -1,0 +1,146 @@
+package proc
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+const (
+	// lifetime allows for a build with cold caches.
+	lifetime = 20 * time.Minute
+	// exitTimeout is how long Wait waits.
+	exitTimeout = 2 * time.Minute
+	// logTail is how much of a process's standard error a failed test prints.
+	logTail = 3000
+)
+
+// Runner holds the settings that programs run with.
+type Runner struct {
+	Dir   string
+	Env   []string // added to the inherited environment
+	Stdin io.Reader
+}
+
+func (r Runner) command(ctx context.Context, program string, args []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir, cmd.Stdin, cmd.WaitDelay = r.Dir, r.Stdin, 10*time.Second
+	inherited := slices.DeleteFunc(cmd.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "FELIX_") && !strings.HasPrefix(v, "FELIX_TOOLS_DIR=")
+	})
+	cmd.Env = slices.Concat(inherited, r.Env)
+	return cmd
+}
+
+// Try runs a program and returns its standard output. An error includes the standard error.
+func (r Runner) Try(ctx context.Context, program string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, lifetime)
+	defer cancel()
+	cmd := r.command(ctx, program, args)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%s: %w\n%s", cmd, err, &stderr)
+	}
+	return string(out), err
+}
+
+// Run is like Try, but fails the test on an error.
+func (r Runner) Run(t testing.TB, program string, args ...string) string {
+	t.Helper()
+	out, err := r.Try(t.Context(), program, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// Process is a program running in the background.
+type Process struct {
+	cmd            *exec.Cmd
+	stdout, stderr buffer
+	done           chan struct{}
+	err            error // valid once done is closed
+}
+
+// Start runs a program in the background. If the test fails, the end of its standard error is logged.
+func (r Runner) Start(t testing.TB, program string, args ...string) *Process {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), lifetime)
+	t.Cleanup(cancel)
+	p := &Process{cmd: r.command(ctx, program, args), done: make(chan struct{})}
+	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		defer close(p.done)
+		p.err = p.cmd.Wait()
+	}()
+	t.Cleanup(func() {
+		<-p.done
+		if log := p.stderr.String(); t.Failed() && log != "" {
+			t.Logf("%s:\n%s", p.cmd, log[max(0, len(log)-logTail):])
+		}
+	})
+	return p
+}
+
+// Stdout returns the standard output written so far.
+func (p *Process) Stdout() string { return p.stdout.String() }
+
+// RequireRunning fails the test if the process has exited.
+func (p *Process) RequireRunning(t testing.TB) {
+	t.Helper()
+	select {
+	case <-p.done:
+		t.Fatalf("%s exited unexpectedly: %s", p.cmd, p.cmd.ProcessState)
+	default:
+	}
+}
+
+// Signal sends a signal to the process, which must be running.
+func (p *Process) Signal(t testing.TB, signal os.Signal) {
+	t.Helper()
+	if err := p.cmd.Process.Signal(signal); err != nil {
+		t.Fatalf("%s: %v", p.cmd, err)
+	}
+}
+
+// Wait waits for the process to exit and returns an error unless its status is 0.
+func (p *Process) Wait(t testing.TB) error {
+	t.Helper()
+	select {
+	case <-p.done:
+	case <-time.After(exitTimeout):
+		t.Fatalf("%s did not exit within %s", p.cmd, exitTimeout)
+	}
+	return p.err
+}
+
+// buffer can be read while a process writes to it.
+type buffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *buffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *buffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
