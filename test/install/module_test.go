@@ -1,0 +1,54 @@
+//go:build install
+
+package install
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/test/internal/proc"
+)
+
+func TestModule(t *testing.T) {
+	t.Parallel()
+	repo := snapshotRepository(t)
+	bin := t.TempDir()
+	env := append(offlineGoEnv(t, repo), "GOBIN="+bin)
+	felix := filepath.Join(bin, "felix")
+	proc.Runner{Dir: bin, Env: env}.Run(t, "go", "install", module+"/cmd/felix@"+version)
+	t.Run("go install", func(t *testing.T) { checkInstalled(t, felix) })
+
+	for name, replacement := range map[string]string{"git URL": gitModule + "@" + version, "checkout": repo} {
+		t.Run("README program from "+name, func(t *testing.T) {
+			t.Parallel()
+			b := startBroker(t, felix)
+			program := readmeProgram(t, b.addr)
+			app := proc.Runner{Dir: b.Dir, Env: env}
+			must(t, os.WriteFile(filepath.Join(app.Dir, "main.go"), []byte(program), 0o644))
+			app.Run(t, "go", "mod", "init", "example.com/app")
+			app.Run(t, "go", "mod", "edit", "-require", module+"@v0.0.0", "-replace", module+"="+replacement)
+			app.Run(t, "go", "mod", "tidy")
+			app.Run(t, "go", "run", ".")
+			if got := strings.TrimSuffix(b.records(t), "\n"); got == "" || !strings.Contains(program, strconv.Quote(got)) {
+				t.Errorf("read %q, want the record that the program publishes", got)
+			}
+		})
+	}
+}
+
+var goBlock = regexp.MustCompile("(?ms)^```go\n(.*?)^```")
+
+// readmeProgram returns the first Go block of README.md, changed only to dial addr.
+func readmeProgram(t *testing.T, addr string) string {
+	t.Helper()
+	const defaultAddr = "127.0.0.1:5000"
+	block := goBlock.FindStringSubmatch(string(readFile(t, root, "README.md")))
+	if block == nil || !strings.Contains(block[1], defaultAddr) {
+		t.Fatalf("the first Go block of README.md must be a program that dials %s", defaultAddr)
+	}
+	return strings.ReplaceAll(block[1], defaultAddr, addr)
+}
