@@ -10,7 +10,7 @@ import (
 
 const module = "felix.dev/felix"
 
-// level is a package's height in the house. A package may import only packages of the house that are strictly
+// level is a package's layer. A package may import only Felix packages that are strictly
 // lower, so two on one level know nothing of each other. A folder below one that is listed belongs to it.
 //
 // Every package of api/, broker/, client/, cmd/ and controllers/ must be found here: a new one is placed on purpose.
@@ -74,7 +74,7 @@ var level = map[string]int{
 	"cmd/kubectl-felix":  10,
 }
 
-// only narrows a package further than its level does: of the house it may import these and nothing else.
+// only narrows a package further than its level does: it may import only these Felix packages.
 var only = map[string][]string{
 	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport"},
 	"broker/wire/frameio": {"broker/wire"},
@@ -153,7 +153,7 @@ type pkg struct {
 	Imports    []string
 }
 
-// brokenArrows lists every import of the given packages that the house forbids. standard tells the packages
+// brokenArrows lists every import of the given packages that the layers forbid. standard tells the packages
 // of the standard library.
 func brokenArrows(packages []pkg, standard map[string]bool) []string {
 	var broken []string
@@ -164,7 +164,7 @@ func brokenArrows(packages []pkg, standard map[string]bool) []string {
 		}
 		home, placed := homeOf(from)
 		if !placed {
-			broken = append(broken, from+": has no place in the house: add it to hack/house/arrows.go on purpose")
+			broken = append(broken, from+": has no layer: assign one in hack/house/arrows.go")
 			continue
 		}
 		for _, imported := range p.Imports {
@@ -177,7 +177,7 @@ func brokenArrows(packages []pkg, standard map[string]bool) []string {
 	return broken
 }
 
-// held tells which packages the arrows bind. Those under test/ and hack/ may import what they like.
+// held reports whether the layers apply to a package. Those under test/ and hack/ may import what they like.
 func held(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers"}, first)
@@ -210,18 +210,18 @@ func forbidden(home, imported string, standard map[string]bool) string {
 		}) {
 			return ""
 		}
-		return fmt.Sprintf("%s may import of other modules only %v", home, allowed)
+		return fmt.Sprintf("%s may import only the external modules %v", home, allowed)
 	}
 	targetHome, placed := homeOf(target)
 	switch allowed, narrow := only[home]; {
 	case !placed:
-		return "it has no place in the house"
+		return "it has no layer"
 	case targetHome == home:
 		return ""
 	case level[targetHome] >= level[home]:
-		return fmt.Sprintf("arrows point down, and %s is not below %s", targetHome, home)
+		return fmt.Sprintf("%s is not in a layer below %s", targetHome, home)
 	case narrow && !slices.Contains(allowed, targetHome):
-		return fmt.Sprintf("%s may import of the house only %v", home, allowed)
+		return fmt.Sprintf("%s may import only the Felix packages %v", home, allowed)
 	}
 	return ""
 }

@@ -38,19 +38,19 @@ func TestBrokenArrows(t *testing.T) {
 		{name: "somebody else's module", from: "client", imports: []string{"github.com/quic-go/quic-go"}},
 		{
 			name: "up", from: "broker/stream", imports: []string{module + "/broker/egress"},
-			want: []string{"broker/stream imports broker/egress: arrows point down, and broker/egress is not below broker/stream"},
+			want: []string{"broker/stream imports broker/egress: broker/egress is not in a layer below broker/stream"},
 		},
 		{
 			name: "sideways", from: "broker/server", imports: []string{module + "/broker/admin"},
-			want: []string{"broker/server imports broker/admin: arrows point down, and broker/admin is not below broker/server"},
+			want: []string{"broker/server imports broker/admin: broker/admin is not in a layer below broker/server"},
 		},
 		{
 			name: "client into the broker", from: "client", imports: []string{module + "/broker/vfs"},
-			want: []string{"client imports broker/vfs: client may import of the house only [broker/wire broker/wire/frameio broker/udp]"},
+			want: []string{"client imports broker/vfs: client may import only the Felix packages [broker/wire broker/wire/frameio broker/udp]"},
 		},
 		{
 			name: "wire with a module", from: "broker/wire", imports: []string{"golang.org/x/sys/unix"},
-			want: []string{"broker/wire imports golang.org/x/sys/unix: broker/wire may import of other modules only []"},
+			want: []string{"broker/wire imports golang.org/x/sys/unix: broker/wire may import only the external modules []"},
 		},
 		{
 			name: "test helper in the product", from: "broker/seglog", imports: []string{"testing", module + "/broker/vfs/faultfs"},
@@ -59,23 +59,23 @@ func TestBrokenArrows(t *testing.T) {
 		{name: "an operator", from: "controllers/plan", imports: []string{module + "/api/v1alpha1", module + "/broker/admin", "k8s.io/api/core/v1"}},
 		{
 			name: "an operator that reaches into a broker", from: "controllers/plan", imports: []string{module + "/broker/catalog"},
-			want: []string{"controllers/plan imports broker/catalog: controllers/plan may import of the house only [api/v1alpha1 broker/admin]"},
+			want: []string{"controllers/plan imports broker/catalog: controllers/plan may import only the Felix packages [api/v1alpha1 broker/admin]"},
 		},
 		{
 			name: "an API of more than types", from: "api/v1alpha1", imports: []string{"sigs.k8s.io/controller-runtime/pkg/scheme"},
-			want: []string{"api/v1alpha1 imports sigs.k8s.io/controller-runtime/pkg/scheme: api/v1alpha1 may import of other modules only [k8s.io/api k8s.io/apimachinery]"},
+			want: []string{"api/v1alpha1 imports sigs.k8s.io/controller-runtime/pkg/scheme: api/v1alpha1 may import only the external modules [k8s.io/api k8s.io/apimachinery]"},
 		},
 		{
 			name: "a controller without a place", from: "controllers/misc", imports: []string{"io"},
-			want: []string{"controllers/misc: has no place in the house: add it to hack/house/arrows.go on purpose"},
+			want: []string{"controllers/misc: has no layer: assign one in hack/house/arrows.go"},
 		},
 		{
 			name: "no place", from: "broker/misc", imports: []string{"io"},
-			want: []string{"broker/misc: has no place in the house: add it to hack/house/arrows.go on purpose"},
+			want: []string{"broker/misc: has no layer: assign one in hack/house/arrows.go"},
 		},
 		{
 			name: "towards no place", from: "cmd/felix", imports: []string{module + "/hack/house"},
-			want: []string{"cmd/felix imports hack/house: it has no place in the house"},
+			want: []string{"cmd/felix imports hack/house: it has no layer"},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
