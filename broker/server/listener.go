@@ -52,6 +52,7 @@ func tlsConfig(cfg *Config) *tls.Config {
 
 func quicConfig(cfg *Config, w *windows) *quic.Config {
 	return &quic.Config{
+		InitialPacketSize:              udp.InitialPacketSize,
 		MaxIdleTimeout:                 cfg.IdleTimeout,
 		KeepAlivePeriod:                cfg.IdleTimeout / 3,
 		InitialStreamReceiveWindow:     uint64(min(initialStreamWindow, cfg.StreamWindow)),
@@ -83,7 +84,7 @@ var quietLibrary = sync.OnceFunc(func() {
 })
 
 func listen(ctx context.Context, cfg *Config, g *gate, w *windows, m *metrics.Metrics) (*socket, error) {
-	conn, report, err := udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, Log: cfg.Log})
+	conn, report, err := udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}

@@ -16,6 +16,9 @@ type Conn struct {
 	batch *ipv4.PacketConn // reads without GRO
 	gro   *receiver        // nil: GRO is off
 
+	large   *handshakeBuffers // nil without Options.LargeHandshakes
+	scatter *scatterReader    // likewise
+
 	// writeMsg is writeMsgUDP but in tests.
 	writeMsg func(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error)
 }
@@ -39,6 +42,9 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	}
 	conn := &Conn{c: c, batch: ipv4.NewPacketConn(c)}
 	conn.writeMsg = conn.writeMsgUDP
+	if o.LargeHandshakes {
+		conn.large, conn.scatter = &handshakeBuffers{}, &scatterReader{}
+	}
 	report := Report{Wanted: max(o.ReadBuffer, o.WriteBuffer)}
 	report.ReadBuffer, report.WriteBuffer = setBuffers(c, rc, o)
 	report.GSO = gsoEnabled(rc)
@@ -50,13 +56,16 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 }
 
 // ReadBatch fills one message for each datagram, at most len(ms) of them, and
-// waits for the first. A datagram larger than its buffers is cut, as by the
-// kernel. flags are used only without GRO.
+// waits for the first. A datagram larger than its buffers is truncated, except
+// as described at Options.LargeHandshakes. flags are used only without GRO.
 func (c *Conn) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
-	if c.gro == nil {
-		return c.batch.ReadBatch(ms, flags)
+	switch {
+	case c.gro != nil:
+		return c.gro.readBatch(ms, c.large)
+	case c.large != nil:
+		return c.scatter.readBatch(c.batch, ms, flags, c.large)
 	}
-	return c.gro.readBatch(ms)
+	return c.batch.ReadBatch(ms, flags)
 }
 
 // ReadMsgUDP reads one datagram with its control messages.
@@ -65,7 +74,7 @@ func (c *Conn) ReadMsgUDP(b, oob []byte) (n, oobn, flags int, addr *net.UDPAddr,
 		return c.c.ReadMsgUDP(b, oob)
 	}
 	ms := [1]ipv4.Message{{Buffers: [][]byte{b}, OOB: oob}}
-	if _, err := c.gro.readBatch(ms[:]); err != nil {
+	if _, err := c.gro.readBatch(ms[:], nil); err != nil {
 		return 0, 0, 0, nil, err
 	}
 	addr, _ = ms[0].Addr.(*net.UDPAddr)

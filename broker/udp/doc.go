@@ -1,25 +1,20 @@
-// Package udp opens UDP sockets for QUIC: large socket buffers, and receiving
-// with UDP_GRO where the kernel has it.
+// Package udp opens UDP sockets for QUIC, with large socket buffers and generic receive
+// offload (UDP_GRO) where the kernel supports it. It is not a QUIC endpoint.
 //
-// A [Conn] is a net.PacketConn that quic-go takes for what it is, a UDP socket
-// whose batch reading it may use: with UDP_GRO the kernel hands over a whole
-// train of equal datagrams in one call, and ReadBatch cuts it up. Everything
-// that quic-go does for sending (UDP_SEGMENT, ECN, packet info, path MTU) goes
-// to the socket unchanged, with quic-go's own fallbacks.
+// A [Conn] is a net.PacketConn with the batch interface that quic-go reads through. With
+// GRO, one system call returns a train: consecutive datagrams of equal size from one
+// sender. ReadBatch splits the train. quic-go's send options (UDP_SEGMENT, ECN, packet
+// info, path MTU discovery) reach the socket unchanged and keep their fallbacks.
 //
-// A [PathWatch] tells from a connection's counters that its path is lost, for those
-// who own connections.
-//
-// It is not a QUIC endpoint and reads no packets.
+// A [PathWatch] detects from a connection's counters that its network path has failed.
 //
 // Invariants:
 //
-//   - Each datagram is delivered once, in the order of its train, with the
-//     sender's address and the control messages (ECN, packet info) of the train.
-//   - A kernel that refuses an option costs speed, never the socket; Report says
-//     what is on.
+//   - Each datagram is delivered once and in order, with its sender's address and the
+//     control messages (ECN, packet info) of its train.
+//   - A socket option that the kernel rejects reduces throughput but is not an error.
+//     [Report] lists the options in effect.
 //
-// ReadBatch, ReadFrom and ReadMsgUDP share the rest of the last train and are
-// for one goroutine at a time, which is how quic-go reads. Everything else may
-// be called from any goroutine.
+// ReadBatch, ReadFrom and ReadMsgUDP share state and must be called from one goroutine
+// at a time, as quic-go does. All other methods are safe for concurrent use.
 package udp

@@ -14,7 +14,7 @@ type receiver struct{}
 
 func newReceiver(*net.UDPConn) *receiver { return nil }
 
-func (*receiver) readBatch([]ipv4.Message) (int, error) { return 0, net.ErrClosed }
+func (*receiver) readBatch([]ipv4.Message, *handshakeBuffers) (int, error) { return 0, net.ErrClosed }
 
 func enableGRO(syscall.RawConn) bool { return false }
 

@@ -12,6 +12,10 @@ const DefaultBuffer = 4 << 20
 type Options struct {
 	// GRO asks for receiving with UDP_GRO.
 	GRO bool
+	// LargeHandshakes lets ReadBatch deliver QUIC handshake datagrams of up to 16 KiB
+	// by replacing a message's only buffer with a larger one. Other datagrams are still
+	// truncated, possibly without MSG_TRUNC. QUIC servers set it.
+	LargeHandshakes bool
 	// ReadBuffer and WriteBuffer are the socket buffers asked for, in bytes;
 	// 0 means DefaultBuffer.
 	ReadBuffer, WriteBuffer int

@@ -101,7 +101,7 @@ func newReceiver(c *net.UDPConn) *receiver {
 
 // readBatch delivers from the train at hand, or waits for the next one. It
 // does not read a second one to fill ms: that could block.
-func (r *receiver) readBatch(ms []ipv4.Message) (int, error) {
+func (r *receiver) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, error) {
 	if len(ms) == 0 {
 		return 0, nil
 	}
@@ -119,6 +119,7 @@ func (r *receiver) readBatch(ms []ipv4.Message) (int, error) {
 	}
 	n := 0
 	for n < len(ms) && !r.t.done() {
+		large.grow(ms[n].Buffers, r.t.data, min(r.t.seg, len(r.t.data)), r.t.addr)
 		r.t.next(&ms[n])
 		n++
 	}

@@ -1,0 +1,58 @@
+package udp
+
+import (
+	"net"
+	"time"
+)
+
+const (
+	// InitialPacketSize is the quic.Config.InitialPacketSize of Felix endpoints. With IP
+	// and UDP headers, quic-go's default of 1280 does not fit a link with MTU 1280. Path
+	// MTU discovery raises the size after the handshake.
+	InitialPacketSize = 1200
+
+	// maxHandshake is the size limit of a handshake datagram. When the published clients
+	// dial a loopback address, they pad these to 4096 bytes (16336 on macOS). quic-go reads
+	// 1452 bytes, and can advertise that limit only during the handshake.
+	maxHandshake = 16 << 10
+
+	// remoteHandshakeRate is the number of large datagrams accepted per second from other
+	// hosts, such as the proxy behind a container's published port. It limits the memory
+	// that unauthenticated peers can occupy in quic-go's queues.
+	remoteHandshakeRate = 256
+
+	// longHeader is set in the first byte of QUIC handshake packets (RFC 9000, 17.2).
+	longHeader = 0x80
+)
+
+// handshakeBuffers allocates buffers for handshake datagrams that do not fit the reader's.
+type handshakeBuffers struct {
+	window time.Time // start of the current second
+	remote int       // buffers allocated in it for other hosts
+}
+
+// grow replaces buffers[0] with a buffer of size bytes if a handshake datagram needs it,
+// and reports whether it did. head is the start of the datagram. A nil h never grows.
+//
+// The buffer is never reused, because quic-go queues packets without copying them.
+// quic-go pools the original through a separate reference, and resets buffers[0] before
+// its next read.
+func (h *handshakeBuffers) grow(buffers [][]byte, head []byte, size int, from net.Addr) bool {
+	if h == nil || len(buffers) != 1 || size <= len(buffers[0]) || size > maxHandshake ||
+		len(head) == 0 || head[0]&longHeader == 0 || !h.admit(from) {
+		return false
+	}
+	buffers[0] = make([]byte, size)
+	return true
+}
+
+func (h *handshakeBuffers) admit(from net.Addr) bool {
+	if a, ok := from.(*net.UDPAddr); ok && a.IP.IsLoopback() {
+		return true
+	}
+	if now := time.Now(); now.Sub(h.window) >= time.Second {
+		h.window, h.remote = now, 0
+	}
+	h.remote++
+	return h.remote <= remoteHandshakeRate
+}
