@@ -31,10 +31,11 @@ type Group struct {
 	announcer *announcer
 
 	passed    atomic.Uint64 // entries up to here are not the machine's, beyond what it has applied
-	beating   atomic.Bool   // a heartbeat of a new term is being taken
 	snapping  atomic.Bool   // a snapshot is being taken
 	snapped   time.Time     // when the node last began one; the ticker's
 	impatient impatience
+
+	transferring atomic.Bool // a leadership transfer is in progress
 
 	members chan struct{} // holds one token: who has it changes members
 	closing chan struct{} // closed when Close begins
@@ -89,6 +90,10 @@ func (g *Group) State() State {
 		var err error
 		s.Leader, err = ParseServer(string(id))
 		s.LeaderKnown = err == nil
+	}
+	// raft learns of a new leader late if its main loop is blocked on the disk or a restore.
+	if h := g.inbox.heartbeat.Load(); h != nil && h.term > s.Term {
+		s.Term, s.Leading, s.Leader, s.LeaderKnown, s.LastContact = h.term, false, h.conn.from, true, h.received
 	}
 	return s
 }

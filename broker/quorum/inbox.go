@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +36,9 @@ type inbox struct {
 	closed  bool
 	install *install // queued or under way; nil: none
 	wake    chan struct{}
+
+	heartbeat atomic.Pointer[heartbeat] // latest received, nil before the first; written under mu
+	delivered *heartbeat                // latest passed to raft; used only by loop
 }
 
 type request struct {
@@ -81,11 +85,15 @@ func (b *inbox) put(c *inbound, f frame) error {
 	}
 	b.queue = append(b.queue, r)
 	b.bytes += len(f.body)
+	b.signal()
+	return nil
+}
+
+func (b *inbox) signal() {
 	select {
 	case b.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
-	return nil
 }
 
 // supersede drops an install that waits, for the same leader now sends a newer snapshot.
@@ -102,8 +110,10 @@ func (b *inbox) supersede(from Server) {
 	})
 }
 
+// next waits for a request and delivers heartbeats in the meantime.
 func (b *inbox) next() (request, bool) {
 	for {
+		b.deliverHeartbeat()
 		b.mu.Lock()
 		if len(b.queue) > 0 {
 			r := b.queue[0]
@@ -113,6 +123,9 @@ func (b *inbox) next() (request, bool) {
 			return r, true
 		}
 		b.mu.Unlock()
+		if b.heartbeat.Load() != b.delivered {
+			continue // ask may have consumed its signal
+		}
 		select {
 		case <-b.wake:
 		case <-b.g.closing:
@@ -197,10 +210,11 @@ func orUnexpected(err error) error {
 	return err
 }
 
-// ask has raft's main loop handle a request. It waits as long as that takes, for
-// raft handles one at a time; meanwhile is called every progressEvery (nil: nothing is).
+// ask passes a request to raft's main loop and waits for the response. It calls meanwhile,
+// if not nil, every progressEvery. Only loop's goroutine may call it.
 func (b *inbox) ask(rpc raft.RPC, meanwhile func()) (any, error) {
-	answers := make(chan raft.RPCResponse, 1)
+	// Unbuffered: the main loop cannot finish the request during deliverHeartbeatDuring.
+	answers := make(chan raft.RPCResponse)
 	rpc.RespChan = answers
 	var tick <-chan time.Time
 	if meanwhile != nil {
@@ -208,16 +222,25 @@ func (b *inbox) ask(rpc raft.RPC, meanwhile func()) (any, error) {
 		defer ticker.Stop()
 		tick = ticker.C
 	}
-	give := b.g.trans.incoming
+	give, closing := b.g.trans.incoming, b.g.closing
+	var wake chan struct{}
 	for {
 		select {
 		case give <- rpc:
-			give = nil
+			// raft responds exactly once, and cannot shut down until that is received.
+			give, closing, wake = nil, nil, b.wake
+		case <-wake:
+			b.deliverHeartbeatDuring(rpc)
 		case a := <-answers:
-			return a.Response, a.Error
+			select {
+			case <-b.g.closing: // the stores may have dropped the request's writes
+				return nil, ErrClosed
+			default:
+				return a.Response, a.Error
+			}
 		case <-tick:
 			meanwhile()
-		case <-b.g.closing:
+		case <-closing:
 			return nil, ErrClosed
 		}
 	}

@@ -157,7 +157,7 @@ func (g *Group) changeNow(ask func(timeout time.Duration) (raft.IndexFuture, err
 	if stuck := g.watch.stuck(); stuck != nil {
 		return stuck
 	}
-	if g.raft.State() != raft.Leader {
+	if g.raft.State() != raft.Leader || g.asked.paused.Load() {
 		return ErrNotLeader
 	}
 	f, err := ask(g.n.cfg.ProposeTimeout)

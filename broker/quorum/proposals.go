@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,6 +29,8 @@ type proposals struct {
 	waiting []pending
 	wake    chan struct{}
 	gone    bool // the loop has ended
+
+	paused atomic.Bool // new entries are rejected during a leadership transfer
 }
 
 type pending struct {
@@ -46,6 +49,9 @@ func (q *proposals) put(give func() raft.ApplyFuture) *Proposal {
 	case q.gone:
 		p.finish(nil, ErrClosed)
 		return p
+	case q.paused.Load():
+		p.finish(nil, ErrNotLeader)
+		return p
 	case len(q.waiting) >= maxProposals:
 		p.finish(nil, ErrBusy)
 		return p
@@ -56,6 +62,13 @@ func (q *proposals) put(give func() raft.ApplyFuture) *Proposal {
 	default: // it is awake
 	}
 	return p
+}
+
+// idle reports whether no proposal is in flight.
+func (q *proposals) idle() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting) == 0
 }
 
 // expect has a future end with the group: raft forgets what is on its way to its loops
@@ -143,7 +156,7 @@ func outcome(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case errors.Is(err, raft.ErrNotLeader):
 		return ErrNotLeader
 	case errors.Is(err, ErrOutcomeUnknown):
 		return err

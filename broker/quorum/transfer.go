@@ -3,6 +3,7 @@ package quorum
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,9 +11,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transfer gives leadership to another voter; the zero Server: to the best one. It returns
-// when this server leads no more.
+// transferPoll is the interval at which a transfer checks its progress.
+const transferPoll = time.Millisecond
+
+var errNoElection = errors.New("the target did not start an election in time")
+
+// Transfer transfers leadership to voter s, or to the most up-to-date voter if s is zero.
+// It returns nil once this server has stepped down. After a failed transfer this server
+// continues to lead. If ctx ends first, the transfer continues in the background.
 func (g *Group) Transfer(ctx context.Context, s Server) error {
+	term := g.raft.CurrentTerm()
 	if g.raft.State() != raft.Leader {
 		return ErrNotLeader
 	}
@@ -20,7 +28,7 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 		return stuck
 	}
 	if s == (Server{}) {
-		best, ok := g.heir()
+		best, ok := g.successor()
 		if !ok {
 			return fmt.Errorf("%w: no other voter is near", ErrBehind)
 		}
@@ -32,17 +40,13 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 	case !ok:
 		return fmt.Errorf("%w: %s", ErrNotMember, s)
 	case !m.Voter:
-		return fmt.Errorf("%w: %s", ErrNotVoter, s) // B77
+		return fmt.Errorf("%w: %s", ErrNotVoter, s)
 	}
 	if ok, lag := g.CaughtUp(s); !ok {
 		return fmt.Errorf("%w: %s lacks %d entries", ErrBehind, s, lag)
 	}
 	done := make(chan error, 1)
-	if !g.run(func() {
-		f := g.raft.LeadershipTransferToServer(raft.ServerID(s.String()), raft.ServerAddress(s.String()))
-		endWith(f, g.ended)
-		done <- f.Error()
-	}) {
+	if !g.run(func() { done <- g.transfer(s, term) }) {
 		return ErrClosed
 	}
 	select {
@@ -56,8 +60,74 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 	}
 }
 
-// heir is the voter that lacks least of those heard lately.
-func (g *Group) heir() (Server, bool) {
+// transfer brings the target up to date and tells it to start an election.
+//
+// It replaces raft's LeadershipTransferToServer, which waits without a deadline for the
+// target's replication goroutine and rejects all proposals meanwhile, even in later terms.
+// Here every step has a deadline. The waits only help the target win: TimeoutNow starts an
+// ordinary election, which is safe at any time.
+func (g *Group) transfer(to Server, term uint64) error {
+	if !g.transferring.CompareAndSwap(false, true) {
+		return raft.ErrLeadershipTransferInProgress
+	}
+	defer g.transferring.Store(false)
+	id, timeout := raft.ServerID(to.String()), g.n.cfg.Timings.Election
+	steppedDown := func() bool { return g.raft.State() != raft.Leader || g.raft.CurrentTerm() != term }
+	replicated := func(index uint64) bool {
+		f, ok := g.trans.progress.at(id, term)
+		return ok && f.match >= index || steppedDown()
+	}
+
+	// A target that has stopped replicating fails here, without interrupting proposals.
+	last := g.raft.LastIndex()
+	if !g.poll(timeout, func() bool { return replicated(last) }) {
+		return ErrBehind
+	}
+	g.asked.paused.Store(true)
+	defer g.asked.paused.Store(false)
+	g.poll(timeout/2, g.asked.idle) // a slow state machine must not prevent the transfer
+	if !g.poll(timeout, func() bool { return replicated(g.raft.LastIndex()) }) {
+		return ErrBehind
+	}
+	if steppedDown() {
+		return nil
+	}
+
+	failed := make(chan error, 1)
+	if !g.run(func() {
+		if err := g.trans.TimeoutNow(id, raft.ServerAddress(id), &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}); err != nil {
+			failed <- err
+		}
+	}) {
+		return ErrClosed
+	}
+	g.poll(2*timeout, func() bool { return steppedDown() || len(failed) > 0 })
+	switch {
+	case steppedDown():
+		return nil
+	case len(failed) > 0:
+		return <-failed
+	}
+	return errNoElection
+}
+
+// poll reports whether done returned true before the timeout expired or the group closed.
+func (g *Group) poll(timeout time.Duration, done func() bool) bool {
+	deadline := time.After(timeout)
+	for !done() {
+		select {
+		case <-time.After(transferPoll):
+		case <-deadline:
+			return done()
+		case <-g.closing:
+			return false
+		}
+	}
+	return true
+}
+
+// successor returns the most up-to-date voter among those that responded recently.
+func (g *Group) successor() (Server, bool) {
 	members, err := g.Members()
 	if err != nil {
 		return Server{}, false

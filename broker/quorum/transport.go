@@ -52,7 +52,7 @@ func (t *transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte 
 }
 func (t *transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler is given what heartbeats bypass the queue of other requests with.
+// SetHeartbeatHandler receives raft's heartbeat fast path. See inbox.deliverHeartbeatDuring.
 func (t *transport) SetHeartbeatHandler(h func(raft.RPC)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,0 +1,97 @@
+package quorum
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// maxBeats limits the number of groups in one heartbeat frame.
+const maxBeats = 4096
+
+// heartbeat is a heartbeat received from a leader.
+type heartbeat struct {
+	conn     *inbound
+	term     uint64
+	received time.Time
+}
+
+func (h *heartbeat) rpc() raft.RPC {
+	return raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header(h.conn.name), Term: h.term}}
+}
+
+// heartbeats responds to a frame of heartbeats. It only reads raft's state, so a group
+// with a slow disk delays neither its leader's lease nor the other groups in the frame.
+// Each group's inbox delivers the heartbeat to raft afterwards.
+func (n *Node) heartbeats(c *inbound, f frame) {
+	d := decoder{b: f.body}
+	answer := make([]byte, 0, 2*len(f.body))
+	now := time.Now()
+	for beats := 0; len(d.b) > 0; beats++ {
+		id, term := d.uint(), d.uint()
+		if d.bad || id > maxGroup || beats > maxBeats {
+			c.close()
+			return
+		}
+		g := n.Group(uint32(id))
+		if g == nil || g.raft.State() == raft.Shutdown {
+			answer = appendUints(answer, id, term, 0, 0, flagAbsent)
+			continue
+		}
+		current := g.raft.CurrentTerm()
+		if term >= current {
+			g.inbox.putHeartbeat(&heartbeat{conn: c, term: term, received: now})
+		}
+		// A new term is not acknowledged until the main loop has stored it.
+		flags := bit(term == current, flagSuccess) | bit(term > current, flagLater)
+		answer = appendUints(answer, id, term, current, g.raft.LastIndex(), flags)
+	}
+	c.answer(f, frameOK, answer)
+}
+
+// putHeartbeat records the latest heartbeat of the highest term. It never blocks.
+func (b *inbox) putHeartbeat(h *heartbeat) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if latest := b.heartbeat.Load(); latest == nil || h.term >= latest.term {
+		b.heartbeat.Store(h)
+		b.signal()
+	}
+}
+
+// deliverHeartbeat passes an undelivered heartbeat to raft's main loop.
+func (b *inbox) deliverHeartbeat() {
+	if h := b.heartbeat.Load(); h != b.delivered {
+		b.delivered = h
+		_, _ = b.ask(h.rpc(), nil) // the leader already has its response
+	}
+}
+
+// deliverHeartbeatDuring passes an undelivered heartbeat to raft's fast path, so that a
+// slow write or snapshot restore does not let the election timer expire.
+//
+// The fast path checks and sets raft's term and state without synchronizing with the main
+// loop, which can make logs diverge. It is safe only while neither can change. The caller
+// therefore guarantees that the main loop cannot finish handling busy, and this method
+// requires that busy and the heartbeat both carry this follower's current term.
+func (b *inbox) deliverHeartbeatDuring(busy raft.RPC) {
+	var term uint64
+	switch r := busy.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		term = r.Term
+	case *raft.InstallSnapshotRequest:
+		term = r.Term
+	case *raft.RequestVoteRequest:
+		term = r.Term
+	default:
+		return
+	}
+	h := b.heartbeat.Load()
+	if h == b.delivered || h.term != term || b.g.raft.CurrentTerm() != term || b.g.raft.State() != raft.Follower {
+		return
+	}
+	b.delivered = h
+	rpc := h.rpc()
+	rpc.RespChan = make(chan raft.RPCResponse, 1)
+	b.g.trans.beat(rpc)
+}
