@@ -42,8 +42,8 @@ type Client struct {
 // are not yet closed on both sides.
 const uniMargin = 64
 
-// Dial connects and authenticates. It tries the addresses in order and fails with a *ConnectError if none can be
-// reached, or with an *Error if a broker refuses the token.
+// Dial connects and authenticates, trying the addresses in order. It returns a *ConnectError if no broker is
+// reachable, or an *Error if a broker rejects the token.
 func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -53,12 +53,13 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	socket, report, err := udp.Listen(ctx, "0.0.0.0:0", udp.Options{GRO: true, Log: cfg.Log})
+	// The wildcard socket is dual-stack, or IPv4 on a host without IPv6.
+	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: cfg.Log})
 	if err != nil {
 		return nil, err
 	}
 	if !report.GSO {
-		cfg.Log.Warn("the kernel does not send UDP in trains (GSO); sending costs about twice the CPU")
+		cfg.Log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
 	}
 	c := &Client{
 		cfg: cfg, log: cfg.Log, trust: trust, quic: newQUIC(&cfg), tokens: newTokens(&cfg),
@@ -87,6 +88,7 @@ func connectionWindow(cfg *Config) uint64 {
 func newQUIC(cfg *Config) *quic.Config {
 	connWindow := connectionWindow(cfg)
 	return &quic.Config{
+		InitialPacketSize:              udp.InitialPacketSize,
 		Versions:                       []quic.Version{quic.Version1},
 		HandshakeIdleTimeout:           cfg.DialTimeout,
 		MaxIdleTimeout:                 cfg.IdleTimeout,
@@ -100,9 +102,8 @@ func newQUIC(cfg *Config) *quic.Config {
 	}
 }
 
-// Close ends all subscriptions and publishers, closes the connections and waits for everything that the client has
-// started. Publishes without an answer fail; call Publisher.Close first to have them answered. Closing again does
-// nothing.
+// Close closes all subscriptions, publishers and connections, and waits for the client's goroutines. Unacknowledged
+// publishes fail; call Publisher.Close first to wait for them. Close is idempotent.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	first := !c.closed
@@ -160,20 +161,20 @@ func (c *Client) forgetPublisher(p *Publisher) {
 	delete(c.publishers, p)
 }
 
-// Info describes a connection of the client.
+// Info describes one of the client's connections.
 type Info struct {
 	// Addr is the broker's address as it was dialled.
 	Addr string
-	// Flags and Features are what the broker advertised.
+	// Flags and Features are the capabilities that the broker advertised.
 	Flags    wire.Flags
 	Features wire.Features
-	// GSO says that datagrams are sent in trains.
+	// GSO reports whether the connection uses UDP segmentation offload.
 	GSO bool
 	// Subscriptions counts the subscriptions that use the connection.
 	Subscriptions int
 }
 
-// Connections describes the connections that are open.
+// Connections returns the open connections.
 func (c *Client) Connections() []Info {
 	p := c.pool
 	p.mu.Lock()
