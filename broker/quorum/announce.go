@@ -82,7 +82,7 @@ func (a *announcer) announce() {
 			return
 		}
 		if _, err := g.trans.sendEntries(l, s.ID, args); err != nil {
-			g.slg.Debug("follower is not told of the last commit yet", "to", s.ID, "err", err)
+			g.slg.Debug("cannot send the commit index to a follower", "to", s.ID, "err", err)
 		}
 	}
 }

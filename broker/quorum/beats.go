@@ -89,7 +89,7 @@ func (b *beats) send(group uint32, term uint64, by leader, closing <-chan struct
 	case <-closing:
 		return beatAnswer{err: ErrClosed}
 	case <-timer.C:
-		b.link.lanes[laneControl].suspect()
+		b.link.senders[connControl].suspect()
 		return beatAnswer{err: errTimeout}
 	}
 }
@@ -131,7 +131,7 @@ func (b *beats) flush(now time.Time) bool {
 	if body == nil {
 		return false
 	}
-	_, err := b.link.lanes[laneControl].start(b.link.node.cfg.Timings.beatTimeout(), frameHeartbeats, 0,
+	_, err := b.link.senders[connControl].start(b.link.node.cfg.Timings.beatTimeout(), frameHeartbeats, 0,
 		&call{done: func(f frame, err error) { b.answered(now, f.body, err) }}, body)
 	if err != nil {
 		b.answered(now, nil, err)

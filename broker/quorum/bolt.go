@@ -15,10 +15,10 @@ import (
 )
 
 // boltValues keeps values in a bolt file, the one of raft-boltdb. Nothing else is in
-// it, so it stays at a few pages and has no free list to speak of (B78).
+// it, so it stays at a few pages and has no free list to speak of.
 type boltValues struct{ store *raftboltdb.BoltStore }
 
-var errPanic = errors.New("bolt gave up")
+var errPanic = errors.New("bolt panicked")
 
 // openBolt opens or makes the file.
 func openBolt(path string) (StateStore, error) {
@@ -41,7 +41,7 @@ func openBolt(path string) (StateStore, error) {
 	return b, nil
 }
 
-// guarded turns a panic of bolt, or its reading beyond a file that is too short, into an error (B79).
+// guarded turns a panic of bolt, or its reading beyond a file that is too short, into an error.
 func guarded(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -85,19 +85,19 @@ func sound(path string) error {
 	}
 	var head [boltHeadBytes]byte
 	if _, err := f.ReadAt(head[:], boltPageHeader); err != nil {
-		return fmt.Errorf("%w: it has %d bytes", errBoltHead, info.Size())
+		return fmt.Errorf("%w: the file has %d bytes", errBoltHead, info.Size())
 	}
 	page := int64(binary.NativeEndian.Uint32(head[8:]))
 	if !boltHead(head[:]) || page < minBoltPage || info.Size() < 4*page || info.Size()%page != 0 {
-		return fmt.Errorf("%w: the first, in a file of %d bytes", errBoltHead, info.Size())
+		return fmt.Errorf("%w: page 0, in a file of %d bytes", errBoltHead, info.Size())
 	}
 	if _, err := f.ReadAt(head[:], page+boltPageHeader); err != nil || !boltHead(head[:]) {
-		return fmt.Errorf("%w: the second, in a file of %d bytes", errBoltHead, info.Size())
+		return fmt.Errorf("%w: page 1, in a file of %d bytes", errBoltHead, info.Size())
 	}
 	return nil
 }
 
-var errBoltHead = errors.New("damaged head")
+var errBoltHead = errors.New("corrupt meta page")
 
 const (
 	minBoltPage    = 1024

@@ -25,7 +25,7 @@ func (g *Group) Close(ctx context.Context) error {
 	case <-g.closed:
 		return nil
 	default:
-		return fmt.Errorf("quorum: group %d still waits for its storage or its machine: %w", g.id, ctx.Err())
+		return fmt.Errorf("quorum: group %d is still waiting for its storage or state machine: %w", g.id, ctx.Err())
 	}
 }
 
@@ -34,7 +34,7 @@ func (g *Group) end(ctx context.Context) {
 	if g.State().Leading {
 		leave, cancel := context.WithTimeout(ctx, farewell)
 		if err := g.Transfer(leave, Server{}); err != nil {
-			g.slg.Info("closing without giving leadership away", "err", err)
+			g.slg.Info("closing without transferring leadership", "err", err)
 		}
 		cancel()
 	}
@@ -48,14 +48,14 @@ func (g *Group) end(ctx context.Context) {
 	g.stable.end()
 	g.asked.giveUp(time.Now())
 	if err := ending.Error(); err != nil {
-		g.slg.Warn("raft ended badly", "err", err)
+		g.slg.Warn("Raft shutdown failed", "err", err)
 	}
 	g.runMu.Lock()
 	close(g.ended)
 	g.runMu.Unlock()
 	g.running.Wait()
 	if err := g.stable.store.Close(); err != nil {
-		g.slg.Warn("state store did not close", "err", err)
+		g.slg.Warn("cannot close the state store", "err", err)
 	}
 	g.n.mu.Lock()
 	delete(g.n.groups, g.id)

@@ -82,13 +82,13 @@ func (c *NodeConfig) Validate() error {
 	t.setDefaults()
 	const least = 20 * time.Millisecond
 	if t.Heartbeat < least || t.Lease < least || t.Commit < least {
-		bad("timings %v: none may be below %v", t, least)
+		bad("timings %v: each must be at least %v", t, least)
 	}
 	if t.Lease > t.Heartbeat || t.Heartbeat > t.Election {
 		bad("timings %v: want lease <= heartbeat <= election", t)
 	}
 	if c.AppendTimeout < 0 || c.ProposeTimeout < 0 || c.SnapshotBytes < 0 || c.TrailingBytes < 0 {
-		bad("negative bounds")
+		bad("limits and timeouts must not be negative")
 	}
 	return errors.Join(errs...)
 }

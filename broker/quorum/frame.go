@@ -99,7 +99,7 @@ func (c *wire) read() (frame, error) {
 	}
 	size := int64(binary.BigEndian.Uint32(head[:])) - (frameHeaderBytes - 4)
 	if size < 0 || size > maxBodyBytes {
-		return frame{}, fmt.Errorf("quorum: frame of %d bytes from %s: more than a peer may send", size, c.conn.RemoteAddr())
+		return frame{}, fmt.Errorf("quorum: frame of %d bytes from %s exceeds the size limit", size, c.conn.RemoteAddr())
 	}
 	f := frame{kind: frameKind(head[4]), group: binary.BigEndian.Uint32(head[5:]), id: binary.BigEndian.Uint64(head[9:])}
 	var err error

@@ -30,10 +30,10 @@ type Group struct {
 	leader    *leadership
 	announcer *announcer
 
-	passed    atomic.Uint64 // entries up to here are not the machine's, beyond what it has applied
-	snapping  atomic.Bool   // a snapshot is being taken
-	snapped   time.Time     // when the node last began one; the ticker's
-	impatient impatience
+	passed   atomic.Uint64 // entries up to here are not the machine's, beyond what it has applied
+	snapping atomic.Bool   // a snapshot is being taken
+	snapped  time.Time     // when the node last began one; the ticker's
+	election electionTrigger
 
 	transferring atomic.Bool // a leadership transfer is in progress
 
@@ -174,7 +174,7 @@ func (g *Group) installed(index uint64, took time.Duration, err error) {
 		m(g.id, took, err)
 	}
 	if err != nil {
-		g.slg.Warn("snapshot was not installed; the leader tries again", "index", index, "took", took, "err", err)
+		g.slg.Warn("snapshot was not installed; the leader will retry", "index", index, "took", took, "err", err)
 		return
 	}
 	g.slg.Info("snapshot installed", "index", index, "took", took)

@@ -15,7 +15,7 @@ type heard struct {
 
 type heardOn struct {
 	from Server
-	kind laneKind
+	kind connKind
 }
 
 // maxLost bounds the servers that are remembered as gone.
@@ -23,11 +23,11 @@ const maxLost = 1024
 
 // opened takes note of a connection. There is one of a kind: the one before it is
 // dead, or the other side would use it.
-func (h *heard) opened(s Server, kind laneKind, c *inbound) {
+func (h *heard) opened(s Server, kind connKind, c *inbound) {
 	h.mu.Lock()
 	before := h.open[heardOn{s, kind}]
 	h.open[heardOn{s, kind}] = c
-	if kind == laneControl {
+	if kind == connControl {
 		delete(h.lost, s)
 	}
 	h.mu.Unlock()
@@ -36,14 +36,14 @@ func (h *heard) opened(s Server, kind laneKind, c *inbound) {
 	}
 }
 
-func (h *heard) closed(s Server, kind laneKind, c *inbound) {
+func (h *heard) closed(s Server, kind connKind, c *inbound) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.open[heardOn{s, kind}] != c {
 		return
 	}
 	delete(h.open, heardOn{s, kind})
-	if kind == laneControl {
+	if kind == connControl {
 		if len(h.lost) >= maxLost {
 			clear(h.lost) // whoever of them leads is waited for a little longer
 		}

@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	errInboxFull  = errors.New("quorum: too many requests wait for the group")
-	errSuperseded = errors.New("quorum: a newer snapshot has come")
+	errInboxFull  = errors.New("quorum: the group's request queue is full")
+	errSuperseded = errors.New("quorum: superseded by a newer snapshot")
 )
 
 const (

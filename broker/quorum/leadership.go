@@ -61,12 +61,12 @@ func (g *Group) stuckChanged(stuck *StuckError) {
 		m(g.id, stuck != nil)
 	}
 	if stuck != nil {
-		g.slg.Error("stuck; others may lead meanwhile", "err", error(stuck))
+		g.slg.Error("Raft group is stuck on this broker; another replica can take over leadership", "err", error(stuck))
 		if stuck.Err == nil { // else raft answers, and knows better what came of them
 			g.asked.giveUp(time.Now())
 		}
 	} else {
-		g.slg.Info("no longer stuck")
+		g.slg.Info("Raft group is no longer stuck")
 	}
 	select {
 	case g.leader.wake <- struct{}{}:
@@ -74,27 +74,27 @@ func (g *Group) stuckChanged(stuck *StuckError) {
 	}
 }
 
-// impatience has a follower stand for election as soon as it may. raft looks for its leader
-// only at random moments one to two timeouts apart; this makes it look when the time has come,
-// and earlier when the leader's connection has ended, which is what a dead process leaves.
-type impatience struct {
+// electionTrigger makes a follower start an election promptly. raft checks for leader
+// contact only at random intervals of one to two timeouts. The trigger forces that check
+// when it is due, and earlier if the leader's connection closed, as it does after a crash.
+type electionTrigger struct {
 	since   time.Time // the contact that is waited beyond
 	stagger time.Duration
 	lowered bool
 }
 
-// lookAround is called by the node's ticker.
-func (g *Group) lookAround(now time.Time) {
+// checkLeaderContact is called by the node's ticker.
+func (g *Group) checkLeaderContact(now time.Time) {
 	t := g.n.cfg.Timings
-	i := &g.impatient
+	i := &g.election
 	_, leader := g.raft.LeaderWithID()
 	contact := g.raft.LastContact()
 	if g.raft.State() != raft.Follower || leader == "" || contact.IsZero() {
-		i.calm(g)
+		i.reset(g)
 		return
 	}
 	if contact != i.since { // it is alive: decide anew how long to wait, so that followers differ
-		i.calm(g)
+		i.reset(g)
 		i.since, i.stagger = contact, g.n.random(t.Heartbeat/4)
 	}
 	// Until then raft's own look, at its random moment, decides: a machine that is busy
@@ -109,17 +109,17 @@ func (g *Group) lookAround(now time.Time) {
 	// Lowering the timeout has raft look now. It does not stay so: a leader beats by it.
 	i.lowered = true
 	c := g.raft.ReloadableConfig()
-	c.HeartbeatTimeout = min(limit, t.impatient())
+	c.HeartbeatTimeout = min(limit, t.loweredHeartbeat())
 	if err := g.raft.ReloadConfig(c); err != nil {
-		g.slg.Debug("raft does not take a lower timeout", "err", err)
+		g.slg.Debug("cannot lower the Raft heartbeat timeout", "err", err)
 	}
 }
 
-// impatient is a heartbeat timeout that is less than what it was, for raft to notice.
-func (t Timings) impatient() time.Duration { return t.Heartbeat - time.Millisecond }
+// loweredHeartbeat is a heartbeat timeout that is less than what it was, for raft to notice.
+func (t Timings) loweredHeartbeat() time.Duration { return t.Heartbeat - time.Millisecond }
 
-// calm has raft be as patient as it was.
-func (i *impatience) calm(g *Group) {
+// reset restores the configured heartbeat timeout.
+func (i *electionTrigger) reset(g *Group) {
 	if !i.lowered {
 		return
 	}
@@ -127,6 +127,6 @@ func (i *impatience) calm(g *Group) {
 	c := g.raft.ReloadableConfig()
 	c.HeartbeatTimeout = g.n.cfg.Timings.Heartbeat
 	if err := g.raft.ReloadConfig(c); err != nil {
-		g.slg.Debug("raft does not take its timeout back", "err", err)
+		g.slg.Debug("cannot restore the Raft heartbeat timeout", "err", err)
 	}
 }

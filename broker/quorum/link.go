@@ -13,25 +13,25 @@ import (
 
 // link is all of this broker's connections to one other server.
 type link struct {
-	node  *Node
-	to    Server
-	name  []byte // of to, as raft's messages carry it
-	lanes [lanes]lane
-	beats beats
+	node    *Node
+	to      Server
+	name    []byte // of to, as raft's messages carry it
+	senders [connKinds]peerSender
+	beats   beats
 }
 
 func newLink(n *Node, to Server) *link {
 	l := &link{node: n, to: to, name: []byte(to.String())}
-	for i := range l.lanes {
-		l.lanes[i] = lane{link: l, kind: laneKind(i), calls: map[uint64]*call{}}
+	for i := range l.senders {
+		l.senders[i] = peerSender{link: l, kind: connKind(i), calls: map[uint64]*call{}}
 	}
 	l.beats = beats{link: l, wake: make(chan struct{}, 1), of: map[uint32]*beat{}}
 	return l
 }
 
 func (l *link) close() {
-	for i := range l.lanes {
-		l.lanes[i].close()
+	for i := range l.senders {
+		l.senders[i].close()
 	}
 }
 
@@ -43,25 +43,25 @@ type dialer interface {
 // helloVersion is that of the frames and of what they carry.
 const helloVersion = 1
 
-// target is what is asked for when a connection is opened: the version, the lane, the
+// target is what is asked for when a connection is opened: the version, the kind, the
 // instance that is meant and the one that asks.
-func target(kind laneKind, to, from Server) string {
+func target(kind connKind, to, from Server) string {
 	return fmt.Sprintf("%d %d %s %s", helloVersion, kind, to.Instance, from.Instance)
 }
 
-func parseTarget(s string) (kind laneKind, to, from string, err error) {
+func parseTarget(s string) (kind connKind, to, from string, err error) {
 	var version int
 	if n, err := fmt.Sscanf(s, "%d %d %s %s", &version, &kind, &to, &from); n != 4 || err != nil {
-		return 0, "", "", fmt.Errorf("quorum: connection for %q: want version, lane and two instances", s)
+		return 0, "", "", fmt.Errorf("quorum: connection for %q: want a version, a connection kind and two instances", s)
 	}
-	if version != helloVersion || kind < 0 || kind >= lanes || strings.ContainsRune(from, '.') {
-		return 0, "", "", fmt.Errorf("quorum: connection for %q: not known to this version", s)
+	if version != helloVersion || kind < 0 || kind >= connKinds || strings.ContainsRune(from, '.') {
+		return 0, "", "", fmt.Errorf("quorum: connection for %q: unsupported version, connection kind or instance", s)
 	}
 	return kind, to, from, nil
 }
 
-// dialLane opens a connection and waits until the other side has taken it.
-func (n *Node) dialLane(to Server, kind laneKind) (*wire, error) {
+// dialPeer opens a connection and waits until the other side has taken it.
+func (n *Node) dialPeer(to Server, kind connKind) (*wire, error) {
 	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
 	defer cancel()
 	conn, err := n.dialer.Dial(ctx, to.Node, peer.KindRaft, target(kind, to, n.cfg.Self))

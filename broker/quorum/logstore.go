@@ -91,7 +91,7 @@ func (s *logStore) push(m mark) {
 	s.bytes += int64(m.size)
 }
 
-// IsMonotonic has raft empty the log when a snapshot is installed (B74).
+// IsMonotonic has raft empty the log when a snapshot is installed.
 func (s *logStore) IsMonotonic() bool { return true }
 
 // FirstIndex implements raft.LogStore, as do LastIndex to DeleteRange.
@@ -156,7 +156,7 @@ func (s *logStore) load(index, term uint64) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("quorum: group %d: entry %d: %w", s.g.id, index, err)
 	case e.Term != term:
-		return nil, fmt.Errorf("quorum: group %d: entry %d is of term %d, not %d", s.g.id, index, e.Term, term)
+		return nil, fmt.Errorf("quorum: group %d: entry %d has term %d, want %d", s.g.id, index, e.Term, term)
 	}
 	return e.Data, nil
 }

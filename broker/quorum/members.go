@@ -88,7 +88,7 @@ func (g *Group) AddLearner(ctx context.Context, s Server) error {
 	})
 }
 
-// Promote makes a learner a voter; ErrBehind as long as it has not caught up (B87).
+// Promote makes a learner a voter; ErrBehind as long as it has not caught up.
 func (g *Group) Promote(ctx context.Context, s Server) error {
 	return g.change(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		switch m, ok := g.member(s); {
@@ -98,7 +98,7 @@ func (g *Group) Promote(ctx context.Context, s Server) error {
 			return nil, nil
 		}
 		if ok, lag := g.CaughtUp(s); !ok {
-			return nil, fmt.Errorf("%w: %s lacks %d entries", ErrBehind, s, lag)
+			return nil, fmt.Errorf("%w: %s is %d entries behind", ErrBehind, s, lag)
 		}
 		return g.raft.AddVoter(raft.ServerID(s.String()), raft.ServerAddress(s.String()), 0, timeout), nil
 	})
@@ -167,7 +167,7 @@ func (g *Group) changeNow(ask func(timeout time.Duration) (raft.IndexFuture, err
 	endWith(f, g.ended)
 	err = f.Error()
 	if errors.Is(err, raft.ErrEnqueueTimeout) {
-		return fmt.Errorf("%w: an earlier change of members is not committed", ErrBusy)
+		return fmt.Errorf("%w: the previous membership change is not committed yet", ErrBusy)
 	}
 	return outcome(err)
 }

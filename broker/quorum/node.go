@@ -141,7 +141,7 @@ func (n *Node) tick() {
 		last = now
 		for _, g := range n.list() {
 			g.watch.check(now)
-			g.lookAround(now)
+			g.checkLeaderContact(now)
 			g.asked.giveUp(now.Add(-n.cfg.ProposeTimeout))
 			entries, bytes := g.log.grown()
 			if entries >= n.cfg.SnapshotEntries || bytes >= n.cfg.SnapshotBytes {
@@ -213,7 +213,7 @@ func (n *Node) Close(ctx context.Context) error {
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		errs = append(errs, fmt.Errorf("quorum: some of the node still waits for its storage: %w", ctx.Err()))
+		errs = append(errs, fmt.Errorf("quorum: shutdown is still waiting for storage: %w", ctx.Err()))
 	}
 	return errors.Join(errs...)
 }

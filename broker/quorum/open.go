@@ -84,7 +84,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 		}
 	}()
 	if err := cfg.Machine.Recover(manifest); err != nil {
-		return nil, fmt.Errorf("quorum: group %d: recover machine: %w", id, err)
+		return nil, fmt.Errorf("quorum: group %d: recover state machine: %w", id, err)
 	}
 	if err := g.startRaft(); err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (g *Group) openState(path string, other bool) (*stableStore, error) {
 	_, err := g.n.cfg.FS.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && other:
-		return nil, g.damaged(path, "it is missing", nil)
+		return nil, g.damaged(path, "the file is missing", nil)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
@@ -152,7 +152,7 @@ func (g *Group) openState(path string, other bool) (*stableStore, error) {
 		return nil, errors.Join(err, store.Close())
 	}
 	if other && s.cached[keyTerm] == nil {
-		return nil, errors.Join(g.damaged(path, "it has no term, although there are entries", nil), store.Close())
+		return nil, errors.Join(g.damaged(path, "the log has entries but no term is stored", nil), store.Close())
 	}
 	return s, nil
 }
@@ -167,7 +167,7 @@ func (g *Group) startRaft() (err error) {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(g.n.self)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.CommitTimeout = t.Heartbeat, t.Election, t.Commit
-	c.LeaderLeaseTimeout = min(t.Lease, t.impatient())
+	c.LeaderLeaseTimeout = min(t.Lease, t.loweredHeartbeat())
 	c.MaxAppendEntries, c.BatchApplyCh = maxAppend, true
 	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = never, math.MaxUint64, 1 // see logStore.compact
 	c.ShutdownOnRemove = false

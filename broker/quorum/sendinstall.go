@@ -34,7 +34,7 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 	done := make(chan error, 1)
 	alive := make(chan struct{}, 1)
 	var said raft.InstallSnapshotResponse
-	cancel, err := l.lanes[laneData].start(t.g.n.cfg.Timings.Heartbeat, frameInstall, t.g.id, &call{
+	cancel, err := l.senders[connData].start(t.g.n.cfg.Timings.Heartbeat, frameInstall, t.g.id, &call{
 		done: func(f frame, err error) {
 			if err == nil {
 				said.Term, said.Success, err = decodeSaid(f.body)
@@ -67,7 +67,7 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 			silent.Reset(installSilence)
 		case <-silent.C:
 			cancel()
-			l.lanes[laneData].suspect()
+			l.senders[connData].suspect()
 			return errTimeout
 		case <-t.g.closing:
 			cancel()

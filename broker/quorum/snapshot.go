@@ -48,11 +48,11 @@ func (g *Group) snapshot() error {
 }
 
 // snapshotSoon takes a snapshot, unless one is being taken or the last try is too recent.
-func (g *Group) snapshotSoon() { g.soon("no snapshot; it is tried again", g.snapshot) }
+func (g *Group) snapshotSoon() { g.soon("snapshot failed and will be retried", g.snapshot) }
 
 // compactSoon removes what an install kept until now.
 func (g *Group) compactSoon() {
-	g.soon("entries before the snapshot stay; it is tried again", func() error { return g.log.compact(g.log.based()) })
+	g.soon("log compaction failed and will be retried", func() error { return g.log.compact(g.log.based()) })
 }
 
 // soon is the ticker's.
@@ -84,7 +84,7 @@ func (g *Group) pressed() {
 			err = g.log.compact(g.log.based())
 		}
 		if err != nil && !errors.Is(err, ErrClosed) {
-			g.slg.Warn("the write-ahead log is full, and this group cannot let go of entries", "err", err)
+			g.slg.Warn("the write-ahead log is full, and this group's log cannot be compacted", "err", err)
 		}
 	}) {
 		g.snapping.Store(false)

@@ -91,7 +91,7 @@ type snapSink struct {
 	own  bool // it is of this server's machine, which has all of it
 }
 
-var errManifest = fmt.Errorf("quorum: manifest above %d bytes", maxManifestBytes)
+var errManifest = fmt.Errorf("quorum: manifest exceeds %d bytes", maxManifestBytes)
 
 // Write implements io.Writer.
 func (k *snapSink) Write(p []byte) (int, error) {
@@ -148,7 +148,7 @@ func (s *snapStore) coming() (uint64, []byte) {
 
 // errOvertaken is for one's own snapshot that took longer than a newer one took to be
 // installed: raft, which is told so, and the log would go back to it.
-var errOvertaken = errors.New("quorum: a newer snapshot is there")
+var errOvertaken = errors.New("quorum: a newer snapshot exists")
 
 func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte) error {
 	s.publishing.Lock()

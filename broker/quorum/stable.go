@@ -66,9 +66,9 @@ func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 	self := g.n.cfg.Self.String()
 	switch owner, ok := s.cached[keyServer]; {
 	case ok && string(owner) != self:
-		return nil, g.damaged(path, fmt.Sprintf("it belongs to server %s, this is %s", owner, self), nil)
+		return nil, g.damaged(path, fmt.Sprintf("the file belongs to server %s, but this server is %s", owner, self), nil)
 	case !ok && len(s.cached) > 0:
-		return nil, g.damaged(path, "it does not say whose it is", nil)
+		return nil, g.damaged(path, "the file has no server ID", nil)
 	case !ok:
 		if err := s.write(keyServer, []byte(self)); err != nil {
 			return nil, fmt.Errorf("quorum: group %d: %s: %w", g.id, path, err)

@@ -30,7 +30,7 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 	if s == (Server{}) {
 		best, ok := g.successor()
 		if !ok {
-			return fmt.Errorf("%w: no other voter is near", ErrBehind)
+			return fmt.Errorf("%w: no other voter is up to date", ErrBehind)
 		}
 		s = best
 	}
@@ -43,7 +43,7 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 		return fmt.Errorf("%w: %s", ErrNotVoter, s)
 	}
 	if ok, lag := g.CaughtUp(s); !ok {
-		return fmt.Errorf("%w: %s lacks %d entries", ErrBehind, s, lag)
+		return fmt.Errorf("%w: %s is %d entries behind", ErrBehind, s, lag)
 	}
 	done := make(chan error, 1)
 	if !g.run(func() { done <- g.transfer(s, term) }) {

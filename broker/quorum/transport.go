@@ -11,7 +11,7 @@ import (
 
 // errMuted is what raft gets for requests while the group is stuck: nobody shall take
 // this server for a leader, or a candidate, that can do its work.
-var errMuted = errors.New("quorum: muted, for the group is stuck here")
+var errMuted = errors.New("quorum: request not sent because the group is stuck on this broker")
 
 const (
 	// requestBytes bounds the entries of one request, but for a single larger one.
@@ -113,7 +113,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 
 // insist repeats a request until the follower answers it, whatever it says, for as long
 // as this server leads and the follower belongs: raft itself waits longer after each
-// failure, up to ten seconds, also when the follower has been back for nine (B80).
+// failure, up to ten seconds, also when the follower has been back for nine.
 func (t *transport) insist(id raft.ServerID, term uint64, ask func() error) error {
 	for {
 		err := ask()
@@ -144,7 +144,7 @@ func (t *transport) belongs(id raft.ServerID) bool {
 type entriesSent struct {
 	answer chan entriesAnswer // has room for the one that comes, or never comes
 	cancel func()
-	lane   *lane
+	sender *peerSender
 }
 
 type entriesAnswer struct {
@@ -160,7 +160,7 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 	answer := make(chan entriesAnswer, 1)
 	match, term := args.PrevLogEntry+uint64(len(args.Entries)), args.Term
 	t.progress.tell(id, term, args.LeaderCommitIndex)
-	cancel, err := l.lanes[laneData].start(t.g.n.cfg.Timings.Heartbeat, frameAppend, t.g.id, &call{done: func(f frame, err error) {
+	cancel, err := l.senders[connData].start(t.g.n.cfg.Timings.Heartbeat, frameAppend, t.g.id, &call{done: func(f frame, err error) {
 		var said raft.AppendEntriesResponse
 		if err == nil {
 			err = decodeAppended(f.body, l.name, &said)
@@ -173,7 +173,7 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 		}
 		answer <- entriesAnswer{said: said, err: err}
 	}}, parts...)
-	return entriesSent{answer: answer, cancel: cancel, lane: &l.lanes[laneData]}, err
+	return entriesSent{answer: answer, cancel: cancel, sender: &l.senders[connData]}, err
 }
 
 // await waits for the answer, not longer than it may take, and gives it to resp.
@@ -191,7 +191,7 @@ func (t *transport) await(sent entriesSent, resp *raft.AppendEntriesResponse) er
 		return ErrClosed
 	case <-timer.C:
 		sent.cancel()
-		sent.lane.suspect()
+		sent.sender.suspect()
 		return errTimeout
 	}
 }
@@ -248,7 +248,7 @@ func (t *transport) askVote(kind frameKind, addr raft.ServerAddress, body []byte
 	if err != nil {
 		return 0, false, nil, err
 	}
-	f, err := l.lanes[laneControl].ask(2*t.g.n.cfg.Timings.Election, kind, t.g.id, body)
+	f, err := l.senders[connControl].ask(2*t.g.n.cfg.Timings.Election, kind, t.g.id, body)
 	if err != nil {
 		return 0, false, nil, err
 	}
@@ -262,7 +262,7 @@ func (t *transport) TimeoutNow(_ raft.ServerID, addr raft.ServerAddress, _ *raft
 	if err != nil {
 		return err
 	}
-	_, err = l.lanes[laneControl].ask(2*t.g.n.cfg.Timings.Election, frameTimeoutNow, t.g.id)
+	_, err = l.senders[connControl].ask(2*t.g.n.cfg.Timings.Election, frameTimeoutNow, t.g.id)
 	if err == nil {
 		resp.RPCHeader = header(l.name)
 	}

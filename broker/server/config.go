@@ -156,7 +156,7 @@ func (c *Config) Validate() error {
 	for name, missing := range map[string]bool{
 		"certificate": c.Certificate == nil, "authenticator": c.Auth == nil,
 		"directory": c.Directory == nil, "egress engine": c.Egress == nil,
-		"CA certificates of clients": c.ClientAuth != ClientAuthNone && c.ClientCAs == nil,
+		"client CA certificates": c.ClientAuth != ClientAuthNone && c.ClientCAs == nil,
 	} {
 		if missing {
 			errs = append(errs, fmt.Errorf("server: no %s", name))
@@ -173,7 +173,7 @@ func (c *Config) ValidateLimits() error {
 		errs = append(errs, fmt.Errorf("server: "+format, args...))
 	}
 	if c.ClientAuth > ClientAuthRequired {
-		fail("client authentication: %d is no mode", c.ClientAuth)
+		fail("client authentication: unknown mode %d", c.ClientAuth)
 	}
 	if c.Advertise != "" {
 		host, port, err := net.SplitHostPort(c.Advertise)
@@ -185,14 +185,14 @@ func (c *Config) ValidateLimits() error {
 		}
 	}
 	for name, v := range map[string]int64{
-		"connections": int64(c.MaxConnections), "connections of an address": int64(c.MaxConnectionsPerAddress),
+		"connections": int64(c.MaxConnections), "connections per address": int64(c.MaxConnectionsPerAddress),
 		"streams": int64(c.MaxStreams), "unidirectional streams": int64(c.MaxUniStreams),
 		"unauthenticated streams": int64(c.MaxUnauthenticated), "subscriptions": int64(c.MaxSubscriptions),
 		"authentication timeout": int64(c.AuthTimeout), "idle timeout": int64(c.IdleTimeout),
 		"event stream wait": int64(c.EventStreamWait), "prepare wait": int64(c.PrepareWait), "stream window": c.StreamWindow,
 		"connection window": c.ConnectionWindow, "window budget": c.WindowBudget,
-		"ingress bytes": c.IngressBytes, "ingress bytes of a connection": c.ConnectionIngressBytes,
-		"ingress bytes of a shard": c.ShardIngressBytes, "publish wait": int64(c.PublishIngressWait),
+		"ingress bytes": c.IngressBytes, "ingress bytes per connection": c.ConnectionIngressBytes,
+		"ingress bytes per shard": c.ShardIngressBytes, "publish wait": int64(c.PublishIngressWait),
 		"overload retry": int64(c.OverloadRetry), "unanswered publishes": int64(c.MaxUnanswered),
 		"answer timeout": int64(c.AnswerTimeout), "record bytes": int64(c.MaxRecordBytes), "batch bytes": int64(c.MaxBatchBytes),
 	} {
@@ -201,15 +201,15 @@ func (c *Config) ValidateLimits() error {
 		}
 	}
 	if c.MaxRecordBytes > wire.MaxRecord {
-		fail("record bytes: %d is above %d, what an event frame carries", c.MaxRecordBytes, wire.MaxRecord)
+		fail("record bytes: %d exceeds the event frame limit of %d", c.MaxRecordBytes, wire.MaxRecord)
 	}
 	if c.MaxBatchBytes > wire.MaxRecordsBytes {
-		fail("batch bytes: %d is above %d, what an event frame carries", c.MaxBatchBytes, wire.MaxRecordsBytes)
+		fail("batch bytes: %d exceeds the event frame limit of %d", c.MaxBatchBytes, wire.MaxRecordsBytes)
 	}
 	d := *c
 	d.setDefaults()
 	if d.StreamWindow > d.ConnectionWindow {
-		fail("stream window: %d is above the connection's %d", d.StreamWindow, d.ConnectionWindow)
+		fail("stream window: %d exceeds the connection window of %d", d.StreamWindow, d.ConnectionWindow)
 	}
 	if d.ConnectionIngressBytes > d.IngressBytes || d.ShardIngressBytes > d.ConnectionIngressBytes {
 		fail("ingress bytes: want shard <= connection <= process, have %d, %d, %d",

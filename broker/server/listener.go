@@ -93,7 +93,7 @@ func listen(ctx context.Context, cfg *Config, g *gate, w *windows, m *metrics.Me
 		slog.Int("readBufferBytes", report.ReadBuffer), slog.Int("writeBufferBytes", report.WriteBuffer),
 		slog.Int("wantedBufferBytes", report.Wanted))
 	if !report.GSO {
-		cfg.Log.Warn("datagrams are sent one by one: the kernel has no UDP segmentation offload, or it is disabled; sending costs about twice the CPU")
+		cfg.Log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
 	}
 	m.Network.ReceiveBuffer.Set(float64(report.ReadBuffer))
 	m.Network.ReceiveBufferWanted.Set(float64(report.Wanted))

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// laneKind is what a connection carries. Entries have one of their own, so that
+// connKind is what a connection carries. Entries have one of their own, so that
 // heartbeats and votes never wait behind megabytes.
-type laneKind int
+type connKind int
 
 const (
-	laneControl laneKind = iota
-	laneData
-	lanes // their number
+	connControl connKind = iota
+	connData
+	connKinds // their number
 )
 
 const (
@@ -27,8 +27,9 @@ const (
 
 var (
 	errConnection = errors.New("quorum: connection to peer lost")
-	errTimeout    = errors.New("quorum: peer did not answer in time")
-	errAbsent     = errors.New("quorum: peer does not have the group open")
+	errTimeout    = errors.New("quorum: peer did not respond in time")
+	// errAbsent is part of the peer protocol: brokers match its text.
+	errAbsent = errors.New("quorum: peer does not have the group open")
 )
 
 // absent tells whether nothing but the way to a server failed, or its group is not open yet.
@@ -36,11 +37,10 @@ func absent(err error) bool {
 	return errors.Is(err, errConnection) || errors.Is(err, errTimeout) || errors.Is(err, errAbsent)
 }
 
-// lane is this broker's way to send one kind of requests to a server, over one
-// connection at a time, which is dialed when there is something to send.
-type lane struct {
+// peerSender sends one kind of request to a server over a single connection, dialed on demand.
+type peerSender struct {
 	link *link
-	kind laneKind
+	kind connKind
 
 	mu      sync.Mutex
 	conn    *wire         // nil: none
@@ -62,8 +62,8 @@ type call struct {
 	progress func() // nil: nobody asks
 }
 
-// connection returns the lane's connection, dialing if need be, for at most patience.
-func (l *lane) connection(patience time.Duration) (*wire, error) {
+// connection returns the sender's connection, dialing if need be, for at most patience.
+func (l *peerSender) connection(patience time.Duration) (*wire, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil && l.dialing == nil {
@@ -100,8 +100,8 @@ func (l *lane) connection(patience time.Duration) (*wire, error) {
 }
 
 // dial makes a connection and then reads it until it ends.
-func (l *lane) dial(attempt chan struct{}) {
-	c, err := l.link.node.dialLane(l.link.to, l.kind)
+func (l *peerSender) dial(attempt chan struct{}) {
+	c, err := l.link.node.dialPeer(l.link.to, l.kind)
 	l.mu.Lock()
 	l.dialing = nil
 	if err != nil {
@@ -118,7 +118,7 @@ func (l *lane) dial(attempt chan struct{}) {
 	}
 }
 
-func (l *lane) read(c *wire) {
+func (l *peerSender) read(c *wire) {
 	for {
 		f, err := c.read()
 		if err != nil {
@@ -146,13 +146,13 @@ func (l *lane) read(c *wire) {
 		case string(f.body) == errAbsent.Error():
 			k.done(frame{}, errAbsent)
 		default:
-			k.done(frame{}, fmt.Errorf("quorum: %s answers: %s", l.link.to, f.body))
+			k.done(frame{}, fmt.Errorf("quorum: %s returned an error: %s", l.link.to, f.body))
 		}
 	}
 }
 
 // drop ends a connection; what waits for answers on it fails.
-func (l *lane) drop(c *wire, err error) {
+func (l *peerSender) drop(c *wire, err error) {
 	c.close()
 	l.mu.Lock()
 	if l.conn == c {
@@ -175,7 +175,7 @@ func (l *lane) drop(c *wire, err error) {
 // nothing has come for long: the peer may be back behind another one long before this
 // one shows that it is dead. The one for entries, which may be silent for
 // good reasons, goes with that for heartbeats. A peer that is only slow keeps both.
-func (l *lane) suspect() {
+func (l *peerSender) suspect() {
 	l.mu.Lock()
 	c, since := l.conn, l.asked
 	l.mu.Unlock()
@@ -183,15 +183,15 @@ func (l *lane) suspect() {
 		return
 	}
 	l.drop(c, errTimeout)
-	if l.kind == laneControl {
-		l.link.lanes[laneData].dropSilent(since)
+	if l.kind == connControl {
+		l.link.senders[connData].dropSilent(since)
 	}
 }
 
 // suspicion is how long a connection may be silent that has something to answer.
 func (t Timings) suspicion() time.Duration { return max(2*t.Heartbeat, time.Second) }
 
-func (l *lane) dropSilent(since time.Time) {
+func (l *peerSender) dropSilent(since time.Time) {
 	l.mu.Lock()
 	c := l.conn
 	silent := c != nil && l.heard.Before(since)
@@ -202,7 +202,7 @@ func (l *lane) dropSilent(since time.Time) {
 }
 
 // start sends a request. Unless it returns an error, k.done will be called. cancel forgets the request.
-func (l *lane) start(patience time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
+func (l *peerSender) start(patience time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
 	c, err := l.connection(patience)
 	if err != nil {
 		return nil, err
@@ -233,7 +233,7 @@ func (l *lane) start(patience time.Duration, kind frameKind, group uint32, k *ca
 }
 
 // ask is start for who waits, at most timeout.
-func (l *lane) ask(timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
+func (l *peerSender) ask(timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
 	type answer struct {
 		f   frame
 		err error
@@ -255,7 +255,7 @@ func (l *lane) ask(timeout time.Duration, kind frameKind, group uint32, parts ..
 	}
 }
 
-func (l *lane) close() {
+func (l *peerSender) close() {
 	l.mu.Lock()
 	c := l.conn
 	l.mu.Unlock()

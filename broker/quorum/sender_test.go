@@ -15,11 +15,11 @@ func TestWrongInstance(t *testing.T) {
 	a, b := c.hosts[0], c.hosts[1]
 	was := b.self()
 	was.Instance = "before"
-	_, err := a.node.dialLane(was, laneControl)
+	_, err := a.node.dialPeer(was, connControl)
 	if err == nil || !strings.Contains(err.Error(), "not instance before") {
 		t.Errorf("dialed an instance that is gone: %v", err)
 	}
-	if _, err := a.node.linkTo(was).lanes[laneData].ask(time.Second, frameAppend, 1, nil); err == nil {
+	if _, err := a.node.linkTo(was).senders[connData].ask(time.Second, frameAppend, 1, nil); err == nil {
 		t.Error("asked an instance that is gone")
 	}
 }
@@ -30,7 +30,7 @@ func TestUnknownGroup(t *testing.T) {
 	c := newCluster(t, 3, calm)
 	l := c.hosts[0].node.linkTo(c.hosts[1].self())
 	for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-		if _, err := l.lanes[laneData].ask(patience, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
+		if _, err := l.senders[connData].ask(patience, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
 			t.Errorf("request %c: %v", kind, err)
 		}
 	}
@@ -39,7 +39,7 @@ func TestUnknownGroup(t *testing.T) {
 	}
 	// What does not parse is refused too, and the connection goes on.
 	for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-		if _, err := l.lanes[laneControl].ask(patience, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
+		if _, err := l.senders[connControl].ask(patience, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
 			t.Errorf("malformed request %c: %v", kind, err)
 		}
 	}
@@ -62,7 +62,7 @@ func TestStrandedConnections(t *testing.T) {
 	until(t, "connections to be forgotten", func() bool {
 		leader.node.mu.Lock()
 		defer leader.node.mu.Unlock()
-		return len(leader.node.conns) <= 2*2*int(lanes)
+		return len(leader.node.conns) <= 2*2*int(connKinds)
 	})
 }
 
@@ -71,13 +71,13 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, calm)
 	l := c.hosts[0].node.linkTo(c.hosts[1].self())
-	lane := &l.lanes[laneControl]
-	if _, err := lane.ask(patience, frameVote, 77); err == nil { // connects
+	sender := &l.senders[connControl]
+	if _, err := sender.ask(patience, frameVote, 77); err == nil { // connects
 		t.Fatal("a group that is not there answered")
 	}
-	lane.mu.Lock()
-	before := lane.lastID
-	lane.mu.Unlock()
+	sender.mu.Lock()
+	before := sender.lastID
+	sender.mu.Unlock()
 	began := time.Now()
 	const rounds, groups = 5, 50
 	for range rounds {
@@ -92,9 +92,9 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 		}
 	}
 	took := time.Since(began)
-	lane.mu.Lock()
-	frames := lane.lastID - before
-	lane.mu.Unlock()
+	sender.mu.Lock()
+	frames := sender.lastID - before
+	sender.mu.Unlock()
 	// Goroutines that come late take the next frame; other groups' own frames are few.
 	if most := uint64(took/l.node.cfg.Timings.pace()) + 6; frames > most || frames < rounds {
 		t.Errorf("%d rounds of %d heartbeats took %d frames in %v, at most %d were to be", rounds, groups, frames, took, most)
@@ -107,8 +107,8 @@ func (always) leads(uint64) bool { return true }
 
 func TestTarget(t *testing.T) {
 	a, b := Server{Node: "n.1", Instance: "ia"}, Server{Node: "n2", Instance: "ib"}
-	kind, to, from, err := parseTarget(target(laneData, b, a))
-	if kind != laneData || to != "ib" || from != "ia" || err != nil {
+	kind, to, from, err := parseTarget(target(connData, b, a))
+	if kind != connData || to != "ib" || from != "ia" || err != nil {
 		t.Errorf("parsed %d, %q, %q, %v", kind, to, from, err)
 	}
 	for _, bad := range []string{"", "1", "2 0 a b", "1 7 a b", "1 -1 a b", "1 0 a b.c", "x y z"} {
