@@ -46,68 +46,68 @@ func readAnswer(h wire.Header, payload []byte) (answer, error) {
 		// The broker ends the stream and says why.
 		return answer{}, errorOf(m.Message, m.Code, m.Retry, m.Detail)
 	}
-	return answer{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("message %q", m.MessageType())}
+	return answer{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("unexpected message %q", m.MessageType())}
 }
 
 // settle takes an answer. Answers come in any order. An error means that the stream must be given up; it does not fail
 // publishes by itself. The lock is held.
-func (l *lane) settle(a answer) error {
-	b := l.find(a.id)
+func (q *publishQueue) settle(a answer) error {
+	b := q.find(a.id)
 	if b == nil {
-		if l.late > 0 { // for a batch that was given up
-			l.late--
+		if q.late > 0 { // for a batch that was given up
+			q.late--
 			return nil
 		}
-		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("an answer for request %d, which is not outstanding", a.id)}
+		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
 	if a.failed == nil && a.refused == nil {
-		l.failures, l.hops = 0, 0
+		q.failures, q.hops = 0, 0
 		b.offset, b.hasOffset = a.offset, a.hasOffset
-		l.finish(b, nil)
+		q.finish(b, nil)
 		switch {
-		case l.draining:
-			return l.drained()
-		case l.p.cfg.Idempotent:
-			l.rouse() // there is room for one more
+		case q.draining:
+			return q.drained()
+		case q.p.cfg.Idempotent:
+			q.rouse() // there is room for one more
 		}
 		return nil
 	}
 	switch {
-	case l.p.cfg.Idempotent:
-		return l.settleIdempotent(b, a)
+	case q.p.cfg.Idempotent:
+		return q.settleIdempotent(b, a)
 	case a.refused != nil:
-		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("request %d, which has no sequence, was refused for its sequence", a.id)}
-	case l.p.cfg.AtLeastOnce && !a.failed.final():
-		l.leave(a.failed)
-		return l.again(b, a.failed)
+		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("sequence error for request %d, which is not idempotent", a.id)}
+	case q.p.cfg.AtLeastOnce && !a.failed.final():
+		q.leave(a.failed)
+		return q.again(b, a.failed)
 	}
-	l.leave(a.failed)
+	q.leave(a.failed)
 	// One that failed is no reason to fail any other.
-	l.finish(b, a.failed)
+	q.finish(b, a.failed)
 	return nil
 }
 
 // leave sends nothing more on this stream if another broker may do better. The lock is held.
-func (l *lane) leave(failed *Error) {
-	if movesOver(failed) && !l.p.client.pool.alone(l.stream.addr) {
-		l.leaving = failed
-		l.rouse()
+func (q *publishQueue) leave(failed *Error) {
+	if movesOver(failed) && !q.p.client.pool.alone(q.stream.addr) {
+		q.leaving = failed
+		q.rouse()
 	}
 }
 
 // answered counts one batch less on its way. Behind the last one a writer that is to leave does. The lock is held.
-func (l *lane) answered() {
-	if l.inflight--; l.inflight == 0 && l.leaving != nil {
-		l.rouse()
+func (q *publishQueue) answered() {
+	if q.inflight--; q.inflight == 0 && q.leaving != nil {
+		q.rouse()
 	}
 }
 
 // again sends a batch again, at the end of the queue and after a wait, without disturbing what is on its way. The
 // lock is held.
-func (l *lane) again(b *batch, failed *Error) error {
-	l.requeue(b)
-	l.hold = laterOf(l.hold, time.Now().Add(max(failed.RetryAfter, firstRetry)))
-	l.rouse()
+func (q *publishQueue) again(b *batch, failed *Error) error {
+	q.requeue(b)
+	q.hold = laterOf(q.hold, time.Now().Add(max(failed.RetryAfter, firstRetry)))
+	q.rouse()
 	return nil
 }
 
@@ -119,9 +119,9 @@ func laterOf(a, b time.Time) time.Time {
 }
 
 // readAnswers is the reader's loop. It returns why the stream is over.
-func (l *lane) readAnswers(st *laneStream) error {
+func (q *publishQueue) readAnswers(st *publishStream) error {
 	for {
-		if err := l.settleRead(st); err != nil {
+		if err := q.settleRead(st); err != nil {
 			return err
 		}
 		err := st.frames.fill()
@@ -139,9 +139,9 @@ func (l *lane) readAnswers(st *laneStream) error {
 }
 
 // settleRead takes all answers that are in the buffer under one lock.
-func (l *lane) settleRead(st *laneStream) error {
-	l.p.mu.Lock()
-	defer l.p.mu.Unlock()
+func (q *publishQueue) settleRead(st *publishStream) error {
+	q.p.mu.Lock()
+	defer q.p.mu.Unlock()
 	for {
 		h, payload, ok, err := st.frames.peek()
 		if err != nil {
@@ -155,7 +155,7 @@ func (l *lane) settleRead(st *laneStream) error {
 			return err
 		}
 		st.frames.consume(h)
-		if err := l.settle(a); err != nil {
+		if err := q.settle(a); err != nil {
 			return err
 		}
 	}

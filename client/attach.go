@@ -43,11 +43,11 @@ func (c *Client) attach(ctx context.Context, t target, start Start, addr string)
 		}
 		switch {
 		case moved.Addr == "":
-			return nil, asked, redirectError("does not say where the leader of the shard is", moved)
+			return nil, asked, redirectError("redirect has no leader address", moved)
 		case seen[moved.NodeID]:
-			return nil, asked, redirectError("sends in a circle", moved)
+			return nil, asked, redirectError("redirect loop", moved)
 		case hops == maxHops:
-			return nil, asked, redirectError("sends on too often", moved)
+			return nil, asked, redirectError("too many redirects", moved)
 		}
 		seen[moved.NodeID] = true
 		addr = moved.Addr
@@ -58,7 +58,7 @@ func (c *Client) attach(ctx context.Context, t target, start Start, addr string)
 func redirectError(what string, moved *wire.NotLeader) error {
 	return &Error{
 		Code: wire.CodeNotLeader, Retry: wire.RetryRedirect,
-		Message: fmt.Sprintf("the broker %s (node %s, generation %d)", what, moved.NodeID, moved.Generation),
+		Message: fmt.Sprintf("subscribe: %s (node %s, generation %d)", what, moved.NodeID, moved.Generation),
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 // batch is a run of records that go out as one frame and get one answer. The publisher's lock guards it until done is
 // closed; then it does not change any more.
 type batch struct {
-	// id is the request id, and the batch's place in the queue of its lane.
+	// id is the request id, and the batch's position in its publish queue.
 	id uint64
 	// key is sent with the batch if keyed: that of its first record. All its records have keys of the same shard.
 	key   []byte

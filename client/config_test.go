@@ -43,7 +43,7 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-// B63: a path that is cut in one direction is noticed after up to 2.5 idle timeouts (the broker's keep-alive is half
+// A path that is cut in one direction is noticed after up to 2.5 idle timeouts (the broker's keep-alive is half
 // of one, and each side's timeout then begins with the last it heard), and a caller is to be told within 10 s.
 func TestKeepAliveIsBelowHalfOfTheIdleTimeout(t *testing.T) {
 	cfg := (&Config{}).withDefaults()
@@ -64,10 +64,10 @@ func TestPublisherConfigValidate(t *testing.T) {
 		want string // "": valid
 	}{
 		{"zero", PublisherConfig{}, ""},
-		{"unacked and idempotent", PublisherConfig{Unacked: true, Idempotent: true}, "unacked"},
-		{"unacked and at least once", PublisherConfig{Unacked: true, AtLeastOnce: true}, "unacked"},
-		{"negative", PublisherConfig{MaxBatchRecords: -1}, "records of a batch"},
-		{"batch above a frame", PublisherConfig{MaxBatchBytes: 16 << 20}, "bytes of a batch"},
+		{"unacked and idempotent", PublisherConfig{Unacked: true, Idempotent: true}, "Unacked"},
+		{"unacked and at least once", PublisherConfig{Unacked: true, AtLeastOnce: true}, "Unacked"},
+		{"negative", PublisherConfig{MaxBatchRecords: -1}, "MaxBatchRecords"},
+		{"batch above a frame", PublisherConfig{MaxBatchBytes: 16 << 20}, "MaxBatchBytes"},
 		{"linger", PublisherConfig{Linger: time.Hour}, "linger"},
 	}
 	for _, tt := range tests {

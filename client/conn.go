@@ -37,7 +37,7 @@ type conn struct {
 // newConn dials one resolved address and authenticates. addr is what it was resolved from.
 func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
-		fmt.Errorf("no answer within %v", c.cfg.DialTimeout))
+		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
 	defer cancel()
 	to, err := udpAddr(ip)
 	if err != nil {
@@ -98,11 +98,11 @@ func (cn *conn) watch() {
 			if now.Sub(looked) >= udp.PathWatchInterval {
 				looked = now
 				if path.Dead(now, stats) {
-					cn.close("the path to the broker is lost")
+					cn.close("network path to the broker lost")
 				}
 			}
 			if silence.dead(now, stats, cn.client.cfg.SilenceTimeout) && !cn.client.pool.alone(cn.addr) {
-				cn.close("the broker has fallen silent")
+				cn.close("broker is unresponsive")
 			}
 		}
 	}
@@ -136,7 +136,7 @@ func (cn *conn) admit(ctx context.Context, s *quic.ReceiveStream) {
 	}
 	e.drop()
 	if cn.alive() {
-		cn.client.log.Warn("dropped an event stream that no subscription wants",
+		cn.client.log.Warn("dropped an event stream with no matching subscription",
 			"broker", cn.addr, "subscription", id, "error", err)
 	}
 }
@@ -152,7 +152,7 @@ func readHello(e *eventStream, deadline time.Time) (uint64, error) {
 	}
 	hello, ok := m.(*wire.EventStreamHello)
 	if !ok {
-		return 0, &ProtocolError{Where: whereEvent, Err: fmt.Errorf("begins with %q", m.MessageType())}
+		return 0, &ProtocolError{Where: whereEvent, Err: fmt.Errorf("unexpected first message %q", m.MessageType())}
 	}
 	return hello.SubscriptionID, e.stream.SetReadDeadline(time.Time{})
 }

@@ -108,7 +108,7 @@ func (st *control) readAuth(writeErr error) (*wire.AuthOK, error) {
 		}
 		return nil, e
 	}
-	return nil, &ProtocolError{Where: whereControl, Err: fmt.Errorf("auth was answered with %q", m.MessageType())}
+	return nil, &ProtocolError{Where: whereControl, Err: fmt.Errorf("unexpected response %q to auth", m.MessageType())}
 }
 
 // open returns an authenticated stream.
@@ -188,7 +188,7 @@ func (st *control) exchange(ctx context.Context, out []byte, withAuth bool) (wir
 func (cn *conn) requestContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	d := cn.client.cfg.RequestTimeout
 	return context.WithTimeoutCause(ctx, d, &Error{
-		Retry: wire.RetryNow, Message: fmt.Sprintf("no answer from broker %s within %v", cn.addr, d), Err: errNoAnswer,
+		Retry: wire.RetryNow, Message: fmt.Sprintf("no response from broker %s within %v", cn.addr, d), Err: errNoAnswer,
 	})
 }
 
@@ -223,7 +223,7 @@ func isA[T error](err error) bool {
 }
 
 // errNoAnswer is a stream that ended without one, or has none when it is due: it is read as a dead broker.
-var errNoAnswer = errors.New("no answer")
+var errNoAnswer = errors.New("no response")
 
 // readMessage reads one JSON message.
 func readMessage(f *frameBuf) (wire.Message, error) {
@@ -234,7 +234,7 @@ func readMessage(f *frameBuf) (wire.Message, error) {
 		}
 		if ok {
 			if h.Flags != 0 {
-				return nil, &ProtocolError{Where: whereControl, Err: fmt.Errorf("frame with flags %#04x where a message is due", uint16(h.Flags))}
+				return nil, &ProtocolError{Where: whereControl, Err: fmt.Errorf("expected a JSON message, got a frame with flags %#04x", uint16(h.Flags))}
 			}
 			m, err := wire.DecodeMessage(payload)
 			if err != nil {

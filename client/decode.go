@@ -94,7 +94,7 @@ func (d *decoder) frame(flags wire.Flags, payload []byte, gap func(from, to uint
 		return err
 	}
 	if e.HasTimes {
-		return errors.New("event frame with times, which were not offered")
+		return errors.New("event frame has timestamps, which were not negotiated")
 	}
 	if e.Legacy && e.SubscriptionID != d.id {
 		return fmt.Errorf("events of subscription %d on the stream of subscription %d", e.SubscriptionID, d.id)
@@ -108,10 +108,10 @@ func (d *decoder) begin(r wire.Records, base uint64, hasOffsets bool, skipped ui
 	switch {
 	case !hasOffsets:
 		if d.known {
-			return fmt.Errorf("events without offsets, where offset %d is due", d.want)
+			return fmt.Errorf("expected offset %d, got events without offsets", d.want)
 		}
 	case d.known && base < d.want:
-		return fmt.Errorf("offset %d again, where %d is due", base, d.want)
+		return fmt.Errorf("duplicate offset %d, expected %d", base, d.want)
 	case d.known:
 		// The offsets in front of the batch are skipped or lost. A subscription that began inside a run of skipped
 		// ones is told all of them.
@@ -149,7 +149,7 @@ func (d *decoder) message(payload []byte, gap func(from, to uint64)) (*ending, e
 		}
 		return &ending{addr: m.Addr, resumeFrom: deref(m.ResumeFrom)}, nil
 	}
-	return nil, fmt.Errorf("message %q on an event stream", m.MessageType())
+	return nil, fmt.Errorf("unexpected message %q on an event stream", m.MessageType())
 }
 
 func deref(v *uint64) uint64 {

@@ -88,18 +88,17 @@ func TestDecode(t *testing.T) {
 		{"first offset not known", decoder{}, new(script).at(7, "a").at(8, "b"), []string{"7:a", "8:b"}},
 		{"without offsets", decoder{}, new(script).events(wire.Events{}, "a", "b"), []string{"a", "b"}},
 		{"skip explains", decoder{known: true}, new(script).at(0, "a").skip(3, 2, "b", "c"), []string{"0:a", "3:b skipped=2", "4:c"}},
-		// B27
 		{"began at a hidden record", decoder{known: true, want: 10}, new(script).skip(11, 1, "a"), []string{"11:a skipped=1"}},
 		{"began inside of hidden records", decoder{known: true, want: 10}, new(script).skip(12, 5, "a"), []string{"12:a skipped=5"}},
 		{"gap", decoder{known: true}, new(script).at(0, "a").at(5, "b", "c"), []string{"gap 1-5", "0:a", "5:b gap=4", "6:c"}},
 		{"gap and skip", decoder{known: true}, new(script).at(0, "a").skip(5, 1, "b"), []string{"gap 1-4", "0:a", "5:b skipped=1 gap=3"}},
-		{"repeat", decoder{known: true}, new(script).at(0, "a", "b").at(1, "b"), []string{"0:a", "1:b", protocol + "offset 1 again, where 2 is due"}},
-		{"backwards", decoder{known: true, want: 9}, new(script).at(3, "a"), []string{protocol + "offset 3 again, where 9 is due"}},
+		{"repeat", decoder{known: true}, new(script).at(0, "a", "b").at(1, "b"), []string{"0:a", "1:b", protocol + "duplicate offset 1, expected 2"}},
+		{"backwards", decoder{known: true, want: 9}, new(script).at(3, "a"), []string{protocol + "duplicate offset 3, expected 9"}},
 		{
 			"offsets vanish",
 			decoder{known: true},
 			new(script).at(0, "a").events(wire.Events{}, "b"),
-			[]string{"0:a", protocol + "events without offsets, where offset 1 is due"},
+			[]string{"0:a", protocol + "expected offset 1, got events without offsets"},
 		},
 		{"legacy", decoder{id: 4, known: true}, new(script).events(wire.Events{Legacy: true, SubscriptionID: 4, HasOffsets: true}, "a"), []string{"0:a"}},
 		{
@@ -135,10 +134,10 @@ func TestDecode(t *testing.T) {
 			new(script).message(&wire.SubscriptionLagged{SubscriptionID: 5}),
 			[]string{protocol + "end of subscription 5 on the stream of subscription 4"},
 		},
-		{"other message", decoder{known: true}, new(script).message(&wire.OK{}), []string{protocol + `message "ok" on an event stream`}},
+		{"other message", decoder{known: true}, new(script).message(&wire.OK{}), []string{protocol + `unexpected message "ok" on an event stream`}},
 		{"times", decoder{known: true}, &script{b: wire.AppendEvents(nil, &wire.Events{
 			HasOffsets: true, HasTimes: true, Records: wire.Records{Count: 1, Bytes: wire.AppendTimedRecord(nil, 1, []byte("a"))},
-		})}, []string{protocol + "event frame with times, which were not offered"}},
+		})}, []string{protocol + "event frame has timestamps, which were not negotiated"}},
 	}
 	for _, tt := range tests {
 		for _, limit := range []int{1, 2, 1000} {

@@ -11,37 +11,36 @@ import (
 )
 
 var (
-	// ErrClosed is returned by calls on a Client, Publisher or Subscription that was closed by its owner. Trying
-	// again does not help.
+	// ErrClosed is returned by calls on a closed Client, Publisher or Subscription. It is not retryable.
 	ErrClosed = errors.New("felix: closed")
 
-	// ErrOutcomeUnknown is what errors.Is finds in every publish error after which the record may or may not have
-	// been stored. Sending it again may duplicate it, unless the publisher is idempotent.
+	// ErrOutcomeUnknown matches, with errors.Is, publish errors after which the record may or may not be stored.
+	// Publishing the record again may create a duplicate: an idempotent publisher deduplicates only its own retries.
 	ErrOutcomeUnknown = errors.New("felix: outcome unknown")
 
-	// ErrRetryable is what errors.Is finds in every error of the broker or the network after which nothing was
-	// stored and the same call may succeed later.
+	// ErrRetryable matches, with errors.Is, broker and network errors after which nothing was stored and the same call
+	// may succeed later.
 	ErrRetryable = errors.New("felix: may be retried")
 )
 
-// Error is a refusal by a broker, or the client's own verdict in the same terms: when a connection is lost the
-// publishes that were on it fail with code unacknowledged and class outcome_unknown.
+// Error is an error returned by a broker, or a client-side failure described with the same codes. For example,
+// publishes in flight on a lost connection fail with code unacknowledged and retry class outcome_unknown.
 type Error struct {
-	// Code is 0 if the broker sent none.
+	// Code is the wire error code, or 0 if there is none.
 	Code wire.Code
-	// Retry says what may be done about it.
+	// Retry is the retry class, which specifies whether and when to retry.
 	Retry wire.Retry
-	// Message is for people.
+	// Message is a human-readable description. Programs should match Code and Reason instead.
 	Message string
-	// Reason refines Code ("publish_queue_full", "not_ready", "stream_full"); often empty.
+	// Reason optionally refines Code, for example "publish_queue_full", "not_ready" or "stream_full".
 	Reason string
-	// RetryAfter is the wait that the broker suggests; 0 if it does not.
+	// RetryAfter is the retry delay that the broker suggests, or 0 if there is none.
 	RetryAfter time.Duration
-	// Err is the cause if the client itself made this error; nil if a broker sent it.
+	// Err is the cause of a client-side failure. It is nil for errors returned by a broker.
 	Err error
 }
 
-// Error describes the refusal and says whether retrying helps.
+// Error returns the message followed by the code, reason, retry class and cause.
 func (e *Error) Error() string {
 	var b strings.Builder
 	b.WriteString("felix: ")
@@ -67,7 +66,7 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the cause, if the client itself made the error.
+// Unwrap returns the cause of a client-side failure, or nil.
 func (e *Error) Unwrap() error { return e.Err }
 
 // Is matches ErrOutcomeUnknown and ErrRetryable by retry class.
@@ -81,16 +80,18 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
-// ReasonStreamFull is the Reason of an Error by a stream that keeps what it has and has no room for more.
+// ReasonStreamFull is the Error.Reason when a stream has reached its retention limit and is configured to reject
+// new records instead of deleting old ones.
 const ReasonStreamFull = "stream_full"
 
 // final says that a publisher does not send again what was refused so. A full stream may take it later, but that is up
 // to age or to people: who publishes is to know.
 func (e *Error) final() bool { return e.Retry == wire.RetryFatal || e.Reason == ReasonStreamFull }
 
-// CursorError refuses a subscribe position. It is never retried by itself: the caller decides where to go on.
+// CursorError reports that a subscription's start offset is out of range. The client does not retry it
+// automatically unless SubscribeConfig.SkipLost applies.
 type CursorError struct {
-	// Reason is "too_old" (Available is the oldest retained offset) or "in_future" (Available is the end).
+	// Reason is "too_old" (Available is the oldest retained offset) or "in_future" (Available is the end offset).
 	Reason    string
 	Requested uint64
 	Available uint64
@@ -98,29 +99,30 @@ type CursorError struct {
 
 func (e *CursorError) Error() string {
 	if e.Reason == wire.CursorInFuture {
-		return fmt.Sprintf("felix: offset %d is past the end of the stream, which is %d; subscribe again at an offset up to it", e.Requested, e.Available)
+		return fmt.Sprintf("felix: offset %d is past the end of the stream; subscribe at offset %d or earlier", e.Requested, e.Available)
 	}
-	return fmt.Sprintf("felix: offset %d is not retained any more (%s), the oldest is %d; subscribe again from there or later", e.Requested, e.Reason, e.Available)
+	return fmt.Sprintf("felix: offset %d is no longer retained (%s); subscribe at offset %d or later", e.Requested, e.Reason, e.Available)
 }
 
-// LaggedError ends a subscription that does not resume by itself (SubscribeConfig.NoReconnect): the broker dropped
-// it because it was too slow.
+// LaggedError reports that the broker disconnected a slow subscriber. It ends a subscription that has
+// SubscribeConfig.NoReconnect set.
 type LaggedError struct {
 	// ResumeFrom is the first offset that was not delivered.
 	ResumeFrom uint64
 }
 
 func (e *LaggedError) Error() string {
-	return fmt.Sprintf("felix: the subscription was too slow and was ended by the broker; subscribe again at offset %d", e.ResumeFrom)
+	return fmt.Sprintf("felix: the broker disconnected the subscriber because it was too slow; subscribe again at offset %d", e.ResumeFrom)
 }
 
-// LostError ends a subscription that could not be resumed, or must not be (SubscribeConfig.NoReconnect).
+// LostError reports that a subscription was interrupted and not resumed, because resuming failed or
+// SubscribeConfig.NoReconnect is set.
 type LostError struct {
 	// Position is the first offset that was not returned to the application.
 	Position uint64
-	// Resumable is false if the stream has no offsets; then there is no position to go on from.
+	// Resumable reports whether Position is valid. It is false if the stream has no offsets.
 	Resumable bool
-	// Err is why the event stream ended, joined with why the last attempt to resume failed.
+	// Err is the cause of the interruption, joined with the error from the last attempt to resume.
 	Err error
 }
 
@@ -134,18 +136,18 @@ func (e *LostError) Error() string {
 // Unwrap returns the cause.
 func (e *LostError) Unwrap() error { return e.Err }
 
-// RefusedError is the broker's refusal of an idempotent batch. Whether the records are stored is not known from it
-// alone: it matches ErrOutcomeUnknown.
+// RefusedError reports that the broker rejected an idempotent batch. It matches ErrOutcomeUnknown, because an
+// earlier attempt may have stored the records.
 type RefusedError struct {
 	// Reason is "sequence_gap", "sequence_expired", "sequence_reused", "unknown_producer" or "not_leader".
 	Reason string
-	// Expected is the sequence the broker waits for, with sequence_gap.
+	// Expected is the sequence number that the broker expects next. It is set if Reason is "sequence_gap".
 	Expected uint64
 	Message  string
 }
 
 func (e *RefusedError) Error() string {
-	s := "felix: idempotent batch refused: " + e.Reason
+	s := "felix: idempotent batch rejected: " + e.Reason
 	if e.Reason == refusedGap {
 		s = fmt.Sprintf("%s (expected %d)", s, e.Expected)
 	}
@@ -160,9 +162,9 @@ func (e *RefusedError) Is(target error) bool { return target == ErrOutcomeUnknow
 
 const refusedGap = "sequence_gap"
 
-// ProtocolError means that the broker sent something that this client cannot accept. Trying again does not help.
+// ProtocolError reports a malformed or unexpected message from the broker. It is not retryable.
 type ProtocolError struct {
-	// Where names the kind of stream: "control", "publish" or "event".
+	// Where is the type of QUIC stream: "control", "publish" or "event".
 	Where string
 	Err   error
 }
@@ -174,8 +176,8 @@ func (e *ProtocolError) Error() string {
 // Unwrap returns the cause.
 func (e *ProtocolError) Unwrap() error { return e.Err }
 
-// UnsupportedError means that the broker does not offer what a call needs. Trying again at the same broker does not
-// help.
+// UnsupportedError reports that the broker lacks a feature that the call requires. It is not retryable on the same
+// broker.
 type UnsupportedError struct {
 	// What names the missing feature.
 	What string
@@ -185,8 +187,8 @@ func (e *UnsupportedError) Error() string {
 	return "felix: the broker does not support " + e.What
 }
 
-// ConnectError means that no broker could be reached: one error per address, in the order they were tried. Trying
-// again later may help, unless an address is wrong or a certificate is refused.
+// ConnectError reports that no broker could be reached. Errs has one error per address, in the order tried. A retry
+// may succeed unless an address is wrong or certificate verification failed.
 type ConnectError struct {
 	Errs []error
 }
@@ -195,7 +197,7 @@ func (e *ConnectError) Error() string {
 	return fmt.Sprintf("felix: no broker can be reached: %v", errors.Join(e.Errs...))
 }
 
-// Unwrap returns the errors of the addresses.
+// Unwrap returns the error for each address.
 func (e *ConnectError) Unwrap() []error { return e.Errs }
 
 // Is matches ErrRetryable.

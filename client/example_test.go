@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Connect to a broker with a token and the certificate authority of the installation.
+// Connect to a cluster with a token and the cluster's CA certificate.
 func ExampleDial() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -31,17 +31,17 @@ func ExampleDial() {
 	}()
 }
 
-// Publish one record and learn its offset.
+// Publish one record and print its offset.
 func ExampleClient_Publish() {
 	var c *client.Client // from Dial
 	orders := client.Stream{Namespace: "default", Name: "orders"}
 	receipt, err := c.Publish(context.Background(), orders, client.Message{
-		Key:     []byte("customer-7"), // records of one key stay in order
+		Key:     []byte("customer-7"), // records with the same key stay in order
 		Payload: []byte(`{"order":1}`),
 	})
 	switch {
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		log.Print("stored or not: ask, or publish again if a repeat does no harm")
+		log.Print("the record may have been stored; publishing it again may create a duplicate")
 	case err != nil:
 		log.Print("not stored: ", err)
 	default:
@@ -49,7 +49,7 @@ func ExampleClient_Publish() {
 	}
 }
 
-// Publish many records without waiting for each, and without a repeat when a connection is lost.
+// Publish asynchronously, with retries that create no duplicates.
 func ExamplePublisher() {
 	var c *client.Client // from Dial
 	ctx := context.Background()
@@ -58,17 +58,17 @@ func ExamplePublisher() {
 		log.Fatal(err)
 	}
 	for i := range 100_000 {
-		// Waits when 4 MiB are under way.
+		// Blocks while 4 MiB or 65,536 records are in flight.
 		if _, err := p.Publish(ctx, client.Message{Payload: fmt.Appendf(nil, "order %d", i)}); err != nil {
 			log.Fatal(err)
 		}
 	}
-	if err := p.Close(ctx); err != nil { // flushes, and tells of the first failure
+	if err := p.Close(ctx); err != nil { // flushes and returns the first publish error
 		log.Fatal(err)
 	}
 }
 
-// Read a stream from its oldest record on, and go on by itself after lost connections.
+// Read a stream from its oldest record. The subscription resumes automatically after a lost connection.
 func ExampleSubscription_Next() {
 	var c *client.Client // from Dial
 	ctx := context.Background()
@@ -94,15 +94,15 @@ func ExampleSubscription_Next() {
 	}
 }
 
-// Store the position with the results, and begin there after a restart.
+// Store the position together with the results, and resume from it after a restart.
 func ExampleSubscription_NextBatch() {
 	var c *client.Client // from Dial
 	ctx := context.Background()
 	orders := client.Stream{Namespace: "default", Name: "orders"}
 	sub, err := c.Subscribe(ctx, orders, client.SubscribeConfig{Start: client.At(loadPosition())})
-	if tooOld, ok := errors.AsType[*client.CursorError](err); ok {
-		// Decide: here, to go on with what is left.
-		log.Printf("records %d to %d are gone", tooOld.Requested, tooOld.Available)
+	if tooOld, ok := errors.AsType[*client.CursorError](err); ok && tooOld.Requested < tooOld.Available {
+		// This application accepts the loss and continues at the oldest retained record.
+		log.Printf("records %d to %d are no longer retained", tooOld.Requested, tooOld.Available-1)
 		sub, err = c.Subscribe(ctx, orders, client.SubscribeConfig{Start: client.At(tooOld.Available)})
 	}
 	if err != nil {

@@ -36,9 +36,9 @@ func (p *Publisher) expire() {
 	now := time.Now()
 	oldest := now
 	left := false
-	for _, l := range p.lanes {
-		l.expire(now.Add(-timeout))
-		for _, b := range l.queue {
+	for _, q := range p.queues {
+		q.expire(now.Add(-timeout))
+		for _, b := range q.batches {
 			if b != nil {
 				left = true
 				if b.created.Before(oldest) {
@@ -52,39 +52,39 @@ func (p *Publisher) expire() {
 	}
 }
 
-// expire settles the batches of a lane that were made before since. The lock is held.
-func (l *lane) expire(since time.Time) {
-	p := l.p
-	err := fmt.Errorf("no answer within %v", p.client.cfg.PublishTimeout)
-	if !l.writing.IsZero() && l.writing.Before(since) {
+// expire settles the batches of a publish queue that were made before since. The lock is held.
+func (q *publishQueue) expire(since time.Time) {
+	p := q.p
+	err := fmt.Errorf("no response within %v", p.client.cfg.PublishTimeout)
+	if !q.writing.IsZero() && q.writing.Before(since) {
 		// The broker has not read for as long: a new stream may be better off.
-		l.stream.fail(err)
+		q.stream.fail(err)
 	}
-	for _, b := range l.unfinished(len(l.queue)) {
-		if b.created.After(since) || l.queueIndex(b) < 0 {
+	for _, b := range q.unfinished(len(q.batches)) {
+		if b.created.After(since) || q.queueIndex(b) < 0 {
 			continue
 		}
 		switch {
 		case b.sent == 0:
-			l.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, l.trouble)})
+			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.trouble)})
 		case p.cfg.Idempotent:
 			// It may be stored or not, and so may those behind it. Nothing can follow it under this producer.
-			if e := l.newEpoch(unknownOutcome(err)); l.stream != nil {
-				l.stream.fail(e)
+			if e := q.newEpoch(unknownOutcome(err)); q.stream != nil {
+				q.stream.fail(e)
 			}
 		default:
-			if l.queueIndex(b) < l.next {
-				l.late++
+			if q.queueIndex(b) < q.next {
+				q.late++
 			}
-			l.finish(b, unknownOutcome(err))
+			q.finish(b, unknownOutcome(err))
 		}
 	}
 }
 
 // queueIndex is where a batch is in the queue, -1 if it is finished. The lock is held.
-func (l *lane) queueIndex(b *batch) int {
-	if b.id < l.base || b.id-l.base >= uint64(len(l.queue)) || l.queue[b.id-l.base] != b {
+func (q *publishQueue) queueIndex(b *batch) int {
+	if b.id < q.base || b.id-q.base >= uint64(len(q.batches)) || q.batches[b.id-q.base] != b {
 		return -1
 	}
-	return int(b.id - l.base)
+	return int(b.id - q.base)
 }

@@ -163,7 +163,7 @@ func TestPublisherStaysWithItsOnlyBroker(t *testing.T) {
 	}
 }
 
-// B63: the broker that a client has come in by is killed with publishes in flight. With the default configuration the client
+// The broker that a client has come in by is killed with publishes in flight. With the default configuration the client
 // goes on at another one within 10 s, and one that sends again has lost nothing; an idempotent one has repeated nothing.
 func TestPublishersSurviveTheirBroker(t *testing.T) {
 	for name, cfg := range map[string]PublisherConfig{
@@ -222,7 +222,7 @@ func TestPublishersSurviveTheirBroker(t *testing.T) {
 	}
 }
 
-// B35, B63: a reader's broker is killed. It is told, and goes on at another broker at the next record.
+// A reader's broker is killed. It is told, and goes on at another broker at the next record.
 func TestSubscriptionSurvivesItsBroker(t *testing.T) {
 	t.Parallel()
 	brokers, store := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})
@@ -252,7 +252,7 @@ func TestSubscriptionSurvivesItsBroker(t *testing.T) {
 	}
 }
 
-// B19, B35: a broker that has ended a subscription and cannot say who leads is left for another one.
+// A broker that has ended a subscription and cannot say who leads is left for another one.
 func TestSubscriptionMovesOver(t *testing.T) {
 	unavailable := &wire.ErrorMsg{Message: "no leader", Code: "shard_unavailable", Retry: "retry", Detail: &wire.ErrorDetail{Reason: "not_ready"}}
 	var out atomic.Bool

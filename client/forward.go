@@ -9,18 +9,18 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Forward is a batch that somebody else has published, to be passed on as it is.
+// Forward is a batch received from another publisher, to be forwarded unchanged.
 type Forward struct {
-	// Key chooses the shard, if Keyed.
+	// Key selects the shard if Keyed is set.
 	Key   []byte
 	Keyed bool
-	// Key and Records stay untouched and readable until Done is called.
+	// Records holds the encoded records. Do not modify or reuse Key or Records until Done is called.
 	Records wire.Records
-	// With Idempotent the batch carries its publisher's own number.
+	// Idempotent sends the batch with the original publisher's Producer ID and Sequence number.
 	Idempotent         bool
 	Producer, Sequence uint64
-	// Done is called exactly once, from any goroutine: with the offset of the first record, or with an error that is
-	// an *Error, a *RefusedError or matches ErrClosed. It must not block.
+	// Done is called exactly once, from any goroutine, with the offset of the first record or an error. The error is
+	// usually an *Error, a *RefusedError or ErrClosed. Done must not block.
 	Done func(offset uint64, err error)
 
 	id    uint64
@@ -29,9 +29,9 @@ type Forward struct {
 	held  bool // refused by a broker that serves no longer: nothing was stored
 }
 
-// Forwarder passes batches on to one stream, in the order of Send. What was written when a connection is lost is sent
-// again if it is idempotent, under its own number, and else answered with ErrOutcomeUnknown. Its methods may be called
-// from any goroutine.
+// Forwarder forwards batches to one stream in the order of the Send calls. Relays use it to publish upstream. After
+// a lost connection, idempotent batches in flight are resent with their original sequence numbers, and other
+// batches in flight fail with ErrOutcomeUnknown. All methods are safe for concurrent use.
 type Forwarder struct {
 	client                  *Client
 	stream                  Stream
@@ -62,7 +62,7 @@ const (
 	forwarderIdle = 30 * time.Second
 )
 
-// NewForwarder makes a forwarder to a stream. It does not wait for the broker.
+// NewForwarder returns a Forwarder for a stream. It does not contact the broker.
 func (c *Client) NewForwarder(s Stream) (*Forwarder, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (c *Client) NewForwarder(s Stream) (*Forwarder, error) {
 	}, nil
 }
 
-// Send takes a batch over. It does not block.
+// Send queues a batch without blocking. The Forwarder owns b until it calls b.Done.
 func (f *Forwarder) Send(b *Forward) {
 	f.mu.Lock()
 	if !f.closed && !f.running {
@@ -93,7 +93,8 @@ func (f *Forwarder) Send(b *Forward) {
 	f.rouse()
 }
 
-// Close answers what is left: what may have been stored with ErrOutcomeUnknown, the rest with ErrClosed.
+// Close stops the Forwarder. Batches that may have been stored fail with ErrOutcomeUnknown, and other pending
+// batches fail with ErrClosed. Their Done functions may run after Close returns.
 func (f *Forwarder) Close() {
 	f.mu.Lock()
 	f.closed = true
@@ -178,7 +179,7 @@ func (f *Forwarder) settle(a answer, from string) error {
 	b := f.find(a.id)
 	if b == nil || b.held {
 		f.mu.Unlock()
-		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("an answer for request %d, which is not outstanding", a.id)}
+		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
 	f.answered = true
 	var err error
@@ -237,7 +238,7 @@ func (f *Forwarder) finish(which func(*Forward) bool, cause error) {
 		case isAnswer(cause) || errors.Is(cause, ErrClosed):
 			b.Done(0, cause)
 		default:
-			b.Done(0, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent on", Err: cause})
+			b.Done(0, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be forwarded", Err: cause})
 		}
 	}
 }

@@ -54,7 +54,7 @@ func (f *Forwarder) works(ctx context.Context) bool {
 	return false
 }
 
-func (f *Forwarder) connect(ctx context.Context) (*laneStream, error) {
+func (f *Forwarder) connect(ctx context.Context) (*publishStream, error) {
 	f.mu.Lock()
 	addr := f.addr
 	f.addr, f.leaving = "", nil
@@ -70,7 +70,7 @@ func (f *Forwarder) connect(ctx context.Context) (*laneStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &laneStream{control: st, addr: cn.addr, dead: make(chan struct{})}, nil
+	return &publishStream{control: st, addr: cn.addr, dead: make(chan struct{})}, nil
 }
 
 // connectFailed answers those that cannot wait any longer: all of them, if waiting does not help.
@@ -84,7 +84,7 @@ func (f *Forwarder) connectFailed(ctx context.Context, err error) {
 }
 
 // serve writes and reads until the stream is over; nil: it was not needed any more.
-func (f *Forwarder) serve(ctx context.Context, st *laneStream) error {
+func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.mu.Lock()
 	f.next, f.inflight = 0, 0
 	f.mu.Unlock()
@@ -103,7 +103,7 @@ func (f *Forwarder) serve(ctx context.Context, st *laneStream) error {
 }
 
 // write is the writer's loop.
-func (f *Forwarder) write(st *laneStream) error {
+func (f *Forwarder) write(st *publishStream) error {
 	timeout := f.client.cfg.PublishTimeout
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -133,7 +133,7 @@ func (f *Forwarder) write(st *laneStream) error {
 		case moves:
 			return &restart{leaving}
 		case left && now.Sub(oldest) > timeout:
-			return fmt.Errorf("no answer from broker %s within %v", st.addr, timeout)
+			return fmt.Errorf("no response from broker %s within %v", st.addr, timeout)
 		case !left && now.Sub(worked) > forwarderIdle:
 			return nil
 		}
@@ -155,7 +155,7 @@ func (f *Forwarder) oldest() (time.Time, bool) {
 }
 
 // readAnswers is the reader's loop.
-func (f *Forwarder) readAnswers(st *laneStream) error {
+func (f *Forwarder) readAnswers(st *publishStream) error {
 	for {
 		h, payload, ok, err := st.frames.peek()
 		if err != nil {

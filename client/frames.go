@@ -9,24 +9,25 @@ import (
 
 // Frame is one batch of records as the broker sent it.
 type Frame struct {
-	// Base is the offset of the first record; the others follow without a hole.
+	// Base is the offset of the first record. Offsets within a frame are consecutive.
 	Base    uint64
 	Records wire.Records
 	// Skipped and Gap count offsets before Base, as in Event.
 	Skipped, Gap uint64
 }
 
-// Next is the offset after the frame.
+// Next returns the offset that follows the frame's last record.
 func (f *Frame) Next() uint64 { return f.Base + uint64(f.Records.Count) }
 
 // maxFrames bounds what NextFrames returns at once.
 const maxFrames = 256
 
 // errNoOffsets ends a subscription that is read in frames.
-var errNoOffsets = errors.New("felix: the stream has no offsets, so its frames cannot be passed on")
+var errNoOffsets = errors.New("felix: NextFrames requires a stream with offsets")
 
-// NextFrames is NextBatch for whoever passes records on: it returns whole frames, at least one, without looking at their
-// records. They are valid until the next call. A subscription is read either with it or with Next and NextBatch.
+// NextFrames is like NextBatch, but returns one or more whole frames without splitting them into events. Relays use
+// it to forward records. The frames are valid until the next call. Do not mix NextFrames with Next or NextBatch on
+// one subscription.
 func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return nil, errBusy

@@ -20,7 +20,7 @@ func faults(f func(n int64, p *fakebroker.Publish) bool) fakebroker.Hooks {
 	return fakebroker.Hooks{Publish: func(p *fakebroker.Publish) bool { return f(n.Add(1), p) }}
 }
 
-// B31, B33: whatever happens to frames, answers and connections, each record is stored once and in order.
+// Whatever happens to frames, answers and connections, each record is stored once and in order.
 func TestIdempotentExactlyOnce(t *testing.T) {
 	lost := func(p *fakebroker.Publish) { p.Store(); p.CloseConn() }
 	tests := []struct {
@@ -103,7 +103,7 @@ func TestIdempotentExactlyOnce(t *testing.T) {
 	}
 }
 
-// B31: brokers are restarted while an idempotent publisher goes on.
+// Brokers are restarted while an idempotent publisher goes on.
 func TestIdempotentOverRestarts(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	c := dial(t, fast(configFor(b)))
@@ -127,7 +127,7 @@ func TestIdempotentOverRestarts(t *testing.T) {
 	}
 }
 
-// B39 for numbered batches: one that fails for good fails alone, although its number blocks those behind it.
+// An idempotent batch that fails permanently fails alone, although its number blocks those behind it.
 func TestIdempotentFatalFailsAlone(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(_ int64, p *fakebroker.Publish) bool {
 		bad := string(p.Records[0]) == "r5" || string(p.Records[0]) == "r6" || string(p.Records[0]) == "r20"
@@ -267,25 +267,25 @@ func TestIdempotentGapThatStays(t *testing.T) {
 	}
 }
 
-// A producer id that is given up while a stream is opened does not leave the lane with a stream that it can send nothing on.
+// A producer id that is given up while a stream is opened does not leave the publish queue with a stream that it can send nothing on.
 func TestIdempotentProducerLostWhileConnecting(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	p := newPublisher(t, dial(t, configFor(b)), demo, PublisherConfig{Idempotent: true})
-	l := newLane(p, 0)
+	q := newPublishQueue(p, 0)
 	p.mu.Lock()
-	l.add(&Message{Payload: []byte("r0")})
+	q.add(&Message{Payload: []byte("r0")})
 	p.mu.Unlock()
-	st, err := l.connect(testContext(t))
+	st, err := q.connect(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.mu.Lock()
-	l.renumber()
+	q.renumber()
 	p.mu.Unlock()
-	l.serve(testContext(t), st) // returns
+	q.serve(testContext(t), st) // returns
 	is(t, st.err, errNewProducer)
 	p.mu.Lock()
-	l.finishAll(ErrClosed)
+	q.finishAll(ErrClosed)
 	p.mu.Unlock()
 }
 

@@ -41,8 +41,8 @@ func TestPublisherLeavesBehindTheLastAnswer(t *testing.T) {
 			sleeps := func() bool {
 				p.mu.Lock()
 				defer p.mu.Unlock()
-				for _, l := range p.lanes {
-					if l.stream != nil && l.leaving != nil && l.parked && len(l.wake) == 0 {
+				for _, q := range p.queues {
+					if q.stream != nil && q.leaving != nil && q.parked && len(q.wake) == 0 {
 						return true
 					}
 				}

@@ -4,19 +4,20 @@ import (
 	"context"
 )
 
-// Pending is a record on its way.
+// Pending is the future result of an asynchronous publish.
 type Pending struct {
 	batch *batch
 	index uint32
 }
 
-// Done is closed when the outcome is known.
+// Done returns a channel that is closed when the publish succeeds or fails.
 func (p *Pending) Done() <-chan struct{} { return p.batch.done }
 
-// Wait waits for the outcome. If ctx ends first its error is returned, and the record is still on its way.
+// Wait blocks until the publish succeeds or fails. If ctx ends first, Wait returns ctx.Err() and the record remains
+// in flight.
 //
-// An error that matches ErrOutcomeUnknown means that the record may have been stored; after every other error it was
-// not.
+// After an error that matches ErrOutcomeUnknown, the record may have been stored. After any other publish error it
+// was not stored.
 func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
 	select {
 	case <-p.batch.done:

@@ -72,7 +72,7 @@ func (p *pool) get(ctx context.Context, target string, slot bool) (*conn, error)
 				return nil, d.err
 			}
 		case <-tooLong:
-			return nil, &ConnectError{Errs: []error{fmt.Errorf("%s: no answer within %v", target, p.client.cfg.DialStagger)}}
+			return nil, &ConnectError{Errs: []error{fmt.Errorf("%s: no response within %v", target, p.client.cfg.DialStagger)}}
 		case <-ctx.Done():
 		}
 	}
@@ -163,7 +163,7 @@ func (p *pool) dial(target string) *dialing {
 		switch {
 		case err != nil:
 			d.err = err
-			p.client.log.Debug("connecting failed", "broker", target, "error", err)
+			p.client.log.Debug("failed to connect", "broker", target, "error", err)
 		case p.closed:
 			d.err = ErrClosed
 			cn.close("client closed")

@@ -10,31 +10,32 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// PublisherConfig shapes a Publisher. The zero value has every batch answered and sends as soon as it can.
+// PublisherConfig configures a Publisher. With the zero value, batches are sent immediately, acknowledged and not
+// retried.
 type PublisherConfig struct {
-	// Linger is how long a batch that is not full waits for more records. 0: it is sent as soon as the write before
-	// it is done, so that batches grow by themselves under load and nothing waits without it.
+	// Linger is how long a partial batch waits for more records. Defaults to 0, which sends a batch as soon as the
+	// previous write completes, so batches still grow under load.
 	Linger time.Duration
-	// MaxBatchRecords and MaxBatchBytes bound a batch. 0: 64 records, 64 KiB. A larger record goes alone.
+	// MaxBatchRecords and MaxBatchBytes limit the size of a batch. They default to 64 records and 64 KiB. A larger
+	// record is sent in its own batch.
 	MaxBatchRecords int
 	MaxBatchBytes   int
-	// MaxInflightBytes and MaxInflight bound what waits to be sent or answered, in bytes and in records; Publish
-	// waits for room. 0: 4 MiB, 65,536 records.
+	// MaxInflightBytes and MaxInflight limit the bytes and records that are queued or unacknowledged. Publish blocks at
+	// either limit. They default to 4 MiB and 65,536 records.
 	MaxInflightBytes int
 	MaxInflight      int
-	// Unacked publishes without an answer: a record counts as done when it is handed to QUIC, whose flow control
-	// then makes Publish wait. The broker may drop records under load and does not say so.
+	// Unacked disables acknowledgements. A publish completes when it is written to the QUIC stream, and only flow
+	// control applies backpressure. The broker may silently drop records under load.
 	Unacked bool
-	// Idempotent makes the broker recognise a batch that is sent again, so that the publisher can send again after a
-	// lost connection without a repeat in the stream. Not together with Unacked. That a stream is full, and refuses
-	// what is new, is an error at once, here and with AtLeastOnce.
+	// Idempotent enables retries and adds a sequence number to each batch, so that the broker can deduplicate them. It
+	// cannot be combined with Unacked. A ReasonStreamFull error is never retried.
 	Idempotent bool
-	// AtLeastOnce sends again what was not answered when the connection was lost, and what the broker refused for
-	// now. Records may be repeated and change their order. Not together with Unacked; Idempotent includes it.
+	// AtLeastOnce retries batches after a lost connection or a retryable error other than ReasonStreamFull. Records may
+	// be duplicated or reordered. It cannot be combined with Unacked and has no effect if Idempotent is set.
 	AtLeastOnce bool
 }
 
-// Defaults of PublisherConfig.
+// Default values for PublisherConfig.
 const (
 	DefaultMaxBatchRecords  = 64
 	DefaultMaxBatchBytes    = 64 << 10
@@ -42,27 +43,27 @@ const (
 	DefaultMaxInflight      = 64 << 10
 )
 
-// Validate reports everything that is wrong with the configuration. A zero value in a field with a default is fine.
+// Validate returns an error that lists every invalid field. Zero values select the defaults.
 func (c *PublisherConfig) Validate() error {
 	var errs []error
 	for _, f := range []struct {
 		name       string
 		value, max int
 	}{
-		{"records of a batch", c.MaxBatchRecords, 1 << 20},
-		{"bytes of a batch", c.MaxBatchBytes, wire.MaxPayload / 2},
-		{"bytes in flight", c.MaxInflightBytes, 1 << 30},
-		{"records in flight", c.MaxInflight, 1 << 30},
+		{"MaxBatchRecords", c.MaxBatchRecords, 1 << 20},
+		{"MaxBatchBytes", c.MaxBatchBytes, wire.MaxPayload / 2},
+		{"MaxInflightBytes", c.MaxInflightBytes, 1 << 30},
+		{"MaxInflight", c.MaxInflight, 1 << 30},
 	} {
 		if f.value < 0 || f.value > f.max {
-			errs = append(errs, fmt.Errorf("maximum %s is %d, it must be between 1 and %d", f.name, f.value, f.max))
+			errs = append(errs, fmt.Errorf("%s is %d, must be between 1 and %d", f.name, f.value, f.max))
 		}
 	}
 	if c.Linger < 0 || c.Linger > time.Minute {
-		errs = append(errs, fmt.Errorf("linger %v is not between 0 and one minute", c.Linger))
+		errs = append(errs, fmt.Errorf("linger is %v, must be between 0 and 1m", c.Linger))
 	}
 	if c.Unacked && (c.Idempotent || c.AtLeastOnce) {
-		errs = append(errs, errors.New("an unacked publisher cannot be idempotent or send again"))
+		errs = append(errs, errors.New("cannot combine Unacked with Idempotent or AtLeastOnce"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("felix: publisher: %w", err)
@@ -82,12 +83,12 @@ func (c *PublisherConfig) withDefaults() PublisherConfig {
 // resends says that a batch may be sent more than once.
 func (c *PublisherConfig) resends() bool { return c.Idempotent || c.AtLeastOnce }
 
-// Publisher sends records to one stream, in the order of Publish for each shard. All methods are safe for concurrent
-// use.
+// Publisher sends records to one stream. Records for the same shard are sent in the order of the Publish calls. All
+// methods are safe for concurrent use.
 //
-// Records are gathered into batches, and a batch travels as one frame to one shard. The shard of a key is computed
-// here, so records with different keys of one shard share a batch, and a stream with one shard needs no key on the
-// wire at all. Only if the broker cannot be asked for the number of shards, a batch holds records of one key.
+// Each batch is sent to one shard as one frame. The client maps keys to shards, so records with different keys can
+// share a batch, and keys are not sent for a single-shard stream. If the broker does not support shard lookups,
+// each batch contains records with the same key.
 type Publisher struct {
 	client *Client
 	cfg    PublisherConfig // with defaults
@@ -98,12 +99,12 @@ type Publisher struct {
 	// life is the publisher's own lifetime: it ends when what is left is given up. It is no caller's context.
 	life    context.Context
 	giveUp  context.CancelFunc
-	running sync.WaitGroup // the lanes
+	running sync.WaitGroup // the publish queues
 
 	mu sync.Mutex
-	// All that follows, and the state of the lanes, is guarded by mu.
+	// All that follows, and the state of the publish queues, is guarded by mu.
 	closed  bool // nothing is taken any more
-	lanes   []*lane
+	queues  []*publishQueue
 	budget  budget
 	routing *routing // nil until the first key
 	// refreshing says that the broker is being asked for the routing again.
@@ -115,8 +116,8 @@ type Publisher struct {
 	armed      bool        // expiry will fire
 }
 
-// NewPublisher makes a publisher for a stream. It does not wait for the broker: what is wrong with the stream is told
-// by the first publish.
+// NewPublisher returns a Publisher for a stream. It does not contact the broker, so the first publish reports
+// errors such as a missing stream.
 func (c *Client) NewPublisher(s Stream, cfg PublisherConfig) (*Publisher, error) {
 	if err := errors.Join(s.validate(), cfg.Validate()); err != nil {
 		return nil, err
@@ -135,8 +136,8 @@ func (c *Client) NewPublisher(s Stream, cfg PublisherConfig) (*Publisher, error)
 	return p, nil
 }
 
-// Publish takes a record over and returns before it is sent; the outcome is in the Pending. It waits for room in the
-// publisher's window, as long as ctx allows.
+// Publish copies a record into the send queue and returns a Pending for its result. While the publisher is at its
+// in-flight limit, Publish blocks until capacity is available or ctx ends.
 func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 	if err := p.checkSize(&m); err != nil {
 		return nil, err
@@ -157,7 +158,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 			return nil, err
 		}
 	}
-	return p.laneOf(&m).add(&m), nil
+	return p.queueFor(&m).add(&m), nil
 }
 
 // recordSize is what a record costs: its payload and the length in front of it.
@@ -170,7 +171,7 @@ func (p *Publisher) checkSize(m *Message) error {
 	if len(m.Payload) > limit || len(m.Key) > maxNameLen {
 		return &Error{
 			Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal,
-			Message: fmt.Sprintf("a record of %d bytes with a key of %d bytes is too large: at most %d and %d are possible",
+			Message: fmt.Sprintf("record is too large: payload is %d bytes and key is %d bytes, the limits are %d and %d",
 				len(m.Payload), len(m.Key), limit, maxNameLen),
 		}
 	}
@@ -180,8 +181,8 @@ func (p *Publisher) checkSize(m *Message) error {
 // waitForRoom waits until the record is let in. The lock is held, and released while it waits.
 func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
 	w := p.budget.wait(size)
-	for _, l := range p.lanes {
-		l.rouse() // to linger on would only keep the room occupied
+	for _, q := range p.queues {
+		q.rouse() // to linger on would only keep the room occupied
 	}
 	p.mu.Unlock()
 	var err error
@@ -202,32 +203,32 @@ func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
 	return err
 }
 
-// laneOf finds the lane for a message: one for all, but one for each shard if idempotent, as sequences are counted by
+// queueFor finds the publish queue for a message: one for all, but one for each shard if idempotent, as sequences are counted by
 // shard and each shard has a leader of its own. The lock is held.
-func (p *Publisher) laneOf(m *Message) *lane {
+func (p *Publisher) queueFor(m *Message) *publishQueue {
 	shard := uint32(0)
 	if p.cfg.Idempotent && m.keyed() {
 		shard = p.routing.shard(m)
 	}
-	for _, l := range p.lanes {
-		if l.shard == shard {
-			return l
+	for _, q := range p.queues {
+		if q.shard == shard {
+			return q
 		}
 	}
-	l := newLane(p, shard)
-	p.lanes = append(p.lanes, l)
-	p.running.Go(l.run)
-	return l
+	q := newPublishQueue(p, shard)
+	p.queues = append(p.queues, q)
+	p.running.Go(q.run)
+	return q
 }
 
-// Flush sends what is waiting and waits until everything that was published before the call is answered. It returns
-// the first failure of a publish since the last Flush.
+// Flush sends queued records immediately and waits for all earlier publishes to complete. It returns the first
+// publish error since the previous Flush.
 func (p *Publisher) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var waiting []*batch
-	for _, l := range p.lanes {
-		for _, b := range l.queue {
+	for _, q := range p.queues {
+		for _, b := range q.batches {
 			if b != nil {
 				waiting = append(waiting, b)
 			}
@@ -235,8 +236,8 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	}
 	p.flushing++
 	defer func() { p.flushing-- }()
-	for _, l := range p.lanes {
-		l.rouse()
+	for _, q := range p.queues {
+		q.rouse()
 	}
 	p.mu.Unlock()
 	var err error
@@ -254,18 +255,19 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	return err
 }
 
-// Close flushes and ends the publisher. If ctx ends first, what is not answered fails. It returns what Flush returns.
+// Close flushes and stops the publisher, and returns the error from Flush. If ctx ends first, unacknowledged
+// publishes fail.
 func (p *Publisher) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
 	err := p.Flush(ctx)
 	if ctx.Err() == nil {
-		// Everything is answered, so the lanes end by themselves; the context still bounds it.
+		// Everything is answered, so the publish queues end by themselves; the context still bounds it.
 		stop := context.AfterFunc(ctx, p.giveUp)
 		p.mu.Lock()
-		for _, l := range p.lanes {
-			l.rouse()
+		for _, q := range p.queues {
+			q.rouse()
 		}
 		p.mu.Unlock()
 		p.running.Wait()

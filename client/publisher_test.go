@@ -110,7 +110,7 @@ func TestPublishCopies(t *testing.T) {
 	}
 }
 
-// B38: acks in any order reach the caller that they are for.
+// Acks in any order reach the caller that they are for.
 func TestAcksInAnyOrder(t *testing.T) {
 	const n = 6
 	var mu sync.Mutex
@@ -139,7 +139,7 @@ func TestAcksInAnyOrder(t *testing.T) {
 	}
 }
 
-// B39: a refused publish fails itself and nothing else, on its stream and on others of the connection.
+// A refused publish fails itself and nothing else, on its stream and on others of the connection.
 func TestRefusedPublishFailsAlone(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(p *fakebroker.Publish) bool {
 		switch {
@@ -235,7 +235,7 @@ func TestNoAnswer(t *testing.T) {
 	}
 }
 
-// B63: publishes that were on a connection when it died fail as unknown, soon; later ones go to the new connection.
+// Publishes that were on a connection when it died fail as unknown, soon; later ones go to the new connection.
 func TestConnectionLostWithPublishInFlight(t *testing.T) {
 	got := make(chan struct{}, 10)
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(*fakebroker.Publish) bool {

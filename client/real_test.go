@@ -180,7 +180,7 @@ func TestRealPublishers(t *testing.T) {
 	}
 }
 
-// B31, B35: the broker is restarted under an idempotent publisher and a reader; both go on by themselves.
+// The broker is restarted under an idempotent publisher and a reader; both go on by themselves.
 func TestRealRestart(t *testing.T) {
 	dir := t.TempDir()
 	d := startReal(t, dir, ports.Free(t))
@@ -281,7 +281,7 @@ func TestRealKeys(t *testing.T) {
 	}
 }
 
-// B02: half of the readers of one connection stand still.
+// Half of the readers of one connection stand still.
 func TestRealStalledHalf(t *testing.T) {
 	d := startReal(t, t.TempDir(), "127.0.0.1:0")
 	s := d.create(t, "wide", 1, "Memory")

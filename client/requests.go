@@ -54,13 +54,14 @@ func millis(ms uint64) time.Duration {
 	return min(time.Duration(min(ms, uint64(time.Hour/time.Millisecond)))*time.Millisecond, time.Hour)
 }
 
-// Shards asks how many shards a stream has and how its keys are spread over them.
+// Shards returns a stream's shard count and key routing method.
 func (c *Client) Shards(ctx context.Context, s Stream) (Shards, error) {
 	d, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name})
 	return d.Shards, err
 }
 
-// Describe is Shards for a relay, which asks for more, and names itself and the relays before it in via.
+// Describe is like Shards, but also returns the stream settings that a relay needs. via lists the relays that the
+// request has passed through, including the caller.
 func (c *Client) Describe(ctx context.Context, s Stream, via []string) (Description, error) {
 	return c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via})
 }
@@ -89,13 +90,13 @@ func (c *Client) describe(ctx context.Context, ask *wire.StreamShards) (Descript
 	if view.Shards == 0 {
 		return Description{}, &Error{
 			Code: wire.CodeNotFound, Retry: wire.RetryAfter,
-			Message: "the broker does not know stream " + s.String(),
+			Message: "stream not found: " + s.String(),
 		}
 	}
 	return Description{Shards{Count: view.Shards, Routing: view.Routing}, view.Details}, nil
 }
 
-// Topology asks a cluster for its brokers. A broker that is not in a cluster gives an *UnsupportedError.
+// Topology returns the brokers of the cluster. For a standalone broker it returns an *UnsupportedError.
 func (c *Client) Topology(ctx context.Context) ([]Broker, error) {
 	cn, err := c.pool.get(ctx, "", false)
 	if err != nil {
@@ -139,7 +140,7 @@ func (c *Client) followTopology(cn *conn) {
 		case !cn.alive():
 			return
 		default:
-			c.log.Warn("asking for the topology failed; only the known brokers are used", "broker", cn.addr, "error", err)
+			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.addr, "error", err)
 		}
 		again := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // so that clients do not ask all at once
 		select {
@@ -151,7 +152,7 @@ func (c *Client) followTopology(cn *conn) {
 	}
 }
 
-// ShardOwners asks which brokers lead the shards of a stream.
+// ShardOwners returns the leader of each shard of a stream.
 func (c *Client) ShardOwners(ctx context.Context, s Stream) ([]ShardOwner, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
@@ -181,5 +182,5 @@ func (c *Client) ShardOwners(ctx context.Context, s Stream) ([]ShardOwner, error
 }
 
 func unexpected(request string, m wire.Message) error {
-	return &ProtocolError{Where: whereControl, Err: fmt.Errorf("%s was answered with %q", request, m.MessageType())}
+	return &ProtocolError{Where: whereControl, Err: fmt.Errorf("unexpected response to %s: %q", request, m.MessageType())}
 }

@@ -36,7 +36,7 @@ func (s *Subscription) ended(end *ending) {
 		l.lagged = &LaggedError{ResumeFrom: end.resumeFrom}
 		l.cause = l.lagged
 	} else {
-		l.cause = errors.New("the shard is served by another broker now")
+		l.cause = errors.New("the shard moved to another broker")
 	}
 	s.lost(l)
 }
@@ -96,13 +96,13 @@ func (s *Subscription) resume(ctx context.Context) error {
 			}
 			return s.finish(s.lostError())
 		}
-		s.client.log.Debug("resuming a subscription failed and is tried again", "stream", s.target.stream.String(),
+		s.client.log.Debug("failed to resume a subscription; retrying", "stream", s.target.stream.String(),
 			"shard", s.target.shard, "position", s.Position(), "attempts", s.retry.attempts, "error", err)
 	}
 }
 
 // errResumeTimeout is the cause of the end of a context.
-var errResumeTimeout = errors.New("felix: no event stream within the resume timeout")
+var errResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
 // tryResume waits as long as it should and then subscribes once.
 func (s *Subscription) tryResume(ctx context.Context) error {
@@ -124,7 +124,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	}
 	if !a.hasOffsets {
 		a.leave()
-		s.loss.last = &ProtocolError{Where: whereControl, Err: errors.New("the stream has lost its offsets")}
+		s.loss.last = &ProtocolError{Where: whereControl, Err: errors.New("the stream no longer has offsets")}
 		return s.loss.last
 	}
 	s.mu.Lock()

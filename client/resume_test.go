@@ -31,7 +31,7 @@ func restartBroker(t *testing.T, old *fakebroker.Broker, cfg fakebroker.Config) 
 	return startBroker(t, cfg)
 }
 
-// B35, B63: a broker that is killed and comes back is resumed at last+1; the application keeps its object.
+// A broker that is killed and comes back is resumed at last+1; the application keeps its object.
 func TestResumeAfterKill(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(3)...)
@@ -61,7 +61,7 @@ func TestResumeAfterKill(t *testing.T) {
 	}
 }
 
-// B35: if the broker stays away, Next returns an error that says where to go on.
+// If the broker stays away, Next returns an error that says where to go on.
 func TestResumeGivesUp(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(3)...)
@@ -161,13 +161,13 @@ func TestResume(t *testing.T) {
 	}{
 		{"lagged", []func(s *fakebroker.Sub){lagAt(3)}, 1, 0},
 		{"lagged again and again", []func(s *fakebroker.Sub){lagAt(1), lagAt(2), lagAt(3), lagAt(3), lagAt(5)}, 5, 0},
-		// B19 on the client's side: "not served here any more" is resumed.
+		// "not served here any more" is resumed.
 		{"reset", []func(s *fakebroker.Sub){resetAt(2), resetAt(2), resetAt(7)}, 0, 3},
 		{"moved", []func(s *fakebroker.Sub){func(s *fakebroker.Sub) {
 			s.DeliverTo(s.Start, 4)
 			s.Finish(&wire.ShardMoved{SubscriptionID: s.ID, ResumeFrom: new(uint64(4))})
 		}}, 0, 1},
-		// B30: nothing was delivered yet, so it goes on from where it began.
+		// Nothing was delivered yet, so it goes on from where it began.
 		{"before the first record", []func(s *fakebroker.Sub){func(s *fakebroker.Sub) {
 			s.Finish(&wire.SubscriptionLagged{SubscriptionID: s.ID, ResumeFrom: 0})
 		}}, 1, 0},
@@ -255,7 +255,7 @@ func TestResumePositionGone(t *testing.T) {
 	}
 }
 
-// B29: a log that is shorter after a restart is told at once, never waited for.
+// A log that is shorter after a restart is told at once, never waited for.
 func TestResumeInTheFuture(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(10)...)

@@ -69,7 +69,7 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 	case p.closed:
 		return ErrClosed
 	case !r.known && p.cfg.Idempotent:
-		return &UnsupportedError{What: "stream_shards, which an idempotent publisher of keyed records needs"}
+		return &UnsupportedError{What: "stream_shards, which is required for idempotent publishing with keys"}
 	}
 	p.useRouting(r)
 	return nil
@@ -78,14 +78,14 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 // useRouting changes the routing. What was begun under another one is not added to any more. The lock is held.
 func (p *Publisher) useRouting(r *routing) {
 	if p.routing != nil && p.routing.Shards != r.Shards {
-		for _, l := range p.lanes {
-			for i, b := range l.open {
+		for _, q := range p.queues {
+			for i, b := range q.open {
 				if b != nil {
 					b.full = true
-					l.open[i] = nil
+					q.open[i] = nil
 				}
 			}
-			l.rouse()
+			q.rouse()
 		}
 	}
 	p.routing = r
@@ -101,7 +101,7 @@ func (p *Publisher) refreshRouting(now time.Time) {
 		r, err := p.client.routing(p.life, p.stream)
 		if err != nil {
 			if p.life.Err() == nil {
-				p.client.log.Warn("asking for the shards of a stream failed; the last answer is used on",
+				p.client.log.Warn("failed to refresh the shard count; using the cached value",
 					"stream", p.stream.String(), "error", err)
 			}
 			r = nil

@@ -64,8 +64,8 @@ func (s *sharedPublishers) evict(keep Stream) {
 	})
 }
 
-// Publish sends one record and waits for the answer. Calls at the same time share batches. If ctx ends first the
-// record may still be stored.
+// Publish sends one record and waits for its acknowledgement. It does not retry. Concurrent calls are batched
+// together. If ctx ends first, the record may still be stored.
 func (c *Client) Publish(ctx context.Context, s Stream, m Message) (Receipt, error) {
 	for {
 		p, err := c.shared.publisher(s)

@@ -8,51 +8,51 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// DefaultResumeTimeout is what SubscribeConfig.ResumeTimeout is if it is 0.
+// DefaultResumeTimeout is the default value of SubscribeConfig.ResumeTimeout.
 const DefaultResumeTimeout = 30 * time.Second
 
-// SubscribeConfig shapes a Subscription. The zero value reads shard 0 from the readable end on and resumes by itself.
+// SubscribeConfig configures a Subscription. The zero value reads new records from shard 0 and resumes
+// automatically after an interruption. All callbacks are optional.
 type SubscribeConfig struct {
-	// Start is where to begin. The zero value is Latest.
+	// Start is the start position. Defaults to Latest.
 	Start Start
-	// Shard is the one shard that is read.
+	// Shard is the index of the shard to read.
 	Shard uint32
-	// NoReconnect returns the reason when the event stream ends instead of resuming: *LaggedError or *LostError.
+	// NoReconnect disables retries and automatic resumption. After an interruption, Next returns a *LaggedError or a
+	// *LostError.
 	NoReconnect bool
-	// ResumeTimeout bounds the time that Next spends on getting a new event stream before it gives up with a
-	// *LostError. 0: 30 s.
+	// ResumeTimeout is how long Next tries to resume before it returns a *LostError. Defaults to 30s.
 	ResumeTimeout time.Duration
-	// SkipLost goes on at the oldest retained record if the position to resume from is not retained any more, and
-	// reports the distance as Event.Gap. Otherwise Next returns the *CursorError.
+	// SkipLost resumes at the oldest retained record if retention has removed the resume position. Event.Gap reports
+	// the number of records missed. If SkipLost is false, Next returns a *CursorError.
 	SkipLost bool
 
-	// OnLagged is called when the broker has ended the event stream because the reader was too slow. The
-	// subscription then resumes at position, unless NoReconnect is set. nil: not reported.
+	// OnLagged is called when the broker disconnects the subscriber for being too slow. The subscription then resumes
+	// at position, unless NoReconnect is set.
 	OnLagged func(resumeFrom, position uint64)
-	// OnLost is called when the event stream ended in any other way that is resumed, with the reason. nil: not
-	// reported.
+	// OnLost is called with the cause of any other interruption, such as a lost connection or a leader change.
 	OnLost func(err error)
-	// OnResumed is called when the subscription goes on after OnLagged or OnLost. nil: not reported.
+	// OnResumed is called when the subscription has resumed after an interruption.
 	OnResumed func(r Resumed)
-	// OnGap is called when offsets [from, to) are missing and nothing explains them; see Event.Gap. nil: only
-	// Event.Gap tells.
+	// OnGap is called when the subscriber has missed the records at offsets [from, to). See Event.Gap.
 	OnGap func(from, to uint64)
 }
 
-// Resumed says how a subscription went on.
+// Resumed describes a subscription's recovery from an interruption.
 type Resumed struct {
-	// Position is the offset it went on from.
+	// Position is the offset at which the subscription resumed.
 	Position uint64
-	// Down is the time since the event stream ended.
+	// Down is the duration of the interruption.
 	Down time.Duration
-	// Attempts counts the subscribe requests it took.
+	// Attempts is the number of attempts to resume since the last delivered record.
 	Attempts int
-	// Broker is the address that serves it now.
+	// Broker is the address of the broker that now serves the subscription.
 	Broker string
 }
 
-// Subscribe begins to read a shard of a stream. It fails with a *CursorError if cfg.Start is not there, and with an
-// *Error if the broker refuses; what may be retried is retried for Config.RequestTimeout.
+// Subscribe opens a subscription to one shard of a stream. It returns a *CursorError if cfg.Start is out of range
+// and an *Error if the broker rejects the request. Transient errors are retried for up to Config.RequestTimeout.
+// Subscribe does not retry if the stream does not exist or no broker is reachable.
 func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (*Subscription, error) {
 	if err := s.validate(); err != nil {
 		return nil, err

@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 )
 
-// Subscription reads one shard of a stream in order. Next and NextBatch are for one goroutine at a time and refuse to
-// be called by two; the other methods may be called at any time.
+// Subscription reads one shard of a stream in order. Next, NextBatch and NextFrames return an error if called
+// concurrently. The other methods are safe for concurrent use.
 //
-// Nothing is read ahead of the application beyond one buffer and the receive window: a reader that stops holds up
-// its own event stream and nothing else.
+// Read-ahead is limited to one buffer plus the QUIC receive window. A stalled subscription does not block others on
+// the same connection.
 type Subscription struct {
 	client *Client
 	target target
@@ -50,9 +50,9 @@ type Subscription struct {
 // maxBatchEvents bounds what NextBatch returns at once, and with it the memory of the slice.
 const maxBatchEvents = 1024
 
-// Next returns the next event. The payload is a copy and the caller's to keep. It returns io.EOF when the broker has
-// ended the subscription for good, for example because the stream was deleted; an error of the context leaves the
-// subscription as it is; every other error is final.
+// Next blocks until an event is available and returns it. The caller owns the payload. Next returns io.EOF if the
+// broker ended the subscription permanently, for example because the stream was deleted. After a context error the
+// subscription remains usable. Any other read error ends it.
 func (s *Subscription) Next(ctx context.Context) (Event, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return Event{}, errBusy
@@ -68,9 +68,9 @@ func (s *Subscription) Next(ctx context.Context) (Event, error) {
 	return e, nil
 }
 
-// NextBatch returns the events that are there, at least one and at most 1024, without copying them: the slice and the
-// payloads are valid until the next call of Next or NextBatch. Errors are as for Next. This is the fast path: it
-// allocates nothing per event.
+// NextBatch blocks until events are available and returns up to 1024 of them, with no copy or allocation per event.
+// The slice and the payloads are valid until the next call to Next or NextBatch. It returns the same errors as
+// Next.
 func (s *Subscription) NextBatch(ctx context.Context) ([]Event, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return nil, errBusy
@@ -176,21 +176,22 @@ func (s *Subscription) finish(err error) error {
 	return err
 }
 
-// Position is the first offset that was not returned yet: where to subscribe again to go on. It means nothing if the
-// stream has no offsets.
+// Position returns the offset that follows the last event returned, or the start offset if there is none yet. Pass
+// it to At to continue in a new subscription. It is valid only if HasOffsets is true.
 func (s *Subscription) Position() uint64 { return s.position.Load() }
 
-// StartOffset is the first offset that the broker promised to deliver when the subscription began.
+// StartOffset returns the offset at which the broker started the subscription.
 func (s *Subscription) StartOffset() uint64 { return s.start }
 
-// LiveOffset is the readable end when the subscription began: what is below it is history.
+// LiveOffset returns the shard's committed mark (high watermark) at the time of subscribing. Records at lower
+// offsets were published before the subscription started.
 func (s *Subscription) LiveOffset() uint64 { return s.live }
 
-// HasOffsets is false for a stream without a log; the subscription then has no position and cannot be resumed.
+// HasOffsets reports whether the broker sends offsets for this stream. Without offsets, a subscription has no
+// position and cannot resume.
 func (s *Subscription) HasOffsets() bool { return s.offs }
 
-// Close ends the subscription, which tells the broker at once. It may be called while another goroutine waits in
-// Next, which then returns ErrClosed, and more than once.
+// Close unsubscribes. A concurrent call to Next returns ErrClosed. Close may be called more than once.
 func (s *Subscription) Close() error {
 	s.shutDown()
 	s.end()

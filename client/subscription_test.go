@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/client/internal/fakebroker"
 )
 
-// B14: the position is the first record that was not seen.
+// The position is the first record that was not seen.
 func TestPositionIsTheFirstUnseen(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(20)...)
@@ -227,7 +227,7 @@ func TestEndOfSubscription(t *testing.T) {
 			sub := subscribe(t, c, demo, SubscribeConfig{Start: Earliest(), NoReconnect: true})
 			close(subscribed)
 			if tt.name != "reset" {
-				// B21, B69: what came before the end is delivered before it.
+				// What came before the end is delivered before it.
 				if diff := cmp.Diff(listed(0, 3), next(t, sub, 3)); diff != "" {
 					t.Errorf("events before the end (-want +got):\n%s", diff)
 				}
@@ -276,7 +276,6 @@ func TestGapIsReported(t *testing.T) {
 	}
 }
 
-// B27
 func TestBeginAtAHiddenRecord(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(10)...)
@@ -293,7 +292,7 @@ func TestBeginAtAHiddenRecord(t *testing.T) {
 	}
 }
 
-// B51: a record above every buffer is delivered alone.
+// A record above every buffer is delivered alone.
 func TestLargeRecord(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	large := make([]byte, 3<<20)

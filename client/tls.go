@@ -57,7 +57,7 @@ func (t *trust) config(serverName string) *tls.Config {
 	defer t.mu.Unlock()
 	if t.file != "" {
 		if err := t.refresh(); err != nil {
-			t.log.Warn("the CA file cannot be used, the certificates that it held before stay in force", "error", err)
+			t.log.Warn("failed to reload the CA file; using the previous certificates", "error", err)
 		}
 	}
 	conf := t.conf.Clone()
@@ -77,7 +77,7 @@ func (t *trust) refresh() error {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("felix: CA file %s holds no certificate in PEM form", t.file)
+		return fmt.Errorf("felix: CA file %s contains no PEM certificate", t.file)
 	}
 	t.pem, t.conf = pem, tlsConfig(roots)
 	return nil

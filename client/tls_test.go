@@ -29,7 +29,7 @@ func onlyToken(token string) fakebroker.Hooks {
 	}}
 }
 
-// O28, O29: a client goes on with the CA certificates and the token that are in its files when it connects again, without
+// A client goes on with the CA certificates and the token that are in its files when it connects again, without
 // being started again: those of before are not good any more.
 func TestFilesAreReadForEachConnection(t *testing.T) {
 	dir := t.TempDir()

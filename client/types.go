@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Stream names a stream of the client's tenant.
+// Stream identifies a stream within the client's tenant.
 type Stream struct {
 	Namespace string
 	Name      string
@@ -25,7 +25,7 @@ func (s Stream) validate() error {
 		case p.value == "":
 			errs = append(errs, fmt.Errorf("felix: stream %s is empty", p.part))
 		case len(p.value) > maxNameLen:
-			errs = append(errs, fmt.Errorf("felix: stream %s has %d bytes, at most %d are possible", p.part, len(p.value), maxNameLen))
+			errs = append(errs, fmt.Errorf("felix: stream %s is %d bytes long, the limit is %d", p.part, len(p.value), maxNameLen))
 		}
 	}
 	return errors.Join(errs...)
@@ -39,39 +39,39 @@ const maxNameLen = 1<<16 - 1
 type Message struct {
 	// Key routes the record to a shard. It is not stored with the record.
 	Key []byte
-	// Keyed says that Key is meant. An empty key is a key like any other; a message that is not keyed goes to
-	// shard 0. A message with a non-empty Key is keyed whether this is set or not.
+	// Keyed routes the message by Key even if Key is empty. A non-empty Key implies Keyed. Messages without a key are
+	// sent to shard 0.
 	Keyed   bool
 	Payload []byte
 }
 
 func (m *Message) keyed() bool { return m.Keyed || len(m.Key) > 0 }
 
-// Receipt is the broker's answer to an accepted record.
+// Receipt is the broker's acknowledgement of a record.
 type Receipt struct {
-	// Offset is where the record is in its shard, if HasOffset. A publisher in Unacked mode never has one.
+	// Offset is the record's offset in its shard. It is valid if HasOffset is true, which is never the case for an
+	// Unacked publisher.
 	Offset    uint64
 	HasOffset bool
 }
 
 // Event is one delivered record.
 type Event struct {
-	// Offset is the record's place in its shard, if HasOffset: true for every stream with a log.
+	// Offset is the record's offset in its shard. It is valid if HasOffset is true.
 	Offset    uint64
 	HasOffset bool
-	// Payload is the record. Who owns it depends on the call that returned the event: see Subscription.Next and
-	// Subscription.NextBatch.
+	// Payload is the record's content. Subscription.Next returns a copy. Subscription.NextBatch returns a slice that is
+	// valid only until the next read.
 	Payload []byte
-	// Skipped counts the offsets directly before Offset that hold no event (records the brokers keep for
-	// themselves). Nothing was lost there.
+	// Skipped is the number of offsets immediately before Offset that brokers used for control records. It does not
+	// indicate data loss.
 	Skipped uint64
-	// Gap counts the offsets before this event that held events which this subscription did not get: the broker
-	// dropped them because the reader was too slow, or SubscribeConfig.SkipLost stepped over records that are no
-	// longer retained. It is 0 in the normal case.
+	// Gap is the number of records missed immediately before this one, because the subscriber fell behind or retention
+	// removed them (see SubscribeConfig.SkipLost). It is normally 0.
 	Gap uint64
 }
 
-// Start says where a subscription begins. The zero value is Latest.
+// Start is the start position of a subscription. The zero value is Latest.
 type Start struct {
 	kind   startKind
 	offset uint64
@@ -85,14 +85,14 @@ const (
 	startAt
 )
 
-// Latest starts at the readable end: only what is published from then on.
+// Latest starts at the end of the shard, so that only new records are delivered.
 func Latest() Start { return Start{} }
 
 // Earliest starts at the oldest record that is still retained.
 func Earliest() Start { return Start{kind: startEarliest} }
 
-// At starts exactly at offset, the first one the caller has not seen. An offset below the oldest retained one or
-// past the end is refused with a *CursorError.
+// At starts at offset, inclusive. Subscribe returns a *CursorError if the offset is no longer retained or is past
+// the end of the shard.
 func At(offset uint64) Start { return Start{kind: startAt, offset: offset} }
 
 // String returns "latest", "earliest" or the offset in decimal.
@@ -108,31 +108,31 @@ func (s Start) String() string {
 	return "invalid"
 }
 
-// Shards is how a stream's keys are spread.
+// Shards holds a stream's shard count and the method that maps keys to shards.
 type Shards struct {
 	Count   uint32
 	Routing wire.Routing
 }
 
-// Description is what a relay has to know of a stream.
+// Description holds the stream metadata that a relay needs.
 type Description struct {
 	Shards
-	// Details is nil from brokers that are older than it.
+	// Details holds the stream's settings. It is nil if the broker does not report them.
 	Details *wire.StreamDetails
 }
 
-// Broker is one broker of a cluster, as its topology lists it.
+// Broker is an entry in a cluster's topology.
 type Broker struct {
 	NodeID string
 	Addr   string
 }
 
-// ShardOwner says who leads a shard.
+// ShardOwner identifies the leader of a shard.
 type ShardOwner struct {
 	Shard      uint32
 	NodeID     string // empty if there is no leader, or the broker is not in a cluster
 	Addr       string // empty if not known
 	Generation uint64
-	// Unavailable says why there is no leader; empty if there is one.
+	// Unavailable is the reason the shard has no leader. It is empty if there is a leader.
 	Unavailable string
 }

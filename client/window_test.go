@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client/internal/fakebroker"
 )
 
-// The rule of fixed windows (B02): so many subscriptions of one connection never read, and the others get everything.
+// The rule of fixed windows: so many subscriptions of one connection never read, and the others get everything.
 // With windows that only fit some streams all of them would stop, and with windows that just fit all of them the last
 // reader would.
 func TestStalledReaders(t *testing.T) {
@@ -54,7 +54,7 @@ func testStalled(t *testing.T, n, stalled int) {
 		b.Store().Append(demoKey, payload)
 	}
 	readers.Wait()
-	// A publisher on the same connection gets its answers too (B04).
+	// A publisher on the same connection gets its answers too.
 	if _, err := c.Publish(ctx, demo, Message{Payload: payload}); err != nil {
 		t.Errorf("publish beside stalled readers: %v", err)
 	}
@@ -114,7 +114,7 @@ func TestAnotherConnectionBeyondTheLimit(t *testing.T) {
 	}
 }
 
-// B59: streams that were given up are closed on both sides, so that the limit is never used up.
+// Streams that were given up are closed on both sides, so that the limit is never used up.
 func TestSubscribeAndLeaveManyTimes(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(1)...)

@@ -1,8 +1,6 @@
-// Package fakebroker is a broker for the client's own tests: it speaks the wire protocol over QUIC on 127.0.0.1, keeps
-// streams in memory, and does what a test's script says where a real broker would not.
+// Package fakebroker provides a scriptable broker for client tests. It serves the wire protocol over QUIC on
+// 127.0.0.1, stores streams in memory without limits and accepts a single token. Tests inject faults through hooks.
 //
-// It is not a broker: nothing is durable, nothing is bounded, and only one token is known.
-//
-// Hooks run on the broker's goroutines, several at a time; they must not call Close or Kill. All other methods may be
-// called from any goroutine.
+// Hooks run concurrently on the broker's goroutines and must not call Close or Kill. All other methods are safe for
+// concurrent use.
 package fakebroker

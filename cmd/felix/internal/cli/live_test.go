@@ -151,7 +151,7 @@ func TestSubOverRestart(t *testing.T) {
 	}
 }
 
-// TestSubSlow: a reader whose output nobody takes is ended by the broker, goes on by itself, and misses nothing. // B01
+// TestSubSlow: a reader whose output nobody takes is ended by the broker, goes on by itself, and misses nothing.
 func TestSubSlow(t *testing.T) {
 	h := newHouse(t, func(c *broker.Config) { // it is to be ended for its lag, however long the publishing takes
 		c.Egress.SlowConsumerTimeout = broker.Duration(10 * time.Minute)
@@ -193,7 +193,7 @@ func TestSubSlow(t *testing.T) {
 	waitUntil(t, "a reader", func() bool { return h.readers(t) == 1 })
 	h.start(t.Context(), nil, nil, "pub", "small", "first").wait(t, 0)
 	sub.wait(t, 1)
-	if got := sub.err.String(); !strings.Contains(got, "felix: the subscription was too slow") || !strings.Contains(got, "; retrying helps: --from") {
+	if got := sub.err.String(); !strings.Contains(got, "felix: the broker disconnected the subscriber because it was too slow") || !strings.Contains(got, "; retrying helps: --from") {
 		t.Errorf("it says\n%s", got)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// laneStream is the QUIC stream of a lane.
-type laneStream struct {
+// publishStream is the QUIC stream of a publish queue.
+type publishStream struct {
 	*control
 	addr string // of the broker
 	once sync.Once
@@ -23,7 +23,7 @@ type laneStream struct {
 }
 
 // fail gives the stream up. The first reason counts.
-func (st *laneStream) fail(err error) {
+func (st *publishStream) fail(err error) {
 	st.once.Do(func() {
 		st.err = err
 		st.s.CancelRead(0)
@@ -34,51 +34,51 @@ func (st *laneStream) fail(err error) {
 	})
 }
 
-// connect opens a stream and, for an idempotent lane, gets its producer id.
-func (l *lane) connect(ctx context.Context) (*laneStream, error) {
-	l.p.mu.Lock()
-	addr := l.addr
-	l.p.mu.Unlock()
-	cn, st, err := l.openStream(ctx, addr)
+// connect opens a stream and, for an idempotent publish queue, gets its producer id.
+func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
+	q.p.mu.Lock()
+	addr := q.addr
+	q.p.mu.Unlock()
+	cn, st, err := q.openStream(ctx, addr)
 	if isDraining(err) || err != nil && addr != "" && ctx.Err() == nil { // another one may serve
-		cn, st, err = l.openStream(ctx, "")
+		cn, st, err = q.openStream(ctx, "")
 	}
 	if err != nil {
-		l.use("") // ask any broker the next time
+		q.use("") // ask any broker the next time
 		return nil, err
 	}
-	if l.lacksProducer() {
-		if err := l.initProducer(ctx, cn, st); err != nil {
+	if q.lacksProducer() {
+		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.drop()
-			l.use(l.p.client.instead(cn.addr, err))
+			q.use(q.p.client.instead(cn.addr, err))
 			return nil, err
 		}
 	}
-	return &laneStream{control: st, addr: cn.addr, dead: make(chan struct{})}, nil
+	return &publishStream{control: st, addr: cn.addr, dead: make(chan struct{})}, nil
 }
 
-// lacksProducer says that an idempotent lane has no producer id. It may lose the one that it has at any time: a publish that
+// lacksProducer says that an idempotent publish queue has no producer id. It may lose the one that it has at any time: a publish that
 // takes too long gives it up.
-func (l *lane) lacksProducer() bool {
-	l.p.mu.Lock()
-	defer l.p.mu.Unlock()
-	return l.p.cfg.Idempotent && !l.hasProducer
+func (q *publishQueue) lacksProducer() bool {
+	q.p.mu.Lock()
+	defer q.p.mu.Unlock()
+	return q.p.cfg.Idempotent && !q.hasProducer
 }
 
 // use chooses the broker for the next stream.
-func (l *lane) use(addr string) {
-	l.p.mu.Lock()
-	defer l.p.mu.Unlock()
-	l.addr = addr
+func (q *publishQueue) use(addr string) {
+	q.p.mu.Lock()
+	defer q.p.mu.Unlock()
+	q.addr = addr
 }
 
 // openStream opens a stream at a broker, "" for any.
-func (l *lane) openStream(ctx context.Context, addr string) (*conn, *control, error) {
-	cn, err := l.p.client.pool.get(ctx, addr, false)
+func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *control, error) {
+	cn, err := q.p.client.pool.get(ctx, addr, false)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := l.supported(cn); err != nil {
+	if err := q.supported(cn); err != nil {
 		return nil, nil, err
 	}
 	st, err := cn.open(ctx)
@@ -91,11 +91,11 @@ func isDraining(err error) bool {
 }
 
 // supported says whether the broker takes what this publisher sends.
-func (l *lane) supported(cn *conn) error {
-	cfg := &l.p.cfg
-	l.p.mu.Lock()
-	keyed := l.p.routing != nil
-	l.p.mu.Unlock()
+func (q *publishQueue) supported(cn *conn) error {
+	cfg := &q.p.cfg
+	q.p.mu.Lock()
+	keyed := q.p.routing != nil
+	q.p.mu.Unlock()
 	switch {
 	case !cfg.Unacked && !cn.flags.Has(wire.FlagPublishAcked):
 		return &UnsupportedError{What: "binary acked publishes"}
@@ -109,7 +109,7 @@ func (l *lane) supported(cn *conn) error {
 
 // finishStream ends the sending side and waits for the broker to end the other one, which tells that it has read
 // everything: without answers there is no other way to know.
-func (l *lane) finishStream(st *laneStream) {
+func (q *publishQueue) finishStream(st *publishStream) {
 	st.finishing.Store(true)
 	if err := st.s.Close(); err != nil {
 		st.fail(err)

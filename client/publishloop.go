@@ -7,42 +7,42 @@ import (
 	"time"
 )
 
-// run is the lane's goroutine: it gets a stream whenever there is something to send, and serves it.
-func (l *lane) run() {
-	ctx := l.p.life
-	defer l.settleRest()
+// run is the publish queue's goroutine: it gets a stream whenever there is something to send, and serves it.
+func (q *publishQueue) run() {
+	ctx := q.p.life
+	defer q.settleRest()
 	r := newRetry()
-	for l.awaitWork(ctx) {
-		if l.backOff(ctx, r) != nil {
+	for q.awaitWork(ctx) {
+		if q.backOff(ctx, r) != nil {
 			return
 		}
-		st, err := l.connect(ctx)
+		st, err := q.connect(ctx)
 		if err != nil {
 			if ctx.Err() != nil {
 				return
 			}
-			l.connectFailed(err)
+			q.connectFailed(err)
 			continue
 		}
-		l.serve(ctx, st)
-		l.streamOver(st)
+		q.serve(ctx, st)
+		q.streamOver(st)
 	}
 }
 
 // settleRest settles what is left when the publisher is given up.
-func (l *lane) settleRest() {
-	l.p.mu.Lock()
-	defer l.p.mu.Unlock()
-	l.finishAll(ErrClosed)
+func (q *publishQueue) settleRest() {
+	q.p.mu.Lock()
+	defer q.p.mu.Unlock()
+	q.finishAll(ErrClosed)
 }
 
 // awaitWork waits until there is a batch. It returns false if there will be none.
-func (l *lane) awaitWork(ctx context.Context) bool {
+func (q *publishQueue) awaitWork(ctx context.Context) bool {
 	for {
-		l.p.mu.Lock()
-		work, over := len(l.queue) > 0, l.p.closed
-		l.parked = !work && !over
-		l.p.mu.Unlock()
+		q.p.mu.Lock()
+		work, over := len(q.batches) > 0, q.p.closed
+		q.parked = !work && !over
+		q.p.mu.Unlock()
 		switch {
 		case ctx.Err() != nil:
 			return false
@@ -52,18 +52,18 @@ func (l *lane) awaitWork(ctx context.Context) bool {
 			return false
 		}
 		select {
-		case <-l.wake:
+		case <-q.wake:
 		case <-ctx.Done():
 		}
 	}
 }
 
 // backOff waits after failures.
-func (l *lane) backOff(ctx context.Context, r *retry) error {
-	l.p.mu.Lock()
-	failures, pause := l.failures, l.pause
-	l.pause = 0
-	l.p.mu.Unlock()
+func (q *publishQueue) backOff(ctx context.Context, r *retry) error {
+	q.p.mu.Lock()
+	failures, pause := q.failures, q.pause
+	q.pause = 0
+	q.p.mu.Unlock()
 	if failures == 0 {
 		r.reset()
 		return nil
@@ -73,37 +73,37 @@ func (l *lane) backOff(ctx context.Context, r *retry) error {
 
 // connectFailed decides about what is waiting. Without sending again there is no use in keeping it: the caller is
 // told within one round over the brokers. Otherwise it waits for the next round, up to its time.
-func (l *lane) connectFailed(err error) {
-	l.p.mu.Lock()
-	defer l.p.mu.Unlock()
-	l.failures++
-	l.trouble, l.pause = err, askedWait(err)
-	if l.p.cfg.resends() && retryable(err) {
+func (q *publishQueue) connectFailed(err error) {
+	q.p.mu.Lock()
+	defer q.p.mu.Unlock()
+	q.failures++
+	q.trouble, q.pause = err, askedWait(err)
+	if q.p.cfg.resends() && retryable(err) {
 		return
 	}
-	l.finishAll(err)
+	q.finishAll(err)
 }
 
 // serve writes and reads until the stream is over.
-func (l *lane) serve(ctx context.Context, st *laneStream) {
-	l.p.mu.Lock()
-	l.stream, l.next, l.inflight, l.late, l.leaving = st, 0, 0, 0, nil
-	l.p.mu.Unlock()
-	if l.lacksProducer() { // since the stream was opened: nothing could be sent on it
+func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
+	q.p.mu.Lock()
+	q.stream, q.next, q.inflight, q.late, q.leaving = st, 0, 0, 0, nil
+	q.p.mu.Unlock()
+	if q.lacksProducer() { // since the stream was opened: nothing could be sent on it
 		st.fail(&restart{errNewProducer})
 	}
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
 	defer stop()
 	var reading sync.WaitGroup
-	reading.Go(func() { st.fail(l.readAnswers(st)) })
-	if err := l.write(st); err != nil {
+	reading.Go(func() { st.fail(q.readAnswers(st)) })
+	if err := q.write(st); err != nil {
 		// A broker that stops reading may have said why: the reader is left a moment to find out.
 		st.s.CancelWrite(0)
 		_ = st.s.SetReadDeadline(time.Now().Add(lastWords)) // fails only if the stream is closed
 		reading.Wait()
 		return
 	}
-	l.finishStream(st)
+	q.finishStream(st)
 	reading.Wait()
 }
 
@@ -111,41 +111,41 @@ func (l *lane) serve(ctx context.Context, st *laneStream) {
 const lastWords = time.Second
 
 // write is the writer's loop. It returns nil when the publisher is closed and everything is answered.
-func (l *lane) write(st *laneStream) error {
-	p := l.p
+func (q *publishQueue) write(st *publishStream) error {
+	p := q.p
 	var out []byte
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		p.mu.Lock()
 		now := time.Now()
-		from := l.base + uint64(l.next)
-		out = l.take(out[:0], now)
-		to := l.base + uint64(l.next)
+		from := q.base + uint64(q.next)
+		out = q.take(out[:0], now)
+		to := q.base + uint64(q.next)
 		if len(out) > 0 {
-			l.writing = now
+			q.writing = now
 			p.mu.Unlock()
 			_, err := st.s.Write(out)
 			if cap(out) > 4*maxWrite {
 				out = nil
 			}
-			l.wrote(from, to, err)
+			q.wrote(from, to, err)
 			if err != nil {
 				return err
 			}
 			continue
 		}
-		if p.closed && len(l.queue) == 0 {
+		if p.closed && len(q.batches) == 0 {
 			p.mu.Unlock()
 			return nil
 		}
-		if why := l.leaving; why != nil && l.inflight == 0 {
+		if why := q.leaving; why != nil && q.inflight == 0 {
 			p.mu.Unlock()
 			st.fail(&restart{why})
 			return st.err
 		}
-		wait := l.wait(now)
-		l.parked = true
+		wait := q.wait(now)
+		q.parked = true
 		p.mu.Unlock()
 		linger := timer.C
 		if wait < 0 {
@@ -154,7 +154,7 @@ func (l *lane) write(st *laneStream) error {
 			timer.Reset(wait)
 		}
 		select {
-		case <-l.wake:
+		case <-q.wake:
 			// Those who are about to publish in the same moment get into the same batch.
 			runtime.Gosched()
 		case <-linger:
@@ -165,58 +165,58 @@ func (l *lane) write(st *laneStream) error {
 }
 
 // wrote notes the end of a Write of the batches with ids in [from, to).
-func (l *lane) wrote(from, to uint64, err error) {
-	l.p.mu.Lock()
-	defer l.p.mu.Unlock()
-	l.parked = false
-	l.writing = time.Time{}
-	if !l.p.cfg.Unacked || err != nil {
+func (q *publishQueue) wrote(from, to uint64, err error) {
+	q.p.mu.Lock()
+	defer q.p.mu.Unlock()
+	q.parked = false
+	q.writing = time.Time{}
+	if !q.p.cfg.Unacked || err != nil {
 		return
 	}
-	l.failures = 0
+	q.failures = 0
 	for id := from; id < to; id++ {
-		if b := l.find(id); b != nil {
-			l.finish(b, nil)
+		if b := q.find(id); b != nil {
+			q.finish(b, nil)
 		}
 	}
 }
 
 // streamOver decides about what was sent and has no answer.
-func (l *lane) streamOver(st *laneStream) {
-	p := l.p
-	if left := l.settleStream(st.addr, st.err); left > 0 && p.life.Err() == nil {
+func (q *publishQueue) streamOver(st *publishStream) {
+	p := q.p
+	if left := q.settleStream(st.addr, st.err); left > 0 && p.life.Err() == nil {
 		p.client.log.Warn("lost a publish stream", "broker", st.addr, "stream", p.stream.String(),
 			"batches", left, "error", st.err)
 	}
 }
 
 // settleStream returns how many batches were not answered when the stream ended.
-func (l *lane) settleStream(addr string, why error) int {
-	p := l.p
+func (q *publishQueue) settleStream(addr string, why error) int {
+	p := q.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l.stream, l.trouble = nil, why
+	q.stream, q.trouble = nil, why
 	switch {
 	case isDraining(why):
 		p.client.pool.leave(addr)
-		l.addr = "" // whoever is connected
+		q.addr = "" // whoever is connected
 	case movesOver(why):
-		l.addr = p.client.pool.elsewhere(addr)
+		q.addr = p.client.pool.elsewhere(addr)
 	case !isA[*redirect](why):
-		l.addr = "" // whichever broker is there
+		q.addr = "" // whichever broker is there
 	}
-	waiting := len(l.unfinished(len(l.queue)))
+	waiting := len(q.unfinished(len(q.batches)))
 	if waiting > 0 && !isA[*redirect](why) {
-		l.failures++
+		q.failures++
 	}
-	if l.draining {
-		l.drainedByLoss(why)
+	if q.draining {
+		q.drainedByLoss(why)
 	}
 	if !p.cfg.resends() {
-		for _, b := range l.unfinished(l.next) {
-			l.finish(b, unknownOutcome(why))
+		for _, b := range q.unfinished(q.next) {
+			q.finish(b, unknownOutcome(why))
 		}
 	}
-	l.next, l.inflight = 0, 0
+	q.next, q.inflight = 0, 0
 	return waiting
 }

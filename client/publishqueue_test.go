@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// dryPublisher has a lane without a goroutine: the test is its writer and its broker.
-func dryPublisher(cfg PublisherConfig) (*Publisher, *lane) {
+// dryPublisher has a publish queue without a goroutine: the test is its writer and its broker.
+func dryPublisher(cfg PublisherConfig) (*Publisher, *publishQueue) {
 	full := (&Config{Tenant: "t1"}).withDefaults()
 	p := &Publisher{
 		client: &Client{cfg: full, log: full.Log}, cfg: cfg.withDefaults(), stream: demo,
@@ -21,9 +21,9 @@ func dryPublisher(cfg PublisherConfig) (*Publisher, *lane) {
 	}
 	p.life, p.giveUp = context.WithCancel(context.Background())
 	p.budget = budget{maxBytes: p.cfg.MaxInflightBytes, maxRecords: p.cfg.MaxInflight}
-	l := newLane(p, 0)
-	p.lanes = []*lane{l}
-	return p, l
+	q := newPublishQueue(p, 0)
+	p.queues = []*publishQueue{q}
+	return p, q
 }
 
 func (p *Publisher) stopDry() {
@@ -36,10 +36,10 @@ func (p *Publisher) stopDry() {
 }
 
 // taken decodes what take has encoded.
-func taken(t *testing.T, l *lane, now time.Time) []string {
+func taken(t *testing.T, q *publishQueue, now time.Time) []string {
 	t.Helper()
 	var got []string
-	out := l.take(nil, now)
+	out := q.take(nil, now)
 	for len(out) > 0 {
 		h, err := wire.ParseHeader(out)
 		if err != nil {
@@ -79,7 +79,7 @@ func put(t *testing.T, p *Publisher, records ...string) []*Pending {
 	return pendings
 }
 
-func TestLaneBatches(t *testing.T) {
+func TestPublishQueueBatches(t *testing.T) {
 	now := time.Now()
 	tests := []struct {
 		name    string
@@ -99,34 +99,34 @@ func TestLaneBatches(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			p, l := dryPublisher(tt.cfg)
+			p, q := dryPublisher(tt.cfg)
 			defer p.stopDry()
 			put(t, p, tt.records...)
-			if diff := cmp.Diff(tt.want, taken(t, l, now.Add(tt.after))); diff != "" {
+			if diff := cmp.Diff(tt.want, taken(t, q, now.Add(tt.after))); diff != "" {
 				t.Errorf("sent (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestLaneAnswers(t *testing.T) {
-	p, l := dryPublisher(PublisherConfig{MaxBatchRecords: 1})
+func TestPublishQueueAnswers(t *testing.T) {
+	p, q := dryPublisher(PublisherConfig{MaxBatchRecords: 1})
 	defer p.stopDry()
 	pendings := put(t, p, "a", "b", "c", "d")
-	taken(t, l, time.Now())
+	taken(t, q, time.Now())
 	settle := func(a answer) {
 		t.Helper()
-		if err := l.settle(a); err != nil {
+		if err := q.settle(a); err != nil {
 			t.Errorf("answer %+v: %v", a, err)
 		}
 	}
 	settle(answer{id: 3, offset: 30, hasOffset: true})
 	settle(answer{id: 1, failed: &Error{Retry: wire.RetryFatal}})
 	settle(answer{id: 4})
-	if err := l.settle(answer{id: 3}); err == nil {
+	if err := q.settle(answer{id: 3}); err == nil {
 		t.Error("a second answer was taken")
 	}
-	if err := l.settle(answer{id: 9}); err == nil {
+	if err := q.settle(answer{id: 9}); err == nil {
 		t.Error("an answer to nothing was taken")
 	}
 	var got []string
@@ -142,79 +142,79 @@ func TestLaneAnswers(t *testing.T) {
 	if diff := cmp.Diff([]string{"0 false true", "open", "30 true false", "0 false false"}, got); diff != "" {
 		t.Errorf("outcomes (-want +got):\n%s", diff)
 	}
-	if l.base != 2 || len(l.queue) != 3 || l.inflight != 1 {
-		t.Errorf("base %d, %d in the queue, %d in flight; want 2, 3, 1", l.base, len(l.queue), l.inflight)
+	if q.base != 2 || len(q.batches) != 3 || q.inflight != 1 {
+		t.Errorf("base %d, %d in the queue, %d in flight; want 2, 3, 1", q.base, len(q.batches), q.inflight)
 	}
 	settle(answer{id: 2})
-	if len(l.queue) != 0 || l.inflight != 0 || p.budget.bytes != 0 || p.budget.records != 0 {
-		t.Errorf("left over: %d in the queue, %d in flight, budget %+v", len(l.queue), l.inflight, p.budget)
+	if len(q.batches) != 0 || q.inflight != 0 || p.budget.bytes != 0 || p.budget.records != 0 {
+		t.Errorf("left over: %d in the queue, %d in flight, budget %+v", len(q.batches), q.inflight, p.budget)
 	}
 }
 
-func TestLaneIdempotentWindow(t *testing.T) {
-	p, l := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
+func TestPublishQueueIdempotentWindow(t *testing.T) {
+	p, q := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
 	defer p.stopDry()
 	for range 100 {
 		put(t, p, "x")
 	}
-	if got := taken(t, l, time.Now()); got != nil {
+	if got := taken(t, q, time.Now()); got != nil {
 		t.Errorf("sent without a producer id: %v", got)
 	}
-	l.hasProducer = true
-	if n := len(taken(t, l, time.Now())); n != maxIdempotent {
+	q.hasProducer = true
+	if n := len(taken(t, q, time.Now())); n != maxIdempotent {
 		t.Errorf("%d batches are in flight, want %d", n, maxIdempotent)
 	}
-	if err := l.settle(answer{id: 1}); err != nil {
+	if err := q.settle(answer{id: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([]string{"33/32: x"}, taken(t, l, time.Now())); diff != "" {
+	if diff := cmp.Diff([]string{"33/32: x"}, taken(t, q, time.Now())); diff != "" {
 		t.Errorf("sent after an answer (-want +got):\n%s", diff)
 	}
 }
 
 // A batch that expired before it was sent must not leave a hole in the numbers.
-func TestLaneExpiryLeavesNoHole(t *testing.T) {
-	p, l := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
+func TestPublishQueueExpiryLeavesNoGap(t *testing.T) {
+	p, q := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
 	defer p.stopDry()
 	put(t, p, "a", "b")
-	l.hasProducer = true
-	l.queue[1].created = time.Now().Add(time.Hour)
-	l.expire(time.Now().Add(time.Minute))
-	if diff := cmp.Diff([]string{"2/0: b"}, taken(t, l, time.Now())); diff != "" {
+	q.hasProducer = true
+	q.batches[1].created = time.Now().Add(time.Hour)
+	q.expire(time.Now().Add(time.Minute))
+	if diff := cmp.Diff([]string{"2/0: b"}, taken(t, q, time.Now())); diff != "" {
 		t.Errorf("sent (-want +got):\n%s", diff)
 	}
 }
 
 // When the stream is lost in the middle of draining, what was in front of the failed number may be stored, what was
 // behind it is not.
-func TestLaneLostWhileDraining(t *testing.T) {
-	p, l := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
+func TestPublishQueueLostWhileDraining(t *testing.T) {
+	p, q := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
 	defer p.stopDry()
 	pendings := put(t, p, "a", "b", "c", "d")
-	l.hasProducer = true
-	taken(t, l, time.Now())
-	if err := l.settle(answer{id: 2, failed: &Error{Retry: wire.RetryFatal}}); err != nil {
+	q.hasProducer = true
+	taken(t, q, time.Now())
+	if err := q.settle(answer{id: 2, failed: &Error{Retry: wire.RetryFatal}}); err != nil {
 		t.Fatalf("draining: %v", err)
 	}
 	put(t, p, "e")
-	if got := taken(t, l, time.Now()); got != nil {
+	if got := taken(t, q, time.Now()); got != nil {
 		t.Errorf("sent while draining: %v", got)
 	}
-	l.settleStream("", errors.New("lost"))
+	q.settleStream("", errors.New("lost"))
 	_, err := pendings[0].Wait(t.Context())
 	is(t, err, ErrOutcomeUnknown)
-	if l.hasProducer {
+	if q.hasProducer {
 		t.Error("the old producer id is kept")
 	}
-	l.hasProducer, l.nextSequence = true, 0
-	if diff := cmp.Diff([]string{"3/0: c", "4/1: d", "5/2: e"}, taken(t, l, time.Now())); diff != "" {
+	q.hasProducer, q.nextSequence = true, 0
+	if diff := cmp.Diff([]string{"3/0: c", "4/1: d", "5/2: e"}, taken(t, q, time.Now())); diff != "" {
 		t.Errorf("sent again (-want +got):\n%s", diff)
 	}
 }
 
 // A failed number in the middle: those in front get their answers, those behind it are numbered anew, whatever order
 // the answers come in.
-func TestLaneDrains(t *testing.T) {
+func TestPublishQueueDrains(t *testing.T) {
 	gap := &wire.PublishRefused{Reason: wire.RefusedReason{Kind: wire.RefusedGap, Expected: 1}}
 	fatal := &Error{Retry: wire.RetryFatal}
 	for _, order := range [][]answer{
@@ -222,19 +222,19 @@ func TestLaneDrains(t *testing.T) {
 		{{id: 2, failed: fatal}, {id: 3, refused: gap}, {id: 4, refused: gap}, {id: 1}},
 		{{id: 2, failed: fatal}, {id: 4, failed: &Error{Retry: wire.RetryAfter}}, {id: 1}, {id: 3, refused: gap}},
 	} {
-		p, l := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
+		p, q := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
 		pendings := put(t, p, "a", "b", "c", "d")
-		l.hasProducer = true
-		taken(t, l, time.Now())
+		q.hasProducer = true
+		taken(t, q, time.Now())
 		for i, a := range order {
-			err := l.settle(a)
+			err := q.settle(a)
 			if last := i == len(order)-1; isA[*restart](err) != last {
 				t.Errorf("answer %d of %v: got %v, want a restart only after the last", i, order, err)
 			}
 		}
-		l.settleStream("", &restart{errNewProducer})
-		l.hasProducer, l.nextSequence = true, 0
-		if diff := cmp.Diff([]string{"3/0: c", "4/1: d"}, taken(t, l, time.Now())); diff != "" {
+		q.settleStream("", &restart{errNewProducer})
+		q.hasProducer, q.nextSequence = true, 0
+		if diff := cmp.Diff([]string{"3/0: c", "4/1: d"}, taken(t, q, time.Now())); diff != "" {
 			t.Errorf("sent again (-want +got):\n%s", diff)
 		}
 		if _, err := pendings[0].Wait(t.Context()); err != nil {
@@ -246,7 +246,7 @@ func TestLaneDrains(t *testing.T) {
 
 // The publish path has a budget: a batch costs a few allocations, a record none of its own.
 func TestPublishAllocates(t *testing.T) {
-	p, l := dryPublisher(PublisherConfig{})
+	p, q := dryPublisher(PublisherConfig{})
 	defer p.stopDry()
 	ctx := context.Background()
 	m := Message{Payload: make([]byte, 256)}
@@ -258,9 +258,9 @@ func TestPublishAllocates(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		out = l.take(out[:0], now)
-		for len(l.queue) > 0 {
-			if err := l.settle(answer{id: l.base, offset: 1, hasOffset: true}); err != nil {
+		out = q.take(out[:0], now)
+		for len(q.batches) > 0 {
+			if err := q.settle(answer{id: q.base, offset: 1, hasOffset: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -272,7 +272,7 @@ func TestPublishAllocates(t *testing.T) {
 }
 
 func BenchmarkPublish(b *testing.B) {
-	p, l := dryPublisher(PublisherConfig{})
+	p, q := dryPublisher(PublisherConfig{})
 	defer p.stopDry()
 	ctx := context.Background()
 	m := Message{Payload: make([]byte, 256)}
@@ -284,11 +284,11 @@ func BenchmarkPublish(b *testing.B) {
 			b.Fatal(err)
 		}
 		if i%640 == 639 {
-			for l.wait(now) == 0 {
-				out = l.take(out[:0], now)
+			for q.wait(now) == 0 {
+				out = q.take(out[:0], now)
 			}
-			for len(l.queue) > 0 {
-				if err := l.settle(answer{id: l.base, offset: 1, hasOffset: true}); err != nil {
+			for len(q.batches) > 0 {
+				if err := q.settle(answer{id: q.base, offset: 1, hasOffset: true}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -12,7 +12,7 @@ import (
 const (
 	// maxWrite is how much goes into one Write: enough that its cost does not show.
 	maxWrite = 256 << 10
-	// maxIdempotent bounds the batches of an idempotent lane that are sent and not answered. The broker recognises
+	// maxIdempotent bounds the batches of an idempotent publish queue that are sent and not answered. The broker recognises
 	// the last 64 batches of a producer, so every one of these would be.
 	maxIdempotent = 32
 	// maxFree bounds the buffers that a publisher keeps, and keepRecords their size.
@@ -20,26 +20,26 @@ const (
 	keepRecords = 256 << 10
 )
 
-// lane is a queue of batches and the one QUIC stream that they go out on. Its state has no goroutine of its own and
-// is guarded by the publisher's lock, which all methods in this file need.
-type lane struct {
+// publishQueue holds a publisher's pending batches and the QUIC stream they are sent on. Its state is guarded by
+// the publisher's lock, which every method in this file requires.
+type publishQueue struct {
 	p *Publisher
-	// shard is the one shard of an idempotent lane; otherwise the lane serves all.
+	// shard is the one shard of an idempotent publish queue; otherwise the publish queue serves all.
 	shard uint32
 
-	// queue holds the batches that are not finished, in their order: queue[i] has the id base+i, nil if it finished
-	// before those in front of it. queue[:next] was sent on the present stream.
-	queue []*batch
-	base  uint64
-	next  int
+	// batches holds the unfinished batches, in their order: batches[i] has the id base+i, nil if it finished
+	// before those in front of it. batches[:next] was sent on the present stream.
+	batches []*batch
+	base    uint64
+	next    int
 	// open holds, by shard, the batch that records may still be added to; it is in the queue at or behind next.
 	open []*batch
 
 	// parked says that the writer sleeps; wake (cap 1) wakes it up.
 	parked bool
 	wake   chan struct{}
-	// stream is what the lane writes to, nil while there is none.
-	stream *laneStream
+	// stream is what the publish queue writes to, nil while there is none.
+	stream *publishStream
 	// writing is when the present Write began, zero if there is none.
 	writing time.Time
 	// inflight counts batches of this stream without an answer.
@@ -47,7 +47,7 @@ type lane struct {
 	// late counts answers that may still come for batches that were given up.
 	late int
 
-	// The producer of an idempotent lane: sequences count from 0 for each producer id.
+	// The producer of an idempotent publish queue: sequences count from 0 for each producer id.
 	producer     uint64
 	hasProducer  bool
 	nextSequence uint64
@@ -74,133 +74,133 @@ type lane struct {
 	hops int
 }
 
-func newLane(p *Publisher, shard uint32) *lane {
-	return &lane{p: p, shard: shard, base: 1, wake: make(chan struct{}, 1)}
+func newPublishQueue(p *Publisher, shard uint32) *publishQueue {
+	return &publishQueue{p: p, shard: shard, base: 1, wake: make(chan struct{}, 1)}
 }
 
 // add appends a record, for which room was taken, to the batch that it belongs to.
-func (l *lane) add(m *Message) *Pending {
-	slot, keyed := l.slot(m)
-	b := l.open[slot]
-	if b != nil && !l.accepts(b, m, keyed) {
+func (q *publishQueue) add(m *Message) *Pending {
+	slot, keyed := q.slot(m)
+	b := q.open[slot]
+	if b != nil && !q.accepts(b, m, keyed) {
 		b.full = true
 		b = nil
 	}
 	fresh := b == nil
 	if fresh {
 		b = &batch{
-			id: l.base + uint64(len(l.queue)), records: l.p.buffer(), created: time.Now(), done: make(chan struct{}),
+			id: q.base + uint64(len(q.batches)), records: q.p.buffer(), created: time.Now(), done: make(chan struct{}),
 		}
 		if m.keyed() {
-			l.p.refreshRouting(b.created)
+			q.p.refreshRouting(b.created)
 		}
 		if keyed {
 			b.key, b.keyed = bytes.Clone(m.Key), true
 		}
-		l.queue = append(l.queue, b)
-		l.open[slot] = b
-		l.p.arm()
+		q.batches = append(q.batches, b)
+		q.open[slot] = b
+		q.p.arm()
 	}
 	b.records = wire.AppendRecord(b.records, m.Payload)
 	b.size = len(b.records)
 	b.count++
-	if int(b.count) >= l.p.cfg.MaxBatchRecords || len(b.records) >= l.p.cfg.MaxBatchBytes {
+	if int(b.count) >= q.p.cfg.MaxBatchRecords || len(b.records) >= q.p.cfg.MaxBatchBytes {
 		b.full = true
-		l.open[slot] = nil
+		q.open[slot] = nil
 	}
 	if fresh || b.full {
-		l.rouse()
+		q.rouse()
 	}
 	return b.pending()
 }
 
 // slot is the index in open for a message, and says whether its batch goes out with a key.
-func (l *lane) slot(m *Message) (slot int, keyed bool) {
+func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 	if m.keyed() {
-		r := l.p.routing
+		r := q.p.routing
 		keyed = !r.known || r.Count > 1
 		if r.known {
 			slot = int(r.shard(m))
 		}
 	}
-	if l.p.cfg.Idempotent {
-		slot = 0 // a lane of its own
+	if q.p.cfg.Idempotent {
+		slot = 0 // a publish queue of its own
 	}
-	for len(l.open) <= slot {
-		l.open = append(l.open, nil)
+	for len(q.open) <= slot {
+		q.open = append(q.open, nil)
 	}
 	return slot, keyed
 }
 
 // accepts says whether a batch of the right slot can take one more record.
-func (l *lane) accepts(b *batch, m *Message, keyed bool) bool {
-	if len(b.records)+recordSize(m) > l.p.cfg.MaxBatchBytes {
+func (q *publishQueue) accepts(b *batch, m *Message, keyed bool) bool {
+	if len(b.records)+recordSize(m) > q.p.cfg.MaxBatchBytes {
 		return false
 	}
-	if r := l.p.routing; r != nil && !r.known {
+	if r := q.p.routing; r != nil && !r.known {
 		return b.keyed == keyed && bytes.Equal(b.key, m.Key)
 	}
 	return true
 }
 
 // rouse wakes the writer if it sleeps.
-func (l *lane) rouse() {
-	if l.parked {
-		l.parked = false
+func (q *publishQueue) rouse() {
+	if q.parked {
+		q.parked = false
 		select {
-		case l.wake <- struct{}{}:
+		case q.wake <- struct{}{}:
 		default: // one is under way
 		}
 	}
 }
 
 // wait is how long the batch at next lingers: 0 if it is due, and -1 if there is nothing to send.
-func (l *lane) wait(now time.Time) time.Duration {
-	for l.next < len(l.queue) && l.queue[l.next] == nil {
-		l.next++
+func (q *publishQueue) wait(now time.Time) time.Duration {
+	for q.next < len(q.batches) && q.batches[q.next] == nil {
+		q.next++
 	}
-	p := l.p
+	p := q.p
 	switch {
-	case l.next == len(l.queue) || l.leaving != nil:
+	case q.next == len(q.batches) || q.leaving != nil:
 		return -1
-	case p.cfg.Idempotent && (l.inflight >= maxIdempotent || l.draining || !l.hasProducer):
+	case p.cfg.Idempotent && (q.inflight >= maxIdempotent || q.draining || !q.hasProducer):
 		return -1
-	case l.hold.After(now):
-		return l.hold.Sub(now)
+	case q.hold.After(now):
+		return q.hold.Sub(now)
 	case p.cfg.Linger == 0 || p.flushing > 0 || len(p.budget.waiting) > 0:
 		return 0
 	}
-	for _, b := range l.queue[l.next:] {
+	for _, b := range q.batches[q.next:] {
 		if b != nil && b.full {
 			return 0
 		}
 	}
-	return max(0, p.cfg.Linger-now.Sub(l.queue[l.next].created))
+	return max(0, p.cfg.Linger-now.Sub(q.batches[q.next].created))
 }
 
 // take encodes batches that are due behind out and counts them as sent. The caller writes them at once.
-func (l *lane) take(out []byte, now time.Time) []byte {
-	p := l.p
-	for l.wait(now) == 0 {
-		b := l.queue[l.next]
+func (q *publishQueue) take(out []byte, now time.Time) []byte {
+	p := q.p
+	for q.wait(now) == 0 {
+		b := q.batches[q.next]
 		if len(out) > 0 && len(out)+len(b.records) > maxWrite {
 			break
 		}
-		l.detach(b)
+		q.detach(b)
 		if p.cfg.Idempotent && !b.numbered {
-			b.numbered, b.sequence = true, l.nextSequence
-			l.nextSequence++
+			b.numbered, b.sequence = true, q.nextSequence
+			q.nextSequence++
 		}
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: !p.cfg.Unacked, RequestID: b.id, AckMode: wire.AckPerBatch,
-			Idempotent: p.cfg.Idempotent, ProducerID: l.producer, Sequence: b.sequence,
+			Idempotent: p.cfg.Idempotent, ProducerID: q.producer, Sequence: b.sequence,
 			Keyed: b.keyed, Key: b.key,
 			Tenant: p.tenant, Namespace: p.namespace, Stream: p.name,
 			Records: wire.Records{Count: b.count, Bytes: b.records},
 		})
 		b.sent++
-		l.next++
-		l.inflight++
+		q.next++
+		q.inflight++
 		if !p.cfg.resends() {
 			p.recycle(b)
 		}
@@ -209,31 +209,31 @@ func (l *lane) take(out []byte, now time.Time) []byte {
 }
 
 // detach ends the adding to a batch.
-func (l *lane) detach(b *batch) {
+func (q *publishQueue) detach(b *batch) {
 	b.full = true
-	for i, o := range l.open {
+	for i, o := range q.open {
 		if o == b {
-			l.open[i] = nil
+			q.open[i] = nil
 		}
 	}
 }
 
 // find returns the batch that an answer is for.
-func (l *lane) find(id uint64) *batch {
-	if id < l.base || id-l.base >= uint64(l.next) {
+func (q *publishQueue) find(id uint64) *batch {
+	if id < q.base || id-q.base >= uint64(q.next) {
 		return nil
 	}
-	return l.queue[id-l.base]
+	return q.batches[id-q.base]
 }
 
 // finish settles a batch.
-func (l *lane) finish(b *batch, err error) {
-	p := l.p
-	i := int(b.id - l.base)
-	l.queue[i] = nil
-	l.detach(b)
-	if i < l.next && b.sent > 0 {
-		l.answered()
+func (q *publishQueue) finish(b *batch, err error) {
+	p := q.p
+	i := int(b.id - q.base)
+	q.batches[i] = nil
+	q.detach(b)
+	if i < q.next && b.sent > 0 {
+		q.answered()
 	}
 	b.err = err
 	if err != nil && p.firstErr == nil {
@@ -242,41 +242,41 @@ func (l *lane) finish(b *batch, err error) {
 	p.recycle(b)
 	p.budget.give(b.size, int(b.count))
 	close(b.done)
-	l.trim()
+	q.trim()
 }
 
 // trim drops finished batches at the front.
-func (l *lane) trim() {
-	for len(l.queue) > 0 && l.queue[0] == nil {
-		l.queue = l.queue[1:]
-		l.base++
-		if l.next > 0 {
-			l.next--
+func (q *publishQueue) trim() {
+	for len(q.batches) > 0 && q.batches[0] == nil {
+		q.batches = q.batches[1:]
+		q.base++
+		if q.next > 0 {
+			q.next--
 		}
 	}
 }
 
 // requeue gives a batch a new place at the end, to be sent again.
-func (l *lane) requeue(b *batch) {
-	i := int(b.id - l.base)
-	l.queue[i] = nil
-	l.answered()
-	l.trim()
-	b.id = l.base + uint64(len(l.queue))
-	l.queue = append(l.queue, b)
+func (q *publishQueue) requeue(b *batch) {
+	i := int(b.id - q.base)
+	q.batches[i] = nil
+	q.answered()
+	q.trim()
+	b.id = q.base + uint64(len(q.batches))
+	q.batches = append(q.batches, b)
 }
 
 // finishAll settles what is left, sent or not.
-func (l *lane) finishAll(cause error) {
-	for _, b := range l.unfinished(len(l.queue)) {
-		l.finish(b, l.givenUp(b, cause))
+func (q *publishQueue) finishAll(cause error) {
+	for _, b := range q.unfinished(len(q.batches)) {
+		q.finish(b, q.givenUp(b, cause))
 	}
 }
 
 // unfinished lists what is left of the first n in the queue.
-func (l *lane) unfinished(n int) []*batch {
+func (q *publishQueue) unfinished(n int) []*batch {
 	var left []*batch
-	for _, b := range l.queue[:n] {
+	for _, b := range q.batches[:n] {
 		if b != nil {
 			left = append(left, b)
 		}
@@ -285,7 +285,7 @@ func (l *lane) unfinished(n int) []*batch {
 }
 
 // givenUp is what becomes of a batch because of cause. One that was never written is known not to be stored.
-func (l *lane) givenUp(b *batch, cause error) error {
+func (q *publishQueue) givenUp(b *batch, cause error) error {
 	if b.sent > 0 {
 		return unknownOutcome(cause)
 	}
@@ -302,6 +302,6 @@ func (l *lane) givenUp(b *batch, cause error) error {
 func unknownOutcome(cause error) error {
 	return &Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown,
-		Message: "the records were sent, but no answer came", Err: cause,
+		Message: "the records were sent but not acknowledged", Err: cause,
 	}
 }
