@@ -1,5 +1,3 @@
-// Command felix is the whole of Felix in one binary: the broker, a command line for people and scripts, a
-// demonstration and a benchmark.
-//
-// This package only passes the process's arguments and exit status on; the commands are in internal/cli.
+// Command felix contains the Felix broker, a command-line client, demos and benchmarks. The commands are
+// implemented in internal/cli and documented in docs/reference/cli.md.
 package main

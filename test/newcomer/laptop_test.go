@@ -17,7 +17,7 @@ var devBrokerOutput = []string{`127\.0\.0\.1:5000 \(QUIC\)`, `context +data/dev/
 // expectedOutput lists, for each marked block of a page, the patterns that its output must match. File blocks print nothing.
 var expectedOutput = map[string][][]string{
 	readme: {
-		{`publisher +offset +0  hello 1 .* on disk after`, `published [0-9]+ records; the readers got [0-9]+ and [0-9]+ of them`},
+		{`publisher +offset +0  hello 1 .* on disk after`, `published [0-9]+ records; the subscribers received [0-9]+ and [0-9]+`},
 		devBrokerOutput,
 		nil,
 		{`created orders \(Durable, 1 shard\)`, `on disk at offset 0`, `(?m)^from Go$`},

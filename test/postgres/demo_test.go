@@ -24,12 +24,12 @@ func TestCommandLine(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	d := newDatabaseOf(t, shared, false)
-	run("was of version 0 and is of version", felix, "postgres", "migrate", "--dsn-file", d.file)
+	run("migrated the schema from version 0 to", felix, "postgres", "migrate", "--dsn-file", d.file)
 	run("already", felix, "postgres", "migrate", "--dsn-file", d.file)
 	run("CREATE FUNCTION felix.append(", felix, "postgres", "migrate", "--print")
 	for _, args := range [][]string{{"--dsn-file", d.file}, nil} {
-		out := run("as promised", felix, append([]string{"demo", "postgres", "--poll", "500ms"}, args...)...)
-		for what, want := range map[string]int{"COMMIT;": 3, "ROLLBACK;": 1, "reader 3": 3, "by the listener": 6, "is cut": 1, "by the poll": 4} {
+		out := run("all checks passed", felix, append([]string{"demo", "postgres", "--poll", "500ms"}, args...)...)
+		for what, want := range map[string]int{"COMMIT;": 3, "ROLLBACK;": 1, "subscriber 3": 3, "via NOTIFY": 6, "terminated": 1, "via polling": 3, "even after a poll": 1} {
 			if n := strings.Count(out, what); n != want {
 				t.Errorf("%q %d times, want %d:\n%s", what, n, want, out)
 			}

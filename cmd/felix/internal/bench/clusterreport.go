@@ -80,8 +80,8 @@ func (c *clusterReport) summarize(line func(name, format string, args ...any), r
 		each = append(each, fmt.Sprintf("%s %s cores, %.0f data syncs, RSS %s", name, cores(b.CPU), b.Syncs, mib(b.RSS)))
 	}
 	line("cluster", "%s", strings.Join(each, "; "))
-	line("", "a data sync of this disk at rest: p50 %s; the median latency is %.1f of them", micros(c.SyncTime), c.P50PerSync)
+	line("", "idle disk sync p50 %s; median latency is %.1f times that", micros(c.SyncTime), c.P50PerSync)
 	if c.Moved {
-		line("", "THE LEADER HAS MOVED during the run")
+		line("", "WARNING: the leader changed during the run")
 	}
 }

@@ -168,7 +168,7 @@ func (c *cluster) streams(ctx context.Context, p *params) ([]client.Stream, erro
 			return streams, nil
 		}
 		if err := sleep(ctx, 50*time.Millisecond); err != nil {
-			return nil, fmt.Errorf("bench: nobody leads %v: %w", streams[0], err)
+			return nil, fmt.Errorf("bench: stream %v has no leader: %w", streams[0], err)
 		}
 	}
 }

@@ -22,28 +22,28 @@ import (
 func NewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure a broker: throughput, latency, drops, what it costs",
-		Long: `Measure a broker. Each scenario starts a broker in a process of its own, puts a load on it, checks every
-delivery, and prints what it found. With --addr or --context it loads a broker that is already running.
+		Short: "Measure throughput, latency and resource usage",
+		Long: `Benchmark a broker. Each scenario starts a broker in a separate process, generates load, verifies every delivery and
+prints a report. Use --addr or --context to benchmark a running broker instead.
 
-A run fails, whatever its speed, if a record is missing that nobody has reported as dropped, or comes twice, out
-of order or damaged, and if a healthy reader was dropped though the publisher waits for the slowest one.`,
+A run fails if a record is duplicated, reordered, corrupt, or missing without being reported as dropped. If the
+publisher is paced by the slowest healthy subscriber, the run also fails when a healthy subscriber loses records.`,
 	}
 	cmd.AddCommand(
-		scenarioCommand(scenarioFanout, "Deliver each record to many subscriptions, as fast as the slowest one reads",
+		scenarioCommand(scenarioFanout, "Measure delivery throughput to many subscribers",
 			params{Size: 4096, Fanout: 10, Duration: seconds(2 * time.Second), Warmup: seconds(500 * time.Millisecond)}),
-		scenarioCommand(scenarioPublish, "Publish with acknowledgements and nobody reading",
+		scenarioCommand(scenarioPublish, "Measure acknowledged publish throughput without subscribers",
 			params{Size: 256, Fanout: 1, Publishers: 64, Duration: seconds(2 * time.Second), Warmup: seconds(500 * time.Millisecond)}),
-		scenarioCommand(scenarioLatency, "Time records from publish to delivery, at a fixed rate or in a closed loop",
+		scenarioCommand(scenarioLatency, "Measure publish-to-delivery latency",
 			params{Size: 256, Fanout: 1, Rate: 500, Duration: seconds(2 * time.Second), Warmup: seconds(500 * time.Millisecond)}),
-		scenarioCommand(scenarioSlow, "Compare healthy readers with and without stalled ones beside them",
+		scenarioCommand(scenarioSlow, "Measure how stalled subscribers affect healthy subscribers",
 			params{Size: 4096, Fanout: 1000, Stalled: 100, Window: 512 << 10, Volume: 1 << 20, Baseline: true, Duration: seconds(2 * time.Second)}),
-		scenarioCommand(scenarioIdleCluster, "Weigh a cluster whose streams nobody uses",
+		scenarioCommand(scenarioIdleCluster, "Measure the resource usage of a cluster with idle streams",
 			params{
 				Size: 256, Durability: durabilityQuorum, Streams: 1000,
 				Duration: seconds(20 * time.Second), Warmup: seconds(10 * time.Second),
 			}),
-		scenarioCommand(scenarioIdle, "Weigh subscriptions that nothing is sent to",
+		scenarioCommand(scenarioIdle, "Measure the memory usage of idle subscriptions",
 			params{Size: 256, Fanout: 10000, Duration: seconds(time.Second)}),
 		compareCommand(),
 		brokerCommand(),
@@ -91,48 +91,49 @@ func (o *options) takeFile(cmd *cobra.Command, args []string) error {
 		o.json = args[0]
 		return nil
 	}
-	return &UsageError{fmt.Errorf("%s takes no arguments, have %q", cmd.CommandPath(), args)}
+	return &UsageError{fmt.Errorf("%s takes no arguments, got %q", cmd.CommandPath(), args)}
 }
 
 func (o *options) addFlags(f *pflag.FlagSet) {
 	f.SortFlags = false
-	f.IntVar(&o.Size, "size", o.Size, "bytes of a record")
-	f.IntVar(&o.Batch, "batch", 0, "records of a publish frame (0: the client library's default)")
-	f.IntVar(&o.Fanout, "fanout", o.Fanout, "subscriptions of each stream")
-	f.IntVar(&o.Conns, "conns", 0, "clients that the subscriptions, or in publish the publishers, are spread over (0: one)")
-	f.IntVar(&o.Streams, "streams", max(o.Streams, 1), "streams")
-	f.IntVar(&o.Publishers, "publishers", max(o.Publishers, 1), "publishers of each stream")
-	f.IntVar(&o.Inflight, "inflight", 1, "records under way of each publisher, where they are counted: publish, and latency without --rate")
-	f.IntVar(&o.Rate, "rate", o.Rate, "latency: records published in a second, on time whatever happens (0: closed loop)")
-	f.BoolVar(&o.Acked, "acked", false, "publish with acknowledgements, which nobody waits for (publish always does, and waits)")
-	f.StringVar(&o.Durability, "durability", cmp.Or(o.Durability, durabilityMemory), "memory, durable, or quorum: then the broker is a cluster")
-	f.IntVar(&o.Brokers, "brokers", 3, "quorum: brokers of the cluster, each in a process")
-	f.StringVar(&o.Through, "through", throughLeader, "quorum: the broker that is connected to: leader, or follower, which forwards")
-	f.StringVar(&o.Fsync, "fsync", fsyncAlways, "of a durable stream: always or interval")
-	f.StringVar(&o.OnFull, "on-full", onFullDrop, "what happens to a subscriber that is too slow: drop-new, block or catch-up")
-	f.IntVar(&o.Queue, "queue", 0, "entries by which a subscriber may lag (0: default, or more if the window needs it)")
-	f.IntVar(&o.Stalled, "stalled", o.Stalled, "of the fan-out, subscriptions that are not read until the measured part is over")
-	f.DurationVar((*time.Duration)(&o.Duration), "duration", time.Duration(o.Duration), "measured time of publishing")
-	f.DurationVar((*time.Duration)(&o.Warmup), "warmup", time.Duration(o.Warmup), "publishing before that")
-	f.Int64Var(&o.Volume, "volume", o.Volume, "go on until so many bytes are published on each stream")
-	f.IntVar(&o.Window, "window", cmp.Or(o.Window, 4<<20), "bytes published but not delivered to the slowest healthy subscriber (16 records at least)")
+	f.IntVar(&o.Size, "size", o.Size, "record size in bytes")
+	f.IntVar(&o.Batch, "batch", 0, "maximum records per publish batch (default 64)")
+	f.IntVar(&o.Fanout, "fanout", o.Fanout, "subscriptions per stream")
+	f.IntVar(&o.Conns, "conns", 0, "number of clients shared by the subscribers, or by the publishers in the publish scenario (default 1)")
+	f.IntVar(&o.Streams, "streams", max(o.Streams, 1), "number of streams")
+	f.IntVar(&o.Publishers, "publishers", max(o.Publishers, 1), "publishers per stream")
+	f.IntVar(&o.Inflight, "inflight", 1, "records in flight per publisher (publish scenario) or per stream (latency scenario with --rate 0)")
+	f.IntVar(&o.Rate, "rate", o.Rate, "records per second in the latency scenario; 0 runs a closed loop")
+	f.BoolVar(&o.Acked, "acked", false, "request acknowledgements without waiting for each; the publish scenario always requests and waits for them")
+	f.StringVar(&o.Durability, "durability", cmp.Or(o.Durability, durabilityMemory), "stream durability: memory, durable or quorum (starts a cluster)")
+	f.IntVar(&o.Brokers, "brokers", 3, "number of broker processes for --durability quorum")
+	f.StringVar(&o.Through, "through", throughLeader, "broker to connect to for --durability quorum: leader or follower")
+	f.StringVar(&o.Fsync, "fsync", fsyncAlways, "fsync mode for --durability durable: always or interval")
+	f.StringVar(&o.OnFull, "on-full", onFullDrop, "overflow policy for slow subscribers: drop-new, block or catch-up")
+	f.IntVar(&o.Queue, "queue", 0, "maximum subscriber lag in batches (default the broker's setting, raised to fit --window)")
+	f.IntVar(&o.Stalled, "stalled", o.Stalled, "number of the --fanout subscribers that stall during the measurement")
+	f.DurationVar((*time.Duration)(&o.Duration), "duration", time.Duration(o.Duration), "duration of the measurement")
+	f.DurationVar((*time.Duration)(&o.Warmup), "warmup", time.Duration(o.Warmup), "time to run before the measurement starts")
+	f.Int64Var(&o.Volume, "volume", o.Volume, "minimum bytes to publish per stream, even after --duration")
+	f.IntVar(&o.Window, "window", cmp.Or(o.Window, 4<<20), "maximum bytes published but not yet delivered to the slowest healthy subscriber (at least 16 records)")
 	if o.Scenario == scenarioSlow {
-		f.BoolVar(&o.Baseline, "baseline", o.Baseline, "measure the healthy readers alone first")
+		f.BoolVar(&o.Baseline, "baseline", o.Baseline, "first measure a baseline without stalled subscribers")
 	}
-	f.IntVar(&o.Procs, "procs", 0, "GOMAXPROCS of the broker (0: default)")
-	f.Uint64Var(&o.Seed, "seed", 0, "of the records' content (0: another one each time)")
+	f.IntVar(&o.Procs, "procs", 0, "GOMAXPROCS of the broker (default chosen by the Go runtime)")
+	f.Uint64Var(&o.Seed, "seed", 0, "seed for record payloads (default random)")
 
-	f.StringVar(&o.json, "json", "", "write the report as JSON to a file; without one, to the standard output")
+	f.StringVar(&o.json, "json", "", "write a JSON report to this file, or to standard output if no file is given")
 	f.Lookup("json").NoOptDefVal = "-"
 	f.BoolVar(&o.plot, "plot", false, "plot latency over time")
-	f.StringVar(&o.broker.cpuProfile, "cpuprofile", "", "write a CPU profile of the broker over the measured part; of a cluster, FILE.n1, ...")
-	f.StringVar(&o.broker.memProfile, "memprofile", "", "write a heap profile of the broker at the end of it")
-	f.StringVar(&o.loadProfile, "load-cpuprofile", "", "write a CPU profile of the load itself")
-	f.StringVar(&o.broker.config, "config", "", "configuration file of the broker, but not of a cluster; addresses and data directory are the bench's own")
-	f.StringVar(&o.broker.dir, "dir", "", "where the broker's data directory is made, and removed (default: the temporary directory)")
+	f.StringVar(&o.broker.cpuProfile, "cpuprofile", "", "write the broker's CPU profile to this file (FILE.n1, FILE.n2, ... for a cluster)")
+	f.StringVar(&o.broker.memProfile, "memprofile", "", "write the broker's heap profile to this file after the measurement")
+	f.StringVar(&o.loadProfile, "load-cpuprofile", "", "write the load generator's CPU profile to this file")
+	f.StringVar(&o.broker.config, "config", "", "configuration file for a standalone broker; its addresses and data directory are ignored")
+	f.StringVar(&o.broker.dir, "dir", "", "parent of the broker's temporary data directory (default the system temporary directory)")
 
-	f.StringVar(&o.external.stream, "stream", "", "with --addr or --context: a stream that is there and that nobody else uses; with --streams, what comes before -0, -1, ... (default: some are made, with --admin)")
-	f.IntVar(&o.external.pid, "broker-pid", 0, "with --addr or --context: the broker's process, if it is on this machine")
+	f.StringVar(&o.external.stream, "stream", "", "existing, otherwise unused stream on a running broker; with --streams, -0, -1, ... are appended "+
+		"(default temporary streams created through --admin)")
+	f.IntVar(&o.external.pid, "broker-pid", 0, "process ID of a running broker on this host, to measure its CPU and memory usage")
 	o.external.Register(f)
 }
 
@@ -161,7 +162,7 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 	}
 	load := &observer{cpuProfile: o.loadProfile}
 	if err := load.begin(); err != nil {
-		return fmt.Errorf("bench: profile of the load: %w", err)
+		return fmt.Errorf("bench: profile the load generator: %w", err)
 	}
 	r, err := b.run(ctx)
 	err = errors.Join(err, load.end())
@@ -231,15 +232,13 @@ func version(cmd *cobra.Command) string {
 func compareCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "compare A.json B.json",
-		Short: "Put two reports side by side",
-		Long: `Put two reports side by side. A file may hold several reports of one scenario, one after another; then their
-medians are compared.
+		Short: "Compare two JSON reports",
+		Long: `Compare two JSON reports. If a file contains several concatenated reports of one scenario, their medians are used.
 
-On a shared machine single runs differ by a third for no reason. hack/ab.sh runs two revisions in turn and
-tests whether they differ.`,
+Single runs vary widely on a shared host. To test whether two revisions differ significantly, use hack/ab.sh.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return &UsageError{fmt.Errorf("got %d, want two reports: A.json B.json", len(args))}
+				return &UsageError{fmt.Errorf("expected two reports (A.json B.json), got %d", len(args))}
 			}
 			return nil
 		},

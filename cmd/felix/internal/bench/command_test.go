@@ -46,11 +46,11 @@ func TestCommandRefuses(t *testing.T) {
 		"an argument":             {[]string{"fanout", "x"}, "takes no arguments"},
 		"two files":               {[]string{"fanout", "--json", "a", "b"}, "takes no arguments"},
 		"addr without token":      {[]string{"fanout", "--addr", "127.0.0.1:1", "--tenant", "t"}, "no token"},
-		"addr without a stream":   {[]string{"fanout", "--addr", "127.0.0.1:1", "--tenant", "t", "--token", "t"}, "a stream is needed"},
-		"slow with nobody":        {[]string{"slow", "--stalled", "0"}, "compares nothing"},
-		"compare with one":        {[]string{"compare", "a"}, "want two reports"},
+		"addr without a stream":   {[]string{"fanout", "--addr", "127.0.0.1:1", "--tenant", "t", "--token", "t"}, "pass --admin to create a stream"},
+		"slow with nobody":        {[]string{"slow", "--stalled", "0"}, "requires --stalled"},
+		"compare with one":        {[]string{"compare", "a"}, "expected two reports"},
 		"baseline elsewhere":      {[]string{"fanout", "--baseline"}, "unknown flag"},
-		"idle of unknown process": {[]string{"idle", "--addr", "127.0.0.1:1", "--tenant", "t", "--token", "t", "--stream", "s"}, "no --broker-pid"},
+		"idle of unknown process": {[]string{"idle", "--addr", "127.0.0.1:1", "--tenant", "t", "--token", "t", "--stream", "s"}, "--broker-pid is required"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := execute(t, c.args...); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -117,16 +117,16 @@ func TestSummary(t *testing.T) {
 	sample().writeSummary(&out)
 	want := `slow: 256 B, memory, fan-out 10
   rate       39k deliveries/s, 160.0 MB/s; 3.9k published/s; in 2.00 s
-  latency    p50 900µs  p99 2.5ms  p99.9 4ms  max 5ms  (1200 timed)
-  broker     17.70 s of CPU per million, 0.75 cores; RSS 30.0 MiB (idle 30.0 MiB, peak 30.0 MiB); GSO on, GRO unknown
-             1.20 context switches and 3.70 allocations for each
+  latency    p50 900µs  p99 2.5ms  p99.9 4ms  max 5ms  (1200 samples)
+  broker     17.70 s of CPU per million records, 0.75 cores; RSS 30.0 MiB (idle 30.0 MiB, peak 30.0 MiB); GSO on, GRO unknown
+             1.20 context switches and 3.70 allocations per record
   load       0.00 cores
-  healthy    7 readers beside 3 stalled: 5.57k msgs/s each
-             97.0 % of the rate without stalled readers
-             peak RSS +1.0 MiB against the run without
-  stalled    woken afterwards: 400 of 23400 delivered, 23000 reported as dropped, 0 unaccounted; 3 lagged, 0 lost
-  account    54600 of 54600 delivered, 0 dropped, 0 lagged, 0 lost, 0 unaccounted
-             2 refused for now and sent again, 0 no longer kept when read back
+  healthy    7 subscribers (plus 3 stalled): 5.57k msgs/s each
+             97.0 % of the baseline rate
+             peak RSS +1.0 MiB relative to the baseline
+  stalled    after resuming: 400 of 23400 delivered, 23000 reported as dropped, 0 unaccounted; 3 lagged, 0 lost
+  records    54600 of 54600 delivered, 0 dropped, 0 lagged, 0 lost, 0 unaccounted
+             2 rejected and retried, 0 expired before verification
 `
 	if diff := cmp.Diff(out.String(), want); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)

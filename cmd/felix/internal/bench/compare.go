@@ -72,7 +72,7 @@ func readReports(name string) ([]object, error) {
 			return nil, fmt.Errorf("bench: compare: %s: report %d: %w", name, len(out)+1, err)
 		}
 		if _, ok := o["scenario"].(string); !ok {
-			return nil, fmt.Errorf("bench: compare: %s: report %d is none of felix bench", name, len(out)+1)
+			return nil, fmt.Errorf("bench: compare: %s: entry %d is not a felix bench report", name, len(out)+1)
 		}
 		out = append(out, o)
 	}
@@ -150,7 +150,7 @@ func compare(w io.Writer, nameA, nameB string) error {
 	}
 	fmt.Fprintf(w, "A: %s (%v, %d runs)\nB: %s (%v, %d runs)\n", nameA, a[0]["version"], len(a), nameB, b[0]["version"], len(b))
 	if d := differences(a[0], b[0]); len(d) > 0 {
-		fmt.Fprintln(w, "run differently: "+strings.Join(d, "; "))
+		fmt.Fprintln(w, "parameters differ: "+strings.Join(d, "; "))
 	}
 	t := term.NewTable(fmt.Sprint(a[0]["scenario"]), ">A", ">B", ">B/A", "B IS")
 	for _, m := range compared {

@@ -30,7 +30,7 @@ func TestCompare(t *testing.T) {
 	for _, want := range [][]string{
 		{"(v1, 3 runs)"},
 		{"(v2, 1 runs)"},
-		{"run differently: size: 256, 4096"},
+		{"parameters differ: size: 256, 4096"},
 		{"msgs_per_s", "200", "300", "1.500", "better"},
 		{"p99_us", "60", "90", "1.500", "worse"},
 		{"delivered", "7", "7", "1.000"},

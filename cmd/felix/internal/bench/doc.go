@@ -1,46 +1,31 @@
-// Package bench is `felix bench`: it puts a load on a broker and reports, in one
-// JSON object, how fast the broker was, what that cost it, and that every single
-// delivery is accounted for.
+// Package bench implements `felix bench`. It generates load through package client, verifies every delivery, and
+// reports throughput, latency and the broker's resource usage.
 //
-// It is not a micro-benchmark (those are beside the code they measure) and not a
-// test of correctness under faults. It sees a broker only through package client,
-// like any other user.
+// # Method
 //
-// # How it measures
+// The broker runs in a child process (the hidden command `bench broker`), so getrusage and /proc report its CPU and
+// memory separately from the load generator's. The parent marks the start and end of the measurement on the child's
+// standard input. The child responds with one JSON object per line and exits when its input closes.
 //
-// The broker is a process of its own: the program starts itself a second time
-// with the hidden command `bench broker`, so that CPU seconds and memory are
-// known for the broker alone, from getrusage and /proc. The parent tells it on
-// stdin when the measured part begins and ends, and it answers with one JSON
-// object per line on stdout. When stdin ends, so does the broker.
+// With --durability quorum, each broker is such a process, configured as by `felix dev-cluster`. The load starts
+// after the cluster has settled. Usage is reported per broker and in total. --through selects whether clients
+// connect to the leader or a follower.
 //
-// With --durability quorum the broker is a cluster: one such process for each broker, with
-// the configuration that `felix dev-cluster` makes. What they use is summed up, and told
-// for each. Clients connect to the broker that leads the stream, or to one that does not,
-// as --through says; the cluster has come to rest before the load begins.
-//
-// The publisher of a fan-out keeps a window of bytes that are published and not
-// yet delivered, counted against the slowest healthy subscriber. Nothing is
-// dropped that way, the wire is never idle, and the volume of a run is many times
-// what the buffers on the way hold.
+// A fan-out publisher limits the bytes not yet delivered to the slowest healthy subscriber. This saturates the
+// connection without drops, however much a run publishes.
 //
 // # Invariants
 //
-//   - Every record names its publisher and its place in that publisher's sequence,
-//     and its body follows from both. A reader checks all of it: a record that is
-//     lost, repeated, out of order or damaged cannot go unnoticed.
-//   - unaccounted = expected - delivered - reported as dropped. It is 0 or the run
-//     fails, whatever its speed.
-//   - The load shares the machine with the broker, so a reader costs two counters
-//     per batch and a comparison of the body per record; it reads the clock only
-//     for the records that carry a time.
-//   - Latency counts from the time at which a record should have been sent
-//     (`latency --rate`) or was handed to the client library, to the return of
+//   - Each record carries its publisher ID and sequence number, which determine its body. Subscribers use them to
+//     detect lost, duplicated, reordered and corrupt records.
+//   - A run fails unless expected = delivered + reported as dropped.
+//   - Verification must be cheap, because it shares the host with the broker. A subscriber compares each body once
+//     and reads the clock only for timestamped records.
+//   - Latency runs from a record's scheduled send time (`latency --rate`) or its Publish call to the return of
 //     NextBatch, on one process's monotonic clock.
 //
-// # Who runs where
+// # Concurrency
 //
-// A run has one goroutine for each publisher and one for each subscription that
-// is read. A [tally] belongs to its reader, except for its counters. The session
-// that started the goroutines waits for all of them.
+// Each publisher and each active subscriber has one goroutine, which the session waits for. Only a subscriber's
+// goroutine may access its tally, except for the atomic counters.
 package bench

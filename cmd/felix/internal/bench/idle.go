@@ -58,7 +58,7 @@ func (s *session) idle(ctx context.Context) (*idleReport, error) {
 		return nil, err
 	}
 	if before == nil {
-		return nil, errors.New("bench: idle: the broker's memory is not known: no --broker-pid")
+		return nil, errors.New("bench: idle: --broker-pid is required to measure a running broker's memory")
 	}
 	if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 		return nil, err

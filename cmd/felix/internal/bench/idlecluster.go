@@ -60,7 +60,7 @@ func (s *session) rest(ctx context.Context) (*idleClusterReport, error) {
 		return nil, err
 	}
 	if begin == nil {
-		return nil, errors.New("bench: idle-cluster: the brokers' processes are not known: it starts its own")
+		return nil, errors.New("bench: idle-cluster: cannot measure a running cluster; omit --addr and --context")
 	}
 	start := time.Now()
 	s.say.phase("idle", time.Duration(s.p.Duration), s.count)
@@ -93,7 +93,7 @@ func (s *session) alive(ctx context.Context) (*report, error) {
 
 // summarize prints it for a person.
 func (i *idleClusterReport) summarize(line func(name, format string, args ...any)) {
-	line("made", "%d streams in %.1f s", i.Streams, i.Create)
+	line("created", "%d streams in %.1f s", i.Streams, i.Create)
 	line("idle", "%.2f %% of one core for all brokers, %.0f data syncs, %.0f context switches/s, over %.0f s", i.CPU, i.Syncs, i.Switches, i.Seconds)
-	line("", "RSS %s, heap %s, %d goroutines in all", mib(i.RSS), mib(int64(i.Heap)), i.Goroutines)
+	line("", "RSS %s, heap %s, %d goroutines in total", mib(i.RSS), mib(int64(i.Heap)), i.Goroutines)
 }

@@ -77,12 +77,12 @@ func TestSeries(t *testing.T) {
 	}
 	var out strings.Builder
 	plotLatency(&out, p50, p99, time.Minute)
-	if !strings.Contains(out.String(), "p99 of the latency in microseconds over 1m0s") {
+	if !strings.Contains(out.String(), "p99 (upper) latency in microseconds over 1m0s") {
 		t.Errorf("plot:\n%s", out.String())
 	}
 	out.Reset()
 	plotLatency(&out, nil, nil, time.Minute)
-	if !strings.Contains(out.String(), "no plot") {
+	if !strings.Contains(out.String(), "not enough latency samples") {
 		t.Errorf("plot of nothing:\n%s", out.String())
 	}
 }

@@ -47,7 +47,7 @@ func (p *pacer) wait(ctx context.Context, d time.Duration) error {
 	case err != nil:
 		return fmt.Errorf("bench: timer: %w", err)
 	case binary.NativeEndian.Uint64(expirations[:]) == 0:
-		return errors.New("bench: timer: it has not expired")
+		return errors.New("bench: timer fired before its expiry")
 	}
 	return nil
 }

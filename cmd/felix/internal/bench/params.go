@@ -119,7 +119,7 @@ func (p *params) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if p.Size < headerLen || p.Size > maxSize {
-		fail("--size %d: want %d to %d: a record carries %d bytes to be told by", p.Size, headerLen, maxSize, headerLen)
+		fail("--size %d: expected %d to %d, including a %d-byte header", p.Size, headerLen, maxSize, headerLen)
 	}
 	for _, c := range []struct {
 		flag     string
@@ -141,14 +141,14 @@ func (p *params) Validate() error {
 		{"--warmup", int(p.Warmup), 0},
 	} {
 		if c.n < c.least {
-			fail("%s: want %d or more", c.flag, c.least)
+			fail("%s: expected %d or more", c.flag, c.least)
 		}
 	}
 	if n := p.Publishers * p.Streams; n > maxPublishers {
-		fail("--publishers x --streams: %d are more than a record can name (%d)", n, maxPublishers)
+		fail("--publishers x --streams is %d, the limit is %d", n, maxPublishers)
 	}
 	if p.Stalled >= p.Fanout && p.Fanout > 0 {
-		fail("--stalled %d of --fanout %d: somebody has to be healthy", p.Stalled, p.Fanout)
+		fail("--stalled %d must be less than --fanout %d", p.Stalled, p.Fanout)
 	}
 	if p.Size >= headerLen && p.Window/p.Size > maxWindowRecords {
 		fail("--window %d: more than %d records of %d bytes do not fit a subscriber's queue", p.Window, maxWindowRecords, p.Size)
@@ -162,18 +162,18 @@ func (p *params) Validate() error {
 		{"--on-full", p.OnFull, []string{onFullDrop, onFullBlock, onFullCatchUp}},
 	} {
 		if !slices.Contains(c.of, c.value) {
-			fail("%s %q: want one of %s", c.flag, c.value, strings.Join(c.of, ", "))
+			fail("%s %q: expected one of %s", c.flag, c.value, strings.Join(c.of, ", "))
 		}
 	}
 	if p.Durability == durabilityQuorum {
 		if p.Brokers < 1 || p.Brokers > maxBrokers {
-			fail("--brokers %d: want 1 to %d", p.Brokers, maxBrokers)
+			fail("--brokers %d: expected 1 to %d", p.Brokers, maxBrokers)
 		}
 		if p.Through != throughLeader && (p.Through != throughFollower || p.Brokers == 1) {
-			fail("--through %q: want %s or, of several brokers, %s", p.Through, throughLeader, throughFollower)
+			fail("--through %q: expected %s or, with more than one broker, %s", p.Through, throughLeader, throughFollower)
 		}
 	} else if p.Scenario == scenarioIdleCluster {
-		fail("--durability %s: a cluster is for %s streams", p.Durability, durabilityQuorum)
+		fail("--durability %s: idle-cluster requires %s", p.Durability, durabilityQuorum)
 	}
 	if p.OnFull == onFullCatchUp && p.Durability == durabilityMemory {
 		fail("--on-full %s: a memory stream has no log to catch up from", onFullCatchUp)

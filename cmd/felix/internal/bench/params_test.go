@@ -23,8 +23,8 @@ func TestParamsValidate(t *testing.T) {
 		{name: "valid", f: func(*params) {}},
 		{name: "small record", f: func(p *params) { p.Size = 8 }, want: []string{"--size 8"}},
 		{name: "large record", f: func(p *params) { p.Size = 16 << 20 }, want: []string{"--size"}},
-		{name: "everybody stalled", f: func(p *params) { p.Stalled = 10 }, want: []string{"--stalled 10 of --fanout 10"}},
-		{name: "too many publishers", f: func(p *params) { p.Publishers, p.Streams = 1000, 1000 }, want: []string{"1000000 are more"}},
+		{name: "everybody stalled", f: func(p *params) { p.Stalled = 10 }, want: []string{"--stalled 10 must be less than --fanout 10"}},
+		{name: "too many publishers", f: func(p *params) { p.Publishers, p.Streams = 1000, 1000 }, want: []string{"is 1000000, the limit"}},
 		{name: "memory has no log", f: func(p *params) { p.OnFull = onFullCatchUp }, want: []string{"no log to catch up from"}},
 		{name: "durable has", f: func(p *params) { p.OnFull, p.Durability = onFullCatchUp, durabilityDurable }},
 		{name: "no room for the window", f: func(p *params) { p.Window = 1 << 30 }, want: []string{"--window"}},
@@ -46,7 +46,7 @@ func TestParamsValidate(t *testing.T) {
 			f: func(p *params) {
 				p.Fanout, p.Rate, p.Duration, p.Durability, p.Fsync, p.OnFull = 0, -1, 0, "most", "never", "drop"
 			},
-			want: []string{"--fanout: want 1", "--rate: want 0", "--duration", `--durability "most"`, `--fsync "never"`, `--on-full "drop"`},
+			want: []string{"--fanout: expected 1", "--rate: expected 0", "--duration", `--durability "most"`, `--fsync "never"`, `--on-full "drop"`},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -13,13 +13,13 @@ import (
 // plotLatency draws latency over time.
 func plotLatency(w io.Writer, p50, p99 []float64, d time.Duration) {
 	if len(p50) < 2 {
-		fmt.Fprintln(w, "no plot: nothing was timed")
+		fmt.Fprintln(w, "not enough latency samples to plot")
 		return
 	}
 	options := []asciigraph.Option{
 		asciigraph.Height(12),
 		asciigraph.Precision(0),
-		asciigraph.Caption(fmt.Sprintf("p50 and, above it, p99 of the latency in microseconds over %v", d.Round(time.Millisecond))),
+		asciigraph.Caption(fmt.Sprintf("p50 (lower) and p99 (upper) latency in microseconds over %v", d.Round(time.Millisecond))),
 	}
 	if term.IsTerminal(w) {
 		options = append(options,

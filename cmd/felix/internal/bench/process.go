@@ -67,13 +67,13 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 func (p *process) answer(into any) error {
 	line, err := p.out.ReadBytes('\n')
 	if err != nil {
-		return fmt.Errorf("bench: the broker process ended: %w", err)
+		return fmt.Errorf("bench: the broker process exited: %w", err)
 	}
 	var failed struct {
 		Error string `json:"error"`
 	}
 	if err := json.Unmarshal(line, &failed); err != nil {
-		return fmt.Errorf("bench: the broker process said %q: %w", line, err)
+		return fmt.Errorf("bench: unexpected output %q from the broker process: %w", line, err)
 	}
 	if failed.Error != "" {
 		return fmt.Errorf("bench: broker process: %s", failed.Error)
@@ -83,7 +83,7 @@ func (p *process) answer(into any) error {
 
 func (p *process) usage(_ context.Context, m moment) (*usage, error) {
 	if _, err := fmt.Fprintln(p.in, string(m)); err != nil {
-		return nil, fmt.Errorf("bench: the broker process does not listen: %w", err)
+		return nil, fmt.Errorf("bench: write to the broker process: %w", err)
 	}
 	u := new(usage)
 	if err := p.answer(u); err != nil {

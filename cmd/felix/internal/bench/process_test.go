@@ -46,7 +46,7 @@ func TestProcess(t *testing.T) {
 	if err != nil || u.CPU != 1.5 || u.RSS != 7 {
 		t.Errorf("usage %+v, %v", u, err)
 	}
-	for _, want := range []string{"no disk", "nonsense", "ended"} {
+	for _, want := range []string{"no disk", "nonsense", "exited"} {
 		if _, err := p.usage(t.Context(), momentEnd); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
 		}

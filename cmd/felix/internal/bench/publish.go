@@ -62,7 +62,7 @@ func (s *session) publishAcked(ctx context.Context) (*report, error) {
 	r.count(sum)
 	r.Expired = expired
 	if missing := s.published() - acked.Load(); missing != 0 {
-		err = errors.Join(err, fmt.Errorf("bench: %d of %d publishes have no answer", missing, s.published()))
+		err = errors.Join(err, fmt.Errorf("bench: %d of %d publishes were not acknowledged", missing, s.published()))
 	}
 	return r, errors.Join(err, sum.err())
 }

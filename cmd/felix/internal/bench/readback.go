@@ -34,8 +34,8 @@ func newReadback(p *pattern, first uint16, counts []uint64, ordered bool) *readb
 	return b
 }
 
-// readbackPatience is how long a read may take that should find something.
-const readbackPatience = 20 * time.Second
+// readbackTimeout is how long a read may take that should find something.
+const readbackTimeout = 20 * time.Second
 
 // read reads the stream from start, the first offset of the run, until it has seen
 // everything, or nothing comes any more.
@@ -55,7 +55,7 @@ func (b *readback) read(ctx context.Context, c *client.Client, stream client.Str
 	}
 	defer func() { _ = sub.Close() }()
 	for got := int64(0); got < b.account.Expected-b.expired; {
-		rctx, cancel := context.WithTimeout(ctx, readbackPatience)
+		rctx, cancel := context.WithTimeout(ctx, readbackTimeout)
 		events, err := sub.NextBatch(rctx)
 		cancel()
 		if err != nil {

@@ -40,7 +40,7 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 	case scenarioIdle:
 		r, err = b.idle(ctx)
 	default:
-		return nil, fmt.Errorf("bench: no scenario %q", b.p.Scenario)
+		return nil, fmt.Errorf("bench: unknown scenario %q", b.p.Scenario)
 	}
 	if r != nil {
 		r.StartedAt, r.Version, r.Params, r.Machine = started.UTC(), b.version, b.p, thisMachine()

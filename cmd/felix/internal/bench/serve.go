@@ -47,7 +47,7 @@ func brokerCommand() *cobra.Command {
 	o := &brokerOptions{}
 	cmd := &cobra.Command{
 		Use:    "broker",
-		Short:  "The broker process of a bench; its standard input says what it is asked",
+		Short:  "Run a benchmark broker controlled through standard input",
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,11 +58,11 @@ func brokerCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.dir, "dir", "", "where the data directory is made")
+	f.StringVar(&o.dir, "dir", "", "parent of the temporary data directory")
 	f.StringVar(&o.config, "config", "", "configuration file")
-	f.StringVar(&o.member, "member", "", "configuration file of a broker of a cluster, used as it is")
-	f.StringVar(&o.cpuProfile, "cpuprofile", "", "CPU profile of the measured part")
-	f.StringVar(&o.memProfile, "memprofile", "", "heap profile at its end")
+	f.StringVar(&o.member, "member", "", "configuration file of a cluster member, used unchanged")
+	f.StringVar(&o.cpuProfile, "cpuprofile", "", "write a CPU profile of the measurement to this file")
+	f.StringVar(&o.memProfile, "memprofile", "", "write a heap profile to this file after the measurement")
 	return cmd
 }
 

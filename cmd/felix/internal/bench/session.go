@@ -245,7 +245,7 @@ func (s *session) kept(healthy account) error {
 	}
 	for _, r := range s.readers {
 		if !r.stalled && r.tally.lost != nil {
-			return fmt.Errorf("%w: %d subscriptions were lost, the first: %w", err, healthy.Lost, r.tally.lost)
+			return fmt.Errorf("%w: %d subscriptions were lost, first error: %w", err, healthy.Lost, r.tally.lost)
 		}
 	}
 	return err

@@ -9,7 +9,7 @@ import (
 // wakeStalled lets the readers read that have not read until now, and waits until
 // each has received everything or was told what it has missed.
 func (s *session) wakeStalled(ctx context.Context) error {
-	s.say.phase("stalled readers", progressAfter, func() int64 {
+	s.say.phase("stalled subscribers", progressAfter, func() int64 {
 		var n int64
 		for _, r := range s.readers {
 			if r.stalled {
@@ -31,7 +31,7 @@ func (s *session) wakeStalled(ctx context.Context) error {
 		rest := newWindow(1, late, false)
 		rest.sent.Store(w.sent.Load())
 		if err := rest.drain(ctx); err != nil {
-			return fmt.Errorf("bench: stalled readers that were woken: %w", err)
+			return fmt.Errorf("bench: drain stalled subscribers: %w", err)
 		}
 	}
 	return nil
@@ -54,7 +54,7 @@ type slowReport struct {
 // slow measures the healthy readers alone, and then with stalled ones beside them.
 func (b *bench) slow(ctx context.Context) (*report, error) {
 	if b.p.Stalled == 0 {
-		return nil, errors.New("bench: slow without --stalled compares nothing")
+		return nil, errors.New("bench: the slow scenario requires --stalled of at least 1")
 	}
 	var baseline *report
 	if b.p.Baseline {

@@ -24,24 +24,24 @@ func probeSync(dir string) (_ time.Duration, err error) {
 	name := filepath.Join(dir, "sync-probe")
 	f, err := vfs.OS.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return 0, fmt.Errorf("probe of the disk: %w", err)
+		return 0, fmt.Errorf("measure disk sync time: %w", err)
 	}
 	defer func() { err = errors.Join(err, f.Close(), vfs.OS.Remove(name)) }()
 	if _, err := f.WriteAt(make([]byte, probeBlock*probeTimes), 0); err != nil {
-		return 0, fmt.Errorf("probe of the disk: %w", err)
+		return 0, fmt.Errorf("measure disk sync time: %w", err)
 	}
 	if err := f.Datasync(); err != nil {
-		return 0, fmt.Errorf("probe of the disk: %w", err)
+		return 0, fmt.Errorf("measure disk sync time: %w", err)
 	}
 	block := bytes.Repeat([]byte{1}, probeBlock)
 	took := make([]time.Duration, probeTimes)
 	for i := range took {
 		start := time.Now()
 		if _, err := f.WriteAt(block, int64(i)*probeBlock); err != nil {
-			return 0, fmt.Errorf("probe of the disk: %w", err)
+			return 0, fmt.Errorf("measure disk sync time: %w", err)
 		}
 		if err := f.Datasync(); err != nil {
-			return 0, fmt.Errorf("probe of the disk: %w", err)
+			return 0, fmt.Errorf("measure disk sync time: %w", err)
 		}
 		took[i] = time.Since(start)
 	}

@@ -184,16 +184,16 @@ func (a *account) add(b account) {
 func (a *account) err() error {
 	return a.complaints(
 		complaint{a.Unaccounted, "are unaccounted for"},
-		complaint{a.Repeated, "came twice"},
-		complaint{a.Disordered, "came out of order"},
-		complaint{a.Damaged, "were damaged"},
-		complaint{a.Foreign, "are not of this run"},
+		complaint{a.Repeated, "were duplicated"},
+		complaint{a.Disordered, "arrived out of order"},
+		complaint{a.Damaged, "were corrupt"},
+		complaint{a.Foreign, "did not belong to this run"},
 	)
 }
 
 // dropped says what was lost though it was reported.
 func (a *account) dropped() error {
-	return a.complaints(complaint{a.Dropped, "were dropped, by the broker's own report"})
+	return a.complaints(complaint{a.Dropped, "were reported as dropped"})
 }
 
 type complaint struct {

@@ -76,7 +76,7 @@ func TestTally(t *testing.T) {
 		},
 		{
 			name: "twice", events: append(events(p, sequence(4, 0, 10)...), ten[9]), counts: []uint64{10, 0},
-			want: account{Expected: 10, Delivered: 10, Repeated: 1}, bad: "1 of 10 expected records came twice",
+			want: account{Expected: 10, Delivered: 10, Repeated: 1}, bad: "1 of 10 expected records were duplicated",
 		},
 		{
 			name: "late", events: append(append(events(p, sequence(4, 0, 5)...), ten[6:]...), ten[5]), counts: []uint64{10, 0},
@@ -89,15 +89,15 @@ func TestTally(t *testing.T) {
 				b[testSize-1]++
 				es[9].Payload = b
 			}),
-			want: account{Expected: 10, Delivered: 9, Unaccounted: 1, Damaged: 1}, bad: "damaged",
+			want: account{Expected: 10, Delivered: 9, Unaccounted: 1, Damaged: 1}, bad: "corrupt",
 		},
 		{
 			name: "another stream's", events: append(events(p, sequence(4, 0, 10)...), events(p, [2]uint64{3, 0}, [2]uint64{6, 0})...), counts: []uint64{10, 0},
-			want: account{Expected: 10, Delivered: 10, Foreign: 2}, bad: "not of this run",
+			want: account{Expected: 10, Delivered: 10, Foreign: 2}, bad: "not belong to this run",
 		},
 		{
 			name: "another run's", events: append(events(p, sequence(4, 0, 10)...), events(newPattern(2, testSize), [2]uint64{4, 0})...), counts: []uint64{10, 0},
-			want: account{Expected: 10, Delivered: 10, Foreign: 1}, bad: "not of this run",
+			want: account{Expected: 10, Delivered: 10, Foreign: 1}, bad: "not belong to this run",
 		},
 		{
 			name: "lagged", events: ten[:6], end: &client.LaggedError{ResumeFrom: 106}, counts: []uint64{10, 0},

@@ -60,7 +60,7 @@ func (a *access) streams(ctx context.Context, p *params) ([]client.Stream, error
 		s := client.Stream{Namespace: catalog.DefaultNamespace, Name: fmt.Sprintf("bench-%x-%d", nonce, i)}
 		spec := p.spec(admin.Name{Tenant: a.cfg.Tenant, Namespace: s.Namespace, Stream: s.Name})
 		if _, _, err := a.admin.CreateStream(ctx, spec, hex.EncodeToString(nonce)+strconv.Itoa(i)); err != nil {
-			return nil, fmt.Errorf("bench: make stream %v: %w", s, err)
+			return nil, fmt.Errorf("bench: create stream %v: %w", s, err)
 		}
 		a.made = append(a.made, spec.Name)
 		out = append(out, s)
@@ -157,7 +157,7 @@ func (f *externalFlags) target(src settings.Sources) (target, error) {
 		}
 	}
 	if e.admin == nil && e.stream == "" {
-		return nil, errors.New("bench: a stream is needed: --admin to make one, or --stream with one that is there")
+		return nil, errors.New("bench: pass --admin to create a stream, or --stream to use an existing one")
 	}
 	return e, nil
 }

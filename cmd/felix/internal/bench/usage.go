@@ -74,11 +74,11 @@ func otherUsage(pid int) (usage, error) {
 	name := strconv.Itoa(pid)
 	b, err := os.ReadFile("/proc/" + name + "/stat")
 	if err != nil {
-		return usage{}, fmt.Errorf("bench: usage of the broker: %w", err)
+		return usage{}, fmt.Errorf("bench: read the broker's resource usage: %w", err)
 	}
 	var u usage
 	if u.CPU, err = parseStat(b); err != nil {
-		return usage{}, fmt.Errorf("bench: usage of process %d: %w", pid, err)
+		return usage{}, fmt.Errorf("bench: read the resource usage of process %d: %w", pid, err)
 	}
 	u.RSS, u.PeakRSS = memory(name)
 	return u, nil

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// errStalled ends a run in which nothing was delivered for a window's patience.
-var errStalled = errors.New("no healthy subscriber has received anything for too long")
+// errStalled ends a run in which nothing was delivered for a window's stallTimeout.
+var errStalled = errors.New("timed out waiting for delivery to a healthy subscriber")
 
 const (
-	// defaultPatience is longer than what a broker may rightly take, under any
+	// defaultStallTimeout is longer than what a broker may rightly take, under any
 	// policy, before it gives a reader up.
-	defaultPatience = 40 * time.Second
+	defaultStallTimeout = 40 * time.Second
 	// pollEvery is how often a publisher without room looks again. It is not woken:
 	// that would cost every reader something for every batch.
 	pollEvery = 200 * time.Microsecond
@@ -25,10 +25,10 @@ const (
 type window struct {
 	size    int64 // records
 	tallies []*tally
-	// patience is how long nothing may be delivered while something is owed.
-	patience time.Duration
-	sent     atomic.Int64
-	low      atomic.Int64 // no tally that is not gone has received fewer
+	// stallTimeout is how long nothing may be delivered while something is owed.
+	stallTimeout time.Duration
+	sent         atomic.Int64
+	low          atomic.Int64 // no tally that is not gone has received fewer
 
 	// wake, if it is not nil, is poked by readers (see delivered), so that a closed
 	// loop of a few records is not paced by pollEvery.
@@ -42,7 +42,7 @@ type window struct {
 }
 
 func newWindow(size int, tallies []*tally, wakeups bool) *window {
-	w := &window{size: int64(size), tallies: tallies, patience: defaultPatience}
+	w := &window{size: int64(size), tallies: tallies, stallTimeout: defaultStallTimeout}
 	if wakeups {
 		w.wake = make(chan struct{}, 1)
 	}
@@ -81,7 +81,7 @@ func (w *window) wait(ctx context.Context) error {
 		}
 		if low > seen {
 			seen, since = low, time.Now()
-		} else if time.Since(since) > w.patience {
+		} else if time.Since(since) > w.stallTimeout {
 			return errStalled
 		}
 		if err := w.pause(ctx); err != nil {
@@ -159,7 +159,7 @@ func (w *window) drain(ctx context.Context) error {
 		}
 		if low != seen {
 			seen, since = low, time.Now()
-		} else if time.Since(since) > w.patience {
+		} else if time.Since(since) > w.stallTimeout {
 			return errStalled
 		}
 		t := time.NewTimer(pollEvery)

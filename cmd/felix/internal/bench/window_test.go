@@ -90,7 +90,7 @@ func TestWindowGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		readers := tallies(2)
 		w := newWindow(1, readers, false)
-		w.patience = time.Second
+		w.stallTimeout = time.Second
 		if err := w.acquire(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +99,7 @@ func TestWindowGivesUp(t *testing.T) {
 		if err := w.acquire(t.Context()); !errors.Is(err, errStalled) {
 			t.Errorf("acquire = %v", err)
 		}
-		if d := time.Since(start); d < w.patience || d > 2*w.patience {
+		if d := time.Since(start); d < w.stallTimeout || d > 2*w.stallTimeout {
 			t.Errorf("gave up after %v", d)
 		}
 		if got := w.sent.Load(); got != 1 {
@@ -125,10 +125,10 @@ func TestWindowIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		readers := tallies(1)
 		w := newWindow(1, readers, false)
-		w.patience = time.Second
+		w.stallTimeout = time.Second
 		go func() {
 			for range 5 {
-				time.Sleep(w.patience * 3 / 4)
+				time.Sleep(w.stallTimeout * 3 / 4)
 				readers[0].delivered.Add(1)
 			}
 		}()

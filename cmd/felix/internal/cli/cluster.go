@@ -14,16 +14,15 @@ import (
 )
 
 func (a *app) clusterCommand() *cobra.Command {
-	cmd := group("cluster", "Look at a cluster, and move what its brokers hold",
-		`Look at a cluster and look after it, through the admin address of any of its brokers.
+	cmd := group("cluster", "Inspect and manage a cluster",
+		`Inspect and manage a cluster through the admin API of any of its brokers.
 
-Looking needs stream.manage or tenant.manage on "cluster", changing needs tenant.manage, in a token of the
-system's tenant (auth.system_tenant of the brokers). All of these commands can be repeated: what is done
-already is a success.`,
+Use a token for the system tenant (auth.system_tenant). Reading the status requires stream.manage or tenant.manage
+on the resource "cluster". Changes require tenant.manage. They are idempotent and safe to retry.`,
 		`  felix cluster status
-  felix cluster drain felix-3                     # have it give away everything; shows how far it has come
-  felix cluster remove felix-3                    # then take it out for good
-  felix cluster transfer 4 felix-1                # have felix-1 lead group 4
+  felix cluster drain felix-3        # move all data off felix-3
+  felix cluster remove felix-3       # then remove it permanently
+  felix cluster transfer 4 felix-1   # make felix-1 the leader of group 4
   felix cluster move 4 --from felix-2 --to felix-5`)
 	cmd.AddCommand(a.clusterStatus(), a.clusterDrain(), a.clusterUndrain(), a.clusterRemove(), a.clusterMove(), a.clusterTransfer(),
 		a.clusterBalance(), a.clusterCerts())
@@ -41,8 +40,8 @@ type clusterWait struct {
 
 func newClusterWait(cmd *cobra.Command) *clusterWait {
 	w := &clusterWait{}
-	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "do not wait until it is done")
-	cmd.Flags().DurationVar(&w.within, "timeout", 0, "how long to wait; it goes on in the cluster. 0: until it is done")
+	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "return without waiting for the operation to complete")
+	cmd.Flags().DurationVar(&w.within, "timeout", 0, "maximum time to wait; the operation continues after a timeout (default no limit)")
 	return w
 }
 
@@ -101,12 +100,12 @@ func (a *app) askProgress(ctx context.Context, q asking, progress progressOf) (s
 	if errors.As(err, &refused) && refused.Retry == admin.RetryFatal {
 		return st, "", false, err
 	}
-	return st, "the broker that was asked does not answer: " + oneLine(err), false, nil
+	return st, "cannot get the cluster status: " + oneLine(err), false, nil
 }
 
 // stillGoing says that nobody waits any more, which changes nothing for the cluster.
 func stillGoing(ctx context.Context, what, said string) error {
-	text := what + " is not done yet and goes on in the cluster"
+	text := what + " is still in progress and continues in the background"
 	if said != "" {
 		text += " (" + said + ")"
 	}
@@ -164,7 +163,7 @@ func groupIn(st *admin.ClusterStatus, id uint32) *admin.ClusterGroup {
 func parseGroup(text string) (uint32, error) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	if err != nil {
-		return 0, usagef("group %q: want a number, as felix cluster status shows them", text)
+		return 0, usagef("group %q: expected a group number from 'felix cluster status'", text)
 	}
 	return uint32(n), nil
 }

@@ -106,7 +106,7 @@ func TestClusterStatus(t *testing.T) {
 	st.Moves = []admin.ClusterMove{{Name: admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}, Shard: 2, From: "a", To: "b", Problem: "no route"}}
 	f := newFakeAdmin(t, st)
 	out, _ := f.run(t, 0, "cluster", "status")
-	wants(t, out, "cluster c1, metadata led by b, as a sees it", "no majority", "away", "draining", "connection refused", "a b c+", "900",
+	wants(t, out, "cluster c1, metadata leader b, reported by a", "no majority", "down", "draining", "connection refused", "a b c+", "900",
 		"c catches up: 900 entries to go", "t/n/s", "no route")
 	out, _ = f.run(t, 0, "cluster", "status", "-o", "json")
 	var got admin.ClusterStatus
@@ -124,11 +124,11 @@ func TestClusterDrain(t *testing.T) {
 	done.Brokers[2].Replicas, done.Brokers[2].Draining = 0, true
 	f := newFakeAdmin(t, one, two, two, done)
 	out, errs := f.run(t, 0, "cluster", "drain", "c")
-	if out != "drained c: it holds nothing\n" {
+	if out != "drained c\n" {
 		t.Errorf("got %q", out)
 	}
-	const want = "c still holds 1 replica, 1 leadership, 2 shards, a vote on the catalog; group 1: d catches up: 90 entries to go\n" +
-		"c still holds 1 shard; shard 0 of t/n/s: no route\n"
+	const want = "c still has 1 replica, 1 leadership, 2 shards, a vote in the metadata group; group 1: d catches up: 90 entries to go\n" +
+		"c still has 1 shard; shard 0 of t/n/s: no route\n"
 	if errs != want {
 		t.Errorf("got\n%s\nwant\n%s", errs, want)
 	}
@@ -138,7 +138,7 @@ func TestClusterDrain(t *testing.T) {
 	}
 	f = newFakeAdmin(t, one)
 	_, errs = f.run(t, 1, "cluster", "drain", "c", "--timeout", "3s") // time for an answer
-	wants(t, errs, "drain c is not done yet and goes on in the cluster (c still holds", "retrying helps")
+	wants(t, errs, "drain c is still in progress and continues in the background (c still has", "try again later")
 	if out, errs = f.run(t, 0, "cluster", "drain", "c", "--no-wait"); out != "draining c\n" || errs != "" {
 		t.Errorf("got %q, %q", out, errs)
 	}
@@ -153,24 +153,24 @@ func TestClusterChanges(t *testing.T) {
 		out   string
 		errs  string
 	}{
-		{[]string{"undrain", "c"}, nil, "POST /v1/cluster/brokers/c/undrain", "c takes part again\n", ""},
+		{[]string{"undrain", "c"}, nil, "POST /v1/cluster/brokers/c/undrain", "undrained c\n", ""},
 		{[]string{"remove", "c"}, nil, "DELETE /v1/cluster/brokers/c", "removed c\n", ""},
 		{[]string{"remove", "c", "--force"}, nil, "DELETE /v1/cluster/brokers/c?force=true", "removed c\n", ""},
 		{[]string{"transfer", "4", "b"}, nil, "POST /v1/cluster/groups/4/transfer  b", "group 4 is led by b\n", ""},
-		{[]string{"transfer", "4"}, nil, "POST /v1/cluster/groups/4/transfer", "group 4 is led by the broker that should lead it\n", ""},
+		{[]string{"transfer", "4"}, nil, "POST /v1/cluster/groups/4/transfer", "group 4 is led by its preferred leader\n", ""},
 		{
 			[]string{"move", "1", "--from", "c", "--to", "d"},
 			[]admin.ClusterStatus{
 				wholeCluster(), seen(member("a", true, 0), member("b", true, 0), member("c", true, 0), member("d", false, 70)), moved,
 			},
-			"POST /v1/cluster/groups/1/move c d", "moved group 1 from c to d\n", "group 1: d is to join\ngroup 1: d catches up, 70 entries to go\n",
+			"POST /v1/cluster/groups/1/move c d", "moved group 1 from c to d\n", "group 1: waiting for d to join\ngroup 1: d is catching up, 70 entries behind\n",
 		},
 		{
 			[]string{"balance"},
 			[]admin.ClusterStatus{{Groups: []admin.ClusterGroup{{
 				Target: []string{"b"}, Leader: "a", Members: []admin.ClusterMember{member("a", true, 0), member("b", true, 0)},
 			}}, Brokers: []admin.ClusterBroker{{Node: "b"}}}, wholeCluster()},
-			"POST /v1/cluster/balance", "balanced: a leads 0, b leads 0, c leads 0\n", "1 group to be led by another broker\n",
+			"POST /v1/cluster/balance", "balanced: a leads 0, b leads 0, c leads 0\n", "1 group waiting for a leadership transfer\n",
 		},
 	} {
 		t.Run(strings.Join(tc.args, " "), func(t *testing.T) {
@@ -187,10 +187,10 @@ func TestClusterRefusals(t *testing.T) {
 	f := newFakeAdmin(t, wholeCluster())
 	f.refuse = &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryFatal, Message: "broker c still holds replicas of groups [1]: drain it"}
 	_, errs := f.run(t, 1, "cluster", "remove", "c")
-	wants(t, errs, "felix: remove c: refused: broker c still holds replicas of groups [1]: drain it; retrying does not help")
+	wants(t, errs, "felix: remove c: refused: broker c still holds replicas of groups [1]: drain it\n")
 	f.refuse = &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryAfter, Message: "no majority"}
 	_, errs = f.run(t, 1, "cluster", "drain", "c")
-	wants(t, errs, "felix: drain c: no_leader: no majority; retrying helps")
+	wants(t, errs, "felix: drain c: no_leader: no majority; try again later")
 	for _, args := range [][]string{
 		{"drain"}, {"move", "1"}, {"move", "x", "--from", "a", "--to", "b"}, {"move", "1", "--from", "a", "--to", "a"}, {"transfer"}, {"transfer", "-1"}, {"explode"},
 	} {

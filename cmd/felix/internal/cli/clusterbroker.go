@@ -13,10 +13,11 @@ import (
 
 func (a *app) clusterDrain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drain BROKER", Short: "Have a broker give away everything that it holds",
-		Long: `Have a broker give away its leaderships, its replicas and the shards that only it has, and wait until it holds
-nothing. How far it has come is shown on standard error. It takes nothing new until it is undrained. Ctrl-C ends the
-waiting only; 'felix cluster undrain' ends the draining.`,
+		Use: "drain BROKER", Short: "Move all leaders, replicas and shards off a broker",
+		Long: `Move all leaders, replicas and unreplicated shards off a broker, and wait until it is empty. Progress is printed to
+standard error. The broker receives no new assignments until you undrain it.
+
+Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix cluster undrain'.`,
 		Example: "  felix cluster drain felix-3\n  felix cluster drain felix-3 --timeout 10m -o json",
 		Args:    args(cobra.ExactArgs(1)),
 	}
@@ -40,7 +41,7 @@ waiting only; 'felix cluster undrain' ends the draining.`,
 			if output.value != "table" {
 				return printAs(a.env.Stdout, output.value, brokerOf(&st, node), nil)
 			}
-			_, err = fmt.Fprintf(a.env.Stdout, "drained %s: it holds nothing\n", node)
+			_, err = fmt.Fprintf(a.env.Stdout, "drained %s\n", node)
 			return err
 		})
 	}
@@ -57,7 +58,7 @@ func drainProgress(node string) progressOf {
 		if !b.Holds() {
 			return "", true
 		}
-		line := fmt.Sprintf("%s still holds %s", node, holdsText(b))
+		line := fmt.Sprintf("%s still has %s", node, holdsText(b))
 		var waits []string
 		for i := range st.Groups {
 			if g := &st.Groups[i]; g.Next != "" && involves(g, node) {
@@ -100,14 +101,14 @@ func holdsText(b *admin.ClusterBroker) string {
 		}
 	}
 	if b.Voter {
-		what = append(what, "a vote on the catalog")
+		what = append(what, "a vote in the metadata group")
 	}
 	return strings.Join(what, ", ")
 }
 
 func (a *app) clusterUndrain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "undrain BROKER", Short: "Have a broker that was drained take part again",
+		Use: "undrain BROKER", Short: "Return a draining or drained broker to service",
 		Example: "  felix cluster undrain felix-3",
 		Args:    args(cobra.ExactArgs(1)),
 	}
@@ -119,7 +120,7 @@ func (a *app) clusterUndrain() *cobra.Command {
 			if err := a.change(ctx, "undrain "+node, func(ctx context.Context, id string) error { return q.UndrainBroker(ctx, node, id) }); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.env.Stdout, "%s takes part again\n", node)
+			_, err := fmt.Fprintf(a.env.Stdout, "undrained %s\n", node)
 			return err
 		})
 	}
@@ -128,18 +129,19 @@ func (a *app) clusterUndrain() *cobra.Command {
 
 func (a *app) clusterRemove() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "remove BROKER", Aliases: []string{"rm"}, Short: "Take a broker out of the cluster, for good",
-		Long: `Take a broker out of the cluster, for good. Drain it first: removing is refused while it holds anything, and while
-the catalog would be without a majority. The broker is told and stops; it may join again with an empty data directory.
+		Use: "remove BROKER", Aliases: []string{"rm"}, Short: "Remove a broker from the cluster permanently",
+		Long: `Remove a broker from the cluster permanently. Drain it first. Removal fails if the broker still has replicas or
+shards, or if the metadata group would lose its quorum. A removed broker shuts down. It can rejoin with an empty data
+directory.
 
-A broker that will never come back can be drained and removed, too. Shards that only it has go nowhere, though:
---force gives them up.`,
+You can also drain and remove a broker that has failed permanently. Its unreplicated shards cannot be migrated, so
+use --force to discard their records.`,
 		Example: "  felix cluster remove felix-3\n  felix cluster remove felix-3 --force          # its disk is lost",
 		Args:    args(cobra.ExactArgs(1)),
 	}
 	a.connects(cmd)
 	a.completesBrokers(cmd)
-	force := cmd.Flags().Bool("force", false, "give up the shards that only this broker has")
+	force := cmd.Flags().Bool("force", false, "discard the records in the broker's unreplicated shards")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
 		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {

@@ -24,15 +24,16 @@ const (
 var nodeName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (a *app) clusterCerts() *cobra.Command {
-	cmd := group("certs", "Make the certificates by which brokers know each other",
-		`Make the CA of a cluster, and certificates for its brokers. It works without a broker.
+	cmd := group("certs", "Create certificates for mutual TLS between brokers",
+		`Create a cluster CA and peer certificates. These commands do not contact a broker.
 
-Brokers of a cluster trust each other because one CA signed their certificates, and each certificate names its
-broker. ca.crt and a broker's own certificate and key are all that a broker is given; ca.key signs new ones and
-is best kept elsewhere. Certificates of any other CA will do as well: they need the broker's name, or felix-peer
-for any broker, as a DNS name, and must be for servers and clients.
+Brokers authenticate each other with certificates signed by the cluster CA. Each broker needs ca.crt and its own
+certificate and key. ca.key is only needed to issue certificates, so store it elsewhere.
 
-A broker takes files that were replaced at its next connection, without a restart.`,
+You can also use your own CA. Each certificate must allow both server and client authentication. Its DNS names must
+include the broker's node ID, or felix-peer for a shared certificate.
+
+Brokers reload changed certificate files on the next connection, without a restart.`,
 		`  felix cluster certs init
   felix cluster certs issue felix-0 felix-1 felix-2
   felix serve --cluster --node-id felix-0 --peer-ca certs/felix-0/ca.crt \
@@ -44,13 +45,13 @@ A broker takes files that were replaced at its next connection, without a restar
 func (a *app) clusterCertsInit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Make the CA of a new cluster",
-		Long: `Make the CA of a new cluster: ca.crt and ca.key, good for ten years. A CA that is there is never replaced: no
-broker would believe the others any more.`,
+		Short: "Create a cluster CA",
+		Long: `Create a cluster CA (ca.crt and ca.key) that is valid for ten years. An existing CA is never overwritten, because
+the brokers' certificates depend on it.`,
 		Example: "  felix cluster certs init --ca-dir /secure/felix-ca",
 		Args:    args(cobra.NoArgs),
 	}
-	dir := cmd.Flags().String("ca-dir", defaultCADir, "where the CA is kept")
+	dir := cmd.Flags().String("ca-dir", defaultCADir, "directory for the CA certificate and key")
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if err := pki.CreateCA(*dir, time.Now()); err != nil {
 			return err
@@ -64,32 +65,32 @@ broker would believe the others any more.`,
 func (a *app) clusterCertsIssue() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "issue NODE...",
-		Short: "Make certificates for brokers",
-		Long: `Make a certificate and a key for each broker of these names (its --node-id): a folder of that name with node.crt,
-node.key and ca.crt. Those that are there are replaced, which is how certificates are renewed.
+		Short: "Issue peer certificates for brokers",
+		Long: `Issue a certificate for each NODE, which must match the broker's --node-id. The command writes node.crt, node.key
+and ca.crt to the directory NODE under --out. It overwrites existing files, so run it again to renew a certificate.
 
-The name felix-peer stands for any broker, for clusters whose brokers share one certificate.`,
+Use the name felix-peer to issue one certificate that all brokers can share.`,
 		Example: `  felix cluster certs issue felix-0 felix-1 felix-2
   felix cluster certs issue felix-1 --out /etc/felix --days 90`,
 		Args: args(cobra.MinimumNArgs(1)),
 	}
-	caDir := cmd.Flags().String("ca-dir", defaultCADir, "where the CA is kept")
-	out := cmd.Flags().String("out", defaultCertsDir, "where the brokers' folders go")
-	days := cmd.Flags().Int("days", int(pki.NodeFor/day), "how long the certificates are good, at most until the CA expires")
+	caDir := cmd.Flags().String("ca-dir", defaultCADir, "directory that contains the CA certificate and key")
+	out := cmd.Flags().String("out", defaultCertsDir, "output directory")
+	days := cmd.Flags().Int("days", int(pki.NodeFor/day), "validity period in days, limited by the CA's expiry")
 	cmd.RunE = func(_ *cobra.Command, nodes []string) error {
 		if *days < 1 || *days > maxCertDays {
-			return usagef("--days %d: want 1 to %d", *days, maxCertDays)
+			return usagef("--days %d: expected 1 to %d", *days, maxCertDays)
 		}
 		for _, node := range nodes {
 			if !nodeName.MatchString(node) {
-				return usagef("%q is no name of a broker: want small letters, digits and dashes, 63 at most", node)
+				return usagef("invalid broker name %q: use at most 63 lowercase letters, digits and inner hyphens", node)
 			}
 		}
 		for _, node := range nodes {
 			dir := filepath.Join(*out, node)
 			err := pki.IssueFor(*caDir, dir, node, time.Now(), time.Duration(*days)*day)
 			if errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%w ('felix cluster certs init' makes a CA)", err)
+				return fmt.Errorf("%w (create a CA with 'felix cluster certs init')", err)
 			}
 			if err != nil {
 				return err

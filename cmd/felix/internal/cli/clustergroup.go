@@ -13,16 +13,16 @@ import (
 
 func (a *app) clusterMove() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "move GROUP", Short: "Move a replica of a group to another broker",
-		Long: `Move a replica of a group to another broker, and wait until it is there: the new one learns, catches up and votes,
-and only then the old one goes. A replica of another group may go the other way, so that the brokers hold about as
-much as each other.`,
+		Use: "move GROUP", Short: "Move a Raft group's replica to another broker",
+		Long: `Move a Raft group's replica to another broker, and wait for the move to complete. The new replica joins as a learner
+and becomes a voter before the old replica is removed. To keep the brokers balanced, the cluster may move another
+group's replica in the opposite direction.`,
 		Example: "  felix cluster move 4 --from felix-2 --to felix-5",
 		Args:    args(cobra.ExactArgs(1)),
 	}
 	a.connects(cmd)
-	from := cmd.Flags().String("from", "", "the broker that the replica leaves")
-	to := cmd.Flags().String("to", "", "the broker that takes it")
+	from := cmd.Flags().String("from", "", "source broker (required)")
+	to := cmd.Flags().String("to", "", "destination broker (required)")
 	for _, flag := range []string{"from", "to"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			return a.brokerNames(cmd), cobra.ShellCompDirectiveNoFileComp
@@ -35,7 +35,7 @@ much as each other.`,
 		case err != nil:
 			return err
 		case *from == "" || *to == "" || *from == *to:
-			return usagef("want --from and --to, two brokers")
+			return usagef("--from and --to are required and must name different brokers")
 		}
 		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
 			what := fmt.Sprintf("move group %d from %s to %s", id, *from, *to)
@@ -62,21 +62,22 @@ func moveProgress(id uint32, from, to string) progressOf {
 	return func(st admin.ClusterStatus) (string, bool) {
 		g := groupIn(&st, id)
 		if g == nil {
-			return fmt.Sprintf("group %d is not known", id), false
+			return fmt.Sprintf("group %d not found", id), false
 		}
-		line := fmt.Sprintf("group %d: %s is to join", id, to)
+		line := fmt.Sprintf("group %d: waiting for %s to join", id, to)
 		there := false
 		for _, m := range g.Members {
 			if m.Node != to {
 				continue
 			}
 			if there = m.Voter; there {
-				line = fmt.Sprintf("group %d: %s is there, %s has to go", id, to, from)
+				line = fmt.Sprintf("group %d: %s is a voter, waiting for %s to leave", id, to, from)
 			} else {
-				line = fmt.Sprintf("group %d: %s catches up, %d entries to go", id, to, m.Lag)
+				line = fmt.Sprintf("group %d: %s is catching up, %d entries behind", id, to, m.Lag)
 			}
 		}
-		if g.Next != "" && !strings.Contains(g.Next, "catches up") {
+		// Omit the broker's own catch-up message, which would repeat the lag.
+		if g.Next != "" && !strings.Contains(g.Next, "catches up") && !strings.Contains(g.Next, "catching up") {
 			line += "; " + g.Next
 		}
 		return line, there && !involves(g, from)
@@ -85,9 +86,9 @@ func moveProgress(id uint32, from, to string) progressOf {
 
 func (a *app) clusterTransfer() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "transfer GROUP [BROKER]", Short: "Have another broker lead a group",
-		Long: `Have another broker lead a group: one of its voters that has caught up. Without a broker it is the one that should lead
-the group.`,
+		Use: "transfer GROUP [BROKER]", Short: "Transfer leadership of a Raft group",
+		Long: `Transfer leadership of a Raft group to BROKER, which must be an in-sync voter. BROKER defaults to the group's
+preferred leader.`,
 		Example: "  felix cluster transfer 4 felix-1\n  felix cluster transfer 4",
 		Args:    args(cobra.RangeArgs(1, 2)),
 	}
@@ -103,7 +104,7 @@ the group.`,
 		if err != nil {
 			return err
 		}
-		to, whom := "", "the broker that should lead it"
+		to, whom := "", "its preferred leader"
 		if len(args) > 1 {
 			to, whom = args[1], args[1]
 		}
@@ -121,9 +122,9 @@ the group.`,
 
 func (a *app) clusterBalance() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "balance", Short: "Have every group led by the broker that should lead it",
-		Long: `Have every group led by the broker that should lead it, if that is there and has caught up. The cluster does so by
-itself, more gently.`,
+		Use: "balance", Short: "Transfer each Raft group to its preferred leader",
+		Long: `Transfer each Raft group to its preferred leader now, if that broker is up and in sync. The cluster also rebalances
+leaders automatically, at a slower pace.`,
 		Example: "  felix cluster balance",
 		Args:    args(cobra.NoArgs),
 	}
@@ -161,7 +162,7 @@ func balanceProgress(st admin.ClusterStatus) (string, bool) {
 			n++
 		}
 	}
-	return fmt.Sprintf("%s to be led by another broker", term.Plural(n, "group")), n == 0
+	return fmt.Sprintf("%s waiting for a leadership transfer", term.Plural(n, "group")), n == 0
 }
 
 // shouldLead is the first of a group's brokers that could lead it now, or who leads it if none could.

@@ -14,13 +14,15 @@ import (
 
 func (a *app) clusterStatus() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show brokers, groups, and what is on its way",
-		Long: `Show the brokers of a cluster, its quorum groups and the shards that are on their way, as the broker that is
-asked sees them.
+		Use: "status", Short: "Show brokers, Raft groups and shard migrations",
+		Long: `Show the cluster's brokers, Raft groups and shard migrations, as reported by the broker you connect to.
 
-SYNC says that everything that a broker holds is up to date; STOP, that no group loses its majority if the broker
-stops now. Who restarts brokers one after the other waits for both. Group 0 is the metadata group, which keeps the
-catalog. A member with + learns and does not vote yet, one with ! does not answer.`,
+  VOTER      the broker votes in the metadata group (group 0), which stores the catalog
+  IN-SYNC    all of the broker's replicas are up to date
+  CAN-STOP   every group keeps its quorum if the broker stops now
+  MEMBERS    + marks a learner and ! marks an unreachable member
+
+During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP on the next one.`,
 		Example: "  felix cluster status\n  felix cluster status -o json",
 		Args:    args(cobra.NoArgs),
 	}
@@ -47,9 +49,9 @@ catalog. A member with + learns and does not vote yet, one with ! does not answe
 func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	leader := st.Leader
 	if leader == "" {
-		leader = style.Bad("nobody")
+		leader = style.Bad("none")
 	}
-	fmt.Fprintf(w, "cluster %s, metadata led by %s, as %s sees it\n", st.Cluster, leader, st.Asked)
+	fmt.Fprintf(w, "cluster %s, metadata leader %s, reported by %s\n", st.Cluster, leader, st.Asked)
 	if st.Problem != "" {
 		fmt.Fprintln(w, style.Bad(st.Problem))
 	}
@@ -70,7 +72,7 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 }
 
 func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
-	t := term.NewTable("BROKER", "STATE", "?ZONE", ">LEADS", ">REPLICAS", ">SHARDS", "VOTES", "SYNC", "STOP", "CLIENT", "PEER", "?VERSION", "?WHY")
+	t := term.NewTable("BROKER", "STATE", "?ZONE", ">LEADS", ">REPLICAS", ">SHARDS", "VOTER", "IN-SYNC", "CAN-STOP", "CLIENT", "PEER", "?VERSION", "?REASON")
 	for i := range st.Brokers {
 		b := &st.Brokers[i]
 		why := b.Trouble
@@ -86,7 +88,7 @@ func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 func brokerState(b *admin.ClusterBroker, style term.Style) string {
 	switch {
 	case !b.Up:
-		return style.Bad("away")
+		return style.Bad("down")
 	case b.Draining && b.Holds():
 		return style.Warn("draining")
 	case b.Draining:
@@ -110,12 +112,12 @@ func goodYes(style term.Style, b bool) string {
 }
 
 func groupTable(st *admin.ClusterStatus, style term.Style) *term.Table {
-	t := term.NewTable(">GROUP", "LEADER", ">TERM", "MEMBERS", ">BEHIND", "?NEXT")
+	t := term.NewTable(">GROUP", "LEADER", ">TERM", "MEMBERS", ">LAG", "?NEXT")
 	for i := range st.Groups {
 		g := &st.Groups[i]
 		leader := g.Leader
 		if leader == "" {
-			leader = style.Bad("nobody")
+			leader = style.Bad("none")
 		}
 		var members, states []string
 		behind := uint64(0)

@@ -13,7 +13,7 @@ import (
 // connects adds to a command the flags of those that talk to a broker.
 func (a *app) connects(cmd *cobra.Command) {
 	a.conn.Register(cmd.Flags())
-	cmd.Flags().BoolVar(&a.verbose, "verbose", false, "log what the connection does")
+	cmd.Flags().BoolVar(&a.verbose, "verbose", false, "log connection events")
 	_ = cmd.Flags().SetAnnotation("verbose", settings.Annotation, []string{"true"}) // fails only for a flag that does not exist
 }
 

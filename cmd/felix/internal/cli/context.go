@@ -17,12 +17,12 @@ type shownSetting struct {
 func (a *app) contextCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "context",
-		Short: "Show which broker the commands would talk to, and why",
-		Long: `Show the settings that pub, sub, stream and subs would use, and where each one comes from.
+		Short: "Show the connection settings and their sources",
+		Long: `Show the effective connection settings and the source of each one. Flags take precedence over environment
+variables, which take precedence over the context file.
 
-Each is looked for on its own: a flag, then an environment variable, then the context file.
-The context file is the one of --context or FELIX_CONTEXT, else ` + settings.DevContext + `, which
-'felix serve --dev' writes, else felix/context.yaml in the user's configuration folder.`,
+Select a context file with --context or FELIX_CONTEXT. The default is ` + settings.DevContext + `, which
+'felix serve --dev' writes, or else felix/context.yaml in your user configuration directory.`,
 		Example: `  felix context
   felix context --show-token -o json
   FELIX_ADDR=10.0.0.7:5000 felix context`,
@@ -30,7 +30,7 @@ The context file is the one of --context or FELIX_CONTEXT, else ` + settings.Dev
 	}
 	a.conn.Register(cmd.Flags())
 	output := outputFlag(cmd)
-	showToken := cmd.Flags().Bool("show-token", false, "print the token instead of dots")
+	showToken := cmd.Flags().Bool("show-token", false, "print the token instead of hiding it")
 	cmd.RunE = func(*cobra.Command, []string) error {
 		s, err := a.resolve()
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 func (a *app) demoCommand() *cobra.Command {
-	cmd := group("demo", "See what Felix does",
-		"See what Felix does. Each demonstration starts a broker of its own, or several, and talks to it over QUIC.",
+	cmd := group("demo", "Run a self-contained demo",
+		"Run a self-contained demo. Each demo starts its own brokers and connects to them over QUIC.",
 		"  felix demo hello\n  felix demo slow-consumer\n  felix demo failover")
 	cmd.AddCommand(a.demoHello(), a.demoSlow(), a.demoFailover(), a.demoPostgres())
 	return cmd
@@ -24,17 +24,17 @@ func (a *app) demoHello() *cobra.Command {
 	cfg := demo.HelloConfig{}
 	cmd := &cobra.Command{
 		Use:   "hello",
-		Short: "A publisher and two readers exchange records, and a broker to try things with",
-		Long: `Start a broker in development mode, and have a publisher and two readers exchange records. Then print
-commands to try, and go on until Ctrl-C. The data stays: the next time the reader from earliest begins with it.`,
+		Short: "Run a broker with one publisher and two subscribers",
+		Long: `Start a development broker with one publisher and two subscribers, print commands to try, and run until Ctrl-C.
+Records persist in the data directory and are replayed on the next run.`,
 		Example: "  felix demo hello\n  felix demo hello --data /tmp/felix --for 10s",
 		Args:    args(cobra.NoArgs),
 	}
 	f := cmd.Flags()
-	f.StringVar(&cfg.DataDir, "data", "./data", "where the broker keeps everything")
+	f.StringVar(&cfg.DataDir, "data", "./data", "broker data directory")
 	f.StringVar(&cfg.Listen, "listen", "", "UDP address for clients (default 127.0.0.1:5000, or a free port)")
-	f.StringVar(&cfg.Admin, "admin", "", "TCP address of the HTTP admin (default 127.0.0.1:5001, or a free port)")
-	f.DurationVar(&cfg.For, "for", 0, "end after this long; 0: at Ctrl-C")
+	f.StringVar(&cfg.Admin, "admin", "", "TCP address of the admin API (default 127.0.0.1:5001, or a free port)")
+	f.DurationVar(&cfg.For, "for", 0, "stop after this duration (default until Ctrl-C)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cfg.For < 0 {
 			return usagef("--for cannot be negative")
@@ -52,26 +52,26 @@ func (a *app) demoSlow() *cobra.Command {
 	cfg := demo.SlowConfig{}
 	cmd := &cobra.Command{
 		Use:   "slow-consumer",
-		Short: "Three readers, one stalls: DropNew, CatchUp and Block side by side",
-		Long: `Publish to three readers, one of which stops reading, under each overflow policy. What is published is more
-than all windows and buffers hold, so that the stall is felt:
+		Short: "Compare overflow policies with a stalled subscriber",
+		Long: `Publish to three subscribers, one of which stops reading, under each overflow policy. The demo publishes enough data
+to fill all flow-control windows and buffers.
 
-  DropNew   the stalled reader is ended, is told exactly where to resume, and reads the rest from there
-  CatchUp   the stalled reader goes on from the log when it can; nobody is ended
-  Block     the publisher waits, is told why, and after a bound the stalled reader is ended as above
+  DropNew   the broker disconnects the stalled subscriber and sends it the offset to resume from
+  CatchUp   the stalled subscriber stays connected and later catches up from the log
+  Block     the publisher blocks until a timeout disconnects the stalled subscriber
 
-All of it is checked while it runs; if anything is not as promised the exit status is 1.`,
+The demo verifies each guarantee and exits with status 1 if a check fails.`,
 		Example: "  felix demo slow-consumer\n  felix demo slow-consumer --policy Block\n  felix demo slow-consumer --records 20000 --size 8192 -o json",
 		Args:    args(cobra.NoArgs),
 	}
 	policy := newChoice(append([]string{"all"}, demo.Policies()...)...)
-	policy.register(cmd, "policy", "", "which policy to run")
+	policy.register(cmd, "policy", "", "overflow policy to run")
 	output := newChoice("table", "json", "yaml")
-	output.register(cmd, "output", "o", "how to print the results")
+	output.register(cmd, "output", "o", "output format")
 	f := cmd.Flags()
 	f.IntVar(&cfg.Records, "records", 4096, "records to publish for each policy")
-	f.IntVar(&cfg.Size, "size", 4096, "bytes of a record")
-	verbose := f.Bool("verbose", false, "log what the broker does")
+	f.IntVar(&cfg.Size, "size", 4096, "record size in bytes")
+	verbose := f.Bool("verbose", false, "print the broker's log")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if policy.value != "all" {
 			cfg.Policies = []string{policy.value}
@@ -126,5 +126,5 @@ func brokenPromises(broken []string) error {
 	if len(broken) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s not as promised: %s", term.Plural(len(broken), "thing"), strings.Join(broken, "; "))
+	return fmt.Errorf("%s failed: %s", term.Plural(len(broken), "check"), strings.Join(broken, "; "))
 }

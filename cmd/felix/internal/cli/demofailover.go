@@ -13,25 +13,25 @@ func (a *app) demoFailover() *cobra.Command {
 	cfg := demo.FailoverConfig{}
 	cmd := &cobra.Command{
 		Use:   "failover",
-		Short: "Three brokers, one stream, and the leader is killed: what is acknowledged is kept",
-		Long: `Start three brokers that are one cluster, make a stream that a majority of them keeps, publish to it and read it
-through different brokers, and kill -9 the broker that leads it while 64 publishes of each publisher are in flight. Then start
-it again. At the end the stream is read once more, through each broker.
+		Short: "Kill a leader and verify that no acknowledged record is lost",
+		Long: `Start a cluster, create a Quorum stream, and publish and subscribe through different brokers. The demo kills the
+stream's leader with SIGKILL while publishes are in flight, then restarts it. Finally it reads the whole stream through
+each broker.
 
-It is counted what was acknowledged, delivered, lost and repeated, and how long nothing was acknowledged. If anything is not
-as promised the exit status is 1.`,
+The report shows the failover time and the number of records acknowledged, delivered, lost and duplicated. The exit
+status is 1 if a check fails.`,
 		Example: "  felix demo failover\n  felix demo failover --kills 10 --for 2m\n  felix demo failover -o json",
 		Args:    args(cobra.NoArgs),
 	}
 	output := newChoice("table", "json", "yaml")
-	output.register(cmd, "output", "o", "how to print the results")
+	output.register(cmd, "output", "o", "output format")
 	f := cmd.Flags()
-	f.IntVar(&cfg.Brokers, "brokers", 3, "how many brokers")
-	f.IntVar(&cfg.Kills, "kills", 1, "how often the leader is killed")
-	f.DurationVar(&cfg.For, "for", 0, "how long to publish; the kills are spread over it (default 20s, or 10s for each kill)")
-	f.IntVar(&cfg.Size, "size", 256, "bytes of a record")
-	f.StringVar(&cfg.Keep, "keep", "", "folder to leave the brokers' files and logs in (default: they are removed)")
-	verbose := f.Bool("verbose", false, "log what the clients do")
+	f.IntVar(&cfg.Brokers, "brokers", 3, "number of brokers")
+	f.IntVar(&cfg.Kills, "kills", 1, "number of times to kill the leader")
+	f.DurationVar(&cfg.For, "for", 0, "total publishing time (default 10s per kill, at least 20s)")
+	f.IntVar(&cfg.Size, "size", 256, "record size in bytes")
+	f.StringVar(&cfg.Keep, "keep", "", "directory in which to keep the brokers' data and logs (default a temporary directory, deleted on exit)")
+	verbose := f.Bool("verbose", false, "print the clients' log")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg.Say, cfg.Log = a.demoSay(), a.demoLog(*verbose)
 		if err := cfg.Validate(); err != nil {

@@ -25,15 +25,14 @@ func (a *app) devClusterCommand() *cobra.Command {
 	o := &devClusterOptions{}
 	cmd := &cobra.Command{
 		Use:   "dev-cluster",
-		Short: "Run a cluster of brokers on this machine, ready to use",
-		Long: `Run three brokers, or as many as --brokers says, as processes on this machine that are one cluster. Keys,
-certificates, a token for the tenant "dev" and a context file are made, so that the other commands find the cluster by
-themselves. Each broker logs to a file of its own.
+		Short: "Run a local development cluster",
+		Long: `Run a cluster of broker processes on this host. The command generates keys, certificates, a token for the tenant
+"dev" and a context file that other felix commands use automatically. Each broker has its own log file.
 
-They run until Ctrl-C, which ends all of them in good order. The data stays: the next time the cluster goes on with it. A
-broker that ends by itself, or is killed, is not started again: that is what one may want to see.
+Ctrl-C shuts all brokers down gracefully. Data persists between runs. A broker that exits or is killed is not
+restarted, so you can observe a failover.
 
-With --prepare nothing is started: it makes the files, and prints the commands that would run the brokers.`,
+With --prepare, the command only writes the files and prints the commands that start the brokers.`,
 		Example: `  felix dev-cluster
   felix dev-cluster --brokers 5
   felix stream create orders --durability Quorum   # then, in another terminal
@@ -41,14 +40,14 @@ With --prepare nothing is started: it makes the files, and prints the commands t
 		Args: args(cobra.NoArgs),
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.data, "data", filepath.Join("data", "cluster"), "where everything is kept")
-	f.IntVar(&o.brokers, "brokers", 3, "how many brokers")
-	f.IntVar(&o.port, "port", 0, "the first broker's port for clients, and those that follow from it (default 5000, or free ports)")
-	f.BoolVar(&o.free, "free-ports", false, "take any ports that are free")
-	f.BoolVar(&o.prepare, "prepare", false, "make the files, and start nothing")
+	f.StringVar(&o.data, "data", filepath.Join("data", "cluster"), "directory for data, configuration and logs")
+	f.IntVar(&o.brokers, "brokers", 3, "number of brokers")
+	f.IntVar(&o.port, "port", 0, "first client port; admin and peer ports add 1 and 2, and each further broker adds 10 (default 5000, or free ports)")
+	f.BoolVar(&o.free, "free-ports", false, "use random free ports")
+	f.BoolVar(&o.prepare, "prepare", false, "write the files without starting the brokers")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.brokers < 1 {
-			return usagef("--brokers: a cluster has at least one")
+			return usagef("--brokers must be at least 1")
 		}
 		cfg := devcluster.Config{Dir: o.data, Brokers: o.brokers, Port: o.port, FreePorts: o.free}
 		if err := cfg.Validate(); err != nil {
@@ -72,7 +71,7 @@ With --prepare nothing is started: it makes the files, and prints the commands t
 // runCluster runs the brokers until ctx ends, or the last of them.
 func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster) (err error) {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
-	fmt.Fprintln(a.env.Stderr, a.style().Dim(fmt.Sprintf("# %s are starting", term.Plural(len(c.Brokers), "broker"))))
+	fmt.Fprintln(a.env.Stderr, a.style().Dim(fmt.Sprintf("# starting %s", term.Plural(len(c.Brokers), "broker"))))
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
@@ -95,31 +94,31 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster) (err error)
 			return nil
 		case b := <-ended:
 			left--
-			why := "in good order"
+			why := "clean shutdown"
 			if err := b.Why(); err != nil {
 				why = oneLine(err)
 			}
-			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("broker %s has ended (%s); %d are left, its log is %s", b.Name, why, left, b.LogFile())))
+			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("broker %s exited (%s), %d still running; see %s", b.Name, why, left, b.LogFile())))
 		}
 	}
-	return errors.New("all brokers have ended")
+	return errors.New("all brokers have exited")
 }
 
 // introduceCluster says what there is and what to try.
 func (a *app) introduceCluster(c *devcluster.Cluster, style term.Style) {
-	t := term.NewTable("BROKER", "RECORDS (QUIC)", "ADMIN", "PEERS", "PROCESS", "LOG")
+	t := term.NewTable("BROKER", "CLIENT (QUIC)", "ADMIN", "PEER", "PID", "LOG")
 	for _, b := range c.Brokers {
 		t.Row(b.Name, b.Addr, b.Admin, b.Peer, fmt.Sprint(b.Pid()), relative(b.LogFile()))
 	}
 	program := a.program()
 	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\nTry, in another terminal:\n\n", style.Bold("A cluster is serving."), t)
-	try := term.NewTable("  "+program+" stream create orders --durability Quorum", style.Dim("kept by a majority of the brokers"))
+	try := term.NewTable("  "+program+" stream create orders --durability Quorum", style.Dim("create a replicated stream"))
 	for _, row := range [][2]string{
-		{program + " sub orders --from earliest", "read it, whoever leads"},
-		{"echo hello | " + program + " pub orders", "a record a line"},
-		{program + " cluster status", "who is there, and who leads"},
-		{fmt.Sprintf("kill -9 %d", c.Brokers[0].Pid()), "see what happens: broker " + c.Brokers[0].Name + " is gone"},
-		{program + " demo failover", "the same, counted"},
+		{program + " sub orders --from earliest", "subscribe from the oldest record"},
+		{"echo hello | " + program + " pub orders", "publish one record per line"},
+		{program + " cluster status", "show brokers and leaders"},
+		{fmt.Sprintf("kill -9 %d", c.Brokers[0].Pid()), "simulate a crash of broker " + c.Brokers[0].Name},
+		{program + " demo failover", "measure a failover"},
 	} {
 		try.Row("  "+row[0], style.Dim(row[1]))
 	}

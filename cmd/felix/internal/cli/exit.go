@@ -23,7 +23,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// Exit statuses; doc.go says what they mean.
+// Exit statuses, as documented in docs/reference/scripting.md.
 const (
 	exitOK         = 0
 	exitFailure    = 1
@@ -90,10 +90,10 @@ func interrupted(ctx context.Context, err error) error {
 	return err
 }
 
-// describe is an error in one line, with what it means for whoever would try again.
+// describe formats err as one line, followed by a remedy if there is one.
 func describe(err error) string {
 	text := oneLine(err)
-	if v := verdict(err); v != "" {
+	if v := remedy(err); v != "" {
 		text += "; " + v
 	}
 	return text
@@ -122,12 +122,9 @@ var (
 	doubled = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
 )
 
-// retryable is implemented by errors that know whether trying again helps.
-type retryable interface{ Retryable() bool }
-
-// verdict says whether trying again helps.
-func verdict(err error) string {
-	const helps, helpsNot = "retrying helps", "retrying does not help"
+// remedy returns what the user can do about err, or "" if there is nothing to add to its message.
+func remedy(err error) string {
+	const retry = "try again later"
 	var (
 		lost        *client.LostError
 		lagged      *client.LaggedError
@@ -137,7 +134,7 @@ func verdict(err error) string {
 		network     net.Error
 		asked       *admin.Error
 		refused     *client.Error
-		knows       retryable
+		classified  interface{ Retryable() bool }
 		lookup      *net.DNSError
 		file        *fs.PathError
 	)
@@ -145,53 +142,55 @@ func verdict(err error) string {
 	case errors.Is(err, context.Canceled):
 		return ""
 	case errors.As(err, &certificate), errors.As(err, &hostname):
-		return helpsNot + ", another --ca-file or --server-name does"
+		return "check --ca-file and --server-name"
 	case errors.As(err, &lookup) && lookup.IsNotFound:
-		return helps + " once the name is known, and so does another address"
+		return "check the host name"
 	case errors.As(err, &cursor):
-		return fmt.Sprintf("%s, --from %d does", helpsNot, cursor.Available)
+		return fmt.Sprintf("use --from %d", cursor.Available)
 	case errors.As(err, &lagged):
-		return fmt.Sprintf("%s: --from %d goes on where it ended", helps, lagged.ResumeFrom)
+		return fmt.Sprintf("use --from %d", lagged.ResumeFrom)
 	case errors.As(err, &lost) && lost.Resumable:
-		return fmt.Sprintf("%s: --from %d goes on where it ended", helps, lost.Position)
+		return fmt.Sprintf("use --from %d", lost.Position)
 	case errors.As(err, &refused) && refused.Code == wire.CodeNotFound:
-		return helps + " once there is such a stream"
+		return "check the name with 'felix stream list'"
 	case errors.As(err, &refused) && refused.Reason == client.ReasonStreamFull:
-		return helps + " once there is room"
+		return "raise the limit with 'felix stream update --retain-bytes'"
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return "it may or may not be stored; sending it again may repeat it"
+		return "the records may have been stored, so publishing them again may create duplicates"
+	case errors.As(err, new(*client.ConnectError)):
+		return "check --addr and that the broker is running"
 	case errors.Is(err, client.ErrRetryable), errors.Is(err, context.DeadlineExceeded):
-		return helps
-	case errors.As(err, &knows):
-		if knows.Retryable() {
-			return helps
+		return retry
+	case errors.As(err, &classified):
+		if classified.Retryable() {
+			return retry
 		}
-		return helpsNot
+		return ""
 	case errors.As(err, &asked) && strings.Contains(asked.Message, "HTTP request to an HTTPS server"):
-		return helpsNot + ", --admin https://HOST:PORT does"
+		return "use --admin https://HOST:PORT"
 	case errors.As(err, &asked):
 		switch asked.Retry {
 		case admin.RetryNow, admin.RetryAfter:
-			return helps
+			return retry
 		case admin.RetryOutcomeUnknown:
-			return "it may or may not have been done; retrying is safe"
+			return "the change may have been applied and is safe to retry"
 		case admin.RetryFatal:
 		}
-		return helpsNot
+		return ""
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return helps + " once there is room"
+		return "free disk space and try again"
 	case errors.Is(err, broker.ErrLocked):
-		return helps + " once that broker has ended"
+		return "stop that broker or use another --data directory"
 	case errors.Is(err, syscall.EADDRINUSE):
-		return helps + " once the address is free, and so does another --listen or --admin"
+		return "free the port or choose another one"
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return helpsNot + ", --admin http://HOST:PORT does"
+		return "use --admin http://HOST:PORT"
 	case errors.As(err, &file) && errors.Is(err, fs.ErrPermission):
-		return helpsNot + ", another owner or mode of the file does"
+		return "check the file's owner and permissions"
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ECONNRESET):
-		return helps + " once the broker is there"
+		return "check the address and that the server is running"
 	case errors.As(err, &network) && network.Timeout():
-		return helps
+		return retry
 	}
-	return helpsNot
+	return ""
 }

@@ -44,7 +44,7 @@ func (a *app) setHelp(root *cobra.Command) {
 func (a *app) helpCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND...]",
-		Short: "Show how to use a command",
+		Short: "Show help for a command",
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			at, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
@@ -63,7 +63,7 @@ func (a *app) helpCommand(root *cobra.Command) *cobra.Command {
 			if err == nil && len(rest) == 0 {
 				return at.Help()
 			}
-			return usagef("there is no command %q", strings.Join(args, " "))
+			return usagef("unknown command %q", strings.Join(args, " "))
 		},
 	}
 }
@@ -99,20 +99,55 @@ func usageText(cmd *cobra.Command, width int) string {
 	}
 	section("Commands", commands(""))
 
-	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	connection := pflag.NewFlagSet("", pflag.ContinueOnError)
-	own.SortFlags, connection.SortFlags = cmd.LocalFlags().SortFlags, false
+	own, connection := splitFlags(cmd)
+	section("Flags", flagsText(own, width))
+	section("Connection flags ('felix context' shows the effective values)", flagsText(connection, width))
+	if cmd.HasAvailableSubCommands() {
+		fmt.Fprintf(&b, "\nRun '%s COMMAND --help' for details of a command.\n", cmd.CommandPath())
+	}
+	return b.String()
+}
+
+// flagHelp is a flag's syntax, such as "-n, --count uint", and its description including the default.
+type flagHelp struct{ syntax, description string }
+
+// splitFlags returns the help for a command's own flags and for its connection flags.
+func splitFlags(cmd *cobra.Command) (own, connection []flagHelp) {
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
+		// pflag only formats value types and defaults for a whole set.
+		single := pflag.NewFlagSet("", pflag.ContinueOnError)
+		single.AddFlag(f)
+		syntax, description, _ := strings.Cut(strings.TrimSpace(single.FlagUsages()), "  ")
+		help := flagHelp{syntax, strings.TrimSpace(description)}
 		if len(f.Annotations[settings.Annotation]) > 0 {
-			connection.AddFlag(f)
+			connection = append(connection, help)
 		} else {
-			own.AddFlag(f)
+			own = append(own, help)
 		}
 	})
-	section("Flags", own.FlagUsagesWrapped(width))
-	section("Which broker ('felix context' shows what is in force)", connection.FlagUsagesWrapped(width))
-	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, "\n'%s COMMAND --help' has more about a command.\n", cmd.CommandPath())
+	return own, connection
+}
+
+// flagColumn is the column at which flag descriptions start.
+const flagColumn = 28
+
+// flagsText lays flags out in two columns. A flag that is too wide for the first column gets its own line, so that it
+// does not narrow the descriptions of the others.
+func flagsText(flags []flagHelp, width int) string {
+	var b strings.Builder
+	for _, f := range flags {
+		head := "  " + f.syntax
+		if strings.HasPrefix(f.syntax, "--") {
+			head = "    " + head
+		}
+		if len(head)+2 > flagColumn {
+			fmt.Fprintln(&b, head)
+			head = ""
+		}
+		fmt.Fprintln(&b, wrapAt(fmt.Sprintf("%-*s%s", flagColumn, head, f.description), flagColumn, width))
 	}
 	return b.String()
 }
@@ -145,7 +180,11 @@ var item = regexp.MustCompile(`^ +\S+(?: \S+)*  +`)
 
 // hanging breaks a line; what goes on stands below where the text began.
 func hanging(line string, width int) string {
-	indent := len(item.FindString(line))
+	return wrapAt(line, len(item.FindString(line)), width)
+}
+
+// wrapAt wraps the text after the first indent bytes of line, and aligns continuation lines with it.
+func wrapAt(line string, indent, width int) string {
 	var b strings.Builder
 	b.WriteString(line[:indent])
 	at := indent

@@ -53,3 +53,28 @@ four.
 		t.Errorf("(-want +got)\n%s", d)
 	}
 }
+
+func TestWideFlagDoesNotNarrowDescriptions(t *testing.T) {
+	cmd := &cobra.Command{}
+	cmd.Flags().IntP("count", "n", 3, "number of records to read before the command exits")
+	policy := newChoice("None", "Optional", "Required")
+	policy.register(cmd, "tls-client-auth", "", "client certificate policy")
+	own, _ := splitFlags(cmd)
+	want := `  -n, --count int           number of records to read before the command exits
+                            (default 3)
+      --tls-client-auth None|Optional|Required
+                            client certificate policy (default None)
+`
+	if d := cmp.Diff(want, flagsText(own, helpWidth)); d != "" {
+		t.Errorf("(-want +got)\n%s", d)
+	}
+}
+
+func TestStreamUpdateHelpShowsNoDefaults(t *testing.T) {
+	cmd := &cobra.Command{}
+	newStreamFlags(cmd, false)
+	own, _ := splitFlags(cmd)
+	if text := flagsText(own, helpWidth); text == "" || strings.Contains(text, "(default") {
+		t.Errorf("want flags without defaults, got:\n%s", text)
+	}
+}

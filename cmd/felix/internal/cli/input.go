@@ -73,7 +73,7 @@ func (in *input) read(r io.Reader, name string, take func(client.Message) error)
 		}
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		return fmt.Errorf("%s, line %d: longer than the %d bytes that a record may have", name, n+1, wire.MaxRecord)
+		return fmt.Errorf("%s, line %d: record exceeds the limit of %d bytes", name, n+1, wire.MaxRecord)
 	}
 	if lines.Err() != nil {
 		return fmt.Errorf("read %s: %w", name, lines.Err())
@@ -86,12 +86,12 @@ func (in *input) give(payload []byte, where string, take func(client.Message) er
 	if in.separator != "" {
 		key, rest, found := bytes.Cut(payload, []byte(in.separator))
 		if !found {
-			return fmt.Errorf("%s: no %q between a key and a record", where, in.separator)
+			return fmt.Errorf("%s: key separator %q not found", where, in.separator)
 		}
 		m.Key, m.Keyed, m.Payload = key, true, rest
 	}
 	if len(m.Payload) > wire.MaxRecord {
-		return fmt.Errorf("%s: longer than the %d bytes that a record may have", where, wire.MaxRecord)
+		return fmt.Errorf("%s: record exceeds the limit of %d bytes", where, wire.MaxRecord)
 	}
 	return take(m)
 }

@@ -47,14 +47,14 @@ func TestInput(t *testing.T) {
 			name: "own keys", in: input{files: []string{two}, separator: "="},
 			want: []client.Message{{Key: []byte("k"), Keyed: true, Payload: []byte("v=w")}},
 		},
-		{name: "no key", in: input{files: []string{one}, separator: "="}, err: one + ", line 1: no \"=\""},
+		{name: "no key", in: input{files: []string{one}, separator: "="}, err: one + ", line 1: key separator \"=\" not found"},
 		{name: "no file", in: input{files: []string{"/nowhere"}}, err: "/nowhere"},
 		{
 			name: "a line too long", in: input{stdin: strings.NewReader("ok\n" + strings.Repeat("x", wire.MaxRecord+1) + "\n")},
-			want: plain("ok"), err: "standard input, line 2: longer than",
+			want: plain("ok"), err: "standard input, line 2: record exceeds the limit",
 		},
 		{name: "the longest line", in: input{stdin: strings.NewReader(strings.Repeat("x", wire.MaxRecord) + "\n")}, want: plain(strings.Repeat("x", wire.MaxRecord))},
-		{name: "a file too long", in: input{stdin: strings.NewReader(strings.Repeat("x", wire.MaxRecord+1)), whole: true}, err: "longer than"},
+		{name: "a file too long", in: input{stdin: strings.NewReader(strings.Repeat("x", wire.MaxRecord+1)), whole: true}, err: "record exceeds the limit"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var got []client.Message

@@ -21,17 +21,16 @@ import (
 func (a *app) inspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect DIR",
-		Short: "Check logs on disk: clean, repairable or refused",
-		Long: `Check every record of the logs in a folder, without changing anything. DIR is the folder of one log, or
-any folder above, such as a broker's data folder. What a running broker is writing may look torn: ask it
-to stop, or ask again afterwards, before you believe a verdict that is not clean.
+		Short: "Check logs on disk for corruption",
+		Long: `Verify every record in the logs under DIR, without modifying them. DIR is a log directory or any parent, such as a
+broker's data directory. Writes in progress can look like torn writes, so stop the broker for a reliable result.
 
-  clean        there is nothing to repair
-  repairable   opening repairs it, and nothing that was acknowledged is lost (a torn tail after a crash)
-  refused      data that was acknowledged is damaged: readers get what is before it, appends are refused
+  clean        no repair is needed
+  repairable   the broker repairs the log on startup without losing acknowledged records, for example after a torn write
+  refused      acknowledged data is corrupt; the broker serves the records before the corruption and rejects publishes
 
-Exit status: 0 if all are clean, 3 if the worst is repairable, 4 if any is refused, 1 if a folder or file
-could not be read.`,
+The exit status is 0 if all logs are clean, 3 if the worst verdict is repairable, 4 if any verdict is refused, and 1 if
+a directory or file cannot be read.`,
 		Example: "  felix inspect ./data\n  felix inspect ./data --segments\n  felix inspect ./data -o json | jq '.[] | select(.verdict != \"clean\")'",
 		Args:    args(cobra.ExactArgs(1)),
 	}
@@ -43,10 +42,10 @@ could not be read.`,
 			return err
 		}
 		if len(dirs) == 0 {
-			return fmt.Errorf("inspect %s: there is no log in it", args[0])
+			return fmt.Errorf("inspect %s: no logs found", args[0])
 		}
 		if dir, pid := brokerIn(args[0]); dir != "" {
-			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("a broker%s is at work in %s: what it is writing may look torn", pid, dir)))
+			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("a broker%s is using %s: writes in progress may be reported as torn", pid, dir)))
 		}
 		logs := make([]inspected, 0, len(dirs))
 		worst := seglog.VerdictClean
@@ -94,7 +93,7 @@ func logDirs(dir string) ([]string, error) {
 		return nil, fmt.Errorf("inspect: %w", err)
 	}
 	if info, statErr := os.Stat(dir); statErr == nil && !info.IsDir() {
-		return nil, usagef("%s is a file; give the folder that it is in", dir)
+		return nil, usagef("%s is a file; specify its directory", dir)
 	}
 	return found, err
 }

@@ -144,7 +144,7 @@ func TestSubOverRestart(t *testing.T) {
 	if got := sub.out.String(); got != "a\nb\nc\nd\n" {
 		t.Errorf("it read %q", got)
 	}
-	for _, want := range []string{"# lost:", "# going on at offset 2 after", "# read 4 records (4 B) from demo"} {
+	for _, want := range []string{"# subscription interrupted:", "# resumed at offset 2 after", "# read 4 records (4 B) from demo"} {
 		if !strings.Contains(sub.err.String(), want) {
 			t.Errorf("it does not say %q:\n%s", want, sub.err.String())
 		}
@@ -183,7 +183,7 @@ func TestSubSlow(t *testing.T) {
 			t.Fatalf("line %d begins with %.4q", i, line)
 		}
 	}
-	if got := sub.err.String(); !strings.Contains(got, "# too slow: the broker ended the reading at offset") || !strings.Contains(got, "# going on at offset") {
+	if got := sub.err.String(); !strings.Contains(got, "# disconnected as a slow subscriber at offset") || !strings.Contains(got, "# resumed at offset") {
 		t.Errorf("it does not say that it was too slow:\n%s", got)
 	}
 
@@ -193,7 +193,7 @@ func TestSubSlow(t *testing.T) {
 	waitUntil(t, "a reader", func() bool { return h.readers(t) == 1 })
 	h.start(t.Context(), nil, nil, "pub", "small", "first").wait(t, 0)
 	sub.wait(t, 1)
-	if got := sub.err.String(); !strings.Contains(got, "felix: the broker disconnected the subscriber because it was too slow") || !strings.Contains(got, "; retrying helps: --from") {
+	if got := sub.err.String(); !strings.Contains(got, "felix: the broker disconnected the subscriber because it was too slow") || !strings.Contains(got, "; use --from") {
 		t.Errorf("it says\n%s", got)
 	}
 }
@@ -243,7 +243,7 @@ func TestInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitUntil(t, "the record", func() bool { return sub.out.String() == "one\n" })
-	waitUntil(t, "the table", func() bool { return strings.Contains(watch.out.String(), "1 reader, ") })
+	waitUntil(t, "the table", func() bool { return strings.Contains(watch.out.String(), "1 subscriber, ") })
 	interrupt()
 	sub.wait(t, 0)
 	watch.wait(t, 0)
@@ -262,7 +262,7 @@ func TestPubRefused(t *testing.T) {
 	h := newHouse(t, func(c *broker.Config) { c.Limits.MaxRecordBytes = 1000 })
 	pub := h.start(t.Context(), nil, nil, "pub", "demo", "fine", strings.Repeat("x", 2000))
 	pub.wait(t, 1)
-	if got := pub.err.String(); !strings.Contains(got, "felix: publish to default/demo: ") || !strings.Contains(got, "; retrying does not help") {
+	if got := pub.err.String(); !strings.Contains(got, "felix: publish to default/demo: ") || !strings.HasSuffix(got, "fatal)\n") {
 		t.Errorf("pub says\n%s", got)
 	}
 	pub = h.start(t.Context(), nil, nil, "pub", "nowhere", "x")

@@ -14,7 +14,7 @@ func parseStream(s string) (client.Stream, error) {
 		namespace, name = catalog.DefaultNamespace, s
 	}
 	if namespace == "" || name == "" || strings.ContainsAny(name, "/:*") || strings.ContainsAny(namespace, ":*") {
-		return client.Stream{}, usagef("stream %q: want NAME or NAMESPACE/NAME, without ':' and '*'", s)
+		return client.Stream{}, usagef("stream %q: expected NAME or NAMESPACE/NAME, without ':' and '*'", s)
 	}
 	return client.Stream{Namespace: namespace, Name: name}, nil
 }

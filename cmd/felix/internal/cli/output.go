@@ -35,7 +35,7 @@ func (c *choice) Set(s string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("want one of %s", strings.Join(c.allowed, ", "))
+	return fmt.Errorf("expected one of %s", strings.Join(c.allowed, ", "))
 }
 
 // register adds the flag and its completion to a command.
@@ -47,7 +47,7 @@ func (c *choice) register(cmd *cobra.Command, name, short, usage string) {
 
 func outputFlag(cmd *cobra.Command) *choice {
 	c := newChoice("table", "json", "yaml")
-	c.register(cmd, "output", "o", "how to print it")
+	c.register(cmd, "output", "o", "output format")
 	return &c
 }
 

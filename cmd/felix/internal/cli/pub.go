@@ -24,16 +24,15 @@ func (a *app) pubCommand() *cobra.Command {
 	var key string
 	cmd := &cobra.Command{
 		Use:   "pub STREAM [RECORD...]",
-		Short: "Publish records: arguments, lines of files or of standard input",
+		Short: "Publish records to a stream",
 		Long: `Publish records to a stream. STREAM is NAME or NAMESPACE/NAME.
 
-Without arguments and files every line of standard input is a record. Each is acknowledged by the
-broker unless --unacked is given; on a durable stream acknowledged means on disk. Publishing stops
-at the first record that is refused.`,
+Without RECORD arguments or --file, each line of standard input is one record. The command waits for the broker to
+acknowledge every record, unless you pass --unacked. It stops at the first failure.`,
 		Example: `  felix pub orders hello world                        # two records
-  printf 'one\ntwo\n' | felix pub orders              # a record a line
+  printf 'one\ntwo\n' | felix pub orders              # one record per line
   felix pub shop/orders --file orders.jsonl --idempotent
-  felix pub images --file cat.png --whole             # the file is the record
+  felix pub images --file cat.png --whole             # one record per file
   felix pub orders --key customer-7 '{"n":1}'         # the key chooses the shard
   seq 1000000 | felix pub orders --rate 1000`,
 		Args: args(cobra.MinimumNArgs(1)),
@@ -41,16 +40,16 @@ at the first record that is refused.`,
 	a.connects(cmd)
 	a.completes(cmd, 1)
 	f := cmd.Flags()
-	f.StringArrayVarP(&o.files, "file", "f", nil, "read records from this file, - is standard input; may be repeated")
-	f.BoolVar(&o.whole, "whole", false, "a file is one record instead of one a line")
-	f.Float64Var(&o.rate, "rate", 0, "records a second; 0: as fast as possible")
-	f.StringVar(&key, "key", "", "routing key of all records")
-	f.StringVar(&o.separator, "key-separator", "", "a record's own key stands before the first occurrence of this")
-	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "most records in a batch; 0: 64")
-	f.DurationVar(&o.publisher.Linger, "linger", 0, "how long a batch that is not full waits for more")
-	f.BoolVar(&o.publisher.Unacked, "unacked", false, "ask for no acknowledgement: faster, and the broker may drop records under load")
-	f.BoolVar(&o.publisher.Idempotent, "idempotent", false, "send again after a lost connection, without repeats")
-	f.BoolVarP(&o.quiet, "quiet", "q", false, "no progress and no summary")
+	f.StringArrayVarP(&o.files, "file", "f", nil, "file to read records from, or - for standard input; may be repeated")
+	f.BoolVar(&o.whole, "whole", false, "publish each file as a single record")
+	f.Float64Var(&o.rate, "rate", 0, "maximum records per second (default no limit)")
+	f.StringVar(&key, "key", "", "routing key for all records")
+	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
+	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
+	f.DurationVar(&o.publisher.Linger, "linger", 0, "time to wait for more records before sending a partial batch")
+	f.BoolVar(&o.publisher.Unacked, "unacked", false, "disable acknowledgements; the broker may drop records under load")
+	f.BoolVar(&o.publisher.Idempotent, "idempotent", false, "retry after transient errors without creating duplicates")
+	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress progress and the summary")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stream, err := parseStream(args[0])
 		if err != nil {
@@ -70,11 +69,11 @@ at the first record that is refused.`,
 func (o *pubOptions) validate() error {
 	switch {
 	case o.keyed && o.separator != "":
-		return usagef("--key and --key-separator exclude each other")
+		return usagef("--key and --key-separator are mutually exclusive")
 	case len(o.args) > 0 && len(o.files) > 0:
-		return usagef("records are given as arguments or with --file, not both")
+		return usagef("RECORD arguments and --file are mutually exclusive")
 	case o.publisher.Unacked && o.publisher.Idempotent:
-		return usagef("--unacked and --idempotent exclude each other")
+		return usagef("--unacked and --idempotent are mutually exclusive")
 	case o.rate < 0, o.publisher.Linger < 0, o.publisher.MaxBatchRecords < 0:
 		return usagef("--rate, --linger and --batch cannot be negative")
 	}
@@ -96,7 +95,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	}
 	typed := len(o.args) == 0 && len(o.files) == 0 && term.IsTerminal(a.env.Stdin)
 	if typed && !o.quiet {
-		fmt.Fprintln(a.env.Stderr, a.style().Dim("every line is a record; Ctrl-D ends"))
+		fmt.Fprintln(a.env.Stderr, a.style().Dim("enter one record per line; press Ctrl-D to finish"))
 	}
 	progress := term.NewProgress(a.env.Stderr, "publishing", -1)
 	if !o.quiet && !typed {
@@ -117,7 +116,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	}
 	switch {
 	case t.failed > 0:
-		return fmt.Errorf("publish to %s: %s, the first: %w", stream, term.Plural(t.failed, "record")+" not acknowledged", t.first)
+		return fmt.Errorf("publish to %s: %s, first error: %w", stream, term.Plural(t.failed, "record")+" not acknowledged", t.first)
 	case errors.Is(err, context.Canceled) && typed:
 		return nil // Ctrl-C is how many people end what they type
 	case errors.Is(err, context.Canceled):

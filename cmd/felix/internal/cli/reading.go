@@ -18,11 +18,11 @@ import (
 
 // Ways for reading to end that are no failure.
 var (
-	errEnough = errors.New("all records wanted")
-	errIdle   = errors.New("no record came in time")
+	errEnough = errors.New("record count reached")
+	errIdle   = errors.New("timed out waiting for a record")
 )
 
-// shortError is the end of a reader that was to read more. Trying again helps if more is published.
+// shortError reports that the subscription ended before --count records arrived.
 type shortError struct {
 	got, want uint64
 	why       string
@@ -31,9 +31,6 @@ type shortError struct {
 func (e *shortError) Error() string {
 	return fmt.Sprintf("read %d of %s: %s", e.got, term.Plural(e.want, "record"), e.why)
 }
-
-// Retryable says that more may come.
-func (e *shortError) Retryable() bool { return true }
 
 // reading is one run of `felix sub`: a goroutine for each shard, and what they share.
 type reading struct {
@@ -103,13 +100,13 @@ func (r *reading) outcome(ctx context.Context, err error) error {
 	asked := ctx.Err() != nil && errors.Is(err, context.Canceled) // Ctrl-C is how one ends a reader
 	switch cause := context.Cause(ctx); {
 	case err == nil:
-		r.ended = "this was the end of the stream"
+		r.ended = "reached the end of the stream"
 	case errors.Is(err, errEnough):
 	case errors.Is(err, io.EOF):
 		r.ended = "the stream was deleted"
 		r.notice("%s", r.ended)
 	case errors.Is(cause, errIdle):
-		r.ended = fmt.Sprintf("none has come for %s", term.Duration(r.opts.timeout))
+		r.ended = fmt.Sprintf("no record received for %s", term.Duration(r.opts.timeout))
 	case asked:
 	default:
 		return err
@@ -120,16 +117,16 @@ func (r *reading) outcome(ctx context.Context, err error) error {
 func (r *reading) subscribeConfig(shard uint32) client.SubscribeConfig {
 	of := ""
 	if shard > 0 {
-		of = fmt.Sprintf(" of shard %d", shard)
+		of = fmt.Sprintf(" on shard %d", shard)
 	}
 	return client.SubscribeConfig{
 		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost,
 		OnLagged: func(from, position uint64) {
-			r.notice("too slow: the broker ended the reading%s at offset %d; going on at %d", of, from, position)
+			r.notice("disconnected as a slow subscriber%s at offset %d; next unread offset is %d", of, from, position)
 		},
-		OnLost: func(err error) { r.notice("lost%s: %s", of, oneLine(err)) },
+		OnLost: func(err error) { r.notice("subscription interrupted%s: %s", of, oneLine(err)) },
 		OnResumed: func(g client.Resumed) {
-			r.notice("going on%s at offset %d after %s and %s", of, g.Position, term.Duration(g.Down), term.Plural(g.Attempts, "attempt"))
+			r.notice("resumed%s at offset %d after %s and %s", of, g.Position, term.Duration(g.Down), term.Plural(g.Attempts, "attempt"))
 		},
 		OnGap: func(from, to uint64) { r.notice("offsets %d to %d%s are missing", from, to-1, of) },
 	}

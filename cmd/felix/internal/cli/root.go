@@ -25,17 +25,18 @@ func (a *app) style() term.Style { return term.NewStyle(a.env.Stderr, a.env.Sour
 
 func newRoot(env Env) *cobra.Command {
 	a := &app{env: env}
-	root := group("felix", "Streams of records to many readers over QUIC",
-		`felix is the broker, the command line to use it, a demonstration and a benchmark.
+	root := group("felix", "Stream records to many subscribers over QUIC",
+		`Felix streams records to many subscribers over QUIC. This binary contains the broker, a command-line client, demos
+and benchmarks.
 
-A reader that stalls harms nobody but itself: not the publisher, not the other readers, not
-the broker's memory, and it is told exactly where to go on.`,
-		`  felix serve --dev                               # a broker under ./data, ready to use
-  felix stream create orders                      # then, in another terminal
+By default, a stalled subscriber does not block publishers or other subscribers. The broker disconnects it and sends it
+the offset to resume from.`,
+		`  felix serve --dev            # start a development broker
+  felix stream create orders   # then, in another terminal
   echo hello | felix pub orders
   felix sub orders --from earliest
-  felix demo slow-consumer                        # what happens when a reader stalls
-  felix demo failover                             # what happens when a broker dies`)
+  felix demo slow-consumer     # stall a subscriber
+  felix demo failover          # kill a leader`)
 	root.Version = env.Version
 	root.SilenceErrors = true
 	root.SilenceUsage = true
@@ -48,11 +49,11 @@ the broker's memory, and it is told exactly where to go on.`,
 	a.setHelp(root)
 
 	root.AddGroup(
-		&cobra.Group{ID: "broker", Title: "The broker:"},
-		&cobra.Group{ID: "records", Title: "Records:"},
-		&cobra.Group{ID: "look", Title: "Looking at things:"},
-		&cobra.Group{ID: "try", Title: "Trying it out:"},
-		&cobra.Group{ID: "program", Title: "This program:"},
+		&cobra.Group{ID: "broker", Title: "Administration:"},
+		&cobra.Group{ID: "records", Title: "Publish and subscribe:"},
+		&cobra.Group{ID: "look", Title: "Troubleshooting:"},
+		&cobra.Group{ID: "try", Title: "Development:"},
+		&cobra.Group{ID: "program", Title: "Other commands:"},
 	)
 	in := func(id string, commands ...*cobra.Command) {
 		for _, c := range commands {
@@ -71,7 +72,7 @@ the broker's memory, and it is told exactly where to go on.`,
 	for _, c := range root.Commands() {
 		if c.Name() == "completion" {
 			holding(c)
-			c.Short = "Print a script that makes a shell complete what is typed"
+			c.Short = "Generate a shell completion script"
 		}
 	}
 	return root
@@ -86,17 +87,17 @@ func flagError(err error) error {
 	want := ""
 	switch t := invalid.GetFlag().Value.Type(); {
 	case t == "duration":
-		want = "a time with its unit, such as 500ms, 30s or 24h"
+		want = "a duration with a unit, such as 500ms, 30s or 24h"
 	case strings.HasPrefix(t, "int"):
-		want = "a whole number"
+		want = "an integer"
 	case strings.HasPrefix(t, "uint"):
-		want = "a whole number that is not negative"
+		want = "a non-negative integer"
 	case strings.HasPrefix(t, "float"):
 		want = "a number"
 	default:
 		return err
 	}
-	return fmt.Errorf("--%s %q: want %s", invalid.GetFlag().Name, invalid.GetValue(), want)
+	return fmt.Errorf("--%s %q: expected %s", invalid.GetFlag().Name, invalid.GetValue(), want)
 }
 
 // group makes a command that only holds others.
@@ -115,7 +116,7 @@ func holding(cmd *cobra.Command) *cobra.Command {
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 			text = ", did you mean " + strings.Join(near, " or ") + "?"
 		}
-		return usagef("there is no command %q%s", args[0], text)
+		return usagef("unknown command %q%s", args[0], text)
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	return cmd
@@ -129,7 +130,7 @@ func args(check cobra.PositionalArgs) cobra.PositionalArgs {
 			if want == "" {
 				want = "no arguments"
 			}
-			return usagef("got %s, want %s", term.Plural(len(args), "argument"), want)
+			return usagef("got %s, expected %s", term.Plural(len(args), "argument"), want)
 		}
 		return nil
 	}

@@ -43,22 +43,21 @@ func (a *app) serveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
-		Long: `Run a broker until SIGINT or SIGTERM. It then takes nothing new, answers every publish that it has taken,
-gives readers what is committed, and closes its logs; a second signal ends it at once.
+		Long: `Run a broker until SIGINT or SIGTERM. On shutdown the broker stops accepting requests, completes in-flight publishes,
+delivers committed records and closes its logs. A second signal exits immediately.
 
-With --dev it is ready to use: it makes a key, a token for the tenant "dev", the stream "demo", and a context
-file that the other commands find by themselves. Without it, it needs --keys, or auth.keys in the file.
+With --dev, the broker creates a signing key, a token for the tenant "dev", the stream "demo" and a context file that
+other felix commands use automatically. Otherwise, configure authentication with --keys, auth.keys or auth.kubernetes.
 
-With --join it becomes one of a cluster, with --cluster the first of one. Brokers of a cluster recognise each
-other by certificates of one CA ('felix cluster certs' makes them); 'felix dev-cluster' starts a whole cluster here.
+Use --cluster to bootstrap a cluster and --join to join one. Brokers authenticate each other with mutual TLS (see
+'felix cluster certs'). To run a whole cluster locally, use 'felix dev-cluster'.
 
-With --upstream it is a relay: it keeps nothing, serves the streams of those brokers, and needs one of their
-subscriptions for each stream that somebody reads, however many readers it has (docs/guides/relays.md).
+With --upstream, the broker runs as a stateless relay. Its live subscribers share one upstream subscription per shard.
+See docs/guides/relays.md.
 
-Everything can also be set in a YAML file (--config); flags win over it. docs/reference/configuration.md has all its
-fields, and the way from nothing to a broker under systemd or in a container.`,
+Flags override the YAML file given with --config. See docs/reference/configuration.md for all fields.`,
 		Example: `  felix serve --dev
-  felix token keygen --out shop.pem --jwks shop.jwks   # once: a key, and what the broker needs of it
+  felix token keygen --out shop.pem --jwks shop.jwks   # create a signing key
   felix serve --keys shop=shop.jwks --tls-cert tls.crt --tls-key tls.key
   felix serve --config broker.yaml --listen :6000
   felix serve --keys shop=shop.jwks --advertise b:5000 --join a:5002 --peer-ca ca.crt --peer-cert b.crt --peer-key b.key
@@ -66,22 +65,22 @@ fields, and the way from nothing to a broker under systemd or in a container.`,
 		Args: args(cobra.NoArgs),
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.config, "config", "", "YAML file with the configuration")
-	f.BoolVar(&o.dev, "dev", false, "development mode: make a key, a token, a stream and a context file")
-	f.StringVar(&o.data, "data", "./data", "where everything is kept; empty: nowhere, with streams in memory only")
+	f.StringVar(&o.config, "config", "", "YAML configuration file")
+	f.BoolVar(&o.dev, "dev", false, "development mode: create a signing key, a token, a stream and a context file")
+	f.StringVar(&o.data, "data", "./data", "data directory; an empty value disables disk storage")
 	f.StringVar(&o.listen, "listen", "", "UDP address for clients (default \":5000\", with --dev \"127.0.0.1:5000\")")
-	f.StringVar(&o.admin, "admin", "", "TCP address of the HTTP admin, or none (default \":5001\", with --dev \"127.0.0.1:5001\")")
-	f.BoolVar(&o.adminTLS, "admin-tls", false, "serve the admin by HTTPS, with the broker's certificate")
-	f.StringVar(&o.advertise, "advertise", "", "host:port that clients are told for this broker")
-	f.StringArrayVar(&o.keys, "keys", nil, "TENANT=FILE with the public keys that sign the tenant's tokens; may be repeated")
-	f.StringVar(&o.certFile, "tls-cert", "", "PEM file with the certificate (default: one that signs itself, under --data)")
-	f.StringVar(&o.keyFile, "tls-key", "", "PEM file with its private key")
-	f.StringVar(&o.clientCA, "tls-client-ca", "", "PEM file with the CA certificates that sign those of clients")
-	o.clients.register(cmd, "tls-client-auth", "", "whether clients present a certificate (default \"Required\" with --tls-client-ca)")
+	f.StringVar(&o.admin, "admin", "", "TCP address of the admin API, or \"none\" to disable it (default \":5001\", with --dev \"127.0.0.1:5001\")")
+	f.BoolVar(&o.adminTLS, "admin-tls", false, "serve the admin API over HTTPS with the broker's certificate")
+	f.StringVar(&o.advertise, "advertise", "", "HOST:PORT to advertise to clients")
+	f.StringArrayVar(&o.keys, "keys", nil, "public keys (JWKS) that verify a tenant's tokens, as TENANT=FILE; may be repeated")
+	f.StringVar(&o.certFile, "tls-cert", "", "PEM file with the server certificate (default a self-signed certificate under --data)")
+	f.StringVar(&o.keyFile, "tls-key", "", "PEM file with the private key for --tls-cert")
+	f.StringVar(&o.clientCA, "tls-client-ca", "", "PEM file with the CA certificates that verify client certificates")
+	o.clients.register(cmd, "tls-client-auth", "", "client certificate policy (default \"Required\" with --tls-client-ca)")
 	o.cluster.register(cmd)
 	o.relay.register(cmd)
-	o.logFormat.register(cmd, "log-format", "", "how to log; auto is text on a terminal and JSON otherwise")
-	o.logLevel.register(cmd, "log-level", "", "what to log")
+	o.logFormat.register(cmd, "log-format", "", "log format; auto selects text on a terminal and JSON otherwise")
+	o.logLevel.register(cmd, "log-level", "", "minimum log level")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := a.brokerConfig(o, cmd.Flags().Changed)
 		if err != nil {
@@ -138,7 +137,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 		return cfg, err
 	}
 	if len(cfg.Auth.Keys) == 0 && cfg.Auth.Kubernetes == nil && !cfg.Dev {
-		return cfg, usagef("nobody could authenticate: give --keys TENANT=FILE ('felix token keygen' makes the file), or --dev to try things out")
+		return cfg, usagef("no authentication is configured: pass --keys TENANT=FILE (see 'felix token keygen'), or --dev for development")
 	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, &usageError{err}
@@ -173,7 +172,7 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	case <-ctx.Done():
 		cfg.Log.Info("broker is shutting down")
 	case err = <-over:
-		cfg.Log.Error("broker cannot go on", slog.Any("error", err))
+		cfg.Log.Error("broker failed", slog.Any("error", err))
 	}
 	within := cmp.Or(time.Duration(cfg.ShutdownTimeout), 15*time.Second)
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
@@ -188,17 +187,17 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 // introduce prints how to use a broker in development mode.
 func (a *app) introduce(b *broker.Broker, cfg broker.Config) {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
-	t := term.NewTable("records", b.Addr().String()+" (QUIC)")
+	t := term.NewTable("address", b.Addr().String()+" (QUIC)")
 	if addr := b.AdminAddr(); addr != nil {
 		t.Row("admin", "http"+map[bool]string{true: "s"}[cfg.Admin.TLS]+"://"+addr.String())
 	}
 	file := broker.DevContext(cmp.Or(cfg.DataDir, "data"))
 	t.Row("context", file)
-	t.Row("trust", b.CAFile())
+	t.Row("CA file", b.CAFile())
 	token, err := readDevToken(file)
 	if err != nil {
 		token = oneLine(err)
 	}
-	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\nThe token of tenant %s, which may do everything in it:\n\n%s\n\n", style.Bold("Felix is serving."), t, devTenant, token)
+	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\nToken with full access to tenant %s:\n\n%s\n\n", style.Bold("Felix is serving."), t, devTenant, token)
 	a.suggest(a.env.Stdout, style, file)
 }

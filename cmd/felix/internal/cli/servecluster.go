@@ -21,15 +21,15 @@ type clusterOptions struct {
 
 func (o *clusterOptions) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&o.member, "cluster", false, "be one of a cluster: of the one in --data, or found one")
-	f.StringSliceVar(&o.join, "join", nil, "HOST:PORT of brokers of the cluster to join; implies --cluster; may be repeated")
-	f.StringVar(&o.node, "node-id", "", "name of this broker in the cluster (default: the host's name)")
-	f.StringVar(&o.zone, "zone", "", "where this broker is; replicas are spread over zones")
-	f.StringVar(&o.listen, "peer-listen", "", "TCP address for the other brokers (default \":5002\")")
-	f.StringVar(&o.advertise, "peer-advertise", "", "HOST:PORT by which the other brokers reach it (default: the host of --advertise)")
-	f.StringVar(&o.ca, "peer-ca", "", "PEM file with the certificates of the cluster's CA")
-	f.StringVar(&o.cert, "peer-cert", "", "PEM file with the certificate that names this broker to the others")
-	f.StringVar(&o.key, "peer-key", "", "PEM file with its private key")
+	f.BoolVar(&o.member, "cluster", false, "run in a cluster: rejoin the cluster stored in --data, or bootstrap a new one")
+	f.StringSliceVar(&o.join, "join", nil, "peer address (HOST:PORT) of a broker in the cluster to join; implies --cluster; may be repeated")
+	f.StringVar(&o.node, "node-id", "", "name of this broker in the cluster (default the host name)")
+	f.StringVar(&o.zone, "zone", "", "availability zone of this broker; replicas are spread across zones")
+	f.StringVar(&o.listen, "peer-listen", "", "TCP address for connections from other brokers (default \":5002\")")
+	f.StringVar(&o.advertise, "peer-advertise", "", "HOST:PORT to advertise to other brokers (the host defaults to that in --advertise)")
+	f.StringVar(&o.ca, "peer-ca", "", "PEM file with the cluster's CA certificates")
+	f.StringVar(&o.cert, "peer-cert", "", "PEM file with this broker's peer certificate")
+	f.StringVar(&o.key, "peer-key", "", "PEM file with the private key for --peer-cert")
 }
 
 // apply puts what was given over the configuration.
@@ -37,7 +37,7 @@ func (o *clusterOptions) apply(cfg *broker.Config) error {
 	cfg.NodeID = cmp.Or(o.node, cfg.NodeID)
 	if cfg.Cluster == nil && !o.member && len(o.join) == 0 {
 		if o.listen+o.advertise+o.ca+o.cert+o.key+o.zone != "" {
-			return usagef("the flags --zone and --peer-* are for members of a cluster: give --cluster or --join, too")
+			return usagef("--zone and --peer-* require --cluster or --join")
 		}
 		return nil
 	}

@@ -22,20 +22,20 @@ type relayOptions struct {
 
 func (o *relayOptions) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&o.relay, "relay", false, "be a relay: keep nothing and serve the streams of --upstream")
-	f.StringSliceVar(&o.upstream, "upstream", nil, "HOST:PORT of brokers, or of other relays, whose streams are served; implies --relay; may be repeated")
-	f.StringVar(&o.ca, "upstream-ca", "", "PEM file with the certificates that upstream is trusted by (default: those of the system)")
-	f.StringVar(&o.server, "upstream-server-name", "", "the name in upstream's certificate, if it is not that of the address")
-	f.StringVar(&o.token, "upstream-token-file", "", "file with the relay's token for upstream, for all tenants")
-	f.StringArrayVar(&o.tokens, "upstream-token", nil, "TENANT=FILE with the relay's token for one tenant; may be repeated")
-	f.StringSliceVar(&o.pool, "pool", nil, "HOST:PORT of relays of the same upstream, which clients go on at; may be repeated")
+	f.BoolVar(&o.relay, "relay", false, "run as a stateless relay of the --upstream brokers")
+	f.StringSliceVar(&o.upstream, "upstream", nil, "HOST:PORT of an upstream broker or relay; implies --relay; may be repeated")
+	f.StringVar(&o.ca, "upstream-ca", "", "PEM file with the CA certificates that verify upstream brokers (default the system roots)")
+	f.StringVar(&o.server, "upstream-server-name", "", "override the name used to verify upstream certificates")
+	f.StringVar(&o.token, "upstream-token-file", "", "file with the upstream token for all tenants")
+	f.StringArrayVar(&o.tokens, "upstream-token", nil, "upstream token for one tenant, as TENANT=FILE; may be repeated")
+	f.StringSliceVar(&o.pool, "pool", nil, "HOST:PORT of a relay with the same upstream that clients can fail over to; may be repeated")
 }
 
 // apply puts what was given over the configuration. dataGiven says that --data was.
 func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
 	if cfg.Relay == nil && !o.relay && len(o.upstream) == 0 {
 		if o.ca+o.server+o.token != "" || len(o.tokens)+len(o.pool) > 0 {
-			return usagef("the flags --upstream-* and --pool are for relays: give --upstream, too")
+			return usagef("--upstream-* and --pool require --upstream")
 		}
 		return nil
 	}

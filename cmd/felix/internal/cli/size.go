@@ -51,5 +51,5 @@ func (s *size) Set(text string) error {
 		s.bytes = int64(value * unit.factor)
 		return nil
 	}
-	return fmt.Errorf("want a size such as 65536, 64KiB or 1.5GiB")
+	return fmt.Errorf("expected a size such as 65536, 64KiB or 1.5GiB")
 }

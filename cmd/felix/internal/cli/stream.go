@@ -14,8 +14,8 @@ import (
 )
 
 func (a *app) streamCommand() *cobra.Command {
-	cmd := group("stream", "Create, list, describe, change and delete streams",
-		"Create, list, describe, change and delete the streams of a broker, through its admin address.",
+	cmd := group("stream", "Manage streams",
+		"Create, list, describe, update and delete streams through the admin API.",
 		`  felix stream create orders --durability Durable --retain-bytes 10GiB
   felix stream list
   felix stream describe orders
@@ -29,13 +29,13 @@ func (a *app) streamCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create STREAM",
 		Short: "Create a stream",
-		Long: `Create a stream. It may be repeated: a stream that is there already with the same settings is a success.
+		Long: `Create a stream. The command also succeeds if the stream already exists with the same settings. Select the storage
+with --durability:
 
-A Durable stream is on disk, and what was acknowledged survives kill -9 and power loss. A Memory
-stream keeps its newest records in memory and loses them with the broker. In a cluster, a Quorum
-stream is on the disks of several brokers: what was acknowledged survives the loss of any minority
-of them, and publishing goes on without them. A Postgres stream is a table of a PostgreSQL database:
-applications append inside their own transactions (docs/guides/postgres.md).`,
+  Durable    one broker's disk; with --fsync Always, acknowledged records survive a crash or power loss
+  Memory     one broker's memory; only recent records are retained, and a restart loses them
+  Quorum     replicated with Raft in a cluster; tolerates the loss of a minority of replicas
+  Postgres   a PostgreSQL table that applications append to in their own transactions (see docs/guides/postgres.md)`,
 		Example: `  felix stream create orders
   felix stream create shop/orders --shards 4 --retain-age 168h
   felix stream create ticks --durability Memory --tail-bytes 128MiB
@@ -47,7 +47,7 @@ applications append inside their own transactions (docs/guides/postgres.md).`,
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if s.shards == 0 {
-			return usagef("--shards 0: a stream has at least one")
+			return usagef("--shards must be at least 1")
 		}
 		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
 			name, err := q.name(args[0])
@@ -65,7 +65,7 @@ applications append inside their own transactions (docs/guides/postgres.md).`,
 			}
 			verb := "created"
 			if !created {
-				verb = "is there already with these settings:"
+				verb = "already exists with these settings:"
 			}
 			_, err = fmt.Fprintf(a.env.Stdout, "%s %s (%s, %s)\n", verb, showStream(name.Namespace, name.Stream),
 				st.Spec.Durability, term.Plural(len(st.Shards), "shard"))
@@ -82,7 +82,7 @@ func (a *app) streamList() *cobra.Command {
 		Args:    args(cobra.NoArgs),
 	}
 	a.connects(cmd)
-	namespace := cmd.Flags().String("namespace", "", "only the streams of this namespace")
+	namespace := cmd.Flags().String("namespace", "", "list only streams in this namespace")
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
@@ -96,11 +96,11 @@ func (a *app) streamList() *cobra.Command {
 				streams = []admin.Stream{} // [] in JSON, not null
 			}
 			if len(streams) == 0 && output.value == "table" {
-				hint := "'felix stream create NAME' makes one"
+				hint := "create one with 'felix stream create NAME'"
 				if why := tokenTrouble(q.settings, time.Now()); why != "" {
 					hint = why
 				}
-				fmt.Fprintln(a.env.Stderr, "there are no streams that this token may see; "+hint)
+				fmt.Fprintln(a.env.Stderr, "no streams are visible to this token; "+hint)
 				return nil
 			}
 			return printAs(a.env.Stdout, output.value, streams, func() *term.Table { return streamTable(streams) })
@@ -131,9 +131,9 @@ func (a *app) streamDescribe() *cobra.Command {
 
 func (a *app) streamUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update STREAM", Short: "Change settings of a stream",
-		Long: `Change settings of a stream while it is in use. What is not given stays as it is. The number of
-shards can only grow; name, durability and routing never change.`,
+		Use: "update STREAM", Short: "Update a stream's settings",
+		Long: `Update a stream's settings while it is in use. Settings that you omit are unchanged. The shard count can only
+increase. The name, durability and routing are immutable.`,
 		Example: "  felix stream update orders --retain-bytes 50GiB --on-full CatchUp\n  felix stream update orders --shards 8",
 		Args:    args(cobra.ExactArgs(1)),
 	}
@@ -143,7 +143,7 @@ shards can only grow; name, durability and routing never change.`,
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !s.changed() {
-			return usagef("nothing to change: give at least one setting")
+			return usagef("specify at least one setting to update")
 		}
 		return a.askStream(cmd, args[0], func(ctx context.Context, q asking, before admin.Stream) error {
 			after, err := q.UpdateStream(ctx, before.Spec.Name, s.change(before.Spec))
@@ -181,15 +181,15 @@ func (a *app) askStream(cmd *cobra.Command, arg string, then func(context.Contex
 
 func (a *app) streamDelete() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete STREAM...", Aliases: []string{"rm"}, Short: "Delete streams with all their records",
-		Long: `Delete streams with all their records. Readers get what they have not been sent yet, and then the end.
-A stream that is created under the same name later is another one: old offsets are refused there.`,
+		Use: "delete STREAM...", Aliases: []string{"rm"}, Short: "Delete streams and all their records",
+		Long: `Delete streams and all their records. Subscribers receive their remaining records before the subscription ends. A
+stream created later with the same name is a new stream and rejects the old offsets.`,
 		Example: "  felix stream delete orders\n  felix stream delete shop/a shop/b --if-exists",
 		Args:    args(cobra.MinimumNArgs(1)),
 	}
 	a.connects(cmd)
 	a.completes(cmd, 100)
-	ifExists := cmd.Flags().Bool("if-exists", false, "a stream that is not there is no error")
+	ifExists := cmd.Flags().Bool("if-exists", false, "ignore streams that do not exist")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
 			names := make([]admin.Name, 0, len(args))
@@ -206,7 +206,7 @@ A stream that is created under the same name later is another one: old offsets a
 				cancel()
 				shown := showStream(name.Namespace, name.Stream)
 				if *ifExists && errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
-					fmt.Fprintln(a.env.Stderr, "there is no "+shown)
+					fmt.Fprintln(a.env.Stderr, "stream not found: "+shown)
 					continue
 				}
 				if err != nil {

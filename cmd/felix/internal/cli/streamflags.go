@@ -60,21 +60,27 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 		fsync:      newChoice(string(catalog.FsyncAlways), string(catalog.FsyncInterval)),
 	}
 	if create {
-		s.durability.register(cmd, "durability", "", "where records are: on the disk of one broker, in its memory, on the disks of a majority of several (in a cluster), or in a PostgreSQL database")
-		s.set.StringVar(&s.dsnFile, flagDSNFile, "", "with --durability Postgres: file with the connection string, as the broker sees it; it is read again when it changes")
-		s.set.StringVar(&s.dsnStream, flagDSNStream, "", "with --durability Postgres: what the stream is called in the database (default the stream's name without its namespace)")
-		s.routing.register(cmd, "routing", "", "how keys are spread over shards")
+		s.shards = 1
+		s.durability.register(cmd, "durability", "", "storage type; Quorum requires a cluster")
+		s.set.StringVar(&s.dsnFile, flagDSNFile, "", "path on the broker of the file with a Postgres stream's connection string; reloaded on change")
+		s.set.StringVar(&s.dsnStream, flagDSNStream, "", "name of a Postgres stream in the database (default the stream name without its namespace)")
+		s.routing.register(cmd, "routing", "", "method that maps keys to shards")
+	} else {
+		// An update leaves omitted settings unchanged, so its help must not show defaults.
+		s.whenFull.value, s.onFull.value, s.fsync.value = "", "", ""
 	}
-	s.set.Uint32Var(&s.shards, flagShards, 1, "number of shards, each an ordered log of its own; may only grow")
-	s.set.Var(&s.maxBytes, flagMaxBytes, "remove the oldest records beyond this size, divided among the shards; 0: keep all")
-	s.set.DurationVar(&s.maxAge, flagMaxAge, 0, "remove records older than this; 0: keep all")
-	s.whenFull.register(cmd, flagWhenFull, "", "what happens at --retain-bytes: the oldest records go, or publishes are refused until there is room")
-	s.set.IntVar(&s.entries, flagEntries, 0, "how many published batches a reader may be behind; 0: the broker's default (4096, unless it is configured)")
-	s.set.Var(&s.queueBytes, flagQueueBytes, "how many bytes a reader may be behind; 0: the broker's default (128 MiB)")
-	s.onFull.register(cmd, flagOnFull, "", "what happens to a reader that is further behind: end it and tell it where to resume, let it catch up from the log, or have publishers wait")
-	s.set.Var(&s.tailBytes, flagTail, "how much of the newest records a shard keeps in memory; 0: the broker's default (64 MiB)")
-	s.fsync.register(cmd, flagFsync, "", "when a Durable stream acknowledges: once on disk, or once written (a power cut may then take the last moments)")
-	s.set.DurationVar(&s.fsyncEvery, flagFsyncEvery, 0, "how often the log is flushed with --fsync Interval; 0: the broker's default (1s)")
+	s.set.Uint32Var(&s.shards, flagShards, s.shards, "number of shards, each an independently ordered log; can only increase")
+	s.set.Var(&s.maxBytes, flagMaxBytes, "retention size limit, divided among the shards; 0 means no limit")
+	s.set.DurationVar(&s.maxAge, flagMaxAge, 0, "delete records older than this duration; 0 means no limit")
+	s.whenFull.register(cmd, flagWhenFull, "", "action at the --retain-bytes limit: delete the oldest records or reject publishes")
+	s.set.IntVar(&s.entries, flagEntries, 0, "maximum subscriber lag in batches; 0 uses the broker's setting (4096 by default)")
+	s.set.Var(&s.queueBytes, flagQueueBytes, "maximum subscriber lag in bytes; 0 uses the broker's setting (128 MiB by default)")
+	s.onFull.register(cmd, flagOnFull, "", "action when a subscriber exceeds the lag limit: disconnect it with a resume offset (DropNew), serve "+
+		"it from the log (CatchUp) or block publishers (Block)")
+	s.set.Var(&s.tailBytes, flagTail, "memory per shard for recent records; 0 uses the broker's setting (64 MiB by default)")
+	s.fsync.register(cmd, flagFsync, "", "whether a Durable stream acknowledges after fsync (Always) or before it (Interval); Interval can "+
+		"lose recent records on power loss")
+	s.set.DurationVar(&s.fsyncEvery, flagFsyncEvery, 0, "fsync period for --fsync Interval; 0 uses the broker's setting (1s by default)")
 	return s
 }
 

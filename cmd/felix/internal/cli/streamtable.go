@@ -13,7 +13,7 @@ import (
 )
 
 func streamTable(streams []admin.Stream) *term.Table {
-	t := term.NewTable("STREAM", "DURABILITY", ">SHARDS", ">RECORDS", ">SIZE", ">READERS", "ON-FULL", "AGE", "?PROBLEM")
+	t := term.NewTable("STREAM", "DURABILITY", ">SHARDS", ">RECORDS", ">SIZE", ">SUBSCRIBERS", "ON-FULL", "AGE", "?PROBLEM")
 	for _, s := range streams {
 		var records, bytes uint64
 		readers, problem := 0, ""
@@ -41,20 +41,20 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	about.Row("durability", s.Spec.Durability)
 	about.Row("routing", s.Spec.Routing)
 	about.Row("retention", retention(s.Spec.Retention))
-	about.Row("reader's queue", queue(s.Spec.Queue))
+	about.Row("subscriber queue", queue(s.Spec.Queue))
 	about.Row("tail in memory", sizeOrDefault(s.Spec.TailBytes))
 	if s.Spec.Durability == string(catalog.Durable) {
 		about.Row("fsync", fsync(s.Spec.Fsync))
 	}
 	if s.Spec.Durability == string(catalog.Postgres) {
-		about.Row("database", fmt.Sprintf("stream %s by the connection string in %s", s.Spec.Database.Stream, s.Spec.Database.DSNFile))
+		about.Row("database", fmt.Sprintf("stream %s, connection string in %s", s.Spec.Database.Stream, s.Spec.Database.DSNFile))
 	}
 	about.Row("created", fmt.Sprintf("%s (%s ago)", s.CreatedAt.Format(time.RFC3339), age(s.CreatedAt)))
 	about.Row("incarnation", s.Incarnation)
 	if err := about.Write(w); err != nil {
 		return err
 	}
-	shards := term.NewTable(">SHARD", "?GROUP", "?LEADER", "?OWNER", ">OLDEST", ">NEXT", ">RECORDS", ">LOG", ">TAIL", ">READERS", "?PROBLEM")
+	shards := term.NewTable(">SHARD", "?GROUP", "?LEADER", "?OWNER", ">OLDEST", ">NEXT", ">RECORDS", ">LOG", ">TAIL", ">SUBSCRIBERS", "?PROBLEM")
 	for _, sh := range s.Shards {
 		shards.Row(sh.Shard, groupOf(&sh), sh.Leader, ownerOf(&sh), sh.OldestOffset, sh.NextOffset, sh.NextOffset-min(sh.OldestOffset, sh.NextOffset),
 			term.Bytes(uint64(max(sh.LogBytes, 0))), term.Bytes(uint64(max(sh.TailBytes, 0))), sh.Subscriptions, problemOf(&sh))
@@ -103,13 +103,13 @@ func retention(r admin.Retention) string {
 		age = "up to " + time.Duration(r.MaxAge).String()
 	}
 	if r.OnFull == string(catalog.RejectNew) {
-		bytes += " and then nothing new"
+		bytes += " (rejects publishes when full)"
 	}
 	return bytes + ", " + age
 }
 
 func queue(q admin.Queue) string {
-	entries, bytes, onFull := "default batches", "default bytes", "default"
+	entries, bytes, onFull := "default batch limit", "default byte limit", "default"
 	if q.Entries > 0 {
 		entries = fmt.Sprintf("%d batches", q.Entries)
 	}

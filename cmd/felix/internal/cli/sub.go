@@ -27,35 +27,38 @@ func (a *app) subCommand() *cobra.Command {
 	o := &subOptions{}
 	cmd := &cobra.Command{
 		Use:   "sub STREAM",
-		Short: "Read a stream and print its records",
-		Long: `Read a stream and print its records. STREAM is NAME or NAMESPACE/NAME.
+		Short: "Subscribe to a stream and print its records",
+		Long: `Subscribe to a stream and print its records. STREAM is NAME or NAMESPACE/NAME. By default the command reads all
+shards. Records are ordered only within a shard.
 
-Reading goes on by itself after a lost connection or when the broker has ended it because this
-reader was too slow, without a gap and without a repeat; standard error tells. Without --shard all
-shards are read; records of different shards come in no particular order.
+After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
+offset and prints a notice to standard error.
 
-Output: text ends each record with a line feed, raw adds nothing, json prints one object a line with
-offset, shard and payload (payload_base64 if the record is no UTF-8 text).`,
-		Example: `  felix sub orders                                    # from now on
+Output formats:
+
+  text   each payload followed by a newline
+  raw    payloads without separators
+  json   one object per line with offset, shard and payload (payload_base64 if it is not valid UTF-8)`,
+		Example: `  felix sub orders                                    # new records only
   felix sub orders --from earliest
   felix sub orders --from 1200 --count 10 -o json
-  felix sub orders --from earliest --to-end > all.txt # what there is, then end`,
+  felix sub orders --from earliest --to-end > all.txt # export and exit`,
 		Args: args(cobra.ExactArgs(1)),
 	}
 	a.connects(cmd)
 	a.completes(cmd, 1)
 	f := cmd.Flags()
-	from := f.String("from", "latest", "where to begin: latest, earliest or an offset")
-	f.IntVar(&o.shard, "shard", -1, "read this shard only; -1: all")
+	from := f.String("from", "latest", "start position: latest, earliest or an offset")
+	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	output := newChoice("text", "json", "raw")
-	output.register(cmd, "output", "o", "how to print records")
-	asJSON := f.Bool("json", false, "the same as --output json")
-	f.Uint64VarP(&o.count, "count", "n", 0, "end after this many records; 0: do not")
-	f.DurationVar(&o.timeout, "timeout", 0, "end when no record has come for this long; 0: do not")
-	f.BoolVar(&o.toEnd, "to-end", false, "end at what was the end of the stream when reading began")
-	f.BoolVar(&o.noResume, "no-resume", false, "end with an error instead of going on after a lost connection or a lag notice")
-	f.BoolVar(&o.skipLost, "skip-lost", false, "go on at the oldest record kept if what comes next is not kept any more")
-	f.BoolVarP(&o.quiet, "quiet", "q", false, "no notices, no progress and no summary")
+	output.register(cmd, "output", "o", "output format")
+	asJSON := f.Bool("json", false, "shorthand for --output json")
+	f.Uint64VarP(&o.count, "count", "n", 0, "exit after this many records (default no limit)")
+	f.DurationVar(&o.timeout, "timeout", 0, "exit if no record arrives for this duration (default no limit)")
+	f.BoolVar(&o.toEnd, "to-end", false, "exit at the offset where the stream ended when the command started")
+	f.BoolVar(&o.noResume, "no-resume", false, "fail instead of resuming after a lost connection or a slow-subscriber disconnect")
+	f.BoolVar(&o.skipLost, "skip-lost", false, "resume at the oldest retained record if retention has removed the next one")
+	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress notices, progress and the summary")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stream, err := parseStream(args[0])
 		if err != nil {
@@ -85,7 +88,7 @@ func parseStart(s string) (client.Start, error) {
 	}
 	offset, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
-		return client.Start{}, usagef("--from %q: want latest, earliest or an offset", s)
+		return client.Start{}, usagef("--from %q: expected latest, earliest or an offset", s)
 	}
 	return client.At(offset), nil
 }
@@ -126,7 +129,7 @@ func shardsToRead(ctx context.Context, c *client.Client, stream client.Stream, o
 		return nil, err
 	}
 	if all.Count > 1 && o.from != client.Latest() && o.from != client.Earliest() {
-		return nil, usagef("%s has %d shards, each with offsets of its own: --from with an offset needs --shard", showStream(stream.Namespace, stream.Name), all.Count)
+		return nil, usagef("%s has %d shards with independent offsets: --from OFFSET requires --shard", showStream(stream.Namespace, stream.Name), all.Count)
 	}
 	shards := make([]uint32, max(all.Count, 1))
 	for i := range shards {

@@ -25,38 +25,37 @@ func (a *app) subsCommand() *cobra.Command {
 	o := &subsOptions{sort: newChoice(admin.SortLag, admin.SortID, admin.SortDropped)}
 	cmd := &cobra.Command{
 		Use:   "subs [STREAM]",
-		Short: "Show who reads, and who is slow",
-		Long: `Show the readers of a stream, or of all streams, the one furthest behind first.
+		Short: "List subscribers and their lag",
+		Long: `List the subscribers of one stream or of all streams, highest lag first. STATE is one of:
 
-  live      reads the newest records as they come
-  waiting   has everything there is
-  behind    reads older records from the log
-  blocked   has not taken what was sent for a while
+  live      receiving recent records
+  waiting   caught up and waiting for new records
+  behind    reading older records from the log
+  blocked   not accepting data for at least a second
 
-LAG counts records that were committed and not sent to the reader; BATCHES and BYTES are what its bound is
-held against, and "-" while it reads history, of which nobody has counted them. With --watch the table is
-drawn anew every second; q or Ctrl-C ends it.
+LAG is the number of committed records not yet sent to the subscriber. BATCHES and BYTES show the lag that counts
+towards the stream's queue limits, or "-" while the subscriber replays history. Press q or Ctrl-C to leave --watch.
 
-In a cluster these are the readers of the broker that is asked, which serves those of the shards that it leads
-('felix stream describe' says who leads); --admin asks another one, and --end has to be asked of the same.`,
+In a cluster, each broker lists only the subscribers of the shards it leads. Find the leader with
+'felix stream describe' and select it with --admin. Use the same broker for --end.`,
 		Example: `  felix subs
   felix subs orders --watch
   felix subs --sort dropped -o json
-  felix subs --end 42                                 # end one reader; its connection lives on`,
+  felix subs --end 42   # end a subscription but keep its connection open`,
 		Args: args(cobra.MaximumNArgs(1)),
 	}
 	a.connects(cmd)
 	a.completes(cmd, 1)
 	f := cmd.Flags()
 	o.output = outputFlag(cmd)
-	o.sort.register(cmd, "sort", "", "order of the rows")
-	f.IntVar(&o.limit, "limit", 0, "show at most this many; 0: all")
-	f.BoolVarP(&o.watch, "watch", "w", false, "go on, and show it anew every --interval")
-	f.DurationVar(&o.interval, "interval", time.Second, "how often --watch asks")
-	f.Uint64Var(&o.end, "end", 0, "end the reader with this id instead")
+	o.sort.register(cmd, "sort", "", "sort order")
+	f.IntVar(&o.limit, "limit", 0, "maximum number of subscribers to show (default all)")
+	f.BoolVarP(&o.watch, "watch", "w", false, "refresh the list continuously")
+	f.DurationVar(&o.interval, "interval", time.Second, "refresh interval for --watch")
+	f.Uint64Var(&o.end, "end", 0, "end the subscription with this ID")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.interval < 100*time.Millisecond || o.limit < 0 {
-			return usagef("--interval is at least 100ms, and --limit is not negative")
+			return usagef("--interval must be at least 100ms and --limit cannot be negative")
 		}
 		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
 			if cmd.Flags().Changed("end") {
@@ -75,7 +74,7 @@ In a cluster these are the readers of the broker that is asked, which serves tho
 				defer cancel()
 				list, err := q.Subscriptions(ctx, query)
 				if err != nil {
-					return list, fmt.Errorf("list readers: %w", err)
+					return list, fmt.Errorf("list subscriptions: %w", err)
 				}
 				return list, nil
 			}
@@ -96,9 +95,9 @@ func (a *app) endReader(ctx context.Context, q asking, id uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	if err := q.EndSubscription(ctx, id); err != nil {
-		return fmt.Errorf("end reader %d: %w", id, err)
+		return fmt.Errorf("end subscription %d: %w", id, err)
 	}
-	_, err := fmt.Fprintf(a.env.Stdout, "ended reader %d\n", id)
+	_, err := fmt.Fprintf(a.env.Stdout, "ended subscription %d\n", id)
 	return err
 }
 
@@ -107,7 +106,7 @@ func (a *app) printReaders(o *subsOptions, list admin.SubscriptionList) error {
 		return printAs(a.env.Stdout, o.output.value, list, nil)
 	}
 	if len(list.Subscriptions) == 0 {
-		fmt.Fprintln(a.env.Stderr, "nobody reads, as far as this token may see")
+		fmt.Fprintln(a.env.Stderr, "no subscribers are visible to this token")
 		return nil
 	}
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
@@ -155,7 +154,7 @@ func readersText(list admin.SubscriptionList, err error, at time.Time, width int
 	for _, s := range list.Subscriptions {
 		states[s.State]++
 	}
-	fmt.Fprintf(&b, "%s   %s", style.Bold(at.Format(time.TimeOnly)), term.Plural(list.Total, "reader"))
+	fmt.Fprintf(&b, "%s   %s", style.Bold(at.Format(time.TimeOnly)), term.Plural(list.Total, "subscriber"))
 	for _, state := range []string{"live", "waiting", "behind", "blocked"} {
 		if n := states[state]; n > 0 {
 			fmt.Fprintf(&b, ", %d %s", n, paintState(style, state))

@@ -18,11 +18,11 @@ func (a *app) suggest(w io.Writer, style term.Style, contextFile string) {
 	fmt.Fprintf(w, "Try, in another terminal:\n\n")
 	t := term.NewTable("  "+a.program()+" sub demo --from earliest"+context, style.Dim("read a stream"))
 	for _, c := range [][2]string{
-		{"echo hello | " + a.program() + " pub demo" + context, "a record a line"},
-		{a.program() + " stream create orders --retain-bytes 1GiB" + context, "a stream of your own"},
-		{a.program() + " stream list" + context, "what there is"},
-		{a.program() + " subs --watch" + context, "who reads, and who is slow"},
-		{a.program() + " demo slow-consumer", "what happens when a reader stalls"},
+		{"echo hello | " + a.program() + " pub demo" + context, "publish one record per line"},
+		{a.program() + " stream create orders --retain-bytes 1GiB" + context, "create a stream"},
+		{a.program() + " stream list" + context, "list streams"},
+		{a.program() + " subs --watch" + context, "watch subscriber lag"},
+		{a.program() + " demo slow-consumer", "see how a stalled subscriber is handled"},
 	} {
 		t.Row("  "+c[0], style.Dim(c[1]))
 	}

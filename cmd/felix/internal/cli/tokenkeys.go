@@ -13,17 +13,17 @@ import (
 func (a *app) tokenKeygen() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keygen",
-		Short: "Make a signing key",
-		Long: `Make an Ed25519 signing key. The private key is written for its owner alone; a file that is there is never
-replaced. With --jwks the public key is written as well, for brokers.`,
+		Short: "Generate a signing key",
+		Long: `Generate an Ed25519 signing key and print its key ID. The private key file is readable only by its owner and is
+never overwritten. Use --jwks to also write the public key for brokers.`,
 		Example: "  felix token keygen --out shop.pem --jwks shop.jwks",
 		Args:    args(cobra.NoArgs),
 	}
-	out := cmd.Flags().String("out", "", "file for the private key (required)")
-	jwks := cmd.Flags().String("jwks", "", "file for the public key")
+	out := cmd.Flags().String("out", "", "output file for the private key (required)")
+	jwks := cmd.Flags().String("jwks", "", "output file for the public key, as a JWK set")
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if *out == "" {
-			return usagef("--out is needed: where the private key goes")
+			return usagef("--out is required")
 		}
 		key, err := auth.GenerateKey(nil)
 		if err != nil {
@@ -50,9 +50,11 @@ replaced. With --jwks the public key is written as well, for brokers.`,
 func (a *app) tokenJWKS() *cobra.Command {
 	return &cobra.Command{
 		Use:   "jwks KEY...",
-		Short: "Print the public keys of private keys, for brokers",
-		Long: `Print the public keys that belong to files with private keys, as one JWK set. To exchange a key give the
-broker a file with both, mint with the new one, and take the old one out when its tokens have expired.`,
+		Short: "Print the public JWK set for private keys",
+		Long: `Print the public keys for the given private key files as one JWK set.
+
+To rotate a key, configure brokers with a set that contains both keys and sign new tokens with the new key. Remove the
+old key after its tokens have expired.`,
 		Example: "  felix token jwks old.pem new.pem > shop.jwks",
 		Args:    args(cobra.MinimumNArgs(1)),
 		RunE: func(_ *cobra.Command, files []string) error {

@@ -22,13 +22,13 @@ var devKey = filepath.Join("data", "dev", "key.pem")
 func (a *app) tokenMint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mint",
-		Short: "Sign a token",
-		Long: `Sign a token and print it. What it allows is given by --publish, --subscribe and --manage with patterns of
-streams (NAME or NAMESPACE/NAME, * matches anything), or by --perm in the broker's own words. Without any
-it allows everything in its tenant.
+		Short: "Issue a signed token",
+		Long: `Issue a signed token and print it. Grant permissions with --publish, --subscribe and --manage, which take stream
+patterns (NAME or NAMESPACE/NAME, with * as a wildcard), or with --perm. Without these flags, the token grants publish,
+subscribe and manage on all of the tenant's streams.
 
-The default key is that of a development broker that was started in this folder. Another --key needs
---tenant: whose key it is, a broker knows only by its configuration.`,
+The default key belongs to a development broker started in the current directory. If you pass --key, you must also
+pass --tenant, because a key file does not identify its tenant.`,
 		Example: `  felix token mint --subject alice
   felix token mint --key shop.pem --tenant shop --subject till-1 --publish orders --subscribe 'prices/*'
   felix token mint --perm 'stream.subscribe:stream:dev/default/*' --expires 10m`,
@@ -37,18 +37,18 @@ The default key is that of a development broker that was started in this folder.
 	f := cmd.Flags()
 	key := f.String("key", devKey, "file with the private key")
 	tenant := f.String("tenant", devTenant, "tenant that the token is for")
-	subject := f.String("subject", "cli", "who it is for; shown in lag tables and logs")
-	expires := f.Duration("expires", 24*time.Hour, "how long it is valid")
-	publish := f.StringArray("publish", nil, "streams it may publish to; may be repeated")
-	subscribe := f.StringArray("subscribe", nil, "streams it may read; may be repeated")
-	manage := f.StringArray("manage", nil, "streams it may create, change, delete and watch; may be repeated")
-	perms := f.StringArray("perm", nil, "a permission as ACTION:RESOURCE; may be repeated")
+	subject := f.String("subject", "cli", "subject of the token, shown in 'felix subs' and in broker logs")
+	expires := f.Duration("expires", 24*time.Hour, "lifetime of the token")
+	publish := f.StringArray("publish", nil, "allow publishing to streams that match this pattern; may be repeated")
+	subscribe := f.StringArray("subscribe", nil, "allow subscribing to streams that match this pattern; may be repeated")
+	manage := f.StringArray("manage", nil, "allow creating, updating, deleting and inspecting streams that match this pattern; may be repeated")
+	perms := f.StringArray("perm", nil, "grant a permission, as ACTION:RESOURCE; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if given := cmd.Flags().Changed; given("key") && !given("tenant") {
-			return usagef("--key needs --tenant: the token would be for tenant %q, which trusts other keys", devTenant)
+			return usagef("--key requires --tenant: the default tenant %q applies only to the development key", devTenant)
 		}
 		if *expires <= 0 {
-			return usagef("--expires %s: a token needs a time to live", *expires)
+			return usagef("--expires %s: must be positive", *expires)
 		}
 		all := *perms
 		for _, granted := range []struct {

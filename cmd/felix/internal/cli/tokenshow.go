@@ -40,15 +40,16 @@ type tokenClaims struct {
 func (a *app) tokenShow() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show [TOKEN]",
-		Short: "Show what a token says",
-		Long: `Show what a token says: the one given, the one in a file for @FILE, the one on standard input for -, or
-that of the settings (see 'felix context'). Without --jwks its signature is not checked. With it, a token that a broker with these
-keys would refuse is a failure.`,
+		Short: "Show a token's claims",
+		Long: `Show a token's claims. TOKEN is the token itself, @FILE, or - for standard input. It defaults to the token in the
+connection settings (see 'felix context').
+
+The signature is verified only with --jwks. The command then fails if a broker with those keys would reject the token.`,
 		Example: "  felix token show\n  felix token show @token\n  felix token show \"$TOKEN\" --jwks shop.jwks",
 		Args:    args(cobra.MaximumNArgs(1)),
 	}
 	a.conn.Register(cmd.Flags())
-	jwks := cmd.Flags().String("jwks", "", "check it with the public keys in this file")
+	jwks := cmd.Flags().String("jwks", "", "verify the token with the public keys in this file")
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		token, err := a.tokenToShow(args)
@@ -83,7 +84,7 @@ func (a *app) tokenToShow(args []string) (string, error) {
 			return "", err
 		}
 		if s.Token.Value == "" {
-			return "", usagef("there is no token in the settings; give one, or - to read it from standard input")
+			return "", usagef("no token is configured; pass a token, or - to read it from standard input")
 		}
 		return s.Token.Value, nil
 	case args[0] == "-":
@@ -104,7 +105,7 @@ func readToken(token string) (shownToken, error) {
 	var claims tokenClaims
 	parsed, _, err := jwt.NewParser().ParseUnverified(token, &claims)
 	if err != nil {
-		return shownToken{}, fmt.Errorf("this is no token: %w", err)
+		return shownToken{}, fmt.Errorf("invalid token: %w", err)
 	}
 	s := shownToken{
 		Issuer: claims.Issuer, Subject: claims.Subject, Tenant: claims.Tenant, Audience: claims.Audience,
@@ -150,7 +151,7 @@ func tokenTable(s shownToken) *term.Table {
 	for i, p := range s.Permissions {
 		name := ""
 		if i == 0 {
-			name = "may"
+			name = "permissions"
 		}
 		t.Row(name, p)
 	}

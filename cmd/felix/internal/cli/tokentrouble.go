@@ -25,7 +25,7 @@ func explainRefusal(s *settings.Settings, err error) error {
 	}
 	why := tokenTrouble(s, time.Now())
 	if why == "" {
-		why = fmt.Sprintf("nothing is wrong with the token that can be seen from here (%s, 'felix token show'); the broker's log says why it refused it", s.Token.From)
+		why = fmt.Sprintf("the token (%s) is well formed and not expired; see the broker's log for the cause", s.Token.From)
 	}
 	return fmt.Errorf("%w: %s", err, why)
 }
@@ -35,12 +35,12 @@ func tokenTrouble(s *settings.Settings, now time.Time) string {
 	token, err := readToken(s.Token.Value)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("what %s gives is no token", s.Token.From)
+		return fmt.Sprintf("the token (%s) is not a valid JWT", s.Token.From)
 	case token.Issuer != auth.Issuer && (token.Expires.IsZero() || token.Expires.After(now)):
-		return fmt.Sprintf("the token (%s) is of %s, for %s: a Kubernetes token has to be for the audience of the brokers, felix.dev/NAMESPACE/NAME",
-			s.Token.From, cmp.Or(token.Issuer, "nobody"), strings.Join(token.Audience, ", "))
+		return fmt.Sprintf("the token (%s) has issuer %s and audience %s: a Kubernetes token needs the brokers' audience, felix.dev/NAMESPACE/NAME",
+			s.Token.From, cmp.Or(token.Issuer, "(none)"), strings.Join(token.Audience, ", "))
 	case token.Issuer == auth.Issuer && token.Tenant != s.Tenant.Value:
-		return fmt.Sprintf("the token (%s) is for tenant %q, and the tenant (%s) is %q", s.Token.From, token.Tenant, s.Tenant.From, s.Tenant.Value)
+		return fmt.Sprintf("the token (%s) is for tenant %q, but the configured tenant (%s) is %q", s.Token.From, token.Tenant, s.Tenant.From, s.Tenant.Value)
 	case !token.Expires.IsZero() && token.Expires.Before(now):
 		return fmt.Sprintf("the token (%s) expired %s ago", s.Token.From, term.Duration(now.Sub(token.Expires).Truncate(time.Second)))
 	}

@@ -26,13 +26,13 @@ func TestTokenTrouble(t *testing.T) {
 		token string
 		want  string // empty: nothing
 	}{
-		"none":              {"x", "is no token"},
+		"none":              {"x", "is not a valid JWT"},
 		"good":              {token(map[string]any{"iss": "felix-auth", "tid": "shop", "exp": later}), ""},
 		"another tenant":    {token(map[string]any{"iss": "felix-auth", "tid": "t1", "exp": later}), `for tenant "t1"`},
 		"expired":           {token(map[string]any{"iss": "felix-auth", "tid": "shop", "exp": earlier}), "expired"},
-		"Kubernetes":        {token(map[string]any{"iss": "https://kubernetes", "aud": []string{"x", "y"}, "exp": later}), "of https://kubernetes, for x, y: "},
+		"Kubernetes":        {token(map[string]any{"iss": "https://kubernetes", "aud": []string{"x", "y"}, "exp": later}), "issuer https://kubernetes and audience x, y: "},
 		"Kubernetes, ended": {token(map[string]any{"iss": "https://kubernetes", "exp": earlier}), "expired"},
-		"nobody's":          {token(map[string]any{}), "is of nobody"},
+		"no issuer":         {token(map[string]any{}), "has issuer (none)"},
 	} {
 		s := &settings.Settings{Token: settings.Value{Value: tc.token, From: "--token"}, Tenant: settings.Value{Value: "shop", From: "--tenant"}}
 		if got := tokenTrouble(s, now); tc.want == "" && got != "" || !strings.Contains(got, tc.want) {

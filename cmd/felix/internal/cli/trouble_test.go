@@ -37,7 +37,7 @@ func TestTroubleIsShown(t *testing.T) {
 	}
 	disk.Inject(faultfs.Fault{Op: faultfs.OpDatasync, Name: func(name string) bool { return strings.Contains(name, "/demo/") }})
 	h.start(t.Context(), nil, nil, "pub", "demo", "lost").wait(t, 1)
-	const problem = "shard 0: a write to the disk failed, publishes are refused: check the disk, then restart the broker"
+	const problem = "shard 0: a write to the disk failed, publishes are rejected: check the disk, then restart the broker"
 	if got := run("stream", "list"); !strings.Contains(got, problem) {
 		t.Errorf("the list says\n%s", got)
 	}

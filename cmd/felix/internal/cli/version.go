@@ -20,7 +20,7 @@ type versionInfo struct {
 func (a *app) versionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "version",
-		Short:   "Say which version this is",
+		Short:   "Print version information",
 		Example: "  felix version\n  felix version -o json",
 		Args:    args(cobra.NoArgs),
 	}

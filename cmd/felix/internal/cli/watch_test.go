@@ -29,7 +29,7 @@ func readers(n int) admin.SubscriptionList {
 
 func TestWatchModel(t *testing.T) {
 	m := &watchModel{interval: time.Hour, list: readers(2), at: time.Now(), fetch: func() tea.Msg { return readersMsg{list: readers(3)} }}
-	if got := m.View().Content; !strings.Contains(got, "2 readers, 1 live, 1 blocked") || strings.Count(got, "orders") != 2 {
+	if got := m.View().Content; !strings.Contains(got, "2 subscribers, 1 live, 1 blocked") || strings.Count(got, "orders") != 2 {
 		t.Errorf("it shows\n%s", got)
 	}
 	_, ask := m.Update(askAgain{})
@@ -39,13 +39,13 @@ func TestWatchModel(t *testing.T) {
 	if _, later := m.Update(ask()); later == nil {
 		t.Error("after an answer the clock stands still")
 	}
-	if got := m.View().Content; !strings.Contains(got, "3 readers") {
+	if got := m.View().Content; !strings.Contains(got, "3 subscribers") {
 		t.Errorf("after an answer it shows\n%s", got)
 	}
 
 	// An error is shown beside the last answer.
 	m.Update(readersMsg{err: errors.New("gone")})
-	if got := m.View().Content; !strings.Contains(got, "gone") || !strings.Contains(got, "3 readers") {
+	if got := m.View().Content; !strings.Contains(got, "gone") || !strings.Contains(got, "3 subscribers") {
 		t.Errorf("after an error it shows\n%s", got)
 	}
 
@@ -80,7 +80,7 @@ func TestWatchWithoutTerminal(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	if got := strings.Count(out.String(), "2 readers"); got != 2 || strings.Contains(out.String(), "\x1b") {
+	if got := strings.Count(out.String(), "2 subscribers"); got != 2 || strings.Contains(out.String(), "\x1b") {
 		t.Errorf("want two plain pictures, got %d in\n%s", got, out.String())
 	}
 }

@@ -1,12 +1,8 @@
-// Package demo shows what Felix does, with a broker of its own, or a cluster, and real QUIC between it and its clients.
+// Package demo implements `felix demo`. Each demo starts its own brokers and connects to them over QUIC.
 //
-// Hello is the first thing that somebody sees: a publisher and two readers that exchange records. SlowConsumer is
-// the point of it all: three readers, one of which stalls, under each overflow policy. Failover kills the leader of
-// a stream that a majority of brokers keeps, which are processes of their own there. Both check every claim that
-// they make, and a claim that does not hold is an error.
+// [Hello] runs one publisher and two subscribers. [SlowConsumer] stalls one of three subscribers under each
+// overflow policy. [Failover] kills the leader of a Quorum stream. [Postgres] publishes from database transactions.
+// Each demo verifies the guarantees it shows. Timings are comparable only within one run.
 //
-// It is not a benchmark: what it reports of time is there to be compared within one run.
-//
-// The functions own every goroutine and every process that they start and wait for it, and may be called from any
-// goroutine. A Result is a plain value.
+// Each function may be called from any goroutine, and waits for the goroutines and processes it starts.
 package demo

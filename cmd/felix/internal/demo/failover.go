@@ -67,13 +67,13 @@ func (c FailoverConfig) Validate() error {
 	c.setDefaults()
 	var errs []error
 	if c.Brokers < 3 {
-		errs = append(errs, fmt.Errorf("%d brokers: at least 3 are needed to lose one", c.Brokers))
+		errs = append(errs, fmt.Errorf("%d brokers: failover requires at least 3", c.Brokers))
 	}
 	if c.Kills < 1 || c.For < time.Duration(c.Kills)*perKill {
-		errs = append(errs, fmt.Errorf("%d kills in %v: at least one, and %v for each, are needed", c.Kills, c.For, perKill))
+		errs = append(errs, fmt.Errorf("%d kills in %v: expected at least one kill and %v per kill", c.Kills, c.For, perKill))
 	}
 	if c.Size < 2*minSize || c.Size > batchBytes {
-		errs = append(errs, fmt.Errorf("records of %d bytes: want %d to %d", c.Size, 2*minSize, batchBytes))
+		errs = append(errs, fmt.Errorf("records of %d bytes: expected %d to %d", c.Size, 2*minSize, batchBytes))
 	}
 	return errors.Join(errs...)
 }
@@ -140,7 +140,7 @@ func (f *failover) run(ctx context.Context) error {
 	work, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	load := startLoad(work, cancel, f.publishers, f.readers)
-	f.cfg.Say("publishing to %s through %s and %s, reading through %s and %s", f.stream,
+	f.cfg.Say("publishing to %s through %s and %s, subscribing through %s and %s", f.stream,
 		f.cluster.Brokers[0].Name, f.cluster.Brokers[1].Name, f.cluster.Brokers[1].Name, f.cluster.Brokers[2].Name)
 	err = f.disturb(work)
 	load.finish(work, settleWithin)
@@ -150,7 +150,7 @@ func (f *failover) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.cfg.Say("reading it all once more, through each broker")
+	f.cfg.Say("reading the whole stream through each broker")
 	for i, b := range f.cluster.Brokers {
 		again := &counter{name: "through " + b.Name, publishers: f.publishers}
 		f.after = append(f.after, again)
@@ -190,7 +190,7 @@ func (f *failover) connect(ctx context.Context) error {
 		f.publishers = append(f.publishers, p)
 	}
 	for i := range 2 {
-		r := &counter{name: "reader through " + f.cluster.Brokers[i+1].Name, publishers: f.publishers}
+		r := &counter{name: "subscriber through " + f.cluster.Brokers[i+1].Name, publishers: f.publishers}
 		if err := r.subscribe(ctx, f.clients[i+1], f.stream); err != nil {
 			return err
 		}
@@ -221,7 +221,7 @@ func (f *failover) disturb(ctx context.Context) error {
 			return err
 		}
 		k := Kill{Node: leader.Name, InFlight: f.manyInFlight(ctx)}
-		f.cfg.Say("killing broker %s, which leads, with %d publishes in flight", leader.Name, k.InFlight)
+		f.cfg.Say("killing the leader, broker %s, with %d publishes in flight", leader.Name, k.InFlight)
 		at := time.Now()
 		leader.Kill()
 		next, err := f.nextAck(ctx, at)
@@ -231,11 +231,11 @@ func (f *failover) disturb(ctx context.Context) error {
 		k.NextAck = Millis(next)
 		k.Leader = f.newLeader(ctx, leader.Name)
 		f.kills = append(f.kills, k)
-		f.cfg.Say("acknowledged again after %v, broker %s leads", next.Round(time.Millisecond), k.Leader)
+		f.cfg.Say("acknowledgements resumed after %v; the new leader is broker %s", next.Round(time.Millisecond), k.Leader)
 		if err := pause(ctx, part/8); err != nil {
 			return err
 		}
-		f.cfg.Say("starting broker %s again", leader.Name)
+		f.cfg.Say("restarting broker %s", leader.Name)
 		back, cancel := context.WithTimeout(ctx, settleWithin)
 		err = errors.Join(leader.Start(), leader.Ready(back))
 		cancel()

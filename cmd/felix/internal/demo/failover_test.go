@@ -57,7 +57,7 @@ func TestCounter(t *testing.T) {
 func TestFailoverResult(t *testing.T) {
 	good := FailoverResult{
 		Brokers: 3, Published: 10, Acknowledged: 10, LongestPause: Millis(time.Second),
-		Readers: []CounterResult{{Name: "reader through n2", Delivered: 10, Moves: 1}},
+		Readers: []CounterResult{{Name: "subscriber through n2", Delivered: 10, Moves: 1}},
 		Kills:   []Kill{{Node: "n1", Leader: "n2", InFlight: 64, NextAck: Millis(1200 * time.Millisecond)}},
 	}
 	tests := []struct {
@@ -67,10 +67,10 @@ func TestFailoverResult(t *testing.T) {
 	}{
 		{"as promised", func(*FailoverResult) {}, nil},
 		{"lost", func(r *FailoverResult) { r.Lost, r.Readers[0].Lost = 1, 1 }, []string{
-			"no acknowledged record was lost", "the reader through n2 got every record once, in order",
+			"no acknowledged record was lost", "the subscriber through n2 received every record once, in order",
 		}},
 		{"away too long", func(r *FailoverResult) { r.Kills[0].NextAck = Millis(11 * time.Second) }, []string{
-			"publishes were acknowledged again within 10s of the end of broker n1",
+			"acknowledgements resumed within 10s of killing broker n1",
 		}},
 		{"nothing happened", func(r *FailoverResult) { r.Acknowledged = 0 }, []string{"records were acknowledged"}},
 	}
@@ -88,9 +88,9 @@ func TestFailoverResult(t *testing.T) {
 			if err := WriteFailover(&out, r, plain{}); err != nil {
 				t.Fatal(err)
 			}
-			wants := []string{"records acknowledged", "time without acks, n1 killed", "went on elsewhere 1 time", "yes, all"}
+			wants := []string{"records acknowledged", "time without acks, n1 killed", "resumed 1 time", "yes, all"}
 			if tt.broken != nil {
-				wants = append([]string{"NOT SO: " + tt.broken[0]}, wants[:3]...)
+				wants = append([]string{"FAILED: " + tt.broken[0]}, wants[:3]...)
 			}
 			for _, want := range wants {
 				if !strings.Contains(strings.ToLower(out.String()), strings.ToLower(want)) {

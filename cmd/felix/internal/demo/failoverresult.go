@@ -72,14 +72,14 @@ func (r *FailoverResult) check() {
 		r.Claims = append(r.Claims, Claim{Text: fmt.Sprintf(format, args...), Held: held})
 	}
 	claim(r.Acknowledged > 0, "records were acknowledged")
-	claim(r.Failed == 0, "no publish has failed: the publishers sent again until they knew")
+	claim(r.Failed == 0, "every publish succeeded, with retries if needed")
 	claim(r.Lost == 0, "no acknowledged record was lost")
 	claim(r.Repeated == 0, "no record was delivered twice")
 	for _, c := range r.Readers {
-		claim(c.Lost == 0 && c.Repeated == 0 && c.Delivered >= r.Acknowledged, "the reader %s got every record once, in order", strings.TrimPrefix(c.Name, "reader "))
+		claim(c.Lost == 0 && c.Repeated == 0 && c.Delivered >= r.Acknowledged, "the subscriber %s received every record once, in order", strings.TrimPrefix(c.Name, "subscriber "))
 	}
 	for _, k := range r.Kills {
-		claim(time.Duration(k.NextAck) <= ackAgain, "publishes were acknowledged again within %v of the end of broker %s", ackAgain, k.Node)
+		claim(time.Duration(k.NextAck) <= ackAgain, "acknowledgements resumed within %v of killing broker %s", ackAgain, k.Node)
 	}
 }
 
@@ -101,27 +101,27 @@ func failoverTable(r FailoverResult, paint Paint) string {
 	for _, c := range r.Readers {
 		moved := ""
 		if c.Moves > 0 {
-			moved = paint.Dim("  (went on elsewhere " + term.Plural(c.Moves, "time") + ")")
+			moved = paint.Dim("  (resumed " + term.Plural(c.Moves, "time") + ")")
 		}
 		t.Row("delivered, "+c.Name, fmt.Sprint(c.Delivered)+moved)
 	}
 	t.Row("lost", count(r.Lost))
-	t.Row("repeated", count(r.Repeated))
+	t.Row("duplicated", count(r.Repeated))
 	for _, k := range r.Kills {
 		t.Row("time without acks, "+k.Node+" killed", fmt.Sprintf("%s  %s", term.Duration(time.Duration(k.NextAck)),
-			paint.Dim(fmt.Sprintf("(%d in flight; then %s led)", k.InFlight, k.Leader))))
+			paint.Dim(fmt.Sprintf("(%d in flight; new leader %s)", k.InFlight, k.Leader))))
 	}
-	t.Row("longest pause of a publisher", term.Duration(time.Duration(r.LongestPause)))
+	t.Row("longest publisher pause", term.Duration(time.Duration(r.LongestPause)))
 	if broken := len(r.Broken()); broken > 0 {
-		t.Row("promises kept", paint.Bad(fmt.Sprintf("NO: %d of %d were not", broken, len(r.Claims))))
+		t.Row("checks passed", paint.Bad(fmt.Sprintf("NO: %d of %d failed", broken, len(r.Claims))))
 	} else {
-		t.Row("promises kept", paint.Good(fmt.Sprintf("yes, all %d", len(r.Claims))))
+		t.Row("checks passed", paint.Good(fmt.Sprintf("yes, all %d", len(r.Claims))))
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d brokers, one stream that a majority keeps; its leader was killed %s while two publishers\nand two readers were at work.\n\n%s",
+	fmt.Fprintf(&b, "%d brokers, one Quorum stream, two publishers and two subscribers.\nThe leader was killed %s.\n\n%s",
 		r.Brokers, term.Plural(len(r.Kills), "time"), t)
 	for _, text := range r.Broken() {
-		fmt.Fprintf(&b, "%s %s\n", paint.Bad("NOT SO:"), text)
+		fmt.Fprintf(&b, "%s %s\n", paint.Bad("FAILED:"), text)
 	}
 	return b.String()
 }

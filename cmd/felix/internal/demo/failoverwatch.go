@@ -20,7 +20,7 @@ func (f *failover) leader(ctx context.Context) (*devcluster.Broker, error) {
 			return b, nil
 		}
 		if pause(ctx, 20*time.Millisecond) != nil {
-			return nil, errors.Join(errors.New("nobody knows who leads the stream"), err)
+			return nil, errors.Join(errors.New("timed out waiting for the stream's leader"), err)
 		}
 	}
 }

@@ -47,7 +47,7 @@ type HelloConfig struct {
 // over or ctx ends. It fails if a reader did not get every record once.
 func Hello(ctx context.Context, cfg HelloConfig) (err error) {
 	if cfg.DataDir == "" || cfg.Out == nil {
-		return errors.New("demo: a data directory and somewhere to show things are needed")
+		return errors.New("demo: DataDir and Out are required")
 	}
 	if cfg.Every <= 0 {
 		cfg.Every = 500 * time.Millisecond
@@ -80,7 +80,7 @@ func (h *hello) startSomewhere(ctx context.Context) (*local, error) {
 	if !errors.Is(err, syscall.EADDRINUSE) || cfg.Listen != "" || cfg.Admin.Listen != "" {
 		return l, err
 	}
-	h.line("%s", h.cfg.Style.Dim("the usual ports 5000 and 5001 are not both free, others are used"))
+	h.line("%s", h.cfg.Style.Dim("port 5000 or 5001 is in use; using free ports instead"))
 	cfg.Listen, cfg.Admin.Listen = "127.0.0.1:0", "127.0.0.1:0"
 	return startLocal(ctx, cfg)
 }
@@ -109,8 +109,8 @@ func (h *hello) run(ctx context.Context, l *local) error {
 	if addr := l.AdminAddr(); addr != nil {
 		admin = "http://" + addr.String()
 	}
-	h.line("A broker serves at %s (QUIC), its admin at %s, its data is under %s.", h.cfg.Style.Bold(l.Addr().String()), admin, h.cfg.DataDir)
-	h.line("A publisher sends to stream %s; one reader begins at the earliest record, the other at the newest.\n", h.cfg.Style.Bold(helloStream))
+	h.line("The broker listens on %s (QUIC). Admin API: %s. Data directory: %s.", h.cfg.Style.Bold(l.Addr().String()), admin, h.cfg.DataDir)
+	h.line("Publishing to stream %s. One subscriber starts at the earliest offset and one at the latest.\n", h.cfg.Style.Bold(helloStream))
 
 	var subs [2]*client.Subscription
 	for i, from := range []client.Start{client.Earliest(), client.Latest()} {
@@ -144,7 +144,7 @@ func (h *hello) run(ctx context.Context, l *local) error {
 	return h.verify()
 }
 
-var readerNames = [2]string{"reader from earliest", "reader from latest"}
+var readerNames = [2]string{"subscriber (earliest)", "subscriber (latest)"}
 
 // read shows what a reader gets, until ctx ends.
 func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error {
@@ -171,7 +171,7 @@ func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error
 			}
 			if want, known := h.shown[e.Offset]; known && want != string(e.Payload) {
 				h.mu.Unlock()
-				return fmt.Errorf("%s: offset %d holds %q, published was %q", readerNames[i], e.Offset, e.Payload, want)
+				return fmt.Errorf("%s: offset %d contains %q, expected %q", readerNames[i], e.Offset, e.Payload, want)
 			}
 		}
 		h.mu.Unlock()
@@ -180,7 +180,7 @@ func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error
 }
 
 func (h *hello) label(i int) string {
-	return h.cfg.Style.Voice(i, fmt.Sprintf("%-20s", readerNames[i]))
+	return h.cfg.Style.Voice(i, fmt.Sprintf("%-21s", readerNames[i]))
 }
 
 // publish sends a record now and then, until ctx ends.
@@ -201,7 +201,7 @@ func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Str
 		h.end = receipt.Offset + 1
 		if !h.quiet {
 			h.shown[receipt.Offset] = text
-			h.show("%s  %s  %s  %s", h.cfg.Style.Bold(fmt.Sprintf("%-20s", "publisher")), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", receipt.Offset)),
+			h.show("%s  %s  %s  %s", h.cfg.Style.Bold(fmt.Sprintf("%-21s", "publisher")), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", receipt.Offset)),
 				text, h.cfg.Style.Dim("on disk after "+term.Duration(took)))
 		}
 		h.mu.Unlock()
@@ -230,7 +230,7 @@ func (h *hello) pauseShow(ctx context.Context, l *local) {
 	if h.cfg.For > 0 {
 		until = "for " + h.cfg.For.String()
 	}
-	h.show("%s", h.cfg.Style.Dim("publisher, readers and broker go on "+until))
+	h.show("%s", h.cfg.Style.Dim("the broker, publisher and subscribers keep running "+until))
 }
 
 // awaitLines waits until the readers have shown what was published so far. That one does not come to it is found out in the end.
@@ -249,19 +249,19 @@ func (h *hello) settle(ctx context.Context, subs [2]*client.Subscription) error 
 	h.mu.Unlock()
 	err := soon(ctx, func() bool { return subs[0].Position() >= end && subs[1].Position() >= end })
 	if errors.Is(err, errNotSoon) {
-		return fmt.Errorf("a reader has not got the last record, offset %d, within %.0f s", end-1, patience.Seconds())
+		return fmt.Errorf("a subscriber did not receive the last record (offset %d) within %.0f s", end-1, deliveryTimeout.Seconds())
 	}
 	return err
 }
 
-// patience is how long a reader may take to get what there is.
-const patience = 10 * time.Second
+// deliveryTimeout is how long a reader may take to get what there is.
+const deliveryTimeout = 10 * time.Second
 
-var errNotSoon = errors.New("it takes too long")
+var errNotSoon = errors.New("timed out")
 
 // soon waits until something is so.
 func soon(ctx context.Context, is func() bool) error {
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(deliveryTimeout)
 	defer limit.Stop()
 	look := time.NewTicker(10 * time.Millisecond)
 	defer look.Stop()
@@ -281,7 +281,7 @@ func soon(ctx context.Context, is func() bool) error {
 func (h *hello) verify() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.show("\npublished %s; the readers got %d and %d of them", term.Plural(h.published, "record"), h.received[0], h.received[1])
+	h.show("\npublished %s; the subscribers received %d and %d", term.Plural(h.published, "record"), h.received[0], h.received[1])
 	for i, n := range h.received {
 		if n < h.published {
 			return fmt.Errorf("%s: got %d of %s", readerNames[i], n, term.Plural(h.published, "record"))

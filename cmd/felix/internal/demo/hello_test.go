@@ -33,7 +33,7 @@ func (s *screen) String() string {
 func TestHello(t *testing.T) {
 	dir := t.TempDir()
 	for round, wants := range [][]string{
-		{"on disk after", "reader from earliest  offset    0  hello 1", "reader from latest    offset    0  hello 1", "SUGGESTED " + broker.DevContext(dir)},
+		{"on disk after", "subscriber (earliest)  offset    0  hello 1", "subscriber (latest)    offset    0  hello 1", "SUGGESTED " + broker.DevContext(dir)},
 		// The data is still there the second time.
 		{"earlier records, offsets 0 to ", "SUGGESTED"},
 	} {
@@ -66,7 +66,7 @@ func TestHelloEnds(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	if !strings.Contains(out.String(), "published 1 record; the readers got 1 and 1") {
+	if !strings.Contains(out.String(), "published 1 record; the subscribers received 1 and 1") {
 		t.Errorf("it shows\n%s", out.String())
 	}
 }
@@ -80,7 +80,7 @@ func TestHelloElsewhere(t *testing.T) {
 	if err := Hello(t.Context(), HelloConfig{DataDir: t.TempDir(), For: 300 * time.Millisecond, Out: &out}); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	if !strings.Contains(out.String(), "others are used") || strings.Contains(out.String(), ":5001") && strings.Contains(out.String(), "127.0.0.1:5000 ") {
+	if !strings.Contains(out.String(), "using free ports") || strings.Contains(out.String(), ":5001") && strings.Contains(out.String(), "127.0.0.1:5000 ") {
 		t.Errorf("it shows\n%s", out.String())
 	}
 }

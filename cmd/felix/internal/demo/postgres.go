@@ -110,7 +110,7 @@ func (d *postgresDemo) startServer(ctx context.Context, dir string) (*pgserver.S
 		return nil, err
 	}
 	d.DSNFile = filepath.Join(dir, "dsn")
-	d.quiet("a PostgreSQL of its own runs on loopback, its files are under %s", home)
+	d.quiet("started a temporary PostgreSQL server on loopback, with its data in %s", home)
 	return s, os.WriteFile(d.DSNFile, []byte(s.DSN()), 0o600)
 }
 
@@ -147,7 +147,7 @@ func (d *postgresDemo) run(ctx context.Context, l *local) error {
 		d.readers = append(d.readers, sub)
 		d.next = sub.StartOffset()
 	}
-	d.quiet("a broker serves stream %s from it over QUIC at %s to three readers; it polls every %v", d.name, l.Addr(), d.Poll)
+	d.quiet("the broker serves stream %s at %s to three subscribers and polls the database every %v", d.name, l.Addr(), d.Poll)
 	if err := d.awaitListener(ctx); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (d *postgresDemo) run(ctx context.Context, l *local) error {
 			return err
 		}
 	}
-	d.say("\nas promised: what was committed came once and in order to all readers, what was rolled back left nothing behind")
+	d.say("\nall checks passed: every subscriber received the committed records once and in order, and no rolled-back record")
 	return nil
 }
 
@@ -179,7 +179,7 @@ func (d *postgresDemo) awaitListener(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return errors.New("demo: the broker does not listen to the database")
+			return errors.New("demo: timed out waiting for the broker's LISTEN connection")
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -222,12 +222,12 @@ func (d *postgresDemo) expect(ctx context.Context, since time.Time, how string) 
 	for i, sub := range d.readers {
 		e, err := sub.Next(ctx)
 		if err != nil {
-			return fmt.Errorf("demo: reader %d: %w", i+1, err)
+			return fmt.Errorf("demo: subscriber %d: %w", i+1, err)
 		}
 		if e.Offset != d.next {
-			return fmt.Errorf("demo: reader %d got offset %d, and %d is next", i+1, e.Offset, d.next)
+			return fmt.Errorf("demo: subscriber %d received offset %d, expected %d", i+1, e.Offset, d.next)
 		}
-		d.say("%s  %s  %s  %s", d.Style.Voice(i, fmt.Sprintf("reader %d", i+1)), d.Style.Dim(fmt.Sprintf("offset %d", e.Offset)), e.Payload,
+		d.say("%s  %s  %s  %s", d.Style.Voice(i, fmt.Sprintf("subscriber %d", i+1)), d.Style.Dim(fmt.Sprintf("offset %d", e.Offset)), e.Payload,
 			d.Style.Dim(fmt.Sprintf("%s after COMMIT, %s", term.Duration(time.Since(since)), how)))
 	}
 	d.next++
@@ -239,7 +239,7 @@ func (d *postgresDemo) commits(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.expect(ctx, since, "by the listener")
+	return d.expect(ctx, since, "via NOTIFY")
 }
 
 func (d *postgresDemo) rollsBack(ctx context.Context) error {
@@ -249,21 +249,21 @@ func (d *postgresDemo) rollsBack(ctx context.Context) error {
 	wait, cancel := context.WithTimeout(ctx, d.Poll+d.Poll/2)
 	defer cancel()
 	if e, err := d.readers[0].Next(wait); err == nil {
-		return fmt.Errorf("demo: offset %d came of a transaction that was rolled back", e.Offset)
+		return fmt.Errorf("demo: received offset %d from a rolled-back transaction", e.Offset)
 	}
-	d.quiet("nobody gets anything, also not by the poll; the offset is the next transaction's")
+	d.quiet("nothing is delivered, even after a poll; the next transaction reuses the offset")
 	since, err := d.order(ctx, 2, "a table", "COMMIT")
 	if err != nil {
 		return err
 	}
-	return d.expect(ctx, since, "by the listener")
+	return d.expect(ctx, since, "via NOTIFY")
 }
 
-// closeDoor lets no new connections into the database, so that the listener stays away, and
+// blockConnections lets no new connections into the database, so that the listener stays away, and
 // gives what opens it again. A database of somebody's stays open.
-func (d *postgresDemo) closeDoor(ctx context.Context) (how string, open func() error, err error) {
+func (d *postgresDemo) blockConnections(ctx context.Context) (how string, open func() error, err error) {
 	if d.server == nil {
-		return "by the poll, or when the broker listens again", func() error { return nil }, nil
+		return "via polling or after the listener reconnected", func() error { return nil }, nil
 	}
 	c, err := pgx.Connect(ctx, d.server.DSNOf("template1"))
 	if err != nil {
@@ -272,7 +272,7 @@ func (d *postgresDemo) closeDoor(ctx context.Context) (how string, open func() e
 	if _, err := c.Exec(ctx, "ALTER DATABASE postgres ALLOW_CONNECTIONS false"); err != nil {
 		return "", nil, errors.Join(fmt.Errorf("demo: %w", err), c.Close(ctx))
 	}
-	return "by the poll", func() error {
+	return "via polling", func() error {
 		if c.IsClosed() {
 			return nil
 		}
@@ -282,7 +282,7 @@ func (d *postgresDemo) closeDoor(ctx context.Context) (how string, open func() e
 }
 
 func (d *postgresDemo) listenerIsCut(ctx context.Context) error {
-	how, open, err := d.closeDoor(ctx)
+	how, open, err := d.blockConnections(ctx)
 	if err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func (d *postgresDemo) listenerIsCut(ctx context.Context) error {
 	if err := d.db.QueryRow(ctx, cutSQL).Scan(&cut); err != nil {
 		return fmt.Errorf("demo: %w", err)
 	}
-	d.say("\n%s", d.Style.Bold("the connection that the broker listens on is cut, and the next commit sends no hint"))
+	d.say("\n%s", d.Style.Bold("terminated the broker's LISTEN connection; the next commit sends no notification"))
 	since, err := d.order(ctx, 3, "a chair", "COMMIT", "SET LOCAL felix.notify = off")
 	if err != nil {
 		return err

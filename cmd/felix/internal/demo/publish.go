@@ -70,7 +70,7 @@ func (p *publisher) batch(ctx context.Context, pub *client.Publisher, numbers []
 		case errors.As(err, &refused) && errors.Is(err, client.ErrRetryable):
 			if len(again) == 0 {
 				p.refused[refused.Reason]++
-				p.say("the publisher is told to wait: %s", refused.Reason)
+				p.say("publish rejected, retrying: %s", refused.Reason)
 			}
 			again = append(again, numbers[i])
 			pause = max(pause, refused.RetryAfter)

@@ -81,7 +81,7 @@ func (r *reader) run(ctx context.Context) error {
 func (r *reader) count(e client.Event) error {
 	switch {
 	case !e.HasOffset:
-		return errors.New("a record came without an offset")
+		return errors.New("received a record without an offset")
 	case e.Offset > r.next:
 		r.gaps += e.Offset - r.next
 	case e.Offset < r.next:
@@ -90,7 +90,7 @@ func (r *reader) count(e client.Event) error {
 	r.next = max(r.next, e.Offset+1)
 	number := binary.BigEndian.Uint64(e.Payload)
 	if number >= uint64(len(r.seen)) {
-		return fmt.Errorf("offset %d holds record %d, which nobody published", e.Offset, number)
+		return fmt.Errorf("offset %d contains record %d, which was never published", e.Offset, number)
 	}
 	if r.seen[number] {
 		r.repeats++

@@ -87,28 +87,28 @@ func (r *Result) check() {
 	}
 	healthy, stalled := r.Readers[:len(r.Readers)-1], r.Readers[len(r.Readers)-1]
 	for _, h := range healthy {
-		claim(h.complete() && len(h.Lagged) == 0, "%s got every record once, in order, and was never ended", h.Name)
+		claim(h.complete() && len(h.Lagged) == 0, "%s received every record once, in order, and was never disconnected", h.Name)
 	}
-	claim(stalled.complete(), "the stalled reader has every record once, in order, at the end")
+	claim(stalled.complete(), "the stalled subscriber eventually received every record once, in order")
 
 	switch catalog.OnFull(r.Policy) {
 	case catalog.CatchUp:
-		claim(len(stalled.Lagged) == 0, "the stalled reader was never ended")
-		claim(r.Publisher.Refused == 0, "no publish was refused")
+		claim(len(stalled.Lagged) == 0, "the stalled subscriber was never disconnected")
+		claim(r.Publisher.Refused == 0, "no publish was rejected")
 	case catalog.Block:
-		claim(time.Duration(r.Publisher.LongestWait) >= publishWait*9/10, "the publisher waited for the stalled reader")
-		claim(r.Publisher.Refused > 0 && slices.Equal(r.Publisher.Reasons, []string{"subscriber_blocking"}), "the publisher was told why: subscriber_blocking")
-		claim(time.Duration(r.Publisher.Took) >= blockTimeout*9/10, "it waited no longer than the bound: then the reader was ended")
+		claim(time.Duration(r.Publisher.LongestWait) >= publishWait*9/10, "the stalled subscriber blocked the publisher")
+		claim(r.Publisher.Refused > 0 && slices.Equal(r.Publisher.Reasons, []string{"subscriber_blocking"}), "publishes were rejected with reason subscriber_blocking")
+		claim(time.Duration(r.Publisher.Took) >= blockTimeout*9/10, "the publisher was blocked until the block timeout expired")
 		r.claimExactEnd(claim, stalled)
 	case catalog.DropNew:
-		claim(r.Publisher.Refused == 0, "no publish was refused")
+		claim(r.Publisher.Refused == 0, "no publish was rejected")
 		r.claimExactEnd(claim, stalled)
 	}
 }
 
 func (r *Result) claimExactEnd(claim func(bool, string, ...any), stalled ReaderResult) {
 	ended := len(stalled.Lagged) == 1
-	claim(ended, "the stalled reader was ended as lagged, once")
+	claim(ended, "the stalled subscriber was disconnected for lag exactly once")
 	claim(ended && stalled.Lagged[0].ResumeFrom == stalled.Lagged[0].FirstMissing && stalled.Lagged[0].ReadBefore < stalled.Expected,
-		"the offset to resume at was exactly the first record that it had not got")
+		"the resume offset was the first undelivered offset")
 }

@@ -81,16 +81,16 @@ func (c SlowConfig) Validate() error {
 	var errs []error
 	for _, p := range c.Policies {
 		if !slices.Contains(Policies(), p) {
-			errs = append(errs, fmt.Errorf("policy %q: want one of %v", p, Policies()))
+			errs = append(errs, fmt.Errorf("policy %q: expected one of %v", p, Policies()))
 		}
 	}
 	if c.Size < minSize || c.Size > batchBytes {
-		errs = append(errs, fmt.Errorf("records of %d bytes: want %d to %d", c.Size, minSize, batchBytes))
+		errs = append(errs, fmt.Errorf("records of %d bytes: expected %d to %d", c.Size, minSize, batchBytes))
 	} else if c.Records < minRecords(c.Size) {
 		errs = append(errs, fmt.Errorf("%d records of %d bytes do not exceed all windows and buffers: at least %d are needed", c.Records, c.Size, minRecords(c.Size)))
 	}
 	if c.Within < 0 {
-		errs = append(errs, fmt.Errorf("%v is no time to run in", c.Within))
+		errs = append(errs, fmt.Errorf("timeout %v cannot be negative", c.Within))
 	}
 	return errors.Join(errs...)
 }
@@ -130,7 +130,7 @@ func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err er
 	for _, policy := range cfg.Policies {
 		r, err := slowRun(ctx, l, cfg, policy)
 		if err != nil {
-			return results, fmt.Errorf("demo under %s: %w", policy, err)
+			return results, fmt.Errorf("demo with policy %s: %w", policy, err)
 		}
 		results = append(results, r)
 	}
@@ -165,9 +165,9 @@ func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Re
 
 	stream := client.Stream{Namespace: name.Namespace, Name: name.Stream}
 	readers := []*reader{
-		{name: "healthy reader 1", client: fast},
-		{name: "healthy reader 2", client: fast},
-		{name: "stalled reader", client: slow, stallAfter: beforeStall, stalled: make(chan struct{}), release: make(chan struct{})},
+		{name: "healthy subscriber 1", client: fast},
+		{name: "healthy subscriber 2", client: fast},
+		{name: "stalled subscriber", client: slow, stallAfter: beforeStall, stalled: make(chan struct{}), release: make(chan struct{})},
 	}
 	stalled := readers[2]
 	for _, rd := range readers {
@@ -178,7 +178,7 @@ func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Re
 		defer rd.close()
 	}
 
-	cfg.Say("%s: publishing %d records of %d bytes to three readers; one stalls after %d", policy, cfg.Records, cfg.Size, beforeStall)
+	cfg.Say("%s: publishing %d records of %d bytes to three subscribers; one stalls after %d", policy, cfg.Records, cfg.Size, beforeStall)
 	group, ctx := errgroup.WithContext(ctx)
 	for _, rd := range readers {
 		group.Go(func() error {
@@ -198,7 +198,7 @@ func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Re
 			return err
 		}
 		r.Seen = seen
-		cfg.Say("%s: all is published; the stalled reader is %d records behind, and goes on now", policy, seen.LagRecords)
+		cfg.Say("%s: publishing finished; the stalled subscriber resumes %d records behind", policy, seen.LagRecords)
 		close(stalled.release)
 		return nil
 	})

@@ -33,7 +33,7 @@ func resultTable(results []Result, paint Paint) string {
 		return fmt.Sprintf("%d in %s", r.Publisher.Records, term.Duration(time.Duration(r.Publisher.Took)))
 	})
 	row("  longest wait", func(r *Result) string { return term.Duration(time.Duration(r.Publisher.LongestWait)) })
-	row("  told to wait", func(r *Result) string {
+	row("  throttled", func(r *Result) string {
 		if r.Publisher.Refused == 0 {
 			return "never"
 		}
@@ -48,31 +48,32 @@ func resultTable(results []Result, paint Paint) string {
 			}
 			return paint.Bad(text)
 		})
-		row("  gaps, repeats", func(r *Result) string { return fmt.Sprintf("%d, %d", r.Readers[i].Gaps, r.Readers[i].Repeats) })
-		row("  ended", func(r *Result) string { return ending(&r.Readers[i]) })
+		row("  gaps, duplicates", func(r *Result) string { return fmt.Sprintf("%d, %d", r.Readers[i].Gaps, r.Readers[i].Repeats) })
+		row("  disconnected", func(r *Result) string { return ending(&r.Readers[i]) })
 	}
-	row("  told to resume at", func(r *Result) string { return lastLag(r, func(l Lag) uint64 { return l.ResumeFrom }) })
-	row("  first one missed", func(r *Result) string { return lastLag(r, func(l Lag) uint64 { return l.FirstMissing }) })
-	row("  read from there", func(r *Result) string {
+	row("  resume offset", func(r *Result) string { return lastLag(r, func(l Lag) uint64 { return l.ResumeFrom }) })
+	row("  first missed offset", func(r *Result) string { return lastLag(r, func(l Lag) uint64 { return l.FirstMissing }) })
+	row("  read after resuming", func(r *Result) string {
 		stalled := r.Readers[len(r.Readers)-1]
 		return lastLag(r, func(l Lag) uint64 { return stalled.Received - l.ReadBefore })
 	})
-	row("  its state was", func(r *Result) string { return r.Seen.State })
-	row("  it was behind by", func(r *Result) string { return fmt.Sprint(r.Seen.LagRecords) })
-	row("promises kept", func(r *Result) string {
+	row("  state while stalled", func(r *Result) string { return r.Seen.State })
+	row("  lag while stalled", func(r *Result) string { return fmt.Sprint(r.Seen.LagRecords) })
+	row("checks passed", func(r *Result) string {
 		if broken := len(r.Broken()); broken > 0 {
-			return paint.Bad(fmt.Sprintf("NO: %d of %d", broken, len(r.Claims)))
+			return paint.Bad(fmt.Sprintf("NO: %d of %d failed", broken, len(r.Claims)))
 		}
 		return paint.Good(fmt.Sprintf("yes, all %d", len(r.Claims)))
 	})
 
 	var b strings.Builder
-	fmt.Fprintf(&b, "Three readers, one stalls. Under each policy %s are published; a reader may\nbe %d batches or %s behind, and the stalled one takes %s unread.\n\n",
+	fmt.Fprintf(&b, "One of three subscribers stalls while %s is published under each policy.\nLag limit: %d batches or "+
+		"%s. Stalled subscriber's receive window: %s.\n\n",
 		term.Bytes(results[0].Publisher.Bytes), queueBatches, term.Bytes(queueBytes), term.Bytes(stalledWindow))
 	b.WriteString(t.String())
 	for _, r := range results {
 		for _, text := range r.Broken() {
-			fmt.Fprintf(&b, "%s %s: %s\n", paint.Bad("NOT SO"), r.Policy, text)
+			fmt.Fprintf(&b, "%s %s: %s\n", paint.Bad("FAILED"), r.Policy, text)
 		}
 	}
 	return b.String()

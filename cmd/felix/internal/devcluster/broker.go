@@ -38,7 +38,7 @@ type run struct {
 }
 
 // ErrRunning says that a broker's process is there already.
-var ErrRunning = errors.New("it is running")
+var ErrRunning = errors.New("process is running")
 
 // ConfigFile is what the process reads.
 func (b *Broker) ConfigFile() string { return filepath.Join(b.Dir, "broker.yaml") }
@@ -143,9 +143,9 @@ func (b *Broker) Ready(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-exited:
-			return fmt.Errorf("broker %s ended instead of serving: %w\n%s", b.Name, b.Why(), b.LastWords(2<<10))
+			return fmt.Errorf("broker %s exited before becoming ready: %w\n%s", b.Name, b.Why(), b.LastWords(2<<10))
 		case <-ctx.Done():
-			return fmt.Errorf("broker %s does not serve: %w; %w", b.Name, last, ctx.Err())
+			return fmt.Errorf("waiting for broker %s: %w; %w", b.Name, last, ctx.Err())
 		}
 	}
 }
@@ -181,10 +181,10 @@ func (b *Broker) Terminate(ctx context.Context) error {
 	case <-r.exited:
 	case <-ctx.Done():
 		b.Kill()
-		return fmt.Errorf("broker %s has not ended in time and was killed: %w", b.Name, ctx.Err())
+		return fmt.Errorf("broker %s did not shut down in time and was killed: %w", b.Name, ctx.Err())
 	}
 	if r.err != nil {
-		return fmt.Errorf("broker %s ended: %w\n%s", b.Name, r.err, b.LastWords(2<<10))
+		return fmt.Errorf("broker %s exited: %w\n%s", b.Name, r.err, b.LastWords(2<<10))
 	}
 	return nil
 }

@@ -49,13 +49,13 @@ type Config struct {
 func (c Config) Validate() error {
 	var errs []error
 	if c.Dir == "" {
-		errs = append(errs, errors.New("a folder is needed"))
+		errs = append(errs, errors.New("a directory is required"))
 	}
 	if c.Brokers < 0 || c.Brokers > maxBrokers {
-		errs = append(errs, fmt.Errorf("%d brokers: want 1 to %d", c.Brokers, maxBrokers))
+		errs = append(errs, fmt.Errorf("%d brokers: expected 1 to %d", c.Brokers, maxBrokers))
 	}
 	if c.Port < 0 || c.Port > 65535-10*maxBrokers {
-		errs = append(errs, fmt.Errorf("port %d: want 1 to %d", c.Port, 65535-10*maxBrokers))
+		errs = append(errs, fmt.Errorf("port %d: expected 1 to %d", c.Port, 65535-10*maxBrokers))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cluster: %w", err)
@@ -146,7 +146,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("cluster: not every group has its replicas yet: %w; %w", last, ctx.Err())
+			return fmt.Errorf("cluster: waiting for all groups to be fully replicated: %w; %w", last, ctx.Err())
 		}
 	}
 }
@@ -154,7 +154,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 // unsettled says what is not as it should be.
 func (c *Cluster) unsettled(st *admin.ClusterStatus) error {
 	if st.Problem != "" || len(st.Brokers) < len(c.Brokers) || len(st.Groups) == 0 {
-		return fmt.Errorf("%d brokers are known, %d groups (%s)", len(st.Brokers), len(st.Groups), st.Problem)
+		return fmt.Errorf("status lists %d brokers and %d groups (%s)", len(st.Brokers), len(st.Groups), st.Problem)
 	}
 	for _, g := range st.Groups {
 		current := 0

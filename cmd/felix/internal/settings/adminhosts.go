@@ -30,31 +30,31 @@ func adminURLs(value string) ([]string, error) {
 		urls = append(urls, strings.TrimSuffix(addr, "/"))
 	}
 	if len(urls) == 0 {
-		return nil, errors.New("there is none")
+		return nil, errors.New("address list is empty")
 	}
 	return urls, nil
 }
 
-// patience is how long a broker may take to answer a question that another one can answer, too. A broker puts together what
+// attemptTimeout is how long a broker may take to answer a question that another one can answer, too. A broker puts together what
 // the others say within a second or two.
-const patience = 4 * time.Second
+const attemptTimeout = 4 * time.Second
 
 // errSilent says that a broker took a connection and did not answer: its process is stopped, or hangs.
-var errSilent = errors.New("it does not answer")
+var errSilent = errors.New("no response")
 
 // anyBroker sends requests to the first of a cluster's brokers that can be reached: what is asked of one is answered by the
 // cluster. A request that was sent is not sent again, unless all that it does is ask.
 type anyBroker struct {
 	*http.Transport
 
-	brokers  []*url.URL
-	patience time.Duration
+	brokers        []*url.URL
+	attemptTimeout time.Duration
 	// good is the index of the one that was reached last.
 	good atomic.Int64
 }
 
 func newAnyBroker(t *http.Transport, urls []string) (*anyBroker, error) {
-	a := &anyBroker{Transport: t, patience: patience}
+	a := &anyBroker{Transport: t, attemptTimeout: attemptTimeout}
 	for _, u := range urls {
 		parsed, err := url.Parse(u)
 		if err != nil {
@@ -99,11 +99,11 @@ func (a *anyBroker) try(r *http.Request, others bool) (*http.Response, error) {
 		return a.Transport.RoundTrip(r)
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
-	timer := time.AfterFunc(a.patience, func() { cancel(errSilent) })
+	timer := time.AfterFunc(a.attemptTimeout, func() { cancel(errSilent) })
 	answer, err := a.Transport.RoundTrip(r.WithContext(ctx))
 	if timer.Stop(); err != nil {
 		if errors.Is(context.Cause(ctx), errSilent) {
-			err = fmt.Errorf("%s: %w within %v", r.URL.Host, errSilent, a.patience)
+			err = fmt.Errorf("%s: %w within %v", r.URL.Host, errSilent, a.attemptTimeout)
 		}
 		cancel(nil)
 		return nil, err

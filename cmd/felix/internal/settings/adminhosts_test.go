@@ -98,7 +98,7 @@ func TestAdminOfABrokerThatHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.CloseIdleConnections()
-	a.patience = 50 * time.Millisecond
+	a.attemptTimeout = 50 * time.Millisecond
 	c := &http.Client{Transport: a}
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -60,7 +60,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 	}
 	urls, err := adminURLs(s.AdminAddr.Value)
 	if err != nil {
-		return nil, fmt.Errorf("admin address %q of %s: %w", s.AdminAddr.Value, s.AdminAddr.From, err)
+		return nil, fmt.Errorf("admin address %q from %s: %w", s.AdminAddr.Value, s.AdminAddr.From, err)
 	}
 	base := urls[0]
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
@@ -82,7 +82,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 	}
 	if len(urls) > 1 {
 		if client.HTTP.Transport, err = newAnyBroker(transport, urls); err != nil {
-			return nil, fmt.Errorf("admin address %q of %s: %w", s.AdminAddr.Value, s.AdminAddr.From, err)
+			return nil, fmt.Errorf("admin address %q from %s: %w", s.AdminAddr.Value, s.AdminAddr.From, err)
 		}
 	}
 	return client, nil
@@ -92,11 +92,11 @@ func (s *Settings) Admin() (*admin.Client, error) {
 func (s *Settings) adminTLS() (*tls.Config, error) {
 	pem, err := os.ReadFile(s.CAFile.Value)
 	if err != nil {
-		return nil, fmt.Errorf("certificates to trust: %w", err)
+		return nil, fmt.Errorf("read CA file: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("certificates to trust: there is none in %s", s.CAFile.Value)
+		return nil, fmt.Errorf("CA file %s contains no PEM certificate", s.CAFile.Value)
 	}
 	return &tls.Config{RootCAs: pool, ServerName: s.ServerName, MinVersion: tls.VersionTLS12}, nil
 }

@@ -1,12 +1,8 @@
-// Package settings finds out which broker a command talks to, and as whom.
+// Package settings resolves a command's broker addresses and credentials into client configurations.
 //
-// Each value is looked for on its own: first a flag, then an environment variable, then the context file, which a
-// development broker writes beside its data. A Settings remembers where each value came from, so that a command
-// can show it and an error can name it.
+// Each value comes from a flag, an environment variable or the context file, in that order of precedence.
+// [Settings] records the source of each value for `felix context` and for error messages.
 //
-// It is not a configuration of the broker, and it connects to nothing: it makes the Config of a client and leaves
-// dialing to the command.
-//
-// The package starts no goroutine. Settings is immutable once resolved and may be shared; the token source that it
-// gives to a client reads the context file on the goroutine that asks.
+// The package opens no connections and starts no goroutines. A resolved Settings is immutable and safe for
+// concurrent use.
 package settings

@@ -38,14 +38,14 @@ const Annotation = "felix_connection"
 
 // Register adds the flags to a command's set.
 func (f *Flags) Register(set *pflag.FlagSet) {
-	set.StringSliceVar(&f.Addr, "addr", nil, "broker address host:port; several are tried in order (env "+EnvAddr+")")
-	set.StringVar(&f.Admin, "admin", "", "admin address, host:port or URL; of several, separated by commas, the first that can be reached (env "+EnvAdmin+")")
-	set.StringVar(&f.Tenant, "tenant", "", "tenant (env "+EnvTenant+")")
-	set.StringVar(&f.Token, "token", "", "token, or @file to read it from a file, again as it changes (env "+EnvToken+")")
-	set.StringVar(&f.TokenFile, "token-file", "", "the same as --token @file (env "+EnvTokenFile+")")
-	set.StringVar(&f.CAFile, "ca-file", "", "PEM file with the certificates to trust, read again as it changes (env "+EnvCAFile+")")
-	set.StringVar(&f.ServerName, "server-name", "", "name to check the broker's certificate against, if not the address's own")
-	set.StringVar(&f.Context, "context", "", "context file with what the other flags leave open (env "+EnvContext+"; default "+DevContext+", then felix/context.yaml in the user's configuration folder)")
+	set.StringSliceVar(&f.Addr, "addr", nil, "broker addresses (HOST:PORT), comma-separated and tried in order (env "+EnvAddr+")")
+	set.StringVar(&f.Admin, "admin", "", "admin API addresses (HOST:PORT or URL), comma-separated and tried in order (env "+EnvAdmin+")")
+	set.StringVar(&f.Tenant, "tenant", "", "tenant to authenticate as (env "+EnvTenant+")")
+	set.StringVar(&f.Token, "token", "", "authentication token, or @FILE to read it from a file that is reloaded on change (env "+EnvToken+")")
+	set.StringVar(&f.TokenFile, "token-file", "", "file with the token, equivalent to --token @FILE (env "+EnvTokenFile+")")
+	set.StringVar(&f.CAFile, "ca-file", "", "PEM file with trusted CA certificates, reloaded on change (env "+EnvCAFile+")")
+	set.StringVar(&f.ServerName, "server-name", "", "override the name used to verify the broker's certificate")
+	set.StringVar(&f.Context, "context", "", "context file with default connection settings (env "+EnvContext+"; default "+DevContext+", then felix/context.yaml in your user configuration directory)")
 	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "server-name", "context"} {
 		_ = set.SetAnnotation(name, Annotation, []string{"true"}) // fails only for a flag that does not exist
 	}

@@ -35,9 +35,9 @@ type MissingError struct {
 }
 
 func (e *MissingError) Error() string {
-	s := fmt.Sprintf("no %s: give %s, set %s, or use a context file", e.What, e.Flag, e.Env)
+	s := fmt.Sprintf("no %s: pass %s, set %s, or use a context file", e.What, e.Flag, e.Env)
 	if len(e.Looked) > 0 {
-		s += fmt.Sprintf(" (there is none at %s; `felix serve --dev` writes the first)", strings.Join(e.Looked, " or "))
+		s += fmt.Sprintf(" (none found at %s; 'felix serve --dev' creates one)", strings.Join(e.Looked, " or "))
 	}
 	return s
 }
@@ -75,7 +75,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	token := f.Token
 	if f.TokenFile != "" {
 		if token != "" {
-			return nil, errors.New("--token and --token-file: which of the two?")
+			return nil, errors.New("--token and --token-file are mutually exclusive")
 		}
 		token = "@" + f.TokenFile
 	}
@@ -96,7 +96,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		s.TokenFile = name
 		var err error
 		if s.Token.Value, err = readToken(name); err != nil {
-			return nil, fmt.Errorf("token of %s: %w", s.Token.From, err)
+			return nil, fmt.Errorf("read the token from %s: %w", s.Token.From, err)
 		}
 	}
 	return s, nil

@@ -141,8 +141,8 @@ func TestResolveErrors(t *testing.T) {
 		{name: "a field that is not known", file: "addresses: x\n", want: "addresses"},
 		{name: "not YAML", file: "\t{", want: "context.yaml"},
 		{name: "a named file that is not there", flags: Flags{Context: "/nowhere/context.yaml"}, want: "/nowhere/context.yaml"},
-		{name: "two tokens", flags: Flags{Token: "x", TokenFile: "y"}, want: "which of the two"},
-		{name: "a token file that is not there", flags: Flags{Token: "@/nowhere/token"}, want: "token of --token"},
+		{name: "two tokens", flags: Flags{Token: "x", TokenFile: "y"}, want: "mutually exclusive"},
+		{name: "a token file that is not there", flags: Flags{Token: "@/nowhere/token"}, want: "token from --token"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.file != "" {
