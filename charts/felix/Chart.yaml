@@ -1,9 +1,9 @@
 apiVersion: v2
 name: felix
-description: The operator for Felix brokers and streams, and if wanted brokers, streams and who may use them.
+description: Installs the Felix operator and, optionally, brokers, streams and stream permissions.
 type: application
 version: 0.1.0
 appVersion: "0.1.0"
-# Rules of the kinds use CEL functions that came with 1.30.
+# The CRDs' CEL validation rules require Kubernetes 1.30.
 kubeVersion: ">=1.30.0-0"
 keywords: [streaming, pubsub, quic, operator]

@@ -1,4 +1,4 @@
-# All of it, for an operator that works in every namespace: kubectl apply --server-side -k config/default
+# Installs the CRDs and an operator that watches all namespaces: kubectl apply --server-side -k config/default
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: felix-system

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: felix
     app.kubernetes.io/component: operator
 spec:
-  # More are of use only to go on faster after a node is lost: one has the lease and works.
+  # Only the elected leader is active. Additional replicas shorten failover after a node failure.
   replicas: 1
   selector:
     matchLabels:
@@ -36,7 +36,7 @@ spec:
           args:
             - --leader-elect
           env:
-            # A little less than the limit below, so that the collector works before the kernel kills.
+            # Below the memory limit, so that Go reclaims memory before the container is OOM-killed.
             - name: GOMEMLIMIT
               value: 217MiB
           ports:

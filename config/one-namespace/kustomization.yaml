@@ -1,6 +1,6 @@
-# The operator for the FelixBrokers of some namespaces, here one called "felix" that is there already: elsewhere it can
-# read nothing, and change nothing but FelixBrokers and FelixStreams: the right to take its finalizers off them must not
-# go with their namespace. For several, say them all in --namespaces and repeat the RoleBinding.
+# Installs an operator that watches only the namespace "felix", which must already exist. To watch more namespaces,
+# list them in --namespaces and add a RoleBinding to each. The permission to modify FelixBrokers and FelixStreams
+# remains cluster-wide, so that the operator can remove finalizers while a namespace is being deleted.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

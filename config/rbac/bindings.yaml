@@ -1,4 +1,4 @@
-# What the operator needs whatever the namespaces are that it works in.
+# Permissions that the operator needs regardless of which namespaces it watches.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

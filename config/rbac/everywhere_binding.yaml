@@ -1,4 +1,4 @@
-# The operator works in all namespaces. config/one-namespace has RoleBindings instead.
+# Grants the operator access to all namespaces. config/one-namespace uses RoleBindings instead.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

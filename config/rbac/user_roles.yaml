@@ -1,5 +1,5 @@
-# Who has a namespace has the FelixBrokers and FelixStreams in it: these join the cluster's own roles view, edit and
-# admin. Records are another matter: who may publish and subscribe is said stream by stream, see config/samples.
+# These roles add FelixBroker and FelixStream permissions to the built-in view, edit and admin roles.
+# Grant the publish and subscribe verbs separately, as in config/samples/access.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

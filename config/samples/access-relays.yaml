@@ -1,5 +1,5 @@
-# What the relays of felixbroker-relays.yaml may pass on to their readers and from their publishers: here, every stream
-# of the namespace. The operator gives it to nobody by itself; who may read is asked for each reader as well.
+# Allows the relays in felixbroker-relays.yaml to publish and subscribe to every stream in the namespace.
+# The operator does not grant this automatically. Relays also authorize each client individually.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

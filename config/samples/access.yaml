@@ -1,5 +1,5 @@
-# The pods of ServiceAccount "shop" may publish to the stream "orders" and read it. They show a token with the
-# audience of these brokers, felix.dev/NAMESPACE/NAME, which the kubelet keeps fresh, and trust the brokers' authority:
+# Allows the ServiceAccount "shop" to publish and subscribe to the stream "orders". A client pod mounts the brokers'
+# CA certificate and a projected token with the audience felix.dev/NAMESPACE/NAME, which the kubelet renews:
 #
 #   serviceAccountName: shop
 #   containers:

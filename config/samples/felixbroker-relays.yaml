@@ -1,5 +1,5 @@
-# Relays in front of the brokers of felixbroker.yaml: between two and eight, as many as their load takes. Their
-# ServiceAccount, "edge", needs a Role for what they pass on: access-relays.yaml.
+# A pool of two to eight autoscaled relays for the cluster in felixbroker.yaml. Their ServiceAccount, "edge",
+# needs the upstream permissions in access-relays.yaml.
 apiVersion: felix.dev/v1alpha1
 kind: FelixBroker
 metadata:

@@ -1,11 +1,10 @@
-# A stream that is kept in PostgreSQL: programs publish to it inside their own transactions (docs/guides/postgres.md). Before it
-# works the database has the schema (`felix postgres migrate`), and there is a Secret in this namespace with a connection
-# string, which somebody who may change it lets FelixStreams use:
+# A stream stored in PostgreSQL. Applications can publish to it within their own transactions (docs/guides/postgres.md).
+# First install the schema with `felix postgres migrate`. Then create and label a Secret with the connection string:
 #
 #   kubectl create secret generic shop-db --from-literal=uri='postgres://felix:PASSWORD@postgres.db.svc:5432/shop?sslmode=verify-full'
 #   kubectl label secret shop-db felix.dev/postgres=true
 #
-# Until then the stream is not there, and says so: Ready=False/SecretNotFound.
+# Until the labelled Secret exists, the FelixStream reports Ready=False with reason SecretNotFound.
 apiVersion: felix.dev/v1alpha1
 kind: FelixStream
 metadata:
@@ -16,6 +15,6 @@ spec:
   durability: Postgres
   postgres:
     secretRef:
-      name: shop-db # key: uri, unless it is another
+      name: shop-db # key defaults to "uri"
   retention:
     maxAge: 168h

@@ -1,6 +1,6 @@
-# All samples: a cluster of three, a stream on it and one that waits for the Secret of a database, a program that may
-# publish and subscribe, and relays in front whose number follows their load. To begin with, felixbroker.yaml, felixstream.yaml and access.yaml are enough. The image,
-# felix:latest, is a placeholder; a test applies every file here.
+# All samples: a three-broker cluster, a Quorum stream, a PostgreSQL stream (which needs a Secret), client permissions
+# and an autoscaled relay pool. To get started, apply only felixbroker.yaml, felixstream.yaml and access.yaml.
+# Replace the placeholder image felix:latest with your own.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

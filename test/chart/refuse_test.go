@@ -18,7 +18,7 @@ func TestRefused(t *testing.T) {
 		{`{watchNamespaces: shop}`, "watchNamespaces"},
 		{`{watchNamespaces: [Shop]}`, "watchNamespaces"},
 		{`{watchNamespaces: [a, a]}`, "watchNamespaces"},
-		{`{watchNamespaces: [a], namespace: b}`, "none of watchNamespaces"},
+		{`{watchNamespaces: [a], namespace: b}`, "not in watchNamespaces"},
 		{`{operator: {replicas: -1}}`, "replicas"},
 		{`{operator: {logLevel: loud}}`, "logLevel"},
 		{`{operator: {pollInterval: 5}}`, "pollInterval"},

@@ -1,5 +1,5 @@
-# Alerts that somebody should get up for, and a few that can wait until morning. Read with .Files.Get, so that {{ }} here is
-# Prometheus' own. Every metric and label value is one of docs/reference/metrics.md or docs/guides/kubernetes.md; a test compares.
+# Prometheus alerting rules. The chart loads this file with .Files.Get, so Prometheus expands {{ }}, not Helm.
+# Each alert has a runbook in docs/operations/alerts.md.
 groups:
   - name: felix.brokers
     rules:
@@ -8,50 +8,57 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} does not serve.
-          description: Its condition Ready is not True; `kubectl describe felixbroker {{ $labels.name }} -n {{ $labels.namespace }}` says why.
+          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} is not ready.
+          description: Clients may be unable to publish or subscribe. Check the Ready condition with `kubectl describe felixbroker {{ $labels.name }} -n {{ $labels.namespace }}`.
+          runbook: docs/operations/alerts.md#felixbrokernotready
       - alert: FelixQuorumAtEdge
         expr: felix_operator_broker_condition{condition="QuorumHealthy"} == 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: One more failure stops FelixBroker {{ $labels.namespace }}/{{ $labels.name }}, or has stopped it.
-          description: The condition QuorumHealthy names the brokers that are missing. Bring them back before anything else is restarted.
+          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has lost quorum or cannot tolerate another failure.
+          description: Bring back the brokers listed in the QuorumHealthy condition before you restart any other broker.
+          runbook: docs/operations/alerts.md#felixquorumatedge
       - alert: FelixGroupsWithoutLeader
         expr: max by (namespace) (felix_groups_without_leader) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} quorum groups in {{ $labels.namespace }} have no leader.'
-          description: Publishes to their shards wait or are refused. A majority of a group's brokers is down or cut off.
+          summary: '{{ $value }} Raft groups in {{ $labels.namespace }} have no leader.'
+          description: Publishes to their shards are delayed or rejected. Check for brokers that are down and for network partitions.
+          runbook: docs/operations/alerts.md#felixgroupswithoutleader
       - alert: FelixUnderReplicated
         expr: felix_operator_broker_condition{condition="Healthy"} == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has been under-replicated, or short of a broker, for 15 minutes.
-          description: Nothing is lost, and less may fail than was asked for. The condition Healthy names what is missing.
+          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has been degraded for 15 minutes.
+          description: Fault tolerance may be reduced. Check the Healthy condition for unavailable brokers, lagging replicas or full disks.
+          runbook: docs/operations/alerts.md#felixunderreplicated
       - alert: FelixChangeStopped
         expr: felix_operator_broker_replicas{which="ready"} != on (namespace, name) felix_operator_broker_replicas{which="target"}
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has not had the pods that it should have for 30 minutes.
-          description: The condition Progressing says what the operator waits for.
+          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has not had its target number of ready pods for 30 minutes.
+          description: A rollout or scaling operation may have stalled. Check the Progressing condition.
+          runbook: docs/operations/alerts.md#felixchangestopped
       - alert: FelixCertificateExpiring
         expr: felix_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: The certificate of {{ $labels.namespace }}/{{ $labels.pod }} expires in {{ $value | humanizeDuration }}.
-          description: Certificates are renewed by themselves well before. The condition CertificatesValid says why this one is not.
+          description: Renewal may have failed. Check the CertificatesValid condition.
+          runbook: docs/operations/alerts.md#felixcertificateexpiring
       - alert: FelixCertificatesInvalid
         expr: felix_operator_broker_condition{condition="CertificatesValid"} == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Certificates of FelixBroker {{ $labels.namespace }}/{{ $labels.name }} are not in order.
-          description: The condition CertificatesValid says which, and who does not sign them.
+          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has missing, invalid or expiring certificates.
+          description: Check the CertificatesValid condition for the affected certificate and the cause.
+          runbook: docs/operations/alerts.md#felixcertificatesinvalid
   - name: felix.storage
     rules:
       - alert: FelixDiskFilling
@@ -64,27 +71,31 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has {{ $value | humanizePercentage }} left.
-          description: Raise spec.storage.size of the FelixBroker, or keep less (spec.retention of its FelixStreams).
+          summary: PVC {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has {{ $value | humanizePercentage }} free space.
+          description: Increase spec.storage.size of the FelixBroker, or reduce spec.retention of its FelixStreams.
+          runbook: docs/operations/alerts.md#felixdiskfilling
       - alert: FelixDiskFull
         expr: sum by (namespace, pod) (felix_shard_problems{problem="disk_full"}) > 0 or sum by (namespace, pod) (increase(felix_log_errors_total{kind="disk_full"}[10m])) > 0
         labels: {severity: critical}
         annotations:
           summary: The disk of {{ $labels.namespace }}/{{ $labels.pod }} is full.
-          description: Publishes to its durable streams are refused; readers go on. Raise spec.storage.size of the FelixBroker.
+          description: The broker rejects publishes that need its disk. Subscribers can still read. Increase spec.storage.size of the FelixBroker.
+          runbook: docs/operations/alerts.md#felixdiskfull
       - alert: FelixLogDamaged
         expr: sum by (namespace, pod, problem) (felix_shard_problems{problem=~"damaged|poisoned|unavailable|read_only|write"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value }} shards that are {{ $labels.problem }}.'
-          description: docs/operations.md says what to do about each.
+          summary: Broker {{ $labels.namespace }}/{{ $labels.pod }} has {{ $value }} shards with a storage error ({{ $labels.problem }}).
+          description: Reads or writes on these shards may fail. Check the broker log and the volume.
+          runbook: docs/operations/alerts.md#felixlogdamaged
       - alert: FelixWriteAheadLogPoisoned
         expr: felix_wal_poisoned == 1
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.namespace }}/{{ $labels.pod }} takes no more writes.'
-          description: A write or a flush failed. Look at the disk, then delete the pod.
+          summary: The write-ahead log of {{ $labels.namespace }}/{{ $labels.pod }} no longer accepts writes.
+          description: A write or fsync failed. Check the disk, then delete the pod to restart the broker.
+          runbook: docs/operations/alerts.md#felixwriteaheadlogpoisoned
   - name: felix.clients
     rules:
       - alert: FelixSubscriptionsLagging
@@ -92,26 +103,30 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} subscriptions in {{ $labels.namespace }} have not read for 5 minutes.'
-          description: '`felix subs` names them, the one furthest behind first.'
+          summary: '{{ $value }} subscriptions in {{ $labels.namespace }} are blocked.'
+          description: For 5 minutes, at least one subscriber has not been reading the records sent to it. Run `kubectl felix top` to list the slowest subscribers.
+          runbook: docs/operations/alerts.md#felixsubscriptionslagging
       - alert: FelixSubscriptionsLoseTheirPlace
         expr: sum by (namespace, reason) (increase(felix_subscriptions_ended_total{reason=~"lagged|slow_consumer|too_old|storage"}[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: Subscriptions in {{ $labels.namespace }} were ended as {{ $labels.reason }}.
-          description: They resume where they were, if that is still kept. The brokers' logs have a line for each.
+          summary: Brokers in {{ $labels.namespace }} ended subscriptions with reason {{ $labels.reason }}.
+          description: Subscribers can resume from their last offset if it is still retained. The broker logs identify the subscriptions.
+          runbook: docs/operations/alerts.md#felixsubscriptionslosetheirplace
       - alert: FelixRecordsDropped
         expr: sum by (namespace, stream) (increase(felix_subscription_dropped_records_total[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: Readers of {{ $labels.stream }} were not sent {{ $value | humanize }} records because they lag.
-          description: The stream says DropNew. CatchUp reads them from the log instead.
+          summary: Slow subscribers of {{ $labels.stream }} missed {{ $value | humanize }} records in the last 10 minutes.
+          description: The stream uses the DropNew policy. For a stream on disk, set subscriberQueue.onFull to CatchUp to serve slow subscribers from the log.
+          runbook: docs/operations/alerts.md#felixrecordsdropped
       - alert: FelixStreamFull
         expr: sum by (namespace) (increase(felix_publish_shed_total{reason="stream_full"}[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: A stream in {{ $labels.namespace }} is full and refuses new records.
-          description: It says RejectNew. Raise its retention.maxBytes, or set a maxAge.
+          summary: A stream in {{ $labels.namespace }} is full and is rejecting publishes.
+          description: The stream uses the RejectNew policy. Increase retention.maxBytes, or set retention.maxAge.
+          runbook: docs/operations/alerts.md#felixstreamfull
       - alert: FelixPublishesFail
         expr: |-
           sum by (namespace) (rate(felix_publish_requests_total{result!~"ok|refused|draining"}[5m]))
@@ -119,8 +134,9 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of publishes in {{ $labels.namespace }} fail.'
-          description: felix_publish_requests_total has the reasons.
+          summary: '{{ $value | humanizePercentage }} of publishes in {{ $labels.namespace }} are failing.'
+          description: Group felix_publish_requests_total by the result label to find the cause.
+          runbook: docs/operations/alerts.md#felixpublishesfail
   - name: felix.operator
     rules:
       - alert: FelixOperatorAbsent
@@ -128,12 +144,14 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: No operator of Felix is scraped.
-          description: Brokers go on as they are. Nothing is changed, renewed or repaired until one runs.
+          summary: Prometheus has no metrics from the Felix operator.
+          description: Check the operator pods and the PodMonitor. Without the operator, brokers keep serving, but reconciliation and certificate renewal stop.
+          runbook: docs/operations/alerts.md#felixoperatorabsent
       - alert: FelixOperatorActionsFail
         expr: sum by (action) (increase(felix_operator_actions_total{result="failed"}[15m])) > 3
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The operator's {{ $labels.action }} fails again and again.
-          description: Its log has the reason.
+          summary: The operator action {{ $labels.action }} is failing repeatedly.
+          description: Check the operator log for the error.
+          runbook: docs/operations/alerts.md#felixoperatoractionsfail

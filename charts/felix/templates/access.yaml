@@ -1,4 +1,4 @@
-{{- /* Who may publish and subscribe: a Role and its binding for each entry, in the streams' namespace. */ -}}
+{{- /* Stream permissions: a Role and RoleBinding for each entry, in the streams' namespace. */ -}}
 {{- range $i, $a := .Values.access }}
 {{- $streams := $a.streams | default list }}
 {{- $name := printf "%s-%s-%s" (include "felix.fullname" $) $a.serviceAccount ($a.verbs | join "-") | trunc 63 | trimSuffix "-" }}

@@ -1,6 +1,5 @@
 {{- /*
-The kinds, as templates and not in crds/: what is there Helm never upgrades. They and all that is of them stay when the
-release is uninstalled.
+The CRDs are templates because Helm never upgrades files in crds/. The CRDs and their resources are retained on uninstall.
 */ -}}
 {{- if .Values.crds.install }}
 {{- $keep := printf "\n  annotations:\n    helm.sh/resource-policy: keep\n" }}

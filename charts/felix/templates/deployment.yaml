@@ -52,7 +52,7 @@ spec:
           {{- if or $limit .Values.operator.extraEnv }}
           env:
             {{- with $limit }}
-            # The collector works harder as the limit comes near, before the kernel kills.
+            # Makes the Go garbage collector reclaim memory before the container is OOM-killed.
             - name: GOMEMLIMIT
               value: {{ . }}
             {{- end }}

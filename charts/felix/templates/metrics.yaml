@@ -37,7 +37,7 @@ spec:
     - port: metrics
       path: /metrics
       interval: {{ .interval }}
-      # The label namespace is the FelixBroker's, not that of the operator's pod.
+      # Preserve the namespace label, which identifies the FelixBroker rather than the operator's pod.
       honorLabels: true
 {{- end }}
 {{- end }}
@@ -70,7 +70,7 @@ spec:
     {{- end }}
     {{- range $disabled }}
     {{- if not (has . $known) }}
-    {{- fail (printf "metrics.prometheusRule.disabled: there is no alert %s; there are %s" . (join ", " $known)) }}
+    {{- fail (printf "metrics.prometheusRule.disabled: unknown alert %s; valid names are %s" . (join ", " $known)) }}
     {{- end }}
     {{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- /*
-FelixBrokers and FelixStreams from the values. Helm cannot install an object together with its kind: it wants to know the
-kind before it makes anything. So a Job applies them once the kinds are served, at each install and upgrade. They are
-nobody's to delete but a person's: neither taking one out of the values nor uninstalling removes it.
+FelixBrokers and FelixStreams from the values. Helm resolves every kind before it creates any resource, so it cannot
+install these together with their CRDs. A hook Job applies them instead. Neither removing an entry from the values
+nor uninstalling the release deletes them.
 */ -}}
 {{- if or .Values.brokers .Values.streams }}
 {{- $namespace := include "felix.namespace" . }}
@@ -103,7 +103,7 @@ metadata:
   annotations:
     {{- toYaml (merge (dict "helm.sh/hook-weight" "0" "helm.sh/hook-output-log-policy" "hook-failed") $hook) | nindent 4 }}
 spec:
-  # What is wrong with an object is wrong the next time, too: the program has tried for as long as that makes sense.
+  # The command retries transient errors itself, so exit codes 1 and 2 fail the Job immediately.
   backoffLimit: 2
   podFailurePolicy:
     rules:

@@ -1,7 +1,7 @@
 {{- if .Values.rbac.create }}
 {{- $account := dict "kind" "ServiceAccount" "name" (include "felix.serviceAccount" .) "namespace" .Release.Namespace }}
 {{- $operator := include "felix.operator" . }}
-# What the operator needs whatever the namespaces are that it works in.
+# Permissions that the operator needs regardless of which namespaces it watches.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -48,7 +48,7 @@ roleRef:
 subjects:
   - {{ toYaml $account | nindent 4 | trim }}
 ---
-# What it needs where it works.
+# Permissions that the operator needs in the watched namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -90,8 +90,8 @@ subjects:
 {{- end }}
 {{- if .Values.rbac.brokerRole }}
 ---
-# What brokers ask the API server. The operator binds it by this name. It stays when the release is uninstalled, as the
-# brokers do: without it no client could come in.
+# Lets brokers authenticate and authorize clients. The operator binds this role by name. It is retained on uninstall
+# because running brokers still need it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -105,8 +105,8 @@ rules:
 {{- end }}
 {{- if .Values.rbac.userRoles }}
 ---
-# Who has a namespace has the FelixBrokers and FelixStreams in it: these join the cluster's own roles view, edit and
-# admin. Who may publish and subscribe is said stream by stream.
+# These roles add FelixBroker and FelixStream permissions to the built-in view, edit and admin roles.
+# Grant the publish and subscribe verbs separately.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

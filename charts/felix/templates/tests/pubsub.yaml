@@ -1,6 +1,6 @@
 {{- /*
-`helm test`: a program with nothing but its ServiceAccount's token for the brokers publishes three records to a stream of
-its own, and reads them. With no broker to ask it makes a small one, and takes it away.
+`helm test` publishes three records to a temporary stream and reads them back, using a ServiceAccount token.
+If no FelixBroker is configured, it creates a temporary one.
 */ -}}
 {{- $namespace := include "felix.namespace" . }}
 {{- $name := printf "%s-test" (include "felix.fullname" .) }}
@@ -99,7 +99,7 @@ metadata:
   annotations:
     {{- toYaml (merge (dict "helm.sh/hook-weight" "0" "helm.sh/hook-output-log-policy" "hook-failed,hook-succeeded") $hook) | nindent 4 }}
 spec:
-  # Brokers that have just been made need a moment: the first container is tried again until they let it in.
+  # The publish container is retried until newly created brokers are ready.
   backoffLimit: 8
   activeDeadlineSeconds: 280
   template:
