@@ -118,6 +118,9 @@ func TestSchemaKnowsValues(t *testing.T) {
 				t.Errorf("%s.%s is not in the schema", path, name)
 				continue
 			}
+			if text, _ := property["description"].(string); text == "" && path != ".operator.resources" {
+				t.Errorf("%s.%s has no description in the schema", path, name)
+			}
 			if fields, ok := value.(map[string]any); ok {
 				compare(path+"."+name, property, fields)
 			}

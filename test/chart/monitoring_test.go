@@ -156,6 +156,9 @@ func TestAlerts(t *testing.T) {
 			if !slices.Contains([]string{"critical", "warning"}, rule.Labels["severity"]) {
 				t.Errorf("%s: severity %q", rule.Alert, rule.Labels["severity"])
 			}
+			if want := "docs/operations/alerts.md#" + strings.ToLower(rule.Alert); rule.Annotations["runbook"] != want {
+				t.Errorf("%s: runbook %q, want %q", rule.Alert, rule.Annotations["runbook"], want)
+			}
 			if rule.Annotations["summary"] == "" || rule.Annotations["description"] == "" {
 				t.Errorf("%s says nothing", rule.Alert)
 			}
