@@ -1,5 +1,5 @@
-// Command kubectl-felix is `kubectl felix`: what somebody who looks after brokers in Kubernetes would otherwise script.
+// Command kubectl-felix is the `kubectl felix` plugin, which inspects and manages Felix on Kubernetes.
 //
-// This package only passes the process's arguments and exit status on; the verbs are in internal/cli, what they decide in
-// internal/decide, what they print in internal/show, and how the cluster is reached in internal/kube.
+// This package only passes on the process's arguments and exit status. Commands are in internal/cli, their decision
+// logic in internal/decide, output formatting in internal/show and Kubernetes access in internal/kube.
 package main

@@ -31,7 +31,7 @@ func TestPluginChanges(t *testing.T) {
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, errs)
 		}
-		return says(out, "group 0: from "+c.Leader+" to "+to)
+		return says(out, "group 0: leadership transferred from "+c.Leader+" to "+to)
 	})
 	// The other one led, then: the brokers may have evened their leaders out since, and that may bring it back.
 	term := func(c admin.ClusterStatus) uint64 {
@@ -44,7 +44,7 @@ func TestPluginChanges(t *testing.T) {
 		return nil
 	})
 	b.evacuates(t, to)
-	b.felix(t, []string{"pause"}, "the operator only looks")
+	b.felix(t, []string{"pause"}, "paused reconciliation of")
 	eventually(t, time.Minute, "it is paused", func(ctx context.Context) error {
 		fb, err := b.get(ctx)
 		if err != nil {
@@ -52,25 +52,25 @@ func TestPluginChanges(t *testing.T) {
 		}
 		return holds(fb.Status.Conditions, fb.Generation, felixv1.ConditionPaused, metav1.ConditionTrue)
 	})
-	b.felix(t, []string{"pause"}, "is paused already")
-	b.felix(t, []string{"status"}, "state Paused: the operator only looks")
-	b.refuses(t, []string{"restart"}, "is paused: the operator would restart nothing; 'kubectl felix resume' first")
+	b.felix(t, []string{"pause"}, "is already paused")
+	b.felix(t, []string{"status"}, "state Paused: reconciliation is suspended")
+	b.refuses(t, []string{"restart"}, "is paused; run 'kubectl felix resume' first")
 	b.refuses(t, []string{"wake"}, "is paused, not hibernated; use 'kubectl felix resume'")
-	b.felix(t, []string{"resume"}, "the operator works")
+	b.felix(t, []string{"resume"}, "resumed reconciliation of")
 	b.settled(t, 3, time.Minute)
-	b.refuses(t, []string{"drain", b.name + "-2"}, "the operator undoes")
-	b.refuses(t, []string{"drain", b.name + "-7"}, b.name+"-7 is no broker of")
-	b.refuses(t, []string{"recover", "--recreate", "--confirm", "anything"}, "nothing is re-created")
+	b.refuses(t, []string{"drain", b.name + "-2"}, "the operator would revert")
+	b.refuses(t, []string{"drain", b.name + "-7"}, b.name+"-7 is not a broker of")
+	b.refuses(t, []string{"recover", "--recreate", "--confirm", "anything"}, "--recreate requires confirmed quorum loss")
 	b.refuses(t, []string{"recover", "--give-up", b.name + "-2"}, b.name+"-2 is up: its volume is in use")
 	long(t)
 	before := b.podIDs(t)
-	b.felix(t, []string{"restart", "--wait", "--timeout", "4m"}, "one by one", "all brokers have been restarted")
+	b.felix(t, []string{"restart", "--wait", "--timeout", "4m"}, "requested a rolling restart", "all brokers have been restarted")
 	if n := b.replaced(t, before); n != 3 {
 		t.Errorf("%d pods were replaced", n)
 	}
 	b.settled(t, 3, time.Minute)
-	b.felix(t, []string{"drain", b.name + "-2", "--pause", "--timeout", "3m"}, "it holds nothing")
-	b.felix(t, []string{"drain", b.name + "-2", "--undo"}, "takes part again")
+	b.felix(t, []string{"drain", b.name + "-2", "--pause", "--timeout", "3m"}, "drained "+b.name+"-2; to return it to service")
+	b.felix(t, []string{"drain", b.name + "-2", "--undo"}, "is back in service")
 	b.felix(t, []string{"resume"})
 	b.settled(t, 3, 3*time.Minute)
 	b.felix(t, []string{"hibernate"}, "are being stopped")
@@ -80,10 +80,10 @@ func TestPluginChanges(t *testing.T) {
 		}
 		return nil
 	})
-	b.felix(t, []string{"recover"}, "nothing is lost")
+	b.felix(t, []string{"recover"}, "is hibernated: its volumes are retained")
 	b.felix(t, []string{"status"}, "state Hibernated: no pods", "data-"+b.name+"-2")
-	b.refuses(t, []string{"restart"}, "is hibernated: nothing runs; 'kubectl felix wake' starts it")
-	b.refuses(t, []string{"pub", b.stream, "x", "--account", "load"}, "is hibernated; 'kubectl felix wake' starts it")
+	b.refuses(t, []string{"restart"}, "is hibernated; run 'kubectl felix wake' first")
+	b.refuses(t, []string{"pub", b.stream, "x", "--account", "load"}, "is hibernated; run 'kubectl felix wake' first")
 	b.refuses(t, []string{"resume"}, "is hibernated, not paused; use 'kubectl felix wake'")
 	b.felix(t, []string{"wake"}, "are being started")
 	b.settled(t, 3, 3*time.Minute)
@@ -112,12 +112,12 @@ func (b *broker) evacuates(t *testing.T, node string) {
 			}
 		}
 		out, errs, err := b.plugin("", "transfer-leader", node)
-		gave = gave || strings.Contains(out, ": from "+node+" to ")
+		gave = gave || strings.Contains(out, ": leadership transferred from "+node+" to ")
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, errs)
 		}
 		for _, g := range led {
-			if err := says(out, fmt.Sprintf("group %d: from %s to ", g, node)); err != nil {
+			if err := says(out, fmt.Sprintf("group %d: leadership transferred from %s to ", g, node)); err != nil {
 				return err
 			}
 		}
@@ -136,11 +136,11 @@ func TestPluginWithoutOperator(t *testing.T) {
 	scaleOperator(t, 0)
 	defer scaleOperator(t, 1)
 	out, errs, err := b.plugin("", "pause")
-	if err != nil || !strings.Contains(errs, "the operator has taken no note of it within 10s: nothing happens until it does. Does it run?") {
+	if err != nil || !strings.Contains(errs, "the operator did not observe the change within 10s, so it is still pending. Check that the operator is running") {
 		t.Errorf("pause: %v, %s%s", err, out, errs)
 	}
-	b.felix(t, []string{"status"}, "the operator has not seen the newest spec yet, or does not run")
-	if _, errs, err := b.plugin("", "resume"); err != nil || !strings.Contains(errs, "Does it run?") {
+	b.felix(t, []string{"status"}, "the status does not reflect the latest spec; the operator is lagging or not running")
+	if _, errs, err := b.plugin("", "resume"); err != nil || !strings.Contains(errs, "Check that the operator is running") {
 		t.Errorf("resume: %v, %s", err, errs)
 	}
 	b.felix(t, []string{"top", "--once"}, b.name+"-2")

@@ -63,7 +63,7 @@ func TestPluginTopLive(t *testing.T) {
 			}
 		}()
 		eventually(t, time.Minute, "the live table", func(context.Context) error {
-			return says(r.printed(), "q ends it", b.name+"-0", b.name+"-2", "READERS")
+			return says(r.printed(), "q to quit", b.name+"-0", b.name+"-2", "SUBSCRIBERS")
 		})
 		if _, err := person.WriteString(key); err != nil {
 			t.Fatal(err)

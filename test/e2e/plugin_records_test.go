@@ -109,7 +109,7 @@ func TestPluginRecordsRefused(t *testing.T) {
 	b.refuses(t, []string{"sub", b.stream, "--account", "nobody"}, "forbidden", "subscribe")
 	b.refuses(t, []string{"pub", b.stream, "x", "--account", "unheard-of"}, `serviceaccount "unheard-of" not found`)
 	b.refuses(t, []string{"sub", "unheard-of"}, "there is no FelixStream unheard-of in namespace "+b.namespace)
-	b.refuses(t, []string{"sub", "--wire", "a/b/c"}, "--wire and --broker go together")
+	b.refuses(t, []string{"sub", "--wire", "a/b/c"}, "--wire and --broker must be used together")
 	b.noClientPod(t)
 }
 

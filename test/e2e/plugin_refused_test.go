@@ -61,9 +61,9 @@ func TestPluginWithOnePermission(t *testing.T) {
 	b := shared(t)
 	b.may(t, "looks", rbacv1.PolicyRule{APIGroups: []string{"felix.dev"}, Resources: []string{"felixbrokers"}, Verbs: []string{"get"}})
 	as := func(args ...string) []string { return append(args, "--as", "looks") }
-	b.felix(t, as("status", b.name), "3 of 3 brokers ready", "you may not list pods", "you may not list persistentvolumeclaims",
-		"you may not list felixstreams.felix.dev", "you may not get secrets "+b.name+"-operator-tls")
-	b.felix(t, as("top", b.name, "--once"), "rates of "+b.name+"-0: you may not create pods/portforward "+b.name+"-0")
+	b.felix(t, as("status", b.name), "3 of 3 brokers ready", "missing permission to list pods", "missing permission to list persistentvolumeclaims",
+		"missing permission to list felixstreams.felix.dev", "missing permission to get secrets "+b.name+"-operator-tls")
+	b.felix(t, as("top", b.name, "--once"), "rates of "+b.name+"-0: missing permission to create pods/portforward "+b.name+"-0")
 	pod := b.name + "-2"
 	for _, c := range []struct {
 		args          []string
@@ -87,7 +87,7 @@ func TestPluginWithOnePermission(t *testing.T) {
 		{[]string{"recover", b.name, "--give-up", pod}, "list", "pods", "verbs: [list]"},
 		{[]string{"recover", b.name, "--recreate"}, "list", "pods", "verbs: [list]"},
 	} {
-		b.refuses(t, as(c.args...), "you may not "+c.verb+" "+c.missing+" in namespace "+b.namespace, "\n  a Role with the rule ", c.rule)
+		b.refuses(t, as(c.args...), "missing permission to "+c.verb+" "+c.missing+" in namespace "+b.namespace, "\n  to grant it, bind a Role with the rule ", c.rule)
 	}
 	// Nothing is to be changed here, so nothing is lacking.
 	b.felix(t, as("resume", b.name), "is not paused")
@@ -96,7 +96,7 @@ func TestPluginWithOnePermission(t *testing.T) {
 	if err != nil {
 		t.Errorf("report: %v", err)
 	}
-	if err := says(errs, "not in it: events: you may not list events", "not in it: configuration: you may not get configmaps "+b.name+"-config"); err != nil {
+	if err := says(errs, "not collected: events: missing permission to list events", "not collected: configuration: missing permission to get configmaps "+b.name+"-config"); err != nil {
 		t.Errorf("report %v", err)
 	}
 }
@@ -123,9 +123,9 @@ func TestPluginAsDocumented(t *testing.T) {
 			t.Errorf("%v as docs/reference/kubectl.md has it:\n%s", args, out)
 		}
 	}
-	b.refuses(t, as("pause"), "you may not patch felixbrokers.felix.dev "+b.name)
+	b.refuses(t, as("pause"), "missing permission to patch felixbrokers.felix.dev "+b.name)
 	// The brokers do not let it change anything either.
-	b.refuses(t, as("transfer-leader", "0", "--to", b.follower(t)), "forbidden", "the ServiceAccount of --account needs it in a Role")
+	b.refuses(t, as("transfer-leader", "0", "--to", b.follower(t)), "forbidden", "grant this permission to the --account ServiceAccount in a Role")
 }
 
 // viewer makes a ServiceAccount that may get the FelixBroker and see the streams.

@@ -176,10 +176,10 @@ func TestPluginLooks(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		return says(out, "FelixBroker "+b.namespace+"/"+b.name+": ready\n", "3 of 3 brokers ready", "9 groups led, with all members up and in sync",
+		return says(out, "FelixBroker "+b.namespace+"/"+b.name+": ready\n", "3 of 3 brokers ready", "9 groups with a leader and all members in sync",
 			b.name+"-2", "data-"+b.name+"-0", "Certificates", "operator", b.stream, "conditions as expected")
 	})
-	b.felix(t, []string{"status", "-o", "wide"}, "MACHINE", "AsExpected", "zone-", b.name+"-0 "+b.name+"-1 "+b.name+"-2")
+	b.felix(t, []string{"status", "-o", "wide"}, " NODE   ", "AsExpected", "zone-", b.name+"-0 "+b.name+"-1 "+b.name+"-2")
 	for _, form := range []string{"json", "yaml"} {
 		// The same goes for who leads.
 		eventually(t, time.Minute, "status and streams -o "+form, func(context.Context) error {
@@ -206,8 +206,8 @@ func TestPluginLooks(t *testing.T) {
 	}
 	b.felix(t, []string{"recover"}, "there is nothing to recover")
 	b.refuses(t, []string{"status", "another"}, "there is no FelixBroker another in namespace "+b.namespace)
-	b.refuses(t, []string{"status", "-o", "xml"}, `-o "xml": want one of wide, json, yaml`)
-	b.refuses(t, []string{"look"}, `there is no verb "look"`)
+	b.refuses(t, []string{"status", "-o", "xml"}, `-o "xml": must be one of wide, json, yaml`)
+	b.refuses(t, []string{"look"}, `unknown command "look"`)
 }
 
 // The logs of all brokers, or of one.
@@ -240,7 +240,7 @@ func TestPluginTop(t *testing.T) {
 	b := shared(t)
 	l := b.startLoad(t, nil)
 	l.flowing(t, 100, time.Minute)
-	b.felix(t, []string{"top", "--once"}, b.name+"-0", b.name+"-1", b.name+"-2", b.namespace+"/default/"+b.stream, "READERS")
+	b.felix(t, []string{"top", "--once"}, b.name+"-0", b.name+"-1", b.name+"-2", b.namespace+"/default/"+b.stream, "SUBSCRIBERS")
 	b.felix(t, []string{"top", "--interval", "500ms"}, b.name+"-0", "CLIENTS") // one picture: nobody sits before it
 	for _, form := range []string{"json", "yaml"} {
 		var top struct {

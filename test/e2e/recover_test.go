@@ -41,7 +41,7 @@ func TestPluginRecovers(t *testing.T) {
 	}
 	eventually(t, 3*time.Minute, "recover says what was lost", func(context.Context) error {
 		out, errs, err := b.plugin("", "recover")
-		if err == nil && !strings.Contains(out, "has lost its majority: 1 of 3") {
+		if err == nil && !strings.Contains(out, "has lost quorum: 1 of 3") {
 			err = errors.New(out)
 		}
 		if err != nil {
@@ -49,10 +49,10 @@ func TestPluginRecovers(t *testing.T) {
 		}
 		return nil
 	})
-	b.felix(t, []string{"recover"}, b.name+"-0: up, votes", b.name+"-1: gone, votes", "kubectl felix recover "+b.name+" --recreate", "snapshots of one moment")
-	b.refuses(t, []string{"recover", "--give-up", b.name + "-1"}, "has no majority")
+	b.felix(t, []string{"recover"}, b.name+"-0: up, voter", b.name+"-1: lost, voter", "kubectl felix recover "+b.name+" --recreate", "all brokers from the same backup")
+	b.refuses(t, []string{"recover", "--give-up", b.name + "-1"}, "has no quorum")
 	phrase := fmt.Sprintf("lose all records of 1 streams of %s/%s", b.namespace, b.name)
-	if _, errs, err := b.plugin("yes\n", "recover", "--recreate"); err == nil || says(errs, "all records of stream "+b.stream, "claim data-"+b.name+"-0", "To do it type: "+phrase, "not confirmed, nothing was done") != nil {
+	if _, errs, err := b.plugin("yes\n", "recover", "--recreate"); err == nil || says(errs, "all records of stream "+b.stream, "PVC data-"+b.name+"-0", "To confirm, type: "+phrase, "not confirmed, nothing was changed") != nil {
 		t.Errorf("not confirmed: %v\n%s", err, errs)
 	}
 	if fb, err = b.get(begun); err != nil || fb.Status.ClusterID != lost || fb.DeletionTimestamp != nil {
@@ -60,7 +60,7 @@ func TestPluginRecovers(t *testing.T) {
 	}
 	began := time.Now()
 	file := filepath.Join(t.TempDir(), "saved.yaml")
-	if out, errs, err := b.plugin(phrase+"\n", "recover", "--recreate", "--save", file, "--timeout", "3m"); err != nil || says(out, "begins anew") != nil {
+	if out, errs, err := b.plugin(phrase+"\n", "recover", "--recreate", "--save", file, "--timeout", "3m"); err != nil || says(out, "was recreated") != nil {
 		t.Fatalf("recreate, as typed: %v\n%s%s", err, out, errs)
 	}
 	if saved, err := os.ReadFile(file); err != nil || says(string(saved), "kind: FelixBroker", "name: "+b.name, "size: 1Gi") != nil {
@@ -94,7 +94,7 @@ func TestPluginGivesUp(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return says(out, "has a majority: what it has lost it makes again", pod+": away, votes; its pod has no machine: ", "claim data-"+pod+" has volume", "--give-up "+pod)
+			return says(out, "has quorum but is degraded", pod+": down, voter; pod cannot be scheduled: ", "PVC data-"+pod+" is bound to volume", "--give-up "+pod)
 		})
 		eventually(t, time.Minute, "the status of a broker that has no machine", func(context.Context) error {
 			out, _, err := b.plugin("", "status")
@@ -104,18 +104,18 @@ func TestPluginGivesUp(t *testing.T) {
 			return says(out, "Pending: ", "2 of 3 brokers ready", b.name+"-2!")
 		})
 		b.felix(t, []string{"top", "--once"}, b.name+"-0", pod+": Pending: ")
-		if out, errs, err := b.plugin("", "logs", "--tail", "1"); err != nil || says(out, b.name+"-0 ", b.name+"-1 ") != nil || says(errs, pod+": Pending: ", pod+": there is nothing in its log") != nil {
+		if out, errs, err := b.plugin("", "logs", "--tail", "1"); err != nil || says(out, b.name+"-0 ", b.name+"-1 ") != nil || says(errs, pod+": Pending: ", pod+": no log lines found") != nil {
 			t.Errorf("logs: %v, %s%s", err, out, errs)
 		}
 		b.refuses(t, []string{"recover", "--give-up", b.name + "-0"}, b.name+"-0 is up")
 		phrase := "lose the volume of " + pod
-		if _, errs, err := b.plugin("y\n", "recover", "--give-up", pod); err == nil || says(errs, "no record: all that it holds others have, too", "To do it type: "+phrase, "nothing was done") != nil {
+		if _, errs, err := b.plugin("y\n", "recover", "--give-up", pod); err == nil || says(errs, "no records: all data on this broker is replicated", "To confirm, type: "+phrase, "nothing was changed") != nil {
 			t.Errorf("not confirmed: %v\n%s", err, errs)
 		}
 		if now := b.claimIDs(t); now["data-"+pod] != claims["data-"+pod] {
 			t.Error("the claim is another one")
 		}
-		if out, errs, err := b.plugin(phrase+"\n", "recover", "--give-up", pod); err != nil || says(out, "are deleted: the broker comes back empty") != nil {
+		if out, errs, err := b.plugin(phrase+"\n", "recover", "--give-up", pod); err != nil || says(out, "deleted PVC data-"+pod, "the broker will rejoin with an empty volume") != nil {
 			t.Fatalf("confirmed: %v\n%s%s", err, out, errs)
 		}
 		cordon(t, node, false)

@@ -84,7 +84,7 @@ func (q *brokers) admin(pod string) *admin.Client {
 }
 
 // errNobody is that there is no pod to ask.
-var errNobody = errors.New("no broker's pod runs")
+var errNobody = errors.New("no broker pod is running")
 
 // each has one broker after the other be asked until one answers. A missing permission ends it: the others ask for the
 // same one.
@@ -118,7 +118,7 @@ func (q *brokers) one(ctx context.Context, pod string, call func(context.Context
 			return false, fmt.Errorf("broker in pod %s: %w", pod, err)
 		}
 	}
-	return true, fmt.Errorf("ask the broker in pod %s: %w", pod, err)
+	return true, fmt.Errorf("query the broker in pod %s: %w", pod, err)
 }
 
 // answer is what came of asking the broker in a pod.

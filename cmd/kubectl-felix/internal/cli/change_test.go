@@ -25,9 +25,9 @@ func TestStates(t *testing.T) {
 		state      v1alpha1.State
 	}{
 		{"resume", "shop/felix is not paused", v1alpha1.StateReconcile},
-		{"pause", "the operator only looks at shop/felix", v1alpha1.StatePaused},
-		{"pause", "shop/felix is paused already", v1alpha1.StatePaused},
-		{"resume", "the operator works on shop/felix again", v1alpha1.StateReconcile},
+		{"pause", "paused reconciliation of shop/felix", v1alpha1.StatePaused},
+		{"pause", "shop/felix is already paused", v1alpha1.StatePaused},
+		{"resume", "resumed reconciliation of shop/felix", v1alpha1.StateReconcile},
 		{"hibernate", "are being stopped", v1alpha1.StateHibernated},
 		{"wake", "are being started", v1alpha1.StateReconcile},
 	} {
@@ -37,7 +37,7 @@ func TestStates(t *testing.T) {
 	}
 	w.ok("hibernate")
 	w.fails("hibernated, not paused; use 'kubectl felix wake'", "resume")
-	w.fails("nothing runs; 'kubectl felix wake' starts it", "restart")
+	w.fails("is hibernated; run 'kubectl felix wake' first", "restart")
 }
 
 func TestRestart(t *testing.T) {
@@ -49,7 +49,7 @@ func TestRestart(t *testing.T) {
 		w.put(p)
 	}
 	out := w.ok("restart", "--wait")
-	if !strings.Contains(out, "one by one") || !strings.Contains(out, "all brokers have been restarted") {
+	if !strings.Contains(out, "requested a rolling restart") || !strings.Contains(out, "all brokers have been restarted") {
 		t.Errorf("restart: %s", out)
 	}
 	if got := w.broker().Spec.PodTemplate.Annotations[decide.AnnotationRestart]; got != "2026-11-30T12:00:00Z" {
@@ -59,10 +59,10 @@ func TestRestart(t *testing.T) {
 
 func TestDrain(t *testing.T) {
 	w := newWorld(t)
-	w.fails("the operator undoes the drain of felix-2", "drain", "felix-2")
-	w.fails("felix-9 is no broker of shop/felix", "drain", "felix-9")
+	w.fails("the operator would revert the drain of felix-2", "drain", "felix-2")
+	w.fails("felix-9 is not a broker of shop/felix", "drain", "felix-9")
 	out := w.ok("drain", "felix-2", "--pause")
-	if !strings.Contains(out, "drained felix-2: it holds nothing") || w.broker().Spec.State != v1alpha1.StatePaused {
+	if !strings.Contains(out, "drained felix-2; to return it to service") || w.broker().Spec.State != v1alpha1.StatePaused {
 		t.Errorf("drain: %s", out)
 	}
 	w.ok("drain", "felix-2", "--undo")
@@ -78,17 +78,17 @@ func TestDrain(t *testing.T) {
 
 func TestTransferLeader(t *testing.T) {
 	w := newWorld(t)
-	if out := w.ok("transfer-leader", "0", "--to", "felix-2"); out != "group 0: from felix-1 to felix-2\n" {
+	if out := w.ok("transfer-leader", "0", "--to", "felix-2"); out != "group 0: leadership transferred from felix-1 to felix-2\n" {
 		t.Errorf("one group: %q", out)
 	}
-	if out := w.ok("transfer-leader", "felix-0"); out != "group 2: from felix-0 to felix-1\n" {
+	if out := w.ok("transfer-leader", "felix-0"); out != "group 2: leadership transferred from felix-0 to felix-1\n" {
 		t.Errorf("all of one: %q", out)
 	}
 	w.fails("there is no group 9", "transfer-leader", "9")
-	w.fails("--to goes with a group", "transfer-leader", "felix-0", "--to", "felix-1")
+	w.fails("--to requires a group", "transfer-leader", "felix-0", "--to", "felix-1")
 	c := cluster()
 	c.Groups[2].Members[1].Up, c.Groups[2].Members[2].CaughtUp = false, false
 	w.Brokers.Set(c, nil, nil)
-	w.fails("nobody else can lead groups [2] now", "transfer-leader", "felix-0")
+	w.fails("no other broker is eligible to lead groups [2]", "transfer-leader", "felix-0")
 	w.fails("felix-1 cannot lead group 2 now", "transfer-leader", "2", "--to", "felix-1")
 }

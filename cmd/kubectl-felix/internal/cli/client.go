@@ -32,17 +32,17 @@ type clientFlags struct {
 }
 
 func (f *clientFlags) register(a *app, cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.broker, "broker", "", "the FelixBroker, for a stream that no FelixStream is for; needs --wire")
-	cmd.Flags().StringVar(&f.wire, "wire", "", "TENANT/NAMESPACE/STREAM, for a stream that no FelixStream is for")
+	cmd.Flags().StringVar(&f.broker, "broker", "", "FelixBroker to connect to; requires --wire")
+	cmd.Flags().StringVar(&f.wire, "wire", "", "full stream name (TENANT/NAMESPACE/STREAM) to use instead of a FelixStream; requires --broker")
 	a.completesFlag(cmd, "broker", a.brokerNames)
-	cmd.Flags().DurationVar(&f.within, "for", time.Hour, "how long the pod may live")
+	cmd.Flags().DurationVar(&f.within, "for", time.Hour, "maximum lifetime of the client pod")
 }
 
 const aboutPods = `
 
-QUIC is UDP, which cannot be forwarded through the API server. So it makes a pod of the brokers' image in the FelixBroker's
-namespace, with nothing in it but a token of the ServiceAccount of --account (default: "default"), and deletes it at the
-end. That account is who reads and publishes: it needs the verb on the FelixStream.`
+The API server cannot forward QUIC (UDP), so this command runs a temporary client pod from the
+broker image in the FelixBroker's namespace. The pod authenticates as the ServiceAccount given by
+--account (default "default"), which needs the publish or subscribe verb on the FelixStream.`
 
 // clientOf says which pod is to do what.
 func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
@@ -51,22 +51,22 @@ func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb
 		c.Account = "default"
 	}
 	if f.within < time.Second {
-		return nil, c, usagef("--for is at least 1s")
+		return nil, c, usagef("--for must be at least 1s")
 	}
 	broker := f.broker
 	switch {
 	case (f.wire == "") != (f.broker == ""):
-		return nil, c, usagef("--wire and --broker go together")
+		return nil, c, usagef("--wire and --broker must be used together")
 	case f.wire != "" && len(args) > 0:
-		return nil, c, usagef("a FelixStream and --wire do not go together")
+		return nil, c, usagef("specify either a FelixStream or --wire, not both")
 	case f.wire != "":
 		parts := strings.Split(f.wire, "/")
 		if len(parts) != 3 {
-			return nil, c, usagef("--wire %q: want TENANT/NAMESPACE/STREAM", f.wire)
+			return nil, c, usagef("invalid --wire %q: expected TENANT/NAMESPACE/STREAM", f.wire)
 		}
 		c.Stream = v1alpha1.WireName{Tenant: parts[0], Namespace: parts[1], Stream: parts[2]}
 	case len(args) == 0:
-		return nil, c, usagef("want a FelixStream, or --wire and --broker")
+		return nil, c, usagef("specify a FelixStream, or --wire and --broker")
 	default:
 		s, err := api.Stream(ctx, args[0])
 		if err != nil {
@@ -88,7 +88,7 @@ type clientPod struct {
 // startClient makes the pod, and waits until it runs or has ended. The caller ends it.
 func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Client) (*clientPod, error) {
 	if b.Spec.State == v1alpha1.StateHibernated {
-		return nil, &decide.Refusal{Why: fmt.Sprintf("%s/%s is hibernated", b.Namespace, b.Name), Instead: "'kubectl felix wake' starts it"}
+		return nil, &decide.Refusal{Why: fmt.Sprintf("%s/%s is hibernated", b.Namespace, b.Name), Instead: "run 'kubectl felix wake' first"}
 	}
 	p := &clientPod{app: a, api: api}
 	pod, err := p.create(ctx, decide.ClientPod(b, c))
@@ -96,9 +96,9 @@ func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 		return nil, err
 	}
 	p.pod = pod
-	w := &waiting{within: startWithin, late: fmt.Sprintf("pod %s has not started within %s ('kubectl get events -n %s --field-selector involvedObject.name=%s' may say why)",
+	w := &waiting{within: startWithin, late: fmt.Sprintf("pod %s did not start within %s (check 'kubectl get events -n %s --field-selector involvedObject.name=%s')",
 		pod.Name, startWithin, b.Namespace, pod.Name)}
-	err = a.until(ctx, w, "starting pod "+pod.Name, func(ctx context.Context) (string, bool, error) {
+	err = a.until(ctx, w, "the start of pod "+pod.Name, func(ctx context.Context) (string, bool, error) {
 		now, err := p.progress(ctx)
 		return now.Waits, now.Running || now.Ended, err
 	})
@@ -127,7 +127,7 @@ func (p *clientPod) end() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := p.api.DeletePod(ctx, p.pod.Name, p.pod.UID); err != nil {
-		fmt.Fprintf(p.app.env.Stderr, "pod %s is left: %s\n", p.pod.Name, oneLine(err))
+		fmt.Fprintf(p.app.env.Stderr, "could not delete pod %s: %s\n", p.pod.Name, oneLine(err))
 	}
 }
 
@@ -139,7 +139,7 @@ func (p *clientPod) follow(ctx context.Context, w io.Writer) error {
 	}
 	defer log.Close()
 	if _, err := io.Copy(w, log); err != nil && ctx.Err() == nil {
-		return fmt.Errorf("read what pod %s says: %w", p.pod.Name, err)
+		return fmt.Errorf("read the output of pod %s: %w", p.pod.Name, err)
 	}
 	return ctx.Err()
 }
@@ -147,7 +147,7 @@ func (p *clientPod) follow(ctx context.Context, w io.Writer) error {
 // status waits for the pod's end, and makes its status this command's.
 func (p *clientPod) status(ctx context.Context, within time.Duration, late string) error {
 	var status int32
-	err := p.app.until(ctx, &waiting{within: within, late: late}, "the end of pod "+p.pod.Name, func(ctx context.Context) (string, bool, error) {
+	err := p.app.until(ctx, &waiting{within: within, late: late}, "the termination of pod "+p.pod.Name, func(ctx context.Context) (string, bool, error) {
 		now, err := p.progress(ctx)
 		status = now.Status
 		return "", now.Ended, err

@@ -41,7 +41,7 @@ func TestSub(t *testing.T) {
 		t.Errorf("what felix sub ends with is not passed on: %+v", r)
 	}
 	w.fails("there is no FelixStream nothing", "sub", "nothing")
-	w.fails("--wire and --broker go together", "sub", "--wire", "a/b/c")
+	w.fails("--wire and --broker must be used together", "sub", "--wire", "a/b/c")
 }
 
 func TestPub(t *testing.T) {
@@ -58,7 +58,7 @@ func TestPub(t *testing.T) {
 	}
 	w.fails("a line break", "pub", "orders", "a\nb")
 	w.Deny("create pods/attach")
-	if r := w.fails("you may not create pods/attach", "pub", "orders", "x"); !strings.Contains(r.stderr, "resources: [pods/attach]") {
+	if r := w.fails("missing permission to create pods/attach", "pub", "orders", "x"); !strings.Contains(r.stderr, "resources: [pods/attach]") {
 		t.Errorf("remedy: %s", r.stderr)
 	}
 	if changed := w.Changed(); changed[len(changed)-1] != "delete pods/felix-pub-3" {

@@ -198,7 +198,7 @@ func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 func (a *app) asked(ctx context.Context, c *collector, pods []corev1.Pod) error {
 	q, err := a.reach(ctx, c.api, c.b, pods)
 	if err != nil {
-		c.miss(ctx, "what brokers say", err)
+		c.miss(ctx, "streams and subscribers", err)
 		return nil
 	}
 	defer q.close()
@@ -215,7 +215,7 @@ func (a *app) asked(ctx context.Context, c *collector, pods []corev1.Pod) error 
 			}
 			return errors.Join(err, failed)
 		})
-		c.miss(ctx, "streams and readers of "+pod, err)
+		c.miss(ctx, "streams and subscribers of "+pod, err)
 	}
 	return all
 }

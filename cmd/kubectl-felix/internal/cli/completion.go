@@ -13,11 +13,11 @@ func addCompletion(root *cobra.Command) {
 		if c.Name() != "completion" {
 			continue
 		}
-		c.Short = "Print a script that has a shell complete what is typed"
+		c.Short = "Generate a shell completion script"
 		c.AddCommand(&cobra.Command{
-			Use: "kubectl", Short: "Print the script by which kubectl completes 'kubectl felix'",
-			Long: `Print the script by which kubectl completes what is typed after 'kubectl felix'. It has to be in the PATH as
-kubectl_complete-felix, and kubectl's own completion set up in the shell.`,
+			Use: "kubectl", Short: "Generate the completion script for 'kubectl felix'",
+			Long: `Generate the script that kubectl uses to complete 'kubectl felix' commands. Install it in your PATH
+as kubectl_complete-felix. Shell completion for kubectl itself must already be enabled.`,
 			Example: "  kubectl felix completion kubectl > ~/.local/bin/kubectl_complete-felix && chmod +x ~/.local/bin/kubectl_complete-felix",
 			Args:    arguments(0, 0),
 			RunE: func(cmd *cobra.Command, _ []string) error {

@@ -18,23 +18,24 @@ const pausedWithin = time.Minute
 
 func (a *app) drainCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drain POD", Short: "Have a broker give away everything that it holds",
-		Long: `Have the broker in a pod give away its leaderships, its replicas and the shards that only it has, and wait until it holds
-nothing. It takes nothing new until --undo.
+		Use: "drain POD", Short: "Move all leaders, replicas and shards off a broker",
+		Long: `Move all leaders, replicas and unreplicated shards off the broker in POD, and wait for the move to
+finish. The broker receives no new assignments until you run drain --undo.
 
-Membership is the operator's: it undoes the drain of a broker that is to stay, unless it is paused (--pause). For a broker
-that is to leave lower spec.replicas instead; the operator drains the highest one and then takes it away.`,
+The operator reverts a manual drain unless the FelixBroker is paused, so use --pause. To remove a
+broker permanently, lower spec.replicas instead. The operator then drains and removes the broker
+with the highest ordinal.`,
 		Example: "  kubectl felix drain felix-2 --pause\n  kubectl felix drain felix-2 --undo && kubectl felix resume felix",
 		Args:    arguments(1, 1),
 	}
 	f := cmd.Flags()
-	of := f.String("broker", "", "the FelixBroker; only needed where the namespace has several")
-	undo := f.Bool("undo", false, "have it take part again")
-	pause := f.Bool("pause", false, "pause the FelixBroker for it")
+	of := f.String("broker", "", "FelixBroker name; required if the namespace has more than one")
+	undo := f.Bool("undo", false, "cancel the drain and return the broker to service")
+	pause := f.Bool("pause", false, "pause reconciliation of the FelixBroker before draining")
 	w := &waiting{}
 	a.completesPods(cmd)
-	f.DurationVar(&w.within, "timeout", 0, "how long to wait until it holds nothing; 0: for ever")
-	f.BoolVar(&w.no, "no-wait", false, "do not wait")
+	f.DurationVar(&w.within, "timeout", 0, "maximum time to wait for the drain; 0 means no limit")
+	f.BoolVar(&w.no, "no-wait", false, "start the drain and return immediately")
 	a.completesFlag(cmd, "broker", a.brokerNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd.Context(), *of, func(ctx context.Context, v *view) error {
@@ -94,9 +95,9 @@ func (a *app) undrain(ctx context.Context, v *view, node string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.env.Stdout, "%s takes part again\n", node)
+	fmt.Fprintf(a.env.Stdout, "%s is back in service\n", node)
 	if v.broker.Spec.State == v1alpha1.StatePaused {
-		fmt.Fprintf(a.env.Stderr, "%s/%s is paused: 'kubectl felix resume %s' has the operator work again\n", v.broker.Namespace, v.broker.Name, v.broker.Name)
+		fmt.Fprintf(a.env.Stderr, "%s/%s is still paused; run 'kubectl felix resume %s' to resume reconciliation\n", v.broker.Namespace, v.broker.Name, v.broker.Name)
 	}
 	return nil
 }
@@ -113,7 +114,7 @@ func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause 
 	}
 	if err := v.asked.each(ctx, func(ctx context.Context, c *admin.Client) error { return c.DrainBroker(ctx, m.Node, "") }); err != nil {
 		if ctx.Err() != nil {
-			return halfDone(err, "it may be being drained all the same: 'kubectl felix drain %s --undo' takes that back", decide.PodOf(v.broker, m.Node))
+			return halfDone(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
 		}
 		return err
 	}
@@ -121,7 +122,7 @@ func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause 
 		fmt.Fprintf(a.env.Stdout, "%s is being drained\n", m.Node)
 		return nil
 	}
-	err = a.until(ctx, w, "draining "+m.Node, func(ctx context.Context) (string, bool, error) {
+	err = a.until(ctx, w, "the drain of "+m.Node, func(ctx context.Context) (string, bool, error) {
 		c, err := v.asked.cluster(ctx)
 		switch {
 		case err != nil && remedyOf(err) != "":
@@ -133,9 +134,9 @@ func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause 
 		return progress, done, nil
 	})
 	if err != nil {
-		return halfDone(err, "it is being drained all the same: 'kubectl felix drain %s --undo' takes that back", decide.PodOf(v.broker, m.Node))
+		return halfDone(err, "the drain will continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
 	}
-	fmt.Fprintf(a.env.Stdout, "drained %s: it holds nothing. 'kubectl felix drain %s --undo' takes it back\n", m.Node, decide.PodOf(v.broker, m.Node))
+	fmt.Fprintf(a.env.Stdout, "drained %s; to return it to service, run 'kubectl felix drain %s --undo'\n", m.Node, decide.PodOf(v.broker, m.Node))
 	return nil
 }
 
@@ -149,6 +150,6 @@ func (a *app) pauseFor(ctx context.Context, v *view) error {
 	if err != nil {
 		return err
 	}
-	w := &waiting{within: pausedWithin, late: "nothing is drained: the operator has not seen that it is paused; if it does not run, the same command again drains without it"}
+	w := &waiting{within: pausedWithin, late: "drain not started: the operator has not observed the pause; if the operator is down, repeat the command to drain anyway"}
 	return a.noticed(ctx, v.api, changed, w, "pausing")
 }

@@ -90,10 +90,10 @@ func remedyOf(err error) string {
 		return denied.Remedy()
 	}
 	if _, ok := errors.AsType[*kube.StrangerError](err); ok {
-		return "log in again, or see who you are there: kubectl auth whoami"
+		return "log in again, then check your identity with 'kubectl auth whoami'"
 	}
 	if asked, ok := errors.AsType[*admin.Error](err); ok && asked.Code == admin.CodeForbidden {
-		return "the ServiceAccount of --account needs it in a Role, or leave --account out"
+		return "grant this permission to the --account ServiceAccount in a Role, or omit --account"
 	}
 	return ""
 }

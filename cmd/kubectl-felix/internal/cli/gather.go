@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
 )
 
-// gather sees what can be seen of a FelixBroker. What cannot be is a gap, not an error. // O43
+// gather collects the state of a FelixBroker. Parts that cannot be read are recorded as gaps instead of errors.
 func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) *show.Seen {
 	s := &show.Seen{Now: a.env.Now(), Broker: b}
 	gap := func(what string, err error) {
@@ -51,7 +51,7 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 	}
 	s.Readers = map[string]show.Readers{}
 	for _, r := range askAll(ctx, q, up(b, s.Cluster, q.pods), readers) {
-		if gap("readers of "+r.pod, r.err); r.err == nil {
+		if gap("subscribers of "+r.pod, r.err); r.err == nil {
 			s.Readers[r.pod] = r.value
 		}
 	}

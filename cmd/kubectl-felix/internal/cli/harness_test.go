@@ -230,7 +230,7 @@ func pod(b *v1alpha1.FelixBroker, n int32, ready bool) *corev1.Pod {
 	}
 	if !ready {
 		p.Status.Phase = corev1.PodPending
-		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Message: "no machine has its volume"}}
+		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Message: "no node has its volume"}}
 	}
 	return p
 }

@@ -183,8 +183,8 @@ func TestHalfDone(t *testing.T) {
 	b := w.begin(strings.NewReader(""), out, "drain", "felix-2", "--pause")
 	w.eventually(func() bool { return len(w.Brokers.Calls()) > 0 })
 	b.stop(nil)
-	if b.ends(t); !strings.Contains(b.stderr.String(), "interrupted\n  it ") ||
-		!strings.Contains(b.stderr.String(), "being drained all the same: 'kubectl felix drain felix-2 --undo' takes that back") {
+	if b.ends(t); !strings.Contains(b.stderr.String(), "interrupted\n  the drain ") ||
+		!strings.Contains(b.stderr.String(), "continue in the background; to cancel it, run 'kubectl felix drain felix-2 --undo'") {
 		t.Errorf("drain: %s", b.stderr)
 	}
 
@@ -198,7 +198,7 @@ func TestHalfDone(t *testing.T) {
 		return false
 	}
 	r := w.fails("delete persistentvolumeclaims data-felix-0", "recover", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix", "--save", w.file("saved.yaml"))
-	want := "what is left to do: kubectl delete felixbroker felix -n shop; when it is gone: kubectl delete persistentvolumeclaims -n shop -l app.kubernetes.io/component=broker,"
+	want := "to finish manually, run: kubectl delete felixbroker felix -n shop; once it is deleted: kubectl delete persistentvolumeclaims -n shop -l app.kubernetes.io/component=broker,"
 	if !strings.Contains(r.stderr, want) || !strings.Contains(r.stderr, "saved.yaml") {
 		t.Errorf("recreate: %s", r.stderr)
 	}

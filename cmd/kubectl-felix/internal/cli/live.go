@@ -87,12 +87,12 @@ func (v *liveModel) View() tea.View {
 
 func (v *liveModel) text() string {
 	var b strings.Builder
-	b.WriteString(v.now().Format(time.TimeOnly) + "   q ends it\n\n")
+	b.WriteString(v.now().Format(time.TimeOnly) + "   q to quit\n\n")
 	switch {
 	case v.err != nil:
 		b.WriteString(oneLine(v.err) + "\n\n")
 	case v.load == nil:
-		b.WriteString("counting ...\n")
+		b.WriteString("collecting metrics...\n")
 	}
 	if v.load != nil {
 		show.Top(&b, *v.load)

@@ -21,17 +21,17 @@ import (
 func (a *app) logsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "logs [NAME]", Short: "Print the logs of all brokers",
-		Long: `Print the logs of all brokers of a FelixBroker, each line with the pod that it is of, or of the pods of --pod. With --follow
-it goes on, for the pods that there were at the beginning.`,
+		Long: `Print the logs of all brokers of a FelixBroker, or of the pods given by --pod. With more than one
+pod, each line is prefixed with the pod name. --follow does not pick up pods created later.`,
 		Example: "  kubectl felix logs --since 10m\n  kubectl felix logs felix --pod felix-1 --previous\n  kubectl felix logs -f",
 		Args:    arguments(0, 1),
 	}
 	f := cmd.Flags()
-	only := f.StringSlice("pod", nil, "these pods only")
-	follow := f.BoolP("follow", "f", false, "go on")
-	previous := f.Bool("previous", false, "of the container before the last restart")
-	since := f.Duration("since", 0, "not older than this")
-	tail := f.Int64("tail", -1, "the last lines of each; -1: all")
+	only := f.StringSlice("pod", nil, "print only the logs of these pods")
+	follow := f.BoolP("follow", "f", false, "stream new log lines")
+	previous := f.Bool("previous", false, "print the logs of the previous container instance")
+	since := f.Duration("since", 0, "print only lines newer than this duration, such as 10m")
+	tail := f.Int64("tail", -1, "number of recent lines per pod; -1 prints all")
 	a.completesBrokers(cmd)
 	a.completesFlag(cmd, "pod", a.podNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -56,7 +56,7 @@ it goes on, for the pods that there were at the beginning.`,
 				}
 			}
 			if len(names) == 0 {
-				fmt.Fprintln(a.env.Stderr, "there are no pods")
+				fmt.Fprintln(a.env.Stderr, "no broker pods found")
 			}
 		}
 		o := corev1.PodLogOptions{Container: desired.Container, Follow: *follow, Previous: *previous}
@@ -101,9 +101,9 @@ func (a *app) logs(ctx context.Context, api *kube.API, names []string, o corev1.
 			switch {
 			case ctx.Err() != nil:
 			case o.Follow:
-				fmt.Fprintf(a.env.Stderr, "%s: its log has ended: its container has, or the connection is lost\n", name)
+				fmt.Fprintf(a.env.Stderr, "%s: log stream ended: the container exited or the connection was lost\n", name)
 			case n == 0: // that of a pod that waits for a machine is empty
-				fmt.Fprintf(a.env.Stderr, "%s: there is nothing in its log\n", name)
+				fmt.Fprintf(a.env.Stderr, "%s: no log lines found\n", name)
 			}
 			return nil
 		})

@@ -14,20 +14,20 @@ import (
 
 // accept says what is lost, and goes on only if that is typed.
 func (a *app) accept(ctx context.Context, l decide.Loss, given string) error {
-	fmt.Fprintln(a.env.Stderr, "This cannot be taken back. Lost for good:")
+	fmt.Fprintln(a.env.Stderr, "This cannot be undone. The following will be permanently lost:")
 	for _, what := range l.Losses {
 		fmt.Fprintln(a.env.Stderr, "  - "+what)
 	}
 	typed := given
 	if typed == "" {
-		fmt.Fprintf(a.env.Stderr, "To do it type: %s\n> ", l.Phrase)
+		fmt.Fprintf(a.env.Stderr, "To confirm, type: %s\n> ", l.Phrase)
 		var err error
 		if typed, err = a.line(ctx); err != nil {
 			return fmt.Errorf("read the confirmation: %w", err)
 		}
 	}
 	if strings.TrimSpace(typed) != l.Phrase {
-		return fmt.Errorf("not confirmed, nothing was done: what is to be typed is %q", l.Phrase)
+		return fmt.Errorf("not confirmed, nothing was changed: the confirmation phrase is %q", l.Phrase)
 	}
 	return nil
 }
@@ -75,9 +75,9 @@ func (a *app) giveUp(ctx context.Context, api *kube.API, s *decide.Scene, o *rec
 		}
 	}
 	if g.Hangs != "" {
-		fmt.Fprintf(a.env.Stderr, "pod %[1]s was being deleted before, on machine %[2]s: if that is gone for good, 'kubectl delete pod %[1]s -n %[3]s --force' ends the waiting\n",
+		fmt.Fprintf(a.env.Stderr, "pod %[1]s was already terminating on node %[2]s; if that node is permanently lost, run 'kubectl delete pod %[1]s -n %[3]s --force'\n",
 			g.Pod, g.Hangs, s.Broker.Namespace)
 	}
-	fmt.Fprintf(a.env.Stdout, "claim %s and pod %s are deleted: the broker comes back empty, and gets what it had from the others\n", g.Claim, g.Pod)
+	fmt.Fprintf(a.env.Stdout, "deleted PVC %s and pod %s; the broker will rejoin with an empty volume and copy replicated data from its peers\n", g.Claim, g.Pod)
 	return nil
 }

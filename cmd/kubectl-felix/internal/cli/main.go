@@ -46,7 +46,7 @@ func Main(version string) int {
 }
 
 // errEnough is that nobody reads any more what is printed.
-var errEnough = errors.New("nobody reads what is printed")
+var errEnough = errors.New("standard output was closed")
 
 // pipe is an output whose reader may go.
 type pipe struct {

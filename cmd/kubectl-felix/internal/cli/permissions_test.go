@@ -89,7 +89,7 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 				w.Deny(p)
 				r := w.run(w.writing(c.args)...)
 				verb, resource, _ := strings.Cut(p, " ")
-				if name := "you may not " + verb + " " + resource; !strings.Contains(r.stderr+r.stdout, name) {
+				if name := "missing permission to " + verb + " " + resource; !strings.Contains(r.stderr+r.stdout, name) {
 					t.Errorf("without %q it does not name it: %+v", p, r)
 				}
 			}

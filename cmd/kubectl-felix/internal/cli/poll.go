@@ -34,7 +34,7 @@ func (a *app) until(ctx context.Context, w *waiting, what string, look func(cont
 		case ctx.Err() != nil:
 			return w.stopped(ctx, what, said)
 		case err != nil && kube.Passes(err):
-			progress = "trying again: " + oneLine(err)
+			progress = "retrying: " + oneLine(err)
 		case err != nil:
 			return err
 		case done:
@@ -59,7 +59,7 @@ func (w *waiting) stopped(ctx context.Context, what, said string) error {
 	}
 	text := w.late
 	if text == "" {
-		text = what + " takes longer than --timeout; it goes on"
+		text = what + " did not finish within --timeout and is still in progress"
 	}
 	if said != "" {
 		text += ": " + said

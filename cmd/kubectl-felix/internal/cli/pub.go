@@ -14,15 +14,16 @@ import (
 func (a *app) pubCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "pub STREAM [RECORD...] [-- FLAGS...]", Short: "Publish records",
-		Long: `Publish records to the stream of a FelixStream. Without records and files every line of standard input is one. What stands
-after -- goes to 'felix pub'. Records travel through the pod's standard input: they are in no object of the cluster.` + aboutPods,
+		Long: `Publish records to a FelixStream. Without RECORD arguments or --file, each line of standard input
+is one record. Flags after -- are passed to 'felix pub'. Records are sent through the client pod's
+standard input and are not stored in any Kubernetes object.` + aboutPods,
 		Example: `  kubectl felix pub orders hello world
   kubectl felix pub orders --file orders.jsonl --account shop -- --idempotent
   kubectl felix pub orders -- --key customer-7 < records.txt`,
 	}
 	f := &clientFlags{}
 	f.register(a, cmd)
-	file := cmd.Flags().StringP("file", "f", "", "read records from this file, one a line")
+	file := cmd.Flags().StringP("file", "f", "", "read records from this file, one per line")
 	a.completesStreams(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		own, more := split(cmd, args)
@@ -64,7 +65,7 @@ after -- goes to 'felix pub'. Records travel through the pod's standard input: t
 		if err := p.follow(ctx, a.env.Stderr); err != nil {
 			return err
 		}
-		return p.status(ctx, endWithin, "pod "+p.pod.Name+" has not ended, and cannot be heard any more: what was published is not known")
+		return p.status(ctx, endWithin, "pod "+p.pod.Name+" is still running but its output was disconnected; some records may not have been published")
 	}
 	return cmd
 }
@@ -90,11 +91,11 @@ func (p *clientPod) unfed(ctx context.Context, fed error) error {
 func (a *app) records(given []string, file string) (io.ReadCloser, error) {
 	switch {
 	case len(given) > 0 && file != "":
-		return nil, usagef("records and --file do not go together")
+		return nil, usagef("specify either RECORD arguments or --file, not both")
 	case file != "":
 		r, err := os.Open(file)
 		if err != nil {
-			return nil, fmt.Errorf("records: %w", err)
+			return nil, fmt.Errorf("read records: %w", err)
 		}
 		return r, nil
 	case len(given) == 0:
@@ -102,7 +103,7 @@ func (a *app) records(given []string, file string) (io.ReadCloser, error) {
 	}
 	for _, r := range given {
 		if strings.ContainsAny(r, "\r\n") {
-			return nil, usagef("a record with a line break in it cannot be sent as a line")
+			return nil, usagef("a RECORD argument must not contain a line break")
 		}
 	}
 	return io.NopCloser(strings.NewReader(strings.Join(given, "\n") + "\n")), nil

@@ -15,27 +15,32 @@ import (
 
 func (a *app) recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "recover [NAME]", Short: "Say what became of a FelixBroker in trouble, and what can be done",
-		Long: `Say what became of a FelixBroker in trouble, and what can be done. By itself it changes nothing.
+		Use: "recover [NAME]", Short: "Diagnose broker or quorum loss and list recovery options",
+		Long: `Diagnose broker or quorum loss and list recovery options. Without --give-up or --recreate, this
+command changes nothing.
 
-Brokers that have lost a majority cannot be made to go on without it: what the others acknowledged would be lost without
-anybody noticing. What helps is to bring the machines or volumes of a majority back, or to restore them from snapshots.
+A cluster cannot be forced to run without quorum, because acknowledged records could be silently
+lost. If possible, bring back a majority of the brokers with their original volumes.
 
-  --give-up POD  while there is a majority: delete the claim and the pod of one broker whose volume is lost for good.
-                 It comes back empty, and gets from the others what they have.
-  --recreate     when there is none: delete the FelixBroker with all claims, and make it again with nothing in it.
+Otherwise, restore the volumes of all brokers from the same backup, including those that survived.
+Never let a broker with newer data rejoin: it can fork a stream and lose acknowledged records.
 
-Both say what is lost, and ask for it to be typed.`,
+  --give-up POD  Delete the PersistentVolumeClaim (PVC) and pod of a broker whose volume is lost.
+                 The broker rejoins empty and copies replicated data from its peers. Requires quorum.
+  --recreate     Delete the FelixBroker and all its PVCs, then recreate it empty. Allowed only
+                 after quorum is lost.
+
+Both options list the data that will be lost and require a confirmation phrase.`,
 		Example: "  kubectl felix recover\n  kubectl felix recover felix --give-up felix-2\n  kubectl felix recover felix --recreate",
 		Args:    arguments(0, 1),
 	}
 	o := &recovery{}
 	f := cmd.Flags()
-	f.StringVar(&o.giveUp, "give-up", "", "give up the volume of the broker in this pod")
-	f.BoolVar(&o.recreate, "recreate", false, "begin anew with nothing")
-	f.StringVar(&o.confirm, "confirm", "", "what would be typed, for scripts")
-	f.StringVar(&o.save, "save", "", "file that the FelixBroker is written to before it is deleted (default NAME-before-recreate.yaml)")
-	f.DurationVar(&o.wait.within, "timeout", 0, "how long --recreate waits for pods and claims to go; 0: for ever")
+	f.StringVar(&o.giveUp, "give-up", "", "delete this pod and its PVC so that the broker rejoins empty")
+	f.BoolVar(&o.recreate, "recreate", false, "delete the FelixBroker and all its data, then recreate it")
+	f.StringVar(&o.confirm, "confirm", "", "confirmation phrase, to skip the prompt in scripts")
+	f.StringVar(&o.save, "save", "", "file in which --recreate saves the FelixBroker manifest (default NAME-before-recreate.yaml)")
+	f.DurationVar(&o.wait.within, "timeout", 0, "maximum time to wait for each step of --recreate; 0 means no limit")
 	cmd.MarkFlagsMutuallyExclusive("give-up", "recreate")
 	a.completesBrokers(cmd)
 	a.completesFlag(cmd, "give-up", a.podNames)
@@ -84,14 +89,14 @@ func (a *app) scene(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker)
 	}
 	q, err := a.reach(ctx, api, b, s.Pods)
 	if err != nil {
-		fmt.Fprintf(a.env.Stderr, "brokers cannot be asked: %s\n", oneLine(err))
+		fmt.Fprintf(a.env.Stderr, "cannot get credentials for the admin API: %s\n", oneLine(err))
 		return s, nil
 	}
 	defer q.close()
 	s.Asked = true
 	if s.Cluster, err = q.cluster(ctx); err != nil {
 		s.Asked = remedyOf(err) == "" // who may not ask has not asked
-		fmt.Fprintf(a.env.Stderr, "brokers do not answer: %s\n", oneLine(err))
+		fmt.Fprintf(a.env.Stderr, "cannot query the brokers: %s\n", oneLine(err))
 		return s, nil
 	}
 	s.Owned = owned(ctx, q)
@@ -127,7 +132,7 @@ func (a *app) printDiagnosis(d decide.Diagnosis) {
 		for _, p := range d.Places {
 			line := fmt.Sprintf("  %s: %s", p.Pod, p.Standing)
 			if p.Voter {
-				line += ", votes"
+				line += ", voter"
 			}
 			if p.Detail != "" {
 				line += "; " + p.Detail
@@ -136,6 +141,6 @@ func (a *app) printDiagnosis(d decide.Diagnosis) {
 		}
 	}
 	if len(d.Options) > 0 {
-		fmt.Fprintf(w, "\nWhat can be done:\n  - %s\n", strings.Join(d.Options, "\n  - "))
+		fmt.Fprintf(w, "\nRecovery options:\n  - %s\n", strings.Join(d.Options, "\n  - "))
 	}
 }

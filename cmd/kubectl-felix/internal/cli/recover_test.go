@@ -53,12 +53,33 @@ func TestRecoverSaysWhatBecameOfIt(t *testing.T) { // O32
 	}
 }
 
+// Restoring only a majority of the volumes forks streams when a broker with newer data rejoins.
+func TestRecoverAdvisesRestoringAllVolumes(t *testing.T) {
+	w := newWorld(t)
+	outputs := map[string]string{"help": w.ok("recover", "--help")}
+	w.lost(false, []int32{1, 2}, nil)
+	outputs["majority down"] = w.ok("recover")
+	w.lost(false, nil, []int32{1, 2})
+	outputs["majority lost"] = w.ok("recover")
+	for name, out := range outputs {
+		for _, want := range []string{
+			"restore the volumes of all brokers from the same backup",
+			"including those that survived",
+			"Never let a broker with newer data rejoin",
+		} {
+			if !strings.Contains(out, want) {
+				t.Errorf("%s: output lacks %q:\n%s", name, want, out)
+			}
+		}
+	}
+}
+
 func TestGiveUp(t *testing.T) { // O32
 	w := newWorld(t)
 	w.fails("felix-2 is up", "recover", "--give-up", "felix-2")
 	w.lost(true, []int32{2}, nil)
 	r := w.runWith("yes\n", "recover", "--give-up", "felix-2")
-	if r.status == 0 || !strings.Contains(r.stderr, "shard shop/default/images#0, which only this broker has") || len(w.Changed()) > 0 {
+	if r.status == 0 || !strings.Contains(r.stderr, "shard shop/default/images#0, which only this broker stores") || len(w.Changed()) > 0 {
 		t.Fatalf("not confirmed: %+v, changed %v", r, w.Changed())
 	}
 	if r := w.runWith("lose the volume of felix-2\n", "recover", "--give-up", "felix-2"); r.status != 0 {
@@ -74,28 +95,28 @@ func TestGiveUp(t *testing.T) { // O32
 	}
 	c.Brokers[1].Up = false
 	w.Brokers.Set(c, nil, nil)
-	w.fails("has no majority without felix-1", "recover", "--give-up", "felix-1")
+	w.fails("has no quorum without felix-1", "recover", "--give-up", "felix-1")
 	w.lost(false, []int32{1, 2}, nil)
-	w.fails("has no majority", "recover", "--give-up", "felix-1")
+	w.fails("has no quorum", "recover", "--give-up", "felix-1")
 }
 
 func TestRecreate(t *testing.T) { // O32
 	w := newWorld(t)
-	w.fails("nothing is re-created", "recover", "--recreate")
+	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.lost(true, []int32{2}, nil)
-	w.fails("nothing is re-created", "recover", "--recreate")
+	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.lost(false, nil, []int32{1, 2})
 	w.Brokers.SetAway(true) // felix-0 is ready, and nobody answers: nobody knows
-	w.fails("nothing is re-created", "recover", "--recreate")
+	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.Brokers.SetAway(false)
-	w.fails("not confirmed, nothing was done", "recover", "--recreate")
-	w.fails("not confirmed, nothing was done", "recover", "--recreate", "--confirm", "yes")
+	w.fails("not confirmed, nothing was changed", "recover", "--recreate")
+	w.fails("not confirmed, nothing was changed", "recover", "--recreate", "--confirm", "yes")
 	if changed := w.Changed(); len(changed) > 0 {
 		t.Fatalf("changed %v", changed)
 	}
 	file := w.file("saved.yaml")
 	out := w.ok("recover", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix", "--save", file)
-	if !strings.Contains(out, "begins anew") {
+	if !strings.Contains(out, "was recreated") {
 		t.Errorf("recreate: %s", out)
 	}
 	want := []string{
@@ -122,5 +143,5 @@ func TestRecreateUnseen(t *testing.T) {
 	w.Deny("get secrets")
 	w.fails("it is not known whether", "recover", "--recreate")
 	w.Deny("list persistentvolumeclaims")
-	w.fails("you may not list persistentvolumeclaims", "recover", "--recreate")
+	w.fails("missing permission to list persistentvolumeclaims", "recover", "--recreate")
 }

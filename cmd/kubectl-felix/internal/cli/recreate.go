@@ -35,7 +35,7 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Scene, o *r
 	if err := save(file, r.Object); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.env.Stderr, "the FelixBroker is in %s\n", file)
+	fmt.Fprintf(a.env.Stderr, "saved the FelixBroker manifest to %s\n", file)
 	if r.Unprotect {
 		change := map[string]any{"spec": map[string]any{"deletionPolicy": v1alpha1.BrokerDelete}}
 		if _, err := api.PatchBroker(ctx, b.Name, change); err != nil {
@@ -43,33 +43,33 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Scene, o *r
 		}
 	}
 	if err := a.replace(ctx, api, b, r.Object, o.wait); err != nil {
-		return halfDone(err, "what is left to do: kubectl delete felixbroker %[1]s -n %[2]s; when it is gone: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
+		return halfDone(err, "to finish manually, run: kubectl delete felixbroker %[1]s -n %[2]s; once it is deleted: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
 			b.Name, b.Namespace, labels.SelectorFromSet(desired.Selector(b)), file)
 	}
-	fmt.Fprintf(a.env.Stdout, "%s/%s begins anew. Its FelixStreams are made again, empty, when it is ready\n", b.Namespace, b.Name)
+	fmt.Fprintf(a.env.Stdout, "%s/%s was recreated. Once it is ready, the operator recreates its streams empty, except those with driftPolicy Report\n", b.Namespace, b.Name)
 	return nil
 }
 
 // replace deletes a FelixBroker and its claims, and makes it again. An API server that is away for a moment in between is
 // waited for.
 func (a *app) replace(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, made *v1alpha1.FelixBroker, w waiting) error {
-	err := a.until(ctx, &w, "the end of "+b.Name, func(ctx context.Context) (string, bool, error) { return remove(ctx, api, b) })
+	err := a.until(ctx, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) { return remove(ctx, api, b) })
 	if err != nil {
 		return err
 	}
-	err = a.until(ctx, &w, "the end of its claims", func(ctx context.Context) (string, bool, error) {
+	err = a.until(ctx, &w, "the deletion of the PVCs", func(ctx context.Context) (string, bool, error) {
 		left, err := api.Claims(ctx, b.Name)
 		for i := range left {
 			if err == nil && left[i].DeletionTimestamp == nil {
 				err = api.DeleteClaim(ctx, left[i].Name, left[i].UID)
 			}
 		}
-		return fmt.Sprintf("%d claims are still there", len(left)), err == nil && len(left) == 0, err
+		return fmt.Sprintf("waiting for PVC deletion: %d remaining", len(left)), err == nil && len(left) == 0, err
 	})
 	if err != nil {
 		return err
 	}
-	return a.until(ctx, &w, "making it again", func(ctx context.Context) (string, bool, error) {
+	return a.until(ctx, &w, "the creation of the FelixBroker", func(ctx context.Context) (string, bool, error) {
 		err := api.CreateBroker(ctx, made)
 		return "", err == nil, err
 	})
@@ -96,17 +96,17 @@ func remove(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progre
 		if err != nil || len(pods) == 0 {
 			return "", err == nil, err
 		}
-		return "waiting for pods to go: " + podNames(pods) + " (one on a machine that is gone for good: kubectl delete pod --force)", false, nil
+		return "waiting for pods to terminate: " + podNames(pods) + " (if a pod's node is permanently lost, run 'kubectl delete pod POD --force')", false, nil
 	case err != nil:
 		return "", false, err
 	case now.UID != b.UID:
-		return "", false, &decide.Refusal{Why: fmt.Sprintf("somebody has made another %s/%s in the meantime", b.Namespace, b.Name)}
+		return "", false, &decide.Refusal{Why: fmt.Sprintf("FelixBroker %s/%s was recreated by another user or controller during recovery", b.Namespace, b.Name)}
 	case now.DeletionTimestamp == nil:
 		if err := api.DeleteBroker(ctx, b.Name, b.UID); err != nil {
 			return "", false, err
 		}
 	}
-	return "waiting for the operator to let the FelixBroker go", false, nil
+	return "waiting for the operator to finalize the FelixBroker", false, nil
 }
 
 func podNames(pods []corev1.Pod) string {

@@ -18,18 +18,18 @@ import (
 
 func (a *app) reportCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "report [NAME]", Short: "Make an archive for whoever helps",
-		Long: `Make an archive of what there is to see of a FelixBroker: objects, events, the brokers' status, metrics and configuration,
-and the ends of their logs. What could not be seen is listed in it.
+		Use: "report [NAME]", Short: "Collect a support bundle",
+		Long: `Collect a support bundle for a FelixBroker: Kubernetes objects, events, broker status, metrics,
+configuration and recent logs. Items that could not be collected are listed in not-in-it.txt.
 
-No Secret is read for it but the operator's certificate, to ask the brokers, and that is not put in. Tokens, private keys,
-passwords in addresses, and variables whose names speak of secrets are replaced. Names of streams, pods, accounts and
-machines stay: look it through before you give it away.`,
+The only Secret read is the operator's client certificate, which is not included in the bundle.
+Tokens, private keys, passwords in URLs and variables with secret-like names are redacted. Names of
+streams, pods, ServiceAccounts and nodes are not. Review the bundle before sharing it.`,
 		Example: "  kubectl felix report\n  kubectl felix report felix --to felix.tar.gz --tail 20000",
 		Args:    arguments(0, 1),
 	}
 	to := cmd.Flags().String("to", "", "file to write (default felix-report-NAME-TIME.tar.gz)")
-	tail := cmd.Flags().Int64("tail", 5000, "how many lines of each log")
+	tail := cmd.Flags().Int64("tail", 5000, "number of recent lines to collect from each log")
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
@@ -57,7 +57,7 @@ machines stay: look it through before you give it away.`,
 		}
 		fmt.Fprintf(a.env.Stdout, "%s: %d files\n", file, archive.files)
 		for _, g := range archive.gaps {
-			fmt.Fprintf(a.env.Stderr, "not in it: %s: %s\n", g.What, g.Why)
+			fmt.Fprintf(a.env.Stderr, "not collected: %s: %s\n", g.What, g.Why)
 		}
 		return nil
 	}

@@ -51,7 +51,7 @@ func TestReport(t *testing.T) {
 
 	w.Deny("list pods", "list events", "get secrets", "get configmaps")
 	r := w.run("report", "--to", w.file("less.tar.gz"))
-	if r.status != 0 || !strings.Contains(r.stderr, "not in it: events: you may not list events in namespace shop") {
+	if r.status != 0 || !strings.Contains(r.stderr, "not collected: events: missing permission to list events in namespace shop") {
 		t.Errorf("report with less: %+v", r)
 	}
 }
@@ -95,13 +95,13 @@ func TestLogs(t *testing.T) {
 	if out := w.ok("logs", "--pod", "felix-1"); out != "c\n" {
 		t.Errorf("logs of one: %q", out)
 	}
-	if r := w.run("logs", "-f", "--pod", "felix-1"); r.status != 0 || r.stdout != "c\n" || !strings.Contains(r.stderr, "felix-1: its log has ended") {
+	if r := w.run("logs", "-f", "--pod", "felix-1"); r.status != 0 || r.stdout != "c\n" || !strings.Contains(r.stderr, "felix-1: log stream ended") {
 		t.Errorf("a log that ends: %+v", r)
 	}
 	w.put(pod(broker(), 2, false))
-	if r := w.run("logs"); r.status != 0 || r.stderr != "felix-2: Pending: no machine has its volume\nfelix-2: there is nothing in its log\n" {
+	if r := w.run("logs"); r.status != 0 || r.stderr != "felix-2: Pending: no node has its volume\nfelix-2: no log lines found\n" {
 		t.Errorf("logs of a pod that waits: %+v", r)
 	}
 	w.Deny("get pods/log")
-	w.fails("you may not get pods/log felix-0 in namespace shop", "logs")
+	w.fails("missing permission to get pods/log felix-0 in namespace shop", "logs")
 }

@@ -12,18 +12,19 @@ import (
 
 func (a *app) restartCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "restart [NAME]", Short: "Restart the brokers one by one",
-		Long: `Restart the brokers of a FelixBroker one by one. The operator does it as it does an update: each is stopped only while
-everything is in sync without it, after its leaderships were handed over, and it stops at the first that does not come back.
+		Use: "restart [NAME]", Short: "Perform a rolling restart of the brokers",
+		Long: `Perform a rolling restart of a FelixBroker. The operator restarts one broker at a time, after
+transferring its leaderships and only while the other brokers are in sync. The restart stops if a
+broker does not recover.
 
-It sets the annotation ` + decide.AnnotationRestart + ` in spec.podTemplate. With --wait it waits until all have been restarted;
-ending that ends the waiting only.`,
+The command sets the annotation ` + decide.AnnotationRestart + ` in spec.podTemplate.
+Interrupting --wait does not cancel the restart.`,
 		Example: "  kubectl felix restart\n  kubectl felix restart felix --wait --timeout 15m",
 		Args:    arguments(0, 1),
 	}
-	wait := cmd.Flags().Bool("wait", false, "wait until all have been restarted")
+	wait := cmd.Flags().Bool("wait", false, "wait until all brokers have restarted")
 	w := &waiting{}
-	cmd.Flags().DurationVar(&w.within, "timeout", 30*time.Minute, "how long to wait; 0: for ever")
+	cmd.Flags().DurationVar(&w.within, "timeout", 30*time.Minute, "maximum time to wait with --wait; 0 means no limit")
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)

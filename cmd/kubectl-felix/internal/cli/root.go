@@ -33,12 +33,15 @@ func newRoot(env Env) *cobra.Command {
 	root := &cobra.Command{
 		Use: "kubectl-felix", Version: env.Version,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl felix"},
-		Short:       "Look after Felix's brokers and streams",
-		Long: `Look after Felix's brokers and streams. NAME is a FelixBroker of the namespace, and may be left out where there is one.
+		Short:       "Manage Felix brokers and streams on Kubernetes",
+		Long: `Manage Felix brokers and streams on Kubernetes. NAME is a FelixBroker. You can omit it if the
+namespace has only one.
 
-Each verb needs only the permissions that it uses, and names one that is missing; docs/reference/kubectl.md has them in a table.
-Brokers are asked through the API server (port-forward), as the ServiceAccount of --account, or without it with the
-operator's certificate, for which one has to be allowed to read the Secret that it is in.`,
+Commands reach the brokers by port-forwarding through the API server. They authenticate as the
+ServiceAccount given by --account. Without --account they use the operator's client certificate,
+which requires read access to the Secret NAME-operator-tls.
+
+See docs/reference/kubectl.md for the RBAC permissions that each command needs.`,
 		Example: `  kubectl felix status
   kubectl felix top
   kubectl felix sub orders --from earliest
@@ -46,7 +49,7 @@ operator's certificate, for which one has to be allowed to read the Secret that 
 		SilenceErrors: true, SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usagef("there is no verb %q", args[0])
+				return usagef("unknown command %q", args[0])
 			}
 			return cmd.Help()
 		},
@@ -59,10 +62,10 @@ operator's certificate, for which one has to be allowed to read the Secret that 
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{err} })
 	a.flags.AddFlags(root.PersistentFlags())
 	root.PersistentFlags().StringVar(&a.account, "account", env.Getenv("FELIX_ACCOUNT"),
-		"speak to brokers as this ServiceAccount of the namespace (env FELIX_ACCOUNT)")
+		"authenticate to brokers as this ServiceAccount (env FELIX_ACCOUNT)")
 	root.AddGroup(
-		&cobra.Group{ID: "look", Title: "Looking:"}, &cobra.Group{ID: "records", Title: "Records:"},
-		&cobra.Group{ID: "change", Title: "Changing:"}, &cobra.Group{ID: "trouble", Title: "In trouble:"},
+		&cobra.Group{ID: "look", Title: "Inspection commands:"}, &cobra.Group{ID: "records", Title: "Client commands:"},
+		&cobra.Group{ID: "change", Title: "Management commands:"}, &cobra.Group{ID: "trouble", Title: "Troubleshooting commands:"},
 	)
 	in := func(id string, commands ...*cobra.Command) {
 		for _, c := range commands {
@@ -103,7 +106,7 @@ func arguments(least, most int) cobra.PositionalArgs {
 			if want == "" {
 				want = "no arguments"
 			}
-			return usagef("got %d arguments, want %s", n, want)
+			return usagef("wrong number of arguments (%d): expected %s", n, want)
 		}
 		return nil
 	}
@@ -111,10 +114,10 @@ func arguments(least, most int) cobra.PositionalArgs {
 
 // outputFlag adds -o.
 func outputFlag(cmd *cobra.Command, allowed ...string) *string {
-	o := cmd.Flags().StringP("output", "o", "", "another form: "+strings.Join(allowed, ", "))
+	o := cmd.Flags().StringP("output", "o", "", "output format: "+strings.Join(allowed, ", "))
 	check := func(*cobra.Command, []string) error {
 		if *o != "" && !slices.Contains(allowed, *o) {
-			return usagef("-o %q: want one of %s", *o, strings.Join(allowed, ", "))
+			return usagef("invalid -o %q: must be one of %s", *o, strings.Join(allowed, ", "))
 		}
 		return nil
 	}

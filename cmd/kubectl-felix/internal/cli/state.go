@@ -13,25 +13,27 @@ import (
 )
 
 func (a *app) pauseCommand() *cobra.Command {
-	return a.stateCommand("pause", "Have the operator only look",
-		`Have the operator only look at a FelixBroker (spec.state: Paused). Brokers and streams go on; what breaks stays broken.`,
+	return a.stateCommand("pause", "Pause reconciliation of a FelixBroker",
+		`Pause reconciliation of a FelixBroker (spec.state: Paused). The brokers keep serving clients. The
+operator updates the status, but does not apply changes, repair failures or renew certificates.`,
 		func(b *v1alpha1.FelixBroker) (decide.Change, error) { return decide.State(b, v1alpha1.StatePaused) })
 }
 
 func (a *app) resumeCommand() *cobra.Command {
-	return a.stateCommand("resume", "Have the operator work again", `Take back 'kubectl felix pause'.`,
+	return a.stateCommand("resume", "Resume reconciliation of a FelixBroker", `Resume reconciliation of a paused FelixBroker (spec.state: Reconcile).`,
 		func(b *v1alpha1.FelixBroker) (decide.Change, error) { return decide.Leave(b, v1alpha1.StatePaused) })
 }
 
 func (a *app) hibernateCommand() *cobra.Command {
-	return a.stateCommand("hibernate", "Stop all brokers; volumes stay",
-		`Stop all brokers of a FelixBroker, the leader last (spec.state: Hibernated). Volumes stay, and with them all that is on
-disk. Nobody can publish or read until 'kubectl felix wake'.`,
+	return a.stateCommand("hibernate", "Stop all brokers and retain their volumes",
+		`Stop all brokers of a FelixBroker, the metadata leader last (spec.state: Hibernated). Volumes are
+retained, but the records of Memory streams are lost. Clients cannot publish or subscribe until
+you run 'kubectl felix wake'.`,
 		func(b *v1alpha1.FelixBroker) (decide.Change, error) { return decide.State(b, v1alpha1.StateHibernated) })
 }
 
 func (a *app) wakeCommand() *cobra.Command {
-	return a.stateCommand("wake", "Start the brokers again", `Take back 'kubectl felix hibernate'.`,
+	return a.stateCommand("wake", "Start hibernated brokers", `Start all brokers of a hibernated FelixBroker (spec.state: Reconcile).`,
 		func(b *v1alpha1.FelixBroker) (decide.Change, error) { return decide.Leave(b, v1alpha1.StateHibernated) })
 }
 
@@ -72,7 +74,7 @@ func (a *app) change(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 	fmt.Fprintln(a.env.Stdout, c.Says)
 	err = a.noticed(ctx, api, changed, &waiting{within: a.env.Notice}, "the operator")
 	if err != nil && ctx.Err() == nil {
-		fmt.Fprintf(a.env.Stderr, "the operator has taken no note of it within %s: nothing happens until it does. Does it run? (kubectl get pods -A -l app.kubernetes.io/component=operator)\n", a.env.Notice)
+		fmt.Fprintf(a.env.Stderr, "the operator did not observe the change within %s, so it is still pending. Check that the operator is running: kubectl get pods -A -l app.kubernetes.io/component=operator\n", a.env.Notice)
 	}
 	return changed, nil
 }

@@ -8,15 +8,16 @@ import (
 
 func (a *app) statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status [NAME]", Short: "Show a FelixBroker on one page",
-		Long: `Show a FelixBroker on one page: its cluster, brokers, quorum groups, lag, storage, certificates, conditions and streams.
+		Use: "status [NAME]", Short: "Show the status of a FelixBroker",
+		Long: `Show a FelixBroker's conditions, brokers, Raft groups, storage, certificates and streams.
 
-SYNC says that all that a broker holds is up to date; STOP, that no group loses its majority if it stops now. A member of
-a group with + learns and does not vote yet, one with ! does not answer. LAG is how many records the slowest reader of a
-broker is behind.
+  SYNC     Whether all replicas on the broker are up to date.
+  STOP     Whether the broker can stop without any group losing quorum.
+  LAG      Number of records by which the broker's slowest subscriber is behind.
+  MEMBERS  Members of a group. + marks a learner and ! marks an unreachable member.
 
-With nothing but get on the FelixBroker it prints what the operator has written there, and names what is missing for the
-rest.`,
+With NAME, the only required permission is get on the FelixBroker. Omitted sections are listed
+with the permissions they need.`,
 		Example: "  kubectl felix status\n  kubectl felix status felix -n shop -o wide\n  kubectl felix status felix -o json",
 		Args:    arguments(0, 1),
 	}

@@ -33,12 +33,12 @@ func TestStatusWithOnePermission(t *testing.T) { // O43
 	w.Deny("list felixbrokers", "list pods", "list persistentvolumeclaims", "list felixstreams", "get secrets", "get configmaps", "create pods/portforward")
 	golden(t, "status-one-permission.txt", w.ok("status", "felix"))
 
-	r := w.fails("you may not list felixbrokers.felix.dev in namespace shop", "status")
-	if want := "a Role with the rule {apiGroups: [felix.dev], resources: [felixbrokers], verbs: [list]} allows it"; !strings.Contains(r.stderr, want) {
+	r := w.fails("missing permission to list felixbrokers.felix.dev in namespace shop", "status")
+	if want := "to grant it, bind a Role with the rule {apiGroups: [felix.dev], resources: [felixbrokers], verbs: [list]}"; !strings.Contains(r.stderr, want) {
 		t.Errorf("no remedy in %s", r.stderr)
 	}
 	w.Deny("get felixbrokers")
-	w.fails("you may not get felixbrokers.felix.dev felix in namespace shop", "status", "felix")
+	w.fails("missing permission to get felixbrokers.felix.dev felix in namespace shop", "status", "felix")
 }
 
 func TestStatusInTrouble(t *testing.T) {
@@ -59,14 +59,14 @@ func TestStatusWithoutBrokers(t *testing.T) {
 	w := newWorld(t)
 	w.Brokers.SetAway(true)
 	out := w.ok("status")
-	if !strings.Contains(out, "groups, lag and disks: ask the broker in pod felix-2:") || !strings.Contains(out, "connection refused") {
+	if !strings.Contains(out, "groups, lag and disks: query the broker in pod felix-2:") || !strings.Contains(out, "connection refused") {
 		t.Errorf("status:\n%s", out)
 	}
 	w.fails("there is no FelixBroker other in namespace shop", "status", "other")
 	other := broker()
 	other.Name = "other"
 	w.put(other)
-	w.fails("there are several FelixBrokers in namespace shop: felix, other; name one", "status")
+	w.fails("there are several FelixBrokers in namespace shop: felix, other; specify one by name", "status")
 }
 
 // Who asks as a ServiceAccount needs no Secret, and is told by the brokers what it lacks.
@@ -77,7 +77,7 @@ func TestStatusAsAServiceAccount(t *testing.T) {
 		t.Errorf("status:\n%s", out)
 	}
 	w.Brokers.Allow("watcher")
-	if out := w.ok("status", "--account", "watcher"); !strings.Contains(out, "3 groups led") || strings.Contains(out, "Not shown") {
+	if out := w.ok("status", "--account", "watcher"); !strings.Contains(out, "3 groups with a leader") || strings.Contains(out, "Not shown") {
 		t.Errorf("status:\n%s", out)
 	}
 }

@@ -12,9 +12,12 @@ import (
 
 func (a *app) streamsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "streams [NAME]", Short: "Show the FelixStreams of a FelixBroker, or of all of the namespace",
-		Long: `Show the FelixStreams of a FelixBroker, or without a name of all of the namespace: their shards, how many of them
-somebody leads and how many have all replicas in sync, and what is wrong. Bytes are brought up to date every five minutes.`,
+		Use: "streams [NAME]", Short: "List FelixStreams and their health",
+		Long: `List the FelixStreams of a FelixBroker, or of the whole namespace if NAME is omitted.
+
+  LED      Number of shards that have a leader.
+  IN SYNC  Number of shards whose replicas are all in sync.
+  BYTES    Size of the stream, refreshed every five minutes.`,
 		Example: "  kubectl felix streams\n  kubectl felix streams felix -o wide",
 		Args:    arguments(0, 1),
 	}

@@ -8,23 +8,23 @@ import (
 
 func (a *app) subCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "sub STREAM [-- FLAGS...]", Short: "Read a stream",
-		Long: `Read the stream of a FelixStream and print its records. What stands after -- goes to 'felix sub'.` + aboutPods,
+		Use: "sub STREAM [-- FLAGS...]", Short: "Subscribe to a stream",
+		Long: `Subscribe to a FelixStream and print its records. Flags after -- are passed to 'felix sub'.` + aboutPods,
 		Example: `  kubectl felix sub orders
   kubectl felix sub orders --from earliest --to-end --account shop
   kubectl felix sub orders -o json -- --shard 2 --skip-lost`,
 	}
 	f := &clientFlags{}
 	f.register(a, cmd)
-	from := cmd.Flags().String("from", "latest", "where to begin: latest, earliest or an offset")
-	count := cmd.Flags().String("count", "", "end after this many records")
-	end := cmd.Flags().Bool("to-end", false, "end at what was the end of the stream when reading began")
+	from := cmd.Flags().String("from", "latest", "start position: latest, earliest or an offset")
+	count := cmd.Flags().String("count", "", "exit after this many records")
+	end := cmd.Flags().Bool("to-end", false, "exit after the last record that existed when the subscription started")
 	output := outputFlag(cmd, "text", "json", "raw")
 	a.completesStreams(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		own, more := split(cmd, args)
 		if len(own) > 1 {
-			return usagef("got %d arguments, want one stream", len(own))
+			return usagef("wrong number of arguments (%d): expected one stream", len(own))
 		}
 		pass := []string{"--quiet", "--from", *from}
 		if *count != "" {
@@ -54,7 +54,7 @@ func (a *app) subCommand() *cobra.Command {
 		words := &lastWords{w: a.env.Stdout}
 		err = p.follow(ctx, words)
 		if err == nil {
-			err = p.status(ctx, endWithin, "pod "+p.pod.Name+" reads on, and cannot be heard any more: read again, --from the offset after the last one")
+			err = p.status(ctx, endWithin, "pod "+p.pod.Name+" is still running but its output was disconnected; subscribe again with --from set to the next offset")
 		}
 		to := a.env.Stdout
 		if _, failed := errors.AsType[*statusError](err); failed {

@@ -25,23 +25,23 @@ const (
 
 func (a *app) topCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "top [NAME]", Short: "Show rates, and who is slow, live",
-		Long: `Show what the brokers of a FelixBroker take and send, by broker and by stream, and the readers that are furthest behind.
-On a terminal it is drawn anew every --interval; q or Ctrl-C ends it. With --once it prints one picture, for which it looks
-twice, --interval apart.
+		Use: "top [NAME]", Short: "Show live throughput and slow subscribers",
+		Long: `Show throughput by broker and by stream, and the subscribers with the highest lag. On a terminal,
+the display refreshes every --interval until you press q or Ctrl-C. With --once, the command takes
+two samples, --interval apart, and prints one snapshot.
 
-Rates come from the brokers' metrics, which need no identity; slow readers from their admin.`,
+Rates come from the brokers' metrics endpoint. Listing slow subscribers requires admin API access.`,
 		Example: "  kubectl felix top\n  kubectl felix top felix --once -o json",
 		Args:    arguments(0, 1),
 	}
 	output := outputFlag(cmd, "json", "yaml")
-	once := cmd.Flags().Bool("once", false, "print one picture")
-	interval := cmd.Flags().Duration("interval", 2*time.Second, "how long rates are counted over")
-	most := cmd.Flags().Int("slow", 10, "how many slow readers to show")
+	once := cmd.Flags().Bool("once", false, "print one snapshot and exit")
+	interval := cmd.Flags().Duration("interval", 2*time.Second, "sampling and refresh interval")
+	most := cmd.Flags().Int("slow", 10, "maximum number of slow subscribers to show")
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *interval < 100*time.Millisecond || *most < 0 {
-			return usagef("--interval is at least 100ms, and --slow is not negative")
+			return usagef("--interval must be at least 100ms and --slow must not be negative")
 		}
 		ctx := cmd.Context()
 		api, b, err := a.connectTo(ctx, args)
@@ -113,7 +113,7 @@ func (m *meter) pods(ctx context.Context) (names []string, gaps []show.Gap, err 
 	}
 	if names = askable(m.b, pods); len(names) == 0 {
 		if len(states) == 0 {
-			states = []string{"there are none"}
+			states = []string{"no pods found"}
 		}
 		return nil, nil, fmt.Errorf("%w: %s", errNobody, strings.Join(states, "; "))
 	}
@@ -169,7 +169,7 @@ func (m *meter) load(ctx context.Context) (show.Load, error) {
 	}
 	if m.asked == nil {
 		if m.asked, err = m.app.reach(ctx, m.api, m.b, nil); err != nil {
-			l.Gaps = append(l.Gaps, gapOf("slow readers", err))
+			l.Gaps = append(l.Gaps, gapOf("slow subscribers", err))
 			return l, nil
 		}
 	}
@@ -177,7 +177,7 @@ func (m *meter) load(ctx context.Context) (show.Load, error) {
 	// A broker that gave no metrics would say nothing here either.
 	for _, r := range askAll(ctx, m.asked, slices.Sorted(maps.Keys(m.last)), m.slow) {
 		if r.err != nil {
-			l.Gaps = append(l.Gaps, gapOf("slow readers of "+r.pod, r.err))
+			l.Gaps = append(l.Gaps, gapOf("slow subscribers of "+r.pod, r.err))
 		}
 		for _, s := range r.value {
 			all = append(all, show.SlowReader{Pod: r.pod, Subscription: s})

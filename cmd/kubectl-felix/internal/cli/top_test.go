@@ -16,23 +16,23 @@ func TestTopOnce(t *testing.T) {
 	golden(t, "top.txt", w.ok("top", "--once", "--interval", "100ms"))
 	w.Deny("get secrets")
 	out := w.ok("top", "--once", "--interval", "100ms")
-	if !strings.Contains(out, "slow readers: you may not get secrets felix-operator-tls") || !strings.Contains(out, "felix-2") {
+	if !strings.Contains(out, "slow subscribers: missing permission to get secrets felix-operator-tls") || !strings.Contains(out, "felix-2") {
 		t.Errorf("top without the admin:\n%s", out)
 	}
 	if out := w.ok("top", "--once", "--interval", "100ms", "-o", "json"); !strings.Contains(out, `"readers": 5`) {
 		t.Errorf("top -o json:\n%s", out)
 	}
 	w.Deny("create pods/portforward")
-	if out := w.ok("top", "--once", "--interval", "100ms"); !strings.Contains(out, "rates of felix-0: you may not create pods/portforward felix-0") {
+	if out := w.ok("top", "--once", "--interval", "100ms"); !strings.Contains(out, "rates of felix-0: missing permission to create pods/portforward felix-0") {
 		t.Errorf("top without port-forward:\n%s", out)
 	}
-	w.fails("--interval is at least 100ms", "top", "--interval", "1ms")
+	w.fails("--interval must be at least 100ms", "top", "--interval", "1ms")
 }
 
 func TestTheLiveTable(t *testing.T) {
 	v := &liveModel{interval: time.Second, now: func() time.Time { return now }}
 	v.Update(tea.WindowSizeMsg{Width: 12, Height: 6})
-	if got := v.text(); !strings.Contains(got, "counting") {
+	if got := v.text(); !strings.Contains(got, "collecting") {
 		t.Errorf("before the first rates: %q", got)
 	}
 	v.Update(loadMsg{load: show.Load{Brokers: []show.BrokerLoad{{Pod: "felix-0", RecordsIn: 12}}}})
@@ -40,7 +40,7 @@ func TestTheLiveTable(t *testing.T) {
 		t.Errorf("cut to twelve columns: %q", got)
 	}
 	v.Update(loadMsg{err: errNobody})
-	if got := v.text(); !strings.Contains(got, "felix-0") || !strings.Contains(got, "no broker's") {
+	if got := v.text(); !strings.Contains(got, "felix-0") || !strings.Contains(got, errNobody.Error()[:12]) {
 		t.Errorf("after an error the last table stays: %q", got)
 	}
 }

@@ -13,16 +13,18 @@ import (
 
 func (a *app) transferCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "transfer-leader GROUP|POD", Short: "Have another broker lead a group, or all groups of a broker",
-		Long: `Have another broker lead a quorum group, or have all groups that the broker in a pod leads be led by others. Group 0 is the
-metadata. Without --to it is the broker that should lead the group, or of each group's members the one that leads least.
+		Use: "transfer-leader GROUP|POD", Short: "Transfer Raft leadership to another broker",
+		Long: `Transfer the leadership of one Raft group, or of all groups led by the broker in POD. Group 0 is
+the metadata group. For GROUP, the new leader is --to or, by default, the preferred leader. For POD,
+each group moves to the eligible member that leads the fewest groups.
 
-Leaders level by themselves after a while, if one has far more than another: nothing needs this but a look at a machine.`,
+Leaders are rebalanced automatically, so a transfer may be temporary. Use this command to take load
+off a node while you investigate it.`,
 		Example: "  kubectl felix transfer-leader 3\n  kubectl felix transfer-leader 0 --to felix-1\n  kubectl felix transfer-leader felix-2",
 		Args:    arguments(1, 1),
 	}
-	of := cmd.Flags().String("broker", "", "the FelixBroker; only needed where the namespace has several")
-	to := cmd.Flags().String("to", "", "pod or node id of the broker that is to lead")
+	of := cmd.Flags().String("broker", "", "FelixBroker name; required if the namespace has more than one")
+	to := cmd.Flags().String("to", "", "pod name or node ID of the new leader; requires GROUP")
 	a.completesPods(cmd)
 	a.completesFlag(cmd, "to", a.podNames)
 	a.completesFlag(cmd, "broker", a.brokerNames)
@@ -51,7 +53,7 @@ func transfers(v *view, what, to string) ([]decide.Transfer, error) {
 		return []decide.Transfer{t}, err
 	}
 	if to != "" {
-		return nil, usagef("--to goes with a group")
+		return nil, usagef("--to requires a group number, not a pod")
 	}
 	m, err := decide.Member(v.broker, v.cluster, what)
 	if err != nil {
@@ -59,26 +61,26 @@ func transfers(v *view, what, to string) ([]decide.Transfer, error) {
 	}
 	all, stay := decide.TransferAll(v.cluster, m.Node)
 	if len(stay) > 0 {
-		return nil, &decide.Refusal{Why: fmt.Sprintf("nobody else can lead groups %v now", stay), Instead: "'kubectl felix status -o wide' says why"}
+		return nil, &decide.Refusal{Why: fmt.Sprintf("no other broker is eligible to lead groups %v", stay), Instead: "run 'kubectl felix status -o wide' for details"}
 	}
 	return all, nil
 }
 
 func (a *app) transfer(ctx context.Context, v *view, all []decide.Transfer) error {
 	if len(all) == 0 {
-		fmt.Fprintln(a.env.Stdout, "it leads nothing")
+		fmt.Fprintln(a.env.Stdout, "the broker does not lead any group")
 		return nil
 	}
 	for _, t := range all {
 		if t.From == t.To {
-			fmt.Fprintf(a.env.Stdout, "group %d is led by %s already\n", t.Group, t.To)
+			fmt.Fprintf(a.env.Stdout, "group %d is already led by %s\n", t.Group, t.To)
 			continue
 		}
 		err := v.asked.each(ctx, func(ctx context.Context, c *admin.Client) error { return c.TransferLeader(ctx, t.Group, t.To, "") })
 		if err != nil {
 			return fmt.Errorf("group %d: %w", t.Group, err)
 		}
-		fmt.Fprintf(a.env.Stdout, "group %d: from %s to %s\n", t.Group, t.From, t.To)
+		fmt.Fprintf(a.env.Stdout, "group %d: leadership transferred from %s to %s\n", t.Group, t.From, t.To)
 	}
 	return nil
 }

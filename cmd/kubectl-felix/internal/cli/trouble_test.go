@@ -17,19 +17,19 @@ import (
 func TestTheOperatorDoesNotRun(t *testing.T) {
 	w := newWorld(t)
 	w.put(pod(broker(), 1, false), pod(broker(), 2, false))
-	if out := w.ok("status"); !strings.Contains(out, "3 of 3 brokers ready, version 1.2.0, in 3 zones\nbut 1 pod is ready: the operator has not noticed yet, or does not run") {
+	if out := w.ok("status"); !strings.Contains(out, "3 of 3 brokers ready, version 1.2.0, in 3 zones\nwarning: 1 pod is ready, so the status is stale; the operator is lagging or not running") {
 		t.Errorf("status:\n%s", out)
 	}
 	b := broker()
 	b.Generation = 5 // what is changed is of a generation that nobody observes
 	w.put(b)
 	out := w.ok("status")
-	if !strings.Contains(out, "the operator has not seen the newest spec yet, or does not run") {
+	if !strings.Contains(out, "the status does not reflect the latest spec; the operator is lagging or not running") {
 		t.Errorf("status:\n%s", out)
 	}
 	for _, args := range [][]string{{"pause"}, {"resume"}, {"restart"}, {"hibernate"}, {"wake"}} {
 		r := w.runNoticing(50*time.Millisecond, args...)
-		if r.status != 0 || !strings.Contains(r.stderr, "the operator has taken no note of it within 50ms: nothing happens until it does. Does it run?") {
+		if r.status != 0 || !strings.Contains(r.stderr, "the operator did not observe the change within 50ms, so it is still pending. Check that the operator is running") {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}
@@ -52,7 +52,7 @@ func TestTheAPIServerIsAway(t *testing.T) {
 		return true
 	}
 	r := w.run("restart", "felix", "--wait")
-	if r.status != 0 || r.stderr != "trying again: get felixbrokers felix: etcdserver: leader changed\n" {
+	if r.status != 0 || r.stderr != "retrying: get felixbrokers felix: etcdserver: leader changed\n" {
 		t.Errorf("restart: %+v", r)
 	}
 	w.Intercept = func(rw http.ResponseWriter, _ *http.Request, permission, _ string) bool {
@@ -62,7 +62,7 @@ func TestTheAPIServerIsAway(t *testing.T) {
 		kubetest.Fail(rw, http.StatusUnauthorized, "Unauthorized", "Unauthorized")
 		return true
 	}
-	r = w.fails("the API server does not know who you are: Unauthorized", "status", "felix")
+	r = w.fails("authentication to the API server failed: Unauthorized", "status", "felix")
 	if !strings.Contains(r.stderr, "\n  log in again") {
 		t.Errorf("no remedy: %s", r.stderr)
 	}
@@ -70,7 +70,7 @@ func TestTheAPIServerIsAway(t *testing.T) {
 		<-r.Context().Done()
 		return true
 	}
-	w.fails("get felixbrokers felix: the API server does not answer (--request-timeout gives it longer than 200ms)", "status", "felix", "--request-timeout", "200ms")
+	w.fails("get felixbrokers felix: the API server did not respond within 200ms (see --request-timeout)", "status", "felix", "--request-timeout", "200ms")
 	w.Close()
 	w.fails("kubectl felix: get felixbrokers felix: Get ", "status", "felix")
 	w.fails("kubectl felix: list felixbrokers: Get ", "status")
@@ -84,7 +84,7 @@ func TestABrokerSaysNothing(t *testing.T) {
 	c.Brokers[0].Up, c.Brokers[0].Trouble = false, "no answer"
 	w.Brokers.Set(c, nil, nil)
 	began := time.Now()
-	if out := w.ok("status"); !strings.Contains(out, "metadata led by felix-1") || !strings.Contains(out, "no answer") || strings.Contains(out, "Not shown") {
+	if out := w.ok("status"); !strings.Contains(out, "metadata leader: felix-1") || !strings.Contains(out, "no answer") || strings.Contains(out, "Not shown") {
 		t.Errorf("status:\n%s", out)
 	}
 	// As long as the silent one is given it must not take.
@@ -105,7 +105,7 @@ func TestARelaySaysNothing(t *testing.T) {
 	w.Brokers.Set(&admin.ClusterStatus{Brokers: []admin.ClusterBroker{{Node: "felix-0", Up: true, InSync: true, Facts: &admin.BrokerFacts{Clients: 40}}}}, nil, nil)
 	w.Brokers.Refuse("felix-1")
 	out := w.ok("status")
-	if !strings.Contains(out, "40") || !strings.Contains(out, "relay felix-1: ask the broker in pod felix-1") {
+	if !strings.Contains(out, "40") || !strings.Contains(out, "relay felix-1: query the broker in pod felix-1") {
 		t.Errorf("status:\n%s", out)
 	}
 }
@@ -115,11 +115,11 @@ func TestTopOfAPodThatWaits(t *testing.T) {
 	w := newWorld(t)
 	w.put(pod(broker(), 2, false))
 	out := w.ok("top", "--once", "--interval", "100ms")
-	if !strings.Contains(out, "felix-1") || !strings.Contains(out, "felix-2: Pending: no machine has its volume") {
+	if !strings.Contains(out, "felix-1") || !strings.Contains(out, "felix-2: Pending: no node has its volume") {
 		t.Errorf("top:\n%s", out)
 	}
 	w.put(pod(broker(), 0, false), pod(broker(), 1, false))
-	w.fails("no broker's pod runs: felix-0: Pending: no machine has its volume; felix-1: ", "top", "--once")
+	w.fails("no broker pod is running: felix-0: Pending: no node has its volume; felix-1: ", "top", "--once")
 }
 
 // What keeps a client's pod from running is said while it is waited for, and what ended it.
@@ -138,8 +138,8 @@ func TestWhatKeepsAClientsPod(t *testing.T) {
 		}
 		return false
 	}
-	r := w.fails("pod felix-sub-1 was ended: OOMKilled", "sub", "orders")
-	if !strings.Contains(r.stderr, "pod felix-sub-1 has no machine: Unschedulable: 0/3 nodes are available\n") {
+	r := w.fails("pod felix-sub-1 was terminated: OOMKilled", "sub", "orders")
+	if !strings.Contains(r.stderr, "pod felix-sub-1 cannot be scheduled: Unschedulable: 0/3 nodes are available\n") {
 		t.Errorf("while it waits: %s", r.stderr)
 	}
 	w.deleted("felix-sub-1")

@@ -12,7 +12,7 @@ import (
 func One(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBroker, error) {
 	switch len(all) {
 	case 0:
-		return nil, refuse("give another one with -n", "there is no FelixBroker in namespace %s", namespace)
+		return nil, refuse("select another namespace with -n", "there is no FelixBroker in namespace %s", namespace)
 	case 1:
 		return &all[0], nil
 	}
@@ -21,7 +21,7 @@ func One(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBroker, e
 		names = append(names, all[i].Name)
 	}
 	slices.Sort(names)
-	return nil, refuse("name one", "there are several FelixBrokers in namespace %s: %s", namespace, strings.Join(names, ", "))
+	return nil, refuse("specify one by name", "there are several FelixBrokers in namespace %s: %s", namespace, strings.Join(names, ", "))
 }
 
 // Member is the broker of a pod, or of a node id.
@@ -39,7 +39,7 @@ func Member(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, name string) (*admi
 		}
 		names = append(names, c.Brokers[i].Node)
 	}
-	return nil, refuse("", "%s is no broker of %s/%s; there are %s", name, b.Namespace, b.Name, strings.Join(names, ", "))
+	return nil, refuse("", "%s is not a broker of %s/%s; its brokers are %s", name, b.Namespace, b.Name, strings.Join(names, ", "))
 }
 
 // PodOf is the pod of a node.

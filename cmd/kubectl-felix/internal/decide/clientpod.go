@@ -108,14 +108,14 @@ type Progress struct {
 // ClientProgress says how far a client's pod has come. An error is that it has not done, or will not do, what it is for.
 func ClientProgress(p *corev1.Pod) (Progress, error) {
 	if p.Status.Phase == corev1.PodFailed && p.Status.Reason == "DeadlineExceeded" {
-		return Progress{}, refuse("--for gives it longer", "pod %s took longer than it was given", p.Name)
+		return Progress{}, refuse("increase --for", "pod %s exceeded its maximum lifetime", p.Name)
 	}
 	for _, c := range p.Status.ContainerStatuses {
 		switch s := c.State; {
 		case s.Terminated != nil && own(s.Terminated.Reason):
 			return Progress{Ended: true, Status: s.Terminated.ExitCode}, nil
 		case s.Terminated != nil:
-			return Progress{}, fmt.Errorf("pod %s was ended: %s", p.Name, because(s.Terminated.Reason, s.Terminated.Message))
+			return Progress{}, fmt.Errorf("pod %s was terminated: %s", p.Name, because(s.Terminated.Reason, s.Terminated.Message))
 		case s.Running != nil:
 			return Progress{Running: true}, nil
 		case s.Waiting != nil && slices.Contains(neverStarts, s.Waiting.Reason):
@@ -127,7 +127,7 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 	}
 	for _, c := range p.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
-			return Progress{Waits: fmt.Sprintf("pod %s has no machine: %s", p.Name, because(c.Reason, c.Message))}, nil
+			return Progress{Waits: fmt.Sprintf("pod %s cannot be scheduled: %s", p.Name, because(c.Reason, c.Message))}, nil
 		}
 	}
 	return Progress{}, nil

@@ -122,7 +122,7 @@ func TestRecreateNeedsTwoWitnesses(t *testing.T) { // O32
 		t.Fatal(err)
 	}
 	s.Broker.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue}}
-	if _, err := PlanRecreate(s); err == nil || !strings.Contains(err.Error(), "the operator says") {
+	if _, err := PlanRecreate(s); err == nil || !strings.Contains(err.Error(), "the operator reports") {
 		t.Errorf("the operator says that it serves: %v", err)
 	}
 	s = standing("ugg", false)
@@ -184,7 +184,7 @@ func TestDrain(t *testing.T) {
 		Groups:  []admin.ClusterGroup{{Group: 4, Next: "adds b", Members: []admin.ClusterMember{{Node: "a"}}}},
 		Moves:   []admin.ClusterMove{{Name: admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}, From: "a", Problem: "no room"}},
 	}
-	want := "a still holds 1 replica, 2 leaderships, a vote on the metadata; group 4: adds b; shard 0 of t/n/s: no room"
+	want := "a still has 1 replica, 2 leaderships, a vote in the metadata group; group 4: adds b; shard 0 of t/n/s: no room"
 	if got, done := Drained(c, "a"); got != want || done {
 		t.Errorf("%q, %v", got, done)
 	}

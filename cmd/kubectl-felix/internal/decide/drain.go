@@ -14,15 +14,15 @@ func Drain(b *v1alpha1.FelixBroker, m *admin.ClusterBroker, pause bool) (pauseFi
 	pod := PodOf(b, m.Node)
 	switch state := stateOf(b); {
 	case b.IsRelay():
-		return false, refuse("", "%s/%s is a pool of relays: they hold nothing", b.Namespace, b.Name)
+		return false, refuse("", "cannot drain %s/%s: it is a relay pool and stores no data", b.Namespace, b.Name)
 	case state == v1alpha1.StatePaused, ordinal(b, pod) >= b.Replicas():
 		return false, nil
 	case pause:
 		return true, nil
 	}
 	return false, refuse(
-		fmt.Sprintf("--pause pauses it for that; to have a broker leave, lower spec.replicas (kubectl scale felixbroker %s), and the operator drains the highest", b.Name),
-		"the operator undoes the drain of %s at once, because %s is one of the %d brokers that there are to be", m.Node, pod, b.Replicas())
+		fmt.Sprintf("use --pause to pause reconciliation, or lower spec.replicas (kubectl scale felixbroker %s) to remove the broker with the highest ordinal", b.Name),
+		"the operator would revert the drain of %s, because %s is one of the %d brokers in spec.replicas", m.Node, pod, b.Replicas())
 }
 
 // Drained says what a broker still holds.
@@ -35,7 +35,7 @@ func Drained(c *admin.ClusterStatus, node string) (progress string, done bool) {
 		if !m.Holds() {
 			return "", true
 		}
-		return node + " still holds " + holds(m) + waitsFor(c, node), false
+		return node + " still has " + holds(m) + waitsFor(c, node), false
 	}
 	return "", true // it has left
 }
@@ -54,7 +54,7 @@ func holds(m *admin.ClusterBroker) string {
 		}
 	}
 	if m.Voter {
-		what = append(what, "a vote on the metadata")
+		what = append(what, "a vote in the metadata group")
 	}
 	return strings.Join(what, ", ")
 }

@@ -32,21 +32,21 @@ func PlanGiveUp(s *Scene, pod string) (GiveUp, error) {
 	n := ordinal(b, pod)
 	switch {
 	case !s.governed():
-		return GiveUp{}, refuse("'kubectl felix recover' says what can be done", "%s/%s has no majority, or it is not known: without one nothing gets back what is given up", b.Namespace, b.Name)
+		return GiveUp{}, refuse("run 'kubectl felix recover' for options", "--give-up requires quorum to rebuild the volume, and %s/%s has no quorum or could not be queried", b.Namespace, b.Name)
 	case n < 0:
-		return GiveUp{}, refuse("", "%s is no pod of %s/%s", pod, b.Namespace, b.Name)
+		return GiveUp{}, refuse("", "%s is not a pod of %s/%s", pod, b.Namespace, b.Name)
 	case !b.HasStorage():
-		return GiveUp{}, refuse("delete the pod", "%s has no volume", pod)
+		return GiveUp{}, refuse("delete the pod instead", "%s has no volume", pod)
 	}
 	m, err := Member(b, s.Cluster, pod)
 	if err != nil {
 		return GiveUp{}, err
 	}
 	if m.Up {
-		return GiveUp{}, refuse("'kubectl felix drain' has it give away what it holds", "%s is up: its volume is in use", pod)
+		return GiveUp{}, refuse("use 'kubectl felix drain' to move its data to other brokers", "%s is up: its volume is in use", pod)
 	}
 	if group, bad := needs(s.Cluster, m.Node); bad {
-		return GiveUp{}, refuse("bring another one of its members back first", "group %d has no majority without %s", group, m.Node)
+		return GiveUp{}, refuse("bring another member of the group back first", "group %d has no quorum without %s", group, m.Node)
 	}
 	g := GiveUp{Pod: pod, Claim: desired.ClaimName(b, n)}
 	if i := slices.IndexFunc(s.Pods, func(p corev1.Pod) bool { return p.Name == pod }); i >= 0 {
@@ -59,16 +59,16 @@ func PlanGiveUp(s *Scene, pod string) (GiveUp, error) {
 		g.ClaimUID = s.Claims[i].UID
 	}
 	g.Phrase = fmt.Sprintf("lose the volume of %s", pod)
-	g.Losses = []string{"claim " + g.Claim + ", and the volume behind it unless its class retains it"}
+	g.Losses = []string{"PVC " + g.Claim + " and its volume, unless the volume's reclaim policy is Retain"}
 	switch owned := s.Owned[m.Node]; {
 	case len(owned) > 0:
 		for _, shard := range owned {
-			g.Losses = append(g.Losses, "shard "+shard+", which only this broker has")
+			g.Losses = append(g.Losses, "shard "+shard+", which only this broker stores")
 		}
 	case s.Owned == nil && m.Shards > 0:
-		g.Losses = append(g.Losses, fmt.Sprintf("%d shards that only this broker has; which ones could not be seen", m.Shards))
+		g.Losses = append(g.Losses, fmt.Sprintf("%d shards that only this broker stores (their names could not be listed)", m.Shards))
 	default:
-		g.Losses = append(g.Losses, "no record: all that it holds others have, too")
+		g.Losses = append(g.Losses, "no records: all data on this broker is replicated")
 	}
 	return g, nil
 }

@@ -30,8 +30,8 @@ type Standing string
 // Standings.
 const (
 	Up   Standing = "up"
-	Away Standing = "away" // it does not answer, and its volume is there
-	Gone Standing = "gone" // so is its volume
+	Away Standing = "down" // unreachable, but its volume exists
+	Gone Standing = "lost" // unreachable, and its volume is lost
 )
 
 // Place is one broker of a cluster, up or not.
@@ -68,20 +68,20 @@ func (s *Scene) standing(pod, claim string) (Standing, string) {
 		detail = podDetail(&s.Pods[i])
 	}
 	if !s.Broker.HasStorage() {
-		return Gone, detail + "; what it had in memory is gone"
+		return Gone, detail + "; its in-memory data is lost"
 	}
 	i := slices.IndexFunc(s.Claims, func(c corev1.PersistentVolumeClaim) bool { return c.Name == claim })
 	switch {
 	case i < 0:
-		return Gone, detail + "; claim " + claim + " is not there"
+		return Gone, detail + "; PVC " + claim + " does not exist"
 	case s.Claims[i].Status.Phase == corev1.ClaimLost:
-		return Gone, detail + "; the volume of claim " + claim + " is not there"
+		return Gone, detail + "; the volume of PVC " + claim + " no longer exists"
 	case s.Claims[i].Status.Phase == corev1.ClaimPending:
-		return Gone, detail + "; claim " + claim + " has no volume yet"
+		return Gone, detail + "; PVC " + claim + " is not bound"
 	case s.replaced(pod, &s.Claims[i]):
-		return Gone, detail + "; claim " + claim + " is younger than what the broker had in it: it was made anew, empty"
+		return Gone, detail + "; PVC " + claim + " was recreated after the broker joined, so its original data is presumed lost"
 	}
-	return Away, fmt.Sprintf("%s; claim %s has volume %s", detail, claim, s.Claims[i].Spec.VolumeName)
+	return Away, fmt.Sprintf("%s; PVC %s is bound to volume %s", detail, claim, s.Claims[i].Spec.VolumeName)
 }
 
 // replaced says that a claim was made after its broker had joined the cluster: what it had is not in it.
@@ -111,16 +111,16 @@ func ready(p corev1.Pod) bool {
 func podDetail(p *corev1.Pod) string {
 	for _, c := range p.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
-			return "its pod has no machine: " + c.Message
+			return "pod cannot be scheduled: " + c.Message
 		}
 	}
 	for _, c := range p.Status.ContainerStatuses {
 		if c.State.Waiting != nil && c.State.Waiting.Reason != "" {
-			return "its pod waits: " + c.State.Waiting.Reason
+			return "container is waiting: " + c.State.Waiting.Reason
 		}
 	}
 	if p.DeletionTimestamp != nil {
-		return "its pod is being deleted on machine " + p.Spec.NodeName
+		return "pod is terminating on node " + p.Spec.NodeName
 	}
-	return fmt.Sprintf("its pod is %s on machine %s", p.Status.Phase, p.Spec.NodeName)
+	return fmt.Sprintf("pod is %s on node %s", p.Status.Phase, p.Spec.NodeName)
 }

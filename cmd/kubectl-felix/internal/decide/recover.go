@@ -37,19 +37,19 @@ func Diagnose(s *Scene) Diagnosis {
 	name := b.Namespace + "/" + b.Name
 	switch {
 	case b.IsRelay():
-		d.Verdict, d.Says = Whole, name+" is a pool of relays: it holds nothing that could be lost"
+		d.Verdict, d.Says = Whole, name+" is a relay pool and stores no data: there is nothing to recover"
 	case stateOf(b) == v1alpha1.StateHibernated:
-		d.Verdict, d.Says = Stopped, name+" is hibernated: nothing is lost"
+		d.Verdict, d.Says = Stopped, name+" is hibernated: its volumes are retained"
 		d.Options = []string{"kubectl felix wake " + b.Name}
 	case b.Status.ClusterID == "" && s.Cluster == nil:
-		d.Verdict, d.Says = Unfounded, name+" has never been a cluster: there is nothing to recover"
-		d.Options = []string{"see why its pods do not come up: kubectl felix status " + b.Name}
+		d.Verdict, d.Says = Unfounded, name+" has never been bootstrapped: there is nothing to recover"
+		d.Options = []string{"check why the pods are not ready: kubectl felix status " + b.Name}
 	case s.governed():
 		s.withMajority(&d)
 	case s.Cluster == nil && (!s.Asked || s.anyReady()):
 		d.Verdict = Unseen
-		d.Says = "no broker could be asked, so it is not known whether " + name + " has a majority"
-		d.Options = []string{"see why not: kubectl felix status " + b.Name}
+		d.Says = "no broker could be queried, so it is not known whether " + name + " has quorum"
+		d.Options = []string{"check connectivity and permissions: kubectl felix status " + b.Name}
 	default:
 		s.withoutMajority(&d)
 	}
@@ -68,17 +68,17 @@ func (s *Scene) governed() bool {
 
 func (s *Scene) withMajority(d *Diagnosis) {
 	b := s.Broker
-	d.Verdict, d.Says = Whole, fmt.Sprintf("%s/%s has a majority, and all of its brokers: there is nothing to recover", b.Namespace, b.Name)
+	d.Verdict, d.Says = Whole, fmt.Sprintf("%s/%s has quorum and all brokers are up: there is nothing to recover", b.Namespace, b.Name)
 	for _, p := range d.Places {
 		if p.Standing == Up {
 			continue
 		}
 		d.Verdict = Degraded
-		d.Says = fmt.Sprintf("%s/%s has a majority: what it has lost it makes again by itself, as soon as there is a pod for it", b.Namespace, b.Name)
+		d.Says = fmt.Sprintf("%s/%s has quorum but is degraded. Missing replicas recover automatically once their pods are running", b.Namespace, b.Name)
 		if p.Standing == Away {
-			d.Options = append(d.Options, fmt.Sprintf("%s: bring its machine or volume back; if the volume is lost for good, 'kubectl felix recover %s --give-up %s'", p.Pod, b.Name, p.Pod))
+			d.Options = append(d.Options, fmt.Sprintf("%s: bring its node or volume back online; if the volume is permanently lost, run 'kubectl felix recover %s --give-up %s'", p.Pod, b.Name, p.Pod))
 		} else {
-			d.Options = append(d.Options, fmt.Sprintf("%s: it joins again empty, and gets everything from the others, when its pod runs", p.Pod))
+			d.Options = append(d.Options, fmt.Sprintf("%s: once its pod is running, the broker rejoins empty and copies replicated data from its peers", p.Pod))
 		}
 	}
 }
@@ -100,34 +100,43 @@ func (s *Scene) withoutMajority(d *Diagnosis) {
 		}
 	}
 	need := voters/2 + 1
-	state := fmt.Sprintf("%d of %d brokers that vote are up, and it takes %d", up, voters, need)
+	state := fmt.Sprintf("%d of %d voters up, %d required", up, voters, need)
 	if !b.HasStorage() {
 		d.Verdict = MajorityGone
-		d.Says = fmt.Sprintf("%s/%s has no majority: %s. It has no volumes, so what the others had is gone", b.Namespace, b.Name, state)
+		d.Says = fmt.Sprintf("%s/%s has no quorum: %s. It has no persistent volumes, so the data of the failed brokers is lost", b.Namespace, b.Name, state)
 		d.Options = []string{
-			fmt.Sprintf("begin anew, empty: kubectl delete pods -n %s -l app.kubernetes.io/name=felix,app.kubernetes.io/instance=%s,app.kubernetes.io/component=broker", b.Namespace, b.Name),
+			fmt.Sprintf("restart as an empty cluster: kubectl delete pods -n %s -l app.kubernetes.io/name=felix,app.kubernetes.io/instance=%s,app.kubernetes.io/component=broker", b.Namespace, b.Name),
 		}
 		return
 	}
-	nothing := fmt.Sprintf("begin anew with nothing, and lose everything: kubectl felix recover %s --recreate", b.Name)
+	nothing := fmt.Sprintf("delete all data and recreate the cluster: kubectl felix recover %s --recreate", b.Name)
 	if up+away >= need {
 		d.Verdict = MajorityAway
-		d.Says = fmt.Sprintf("%s/%s has no majority: %s. Nothing is lost: the volumes of a majority are there, and it goes on by itself when their brokers are back", b.Namespace, b.Name, state)
+		d.Says = fmt.Sprintf("%s/%s has no quorum: %s. A majority of the voters still have their volumes, so the cluster recovers automatically when those brokers return", b.Namespace, b.Name, state)
 		for _, p := range d.Places {
 			if p.Standing == Away {
 				d.Options = append(d.Options, "bring back "+p.Pod+": "+p.Detail)
 			}
 		}
-		d.Options = append(d.Options, "a pod that hangs on a machine that is gone for good: kubectl delete pod POD --force, if its volume can be used elsewhere",
-			"only if these volumes are lost for good, too: "+nothing)
+		d.Options = append(d.Options, "if a pod is stuck on a permanently lost node and its volume can be attached elsewhere: kubectl delete pod POD --force",
+			"only if these volumes are permanently lost, "+restoreAdvice(b),
+			"only if these volumes are permanently lost and you have no backup, "+nothing)
 		return
 	}
 	d.Verdict = MajorityGone
-	d.Says = fmt.Sprintf("%s/%s has lost its majority: %s, and the volumes of %d are there. Brokers cannot be made to go on without a majority: "+
-		"what the others had acknowledged would be lost without anybody noticing", b.Namespace, b.Name, state, up+away)
-	d.Options = []string{
-		"restore the volumes of a majority from snapshots of one moment: 'kubectl felix hibernate " + b.Name + "', make claims data-" + b.Name + "-N of them, 'kubectl felix wake " + b.Name +
-			"'. What was acknowledged after that moment is lost (docs/operations.md)",
-		nothing,
-	}
+	d.Says = fmt.Sprintf("%s/%s has lost quorum: %s, %d with an intact volume. The cluster cannot be forced to run without quorum, "+
+		"because acknowledged records could be silently lost", b.Namespace, b.Name, state, up+away)
+	d.Options = []string{restoreAdvice(b), nothing}
+}
+
+// restoreAdvice explains how to restore from a backup. Restoring only a majority is unsafe: the restored brokers reuse
+// Raft terms and indexes that a surviving broker has already committed with different records.
+func restoreAdvice(b *v1alpha1.FelixBroker) string {
+	return fmt.Sprintf(`restore the volumes of all brokers from the same backup (docs/operations/backup-restore.md):
+      1. Run 'kubectl felix hibernate %[1]s' and wait until all broker pods have terminated.
+      2. Delete every PVC data-%[1]s-N, including those that survived. Snapshot them first to keep their data.
+      3. Recreate the PVCs from the backup, with their original names and labels.
+      4. Run 'kubectl felix wake %[1]s'.
+    Records acknowledged after the backup are lost.
+    Never let a broker with newer data rejoin: it can fork a stream and lose acknowledged records.`, b.Name)
 }

@@ -26,9 +26,9 @@ func PlanRecreate(s *Scene) (Recreate, error) {
 	case b.DeletionTimestamp != nil:
 		return Recreate{}, refuse("", "%s/%s is being deleted", b.Namespace, b.Name)
 	case d.Verdict != MajorityAway && d.Verdict != MajorityGone:
-		return Recreate{}, refuse("", "%s: nothing is re-created", d.Says)
+		return Recreate{}, refuse("", "--recreate requires confirmed quorum loss: %s", d.Says)
 	case serving(b):
-		return Recreate{}, refuse("", "the operator says that %s/%s serves: nothing is re-created", b.Namespace, b.Name)
+		return Recreate{}, refuse("", "--recreate requires confirmed quorum loss: the operator reports %s/%s as Ready", b.Namespace, b.Name)
 	case !b.HasStorage():
 		return Recreate{}, refuse(d.Options[0], "%s/%s has no volumes", b.Namespace, b.Name)
 	}
@@ -39,15 +39,15 @@ func PlanRecreate(s *Scene) (Recreate, error) {
 		}
 		bytes := ""
 		if n := s.Streams[i].Status.Bytes; n != nil {
-			bytes = ", last seen with " + n.String() + " bytes"
+			bytes = ", last reported size " + n.String()
 		}
 		r.Losses = append(r.Losses, fmt.Sprintf("all records of stream %s (%s%s)", s.Streams[i].Name, s.Streams[i].Spec.Durability, bytes))
 	}
-	r.Losses = append(r.Losses, "streams that no FelixStream is for, with their records")
+	r.Losses = append(r.Losses, "all streams not managed by a FelixStream, and their records")
 	for i := range s.Claims {
-		r.Losses = append(r.Losses, "claim "+s.Claims[i].Name+", and the volume behind it unless its class retains it")
+		r.Losses = append(r.Losses, "PVC "+s.Claims[i].Name+" and its volume, unless the volume's reclaim policy is Retain")
 	}
-	r.Losses = append(r.Losses, "the certificate authority: clients with a copy of ConfigMap "+b.Name+"-ca need the new one")
+	r.Losses = append(r.Losses, "the CA: clients that use a copy of ConfigMap "+b.Name+"-ca will need the new CA certificate")
 	r.Phrase = fmt.Sprintf("lose all records of %d streams of %s/%s", len(s.Streams), b.Namespace, b.Name)
 	return r, nil
 }

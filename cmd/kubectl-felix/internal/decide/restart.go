@@ -20,17 +20,17 @@ const AnnotationRestart = "felix.dev/restarted-at"
 func Restart(b *v1alpha1.FelixBroker, now time.Time) (Change, error) {
 	switch stateOf(b) {
 	case v1alpha1.StatePaused:
-		return Change{}, refuse("'kubectl felix resume' first", "%s/%s is paused: the operator would restart nothing", b.Namespace, b.Name)
+		return Change{}, refuse("run 'kubectl felix resume' first", "cannot restart: %s/%s is paused", b.Namespace, b.Name)
 	case v1alpha1.StateHibernated:
-		return Change{}, refuse("'kubectl felix wake' starts it", "%s/%s is hibernated: nothing runs", b.Namespace, b.Name)
+		return Change{}, refuse("run 'kubectl felix wake' first", "cannot restart: %s/%s is hibernated", b.Namespace, b.Name)
 	default:
 	}
-	says := fmt.Sprintf("the brokers of %s/%s are being restarted one by one", b.Namespace, b.Name)
+	says := fmt.Sprintf("requested a rolling restart of %s/%s", b.Namespace, b.Name)
 	switch b.Spec.UpdateStrategy.Type {
 	case v1alpha1.UpdateOnDelete:
-		says += ": as updateStrategy is OnDelete, each when somebody deletes its pod"
+		says += "; updateStrategy is OnDelete, so you must delete each pod to restart it"
 	case v1alpha1.UpdateSupervised:
-		says += ": as updateStrategy is Supervised, the one that leads the metadata when somebody deletes its pod"
+		says += "; updateStrategy is Supervised, so you must delete the metadata leader's pod to finish"
 	default:
 	}
 	return Change{
@@ -43,7 +43,7 @@ func Restart(b *v1alpha1.FelixBroker, now time.Time) (Change, error) {
 // a moment before the StatefulSet was changed.
 func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, asked string) (progress string, done bool, err error) {
 	if b.Spec.PodTemplate == nil || b.Spec.PodTemplate.Annotations[AnnotationRestart] != asked {
-		return "", false, refuse("", "somebody has changed %s in spec.podTemplate since", AnnotationRestart)
+		return "", false, refuse("", "the annotation %s in spec.podTemplate was changed during the restart", AnnotationRestart)
 	}
 	fresh := 0
 	for _, p := range pods {
@@ -59,7 +59,7 @@ func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, asked string) (progre
 	switch {
 	case c == nil || c.Reason == v1alpha1.ReasonComplete:
 	case c.Status == metav1.ConditionFalse:
-		return progress, false, refuse("", "it has stopped: %s: %s", c.Reason, c.Message)
+		return progress, false, refuse("", "the restart has stalled: %s: %s", c.Reason, c.Message)
 	default:
 		return progress + ": " + c.Message, false, nil
 	}

@@ -25,20 +25,20 @@ func stateOf(b *v1alpha1.FelixBroker) v1alpha1.State {
 func State(b *v1alpha1.FelixBroker, want v1alpha1.State) (Change, error) {
 	have := stateOf(b)
 	if have == want {
-		return Change{Says: fmt.Sprintf("%s/%s is %s already", b.Namespace, b.Name, words[want])}, nil
+		return Change{Says: fmt.Sprintf("%s/%s is already %s", b.Namespace, b.Name, words[want])}, nil
 	}
 	if want == v1alpha1.StateReconcile {
-		return Change{}, refuse("", "want which state to leave")
+		return Change{}, refuse("", "use 'kubectl felix resume' or 'kubectl felix wake' to return to state Reconcile")
 	}
 	says := map[v1alpha1.State]string{
-		v1alpha1.StatePaused: "the operator only looks at %s/%s from now on; brokers and streams go on",
-		v1alpha1.StateHibernated: "the brokers of %s/%s are being stopped, the leader last; volumes and replicas stay. " +
-			"Nobody can publish or read until it is woken",
+		v1alpha1.StatePaused: "paused reconciliation of %s/%s; running brokers keep serving clients",
+		v1alpha1.StateHibernated: "the brokers of %s/%s are being stopped; their volumes are retained. " +
+			"Clients cannot publish or subscribe until you run 'kubectl felix wake'",
 	}
 	text := fmt.Sprintf(says[want], b.Namespace, b.Name)
 	if want == v1alpha1.StateHibernated && !b.HasStorage() && !b.IsRelay() {
 		return Change{}, refuse("delete the FelixBroker, or lower spec.replicas",
-			"%s/%s has no volumes: all that its brokers have in memory would go, streams included", b.Namespace, b.Name)
+			"cannot hibernate %s/%s: it has no persistent volumes, so its streams and records would be lost", b.Namespace, b.Name)
 	}
 	return Change{Patch: spec(map[string]any{"state": want}), Says: text}, nil
 }
@@ -52,9 +52,9 @@ func Leave(b *v1alpha1.FelixBroker, from v1alpha1.State) (Change, error) {
 	default:
 		return Change{}, refuse("use '"+leaving[have]+"'", "%s/%s is %s, not %s", b.Namespace, b.Name, words[have], words[from])
 	}
-	says := "the operator works on %s/%s again"
+	says := "resumed reconciliation of %s/%s"
 	if from == v1alpha1.StateHibernated {
-		says = "the brokers of %s/%s are being started, all at once"
+		says = "the brokers of %s/%s are being started"
 	}
 	return Change{Patch: spec(map[string]any{"state": v1alpha1.StateReconcile}), Says: fmt.Sprintf(says, b.Namespace, b.Name)}, nil
 }

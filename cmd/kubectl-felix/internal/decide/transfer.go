@@ -25,11 +25,11 @@ func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, err
 			to = g.Target[0]
 		}
 		if !fit(g, to) {
-			return Transfer{}, refuse("", "%s cannot lead group %d now: it is no member that votes, is up and has everything (%s)", to, group, members(g))
+			return Transfer{}, refuse("", "%s cannot lead group %d now: it must be a voter that is up and in sync (members: %s)", to, group, members(g))
 		}
 		return Transfer{group, g.Leader, to}, nil
 	}
-	return Transfer{}, refuse("'kubectl felix status -o wide' lists them", "there is no group %d", group)
+	return Transfer{}, refuse("run 'kubectl felix status -o wide' to list the groups", "there is no group %d", group)
 }
 
 // TransferAll decides who leads instead of a broker that is to lead nothing: of each group's members the one that leads

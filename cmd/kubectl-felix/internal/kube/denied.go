@@ -32,7 +32,7 @@ func (d *Denied) Error() string {
 	if d.Name != "" {
 		what += " " + d.Name
 	}
-	return fmt.Sprintf("you may not %s %s in namespace %s", d.Verb, what, d.Namespace)
+	return fmt.Sprintf("missing permission to %s %s in namespace %s", d.Verb, what, d.Namespace)
 }
 
 // Remedy is the rule of a Role that allows it.
@@ -42,7 +42,7 @@ func (d *Denied) Remedy() string {
 		group = d.Group
 	}
 	rule := fmt.Sprintf("{apiGroups: [%s], resources: [%s], verbs: [%s]}", group, d.Resource, d.Verb)
-	return "a Role with the rule " + rule + " allows it"
+	return "to grant it, bind a Role with the rule " + rule
 }
 
 // MissingError is an object that is not there.
@@ -75,15 +75,15 @@ func (a *API) explain(verb string, t target, err error) error {
 		return &Denied{Verb: verb, Group: t.group(), Resource: resource, Name: t.name, Namespace: a.Namespace, Explanation: err.Error()}
 	case apierrors.IsNotFound(err) && t.name != "":
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil && status.ErrStatus.Details.Name == "" && t.group() != "" {
-			return fmt.Errorf("the cluster does not know %s: the operator and its kinds are not installed", t.resource)
+			return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
 		}
 		return &MissingError{Kind: kinds[t.resource], Name: t.name, Namespace: a.Namespace}
 	case apierrors.IsNotFound(err) && t.group() != "":
-		return fmt.Errorf("the cluster does not know %s: the operator and its kinds are not installed", t.resource)
+		return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
 	case apierrors.IsUnauthorized(err):
 		return &StrangerError{err}
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s %s: the API server does not answer (--request-timeout gives it longer than %s): %w", verb, t, a.within, err)
+		return fmt.Errorf("%s %s: the API server did not respond within %s (see --request-timeout): %w", verb, t, a.within, err)
 	}
 	return fmt.Errorf("%s %s: %w", verb, t, err)
 }
@@ -105,7 +105,7 @@ type StrangerError struct{ err error }
 
 // Error says so, and what the API server says.
 func (e *StrangerError) Error() string {
-	return "the API server does not know who you are: " + e.err.Error()
+	return "authentication to the API server failed: " + e.err.Error()
 }
 
 // Unwrap is the API server's answer.

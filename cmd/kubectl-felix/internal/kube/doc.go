@@ -1,26 +1,13 @@
-// Package kube reaches what `kubectl felix` needs of a cluster: a few kinds of the API server, and through it a pod's
-// ports, log and standard input.
+// Package kube gives `kubectl felix` access to Kubernetes objects and to the ports, logs and standard input of pods.
 //
-// It decides nothing and prints nothing. Every call says, when it is refused, which verb on which resource it lacks
-// (Denied), so that a command can go on without, and name it.
+// A request that RBAC forbids returns a [Denied] error with the missing verb and resource, so a command can report
+// the permission and continue with partial results.
 //
-// Brokers are reached through the API server (port-forward), without a port on this machine that others could use too.
-// Who speaks to their admin is an Identity: a token of a ServiceAccount, made for these brokers and a few minutes, or the
-// operator's certificate.
+// Connections to brokers use port-forwarding without opening a local port. Admin API requests authenticate with an
+// [Identity]: a short-lived ServiceAccount token scoped to one FelixBroker, or the operator's client certificate.
 //
 // # Goroutines
 //
-// An API may be used from any goroutine. Each connection to a pod has one that listens for the kubelet's complaints; it
-// ends with the connection.
-//
-// # Files
-//
-//	api.go       the API server and the kinds that are known of it
-//	denied.go    what is not allowed, in words that an administrator can act on
-//	read.go      looking
-//	change.go    changing, making and deleting
-//	forward.go   a connection to a port of a pod
-//	attach.go    a pod's standard input and its log
-//	identity.go  who speaks to the brokers' admin
-//	admin.go     the admin of a broker in a pod
+// An [API] is safe for concurrent use. Each pod connection owns a goroutine that reads the kubelet's error stream and
+// exits when the connection closes.
 package kube

@@ -43,7 +43,7 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 		case err != nil:
 			done <- result{err: a.explain("create", t, forbidden(err))}
 		case protocol != portforward.PortForwardProtocolV1Name:
-			done <- result{err: errors.Join(fmt.Errorf("reach pod %s: the API server offers %q", pod, protocol), conn.Close())}
+			done <- result{err: errors.Join(fmt.Errorf("connect to pod %s: the API server selected the unsupported port-forward protocol %q", pod, protocol), conn.Close())}
 		default:
 			c, err := open(conn, pod, port)
 			done <- result{c, err}
@@ -58,7 +58,7 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 				_ = r.conn.Close() // nobody wants it any more
 			}
 		}()
-		return nil, fmt.Errorf("reach pod %s: %w", pod, ctx.Err())
+		return nil, fmt.Errorf("connect to pod %s: %w", pod, ctx.Err())
 	}
 }
 
@@ -101,12 +101,12 @@ func open(conn httpstream.Connection, pod string, port int32) (net.Conn, error) 
 	}
 	complaints, err := stream(corev1.StreamTypeError)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("reach pod %s: %w", pod, err), conn.Close())
+		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
 	}
 	_ = complaints.Close() // nothing is written to it
 	data, err := stream(corev1.StreamTypeData)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("reach pod %s: %w", pod, err), conn.Close())
+		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
 	}
 	c := &podConn{conn: conn, data: data, pod: pod, port: port}
 	go c.listen(complaints)
@@ -131,7 +131,7 @@ func (c *podConn) listen(complaints io.Reader) {
 		return
 	}
 	c.mu.Lock()
-	c.complaint = fmt.Errorf("reach port %d of pod %s: %s", c.port, c.pod, strings.TrimSpace(string(text)))
+	c.complaint = fmt.Errorf("connect to port %d of pod %s: %s", c.port, c.pod, strings.TrimSpace(string(text)))
 	c.mu.Unlock()
 	_ = c.conn.Close() // so that whoever reads hears of it
 }

@@ -107,7 +107,7 @@ func (a *API) operator(ctx context.Context, b *v1alpha1.FelixBroker) (*Identity,
 func pool(pem []byte, from string) (*x509.CertPool, error) {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, errors.New("no certificates to trust in " + from)
+		return nil, errors.New("no valid CA certificates in " + from)
 	}
 	return roots, nil
 }

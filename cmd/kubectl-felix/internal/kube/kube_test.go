@@ -51,10 +51,10 @@ func TestWhatIsNotAllowedIsNamed(t *testing.T) { // O43
 		err          error
 		text, remedy string
 	}{
-		{list, "you may not list felixstreams.felix.dev in namespace shop", "{apiGroups: [felix.dev], resources: [felixstreams], verbs: [list]}"},
-		{dial, "you may not create pods/portforward felix-0 in namespace shop", `{apiGroups: [""], resources: [pods/portforward], verbs: [create]}`},
-		{api.DeletePod(ctx, "felix-0", "u"), "you may not delete pods felix-0 in namespace shop", `{apiGroups: [""], resources: [pods], verbs: [delete]}`},
-		{token, "you may not create serviceaccounts/token watcher in namespace shop", `{apiGroups: [""], resources: [serviceaccounts/token], verbs: [create]}`},
+		{list, "missing permission to list felixstreams.felix.dev in namespace shop", "{apiGroups: [felix.dev], resources: [felixstreams], verbs: [list]}"},
+		{dial, "missing permission to create pods/portforward felix-0 in namespace shop", `{apiGroups: [""], resources: [pods/portforward], verbs: [create]}`},
+		{api.DeletePod(ctx, "felix-0", "u"), "missing permission to delete pods felix-0 in namespace shop", `{apiGroups: [""], resources: [pods], verbs: [delete]}`},
+		{token, "missing permission to create serviceaccounts/token watcher in namespace shop", `{apiGroups: [""], resources: [serviceaccounts/token], verbs: [create]}`},
 	} {
 		denied, ok := errors.AsType[*kube.Denied](c.err)
 		if !ok || denied.Error() != c.text || !strings.Contains(denied.Remedy(), c.remedy) {
@@ -87,7 +87,7 @@ func TestNobodyListens(t *testing.T) {
 	}
 	defer func() { _ = c.Close() }()
 	_, err = c.Read(make([]byte, 1))
-	if err == nil || err.Error() != "reach port 5001 of pod felix-0: connection refused" {
+	if err == nil || err.Error() != "connect to port 5001 of pod felix-0: connection refused" {
 		t.Errorf("read: %v", err)
 	}
 	ended, cancel := context.WithCancel(ctx)

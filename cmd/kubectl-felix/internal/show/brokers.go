@@ -13,9 +13,9 @@ import (
 
 // brokerTable has a row for each broker that the operator knows of, and what is seen of its pod and in the cluster.
 func brokerTable(w io.Writer, s *Seen, wide bool) {
-	header := []string{"POD", "PHASE", "ROLE", "LEADS", "REPLICAS", "SHARDS", "SYNC", "STOP", "CLIENTS", "READERS", "LAG", "DISK FREE", "ZONE", "POD STATE", "WHY"}
+	header := []string{"POD", "PHASE", "ROLE", "LEADS", "REPLICAS", "SHARDS", "SYNC", "STOP", "CLIENTS", "SUBSCRIBERS", "LAG", "DISK FREE", "ZONE", "POD STATE", "REASON"}
 	if wide {
-		header = append(header, "NODE ID", "MACHINE", "VERSION", "UP SINCE", "REVISION")
+		header = append(header, "NODE ID", "NODE", "VERSION", "UPTIME", "REVISION")
 	}
 	t := columns(header...)
 	for i := range s.Broker.Status.Brokers {

@@ -26,10 +26,10 @@ func groupTable(w io.Writer, s *Seen, wide bool) {
 	}
 	t.write(w)
 	if usual > 0 {
-		fmt.Fprintf(w, "%s led, with all members up and in sync (-o wide shows all)\n", count(usual, "group"))
+		fmt.Fprintf(w, "%s with a leader and all members in sync (-o wide shows all)\n", count(usual, "group"))
 	}
 	for _, m := range s.Cluster.Moves {
-		line := fmt.Sprintf("shard %d of %s goes from %s to %s", m.Shard, m.Name, m.From, m.To)
+		line := fmt.Sprintf("shard %d of %s is moving from %s to %s", m.Shard, m.Name, m.From, m.To)
 		if m.Problem != "" {
 			line += ": " + m.Problem
 		}
@@ -53,7 +53,7 @@ func settled(g *admin.ClusterGroup) bool {
 func groupRow(g *admin.ClusterGroup) []any {
 	leader := g.Leader
 	if leader == "" {
-		leader = "nobody"
+		leader = "none"
 	}
 	var members, notes []string
 	behind := uint64(0)

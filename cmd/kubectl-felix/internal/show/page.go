@@ -37,7 +37,7 @@ func headline(w io.Writer, s *Seen) {
 	fmt.Fprintf(w, "%s %s/%s: %s\n", what, b.Namespace, b.Name, verdict(b))
 	line := fmt.Sprintf("%d of %s ready", st.ReadyReplicas, count(int(b.Replicas()), "broker"))
 	if st.TargetReplicas != b.Replicas() && b.Spec.State != v1alpha1.StateHibernated {
-		line += fmt.Sprintf(" (working to %d)", st.TargetReplicas)
+		line += fmt.Sprintf(" (scaling to %d)", st.TargetReplicas)
 	}
 	if st.Version != "" {
 		line += ", version " + st.Version
@@ -47,7 +47,7 @@ func headline(w io.Writer, s *Seen) {
 	}
 	fmt.Fprintln(w, line)
 	if n := readyPods(s); s.Pods != nil && n != int(st.ReadyReplicas) {
-		fmt.Fprintf(w, "but %s ready: the operator has not noticed yet, or does not run; what it has written below is older\n", areReady(n))
+		fmt.Fprintf(w, "warning: %s ready, so the status is stale; the operator is lagging or not running\n", areReady(n))
 	}
 	if st.ClusterID != "" {
 		leader := st.MetadataLeader
@@ -55,18 +55,18 @@ func headline(w io.Writer, s *Seen) {
 			leader = s.Cluster.Leader
 		}
 		if leader == "" {
-			leader = "nobody"
+			leader = "none"
 		}
-		fmt.Fprintf(w, "cluster %s, metadata led by %s\n", st.ClusterID, leader)
+		fmt.Fprintf(w, "cluster %s, metadata leader: %s\n", st.ClusterID, leader)
 	}
 	if s.Cluster != nil && s.Cluster.Problem != "" {
-		fmt.Fprintf(w, "nothing can be changed: %s\n", s.Cluster.Problem)
+		fmt.Fprintf(w, "metadata changes are unavailable: %s\n", s.Cluster.Problem)
 	}
 	if b.Spec.State != "" && b.Spec.State != v1alpha1.StateReconcile {
 		fmt.Fprintf(w, "state %s: %s\n", b.Spec.State, stateMeans(b.Spec.State))
 	}
 	if st.ObservedGeneration < b.Generation {
-		fmt.Fprintln(w, "the operator has not seen the newest spec yet, or does not run: what it has written below is older")
+		fmt.Fprintln(w, "warning: the status does not reflect the latest spec; the operator is lagging or not running")
 	}
 	for _, l := range st.Listeners {
 		fmt.Fprintf(w, "listener %s: %s\n", l.Name, strings.Join(l.Addresses, " "))
@@ -94,9 +94,9 @@ func areReady(n int) string {
 
 func stateMeans(s v1alpha1.State) string {
 	if s == v1alpha1.StatePaused {
-		return "the operator only looks"
+		return "reconciliation is suspended"
 	}
-	return "no pods; volumes and what is on them stay"
+	return "no pods run; volumes are retained"
 }
 
 // verdict is the condition that matters most, in a few words.
@@ -106,7 +106,7 @@ func verdict(b *v1alpha1.FelixBroker) string {
 	case b.DeletionTimestamp != nil:
 		return "being deleted"
 	case ready == nil:
-		return "the operator has not looked at it yet"
+		return "not yet reconciled"
 	case ready.Status != metav1.ConditionTrue:
 		return "not ready (" + ready.Reason + ")"
 	}

@@ -11,7 +11,7 @@ func claimTable(w io.Writer, s *Seen, wide bool) {
 		return
 	}
 	section(w, "Storage")
-	header := []string{"CLAIM", "STATUS", "SIZE", "ASKED FOR"}
+	header := []string{"PVC", "STATUS", "SIZE", "REQUESTED"}
 	if wide {
 		header = append(header, "CLASS", "VOLUME", "AGE")
 	}

@@ -18,9 +18,9 @@ func Streams(w io.Writer, all []v1alpha1.FelixStream, now time.Time, wide bool) 
 		fmt.Fprintln(w, "no streams")
 		return
 	}
-	header := []string{"STREAM", "READY", "DURABILITY", "SHARDS", "LED", "IN SYNC", "BYTES", "WHY"}
+	header := []string{"STREAM", "READY", "DURABILITY", "SHARDS", "LED", "IN SYNC", "BYTES", "REASON"}
 	if wide {
-		header = append(header, "BROKER", "NAME ON THE WIRE", "LEADERS", "AGE")
+		header = append(header, "BROKER", "FULL NAME", "LEADERS", "AGE")
 	}
 	t := columns(header...)
 	for i := range all {

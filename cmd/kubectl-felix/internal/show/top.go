@@ -10,14 +10,14 @@ const maxTopStreams = 20
 
 // Top draws the live table.
 func Top(w io.Writer, l Load) {
-	t := columns("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "READERS", "NOT LIVE")
+	t := columns("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
 	for _, b := range l.Brokers {
 		t.row(b.Pod, perSecond(b.RecordsIn), Bytes(b.BytesIn), perSecond(b.RecordsOut), Bytes(b.BytesOut), b.Clients, b.Readers, b.NotLive)
 	}
 	t.write(w)
 	if len(l.Streams) > 0 {
 		section(w, "Streams")
-		t = columns("STREAM", "RECORDS/S", "READERS", "LAG", "DROPPED/S")
+		t = columns("STREAM", "RECORDS/S", "SUBSCRIBERS", "LAG", "DROPPED/S")
 		for _, s := range l.Streams[:min(maxTopStreams, len(l.Streams))] {
 			t.row(s.Stream, perSecond(s.Records), s.Readers, s.Lag, perSecond(s.Dropped))
 		}
@@ -27,7 +27,7 @@ func Top(w io.Writer, l Load) {
 		}
 	}
 	if len(l.Slow) > 0 {
-		section(w, "Slow readers")
+		section(w, "Slow subscribers")
 		t = columns("STREAM", "SHARD", "STATE", "LAG", "DROPPED", "PRINCIPAL", "REMOTE", "POD", "ID")
 		for _, r := range l.Slow {
 			t.row(r.Name, r.Shard, r.State, r.LagRecords, r.Dropped, r.Principal, r.Remote, r.Pod, r.ID)
