@@ -2,80 +2,85 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// FelixBrokerStatus is what is said of a FelixBroker. It holds no number that moves by itself on a healthy cluster
-// (clients, bytes): such numbers are metrics, and a converged object is never written.
+// FelixBrokerStatus is the observed state of a FelixBroker. Continuously changing values, such as client and byte
+// counts, are exposed as metrics instead, so the operator does not write to a converged object.
 type FelixBrokerStatus struct {
-	// The generation that the rest of the status is about.
+	// The metadata.generation that this status describes.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// Pods there are.
+	// Number of existing broker pods.
 	// +optional
 	Replicas int32 `json:"replicas"`
 
-	// Pods that are ready.
+	// Number of ready broker pods.
 	// +optional
 	ReadyReplicas int32 `json:"readyReplicas"`
 
-	// Pods of the newest template.
+	// Number of broker pods that run the current pod template.
 	// +optional
 	UpdatedReplicas int32 `json:"updatedReplicas"`
 
-	// What the operator is working to: spec.replicas, the autoscaler's number, or 0 when hibernated.
+	// Number of brokers that the operator is scaling to: spec.replicas, the autoscaler's decision, or 0 when hibernated.
 	// +optional
 	TargetReplicas int32 `json:"targetReplicas"`
 
-	// What the autoscaler would have.
+	// Number of brokers that the autoscaler recommends.
 	// +optional
 	RecommendedReplicas *int32 `json:"recommendedReplicas,omitempty"`
 
-	// The pods' label selector, for the scale subresource.
+	// Label selector of the broker pods, used by the scale subresource.
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Selector string `json:"selector,omitempty"`
 
-	// The cluster's id, from the first time that it had one. It stays: brokers with another id are not this
-	// cluster, whatever their volumes say.
+	// ID assigned when the cluster was bootstrapped. The operator uses it to detect volumes that belong to another
+	// cluster.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	ClusterID string `json:"clusterID,omitempty"`
 
-	// The node id of the broker that leads the cluster's metadata.
+	// Node ID of the broker that leads the metadata Raft group.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	MetadataLeader string `json:"metadataLeader,omitempty"`
 
-	// Quorum groups that have fewer replicas in sync than they should.
+	// Number of Raft groups with fewer in-sync replicas than desired.
 	// +optional
 	UnderReplicated int32 `json:"underReplicated"`
 
-	// Versions of the brokers, as they report them.
+	// Felix version that the brokers report. Lists several versions during an upgrade.
 	// +optional
 	// +kubebuilder:validation:MaxLength=256
 	Version string `json:"version,omitempty"`
 
-	// How many zones the brokers are in.
+	// Number of distinct zones in which brokers run.
 	// +optional
 	Zones int32 `json:"zones,omitempty"`
 
+	// Client addresses of each listener.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=8
 	Listeners []ListenerStatus `json:"listeners,omitempty"`
 
+	// Serial number and expiry time of each certificate.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=16
 	Certificates []CertificateStatus `json:"certificates,omitempty"`
 
+	// Observed state of each broker.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=100
 	Brokers []BrokerStatus `json:"brokers,omitempty"`
 
+	// Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
+	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted and Supported.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -83,72 +88,80 @@ type FelixBrokerStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// ListenerStatus is where a listener can be reached.
+// ListenerStatus lists the addresses of a listener.
 type ListenerStatus struct {
+	// Name of the listener in spec.listeners.
 	// +required
 	// +kubebuilder:validation:MaxLength=15
 	Name string `json:"name"`
 
-	// HOST:PORT each.
+	// Addresses that clients can connect to, as HOST:PORT.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=100
 	Addresses []string `json:"addresses,omitempty"`
 }
 
-// CertificateStatus is one certificate.
+// CertificateStatus describes a certificate of a FelixBroker.
 type CertificateStatus struct {
-	// ca, server, peer or operator.
+	// Role of the certificate: ca, server (presented to clients), peer (used between brokers) or operator (used to call
+	// the admin API).
 	// +required
 	// +kubebuilder:validation:MaxLength=63
 	Name string `json:"name"`
 
+	// Serial number of the certificate.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Serial string `json:"serial,omitempty"`
 
+	// Time at which the certificate expires.
 	// +optional
 	NotAfter metav1.Time `json:"notAfter,omitzero"`
 }
 
-// BrokerStatus is one broker.
+// BrokerStatus is the observed state of one broker.
 type BrokerStatus struct {
-	// Its pod.
+	// Name of the broker's pod, or its node ID if the broker matches no pod of this FelixBroker.
 	// +required
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
 
-	// What the cluster calls it.
+	// ID of the broker within the Felix cluster. It is unrelated to the Kubernetes node.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	NodeID string `json:"nodeID,omitempty"`
 
-	// Whether it votes on the cluster's metadata.
+	// Role in the metadata Raft group. A Voter counts toward the quorum and a NonVoter does not. Unset for relays.
 	// +optional
 	Role BrokerRole `json:"role,omitempty"`
 
+	// Lifecycle phase. Joining means starting or catching up. Active means up and in sync. Draining means moving
+	// leaders, replicas and shards to other brokers. Drained means that this move is complete. Down means unreachable.
+	// Unset if the phase is unknown.
 	// +optional
 	Phase BrokerPhase `json:"phase,omitempty"`
 
+	// Zone of the broker, from the label named by spec.rackTopologyKey.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	Zone string `json:"zone,omitempty"`
 
-	// Groups that it leads.
+	// Number of Raft groups that the broker leads.
 	// +optional
 	LeaderCount int32 `json:"leaderCount"`
 
-	// Groups that it is a member of.
+	// Number of Raft groups that have a replica on the broker.
 	// +optional
 	ReplicaCount int32 `json:"replicaCount"`
 
-	// The template that its pod is of.
+	// StatefulSet revision of the broker's pod.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	Revision string `json:"revision,omitempty"`
 }
 
-// BrokerRole says whether a broker votes on the cluster's metadata.
+// BrokerRole is a broker's role in the metadata Raft group.
 //
 // +kubebuilder:validation:Enum=Voter;NonVoter
 type BrokerRole string
@@ -159,16 +172,16 @@ const (
 	RoleNonVoter BrokerRole = "NonVoter"
 )
 
-// BrokerPhase is where a broker is in its life.
+// BrokerPhase is the lifecycle phase of a broker.
 //
 // +kubebuilder:validation:Enum=Joining;Active;Draining;Drained;Down
 type BrokerPhase string
 
 // Phases of a broker.
 const (
-	PhaseJoining  BrokerPhase = "Joining"  // its pod runs, and it is not yet in sync with all that it holds
-	PhaseActive   BrokerPhase = "Active"   // a member that is up and in sync
-	PhaseDraining BrokerPhase = "Draining" // it gives away what it holds
-	PhaseDrained  BrokerPhase = "Drained"  // it holds nothing
-	PhaseDown     BrokerPhase = "Down"     // it does not answer, or has no pod
+	PhaseJoining  BrokerPhase = "Joining"  // starting or catching up
+	PhaseActive   BrokerPhase = "Active"   // up and in sync
+	PhaseDraining BrokerPhase = "Draining" // moving leaders, replicas and shards to other brokers
+	PhaseDrained  BrokerPhase = "Drained"  // has no leaders, replicas or shards left
+	PhaseDown     BrokerPhase = "Down"     // unreachable
 )

@@ -1,48 +1,49 @@
 package v1alpha1
 
-// Condition types of a FelixBroker. All are there from the first pass on; "True means" is what it says.
+// Condition types of a FelixBroker. All are set from the first reconcile.
 const (
-	// ConditionReady (both kinds): the bootstrap address serves and every quorum has a leader; a stream can be
-	// written and read.
+	// ConditionReady is True for a FelixBroker that serves clients and has a leader in every Raft group, and for a
+	// FelixStream that accepts publishes and subscriptions.
 	ConditionReady = "Ready"
-	// ConditionHealthy: nothing is under-replicated, all brokers are Active.
+	// ConditionHealthy is True when all brokers are Active and no group is under-replicated.
 	ConditionHealthy = "Healthy"
-	// ConditionQuorumHealthy: one more voter may fail.
+	// ConditionQuorumHealthy is True when the cluster can lose another voter without losing quorum.
 	ConditionQuorumHealthy = "QuorumHealthy"
-	// ConditionProgressing: a roll, a scale, a drain or a resize is under way. False with a reason other than
-	// Complete: it is wanted, and stopped.
+	// ConditionProgressing is True during a rolling update, scaling, drain or resize. False with a reason other than
+	// Complete means that a pending change has stalled.
 	ConditionProgressing = "Progressing"
-	// ConditionScaleSafe: the wanted size can be reached without losing a replica.
+	// ConditionScaleSafe is True when the desired size can be reached without losing a replica.
 	ConditionScaleSafe = "ScaleSafe"
-	// ConditionStorageReady: sizes are those of the spec.
+	// ConditionStorageReady is True when the PersistentVolumeClaims match the spec.
 	ConditionStorageReady = "StorageReady"
-	// ConditionCertificatesValid: all certificates are inside their window.
+	// ConditionCertificatesValid is True when all certificates are valid and none is overdue for renewal.
 	ConditionCertificatesValid = "CertificatesValid"
-	// ConditionAutoscalingActive: metrics are fresh, and decisions are being made.
+	// ConditionAutoscalingActive is True when the autoscaler has fresh metrics and can act on them.
 	ConditionAutoscalingActive = "AutoscalingActive"
-	// ConditionUDPBuffersSufficient: socket buffers have at least the wanted size.
+	// ConditionUDPBuffersSufficient is True when the kernel granted the requested socket buffer sizes.
 	ConditionUDPBuffersSufficient = "UDPBuffersSufficient"
-	// ConditionPaused: the operator only looks.
+	// ConditionPaused is True when reconciliation is paused.
 	ConditionPaused = "Paused"
-	// ConditionPodTemplateAccepted: all of spec.podTemplate is in the pods.
+	// ConditionPodTemplateAccepted is True when the operator accepted all of spec.podTemplate.
 	ConditionPodTemplateAccepted = "PodTemplateAccepted"
-	// ConditionSupported: this version of the operator does all that the spec asks for.
+	// ConditionSupported is True when this operator version supports every setting in the spec.
 	ConditionSupported = "Supported"
 )
 
-// Condition types of a FelixStream, beside Ready and Supported.
+// Condition types of a FelixStream, in addition to Ready and Supported.
 const (
-	// ConditionInSync: every shard has all its replicas in sync.
+	// ConditionInSync is True when all replicas of every shard are in sync.
 	ConditionInSync = "InSync"
-	// ConditionConfigApplied: the brokers have confirmed all settings.
+	// ConditionConfigApplied is True when the brokers have confirmed all settings.
 	ConditionConfigApplied = "ConfigApplied"
-	// ConditionPlaced: every shard has the brokers that it is to have.
+	// ConditionPlaced is True when every shard is fully assigned to brokers and none is being moved.
 	ConditionPlaced = "Placed"
-	// ConditionDatabaseReachable: the brokers can use the stream's database. Only streams with durability Postgres have it.
+	// ConditionDatabaseReachable is True when the brokers can use the stream's database. It is set only with durability
+	// Postgres.
 	ConditionDatabaseReachable = "DatabaseReachable"
 )
 
-// BrokerConditions lists the types that a FelixBroker's status has, in the order in which it has them.
+// BrokerConditions returns the condition types of a FelixBroker in status order.
 func BrokerConditions() []string {
 	return []string{
 		ConditionReady, ConditionHealthy, ConditionQuorumHealthy, ConditionProgressing, ConditionScaleSafe,
@@ -51,8 +52,8 @@ func BrokerConditions() []string {
 	}
 }
 
-// StreamConditions lists the types that a FelixStream's status has, in the order in which it has them; without
-// DatabaseReachable if it is not in a database.
+// StreamConditions returns the condition types of a FelixStream in status order. DatabaseReachable appears in the
+// status only with durability Postgres.
 func StreamConditions() []string {
 	return []string{
 		ConditionReady, ConditionInSync, ConditionConfigApplied, ConditionPlaced, ConditionDatabaseReachable, ConditionSupported,
@@ -61,14 +62,14 @@ func StreamConditions() []string {
 
 // Reasons that several conditions share.
 const (
-	ReasonUnknown      = "Unknown"      // nobody could be asked
-	ReasonNotSupported = "NotSupported" // this version does not do it
-	ReasonInvalid      = "Invalid"      // the spec cannot be carried out as it is written
+	ReasonUnknown      = "Unknown"      // no broker could be queried
+	ReasonNotSupported = "NotSupported" // this version does not support a setting
+	ReasonInvalid      = "Invalid"      // the spec cannot be applied as written
 	ReasonHibernated   = "Hibernated"
 	ReasonPaused       = "Paused"
 	ReasonDeleting     = "Deleting"
-	ReasonNameConflict = "NameConflict" // somebody else has an object, or a stream, of that name
-	ReasonAsExpected   = "AsExpected"   // True, and there is nothing to say about it
+	ReasonNameConflict = "NameConflict" // an object or stream of that name has another owner
+	ReasonAsExpected   = "AsExpected"   // the normal state
 )
 
 // Reasons of Ready of a FelixBroker.
@@ -76,8 +77,8 @@ const (
 	ReasonServing        = "Serving"
 	ReasonQuorumLost     = "QuorumLost"
 	ReasonNoBroker       = "NoBroker"       // no broker is ready
-	ReasonBootstrapping  = "Bootstrapping"  // the cluster is being founded
-	ReasonForeignCluster = "ForeignCluster" // the brokers answer with another cluster's id
+	ReasonBootstrapping  = "Bootstrapping"  // the cluster is forming for the first time
+	ReasonForeignCluster = "ForeignCluster" // the brokers report another cluster's ID
 )
 
 // Reasons of Healthy and QuorumHealthy.
@@ -86,10 +87,10 @@ const (
 	ReasonBrokerDown      = "BrokerDown"
 	ReasonBrokerJoining   = "BrokerJoining"
 	ReasonDiskFull        = "DiskFull"
-	ReasonAtQuorumEdge    = "AtQuorumEdge"    // one more failure takes a majority
+	ReasonAtQuorumEdge    = "AtQuorumEdge"    // one more failure would lose quorum
 	ReasonLeaderless      = "Leaderless"      // a group has no leader
-	ReasonUpstreamTrouble = "UpstreamTrouble" // relays cannot use what they are in front of
-	ReasonNotReplicated   = "NotReplicated"   // one voter: nothing may fail, and nothing else was asked for
+	ReasonUpstreamTrouble = "UpstreamTrouble" // relays cannot use their upstream
+	ReasonNotReplicated   = "NotReplicated"   // configured with one voter, so no failure is tolerated
 )
 
 // Reasons of Progressing and ScaleSafe.
@@ -102,16 +103,16 @@ const (
 	ReasonDraining            = "Draining"
 	ReasonHibernating         = "Hibernating"
 	ReasonWaking              = "Waking"
-	ReasonTerminating         = "Terminating" // a pod takes its time to go
+	ReasonTerminating         = "Terminating" // waiting for a pod to terminate
 	ReasonRestoring           = "Restoring"   // a lost broker is being replaced
 	ReasonChangingQuorum      = "ChangingQuorum"
 	ReasonRebalancing         = "Rebalancing"
 	ReasonBrokerNotRecovering = "BrokerNotRecovering"
 	ReasonWaitingForSync      = "WaitingForSync"
-	ReasonSupervised          = "Supervised" // waits for a person
-	ReasonOnDelete            = "OnDelete"   // pods of an old template are there until somebody deletes them
+	ReasonSupervised          = "Supervised" // waiting for a user to delete the metadata leader's pod
+	ReasonOnDelete            = "OnDelete"   // waiting for a user to delete outdated pods
 	ReasonInsufficientBrokers = "InsufficientBrokers"
-	ReasonFailed              = "Failed" // something was refused; it is tried again
+	ReasonFailed              = "Failed" // an action failed and will be retried
 )
 
 // Reasons of StorageReady.
@@ -120,7 +121,7 @@ const (
 	ReasonClassCannotExpand = "ClassCannotExpand"
 	ReasonClaimLost         = "ClaimLost"
 	ReasonClaimPending      = "ClaimPending"
-	ReasonMemoryOnly        = "MemoryOnly" // no volumes are wanted
+	ReasonMemoryOnly        = "MemoryOnly" // spec.storage is unset
 )
 
 // Reasons of CertificatesValid.
@@ -138,36 +139,36 @@ const (
 	ReasonMetricsMissing = "MetricsMissing"
 	ReasonAtLimit        = "AtLimit"
 	ReasonCooldown       = "Cooldown"
-	ReasonHeld           = "Held" // fewer brokers would do, and something else is under way
+	ReasonHeld           = "Held" // a scale-down is waiting for another operation
 )
 
 // Reasons of UDPBuffersSufficient, Paused and PodTemplateAccepted.
 const (
 	ReasonKernelLimit = "KernelLimit"
 	ReasonReconciling = "Reconciling" // not paused
-	ReasonRefused     = "Refused"     // part of the pod template is left out
+	ReasonRefused     = "Refused"     // part of the pod template was ignored
 )
 
 // Reasons of a FelixStream's conditions.
 const (
 	ReasonBrokerNotFound = "BrokerNotFound"
 	ReasonBrokerNotReady = "BrokerNotReady"
-	ReasonAlreadyExists  = "AlreadyExists" // and adoptionPolicy is Fail
-	ReasonNotCreated     = "NotCreated"    // not yet, or no longer
+	ReasonAlreadyExists  = "AlreadyExists" // the stream exists and cannot be adopted
+	ReasonNotCreated     = "NotCreated"    // the stream does not exist on the brokers
 	ReasonApplied        = "Applied"
 	ReasonApplying       = "Applying"
-	ReasonDrifted        = "Drifted" // and driftPolicy is Report
+	ReasonDrifted        = "Drifted" // the stream differs from the spec and driftPolicy is Report
 	ReasonNoLeader       = "NoLeader"
 	ReasonPlaced         = "Placed"
 	ReasonMoving         = "Moving"
-	ReasonSecretNotFound = "SecretNotFound" // or it has not the label that lets FelixStreams use it
-	ReasonSecretInvalid  = "SecretInvalid"  // there is no connection string in it
+	ReasonSecretNotFound = "SecretNotFound" // the Secret is missing or lacks LabelPostgres
+	ReasonSecretInvalid  = "SecretInvalid"  // the Secret contains no connection string
 	ReasonNeedsStorage   = "NeedsStorage"   // a durable stream on brokers without volumes
 
-	ReasonDatabaseUnreachable = "DatabaseUnreachable" // or what it says is of no use
+	ReasonDatabaseUnreachable = "DatabaseUnreachable" // the database is unreachable or unusable
 )
 
-// Reasons lists all reasons.
+// Reasons returns all condition reasons.
 func Reasons() []string {
 	return []string{
 		ReasonUnknown, ReasonNotSupported, ReasonInvalid, ReasonHibernated, ReasonPaused, ReasonDeleting,

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Default fills what the API server would fill. The operator needs it for nothing that it reads from one.
+// Default applies the CRD schema's defaults. Objects read from an API server already have them.
 func (b *FelixBroker) Default() {
 	s := &b.Spec
 	absent(&s.Replicas, new(int32(defaultReplicas)))
@@ -68,7 +68,7 @@ func (a *Autoscaling) fill() {
 	absent(&a.OnMetricsMissing, "Hold")
 }
 
-// Default fills what the API server would fill.
+// Default applies the CRD schema's defaults. Objects read from an API server already have them.
 func (s *FelixStream) Default() {
 	absent(&s.Spec.StreamNamespace, "default")
 	absent(&s.Spec.Durability, DurabilityDurable)
@@ -79,7 +79,7 @@ func (s *FelixStream) Default() {
 	absent(&s.Spec.DriftPolicy, DriftCorrect)
 }
 
-// absent gives a field a value, if it has none.
+// absent sets field to value if the field has its zero value.
 func absent[T comparable](field *T, value T) {
 	var none T
 	if *field == none {

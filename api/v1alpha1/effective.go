@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// What is meant by fields that are absent and have no default in the schema.
+// Defaults that the accessors apply to unset fields.
 const (
 	defaultVoters            = 3
 	defaultReplicationFactor = 3
@@ -14,19 +14,20 @@ const (
 	defaultReplicas          = 3
 )
 
-// IsRelay says that the FelixBroker is a pool of relays: no voters, no quorum groups, no volumes.
+// IsRelay reports whether the FelixBroker is a relay pool, which has no voters, Raft groups or volumes.
 func (b *FelixBroker) IsRelay() bool { return b.Spec.Upstream != nil }
 
-// HasStorage says that brokers have volumes.
+// HasStorage reports whether the brokers have persistent volumes.
 func (b *FelixBroker) HasStorage() bool { return b.Spec.Storage != nil }
 
-// InDatabase says whether the stream's records are in a database: no broker owns it, each serves it by itself.
+// InDatabase reports whether the stream is stored in PostgreSQL. Such a stream has no owning broker: every broker
+// serves it directly.
 func (s *FelixStream) InDatabase() bool { return s.Spec.Durability == DurabilityPostgres }
 
-// Replicas is how many brokers the spec asks for, whatever its state is.
+// Replicas returns spec.replicas or its default, regardless of spec.state and autoscaling.
 func (b *FelixBroker) Replicas() int32 { return valueOr(b.Spec.Replicas, defaultReplicas) }
 
-// Voters is how many brokers vote on the cluster's metadata. Relays: 0.
+// Voters returns the desired number of voters in the metadata Raft group, or 0 for a relay pool.
 func (b *FelixBroker) Voters() int32 {
 	if b.IsRelay() {
 		return 0
@@ -34,7 +35,7 @@ func (b *FelixBroker) Voters() int32 {
 	return valueOr(b.Spec.Voters, defaultVoters)
 }
 
-// ReplicationFactor is how many brokers have each record of a stream with durability Quorum. Relays: 0.
+// ReplicationFactor returns the desired number of replicas in each Raft group, or 0 for a relay pool.
 func (b *FelixBroker) ReplicationFactor() int32 {
 	switch {
 	case b.IsRelay():
@@ -45,7 +46,7 @@ func (b *FelixBroker) ReplicationFactor() int32 {
 	return valueOr(b.Spec.Quorum.ReplicationFactor, defaultReplicationFactor)
 }
 
-// Groups is how many quorum groups there are. Relays: 0.
+// Groups returns the number of Raft groups for Quorum streams, or 0 for a relay pool.
 func (b *FelixBroker) Groups() int32 {
 	switch {
 	case b.IsRelay():
@@ -56,8 +57,8 @@ func (b *FelixBroker) Groups() int32 {
 	return valueOr(b.Spec.Quorum.Groups, defaultGroups)
 }
 
-// Bytes is an amount in bytes, rounded up. Beyond what fits it is the most that does: Quantity.Value would come round to
-// nothing, or to one byte, and a stream would keep as much. // O25
+// Bytes returns q in bytes, rounded up and capped at math.MaxInt64. Quantity.Value overflows instead, which would
+// turn a huge retention limit into a tiny one.
 func Bytes(q resource.Quantity) int64 {
 	if q.CmpInt64(math.MaxInt64) >= 0 {
 		return math.MaxInt64
@@ -65,7 +66,7 @@ func Bytes(q resource.Quantity) int64 {
 	return q.Value()
 }
 
-// KeyOr is the key of the value, or the given one.
+// KeyOr returns r.Key, or its argument if r.Key is empty.
 func (r SecretKeyReference) KeyOr(absent string) string {
 	if r.Key == "" {
 		return absent

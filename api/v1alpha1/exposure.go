@@ -2,42 +2,53 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// Listener is a UDP port that clients connect to.
+// Listener is a QUIC (UDP) endpoint for clients.
 type Listener struct {
+	// Unique name of the listener. Its Service is named BROKER-LISTENER, except that a first listener of type Internal
+	// uses the Service named after the FelixBroker. Can be changed.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=15
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
 
-	// The brokers have no capability to bind lower ones.
+	// UDP port, unique among the listeners. Brokers run unprivileged and cannot bind ports below 1024. With type
+	// NodePort, a port from 30000 to 32767 is also used as the node port. Changing the first listener's port restarts
+	// the brokers.
 	// +required
 	// +kubebuilder:validation:Minimum=1024
 	// +kubebuilder:validation:Maximum=65535
 	Port int32 `json:"port"`
 
+	// How the listener is exposed. Internal uses a ClusterIP Service. NodePort uses a NodePort Service. LoadBalancer
+	// uses a LoadBalancer Service, plus one per pod if advertisedHostTemplate is set. Defaults to Internal. Can be
+	// changed.
 	// +optional
 	// +kubebuilder:default=Internal
 	Type ListenerType `json:"type,omitempty"`
 
-	// Of a NodePort or LoadBalancer. Cluster hides clients' addresses.
+	// External traffic policy of a NodePort or LoadBalancer Service. Local preserves client IP addresses. Cluster can
+	// route through any node and hides them. Defaults to Local. Can be changed.
 	// +optional
 	// +kubebuilder:default=Local
 	// +kubebuilder:validation:Enum=Local;Cluster
 	ExternalTrafficPolicy string `json:"externalTrafficPolicy,omitempty"`
 
-	// The host that a broker says it can be reached at, with {pod} and {ordinal} replaced.
+	// Host name that each broker advertises to clients, with {pod} and {ordinal} replaced by the pod's name and ordinal.
+	// It is advertised only for the first listener, and only with type NodePort or LoadBalancer. If unset, brokers
+	// advertise their in-cluster DNS names. Changing the advertised name restarts the brokers.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	AdvertisedHostTemplate string `json:"advertisedHostTemplate,omitempty"`
 
-	// Annotations of its Service.
+	// Annotations for the listener's Services. Values that contain {pod} or {ordinal} are expanded and applied only to
+	// per-pod Services. Can be changed.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
-// ListenerType says from where a listener can be reached.
+// ListenerType specifies how a listener is exposed.
 //
 // +kubebuilder:validation:Enum=Internal;NodePort;LoadBalancer
 type ListenerType string
@@ -49,28 +60,32 @@ const (
 	ListenerLoadBalancer ListenerType = "LoadBalancer"
 )
 
-// TLS is where certificates come from, and whether clients need one.
+// TLS configures certificates and client certificate authentication.
 //
-// +kubebuilder:validation:XValidation:rule="(self.mode == 'CertManager') == has(self.issuerRef)",message="tls.issuerRef belongs to mode CertManager, and it needs it"
-// +kubebuilder:validation:XValidation:rule="(self.mode == 'Secret') == has(self.secretName)",message="tls.secretName belongs to mode Secret, and it needs it"
+// +kubebuilder:validation:XValidation:rule="(self.mode == 'CertManager') == has(self.issuerRef)",message="tls.issuerRef is required with mode CertManager and not allowed otherwise"
+// +kubebuilder:validation:XValidation:rule="(self.mode == 'Secret') == has(self.secretName)",message="tls.secretName is required with mode Secret and not allowed otherwise"
 // +kubebuilder:validation:XValidation:rule="duration(self.renewBefore) < duration(self.duration)",message="tls.renewBefore must be less than tls.duration"
 type TLS struct {
-	// Managed: the operator has an authority of its own. CertManager: cert-manager makes the certificate that
-	// clients see. Secret: somebody else puts it there. Between brokers it is always the operator's authority.
+	// Source of the server certificate presented to clients. Managed issues it from the operator's CA. CertManager
+	// requests it from the cert-manager issuer in issuerRef. Secret reads it from the Secret in secretName. Traffic
+	// between brokers always uses the operator's CA. Defaults to Managed. Can be changed.
 	// +optional
 	// +kubebuilder:default=Managed
 	Mode TLSMode `json:"mode,omitempty"`
 
+	// The cert-manager issuer of the server certificate. Required with mode CertManager and not allowed otherwise. Can
+	// be changed.
 	// +optional
 	IssuerRef *IssuerReference `json:"issuerRef,omitempty"`
 
-	// A Secret of the same namespace with tls.crt, tls.key and ca.crt.
+	// Name of a Secret in the same namespace with the keys tls.crt, tls.key and ca.crt. Required with mode Secret and
+	// not allowed otherwise. Can be changed.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	SecretName string `json:"secretName,omitempty"`
 
-	// How long a certificate is good for.
+	// Validity period of issued certificates, excluding the CA. Defaults to 2160h (90 days). Can be changed.
 	// +optional
 	// +kubebuilder:default="2160h"
 	// +kubebuilder:validation:Type=string
@@ -79,22 +94,25 @@ type TLS struct {
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('10m')",message="tls.duration must be at least 10m"
 	Duration metav1.Duration `json:"duration,omitzero"`
 
-	// How long before its end it is replaced.
+	// How long before expiry a certificate is renewed. Must be less than duration. Defaults to 720h (30 days). Can be
+	// changed.
 	// +optional
 	// +kubebuilder:default="720h"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$`
-	// +kubebuilder:validation:XValidation:rule="duration(self) > duration('0s')",message="tls.renewBefore must be more than 0"
+	// +kubebuilder:validation:XValidation:rule="duration(self) > duration('0s')",message="tls.renewBefore must be greater than 0"
 	RenewBefore metav1.Duration `json:"renewBefore,omitzero"`
 
-	// Whether clients show a certificate.
+	// Client certificate policy (mutual TLS). None does not request a certificate. Optional verifies a certificate if
+	// the client presents one. Required rejects clients without a valid certificate. Certificates are verified against
+	// ca.crt in the server certificate's Secret. Defaults to None. Changing it restarts the brokers.
 	// +optional
 	// +kubebuilder:default=None
 	ClientAuth ClientAuth `json:"clientAuth,omitempty"`
 }
 
-// TLSMode says where the certificate that clients see comes from.
+// TLSMode specifies the source of the server certificate.
 //
 // +kubebuilder:validation:Enum=Managed;CertManager;Secret
 type TLSMode string
@@ -106,30 +124,33 @@ const (
 	TLSSecret      TLSMode = "Secret"
 )
 
-// IssuerReference names an issuer of cert-manager.
+// IssuerReference identifies a cert-manager issuer.
 type IssuerReference struct {
+	// Name of the issuer. Can be changed.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
 
+	// Kind of the issuer, such as Issuer or ClusterIssuer. Defaults to Issuer. Can be changed.
 	// +optional
 	// +kubebuilder:default=Issuer
 	// +kubebuilder:validation:MaxLength=63
 	Kind string `json:"kind,omitempty"`
 
+	// API group of the issuer. Defaults to cert-manager.io. Can be changed.
 	// +optional
 	// +kubebuilder:default=cert-manager.io
 	// +kubebuilder:validation:MaxLength=253
 	Group string `json:"group,omitempty"`
 }
 
-// ClientAuth says whether clients show a certificate.
+// ClientAuth specifies whether clients must present a certificate.
 //
 // +kubebuilder:validation:Enum=None;Optional;Required
 type ClientAuth string
 
-// Ways to treat clients' certificates.
+// Client certificate policies.
 const (
 	ClientAuthNone     ClientAuth = "None"
 	ClientAuthOptional ClientAuth = "Optional"

@@ -5,7 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// FelixStream is a stream of a FelixBroker in the same namespace.
+// FelixStream is a stream hosted by a FelixBroker in the same namespace.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -13,26 +13,27 @@ import (
 // +kubebuilder:printcolumn:name=Ready,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
 // +kubebuilder:printcolumn:name=Broker,type=string,JSONPath=`.spec.brokerRef.name`
 // +kubebuilder:printcolumn:name=Durability,type=string,JSONPath=`.spec.durability`
-// +kubebuilder:printcolumn:name=RF,type=integer,JSONPath=`.status.replicationFactor`,description="Brokers that have each record"
+// +kubebuilder:printcolumn:name=RF,type=integer,JSONPath=`.status.replicationFactor`,description="Replication factor"
 // +kubebuilder:printcolumn:name=Shards,type=integer,JSONPath=`.spec.shards`
 // +kubebuilder:printcolumn:name=Bytes,type=string,JSONPath=`.status.bytes`
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
-// +kubebuilder:printcolumn:name=Stream,type=string,priority=1,JSONPath=`.status.wireName`,description="The name on the wire"
+// +kubebuilder:printcolumn:name=Stream,type=string,priority=1,JSONPath=`.status.wireName`,description="Full name that clients use"
 // +kubebuilder:printcolumn:name=Reason,type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
-// +kubebuilder:validation:XValidation:rule="has(self.spec.streamName) || size(self.metadata.name) <= 128",message="a stream's name may have 128 characters: set spec.streamName"
+// +kubebuilder:validation:XValidation:rule="has(self.spec.streamName) || size(self.metadata.name) <= 128",message="metadata.name is longer than the stream name limit of 128 characters; set spec.streamName"
 type FelixStream struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// What is wanted.
+	// Desired state of the stream.
 	// +required
 	Spec FelixStreamSpec `json:"spec"`
-	// What the brokers confirm.
+	// Most recently observed state of the stream. Set by the operator. Offsets and sizes are refreshed every five
+	// minutes.
 	// +optional
 	Status FelixStreamStatus `json:"status,omitzero"`
 }
 
-// FelixStreamList is several of them.
+// FelixStreamList is a list of FelixStreams.
 //
 // +kubebuilder:object:root=true
 type FelixStreamList struct {
@@ -42,36 +43,37 @@ type FelixStreamList struct {
 	Items []FelixStream `json:"items"`
 }
 
-// FelixStreamSpec is what is wanted of a stream.
+// FelixStreamSpec is the desired state of a FelixStream.
 //
-// +kubebuilder:validation:XValidation:rule="has(self.streamName) == has(oldSelf.streamName)",message="streamName cannot be added or removed later"
-// +kubebuilder:validation:XValidation:rule="has(self.tenant) == has(oldSelf.tenant)",message="tenant cannot be added or removed later"
-// +kubebuilder:validation:XValidation:rule="(self.durability == 'Postgres') == has(self.postgres)",message="postgres belongs to durability Postgres, and it needs it"
-// +kubebuilder:validation:XValidation:rule="self.durability != 'Postgres' || self.shards == 1",message="a stream in a database has one shard",fieldPath=.shards
-// +kubebuilder:validation:XValidation:rule="self.durability != 'Memory' || !has(self.retention.maxAge) || has(self.retention.maxBytes)",message="a stream in memory with retention.maxAge needs retention.maxBytes too"
-// +kubebuilder:validation:XValidation:rule="self.durability != 'Memory' || !has(self.subscriberQueue) || !has(self.subscriberQueue.onFull) || self.subscriberQueue.onFull != 'CatchUp'",message="onFull: CatchUp reads from a log, and a stream in memory has none",fieldPath=.subscriberQueue.onFull
-// +kubebuilder:validation:XValidation:rule="!has(self.retention.onFull) || self.retention.onFull != 'RejectNew' || has(self.retention.maxBytes)",message="retention.onFull: RejectNew needs retention.maxBytes: without it a stream is never full",fieldPath=.retention.onFull
+// +kubebuilder:validation:XValidation:rule="has(self.streamName) == has(oldSelf.streamName)",message="streamName cannot be added or removed after creation"
+// +kubebuilder:validation:XValidation:rule="has(self.tenant) == has(oldSelf.tenant)",message="tenant cannot be added or removed after creation"
+// +kubebuilder:validation:XValidation:rule="(self.durability == 'Postgres') == has(self.postgres)",message="postgres is required with durability Postgres and not allowed otherwise"
+// +kubebuilder:validation:XValidation:rule="self.durability != 'Postgres' || self.shards == 1",message="shards must be 1 with durability Postgres",fieldPath=.shards
+// +kubebuilder:validation:XValidation:rule="self.durability != 'Memory' || !has(self.retention.maxAge) || has(self.retention.maxBytes)",message="retention.maxAge requires retention.maxBytes with durability Memory"
+// +kubebuilder:validation:XValidation:rule="self.durability != 'Memory' || !has(self.subscriberQueue) || !has(self.subscriberQueue.onFull) || self.subscriberQueue.onFull != 'CatchUp'",message="onFull: CatchUp is not allowed with durability Memory, which has no log to read from",fieldPath=.subscriberQueue.onFull
+// +kubebuilder:validation:XValidation:rule="!has(self.retention.onFull) || self.retention.onFull != 'RejectNew' || has(self.retention.maxBytes)",message="retention.onFull: RejectNew requires retention.maxBytes",fieldPath=.retention.onFull
 type FelixStreamSpec struct {
-	// The FelixBroker, of the same namespace.
+	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
 	// +required
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="brokerRef cannot be changed"
 	BrokerRef BrokerReference `json:"brokerRef"`
 
-	// The last part of the name on the wire; absent: the object's name.
+	// STREAM part of the name that clients use, TENANT/NAMESPACE/STREAM. Defaults to metadata.name. Immutable.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="streamName cannot be changed"
 	StreamName string `json:"streamName,omitempty"`
 
-	// The first part of the name on the wire; absent: the Kubernetes namespace.
+	// TENANT part of the name that clients use, TENANT/NAMESPACE/STREAM. Defaults to metadata.namespace. Immutable.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="tenant cannot be changed"
 	Tenant string `json:"tenant,omitempty"`
 
-	// The middle part of the name on the wire.
+	// NAMESPACE part of the name that clients use, TENANT/NAMESPACE/STREAM. It is unrelated to the Kubernetes namespace.
+	// Defaults to "default". Immutable.
 	// +optional
 	// +kubebuilder:default=default
 	// +kubebuilder:validation:MaxLength=128
@@ -79,61 +81,71 @@ type FelixStreamSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="streamNamespace cannot be changed"
 	StreamNamespace string `json:"streamNamespace,omitempty"`
 
-	// Where records are before they are acknowledged: in one broker's memory, on one broker's disk, on a majority of
-	// quorum.replicationFactor brokers' disks, or in a PostgreSQL database.
+	// Where a record is stored before it is acknowledged. Memory uses one broker's memory. Durable uses one broker's
+	// disk, without replication. Quorum uses the disks of a majority of the shard's replicas. Postgres uses a PostgreSQL
+	// database. Durable and Quorum require spec.storage on the FelixBroker. Defaults to Durable. Immutable.
 	// +optional
 	// +kubebuilder:default=Durable
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="durability cannot be changed"
 	Durability Durability `json:"durability,omitempty"`
 
-	// The database of a stream with durability Postgres.
+	// Database that stores the stream. Required with durability Postgres and not allowed otherwise. Immutable.
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="postgres cannot be changed: put another connection string into the Secret"
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="postgres cannot be changed; to change the connection string, update the Secret"
 	Postgres *Postgres `json:"postgres,omitempty"`
 
-	// How many parts the stream has, each with an order of its own.
+	// Number of shards (partitions). Records are ordered within a shard. Must be 1 with durability Postgres. Defaults to
+	// 1. Can only be increased.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=256
-	// +kubebuilder:validation:XValidation:rule="self >= oldSelf",message="shards may only grow"
+	// +kubebuilder:validation:XValidation:rule="self >= oldSelf",message="shards cannot be decreased"
 	Shards int32 `json:"shards,omitempty"`
 
+	// Size and age limits of the stream. By default, records on disk or in PostgreSQL are retained indefinitely. Can be
+	// changed.
 	// +optional
 	// +kubebuilder:default={}
 	Retention Retention `json:"retention,omitzero"`
 
-	// How much of each shard is kept in memory; absent: as the FelixBroker says.
+	// Size in bytes of each shard's tail ring, the in-memory buffer of its newest records. Defaults to the FelixBroker's
+	// delivery.replayRingMaxBytes. Can be changed.
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="replayRingMaxBytes must be more than 0"
+	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="replayRingMaxBytes must be greater than 0"
 	ReplayRingMaxBytes *resource.Quantity `json:"replayRingMaxBytes,omitempty"`
 
-	// What differs from the FelixBroker's.
+	// Overrides of the FelixBroker's delivery.subscriberQueue for this stream. Can be changed.
 	// +optional
 	SubscriberQueue *StreamQueue `json:"subscriberQueue,omitempty"`
 
-	// What becomes of the records when the object is deleted.
+	// Effect of deleting this FelixStream. Retain leaves the stream and its records on the brokers, and a new
+	// FelixStream of the same name adopts them. Delete also deletes the stream from the brokers, if they are reachable.
+	// Defaults to Retain. Can be changed.
 	// +optional
 	// +kubebuilder:default=Retain
 	DeletionPolicy StreamDeletionPolicy `json:"deletionPolicy,omitempty"`
 
-	// What happens when the brokers have a stream of that name already.
+	// Action when the stream already exists on the brokers and was not created by a FelixStream of this name. Fail
+	// leaves the stream unchanged and reports AlreadyExists. Adopt takes ownership of the stream and its records, and
+	// applies this spec. Defaults to Fail. Can be changed.
 	// +optional
 	// +kubebuilder:default=Fail
 	AdoptionPolicy AdoptionPolicy `json:"adoptionPolicy,omitempty"`
 
-	// What happens when somebody has changed the stream's settings on the brokers.
+	// Action when the stream is changed or deleted directly on the brokers. Correct restores the settings, and recreates
+	// a deleted stream empty. Report only sets a condition with reason Drifted. Defaults to Correct. Can be changed.
 	// +optional
 	// +kubebuilder:default=Correct
 	DriftPolicy DriftPolicy `json:"driftPolicy,omitempty"`
 }
 
-// Durability says where records are before they are acknowledged.
+// Durability specifies where a record is stored before it is acknowledged.
 //
 // +kubebuilder:validation:Enum=Memory;Durable;Quorum;Postgres
 type Durability string
 
-// Durabilities.
+// Durability levels.
 const (
 	DurabilityMemory   Durability = "Memory"
 	DurabilityDurable  Durability = "Durable"
@@ -141,34 +153,37 @@ const (
 	DurabilityPostgres Durability = "Postgres"
 )
 
-// Postgres is the database of a stream with durability Postgres.
+// Postgres identifies the database of a stream with durability Postgres.
 type Postgres struct {
-	// A connection string, in a Secret of this namespace that has the label felix.dev/postgres: "true".
+	// Secret key that contains the connection string. The Secret must be in the same namespace and have the label
+	// felix.dev/postgres: "true". The reference is immutable, but the Secret's contents can be changed.
 	// +required
 	SecretRef SecretKeyReference `json:"secretRef"`
 
-	// The stream's name in the database; absent: the last part of its name on the wire.
+	// Name of the stream in the database. Defaults to spec.streamName, or to metadata.name if that is unset. Immutable.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`
 	Stream string `json:"stream,omitempty"`
 }
 
-// LabelPostgres is on Secrets, with the value "true", whose owner lets FelixStreams use them: the operator keeps in
-// memory, and hands to brokers, no other.
+// LabelPostgres is the label that, with the value "true", allows FelixStreams to use a Secret. The operator copies
+// connection strings to brokers only from Secrets with this label.
 const LabelPostgres = "felix.dev/postgres"
 
-// DefaultPostgresKey is the key of a Secret that has the connection string, unless the FelixStream says another.
+// DefaultPostgresKey is the default Secret key of a connection string.
 const DefaultPostgresKey = "uri"
 
-// Retention is how much of a stream is kept.
+// Retention limits the size of a stream and the age of its records.
 type Retention struct {
-	// Of the stream, in equal parts for its shards; absent: no bound.
+	// Maximum size of the stream in bytes, divided equally among its shards. If unset, retention applies no size limit.
+	// Can be changed.
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="retention.maxBytes must be more than 0"
+	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="retention.maxBytes must be greater than 0"
 	MaxBytes *resource.Quantity `json:"maxBytes,omitempty"`
 
-	// Absent: no bound.
+	// Age after which records are deleted, as a duration such as 24h. If unset, there is no age limit. With durability
+	// Memory, it requires maxBytes. Can be changed.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
@@ -176,14 +191,15 @@ type Retention struct {
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('1s')",message="retention.maxAge must be at least 1s"
 	MaxAge *metav1.Duration `json:"maxAge,omitempty"`
 
-	// What happens at maxBytes: the oldest records go, or publishes are refused until there is room. What programs append
-	// to a stream in a database passes no broker: RejectNew is not for it.
+	// Action when a shard reaches its share of maxBytes. DropOldest deletes the oldest records. RejectNew rejects
+	// publishes until space is available. RejectNew requires maxBytes and is not supported with durability Postgres,
+	// where applications can append without a broker. Defaults to DropOldest. Can be changed.
 	// +optional
 	// +kubebuilder:default=DropOldest
 	OnFull RetentionPolicy `json:"onFull,omitempty"`
 }
 
-// RetentionPolicy says what happens when a shard has all the bytes that it may have.
+// RetentionPolicy specifies the action when a shard reaches its size limit.
 //
 // +kubebuilder:validation:Enum=DropOldest;RejectNew
 type RetentionPolicy string
@@ -194,22 +210,30 @@ const (
 	RetentionRejectNew  RetentionPolicy = "RejectNew"
 )
 
-// StreamQueue is what of a subscriber's queue differs for one stream.
+// StreamQueue overrides the subscriber queue settings for one stream.
 type StreamQueue struct {
+	// Maximum number of published batches by which a subscriber can lag before onFull applies. Defaults to the
+	// FelixBroker's delivery.subscriberQueue.capacity. Can be changed.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1048576
 	Capacity *int32 `json:"capacity,omitempty"`
 
+	// Maximum number of bytes by which a subscriber can lag before onFull applies. Defaults to the FelixBroker's
+	// delivery.subscriberQueue.maxBytes. Can be changed.
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="subscriberQueue.maxBytes must be more than 0"
+	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="subscriberQueue.maxBytes must be greater than 0"
 	MaxBytes *resource.Quantity `json:"maxBytes,omitempty"`
 
+	// Action when a subscriber exceeds capacity or maxBytes. DropNew ends the subscription with an offset to resume
+	// from, or skips to the newest record if the client does not support that. Block applies backpressure to publishers.
+	// CatchUp serves the subscriber from the log. CatchUp is not allowed with durability Memory. Defaults to the
+	// FelixBroker's delivery.subscriberQueue.onFull. Can be changed.
 	// +optional
 	OnFull QueuePolicy `json:"onFull,omitempty"`
 }
 
-// StreamDeletionPolicy says what becomes of the records when a FelixStream is deleted.
+// StreamDeletionPolicy specifies whether deleting a FelixStream also deletes the stream from the brokers.
 //
 // +kubebuilder:validation:Enum=Retain;Delete
 type StreamDeletionPolicy string
@@ -220,7 +244,7 @@ const (
 	StreamDelete StreamDeletionPolicy = "Delete"
 )
 
-// AdoptionPolicy says what happens when the brokers have a stream of that name already.
+// AdoptionPolicy specifies whether a FelixStream takes ownership of an existing stream.
 //
 // +kubebuilder:validation:Enum=Fail;Adopt
 type AdoptionPolicy string
@@ -231,7 +255,7 @@ const (
 	AdoptionAdopt AdoptionPolicy = "Adopt"
 )
 
-// DriftPolicy says what happens when a stream's settings on the brokers are not those of the object.
+// DriftPolicy specifies the action when a stream on the brokers no longer matches its FelixStream.
 //
 // +kubebuilder:validation:Enum=Correct;Report
 type DriftPolicy string

@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// What the generators are to know about the package.
+// Package-level markers for controller-gen.
 //
 // +groupName=felix.dev
 // +kubebuilder:object:generate=true
@@ -26,5 +26,5 @@ var builder = runtime.NewSchemeBuilder(func(scheme *runtime.Scheme) error {
 	return nil
 })
 
-// AddToScheme has a scheme know the kinds.
+// AddToScheme registers FelixBroker, FelixStream and their list types with scheme.
 func AddToScheme(scheme *runtime.Scheme) error { return builder.AddToScheme(scheme) }

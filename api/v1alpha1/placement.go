@@ -7,100 +7,108 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
-// Quorum is how streams with durability Quorum are replicated.
+// Quorum configures the replication of streams with durability Quorum.
 type Quorum struct {
-	// Brokers that have each record; absent: 3. Changed by steps that lose nothing.
+	// Number of replicas in each Raft group: 1, 3 or 5. Must not exceed spec.replicas. Defaults to 3. Can be changed
+	// without a restart or data loss.
 	// +optional
 	// +kubebuilder:validation:Enum=1;3;5
 	ReplicationFactor *int32 `json:"replicationFactor,omitempty"`
 
-	// Quorum groups that the shards are spread over; absent: 8.
+	// Number of Raft groups across which the shards of Quorum streams are distributed. Defaults to 8. Immutable.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=64
 	Groups *int32 `json:"groups,omitempty"`
 }
 
-// Storage is the volume of each broker.
+// Storage configures the PersistentVolumeClaim (PVC) of each broker.
 //
-// +kubebuilder:validation:XValidation:rule="has(self.storageClassName) == has(oldSelf.storageClassName)",message="storage.storageClassName cannot be added or removed later"
+// +kubebuilder:validation:XValidation:rule="has(self.storageClassName) == has(oldSelf.storageClassName)",message="storage.storageClassName cannot be added or removed after creation"
 type Storage struct {
-	// Its size. It may grow; what somebody has grown by hand stays grown.
+	// Requested size in bytes of each broker's PersistentVolumeClaim, such as 100Gi. Can only be increased, which
+	// requires a StorageClass that allows volume expansion. A PVC that was manually expanded further keeps its size.
 	// +required
-	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="storage.size must be more than 0"
-	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).compareTo(quantity(string(oldSelf))) >= 0",message="storage.size may not shrink"
+	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="storage.size must be greater than 0"
+	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).compareTo(quantity(string(oldSelf))) >= 0",message="storage.size cannot be decreased"
 	Size resource.Quantity `json:"size"`
 
-	// Its class; absent: the cluster's default.
+	// StorageClass of the PersistentVolumeClaims. Defaults to the cluster's default StorageClass. Immutable.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="storage.storageClassName cannot be changed"
 	StorageClassName *string `json:"storageClassName,omitempty"`
 
-	// What becomes of the claims when the FelixBroker is deleted. A new FelixBroker of the same name takes those
-	// that stayed back.
+	// Policy for the PersistentVolumeClaims when the FelixBroker is deleted. Retain keeps them, and a new FelixBroker of
+	// the same name reuses them. Delete deletes them. Defaults to Retain. Can be changed.
 	// +optional
 	// +kubebuilder:default=Retain
 	WhenDeleted ClaimPolicy `json:"whenDeleted,omitempty"`
 
-	// What becomes of the claim of a broker that has given everything away and left.
+	// Policy for a broker's PersistentVolumeClaim after a scale-down has drained and removed the broker. Retain keeps
+	// the PVC and Delete deletes it. Defaults to Delete. Can be changed.
 	// +optional
 	// +kubebuilder:default=Delete
 	WhenScaled ClaimPolicy `json:"whenScaled,omitempty"`
 }
 
-// ClaimPolicy says what becomes of a claim that nobody uses any more.
+// ClaimPolicy specifies whether an unused PersistentVolumeClaim is retained or deleted.
 //
 // +kubebuilder:validation:Enum=Retain;Delete
 type ClaimPolicy string
 
-// Claim policies.
+// PersistentVolumeClaim retention policies.
 const (
 	ClaimRetain ClaimPolicy = "Retain"
 	ClaimDelete ClaimPolicy = "Delete"
 )
 
-// UpdateStrategy is how brokers are restarted when their template has changed.
+// UpdateStrategy configures how broker pods are replaced after their template changes.
 type UpdateStrategy struct {
-	// Ordered: one after the other, leaders last. Supervised: the same, but it stops before the metadata's leader
-	// until somebody deletes that pod. OnDelete: pods are only replaced when somebody deletes them.
+	// Update method. Ordered restarts one broker at a time, leaders last. Supervised does the same, but waits for you to
+	// delete the metadata leader's pod. OnDelete updates a pod only when you delete it. Defaults to Ordered. Can be
+	// changed.
 	// +optional
 	// +kubebuilder:default=Ordered
 	Type UpdateType `json:"type,omitempty"`
 
-	// How long a restarted broker may take to be in sync again. After that the update stops, and says so.
+	// Time allowed for a restarted broker to get back in sync. After this duration, the Progressing condition reports
+	// the update as stalled, with reason BrokerNotRecovering. Defaults to 15m. Can be changed.
 	// +optional
 	// +kubebuilder:default="15m"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$`
-	// +kubebuilder:validation:XValidation:rule="duration(self) > duration('0s')",message="updateStrategy.perBrokerTimeout must be more than 0"
+	// +kubebuilder:validation:XValidation:rule="duration(self) > duration('0s')",message="updateStrategy.perBrokerTimeout must be greater than 0"
 	PerBrokerTimeout metav1.Duration `json:"perBrokerTimeout,omitzero"`
 }
 
-// UpdateType is a way to restart brokers.
+// UpdateType is a method of replacing broker pods.
 //
 // +kubebuilder:validation:Enum=Ordered;Supervised;OnDelete
 type UpdateType string
 
-// Ways to restart brokers.
+// Update strategy types.
 const (
 	UpdateOrdered    UpdateType = "Ordered"
 	UpdateSupervised UpdateType = "Supervised"
 	UpdateOnDelete   UpdateType = "OnDelete"
 )
 
-// PodTemplate is what is merged into the brokers' pods.
+// PodTemplate contains overrides that are merged into the broker pods.
 type PodTemplate struct {
+	// Additional pod labels. They cannot override the operator's labels. Changing them restarts the brokers.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
 	Labels map[string]string `json:"labels,omitempty"`
 
+	// Additional pod annotations. They cannot override the operator's annotations. Changing them restarts the brokers.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=64
 	Annotations map[string]string `json:"annotations,omitempty"`
 
-	// A strategic merge patch of a pod's spec; the broker's container is called "felix".
+	// Strategic merge patch applied to the pod spec. The broker container is named "felix". Changing it restarts the
+	// brokers.
 	// +optional
 	// +kubebuilder:validation:Type=object
 	// +kubebuilder:validation:Schemaless
@@ -108,19 +116,23 @@ type PodTemplate struct {
 	Spec *runtime.RawExtension `json:"spec,omitempty"`
 }
 
-// Resources are what a container asks for and may use: corev1.ResourceRequirements, but for amounts that the API server
-// reads before it takes them. One that it took unread would be one that the operator cannot read.
+// Resources mirrors the Kubernetes ResourceRequirements type with stricter validation, so that the API server never
+// stores a quantity that the operator cannot parse.
 type Resources struct {
+	// Resource limits of the broker container, such as cpu and memory. Changing them restarts the brokers.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=8
-	// +kubebuilder:validation:XValidation:rule="self.all(name, isQuantity(string(self[name])))",message="resources.limits must be quantities"
+	// +kubebuilder:validation:XValidation:rule="self.all(name, isQuantity(string(self[name])))",message="resources.limits must be valid quantities"
 	Limits corev1.ResourceList `json:"limits,omitempty"`
 
+	// Resource requests of the broker container, such as cpu and memory. Changing them restarts the brokers.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=8
-	// +kubebuilder:validation:XValidation:rule="self.all(name, isQuantity(string(self[name])))",message="resources.requests must be quantities"
+	// +kubebuilder:validation:XValidation:rule="self.all(name, isQuantity(string(self[name])))",message="resources.requests must be valid quantities"
 	Requests corev1.ResourceList `json:"requests,omitempty"`
 
+	// Dynamic resource claims that the broker container uses, defined in podTemplate.spec.resourceClaims. Changing them
+	// restarts the brokers.
 	// +optional
 	// +listType=map
 	// +listMapKey=name

@@ -5,50 +5,51 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// MaxShardStatuses is how many shards a FelixStream's status lists. The summary counts all.
+// MaxShardStatuses is the maximum number of shards listed in a FelixStream's status. ShardSummary counts all shards.
 const MaxShardStatuses = 64
 
-// FelixStreamStatus is what the brokers confirm of a stream. What moves with every record (sequences, bytes) is
-// brought up to date from time to time, not always.
+// FelixStreamStatus is the observed state of a FelixStream. Offsets and sizes are refreshed periodically.
 type FelixStreamStatus struct {
-	// The generation that the rest of the status is about.
+	// The metadata.generation that this status describes.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// Which stream of that name it is: one that was deleted and made again has another.
+	// ID of this incarnation of the stream. It changes if the stream is deleted from the brokers and recreated.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	StreamID string `json:"streamID,omitempty"`
 
-	// TENANT/NAMESPACE/STREAM.
+	// Full name that clients use, as TENANT/NAMESPACE/STREAM.
 	// +optional
 	// +kubebuilder:validation:MaxLength=400
 	WireName string `json:"wireName,omitempty"`
 
-	// Brokers that have each record.
+	// Highest number of replicas of any shard of the stream.
 	// +optional
 	ReplicationFactor int32 `json:"replicationFactor,omitempty"`
 
-	// All shards together.
+	// Total log size of all shards in bytes, counting one replica of each.
 	// +optional
 	Bytes *resource.Quantity `json:"bytes,omitempty"`
 
-	// The first 64 shards.
+	// Observed state of the first 64 shards.
 	// +optional
 	// +listType=map
 	// +listMapKey=shard
 	// +kubebuilder:validation:MaxItems=64
 	Shards []ShardStatus `json:"shards,omitempty"`
 
-	// All shards, counted.
+	// Shard counts for the whole stream.
 	// +optional
 	ShardSummary *ShardSummary `json:"shardSummary,omitempty"`
 
-	// Hash of the settings that the brokers have confirmed.
+	// Hash of the settings last confirmed by the brokers. The operator uses it to detect drift.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Applied string `json:"applied,omitempty"`
 
+	// Current conditions: Ready, InSync, ConfigApplied, Placed, Supported and, with durability Postgres,
+	// DatabaseReachable.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -56,46 +57,49 @@ type FelixStreamStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// ShardStatus is one shard.
+// ShardStatus is the observed state of one shard.
 type ShardStatus struct {
+	// Index of the shard, starting at 0.
 	// +required
 	Shard int32 `json:"shard"`
 
-	// The broker that takes its records; absent: nobody.
+	// Node ID of the broker that leads or owns the shard. Unset if there is none.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	Leader string `json:"leader,omitempty"`
 
-	// Brokers that hold it.
+	// Node IDs of the brokers that store the shard.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=16
 	Replicas []string `json:"replicas,omitempty"`
 
-	// How many of them have everything.
+	// Number of in-sync replicas.
 	// +optional
 	InSync int32 `json:"inSync"`
 
-	// The oldest record's sequence.
+	// Offset of the oldest retained record. Omitted when 0.
 	// +optional
 	FirstSeq int64 `json:"firstSeq,omitempty"`
 
-	// The newest record's sequence.
+	// Last offset written to the shard. Omitted when 0.
 	// +optional
 	LastSeq int64 `json:"lastSeq,omitempty"`
 
+	// Size of the shard's log in bytes.
 	// +optional
 	Bytes int64 `json:"bytes,omitempty"`
 }
 
-// ShardSummary counts shards.
+// ShardSummary counts the shards of a stream by state.
 type ShardSummary struct {
+	// Total number of shards.
 	// +optional
 	Total int32 `json:"total"`
-	// Those that somebody leads.
+	// Number of shards that have a leader or owner. A PostgreSQL shard is counted unless it reports an error.
 	// +optional
 	Led int32 `json:"led"`
-	// Those with all replicas in sync.
+	// Number of shards whose replicas are all in sync.
 	// +optional
 	InSync int32 `json:"inSync"`
 }

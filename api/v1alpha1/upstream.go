@@ -1,17 +1,19 @@
 package v1alpha1
 
-// Upstream is what a pool of relays reads from: a FelixBroker of the same namespace, or an address.
+// Upstream is the source of a relay pool's streams: a FelixBroker in the same namespace, or an address.
 //
-// +kubebuilder:validation:XValidation:rule="has(self.brokerRef) != has(self.address)",message="upstream needs either brokerRef or address"
-// +kubebuilder:validation:XValidation:rule="has(self.address) == has(self.caBundle) && has(self.address) == has(self.tokenSecretRef)",message="caBundle and tokenSecretRef belong to address, and it needs both"
+// +kubebuilder:validation:XValidation:rule="has(self.brokerRef) != has(self.address)",message="upstream must set either brokerRef or address, but not both"
+// +kubebuilder:validation:XValidation:rule="has(self.address) == has(self.caBundle) && has(self.address) == has(self.tokenSecretRef)",message="caBundle and tokenSecretRef are required with address and not allowed otherwise"
 // +kubebuilder:validation:XValidation:rule="has(self.brokerRef) == has(oldSelf.brokerRef)",message="upstream cannot be changed from brokerRef to address or back"
 type Upstream struct {
-	// A FelixBroker of the same namespace.
+	// Upstream FelixBroker in the same namespace. The relays authenticate to it with their own ServiceAccount. Set
+	// exactly one of brokerRef and address. Immutable.
 	// +optional
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="upstream.brokerRef cannot be changed"
 	BrokerRef *BrokerReference `json:"brokerRef,omitempty"`
 
-	// HOST:PORT of a broker anywhere.
+	// HOST:PORT of an upstream broker or relay, which can be outside this Kubernetes cluster. Requires caBundle and
+	// tokenSecretRef. Immutable.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=261
@@ -19,33 +21,37 @@ type Upstream struct {
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="upstream.address cannot be changed"
 	Address string `json:"address,omitempty"`
 
-	// PEM certificates that the upstream's certificate is checked with. They may change: authorities do.
+	// PEM-encoded CA certificates used to verify the upstream's certificate. Required with address and not allowed
+	// otherwise. Can be changed.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=65536
 	CABundle string `json:"caBundle,omitempty"`
 
-	// The token to present.
+	// Secret key that contains the token the relays present to the upstream. Required with address and not allowed
+	// otherwise. Can be changed.
 	// +optional
 	TokenSecretRef *SecretKeyReference `json:"tokenSecretRef,omitempty"`
 }
 
-// BrokerReference names a FelixBroker of the same namespace.
+// BrokerReference identifies a FelixBroker in the same namespace.
 type BrokerReference struct {
+	// Name of a FelixBroker in the same namespace. Immutable.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
 }
 
-// SecretKeyReference names one value of a Secret of the same namespace.
+// SecretKeyReference identifies a key of a Secret in the same namespace.
 type SecretKeyReference struct {
+	// Name of a Secret in the same namespace.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
 
-	// Which of its values; absent: "token" for a token, "uri" for a connection URI.
+	// Key within the Secret. Defaults to "token" in upstream.tokenSecretRef and to "uri" in postgres.secretRef.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	Key string `json:"key,omitempty"`

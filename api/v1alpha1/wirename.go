@@ -1,13 +1,14 @@
 package v1alpha1
 
-// WireName is what clients call a stream.
+// WireName is the full name by which clients address a stream.
 type WireName struct {
 	Tenant, Namespace, Stream string
 }
 
+// String returns the name as TENANT/NAMESPACE/STREAM.
 func (n WireName) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }
 
-// WireName is what clients call the stream.
+// WireName returns the stream's full name, with defaults applied.
 func (s *FelixStream) WireName() WireName {
 	return WireName{
 		Tenant:    textOr(s.Spec.Tenant, s.Namespace),

@@ -1,4 +1,4 @@
-# How docs/reference/crds.md is made from api/v1alpha1 by crd-ref-docs (hack/manifests.sh). What it looks like is in templates/.
+# crd-ref-docs configuration for docs/reference/crds.md, used by hack/manifests.sh. The layout is in templates/.
 processor:
   ignoreTypes: ["Felix(Broker|Stream)List$"]
   ignoreFields: ["TypeMeta$", "(FelixBroker|FelixStream)\\.(metadata|ObjectMeta)$"]

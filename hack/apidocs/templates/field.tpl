@@ -22,11 +22,11 @@ object (keys:string, values:quantity)
 {{- if hasPrefix "Enum: [" . }}One of `{{ . | trimPrefix "Enum: [" | trimSuffix "]" | splitList " " | join "`, `" }}`. {{ end }}
 {{- if hasPrefix "Minimum: " . }}At least {{ . | trimPrefix "Minimum: " | float64 | int64 }}. {{ end }}
 {{- if hasPrefix "Maximum: " . }}At most {{ . | trimPrefix "Maximum: " | float64 | int64 }}. {{ end }}
-{{- if hasPrefix "MinItems: " . }}At least {{ . | trimPrefix "MinItems: " }}. {{ end }}
+{{- if hasPrefix "MinItems: " . }}Minimum entries: {{ . | trimPrefix "MinItems: " }}. {{ end }}
 {{- if hasPrefix "MaxItems: " . }}At most {{ . | trimPrefix "MaxItems: " }} entries. {{ end }}
 {{- end }}
 {{- $types := index .Type.Markers "kubebuilder:validation:XValidation" }}
 {{- range index .Markers "kubebuilder:validation:XValidation" }}
-{{- if not (has . $types) }}Refused: {{ .Message | markdownRenderFieldDoc }}. {{ end }}
+{{- if not (has . $types) }}Validation: {{ .Message | markdownRenderFieldDoc }}. {{ end }}
 {{- end }}
 {{- end -}}

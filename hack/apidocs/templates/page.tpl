@@ -1,13 +1,12 @@
 {{- define "gvList" -}}
-<!-- Made by `make manifests` from api/v1alpha1; what is written here by hand is lost. -->
-# API reference
+<!-- Generated from api/v1alpha1 by `make manifests`. Do not edit. -->
+# CRD reference
 
-The fields of the operator's two kinds, with their defaults and with what the API server refuses. `kubectl explain felixbroker.spec` has
-the same on a cluster. What the operator makes of them is in [kubernetes.md](kubernetes.md), examples are in
-[config/samples](../config/samples).
+This page lists the fields, defaults and validation rules of FelixBroker and FelixStream. `kubectl explain felixbroker.spec`
+shows the same descriptions. See also the [Kubernetes guide](../guides/kubernetes.md) and the [samples](../../config/samples).
 
-A field without a default may be left out, unless it is required; its text says what that means. A `quantity` is a number with Kubernetes'
-suffixes (`500m`, `64Mi`, `1k`), a `duration` is one such as `30s`, `15m` or `1h30m`.
+Fields are optional unless marked as required. A change that restarts the brokers is rolled out according to `spec.updateStrategy`.
+A `quantity` is a Kubernetes quantity such as `500m`, `64Mi` or `1k`. A `duration` is a string such as `30s`, `15m` or `1h30m`.
 {{ range . }}
 {{- $gv := . }}
 Group and version: `{{ $gv.GroupVersionString }}`. Kinds:

@@ -4,21 +4,21 @@
 {{ .Doc }}
 {{- if .References }}
 
-In: {{ range $i, $t := .SortedReferences }}{{ if $i }}, {{ end }}{{ markdownRenderTypeLink $t }}{{ end }}.
+Appears in: {{ range $i, $t := .SortedReferences }}{{ if $i }}, {{ end }}{{ markdownRenderTypeLink $t }}{{ end }}.
 {{- end }}
 {{- if .GVK }}
 
 `apiVersion: {{ .GVK.Group }}/{{ .GVK.Version }}`, `kind: {{ .GVK.Kind }}`
 {{- end }}
 
-| field | type | default | what |
+| Field | Type | Default | Description |
 | --- | --- | --- | --- |
 {{- range .Members }}
 | `{{ .Name }}` | {{ template "type" .Type }} | {{ template "default" .Default }}| {{ template "text" . }}|
 {{- end }}
 {{- with index .Markers "kubebuilder:validation:XValidation" }}
 
-Refused:
+Validation:
 {{ range . }}
 - {{ .Message }}
 {{- end }}

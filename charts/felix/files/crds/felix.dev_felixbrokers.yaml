@@ -22,30 +22,30 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - description: Brokers that are ready
+    - description: Number of ready brokers
       jsonPath: .status.readyReplicas
       name: Brokers
       type: integer
-    - description: Brokers that the operator is working to
+    - description: Desired number of brokers
       jsonPath: .status.targetReplicas
       name: Target
       type: integer
-    - description: Nothing is under-replicated
+    - description: Whether all brokers are active and all groups are fully replicated
       jsonPath: .status.conditions[?(@.type=="Healthy")].status
       name: In-sync
       type: string
-    - description: The broker that leads the cluster's metadata
+    - description: Leader of the metadata Raft group
       jsonPath: .status.metadataLeader
       name: Leader
       type: string
-    - description: Version of the brokers; several while they are being updated
+    - description: Felix versions that the brokers run
       jsonPath: .status.version
       name: Version
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: Zones that the brokers are in
+    - description: Number of zones in which brokers run
       jsonPath: .status.zones
       name: Zones
       priority: 1
@@ -57,8 +57,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: FelixBroker is a cluster of brokers, or with spec.upstream a
-          pool of relays.
+        description: FelixBroker is a cluster of Felix brokers or, if spec.upstream
+          is set, a pool of stateless relays.
         properties:
           apiVersion:
             description: |-
@@ -78,35 +78,46 @@ spec:
           metadata:
             type: object
           spec:
-            description: What is wanted.
+            description: Desired state of the broker cluster or relay pool.
             properties:
               autoscaling:
-                description: 'Whether the operator adapts the number of brokers to
-                  their load; absent: it does not.'
+                description: |-
+                  Settings of the built-in autoscaler. If unset, autoscaling is disabled. Leave it unset when a
+                  HorizontalPodAutoscaler or KEDA scales this FelixBroker. Can be changed.
                 properties:
                   maxReplicas:
+                    description: Maximum number of brokers. A larger quorum.replicationFactor
+                      takes precedence. Can be changed.
                     format: int32
                     maximum: 99
                     minimum: 1
                     type: integer
                   metrics:
-                    description: The one that asks for most brokers counts.
+                    description: |-
+                      Load metrics and their per-broker targets. The autoscaler uses the metric that requires the most brokers. Required
+                      unless mode is "Off". Can be changed.
                     items:
-                      description: AutoscalingMetric is something that is measured,
-                        and how much of it one broker is to have.
+                      description: AutoscalingMetric is a load metric with its per-broker
+                        target.
                       properties:
                         target:
                           anyOf:
                           - type: integer
                           - type: string
-                          description: 'Per broker: bytes, connections, a ratio (700m
-                            is 0.7), or for CPUUtilization a ratio of the request.'
+                          description: |-
+                            Target value per broker, in the metric's unit: bytes per second, connections or a ratio. Write 70% as 700m,
+                            including for CPUUtilization. Can be changed.
                           pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
-                          - message: target must be more than 0
+                          - message: target must be greater than 0
                             rule: quantity(string(self)).isGreaterThan(quantity('0'))
                         type:
+                          description: |-
+                            Metric to scale on. IngressBytesPerSecond is the rate of published payload bytes. EgressBytesPerSecond is the rate
+                            of bytes sent to subscribers. Connections is the number of client connections. QueueFillRatio is the average fill
+                            level of subscriber queues. StorageUsedRatio is the fraction of the volume in use. CPUUtilization is CPU usage
+                            divided by the CPU request. Can be changed.
                           enum:
                           - IngressBytesPerSecond
                           - EgressBytesPerSecond
@@ -125,15 +136,17 @@ spec:
                     - type
                     x-kubernetes-list-type: map
                   minReplicas:
-                    description: 'Absent: voters, and 1 for relays.'
+                    description: |-
+                      Minimum number of brokers. The autoscaler also never scales below voters or quorum.replicationFactor. Defaults to
+                      the larger of those two, or to 1 for relay pools. Can be changed.
                     format: int32
                     maximum: 99
                     minimum: 1
                     type: integer
                   mode:
-                    description: 'Off (in quotes: to YAML it is a boolean): nothing.
-                      Recommend: status.recommendedReplicas only. Internal: status.targetReplicas
-                      follows.'
+                    description: |-
+                      Autoscaler mode. "Off" disables it (quote the value, or YAML reads a boolean). Recommend only sets
+                      status.recommendedReplicas. Internal scales the brokers by setting status.targetReplicas. Can be changed.
                     enum:
                     - "Off"
                     - Recommend
@@ -141,8 +154,9 @@ spec:
                     type: string
                   onMetricsMissing:
                     default: Hold
-                    description: What happens when metrics are missing or old. It
-                      never means fewer brokers.
+                    description: |-
+                      Action when metrics are missing or stale. Hold keeps the current number of brokers. MaxReplicas scales up in steps
+                      to maxReplicas. Defaults to Hold. Can be changed.
                     enum:
                     - Hold
                     - MaxReplicas
@@ -152,11 +166,13 @@ spec:
                       cooldown: 15m
                       maxStep: 1
                       stabilizationWindow: 30m
-                    description: ScaleRules bound changes in one direction. Absent
-                      fields are those of the direction's default.
+                    description: Rate limits for removing brokers. Defaults to maxStep
+                      1, stabilizationWindow 30m and cooldown 15m. Can be changed.
                     properties:
                       cooldown:
-                        description: How long nothing happens after a change.
+                        description: |-
+                          Minimum time after a scaling step before the next step in this direction. Defaults to 0s for scaleUp and 15m for
+                          scaleDown. Can be changed.
                         maxLength: 32
                         pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                         type: string
@@ -164,13 +180,16 @@ spec:
                         - message: cooldown must be at least 0s
                           rule: duration(self) >= duration('0s')
                       maxStep:
-                        description: Brokers at a time.
+                        description: Maximum number of brokers added or removed in
+                          one step. Defaults to 1. Can be changed.
                         format: int32
                         maximum: 10
                         minimum: 1
                         type: integer
                       stabilizationWindow:
-                        description: How long the need has to last.
+                        description: |-
+                          How long the load must call for a change before the autoscaler acts. Defaults to 60s for scaleUp and 30m for
+                          scaleDown. Can be changed.
                         maxLength: 32
                         pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                         type: string
@@ -183,11 +202,13 @@ spec:
                       cooldown: 0s
                       maxStep: 1
                       stabilizationWindow: 60s
-                    description: ScaleRules bound changes in one direction. Absent
-                      fields are those of the direction's default.
+                    description: Rate limits for adding brokers. Defaults to maxStep
+                      1, stabilizationWindow 60s and cooldown 0s. Can be changed.
                     properties:
                       cooldown:
-                        description: How long nothing happens after a change.
+                        description: |-
+                          Minimum time after a scaling step before the next step in this direction. Defaults to 0s for scaleUp and 15m for
+                          scaleDown. Can be changed.
                         maxLength: 32
                         pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                         type: string
@@ -195,13 +216,16 @@ spec:
                         - message: cooldown must be at least 0s
                           rule: duration(self) >= duration('0s')
                       maxStep:
-                        description: Brokers at a time.
+                        description: Maximum number of brokers added or removed in
+                          one step. Defaults to 1. Can be changed.
                         format: int32
                         maximum: 10
                         minimum: 1
                         type: integer
                       stabilizationWindow:
-                        description: How long the need has to last.
+                        description: |-
+                          How long the load must call for a change before the autoscaler acts. Defaults to 60s for scaleUp and 30m for
+                          scaleDown. Can be changed.
                         maxLength: 32
                         pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                         type: string
@@ -214,45 +238,50 @@ spec:
                 - mode
                 type: object
                 x-kubernetes-validations:
-                - message: autoscaling.minReplicas may be at most maxReplicas
+                - message: autoscaling.minReplicas must be at most maxReplicas
                   rule: '!has(self.minReplicas) || self.minReplicas <= self.maxReplicas'
-                - message: autoscaling needs a metric, unless its mode is Off
+                - message: autoscaling.metrics must not be empty unless mode is Off
                   rule: self.mode == 'Off' || (has(self.metrics) && size(self.metrics)
                     > 0)
               deletionPolicy:
                 default: Protect
-                description: 'Protect: the object does not go as long as a FelixStream
-                  refers to it, unless its namespace goes.'
+                description: |-
+                  Deletion protection. Protect blocks deletion while a FelixStream references this FelixBroker, unless the namespace
+                  is being deleted. Delete allows deletion at any time. Defaults to Protect. Can be changed.
                 enum:
                 - Protect
                 - Delete
                 type: string
               delivery:
                 default: {}
-                description: How records reach subscribers.
+                description: Settings for delivering records to subscribers. A FelixStream
+                  can override subscriberQueue and replayRingMaxBytes.
                 properties:
                   egress:
                     default: {}
-                    description: Egress bounds what waits to be sent.
+                    description: Memory limits for records waiting to be sent to subscribers.
                     properties:
                       maxBytesPerConnection:
                         anyOf:
                         - type: integer
                         - type: string
                         default: 256Mi
-                        description: For all subscribers of one connection together.
+                        description: |-
+                          Maximum number of bytes read from logs but not yet sent, across all subscriptions of one connection. Defaults to
+                          256Mi. Changing it restarts the brokers.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                     type: object
                   fanoutBatch:
                     default: {}
-                    description: FanoutBatch is how much is put together for one write
-                      to a subscriber.
+                    description: Limits for combining small publishes into one frame
+                      for delivery.
                     properties:
                       flushDelay:
                         default: 200us
-                        description: 'How long a batch that is not full waits for
-                          more; 0s: not at all.'
+                        description: |-
+                          This duration has no effect, because brokers never wait for a batch to fill. Defaults to 200us. Changing it to any
+                          other value sets the Supported condition to False.
                         maxLength: 32
                         pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                         type: string
@@ -265,13 +294,18 @@ spec:
                         - type: integer
                         - type: string
                         default: 256Ki
+                        description: |-
+                          Maximum number of bytes combined into one frame. Must not exceed subscriberQueue.maxBytes. The operator caps it at
+                          the frame limit, just under 16Mi. Defaults to 256Ki. Changing it restarts the brokers.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: fanoutBatch.maxBytes must be more than 0
+                        - message: fanoutBatch.maxBytes must be greater than 0
                           rule: quantity(string(self)).isGreaterThan(quantity('0'))
                       maxEvents:
                         default: 64
+                        description: Maximum number of records combined into one frame.
+                          Defaults to 64. Changing it restarts the brokers.
                         format: int32
                         maximum: 65536
                         minimum: 1
@@ -279,17 +313,23 @@ spec:
                     type: object
                   lanes:
                     default: {}
-                    description: Lanes are the goroutines that wake subscribers.
+                    description: Settings of the delivery lanes, the workers that
+                      notify subscriptions of new records.
                     properties:
                       count:
                         default: 4
+                        description: Number of delivery lanes per broker. Defaults
+                          to 4. Changing it restarts the brokers.
                         format: int32
                         maximum: 64
                         minimum: 1
                         type: integer
                       shardPolicy:
                         default: Auto
-                        description: How subscribers are spread over them.
+                        description: |-
+                          Method of assigning subscriptions to lanes. SubscriberIDHash hashes the subscription ID. ConnectionIDHash hashes
+                          the connection ID. RoundRobinPin assigns lanes in rotation. Auto uses the broker's default, SubscriberIDHash.
+                          Defaults to Auto. Changing it restarts the brokers.
                         enum:
                         - Auto
                         - SubscriberIDHash
@@ -298,47 +338,57 @@ spec:
                         type: string
                       singleWriterPerConnection:
                         default: true
-                        description: Only one lane writes to a connection.
+                        description: |-
+                          If true, all subscriptions of a connection use the lane of its first subscription. Defaults to true. Changing it
+                          restarts the brokers.
                         type: boolean
                     type: object
                   pollInterval:
                     default: 5s
-                    description: How often slow subscribers are looked for.
+                    description: |-
+                      Interval at which brokers check for new records in case a notification was missed. It also sets how often
+                      PostgreSQL streams are polled. Defaults to 5s. Changing it restarts the brokers.
                     maxLength: 32
                     pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                     type: string
                     x-kubernetes-validations:
-                    - message: delivery.pollInterval must be more than 0
+                    - message: delivery.pollInterval must be greater than 0
                       rule: duration(self) > duration('0s')
                   replayRingMaxBytes:
                     anyOf:
                     - type: integer
                     - type: string
                     default: 64Mi
-                    description: How much of each shard is kept in memory for those
-                      that are only a little behind.
+                    description: |-
+                      Size in bytes of each shard's tail ring, the in-memory buffer of its newest records. Subscribers within the ring
+                      are served without disk reads. A FelixStream can override it. Defaults to 64Mi. Changing it restarts the brokers.
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: delivery.replayRingMaxBytes must be more than 0
+                    - message: delivery.replayRingMaxBytes must be greater than 0
                       rule: quantity(string(self)).isGreaterThan(quantity('0'))
                   slowConsumerTimeout:
                     default: 30s
-                    description: How long a subscriber may take nothing at all before
-                      it is ended.
+                    description: |-
+                      Duration after which the broker ends a subscription that has records pending but reads none. It applies under
+                      every onFull policy. Defaults to 30s. Changing it restarts the brokers.
                     maxLength: 32
                     pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                     type: string
                     x-kubernetes-validations:
-                    - message: delivery.slowConsumerTimeout must be more than 0
+                    - message: delivery.slowConsumerTimeout must be greater than 0
                       rule: duration(self) > duration('0s')
                   subscriberQueue:
                     default: {}
-                    description: SubscriberQueue is what may wait for one subscriber.
+                    description: |-
+                      Limits on how far a live subscriber can lag, and the action when it exceeds them. A FelixStream can override these
+                      settings.
                     properties:
                       capacity:
                         default: 4096
-                        description: Published batches.
+                        description: |-
+                          Maximum number of published batches by which a subscriber can lag before onFull applies. Defaults to 4096.
+                          Changing it restarts the brokers.
                         format: int32
                         maximum: 1048576
                         minimum: 1
@@ -348,14 +398,21 @@ spec:
                         - type: integer
                         - type: string
                         default: 128Mi
+                        description: |-
+                          Maximum number of bytes by which a subscriber can lag before onFull applies. Must not exceed
+                          egress.maxBytesPerConnection. Defaults to 128Mi. Changing it restarts the brokers.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: subscriberQueue.maxBytes must be more than 0
+                        - message: subscriberQueue.maxBytes must be greater than 0
                           rule: quantity(string(self)).isGreaterThan(quantity('0'))
                       onFull:
                         default: DropNew
-                        description: What happens when it is full.
+                        description: |-
+                          Action when a subscriber exceeds capacity or maxBytes. DropNew ends the subscription with an offset to resume
+                          from, or skips to the newest record if the client does not support that. Block applies backpressure to publishers.
+                          CatchUp serves the subscriber from the log. CatchUp requires spec.storage. For a relay pool, the operator replaces
+                          Block in this field with DropNew. Defaults to DropNew. Changing it restarts the brokers.
                         enum:
                         - DropNew
                         - Block
@@ -364,7 +421,8 @@ spec:
                     type: object
                 type: object
               image:
-                description: The image of the brokers.
+                description: Container image of the brokers. Changing it restarts
+                  the brokers.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -374,45 +432,60 @@ spec:
                   name: quic
                   port: 5000
                   type: Internal
-                description: 'Where clients connect: UDP only. The admin API and the
-                  metrics have a Service of their own.'
+                description: |-
+                  QUIC (UDP) endpoints for clients. Brokers bind and advertise only the first listener. Each additional listener is
+                  a Service that forwards to the first listener's port. The admin API and metrics use a separate Service. Defaults
+                  to one Internal listener named quic on port 5000. Can be changed.
                 items:
-                  description: Listener is a UDP port that clients connect to.
+                  description: Listener is a QUIC (UDP) endpoint for clients.
                   properties:
                     advertisedHostTemplate:
-                      description: The host that a broker says it can be reached at,
-                        with {pod} and {ordinal} replaced.
+                      description: |-
+                        Host name that each broker advertises to clients, with {pod} and {ordinal} replaced by the pod's name and ordinal.
+                        It is advertised only for the first listener, and only with type NodePort or LoadBalancer. If unset, brokers
+                        advertise their in-cluster DNS names. Changing the advertised name restarts the brokers.
                       maxLength: 253
                       type: string
                     annotations:
                       additionalProperties:
                         type: string
-                      description: Annotations of its Service.
+                      description: |-
+                        Annotations for the listener's Services. Values that contain {pod} or {ordinal} are expanded and applied only to
+                        per-pod Services. Can be changed.
                       maxProperties: 64
                       type: object
                     externalTrafficPolicy:
                       default: Local
-                      description: Of a NodePort or LoadBalancer. Cluster hides clients'
-                        addresses.
+                      description: |-
+                        External traffic policy of a NodePort or LoadBalancer Service. Local preserves client IP addresses. Cluster can
+                        route through any node and hides them. Defaults to Local. Can be changed.
                       enum:
                       - Local
                       - Cluster
                       type: string
                     name:
+                      description: |-
+                        Unique name of the listener. Its Service is named BROKER-LISTENER, except that a first listener of type Internal
+                        uses the Service named after the FelixBroker. Can be changed.
                       maxLength: 15
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     port:
-                      description: The brokers have no capability to bind lower ones.
+                      description: |-
+                        UDP port, unique among the listeners. Brokers run unprivileged and cannot bind ports below 1024. With type
+                        NodePort, a port from 30000 to 32767 is also used as the node port. Changing the first listener's port restarts
+                        the brokers.
                       format: int32
                       maximum: 65535
                       minimum: 1024
                       type: integer
                     type:
                       default: Internal
-                      description: ListenerType says from where a listener can be
-                        reached.
+                      description: |-
+                        How the listener is exposed. Internal uses a ClusterIP Service. NodePort uses a NodePort Service. LoadBalancer
+                        uses a LoadBalancer Service, plus one per pod if advertisedHostTemplate is set. Defaults to Internal. Can be
+                        changed.
                       enum:
                       - Internal
                       - NodePort
@@ -429,42 +502,50 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: each listener needs a port of its own
+                - message: listener ports must be unique
                   rule: self.all(l, self.exists_one(o, o.port == l.port))
               podTemplate:
                 description: |-
-                  What is merged into the brokers' pods. Changes of the selector's labels, of the data volume and of ports are
-                  refused, and a condition says so.
+                  Overrides merged into the broker pods. The operator ignores overrides of settings it depends on, such as its
+                  labels, volumes, ports, arguments and ServiceAccount, and lists them in the PodTemplateAccepted condition.
+                  Changing it restarts the brokers.
                 properties:
                   annotations:
                     additionalProperties:
                       type: string
+                    description: Additional pod annotations. They cannot override
+                      the operator's annotations. Changing them restarts the brokers.
                     maxProperties: 64
                     type: object
                   labels:
                     additionalProperties:
                       type: string
+                    description: Additional pod labels. They cannot override the operator's
+                      labels. Changing them restarts the brokers.
                     maxProperties: 64
                     type: object
                   spec:
-                    description: A strategic merge patch of a pod's spec; the broker's
-                      container is called "felix".
+                    description: |-
+                      Strategic merge patch applied to the pod spec. The broker container is named "felix". Changing it restarts the
+                      brokers.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
               quorum:
-                description: How streams with durability Quorum are replicated.
+                description: Raft replication settings for streams with durability
+                  Quorum. Not allowed for relay pools.
                 properties:
                   groups:
-                    description: 'Quorum groups that the shards are spread over; absent:
-                      8.'
+                    description: Number of Raft groups across which the shards of
+                      Quorum streams are distributed. Defaults to 8. Immutable.
                     format: int32
                     maximum: 64
                     minimum: 1
                     type: integer
                   replicationFactor:
-                    description: 'Brokers that have each record; absent: 3. Changed
-                      by steps that lose nothing.'
+                    description: |-
+                      Number of replicas in each Raft group: 1, 3 or 5. Must not exceed spec.replicas. Defaults to 3. Can be changed
+                      without a restart or data loss.
                     enum:
                     - 1
                     - 3
@@ -474,26 +555,31 @@ spec:
                 type: object
               rackTopologyKey:
                 description: |-
-                  The topology label whose value counts as a broker's zone, for the placement of replicas too; absent:
-                  topology.kubernetes.io/zone.
+                  Label whose value is a broker's zone, used to spread pods and replicas. Defaults to topology.kubernetes.io/zone.
+                  Brokers read the label from their pod. Kubernetes 1.35 and later copies only the zone and region labels from the
+                  node, so any other key sets the Supported condition to False. Changing it restarts the brokers.
                 maxLength: 317
                 pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                 type: string
               replicas:
                 default: 3
                 description: |-
-                  How many brokers. The scale subresource sets this; the operator never does. With fewer than now, the brokers
-                  of the highest ordinals give away what they hold, one after the other, before they go.
+                  Desired number of brokers. Defaults to 3. Can be changed, also through the scale subresource. A scale-down drains
+                  and removes one broker at a time, highest ordinal first. With autoscaling.mode Internal, this is only the initial
+                  count. The operator never writes this field.
                 format: int32
                 maximum: 99
                 minimum: 0
                 type: integer
               resources:
                 description: |-
-                  Resources of the broker's container. The Go memory limit is derived from the memory limit, unless the pod
-                  template sets GOMEMLIMIT.
+                  Compute resources of the broker container. GOMEMLIMIT is set to 85% of the memory limit unless podTemplate sets
+                  it. Changing it restarts the brokers.
                 properties:
                   claims:
+                    description: |-
+                      Dynamic resource claims that the broker container uses, defined in podTemplate.spec.resourceClaims. Changing them
+                      restarts the brokers.
                     items:
                       description: ResourceClaim references one entry in PodSpec.ResourceClaims.
                       properties:
@@ -524,12 +610,12 @@ spec:
                       - type: string
                       pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
-                    description: ResourceList is a set of (resource name, quantity)
-                      pairs.
+                    description: Resource limits of the broker container, such as
+                      cpu and memory. Changing them restarts the brokers.
                     maxProperties: 8
                     type: object
                     x-kubernetes-validations:
-                    - message: resources.limits must be quantities
+                    - message: resources.limits must be valid quantities
                       rule: self.all(name, isQuantity(string(self[name])))
                   requests:
                     additionalProperties:
@@ -538,43 +624,48 @@ spec:
                       - type: string
                       pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
-                    description: ResourceList is a set of (resource name, quantity)
-                      pairs.
+                    description: Resource requests of the broker container, such as
+                      cpu and memory. Changing them restarts the brokers.
                     maxProperties: 8
                     type: object
                     x-kubernetes-validations:
-                    - message: resources.requests must be quantities
+                    - message: resources.requests must be valid quantities
                       rule: self.all(name, isQuantity(string(self[name])))
                 type: object
               state:
                 default: Reconcile
-                description: 'Reconcile: the operator works. Paused: it only looks.
-                  Hibernated: no pods, the volumes and replicas stay.'
+                description: |-
+                  Operating state. Reconcile applies the spec. Paused leaves the brokers running and only updates the status.
+                  Hibernated stops all pods and retains their volumes; records held only in memory are lost. Defaults to Reconcile.
+                  Can be changed.
                 enum:
                 - Reconcile
                 - Paused
                 - Hibernated
                 type: string
               storage:
-                description: 'The volume of each broker; absent: streams live in memory
-                  only.'
+                description: |-
+                  Persistent volume of each broker. If unset, only streams with durability Memory or Postgres can be created. Cannot
+                  be added or removed after creation.
                 properties:
                   size:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Its size. It may grow; what somebody has grown by
-                      hand stays grown.
+                    description: |-
+                      Requested size in bytes of each broker's PersistentVolumeClaim, such as 100Gi. Can only be increased, which
+                      requires a StorageClass that allows volume expansion. A PVC that was manually expanded further keeps its size.
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: storage.size must be more than 0
+                    - message: storage.size must be greater than 0
                       rule: quantity(string(self)).isGreaterThan(quantity('0'))
-                    - message: storage.size may not shrink
+                    - message: storage.size cannot be decreased
                       rule: quantity(string(self)).compareTo(quantity(string(oldSelf)))
                         >= 0
                   storageClassName:
-                    description: 'Its class; absent: the cluster''s default.'
+                    description: StorageClass of the PersistentVolumeClaims. Defaults
+                      to the cluster's default StorageClass. Immutable.
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
@@ -583,16 +674,17 @@ spec:
                   whenDeleted:
                     default: Retain
                     description: |-
-                      What becomes of the claims when the FelixBroker is deleted. A new FelixBroker of the same name takes those
-                      that stayed back.
+                      Policy for the PersistentVolumeClaims when the FelixBroker is deleted. Retain keeps them, and a new FelixBroker of
+                      the same name reuses them. Delete deletes them. Defaults to Retain. Can be changed.
                     enum:
                     - Retain
                     - Delete
                     type: string
                   whenScaled:
                     default: Delete
-                    description: What becomes of the claim of a broker that has given
-                      everything away and left.
+                    description: |-
+                      Policy for a broker's PersistentVolumeClaim after a scale-down has drained and removed the broker. Retain keeps
+                      the PVC and Delete deletes it. Defaults to Delete. Can be changed.
                     enum:
                     - Retain
                     - Delete
@@ -601,7 +693,8 @@ spec:
                 - size
                 type: object
                 x-kubernetes-validations:
-                - message: storage.storageClassName cannot be added or removed later
+                - message: storage.storageClassName cannot be added or removed after
+                    creation
                   rule: has(self.storageClassName) == has(oldSelf.storageClassName)
               tls:
                 default:
@@ -609,12 +702,16 @@ spec:
                   duration: 2160h
                   mode: Managed
                   renewBefore: 720h
-                description: Where certificates come from, and whether clients need
-                  one.
+                description: |-
+                  Source and lifetime of certificates, and client certificate authentication. Defaults to certificates issued by the
+                  operator.
                 properties:
                   clientAuth:
                     default: None
-                    description: Whether clients show a certificate.
+                    description: |-
+                      Client certificate policy (mutual TLS). None does not request a certificate. Optional verifies a certificate if
+                      the client presents one. Required rejects clients without a valid certificate. Certificates are verified against
+                      ca.crt in the server certificate's Secret. Defaults to None. Changing it restarts the brokers.
                     enum:
                     - None
                     - Optional
@@ -622,7 +719,8 @@ spec:
                     type: string
                   duration:
                     default: 2160h
-                    description: How long a certificate is good for.
+                    description: Validity period of issued certificates, excluding
+                      the CA. Defaults to 2160h (90 days). Can be changed.
                     maxLength: 32
                     pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$
                     type: string
@@ -630,17 +728,24 @@ spec:
                     - message: tls.duration must be at least 10m
                       rule: duration(self) >= duration('10m')
                   issuerRef:
-                    description: IssuerReference names an issuer of cert-manager.
+                    description: |-
+                      The cert-manager issuer of the server certificate. Required with mode CertManager and not allowed otherwise. Can
+                      be changed.
                     properties:
                       group:
                         default: cert-manager.io
+                        description: API group of the issuer. Defaults to cert-manager.io.
+                          Can be changed.
                         maxLength: 253
                         type: string
                       kind:
                         default: Issuer
+                        description: Kind of the issuer, such as Issuer or ClusterIssuer.
+                          Defaults to Issuer. Can be changed.
                         maxLength: 63
                         type: string
                       name:
+                        description: Name of the issuer. Can be changed.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -650,8 +755,9 @@ spec:
                   mode:
                     default: Managed
                     description: |-
-                      Managed: the operator has an authority of its own. CertManager: cert-manager makes the certificate that
-                      clients see. Secret: somebody else puts it there. Between brokers it is always the operator's authority.
+                      Source of the server certificate presented to clients. Managed issues it from the operator's CA. CertManager
+                      requests it from the cert-manager issuer in issuerRef. Secret reads it from the Secret in secretName. Traffic
+                      between brokers always uses the operator's CA. Defaults to Managed. Can be changed.
                     enum:
                     - Managed
                     - CertManager
@@ -659,31 +765,36 @@ spec:
                     type: string
                   renewBefore:
                     default: 720h
-                    description: How long before its end it is replaced.
+                    description: |-
+                      How long before expiry a certificate is renewed. Must be less than duration. Defaults to 720h (30 days). Can be
+                      changed.
                     maxLength: 32
                     pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: tls.renewBefore must be more than 0
+                    - message: tls.renewBefore must be greater than 0
                       rule: duration(self) > duration('0s')
                   secretName:
-                    description: A Secret of the same namespace with tls.crt, tls.key
-                      and ca.crt.
+                    description: |-
+                      Name of a Secret in the same namespace with the keys tls.crt, tls.key and ca.crt. Required with mode Secret and
+                      not allowed otherwise. Can be changed.
                     maxLength: 253
                     minLength: 1
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: tls.issuerRef belongs to mode CertManager, and it needs
-                    it
+                - message: tls.issuerRef is required with mode CertManager and not
+                    allowed otherwise
                   rule: (self.mode == 'CertManager') == has(self.issuerRef)
-                - message: tls.secretName belongs to mode Secret, and it needs it
+                - message: tls.secretName is required with mode Secret and not allowed
+                    otherwise
                   rule: (self.mode == 'Secret') == has(self.secretName)
                 - message: tls.renewBefore must be less than tls.duration
                   rule: duration(self.renewBefore) < duration(self.duration)
               topologySpreadConstraints:
-                description: 'How pods are spread; absent: over zones and nodes as
-                  far as possible.'
+                description: |-
+                  Topology spread constraints of the broker pods. A constraint without a labelSelector selects this FelixBroker's
+                  pods. Defaults to a best-effort spread over rackTopologyKey with maxSkew 1. Changing it restarts the brokers.
                 items:
                   description: TopologySpreadConstraint specifies how to spread matching
                     pods among the given topology.
@@ -860,23 +971,27 @@ spec:
                 x-kubernetes-list-type: atomic
               updateStrategy:
                 default: {}
-                description: How brokers are restarted when their template has changed.
+                description: Strategy for replacing broker pods after their image,
+                  configuration or pod template changes.
                 properties:
                   perBrokerTimeout:
                     default: 15m
-                    description: How long a restarted broker may take to be in sync
-                      again. After that the update stops, and says so.
+                    description: |-
+                      Time allowed for a restarted broker to get back in sync. After this duration, the Progressing condition reports
+                      the update as stalled, with reason BrokerNotRecovering. Defaults to 15m. Can be changed.
                     maxLength: 32
                     pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                     type: string
                     x-kubernetes-validations:
-                    - message: updateStrategy.perBrokerTimeout must be more than 0
+                    - message: updateStrategy.perBrokerTimeout must be greater than
+                        0
                       rule: duration(self) > duration('0s')
                   type:
                     default: Ordered
                     description: |-
-                      Ordered: one after the other, leaders last. Supervised: the same, but it stops before the metadata's leader
-                      until somebody deletes that pod. OnDelete: pods are only replaced when somebody deletes them.
+                      Update method. Ordered restarts one broker at a time, leaders last. Supervised does the same, but waits for you to
+                      delete the metadata leader's pod. OnDelete updates a pod only when you delete it. Defaults to Ordered. Can be
+                      changed.
                     enum:
                     - Ordered
                     - Supervised
@@ -884,11 +999,14 @@ spec:
                     type: string
                 type: object
               upstream:
-                description: What makes this a pool of relays in front of another
-                  FelixBroker.
+                description: |-
+                  Source of the streams that a relay pool serves. If set, the pods run as stateless relays, and voters, quorum and
+                  storage must be unset. Cannot be added or removed after creation.
                 properties:
                   address:
-                    description: HOST:PORT of a broker anywhere.
+                    description: |-
+                      HOST:PORT of an upstream broker or relay, which can be outside this Kubernetes cluster. Requires caBundle and
+                      tokenSecretRef. Immutable.
                     maxLength: 261
                     minLength: 1
                     pattern: ^[^:/\s]+:[0-9]{1,5}$|^\[[0-9A-Fa-f:.]+\]:[0-9]{1,5}$
@@ -897,9 +1015,13 @@ spec:
                     - message: upstream.address cannot be changed
                       rule: self == oldSelf
                   brokerRef:
-                    description: A FelixBroker of the same namespace.
+                    description: |-
+                      Upstream FelixBroker in the same namespace. The relays authenticate to it with their own ServiceAccount. Set
+                      exactly one of brokerRef and address. Immutable.
                     properties:
                       name:
+                        description: Name of a FelixBroker in the same namespace.
+                          Immutable.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -910,20 +1032,24 @@ spec:
                     - message: upstream.brokerRef cannot be changed
                       rule: self == oldSelf
                   caBundle:
-                    description: 'PEM certificates that the upstream''s certificate
-                      is checked with. They may change: authorities do.'
+                    description: |-
+                      PEM-encoded CA certificates used to verify the upstream's certificate. Required with address and not allowed
+                      otherwise. Can be changed.
                     maxLength: 65536
                     minLength: 1
                     type: string
                   tokenSecretRef:
-                    description: The token to present.
+                    description: |-
+                      Secret key that contains the token the relays present to the upstream. Required with address and not allowed
+                      otherwise. Can be changed.
                     properties:
                       key:
-                        description: 'Which of its values; absent: "token" for a token,
-                          "uri" for a connection URI.'
+                        description: Key within the Secret. Defaults to "token" in
+                          upstream.tokenSecretRef and to "uri" in postgres.secretRef.
                         maxLength: 253
                         type: string
                       name:
+                        description: Name of a Secret in the same namespace.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -932,10 +1058,11 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: upstream needs either brokerRef or address
-                  rule: has(self.brokerRef) != has(self.address)
-                - message: caBundle and tokenSecretRef belong to address, and it needs
+                - message: upstream must set either brokerRef or address, but not
                     both
+                  rule: has(self.brokerRef) != has(self.address)
+                - message: caBundle and tokenSecretRef are required with address and
+                    not allowed otherwise
                   rule: has(self.address) == has(self.caBundle) && has(self.address)
                     == has(self.tokenSecretRef)
                 - message: upstream cannot be changed from brokerRef to address or
@@ -943,8 +1070,8 @@ spec:
                   rule: has(self.brokerRef) == has(oldSelf.brokerRef)
               voters:
                 description: |-
-                  How many brokers, those of the lowest ordinals, vote on the cluster's metadata; absent: 3. It may only grow,
-                  and scaling never changes it.
+                  Number of brokers that vote in the metadata Raft group: 1, 3 or 5. Defaults to 3. Can only be increased. Scaling
+                  does not change it. Not allowed for relay pools.
                 enum:
                 - 1
                 - 3
@@ -956,80 +1083,87 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicas
-              message: 'replicas must be at least voters, which is 3 unless set; a
-                single broker needs voters: 1 and quorum.replicationFactor: 1'
+              message: 'replicas must be at least voters (default 3); a single broker
+                needs voters: 1 and quorum.replicationFactor: 1'
               rule: 'has(self.upstream) || self.replicas >= (has(self.voters) ? self.voters
                 : 3)'
             - fieldPath: .replicas
-              message: replicas must be at least quorum.replicationFactor, which is
-                3 unless set
+              message: replicas must be at least quorum.replicationFactor (default
+                3)
               rule: 'has(self.upstream) || self.replicas >= (has(self.quorum) && has(self.quorum.replicationFactor)
                 ? self.quorum.replicationFactor : 3)'
             - fieldPath: .voters
-              message: voters may only grow (absent means 3)
+              message: voters cannot be decreased (default 3)
               rule: '(has(self.voters) ? self.voters : 3) >= (has(oldSelf.voters)
                 ? oldSelf.voters : 3)'
             - fieldPath: .quorum
-              message: quorum.groups cannot be changed (absent means 8)
+              message: quorum.groups cannot be changed (default 8)
               rule: '(has(self.quorum) && has(self.quorum.groups) ? self.quorum.groups
                 : 8) == (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups
                 : 8)'
-            - message: 'upstream cannot be added or removed: brokers do not become
-                relays, nor the other way round'
+            - message: upstream cannot be added or removed after creation; create
+                a separate FelixBroker instead
               rule: has(self.upstream) == has(oldSelf.upstream)
             - fieldPath: .voters
-              message: a pool of relays (upstream) has no voters
+              message: voters must not be set for a relay pool (upstream is set)
               rule: '!has(self.upstream) || !has(self.voters)'
             - fieldPath: .quorum
-              message: a pool of relays (upstream) has no quorum
+              message: quorum must not be set for a relay pool (upstream is set)
               rule: '!has(self.upstream) || !has(self.quorum)'
             - fieldPath: .storage
-              message: a pool of relays (upstream) has no storage
+              message: storage must not be set for a relay pool (upstream is set)
               rule: '!has(self.upstream) || !has(self.storage)'
-            - message: storage cannot be added or removed later
+            - message: storage cannot be added or removed after creation
               rule: has(self.storage) == has(oldSelf.storage)
             - fieldPath: .delivery.subscriberQueue.onFull
-              message: 'onFull: CatchUp reads from a log, and without storage there
-                is none'
+              message: 'onFull: CatchUp requires spec.storage, because it reads from
+                the log on disk'
               rule: self.delivery.subscriberQueue.onFull != 'CatchUp' || has(self.storage)
             - fieldPath: .delivery.subscriberQueue.maxBytes
-              message: subscriberQueue.maxBytes may be at most egress.maxBytesPerConnection
+              message: subscriberQueue.maxBytes must be at most egress.maxBytesPerConnection
               rule: quantity(string(self.delivery.subscriberQueue.maxBytes)).compareTo(quantity(string(self.delivery.egress.maxBytesPerConnection)))
                 <= 0
             - fieldPath: .delivery.fanoutBatch.maxBytes
-              message: fanoutBatch.maxBytes may be at most subscriberQueue.maxBytes
+              message: fanoutBatch.maxBytes must be at most subscriberQueue.maxBytes
               rule: quantity(string(self.delivery.fanoutBatch.maxBytes)).compareTo(quantity(string(self.delivery.subscriberQueue.maxBytes)))
                 <= 0
             - fieldPath: .autoscaling.minReplicas
-              message: autoscaling.minReplicas must be at least voters (3 unless set)
+              message: autoscaling.minReplicas must be at least voters (default 3)
               rule: '!has(self.autoscaling) || has(self.upstream) || !has(self.autoscaling.minReplicas)
                 || self.autoscaling.minReplicas >= (has(self.voters) ? self.voters
                 : 3)'
             - fieldPath: .autoscaling.maxReplicas
-              message: autoscaling.maxReplicas must be at least voters (3 unless set)
+              message: autoscaling.maxReplicas must be at least voters (default 3)
               rule: '!has(self.autoscaling) || has(self.upstream) || self.autoscaling.maxReplicas
                 >= (has(self.voters) ? self.voters : 3)'
           status:
-            description: What is.
+            description: Most recently observed state of the broker cluster or relay
+              pool. Set by the operator.
             properties:
               brokers:
+                description: Observed state of each broker.
                 items:
-                  description: BrokerStatus is one broker.
+                  description: BrokerStatus is the observed state of one broker.
                   properties:
                     leaderCount:
-                      description: Groups that it leads.
+                      description: Number of Raft groups that the broker leads.
                       format: int32
                       type: integer
                     name:
-                      description: Its pod.
+                      description: Name of the broker's pod, or its node ID if the
+                        broker matches no pod of this FelixBroker.
                       maxLength: 253
                       type: string
                     nodeID:
-                      description: What the cluster calls it.
+                      description: ID of the broker within the Felix cluster. It is
+                        unrelated to the Kubernetes node.
                       maxLength: 253
                       type: string
                     phase:
-                      description: BrokerPhase is where a broker is in its life.
+                      description: |-
+                        Lifecycle phase. Joining means starting or catching up. Active means up and in sync. Draining means moving
+                        leaders, replicas and shards to other brokers. Drained means that this move is complete. Down means unreachable.
+                        Unset if the phase is unknown.
                       enum:
                       - Joining
                       - Active
@@ -1038,20 +1172,23 @@ spec:
                       - Down
                       type: string
                     replicaCount:
-                      description: Groups that it is a member of.
+                      description: Number of Raft groups that have a replica on the
+                        broker.
                       format: int32
                       type: integer
                     revision:
-                      description: The template that its pod is of.
+                      description: StatefulSet revision of the broker's pod.
                       maxLength: 253
                       type: string
                     role:
-                      description: Whether it votes on the cluster's metadata.
+                      description: Role in the metadata Raft group. A Voter counts
+                        toward the quorum and a NonVoter does not. Unset for relays.
                       enum:
                       - Voter
                       - NonVoter
                       type: string
                     zone:
+                      description: Zone of the broker, from the label named by spec.rackTopologyKey.
                       maxLength: 253
                       type: string
                   required:
@@ -1063,17 +1200,22 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               certificates:
+                description: Serial number and expiry time of each certificate.
                 items:
-                  description: CertificateStatus is one certificate.
+                  description: CertificateStatus describes a certificate of a FelixBroker.
                   properties:
                     name:
-                      description: ca, server, peer or operator.
+                      description: |-
+                        Role of the certificate: ca, server (presented to clients), peer (used between brokers) or operator (used to call
+                        the admin API).
                       maxLength: 63
                       type: string
                     notAfter:
+                      description: Time at which the certificate expires.
                       format: date-time
                       type: string
                     serial:
+                      description: Serial number of the certificate.
                       maxLength: 128
                       type: string
                   required:
@@ -1086,11 +1228,14 @@ spec:
                 x-kubernetes-list-type: map
               clusterID:
                 description: |-
-                  The cluster's id, from the first time that it had one. It stays: brokers with another id are not this
-                  cluster, whatever their volumes say.
+                  ID assigned when the cluster was bootstrapped. The operator uses it to detect volumes that belong to another
+                  cluster.
                 maxLength: 128
                 type: string
               conditions:
+                description: |-
+                  Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
+                  AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted and Supported.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -1151,17 +1296,19 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               listeners:
+                description: Client addresses of each listener.
                 items:
-                  description: ListenerStatus is where a listener can be reached.
+                  description: ListenerStatus lists the addresses of a listener.
                   properties:
                     addresses:
-                      description: HOST:PORT each.
+                      description: Addresses that clients can connect to, as HOST:PORT.
                       items:
                         type: string
                       maxItems: 100
                       type: array
                       x-kubernetes-list-type: atomic
                     name:
+                      description: Name of the listener in spec.listeners.
                       maxLength: 15
                       type: string
                   required:
@@ -1173,49 +1320,51 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               metadataLeader:
-                description: The node id of the broker that leads the cluster's metadata.
+                description: Node ID of the broker that leads the metadata Raft group.
                 maxLength: 253
                 type: string
               observedGeneration:
-                description: The generation that the rest of the status is about.
+                description: The metadata.generation that this status describes.
                 format: int64
                 type: integer
               readyReplicas:
-                description: Pods that are ready.
+                description: Number of ready broker pods.
                 format: int32
                 type: integer
               recommendedReplicas:
-                description: What the autoscaler would have.
+                description: Number of brokers that the autoscaler recommends.
                 format: int32
                 type: integer
               replicas:
-                description: Pods there are.
+                description: Number of existing broker pods.
                 format: int32
                 type: integer
               selector:
-                description: The pods' label selector, for the scale subresource.
+                description: Label selector of the broker pods, used by the scale
+                  subresource.
                 maxLength: 1024
                 type: string
               targetReplicas:
-                description: 'What the operator is working to: spec.replicas, the
-                  autoscaler''s number, or 0 when hibernated.'
+                description: 'Number of brokers that the operator is scaling to: spec.replicas,
+                  the autoscaler''s decision, or 0 when hibernated.'
                 format: int32
                 type: integer
               underReplicated:
-                description: Quorum groups that have fewer replicas in sync than they
-                  should.
+                description: Number of Raft groups with fewer in-sync replicas than
+                  desired.
                 format: int32
                 type: integer
               updatedReplicas:
-                description: Pods of the newest template.
+                description: Number of broker pods that run the current pod template.
                 format: int32
                 type: integer
               version:
-                description: Versions of the brokers, as they report them.
+                description: Felix version that the brokers report. Lists several
+                  versions during an upgrade.
                 maxLength: 256
                 type: string
               zones:
-                description: How many zones the brokers are in.
+                description: Number of distinct zones in which brokers run.
                 format: int32
                 type: integer
             type: object
@@ -1223,8 +1372,8 @@ spec:
         - spec
         type: object
         x-kubernetes-validations:
-        - message: 'a FelixBroker''s name may have 40 characters: its pods'' names,
-            which are built from it, have to fit into host names'
+        - message: metadata.name must be at most 40 characters, because pod host names
+            are derived from it
           rule: size(self.metadata.name) <= 40
     served: true
     storage: true

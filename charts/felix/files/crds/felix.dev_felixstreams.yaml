@@ -28,7 +28,7 @@ spec:
     - jsonPath: .spec.durability
       name: Durability
       type: string
-    - description: Brokers that have each record
+    - description: Replication factor
       jsonPath: .status.replicationFactor
       name: RF
       type: integer
@@ -41,7 +41,7 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: The name on the wire
+    - description: Full name that clients use
       jsonPath: .status.wireName
       name: Stream
       priority: 1
@@ -53,7 +53,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: FelixStream is a stream of a FelixBroker in the same namespace.
+        description: FelixStream is a stream hosted by a FelixBroker in the same namespace.
         properties:
           apiVersion:
             description: |-
@@ -73,20 +73,24 @@ spec:
           metadata:
             type: object
           spec:
-            description: What is wanted.
+            description: Desired state of the stream.
             properties:
               adoptionPolicy:
                 default: Fail
-                description: What happens when the brokers have a stream of that name
-                  already.
+                description: |-
+                  Action when the stream already exists on the brokers and was not created by a FelixStream of this name. Fail
+                  leaves the stream unchanged and reports AlreadyExists. Adopt takes ownership of the stream and its records, and
+                  applies this spec. Defaults to Fail. Can be changed.
                 enum:
                 - Fail
                 - Adopt
                 type: string
               brokerRef:
-                description: The FelixBroker, of the same namespace.
+                description: FelixBroker that hosts the stream. It must be in the
+                  same namespace and must not be a relay pool. Immutable.
                 properties:
                   name:
+                    description: Name of a FelixBroker in the same namespace. Immutable.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -98,15 +102,19 @@ spec:
                   rule: self == oldSelf
               deletionPolicy:
                 default: Retain
-                description: What becomes of the records when the object is deleted.
+                description: |-
+                  Effect of deleting this FelixStream. Retain leaves the stream and its records on the brokers, and a new
+                  FelixStream of the same name adopts them. Delete also deletes the stream from the brokers, if they are reachable.
+                  Defaults to Retain. Can be changed.
                 enum:
                 - Retain
                 - Delete
                 type: string
               driftPolicy:
                 default: Correct
-                description: What happens when somebody has changed the stream's settings
-                  on the brokers.
+                description: |-
+                  Action when the stream is changed or deleted directly on the brokers. Correct restores the settings, and recreates
+                  a deleted stream empty. Report only sets a condition with reason Drifted. Defaults to Correct. Can be changed.
                 enum:
                 - Correct
                 - Report
@@ -114,8 +122,9 @@ spec:
               durability:
                 default: Durable
                 description: |-
-                  Where records are before they are acknowledged: in one broker's memory, on one broker's disk, on a majority of
-                  quorum.replicationFactor brokers' disks, or in a PostgreSQL database.
+                  Where a record is stored before it is acknowledged. Memory uses one broker's memory. Durable uses one broker's
+                  disk, without replication. Quorum uses the disks of a majority of the shard's replicas. Postgres uses a PostgreSQL
+                  database. Durable and Quorum require spec.storage on the FelixBroker. Defaults to Durable. Immutable.
                 enum:
                 - Memory
                 - Durable
@@ -126,18 +135,21 @@ spec:
                 - message: durability cannot be changed
                   rule: self == oldSelf
               postgres:
-                description: The database of a stream with durability Postgres.
+                description: Database that stores the stream. Required with durability
+                  Postgres and not allowed otherwise. Immutable.
                 properties:
                   secretRef:
-                    description: 'A connection string, in a Secret of this namespace
-                      that has the label felix.dev/postgres: "true".'
+                    description: |-
+                      Secret key that contains the connection string. The Secret must be in the same namespace and have the label
+                      felix.dev/postgres: "true". The reference is immutable, but the Secret's contents can be changed.
                     properties:
                       key:
-                        description: 'Which of its values; absent: "token" for a token,
-                          "uri" for a connection URI.'
+                        description: Key within the Secret. Defaults to "token" in
+                          upstream.tokenSecretRef and to "uri" in postgres.secretRef.
                         maxLength: 253
                         type: string
                       name:
+                        description: Name of a Secret in the same namespace.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -145,8 +157,8 @@ spec:
                     - name
                     type: object
                   stream:
-                    description: 'The stream''s name in the database; absent: the
-                      last part of its name on the wire.'
+                    description: Name of the stream in the database. Defaults to spec.streamName,
+                      or to metadata.name if that is unset. Immutable.
                     maxLength: 128
                     pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$
                     type: string
@@ -154,26 +166,31 @@ spec:
                 - secretRef
                 type: object
                 x-kubernetes-validations:
-                - message: 'postgres cannot be changed: put another connection string
-                    into the Secret'
+                - message: postgres cannot be changed; to change the connection string,
+                    update the Secret
                   rule: self == oldSelf
               replayRingMaxBytes:
                 anyOf:
                 - type: integer
                 - type: string
-                description: 'How much of each shard is kept in memory; absent: as
-                  the FelixBroker says.'
+                description: |-
+                  Size in bytes of each shard's tail ring, the in-memory buffer of its newest records. Defaults to the FelixBroker's
+                  delivery.replayRingMaxBytes. Can be changed.
                 pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
-                - message: replayRingMaxBytes must be more than 0
+                - message: replayRingMaxBytes must be greater than 0
                   rule: quantity(string(self)).isGreaterThan(quantity('0'))
               retention:
                 default: {}
-                description: Retention is how much of a stream is kept.
+                description: |-
+                  Size and age limits of the stream. By default, records on disk or in PostgreSQL are retained indefinitely. Can be
+                  changed.
                 properties:
                   maxAge:
-                    description: 'Absent: no bound.'
+                    description: |-
+                      Age after which records are deleted, as a duration such as 24h. If unset, there is no age limit. With durability
+                      Memory, it requires maxBytes. Can be changed.
                     maxLength: 32
                     pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$
                     type: string
@@ -184,18 +201,20 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: 'Of the stream, in equal parts for its shards; absent:
-                      no bound.'
+                    description: |-
+                      Maximum size of the stream in bytes, divided equally among its shards. If unset, retention applies no size limit.
+                      Can be changed.
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: retention.maxBytes must be more than 0
+                    - message: retention.maxBytes must be greater than 0
                       rule: quantity(string(self)).isGreaterThan(quantity('0'))
                   onFull:
                     default: DropOldest
                     description: |-
-                      What happens at maxBytes: the oldest records go, or publishes are refused until there is room. What programs append
-                      to a stream in a database passes no broker: RejectNew is not for it.
+                      Action when a shard reaches its share of maxBytes. DropOldest deletes the oldest records. RejectNew rejects
+                      publishes until space is available. RejectNew requires maxBytes and is not supported with durability Postgres,
+                      where applications can append without a broker. Defaults to DropOldest. Can be changed.
                     enum:
                     - DropOldest
                     - RejectNew
@@ -203,18 +222,19 @@ spec:
                 type: object
               shards:
                 default: 1
-                description: How many parts the stream has, each with an order of
-                  its own.
+                description: |-
+                  Number of shards (partitions). Records are ordered within a shard. Must be 1 with durability Postgres. Defaults to
+                  1. Can only be increased.
                 format: int32
                 maximum: 256
                 minimum: 1
                 type: integer
                 x-kubernetes-validations:
-                - message: shards may only grow
+                - message: shards cannot be decreased
                   rule: self >= oldSelf
               streamName:
-                description: 'The last part of the name on the wire; absent: the object''s
-                  name.'
+                description: STREAM part of the name that clients use, TENANT/NAMESPACE/STREAM.
+                  Defaults to metadata.name. Immutable.
                 maxLength: 128
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$
                 type: string
@@ -223,7 +243,9 @@ spec:
                   rule: self == oldSelf
               streamNamespace:
                 default: default
-                description: The middle part of the name on the wire.
+                description: |-
+                  NAMESPACE part of the name that clients use, TENANT/NAMESPACE/STREAM. It is unrelated to the Kubernetes namespace.
+                  Defaults to "default". Immutable.
                 maxLength: 128
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$
                 type: string
@@ -231,9 +253,13 @@ spec:
                 - message: streamNamespace cannot be changed
                   rule: self == oldSelf
               subscriberQueue:
-                description: What differs from the FelixBroker's.
+                description: Overrides of the FelixBroker's delivery.subscriberQueue
+                  for this stream. Can be changed.
                 properties:
                   capacity:
+                    description: |-
+                      Maximum number of published batches by which a subscriber can lag before onFull applies. Defaults to the
+                      FelixBroker's delivery.subscriberQueue.capacity. Can be changed.
                     format: int32
                     maximum: 1048576
                     minimum: 1
@@ -242,15 +268,20 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
+                    description: |-
+                      Maximum number of bytes by which a subscriber can lag before onFull applies. Defaults to the FelixBroker's
+                      delivery.subscriberQueue.maxBytes. Can be changed.
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: subscriberQueue.maxBytes must be more than 0
+                    - message: subscriberQueue.maxBytes must be greater than 0
                       rule: quantity(string(self)).isGreaterThan(quantity('0'))
                   onFull:
                     description: |-
-                      QueuePolicy says what happens when a subscriber's queue is full: the record is dropped for it, the publisher
-                      waits, or the subscriber reads on from the log.
+                      Action when a subscriber exceeds capacity or maxBytes. DropNew ends the subscription with an offset to resume
+                      from, or skips to the newest record if the client does not support that. Block applies backpressure to publishers.
+                      CatchUp serves the subscriber from the log. CatchUp is not allowed with durability Memory. Defaults to the
+                      FelixBroker's delivery.subscriberQueue.onFull. Can be changed.
                     enum:
                     - DropNew
                     - Block
@@ -258,8 +289,8 @@ spec:
                     type: string
                 type: object
               tenant:
-                description: 'The first part of the name on the wire; absent: the
-                  Kubernetes namespace.'
+                description: TENANT part of the name that clients use, TENANT/NAMESPACE/STREAM.
+                  Defaults to metadata.namespace. Immutable.
                 maxLength: 128
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$
                 type: string
@@ -270,44 +301,51 @@ spec:
             - brokerRef
             type: object
             x-kubernetes-validations:
-            - message: streamName cannot be added or removed later
+            - message: streamName cannot be added or removed after creation
               rule: has(self.streamName) == has(oldSelf.streamName)
-            - message: tenant cannot be added or removed later
+            - message: tenant cannot be added or removed after creation
               rule: has(self.tenant) == has(oldSelf.tenant)
-            - message: postgres belongs to durability Postgres, and it needs it
+            - message: postgres is required with durability Postgres and not allowed
+                otherwise
               rule: (self.durability == 'Postgres') == has(self.postgres)
             - fieldPath: .shards
-              message: a stream in a database has one shard
+              message: shards must be 1 with durability Postgres
               rule: self.durability != 'Postgres' || self.shards == 1
-            - message: a stream in memory with retention.maxAge needs retention.maxBytes
-                too
+            - message: retention.maxAge requires retention.maxBytes with durability
+                Memory
               rule: self.durability != 'Memory' || !has(self.retention.maxAge) ||
                 has(self.retention.maxBytes)
             - fieldPath: .subscriberQueue.onFull
-              message: 'onFull: CatchUp reads from a log, and a stream in memory has
-                none'
+              message: 'onFull: CatchUp is not allowed with durability Memory, which
+                has no log to read from'
               rule: self.durability != 'Memory' || !has(self.subscriberQueue) || !has(self.subscriberQueue.onFull)
                 || self.subscriberQueue.onFull != 'CatchUp'
             - fieldPath: .retention.onFull
-              message: 'retention.onFull: RejectNew needs retention.maxBytes: without
-                it a stream is never full'
+              message: 'retention.onFull: RejectNew requires retention.maxBytes'
               rule: '!has(self.retention.onFull) || self.retention.onFull != ''RejectNew''
                 || has(self.retention.maxBytes)'
           status:
-            description: What the brokers confirm.
+            description: |-
+              Most recently observed state of the stream. Set by the operator. Offsets and sizes are refreshed every five
+              minutes.
             properties:
               applied:
-                description: Hash of the settings that the brokers have confirmed.
+                description: Hash of the settings last confirmed by the brokers. The
+                  operator uses it to detect drift.
                 maxLength: 128
                 type: string
               bytes:
                 anyOf:
                 - type: integer
                 - type: string
-                description: All shards together.
+                description: Total log size of all shards in bytes, counting one replica
+                  of each.
                 pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                 x-kubernetes-int-or-string: true
               conditions:
+                description: |-
+                  Current conditions: Ready, InSync, ConfigApplied, Placed, Supported and, with durability Postgres,
+                  DatabaseReachable.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -368,60 +406,67 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that the rest of the status is about.
+                description: The metadata.generation that this status describes.
                 format: int64
                 type: integer
               replicationFactor:
-                description: Brokers that have each record.
+                description: Highest number of replicas of any shard of the stream.
                 format: int32
                 type: integer
               shardSummary:
-                description: All shards, counted.
+                description: Shard counts for the whole stream.
                 properties:
                   inSync:
-                    description: Those with all replicas in sync.
+                    description: Number of shards whose replicas are all in sync.
                     format: int32
                     type: integer
                   led:
-                    description: Those that somebody leads.
+                    description: Number of shards that have a leader or owner. A PostgreSQL
+                      shard is counted unless it reports an error.
                     format: int32
                     type: integer
                   total:
+                    description: Total number of shards.
                     format: int32
                     type: integer
                 type: object
               shards:
-                description: The first 64 shards.
+                description: Observed state of the first 64 shards.
                 items:
-                  description: ShardStatus is one shard.
+                  description: ShardStatus is the observed state of one shard.
                   properties:
                     bytes:
+                      description: Size of the shard's log in bytes.
                       format: int64
                       type: integer
                     firstSeq:
-                      description: The oldest record's sequence.
+                      description: Offset of the oldest retained record. Omitted when
+                        0.
                       format: int64
                       type: integer
                     inSync:
-                      description: How many of them have everything.
+                      description: Number of in-sync replicas.
                       format: int32
                       type: integer
                     lastSeq:
-                      description: The newest record's sequence.
+                      description: Last offset written to the shard. Omitted when
+                        0.
                       format: int64
                       type: integer
                     leader:
-                      description: 'The broker that takes its records; absent: nobody.'
+                      description: Node ID of the broker that leads or owns the shard.
+                        Unset if there is none.
                       maxLength: 253
                       type: string
                     replicas:
-                      description: Brokers that hold it.
+                      description: Node IDs of the brokers that store the shard.
                       items:
                         type: string
                       maxItems: 16
                       type: array
                       x-kubernetes-list-type: atomic
                     shard:
+                      description: Index of the shard, starting at 0.
                       format: int32
                       type: integer
                   required:
@@ -433,12 +478,12 @@ spec:
                 - shard
                 x-kubernetes-list-type: map
               streamID:
-                description: 'Which stream of that name it is: one that was deleted
-                  and made again has another.'
+                description: ID of this incarnation of the stream. It changes if the
+                  stream is deleted from the brokers and recreated.
                 maxLength: 128
                 type: string
               wireName:
-                description: TENANT/NAMESPACE/STREAM.
+                description: Full name that clients use, as TENANT/NAMESPACE/STREAM.
                 maxLength: 400
                 type: string
             type: object
@@ -446,7 +491,8 @@ spec:
         - spec
         type: object
         x-kubernetes-validations:
-        - message: 'a stream''s name may have 128 characters: set spec.streamName'
+        - message: metadata.name is longer than the stream name limit of 128 characters;
+            set spec.streamName
           rule: has(self.spec.streamName) || size(self.metadata.name) <= 128
     served: true
     storage: true
