@@ -65,13 +65,13 @@ func newWorld(t *testing.T) *world {
 		w.put(claim(b, n))
 	}
 	w.put(stream("orders"), stream("images"))
-	papers := s.Brokers.Papers
+	certificates := s.Brokers.Certificates
 	w.put(&corev1.Secret{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: metav1.ObjectMeta{Name: "felix-operator-tls"},
-		Data: map[string][]byte{"tls.crt": papers.OperatorCert, "tls.key": papers.OperatorKey, "ca.crt": papers.CA},
+		Data: map[string][]byte{"tls.crt": certificates.OperatorCert, "tls.key": certificates.OperatorKey, "ca.crt": certificates.CA},
 	}, &corev1.ConfigMap{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"}, ObjectMeta: metav1.ObjectMeta{Name: "felix-ca"},
-		Data: map[string]string{"ca.crt": string(papers.CA)},
+		Data: map[string]string{"ca.crt": string(certificates.CA)},
 	}, &corev1.ConfigMap{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"}, ObjectMeta: metav1.ObjectMeta{Name: "felix-config"},
 		Data: map[string]string{"felix.yaml": "data_dir: /var/lib/felix\n"},

@@ -41,7 +41,7 @@ func TestReport(t *testing.T) {
 		t.Errorf("files (-want +got):\n%s", diff)
 	}
 	for name, text := range files {
-		for _, secret := range []string{token, "hunter22", "PRIVATE KEY", string(w.Brokers.Papers.OperatorKey[40:60])} {
+		for _, secret := range []string{token, "hunter22", "PRIVATE KEY", string(w.Brokers.Certificates.OperatorKey[40:60])} {
 			if strings.Contains(text, secret) {
 				t.Errorf("%s has the secret %q", name, secret)
 			}

@@ -39,7 +39,7 @@ func TestWhatIsNotAllowedIsNamed(t *testing.T) { // O43
 	s.Deny("list felixstreams", "create pods/portforward", "delete pods", "create serviceaccounts/token")
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "felix"}}
 	ca := &corev1.ConfigMap{TypeMeta: metav1.TypeMeta{Kind: "ConfigMap"}, ObjectMeta: metav1.ObjectMeta{Name: "felix-ca"}}
-	ca.Data = map[string]string{"ca.crt": string(s.Brokers.Papers.CA)}
+	ca.Data = map[string]string{"ca.crt": string(s.Brokers.Certificates.CA)}
 	pod := &corev1.Pod{TypeMeta: metav1.TypeMeta{Kind: "Pod"}, ObjectMeta: metav1.ObjectMeta{Name: "felix-0"}}
 	if err := errors.Join(s.Put(ca), s.Put(pod)); err != nil {
 		t.Fatal(err)

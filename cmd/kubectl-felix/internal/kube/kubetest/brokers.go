@@ -15,7 +15,7 @@ import (
 
 // Brokers are the brokers of shop/felix, all of them one.
 type Brokers struct {
-	Papers *Papers
+	Certificates *Certificates
 
 	admin, health *httptest.Server
 
@@ -33,14 +33,14 @@ type Brokers struct {
 }
 
 func newBrokers() (*Brokers, error) {
-	papers, err := newPapers("shop", "felix")
+	certificates, err := newCertificates("shop", "felix")
 	if err != nil {
 		return nil, err
 	}
-	b := &Brokers{Papers: papers}
+	b := &Brokers{Certificates: certificates}
 	b.admin = httptest.NewUnstartedServer(http.HandlerFunc(b.serve))
 	b.admin.TLS = &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{papers.server}, ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: papers.roots,
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{certificates.server}, ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: certificates.roots,
 	}
 	b.admin.StartTLS()
 	b.health = httptest.NewServer(http.HandlerFunc(b.serveMetrics))

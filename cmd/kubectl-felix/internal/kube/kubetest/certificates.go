@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// Papers are the certificates of a FelixBroker, in PEM.
-type Papers struct {
+// Certificates are the certificates of a FelixBroker, in PEM.
+type Certificates struct {
 	CA, OperatorCert, OperatorKey []byte
 
 	server tls.Certificate
 	roots  *x509.CertPool
 }
 
-// newPapers makes them for the pods of a FelixBroker.
-func newPapers(namespace, name string) (*Papers, error) {
+// newCertificates makes them for the pods of a FelixBroker.
+func newCertificates(namespace, name string) (*Certificates, error) {
 	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func newPapers(namespace, name string) (*Papers, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Papers{CA: block("CERTIFICATE", der), roots: x509.NewCertPool()}
+	p := &Certificates{CA: block("CERTIFICATE", der), roots: x509.NewCertPool()}
 	p.roots.AppendCertsFromPEM(p.CA)
 	issue := func(c *x509.Certificate) (cert, key []byte, err error) {
 		k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
