@@ -1,8 +1,8 @@
 """Runs the conformance cases with unittest and ends with the line 'N passed, N failed'.
 
-    main.py [--on broker|cluster|both] [-k PATTERN] [--seconds N]
+    main.py [--on broker|cluster|both] [-k PATTERN] [--jobs N] [--seconds N]
 
-The cases run against one broker and then against a cluster of three (see harness/cluster.py), which gets the cases of
+The cases run against one broker and against a cluster of three (see harness/cluster.py), which gets the cases of
 cases_cluster/ besides, but not those that look at single frames.
 
 Exit status 0 if all passed, 1 if not or if none ran. run.sh calls it with the environment that it has prepared:
@@ -17,13 +17,14 @@ import sys
 import threading
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 
 import felix  # noqa: E402
 
-from harness import Cluster, broker, case  # noqa: E402
+from harness import Cluster, broker  # noqa: E402
 
 # Cases by the broker that they run against.
 FOLDERS = {"broker": ["cases"], "cluster": ["cases", "cases_cluster"]}
@@ -31,49 +32,30 @@ FOLDERS = {"broker": ["cases"], "cluster": ["cases", "cases_cluster"]}
 # was told who leads a stream, a record that is refused for its size may leave it waiting for ever, even when all brokers are
 # gone: seen in two of three runs of the whole suite, never alone.
 NOT_ON_A_CLUSTER = ("test_seen", "test_too_large")
+# These cases spend seconds in the client's timeouts and retries. They use the shared broker in the background.
+IDLE = ("Connect.test_a_process_that_dies", "Connect.test_second_address", "Unknown.test_subscribe")
 
 
-class Result(unittest.TextTestResult):
-    """Counts cases, not failures: a case with three failing subtests is one case that failed."""
+def run(on: str, tests: list[unittest.TestCase]) -> list[unittest.TestResult]:
+    """Runs cases in sequence and prints the outcome of each."""
+    results = []
+    for test in tests:
+        test.kind = {"broker": broker.Broker, "cluster": Cluster}[on]
+        result, start = unittest.TestResult(), time.monotonic()
+        test.run(result)
+        report = f"{'ok' if result.wasSuccessful() else 'FAIL':4} {time.monotonic() - start:5.1f} s  {on:7} {test.id()}\n"
+        report += "".join(f"{failed}\n{trace}" for failed, trace in result.errors + result.failures)
+        if not result.wasSuccessful() and hasattr(test, "broker"):
+            report += f"--- end of the broker's log\n{test.broker.log_tail(15)}---\n"
+        print(report, end="", flush=True)
+        results.append(result)
+    return results
 
-    def __init__(self, *args, **kwargs):
-        super().__init__(*args, **kwargs)
-        self.bad = set()
-        self.ran = set()
-        self.seconds = {}
 
-    def startTest(self, test):
-        super().startTest(test)
-        self.ran.add(test.id())
-        self.seconds[test.id()] = time.monotonic()
-
-    def stopTest(self, test):
-        super().stopTest(test)
-        self.seconds[test.id()] = time.monotonic() - self.seconds[test.id()]
-
-    def _failed(self, test):
-        # A subtest names its case; what fails outside a case (setUpClass, an import) has a name of its own.
-        self.bad.add(getattr(test, "test_case", test).id())
-        shared = getattr(getattr(test, "test_case", test), "broker", None)
-        if shared is not None:
-            self.stream.writeln(f"--- end of the broker's log\n{shared.log_tail(15)}---")
-
-    def addError(self, test, err):
-        super().addError(test, err)
-        self._failed(test)
-
-    def addFailure(self, test, err):
-        super().addFailure(test, err)
-        self._failed(test)
-
-    def addSubTest(self, test, subtest, err):
-        super().addSubTest(test, subtest, err)
-        if err is not None:
-            self._failed(subtest)
-
-    def addUnexpectedSuccess(self, test):
-        super().addUnexpectedSuccess(test)
-        self._failed(test)
+def abort(status: int) -> None:
+    """Stops all brokers and exits without waiting for running cases."""
+    broker.clean_up()
+    os._exit(status)
 
 
 def watch(seconds):
@@ -82,8 +64,7 @@ def watch(seconds):
     def over():
         print(f"\nconformance: not finished after {seconds} s; what each thread does:", file=sys.stderr, flush=True)
         faulthandler.dump_traceback(all_threads=True)
-        broker._kill_all()
-        os._exit(1)
+        abort(1)
 
     timer = threading.Timer(seconds, over)
     timer.daemon = True
@@ -95,28 +76,32 @@ def main():
     parser.add_argument("-k", metavar="PATTERN", action="append", help="only cases whose name has this in it")
     parser.add_argument("--on", choices=[*FOLDERS, "both"], default="both", help="what to run against (default both)")
     parser.add_argument("--seconds", type=int, default=900, help="end the run after so long (default 900)")
+    parser.add_argument("--jobs", type=int, default=5, help="brokers or clusters to test at a time (default 5)")
     options = parser.parse_args()
 
     if not os.access(broker.Broker.binary, os.X_OK):
         parser.error("FELIX_BIN must be the broker to test; run.sh sets it")
-    # To a loopback address the client begins with datagrams of 4096 bytes, which no network would carry and our QUIC
-    # library does not take: each connect would wait a second for the client to try smaller ones. One case leaves it.
-    os.environ.setdefault("FELIX_INITIAL_MTU", "1200")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that brokers are ended as well
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda received, _: abort(128 + received))
     watch(options.seconds)
     print(f"felix-client {felix.__version__} on Python {sys.version.split()[0]}, against {broker.Broker.binary}", flush=True)
 
-    passed = failed = 0
-    skipped = []
-    for on in FOLDERS if options.on == "both" else [options.on]:
-        case.use({"broker": broker.Broker, "cluster": Cluster}[on])
-        print(f"--- against {'one broker' if on == 'broker' else 'a cluster of three'}", flush=True)
-        result = unittest.TextTestRunner(stream=sys.stdout, verbosity=2, resultclass=Result).run(suite(on, options.k))
-        slowest = sorted(result.seconds.items(), key=lambda item: -item[1])[:5]
-        print("slowest: " + ", ".join(f"{name.rpartition('.')[2]} {seconds:.1f} s" for name, seconds in slowest))
-        failed += len(result.bad)
-        passed += len(result.ran - result.bad) - len(result.skipped)
-        skipped += result.skipped
+    # Cases that share a broker run in sequence. The others mostly wait for elections and timeouts, so they overlap.
+    shared, separate, waiting = [], [], []
+    for on in reversed(FOLDERS) if options.on == "both" else [options.on]:
+        tests = list(each(suite(on, options.k)))
+        own = [test for test in tests if getattr(test, "own_broker", False)]
+        idle = [test for test in tests if test.id().endswith(IDLE)]
+        shared.append((on, [test for test in tests if test not in own + idle]))
+        waiting += [(on, [test]) for test in idle]
+        separate += [(on, [test]) for test in own]
+    with ThreadPoolExecutor(options.jobs) as pool, ThreadPoolExecutor(len(IDLE) * len(FOLDERS)) as background:
+        jobs = [pool.submit(run, *job) for job in shared + separate] + [background.submit(run, *job) for job in waiting]
+    results = [result for job in jobs for result in job.result()]
+
+    skipped = [entry for result in results for entry in result.skipped]
+    failed = sum(not result.wasSuccessful() for result in results)
+    passed = sum(result.wasSuccessful() and not result.skipped for result in results)
     for test, reason in skipped:
         print(f"skipped: {test.id()}: {reason}")
     sys.stdout.flush()

@@ -1,14 +1,11 @@
 #!/usr/bin/env bash
-# The published Python client against our broker: `make conformance`.
+# Runs the published Python client against a standalone broker and a three-broker cluster: `make conformance`.
 #
-#   test/conformance/run.sh [-k PATTERN] [--on broker|cluster]    # only cases with PATTERN in their name, only against one
+#   test/conformance/run.sh [-k PATTERN] [--on broker|cluster] [--jobs N]
 #
-# Makes a virtual environment with the newest felix-client that installs (once; it lives outside the checkout, in
-# $FELIX_CONFORMANCE_CACHE or the user's cache folder, and is looked after once a day), builds the broker, and runs
-# the cases against one broker and against a cluster of three. The last line is 'N passed, N failed'. FELIX_BIN tests another binary, PYTHON is another Python.
-#
-# Exit status: 0 all cases passed; 1 some did not, or something does not build; 3 no version of the client could be
-# installed, so that nothing was checked; 4 there is no Python that can make an environment.
+# README.md lists the environment variables. The last line of output is 'N passed, N failed'.
+# Exit status: 0 passed, 1 a case or the build failed, 2 usage error, 3 the client could not be installed,
+# 4 Python cannot create a virtual environment.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -18,37 +15,43 @@ say() { echo "conformance: $*" >&2; }
 
 "$root/hack/need.sh" python || { say "NOT RUN: python3 with venv is needed"; exit 4; }
 
-# One environment for each Python and each text of the requirements, so that none is ever changed under another run.
+clients=${FELIX_CLIENTS:-pinned}
+case $clients in
+pinned | latest) ;;
+*) say "FELIX_CLIENTS must be pinned or latest, not '$clients'"; exit 2 ;;
+esac
+
+# Each combination of interpreter and requirements has its own environment.
 cache=${FELIX_CONFORMANCE_CACHE:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/felix/conformance}
 key=$("$python" -c 'import hashlib, sys, sysconfig
 what = sys.version + sysconfig.get_platform() + open(sys.argv[1]).read()
 print(hashlib.sha256(what.encode()).hexdigest()[:16])' "$here/requirements.txt") || { say "NOT RUN: $python does not run"; exit 4; }
-venv=$cache/$key
+venv=$cache/$key-$clients
 mkdir -p "$cache"
 
 install() {
-	"$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-input \
-		--upgrade --requirement "$here/requirements.txt" >&2
+	local pip=("$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-input)
+	if [ "$clients" = latest ]; then
+		sed 's/==/>=/' "$here/requirements.txt" >"$venv/latest.txt"
+		"${pip[@]}" --upgrade --requirement "$venv/latest.txt" >&2
+	else
+		"${pip[@]}" --no-deps --requirement "$here/requirements.txt" >&2
+	fi
 }
 
 prepare() {
 	if "$venv/bin/python" -c 'import felix' 2>/dev/null; then
-		# A newer version may have been published. Where nothing can be downloaded, the one that is there will do.
-		if [ -z "$(find "$venv/.checked" -mmin -1440 2>/dev/null)" ]; then
-			install || say "could not look for a newer felix-client; using the one that is installed"
-			touch "$venv/.checked"
-		fi
-		return
+		[ "$clients" = pinned ] || install || { say "NOT RUN: could not upgrade felix-client"; return 3; }
+		return 0
 	fi
-	say "making a virtual environment in $venv"
+	say "creating a virtual environment in $venv"
 	rm -rf "$venv"
-	"$python" -m venv "$venv" || { rm -rf "$venv"; say "NOT RUN: $python cannot make a virtual environment"; return 4; }
+	"$python" -m venv "$venv" || { rm -rf "$venv"; say "NOT RUN: $python cannot create a virtual environment"; return 4; }
 	if ! install || ! "$venv/bin/python" -c 'import felix'; then
 		rm -rf "$venv"
-		say "NOT RUN: no version of felix-client could be installed; nothing was checked"
+		say "NOT RUN: could not install felix-client"
 		return 3
 	fi
-	touch "$venv/.checked"
 }
 (
 	if command -v flock >/dev/null; then flock 9; fi # two runs at once prepare it once

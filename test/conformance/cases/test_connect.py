@@ -3,13 +3,17 @@
 import asyncio
 import json
 import os
+import random
+import select
 import socket
 import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import felix
 
-from harness import NAMESPACE, BrokerCase, numbered, wait_until
+from harness import NAMESPACE, BrokerCase, free_address, numbered, wait_until
 
 
 class Connect(BrokerCase):
@@ -27,7 +31,7 @@ class Connect(BrokerCase):
 
     def test_second_address(self):
         """The first address is dead: nobody listens there."""
-        dead = "127.0.0.1:9"
+        dead = free_address()
         client = self.client(addrs=[dead, self.broker.context["addr"]])
         self.assertIn(self.broker.context["addr"], client.endpoints())
         self.publishes_and_reads(client)
@@ -53,7 +57,7 @@ class Connect(BrokerCase):
         host, port = self.broker.context["addr"].rsplit(":", 1)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
             for size in (1, 20, 1200):
-                s.sendto(os.urandom(size), (host, int(port)))
+                s.sendto(random.Random(size).randbytes(size), (host, int(port)))
         self.publishes_and_reads(self.client())
 
     def test_async_client(self):
@@ -81,13 +85,41 @@ class Connect(BrokerCase):
         command = [sys.executable, "-c", begin + script, options, *args]
         return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, env=env, check=False)
 
-    def test_datagrams_of_the_clients_choice(self):
-        """With its own settings the client starts with datagrams that are too large for a broker on loopback."""
+    def test_handshake_with_small_datagrams(self):
+        """The other cases use the 4096-byte handshake datagrams that the client sends to loopback addresses."""
         stream = self.stream()
-        env = {k: v for k, v in os.environ.items() if k != "FELIX_INITIAL_MTU"}
+        env = {**os.environ, "FELIX_INITIAL_MTU": "1200"}
         done = self.other_process("print(c.publish(o['tenant_id'], 'default', sys.argv[2], b'x' * 100000))", stream, env=env)
         self.assertEqual((done.stdout.strip(), done.returncode), ("0", 0), done.stderr)
         self.expect(self.subscribe(self.client(), stream, "earliest"), 0, [b"x" * 100000])
+
+    def test_large_handshake_datagrams_suffice(self):
+        """The client falls back to 1200-byte datagrams after a second. Dropping those proves that it needs no fallback."""
+        host, port = self.broker.context["addr"].rsplit(":", 1)
+        broker, stop = (host, int(port)), threading.Event()
+
+        def forward(proxy):
+            client, first_size, responded = None, 0, False
+            while not stop.is_set():
+                if not select.select([proxy], [], [], 0.05)[0]:
+                    continue
+                data, sender = proxy.recvfrom(1 << 16)
+                if sender == broker:
+                    responded = True
+                    proxy.sendto(data, client)
+                    continue
+                client, first_size = client or sender, first_size or len(data)
+                if sender == client and (responded or len(data) >= first_size):
+                    proxy.sendto(data, broker)
+
+        with socket.socket(type=socket.SOCK_DGRAM) as proxy, ThreadPoolExecutor(1) as pool:
+            proxy.bind((host, 0))
+            pool.submit(forward, proxy)
+            address = f"{host}:{proxy.getsockname()[1]}"
+            try:
+                self.assertIn(address, self.client(addrs=address).endpoints())
+            finally:
+                stop.set()
 
     def test_a_process_that_dies(self):
         """A client that goes without a word holds nothing up, and its subscription is freed."""

@@ -1,6 +1,6 @@
 """Large records."""
 
-import os
+import random
 
 import felix
 
@@ -15,7 +15,7 @@ LARGEST = 16 * MIB - 24
 class Sizes(BrokerCase):
     def there_and_back(self, size):
         client, stream = self.client(), self.stream()
-        payload = os.urandom(size)
+        payload = random.Random(size).randbytes(size)
         live = self.subscribe(client, stream, "latest")
         self.assertEqual(self.publish(client, stream, payload), 0)
         self.assertEqual(self.publish(client, stream, b"after"), 1)

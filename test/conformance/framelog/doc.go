@@ -1,19 +1,15 @@
-// Command framelog stands between a client and a broker and prints every frame that passes.
-//
-// It is how it was found out what the published client really sends (docs/reference/wire-protocol.md), and the tool to take
-// when a new version of it and the broker do not understand each other:
+// Command framelog is a debugging proxy that prints every frame between a client and a broker.
+// Use it when a new client version and the broker disagree about the protocol:
 //
 //	go run ./test/conformance/framelog --to 127.0.0.1:5000 --cert data/tls/tls.crt --key data/tls/tls.key
 //
-// The certificate and key are the ones that the client trusts: with the broker's own, nothing changes for the
-// client but the address. ALPN is offered to the broker exactly as the client offered it.
+// Pass the broker's own certificate and key, so that the client needs only a different address. The proxy offers the
+// broker the ALPN protocol that it negotiated with the client.
 //
-// A line is the time since the start, the connection, the QUIC stream as its opener numbers it (b0 is the client's
-// first bidirectional one, u3 the broker's first unidirectional one), the direction, and the frame: JSON as it is,
-// but for the token, or the flags, length and first bytes of a binary one. Ends of streams and connections are
-// lines as well, and a closed connection is summed up.
+// Each line shows the time since start, the connection, the QUIC stream (b0 is the client's first bidirectional stream,
+// u3 the broker's first unidirectional stream), the direction and the frame. JSON frames are printed without the token.
+// Binary frames are printed as flags, length and leading bytes. Closed streams and connections are logged too.
 //
-// It is not a proxy for anything but looking: it copies bytes as they come and checks nothing, its windows are its
-// own, and it stops on SIGINT or SIGTERM. One goroutine copies each direction of each stream; they end with their
-// connection, and main waits for them.
+// The proxy validates nothing and has its own flow control windows. It runs one goroutine per stream direction and
+// waits for them on SIGINT or SIGTERM.
 package main

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/broker/udp"
 )
 
 const alpn = "felix/1"
@@ -47,7 +49,12 @@ func run(ctx context.Context) error {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
 
-	listener, err := quic.ListenAddr(*listen, serverTLS(pair), quicConfig())
+	socket, _, err := udp.Listen(ctx, *listen, udp.Options{LargeHandshakes: true})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = socket.Close() }() // the process ends
+	listener, err := quic.Listen(socket, serverTLS(pair), quicConfig())
 	if err != nil {
 		return err
 	}

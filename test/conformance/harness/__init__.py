@@ -6,6 +6,7 @@ Nothing here knows what the broker promises; the cases do.
 from .broker import Broker, BrokerError
 from .case import BrokerCase, NAMESPACE, UNKNOWN, numbered
 from .cluster import Cluster
+from .ports import free_address
 from .wait import wait_until
 
-__all__ = ["Broker", "BrokerCase", "BrokerError", "Cluster", "NAMESPACE", "UNKNOWN", "numbered", "wait_until"]
+__all__ = ["Broker", "BrokerCase", "BrokerError", "Cluster", "NAMESPACE", "UNKNOWN", "free_address", "numbered", "wait_until"]

@@ -3,28 +3,41 @@
 import atexit
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
+import threading
 import urllib.error
 import urllib.request
 
 import felix
 
+from .ports import free_address
 from .wait import wait_until
 
 _running = set()
+_directories = []
+_launching = threading.Lock()
 
 
-def _kill_all():
-    for broker in list(_running):
-        broker.kill()
+@atexit.register
+def clean_up() -> None:
+    """Kills all brokers and removes their data. No broker can start afterwards."""
+    _launching.acquire(timeout=10)
+    for process in _running:
+        process.kill()
+        process.wait()
+    for directory in _directories:
+        shutil.rmtree(directory, ignore_errors=True)
 
 
-atexit.register(_kill_all)
+def launch(command: list[str], log_file: str) -> subprocess.Popen:
+    """Starts a broker process that clean_up kills."""
+    with _launching, open(log_file, "ab") as log:
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=clean_environment())
+        _running.add(process)
+    return process
 
 
 class BrokerError(Exception):
@@ -34,17 +47,6 @@ class BrokerError(Exception):
 def clean_environment():
     """A broker that runs for the suite must not be told where another one is."""
     return {k: v for k, v in os.environ.items() if not k.startswith("FELIX_")}
-
-
-def free_address(kind):
-    """A loopback address below the ports that systems give to whoever connects: while a broker is down, a client could get its port."""
-    while True:
-        with socket.socket(socket.AF_INET, kind) as s:
-            try:
-                s.bind(("127.0.0.1", random.randrange(10_000, 32_000)))
-            except OSError:
-                continue
-            return "%s:%d" % s.getsockname()
 
 
 class Broker:
@@ -61,7 +63,7 @@ class Broker:
 
     def __init__(self, *flags):
         self.dir = tempfile.mkdtemp(prefix="felix-conformance-")
-        atexit.register(shutil.rmtree, self.dir, ignore_errors=True)
+        _directories.append(self.dir)
         self.data = os.path.join(self.dir, "data")
         self.log = os.path.join(self.dir, "broker.log")
         self.context_file = os.path.join(self.data, "dev", "context.yaml")
@@ -69,7 +71,7 @@ class Broker:
         self.flags = flags
         self.process = None
         self.context = {}
-        self.listen, self.admin_listen = free_address(socket.SOCK_DGRAM), free_address(socket.SOCK_STREAM)
+        self.listen = self.admin_listen = free_address()
 
     def __enter__(self):
         self.start()
@@ -83,11 +85,7 @@ class Broker:
     def start(self):
         assert self.process is None
         command = [self.binary, "serve", "--dev", "--data", self.data, "--listen", self.listen, "--admin", self.admin_listen]
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
-                [*command, *self.flags], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=clean_environment()
-            )
-        _running.add(self)
+        self.process = launch([*command, *self.flags], self.log)
         try:
             wait_until(self._ready, lambda: f"{' '.join(command)} is ready; its log ends:\n{self.log_tail()}", timeout=30)
         except BaseException:
@@ -121,7 +119,6 @@ class Broker:
     def _reap(self):
         status = self.process.wait()
         self.process = None
-        _running.discard(self)
         return status
 
     def log_tail(self, lines=30):

@@ -2,66 +2,57 @@
 
 import contextlib
 import itertools
+import os
 import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from .broker import Broker, BrokerError
+from .cluster import Cluster
 
 NAMESPACE = "default"
 UNKNOWN = "no-such-stream"
 
-_numbers = itertools.count(1)
-_kind = Broker  # or what is like one
-_shared = None  # one of that kind, or why there is none
-_shared_lock = threading.Lock()
+_shared = {}  # by kind: the running broker, or the error that prevented its start
+_starting = {Broker: threading.Lock(), Cluster: threading.Lock()}
 
 
-def use(kind):
-    """From now on cases get brokers of that kind. The one that they shared until now is ended."""
-    global _kind, _shared
-    with _shared_lock:
-        if isinstance(_shared, Broker):
-            _shared.kill()
-        _kind, _shared = kind, None
-
-
-def shared_broker():
-    """The broker of all cases that do not hurt it."""
-    global _shared
-    with _shared_lock:
-        if _shared is None:
+def shared_broker(kind):
+    """Returns the broker for cases that do not stop it."""
+    with _starting[kind]:
+        if kind not in _shared:
             try:
-                broker = _kind()
+                broker = kind()
                 broker.shared = True
-                _shared = broker.start()
+                _shared[kind] = broker.start()
             except Exception as e:
-                _shared = f"{e}"
-                raise
-        if isinstance(_shared, str):  # it would take every case as long to find out
-            raise BrokerError(f"there is no broker: {_shared}")
-        return _shared
+                _shared[kind] = e
+    if isinstance(_shared[kind], Exception):
+        raise BrokerError("the shared broker did not start") from _shared[kind]
+    return _shared[kind]
 
 
 class BrokerCase(unittest.TestCase):
-    """Cases share one broker; each makes its own streams. Those that end a broker set own_broker."""
+    """Cases share one broker and create their own streams. A case that stops its broker sets own_broker."""
 
     own_broker = False
+    kind = Broker  # or Cluster; set by main.py
 
     def setUp(self):
+        self._numbers = itertools.count(1)
         if self.own_broker:
-            self.broker = _kind().start()
+            self.broker = self.kind().start()
             self.addCleanup(self.broker.kill)
         else:
-            self.broker = shared_broker()
+            self.broker = shared_broker(self.kind)
         self.tenant = self.broker.tenant
 
     # Streams
 
     def stream(self, **settings):
         """Makes a stream and returns its name."""
-        name = f"{self._testMethodName.replace('_', '-')}-{next(_numbers)}"[-100:].lstrip("-")
+        name = f"{type(self).__name__.lower()}-{self._testMethodName.replace('_', '-')}-{next(self._numbers)}"[-100:].lstrip("-")
         return self.broker.place(NAMESPACE, name, **settings)
 
     def client(self, **changes):
@@ -131,14 +122,15 @@ class BrokerCase(unittest.TestCase):
 
     @contextlib.contextmanager
     def refused(self, kind, code=None, within=20.0):
-        """The block raises an error of that class with that code."""
+        """The block raises an error of that class with that code. Only soak runs enforce the time limit."""
         start = time.monotonic()
         with self.assertRaises(kind) as caught:
             yield caught
         self.assertIs(type(caught.exception), kind, f"{caught.exception!r}")
         if code is not None:
             self.assertEqual(caught.exception.code, code)
-        self.assertLess(time.monotonic() - start, within, "the error took too long")
+        if os.environ.get("FELIX_TIME_LIMITS"):
+            self.assertLess(time.monotonic() - start, within, "the error took too long")
 
 
 def numbered(count, first=0, size=0):

@@ -6,7 +6,8 @@ import subprocess
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from .broker import Broker, BrokerError, _running, clean_environment, read_context
+from .broker import Broker, BrokerError, clean_environment, launch, read_context
+from .ports import reserve
 from .wait import wait_until
 
 BROKERS = 3
@@ -47,7 +48,8 @@ class Cluster(Broker):
         return self
 
     def _prepare(self):
-        command = [self.binary, "dev-cluster", "--prepare", "--brokers", str(BROKERS), "--data", self.dir, "--free-ports"]
+        port = reserve(10 * BROKERS - 7)  # dev-cluster uses three ports per broker, ten apart
+        command = [self.binary, "dev-cluster", "--prepare", "--brokers", str(BROKERS), "--data", self.dir, "--port", str(port)]
         done = subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, env=clean_environment(), check=False
         )
@@ -179,9 +181,7 @@ class Member:
     def launch(self):
         assert self.process is None
         command = [Broker.binary, "serve", "--config", os.path.join(self.dir, "broker.yaml")]
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=clean_environment())
-        _running.add(self)
+        self.process = launch(command, self.log)
 
     def configure(self, section, name, value):
         """Adds a setting to a section of the broker's file, which has it not yet."""

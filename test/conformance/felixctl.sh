@@ -1,0 +1,59 @@
+#!/usr/bin/env bash
+# Verifies that the published felixctl publishes and subscribes on its default settings. Part of `make soak`.
+#
+# The first run builds felixctl with cargo into the user's cache directory. FELIX_BIN selects the broker (bin/felix).
+# Exit status: 0 passed, 1 failed, 3 felixctl could not be installed.
+set -euo pipefail
+root=$(cd "$(dirname "$0")/../.." && pwd)
+felix=${FELIX_BIN:-$root/bin/felix}
+version=0.7.0-preview.2
+prefix=${XDG_CACHE_HOME:-$HOME/.cache}/felix/felixctl-$version
+
+fail() {
+	echo "felixctl: $1" >&2
+	exit "${2:-1}"
+}
+
+[ -x "$felix" ] || fail "$felix does not exist; run make build"
+if [ ! -x "$prefix/bin/felixctl" ]; then
+	cargo install --locked --ignore-rust-version --debug --root "$prefix" --version "$version" felixctl ||
+		fail "NOT RUN: cargo could not install felixctl $version" 3
+fi
+
+# Neither the environment nor the user's configuration may change the defaults.
+for name in "${!FELIX_@}"; do unset "$name"; done
+dir=$(mktemp -d)
+export HOME=$dir XDG_CONFIG_HOME=$dir
+context=$dir/data/dev/context.yaml
+
+"$felix" serve --dev --data "$dir/data" --listen 127.0.0.1:0 --admin 127.0.0.1:0 >"$dir/broker.log" 2>&1 &
+broker=$!
+cleanup() {
+	[ $? = 0 ] || tail -n 30 "$dir/broker.log" >&2
+	kill "$broker" 2>/dev/null || true
+	wait "$broker" || true
+	rm -rf "$dir"
+}
+trap cleanup EXIT
+
+deadline=$((SECONDS + 60))
+until [ -s "$context" ] && FELIX_CONTEXT=$context "$felix" stream create orders >/dev/null; do
+	kill -0 "$broker" 2>/dev/null || fail "the broker exited"
+	[ "$SECONDS" -lt "$deadline" ] || fail "the broker did not become ready"
+	sleep 0.1
+done
+
+setting() { sed -n "s/^$1: //p" "$context"; }
+felixctl() {
+	timeout 60 "$prefix/bin/felixctl" --brokers "$(setting addr)" --tenant "$(setting tenant)" --namespace default \
+		--token "$(setting token)" --ca-file "$dir/data/tls/tls.crt" "$@" </dev/null
+}
+
+# The second record spans many packets.
+records=(first "$(printf '%050000d' 2)" last)
+for record in "${records[@]}"; do
+	felixctl pub orders "$record" >/dev/null || fail "pub failed"
+done
+felixctl sub orders --from earliest --count "${#records[@]}" >"$dir/received" || fail "sub failed"
+printf '%s\n' "${records[@]}" | cmp - "$dir/received" || fail "sub printed different records than were published"
+echo "felixctl $version: published and received ${#records[@]} records"
