@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
 	"strconv"
 	"time"
 
 	"felix.dev/felix/broker/wire"
 )
 
-// Defaults of Config.
+// Default values for Config.
 const (
 	DefaultStreamWindow            = 512 << 10
 	DefaultMaxSubscriptionsPerConn = 127
@@ -28,70 +27,70 @@ const (
 	DefaultName                    = "localhost"
 )
 
-// Config says which brokers to use and how. Its zero value lacks Addrs, Tenant and a token.
+// Config configures a Client. Addrs, Tenant and one of Token, TokenSource and TokenFile are required.
 type Config struct {
-	// Addrs are the brokers' client addresses, "host:port", IPv4 or names that resolve to IPv4. They are tried in
-	// this order. More are learned from a cluster's topology.
+	// Addrs lists the bootstrap brokers as "host:port", in dial order. A host is a DNS name, an IPv4 address or an IPv6
+	// address in brackets. The client discovers the other brokers from the cluster's topology.
 	Addrs []string
 
-	// Tenant is the tenant that the token is for.
+	// Tenant is the tenant that the token was issued for.
 	Tenant string
 	// Token authenticates every stream. Ignored if TokenSource or TokenFile is set.
 	Token string
-	// TokenSource supplies the token instead. It is called when the first token is needed and again when a broker
-	// refuses the one in use as unauthenticated; it must be safe for concurrent use.
+	// TokenSource returns the token. It is called when a token is first needed, and again when a broker rejects the
+	// current token as unauthenticated. It must be safe for concurrent use.
 	TokenSource func(ctx context.Context) (string, error)
-	// TokenFile holds the token instead, as Kubernetes projects one into a pod and renews it. It is read for each
-	// connection, when a broker refuses the token, and otherwise once a minute at most. Ignored if TokenSource is set.
+	// TokenFile is the path of a file that contains the token, such as a projected ServiceAccount token. It is read for
+	// each connection, when a broker rejects the token, and otherwise at most once a minute. Ignored if TokenSource is
+	// set.
 	TokenFile string
 
-	// CAFile is a PEM file with the certificates to trust, read again for each connection; RootCAs is the same in memory
-	// and wins. If neither is set the operating system's store is used.
+	// CAFile is a PEM file of trusted CA certificates, reloaded for each connection. RootCAs takes precedence over
+	// CAFile. If neither is set, the system's roots are used.
 	CAFile  string
 	RootCAs *x509.CertPool
-	// ServerName is the name that the broker's certificate is checked against for the addresses in Addrs. Empty: a
-	// DNS name is checked as itself, an IP address as "localhost". A broker learned by its DNS name is always
-	// checked as itself.
+	// ServerName is the name that a broker's certificate must match. If it is empty, the certificate must match the
+	// dialed DNS name, or "localhost" for an IP address. A broker discovered by DNS name must always match that name.
 	ServerName string
 
-	// StreamWindow is the fixed receive window of one subscription: how much the broker may send ahead of a reader.
-	// 0: 512 KiB.
+	// StreamWindow is a subscription's fixed receive window: the number of bytes that the broker may send ahead of the
+	// subscriber. Defaults to 512 KiB.
 	StreamWindow uint64
-	// MaxSubscriptionsPerConn is how many subscriptions share a connection before another one is opened. The
-	// connection's receive window is 4/3 x (MaxSubscriptionsPerConn+1) x StreamWindow, so that no number of stalled
-	// readers can hold up another subscription. 0: 127.
+	// MaxSubscriptionsPerConn is the number of subscriptions that share a connection before the client opens another.
+	// The connection's receive window is 4/3 x (MaxSubscriptionsPerConn+1) x StreamWindow, so stalled subscriptions
+	// cannot block the others. Defaults to 127.
 	MaxSubscriptionsPerConn int
 
-	// DialTimeout bounds the attempt to reach one address, handshake and authentication included. 0: 3 s.
+	// DialTimeout limits one connection attempt, including the handshake and authentication. Defaults to 3s.
 	DialTimeout time.Duration
-	// DialStagger is how long one address is tried alone before the next one is tried beside it, and how long a broker
-	// that another one has named is waited for where more are known. 0: 1 s.
+	// DialStagger is the delay before the next address is dialed in parallel. It also limits the wait for the target of
+	// a redirect when other brokers are known. A name with both IPv4 and IPv6 addresses uses a quarter of this delay
+	// between them. Defaults to 1s.
 	DialStagger time.Duration
-	// RequestTimeout bounds the wait for the answer to anything but a publish. 0: 10 s.
+	// RequestTimeout limits the wait for the response to any request except a publish. Defaults to 10s.
 	RequestTimeout time.Duration
-	// PublishTimeout bounds the time from Publish to the broker's answer. 0: 30 s.
+	// PublishTimeout limits the time from Publish to the broker's acknowledgement. Defaults to 30s.
 	PublishTimeout time.Duration
-	// KeepAlive is the period of the keep-alive on an idle connection, at most half of IdleTimeout. 0: 1.3 s.
+	// KeepAlive is the interval between keep-alives on an idle connection. It must not exceed half of IdleTimeout.
+	// Defaults to 1.3s.
 	KeepAlive time.Duration
-	// IdleTimeout is how long a connection may be silent before it counts as dead. The broker takes it over, and where
-	// only its datagrams get through, a caller hears of it after up to two and a half times that: the default keeps this
-	// within 10 s. 0: 4 s.
+	// IdleTimeout closes a connection that has received no packets for this long. It also applies on the broker's side.
+	// If only the broker's packets get through, detection takes up to 2.5 times as long. Defaults to 4s.
 	IdleTimeout time.Duration
 
-	// SilenceTimeout is how long a broker may leave unanswered what was sent to it, acknowledgements of packets included,
-	// before the connection counts as dead. It is for clients that know another broker, which they go on with; others
-	// wait for IdleTimeout. At least eight round trips, whatever it says. 0: 1 s.
+	// SilenceTimeout closes a connection whose broker has not acknowledged any packet for this long, or for eight round
+	// trips if that is longer. It applies only if the client knows another broker to fail over to. Defaults to 1s.
 	SilenceTimeout time.Duration
 
-	// Log gets what no caller is told: lost connections and what is done about them. nil: nothing is logged.
+	// Log receives background events, such as lost connections and reconnects. If nil, nothing is logged.
 	Log *slog.Logger
 }
 
-// Validate reports everything that is wrong with the configuration. A zero value in a field with a default is fine.
+// Validate returns all configuration errors, joined. Fields that have a default may be zero.
 func (c *Config) Validate() error {
 	var errs []error
 	if len(c.Addrs) == 0 {
-		errs = append(errs, errors.New("no broker address is given"))
+		errs = append(errs, errors.New("no broker address is set"))
 	}
 	for _, a := range c.Addrs {
 		if err := validAddr(a); err != nil {
@@ -99,19 +98,19 @@ func (c *Config) Validate() error {
 		}
 	}
 	if c.Tenant == "" {
-		errs = append(errs, errors.New("no tenant is given"))
+		errs = append(errs, errors.New("no tenant is set"))
 	}
 	if len(c.Tenant) > maxNameLen {
-		errs = append(errs, fmt.Errorf("tenant has %d bytes, at most %d are possible", len(c.Tenant), maxNameLen))
+		errs = append(errs, fmt.Errorf("tenant has %d bytes; the limit is %d", len(c.Tenant), maxNameLen))
 	}
 	if c.Token == "" && c.TokenSource == nil && c.TokenFile == "" {
-		errs = append(errs, errors.New("neither a token nor a token source or file is given"))
+		errs = append(errs, errors.New("neither a token nor a token source or file is set"))
 	}
 	if w := c.StreamWindow; w != 0 && (w < 16<<10 || w > 1<<30) {
 		errs = append(errs, fmt.Errorf("stream window %d is not between 16 KiB and 1 GiB", w))
 	}
 	if n := c.MaxSubscriptionsPerConn; n < 0 || n > 1000 {
-		errs = append(errs, fmt.Errorf("%d subscriptions per connection are not between 1 and 1000", n))
+		errs = append(errs, fmt.Errorf("subscriptions per connection must be between 1 and 1000, got %d", n))
 	}
 	for _, d := range []struct {
 		name  string
@@ -174,9 +173,6 @@ func validAddr(a string) error {
 	}
 	if host == "" {
 		return fmt.Errorf("address %q has no host", a)
-	}
-	if ip, err := netip.ParseAddr(host); err == nil && !ip.Unmap().Is4() {
-		return fmt.Errorf("address %q is not IPv4", a)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestConfigValidate(t *testing.T) {
-	good := Config{Addrs: []string{"127.0.0.1:5000", "broker.felix.svc:5000"}, Tenant: "t1", Token: "x"}
+	good := Config{Addrs: []string{"127.0.0.1:5000", "[::1]:5000", "broker.felix.svc:5000"}, Tenant: "t1", Token: "x"}
 	if err := good.Validate(); err != nil {
 		t.Fatalf("good configuration: %v", err)
 	}
@@ -20,7 +20,7 @@ func TestConfigValidate(t *testing.T) {
 		{"no port", func(c *Config) { c.Addrs = []string{"host"} }, []string{"not host:port"}},
 		{"port 0", func(c *Config) { c.Addrs = []string{"host:0"} }, []string{"no port between"}},
 		{"no host", func(c *Config) { c.Addrs = []string{":5000"} }, []string{"no host"}},
-		{"IPv6", func(c *Config) { c.Addrs = []string{"[::1]:5000"} }, []string{"not IPv4"}},
+		{"IPv6 without brackets", func(c *Config) { c.Addrs = []string{"::1:5000"} }, []string{"not host:port"}},
 		{"window", func(c *Config) { c.StreamWindow = 100 }, []string{"stream window"}},
 		{"subscriptions", func(c *Config) { c.MaxSubscriptionsPerConn = -1 }, []string{"subscriptions per connection"}},
 		{"keep-alive", func(c *Config) { c.KeepAlive = 4 * time.Second }, []string{"more than half"}},

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -79,35 +77,6 @@ func raceDial[T any](ctx context.Context, addrs []string, stagger time.Duration,
 func finalDialError(err error) bool {
 	refused, ok := errors.AsType[*Error](err)
 	return ok && refused.Retry == wire.RetryFatal || errors.Is(err, ErrClosed) || isA[*tokenError](err)
-}
-
-// resolve finds the IPv4 addresses behind host:port.
-func resolve(ctx context.Context, addr string) ([]string, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := netip.ParseAddr(host); err == nil {
-		return []string{addr}, nil
-	}
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", host)
-	if err != nil {
-		return nil, err
-	}
-	addrs := make([]string, 0, len(ips))
-	for _, ip := range ips {
-		addrs = append(addrs, net.JoinHostPort(ip.Unmap().String(), port))
-	}
-	return addrs, nil
-}
-
-// udpAddr parses an address that resolve returned.
-func udpAddr(addr string) (*net.UDPAddr, error) {
-	ap, err := netip.ParseAddrPort(addr)
-	if err != nil {
-		return nil, err
-	}
-	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())), nil
 }
 
 // addrBook is the list of brokers that may be dialled, best first. It is not safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -187,11 +188,11 @@ func (p *pool) connect(ctx context.Context, addrs []string) (*conn, error) {
 		p.mu.Unlock()
 		lookup, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
 		defer cancel()
-		ips, err := resolve(lookup, addr)
+		ips, stagger, err := resolve(lookup, net.DefaultResolver.LookupNetIP, addr, c.cfg.DialStagger)
 		if err != nil {
 			return nil, err
 		}
-		return raceDial(ctx, ips, c.cfg.DialStagger, func(ctx context.Context, ip string) (*conn, error) {
+		return raceDial(ctx, ips, stagger, func(ctx context.Context, ip string) (*conn, error) {
 			return c.newConn(ctx, addr, ip, learned)
 		}, finalDialError, discard)
 	}, finalDialError, discard)
