@@ -90,18 +90,18 @@ func decodeSnap(b []byte) (snapHead, []byte, error) {
 		return h, nil, errSnap
 	}
 	if sum := binary.BigEndian.Uint32(b[len(b)-4:]); sum != crc32.Checksum(b[:len(b)-4], castagnoli) {
-		return h, nil, fmt.Errorf("%w: checksum differs", errSnap)
+		return h, nil, fmt.Errorf("%w: checksum mismatch", errSnap)
 	}
 	n := int64(binary.BigEndian.Uint32(body))
 	body = body[4 : len(body)-4]
 	if n > int64(len(body)) {
-		return h, nil, fmt.Errorf("%w: head of %d bytes", errSnap, n)
+		return h, nil, fmt.Errorf("%w: header of %d bytes", errSnap, n)
 	}
 	if err := json.Unmarshal(body[:n], &h); err != nil {
-		return h, nil, fmt.Errorf("%w: head: %w", errSnap, err)
+		return h, nil, fmt.Errorf("%w: header: %w", errSnap, err)
 	}
 	if h.Index == 0 || h.Term == 0 || len(h.Servers) == 0 {
-		return h, nil, fmt.Errorf("%w: head %s", errSnap, body[:n])
+		return h, nil, fmt.Errorf("%w: header %s", errSnap, body[:n])
 	}
 	return h, body[n:], nil
 }
