@@ -60,7 +60,7 @@ prepare() {
 
 cd "$root"
 if [ -z "${FELIX_BIN:-}" ]; then
-	make build >&2 || { say "the broker does not build"; exit 1; }
+	make bin/felix >&2 || { say "the broker does not build"; exit 1; }
 	FELIX_BIN=$root/bin/felix
 fi
 go build -buildvcs=false -o bin/framelog ./test/conformance/framelog || { say "the frame logger does not build"; exit 1; }
