@@ -21,9 +21,9 @@ var (
 	errAddress     = errors.New("server: too many connections from this address")
 )
 
-// gate counts connections from their first packet until they close. A connection
+// connLimiter counts connections from their first packet until they close. A connection
 // over the limit receives CONNECTION_REFUSED before any handshake work is done.
-type gate struct {
+type connLimiter struct {
 	max, perAddr int
 	rejected     metrics.Counters[metrics.RejectReason]
 
@@ -33,8 +33,8 @@ type gate struct {
 	byAddr      map[netip.Addr]int
 }
 
-func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason]) *gate {
-	return &gate{max: maximum, perAddr: perAddr, rejected: rejected, byAddr: make(map[netip.Addr]int)}
+func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason]) *connLimiter {
+	return &connLimiter{max: maximum, perAddr: perAddr, rejected: rejected, byAddr: make(map[netip.Addr]int)}
 }
 
 type connSlotKey struct{}
@@ -47,7 +47,7 @@ type connSlot struct {
 
 // connContext is quic.Transport's ConnContext. The place is given back when the
 // connection's context ends, however far its handshake came.
-func (g *gate) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
+func (g *connLimiter) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
 	p := &connSlot{addr: addrOf(info.RemoteAddr)}
 	if err := g.enter(p); err != nil {
 		return nil, err
@@ -57,13 +57,13 @@ func (g *gate) connContext(ctx context.Context, info *quic.ClientInfo) (context.
 }
 
 // verifyAddress is quic.Transport's VerifySourceAddress.
-func (g *gate) verifyAddress(net.Addr) bool {
+func (g *connLimiter) verifyAddress(net.Addr) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.total-g.established >= verifyHandshakes
 }
 
-func (g *gate) enter(p *connSlot) error {
+func (g *connLimiter) enter(p *connSlot) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -80,7 +80,7 @@ func (g *gate) enter(p *connSlot) error {
 }
 
 // completed notes that the connection of ctx finished its handshake.
-func (g *gate) completed(ctx context.Context) {
+func (g *connLimiter) completed(ctx context.Context) {
 	p, ok := ctx.Value(connSlotKey{}).(*connSlot)
 	if !ok {
 		return
@@ -93,7 +93,7 @@ func (g *gate) completed(ctx context.Context) {
 	}
 }
 
-func (g *gate) leave(p *connSlot) {
+func (g *connLimiter) leave(p *connSlot) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.total--
@@ -108,13 +108,13 @@ func (g *gate) leave(p *connSlot) {
 }
 
 // crowded says that three quarters of the places are taken.
-func (g *gate) crowded() bool {
+func (g *connLimiter) crowded() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.total*4 > g.max*3
 }
 
-func (g *gate) connections() int {
+func (g *connLimiter) connections() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.established

@@ -83,7 +83,7 @@ var quietLibrary = sync.OnceFunc(func() {
 	}
 })
 
-func listen(ctx context.Context, cfg *Config, g *gate, w *windows, m *metrics.Metrics) (*socket, error) {
+func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *metrics.Metrics) (*socket, error) {
 	conn, report, err := udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)

@@ -44,7 +44,7 @@ type Server struct {
 	log *slog.Logger
 	m   *metrics.Metrics
 
-	connLimiter *gate
+	connLimiter *connLimiter
 	windows     *windows
 	socket      *socket
 

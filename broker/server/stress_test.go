@@ -194,7 +194,7 @@ func leftovers(h *harness) error {
 	granted, conns := s.windows.granted, len(s.windows.byConn)
 	s.windows.mu.Unlock()
 	if total+addrs+conns != 0 || granted != 0 {
-		return fmt.Errorf("gate: %d of %d addresses, windows: %d of %d connections", total, addrs, granted, conns)
+		return fmt.Errorf("connection limiter: %d of %d addresses, windows: %d of %d connections", total, addrs, granted, conns)
 	}
 	h.dir.mu.Lock()
 	defer h.dir.mu.Unlock()
