@@ -70,7 +70,7 @@ func TestDamagedLog(t *testing.T) {
 	}
 	r.read(c, "bad", client.Earliest(), 0, 10)
 	st, err := r.admin().Stream(r.ctx(), named("bad"))
-	if err != nil || !strings.Contains(st.Shards[0].Error, "damaged") {
+	if err != nil || !strings.Contains(st.Shards[0].Error, "corrupt") {
 		t.Errorf("shown as %+v, %v", st, err)
 	}
 	ready, err := r.admin().Readiness(r.ctx())

@@ -213,7 +213,7 @@ func TestBadKeyFileIsShown(t *testing.T) {
 	testkit.Eventually(t, "the file is shown", func() bool { return authenticates() && strings.Contains(n.readyText("keys"), "tenant shop") })
 	write(good)
 	testkit.Eventually(t, "it is valid again", func() bool { return authenticates() && n.readyText("keys") == "" })
-	if len(n.log.with("ERROR key file", "tenant=shop")) != 1 || len(n.log.with("INFO key file is valid again")) != 1 {
+	if len(n.log.with("ERROR failed to reload key file", "tenant=shop")) != 1 || len(n.log.with("INFO key file is valid again")) != 1 {
 		t.Errorf("the log says %q", n.log.with("key file"))
 	}
 }

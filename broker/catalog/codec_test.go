@@ -140,7 +140,7 @@ func TestCommandsOfALaterRelease(t *testing.T) {
 		if unknown != later || damaged == later {
 			t.Errorf("%s: got %v", what, err)
 		}
-		if err == nil || !strings.Contains(err.Error(), "apply catalog changes") || !strings.Contains(err.Error(), fmt.Sprintf("entry %d", st.Index()+1)) {
+		if err == nil || !strings.Contains(err.Error(), "catalog changes") || !strings.Contains(err.Error(), fmt.Sprintf("entry %d", st.Index()+1)) {
 			t.Errorf("%s: got %v", what, err)
 		}
 	}

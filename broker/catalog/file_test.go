@@ -103,7 +103,7 @@ func TestDamagedFile(t *testing.T) {
 		var version *VersionError
 		switch {
 		case errors.As(err, &corrupt):
-			for _, part := range []string{cfg.Path, "damaged", "nothing was changed or removed", "restore"} {
+			for _, part := range []string{cfg.Path, "corrupt", "nothing was changed or removed", "restore"} {
 				if !strings.Contains(err.Error(), part) {
 					t.Errorf("%s: %q is not in %v", what, part, err)
 				}

@@ -17,7 +17,7 @@ func TestConfigValidate(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, word := range []string{"dir", "segment bytes", "index interval", "fsync mode 7", "fsync interval", "max bytes", "max age", "snapshot"} {
+	for _, word := range []string{"dir", "segment bytes", "index interval", "fsync mode 7", "fsync interval", "max bytes", "max age", "SnapshotState"} {
 		if !strings.Contains(err.Error(), word) {
 			t.Errorf("%q says nothing of %q", err, word)
 		}

@@ -62,7 +62,7 @@ func TestInspect(t *testing.T) {
 		},
 		"sealed flipped": {
 			damage:  func(d *disk) { d.flip(d.path(100, segmentSuffix), size(100)-1, 1) },
-			verdict: VerdictRefused, problem: "00000000000000000100.log damaged", next: 103,
+			verdict: VerdictRefused, problem: "00000000000000000100.log corrupt", next: 103,
 		},
 		"torn and damaged": {
 			damage: func(d *disk) {
