@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestSubscribeAnswers(t *testing.T) {
@@ -129,11 +130,11 @@ func TestEventStreamThatDoesNotBegin(t *testing.T) {
 		_, err := c.Subscribe(testContext(t), demo, SubscribeConfig{Start: Earliest(), NoReconnect: true})
 		failed <- err
 	}()
-	until(t, "the first subscribe to be there", first.Load)
+	testkit.Eventually(t, "the first subscribe to be there", first.Load)
 	sub := subscribe(t, c, demo, SubscribeConfig{Start: Earliest()})
 	next(t, sub, 1)
 	is(t, <-failed, ErrRetryable)
-	until(t, "only one subscription to be counted", func() bool { return c.Connections()[0].Subscriptions == 1 })
+	testkit.Eventually(t, "only one subscription to be counted", func() bool { return c.Connections()[0].Subscriptions == 1 })
 }
 
 // A subscribe that was given up must not leave its subscription at the broker.
@@ -156,7 +157,7 @@ func TestSubscribeGivenUp(t *testing.T) {
 		_, err := c.Subscribe(ctx, demo, SubscribeConfig{})
 		given <- err
 	}()
-	until(t, "the subscribe to wait for its event stream", func() bool {
+	testkit.Eventually(t, "the subscribe to wait for its event stream", func() bool {
 		c.pool.mu.Lock()
 		events := c.pool.conns[0].events
 		c.pool.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A broker refuses a batch, for it serves no longer, and answers an earlier one only then. Behind that answer the publisher moves
@@ -48,7 +49,7 @@ func TestPublisherLeavesBehindTheLastAnswer(t *testing.T) {
 				}
 				return false
 			}
-			until(t, "the writer to sleep until all is answered", sleeps)
+			testkit.Eventually(t, "the writer to sleep until all is answered", sleeps)
 			(<-kept).Accept()
 			for i, r := range pending {
 				_, err := r.Wait(testContext(t))
@@ -59,7 +60,7 @@ func TestPublisherLeavesBehindTheLastAnswer(t *testing.T) {
 			if cfg.resends() && len(store.Records(demoKey)) < 2 {
 				t.Errorf("stored are %v", store.Records(demoKey))
 			}
-			until(t, "the publisher to leave", func() bool { return !sleeps() })
+			testkit.Eventually(t, "the publisher to leave", func() bool { return !sleeps() })
 		})
 	}
 }

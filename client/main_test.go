@@ -104,18 +104,6 @@ func next(t testing.TB, sub *Subscription, n int) []string {
 	return got
 }
 
-// until waits for a condition that another goroutine or process brings about.
-func until(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited too long for %s", what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-}
-
 // is fails the test if err does not match target.
 func is(t testing.TB, err, target error) {
 	t.Helper()

@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // publishAll publishes payloads and returns the handles.
@@ -260,7 +261,7 @@ func TestConnectionLostWithPublishInFlight(t *testing.T) {
 		t.Errorf("got %v, which was never sent", err)
 	}
 	again := restartBroker(t, b, fakebroker.Config{})
-	until(t, "publishing to work again", func() bool {
+	testkit.Eventually(t, "publishing to work again", func() bool {
 		pending, err := p.Publish(testContext(t), Message{Payload: []byte("x")})
 		if err != nil {
 			t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/ports"
+	"felix.dev/felix/internal/testkit"
 )
 
 // The tests in this file run the client against the real broker in development mode.
@@ -183,7 +183,7 @@ func TestRealPublishers(t *testing.T) {
 // The broker is restarted under an idempotent publisher and a reader; both go on by themselves.
 func TestRealRestart(t *testing.T) {
 	dir := t.TempDir()
-	d := startReal(t, dir, ports.Free(t))
+	d := startReal(t, dir, testkit.FreeAddr(t))
 	s := d.create(t, "orders", 1, "Durable")
 	c := dialReal(t, d.config())
 	ctx := realContext(t)

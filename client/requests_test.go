@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestClusterRequests(t *testing.T) {
@@ -49,7 +50,7 @@ func TestClusterRequests(t *testing.T) {
 		t.Errorf("owners: error %v (-want +got):\n%s", err, diff)
 	}
 	// What was learned is tried when the configured broker is lost.
-	until(t, "the topology to be learned", func() bool {
+	testkit.Eventually(t, "the topology to be learned", func() bool {
 		c.pool.mu.Lock()
 		defer c.pool.mu.Unlock()
 		return cmp.Equal(c.pool.book.addrs(), []string{b.Addr(), "10.0.0.1:5000", "b2.felix:5000"})

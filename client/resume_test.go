@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fast makes a dead broker show soon.
@@ -99,7 +100,7 @@ func TestResumeHonoursContextAndClose(t *testing.T) {
 		_, err := sub.Next(context.Background())
 		waiting <- err
 	}()
-	until(t, "Next to run", sub.busy.Load)
+	testkit.Eventually(t, "Next to run", sub.busy.Load)
 	if err := sub.Close(); err != nil {
 		t.Error(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A stream that gets more shards: the publisher notices by itself.
@@ -58,7 +59,7 @@ func TestRoutingIsRefreshed(t *testing.T) {
 	}
 	outdate()
 	publish(0, 1)
-	until(t, "the routing to be refreshed", func() bool {
+	testkit.Eventually(t, "the routing to be refreshed", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.routing.Count == 8

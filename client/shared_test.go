@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestSharedPublishersAreBounded(t *testing.T) {
@@ -30,7 +31,7 @@ func TestSharedPublishersAreBounded(t *testing.T) {
 	if n > maxShared {
 		t.Errorf("%d publishers are kept, want at most %d", n, maxShared)
 	}
-	until(t, "the others to be closed", func() bool {
+	testkit.Eventually(t, "the others to be closed", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return len(c.publishers) <= maxShared

@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // The position is the first record that was not seen.
@@ -143,14 +144,14 @@ func TestCloseWakesNext(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	c := dial(t, configFor(b))
 	sub := subscribe(t, c, demo, SubscribeConfig{})
-	until(t, "the subscription to be live", func() bool { return len(b.Subs()) == 1 })
+	testkit.Eventually(t, "the subscription to be live", func() bool { return len(b.Subs()) == 1 })
 	live := b.Subs()[0]
 	waiting := make(chan error)
 	go func() {
 		_, err := sub.Next(context.Background())
 		waiting <- err
 	}()
-	until(t, "Next to run", sub.busy.Load)
+	testkit.Eventually(t, "Next to run", sub.busy.Load)
 	_, err := sub.NextBatch(testContext(t))
 	is(t, err, errBusy)
 	if err := sub.Close(); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // The rule of fixed windows: so many subscriptions of one connection never read, and the others get everything.
@@ -133,7 +134,7 @@ func TestSubscribeAndLeaveManyTimes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	until(t, "the broker to be rid of all", func() bool { return len(b.Subs()) == 0 })
+	testkit.Eventually(t, "the broker to be rid of all", func() bool { return len(b.Subs()) == 0 })
 	if n := b.Conns.Load(); n != 1 {
 		t.Errorf("%d connections were opened, want 1", n)
 	}

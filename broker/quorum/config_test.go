@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestValidate(t *testing.T) {
@@ -88,7 +89,7 @@ func TestNodeClosesWhileStuck(t *testing.T) {
 	_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
 	defer release()
 	leader.group.Propose([]byte("into the void"))
-	until(t, "it to be stuck", func() bool { return leader.group.State().Stuck != nil })
+	testkit.Eventually(t, "it to be stuck", func() bool { return leader.group.State().Stuck != nil })
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	g := leader.group

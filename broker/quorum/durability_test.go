@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestPowerCutOfAll: what was acknowledged survives all brokers losing power at once. // B48
@@ -149,7 +150,7 @@ func TestPressure(t *testing.T) {
 	}
 	c.settled()
 	for range 2 { // the second time there is nothing new to take a snapshot of
-		until(t, "entries to go", func() bool {
+		testkit.Eventually(t, "entries to go", func() bool {
 			for _, h := range c.hosts { // again and again, as the log does
 				h.node.Pressure([]string{"somebody else", "raft/x", logKey(77), logKey(1)})
 			}
@@ -191,7 +192,7 @@ func TestBoltAcrossRestarts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		until(t, "it to lead", func() bool { return g.State().Leading && g.Ready(t.Context()) == nil })
+		testkit.Eventually(t, "it to lead", func() bool { return g.State().Leading && g.Ready(t.Context()) == nil })
 		if got := len(m.texts()); got != i {
 			t.Errorf("%d entries after %d restarts", got, i)
 		}

@@ -18,6 +18,7 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/testkit"
 )
 
 // patience is how long a test waits for what must happen.
@@ -69,7 +70,7 @@ func newCluster(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 // prepare makes a cluster that does not run yet.
 func prepare(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 	t.Helper()
-	c := &cluster{t: t, nw: faultnet.New(t, 0), ca: t.TempDir(), world: newWorld(t), tune: tune}
+	c := &cluster{t: t, nw: faultnet.New(t, testkit.Seed(t)), ca: t.TempDir(), world: newWorld(t), tune: tune}
 	if err := pki.CreateCA(c.ca, time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -217,16 +218,6 @@ func (h *host) wipe() {
 	h.disk = faultfs.New(1)
 }
 
-// until waits for a condition.
-func until(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited %v for %s", patience, what)
-		}
-	}
-}
-
 // leader waits until one of the hosts leads and is ready.
 func (c *cluster) leader(among ...*host) *host {
 	c.t.Helper()
@@ -234,7 +225,7 @@ func (c *cluster) leader(among ...*host) *host {
 		among = c.hosts
 	}
 	var found *host
-	until(c.t, "a leader", func() bool {
+	testkit.Eventually(c.t, "a leader", func() bool {
 		for _, h := range among {
 			if h.up() && h.group != nil && h.group.State().Leading {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -259,7 +250,7 @@ func (c *cluster) others(than ...*host) []*host {
 func (c *cluster) put(text string, among ...*host) *host {
 	c.t.Helper()
 	var by *host
-	until(c.t, "an entry to be applied", func() bool {
+	testkit.Eventually(c.t, "an entry to be applied", func() bool {
 		by = c.leader(among...)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
@@ -280,7 +271,7 @@ func (c *cluster) settled(hosts ...*host) {
 			c.t.Log(c)
 		}
 	}()
-	until(c.t, "all to have applied the same", func() bool {
+	testkit.Eventually(c.t, "all to have applied the same", func() bool {
 		var want uint64
 		for _, h := range hosts {
 			want = max(want, h.group.State().Last)

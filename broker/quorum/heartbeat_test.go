@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // newManualCluster starts three brokers whose Raft timeouts never expire during a
@@ -65,7 +66,7 @@ func blockMainLoop(t *testing.T, leader, h *host) (release func()) {
 	_, release = h.disk.Hold(faultfs.OpDatasync, inWAL)
 	t.Cleanup(release)
 	leader.group.Propose([]byte("blocked"))
-	until(t, "the write to start", func() bool { return h.group.watch.since[watchLog].Load() != 0 })
+	testkit.Eventually(t, "the write to start", func() bool { return h.group.watch.since[watchLog].Load() != 0 })
 	return release
 }
 
@@ -77,7 +78,7 @@ func TestDeposedLeaderAppendsNothingInNewTerm(t *testing.T) {
 	r := old.group.raft
 	term, last := r.CurrentTerm(), r.LastIndex()
 	sendHeartbeat(t, successor, old, term+1)
-	until(t, "the new term", func() bool { return r.CurrentTerm() > term })
+	testkit.Eventually(t, "the new term", func() bool { return r.CurrentTerm() > term })
 
 	// This proposal passed Group.put's leadership check just before the heartbeat.
 	if err := r.Apply([]byte("late"), 0).Error(); !errors.Is(err, raft.ErrNotLeader) {
@@ -107,7 +108,7 @@ func TestTermChangesOnlyOnMainLoop(t *testing.T) {
 				t.Errorf("state %+v does not name the new leader", s)
 			}
 			release()
-			until(t, "the new term", func() bool { return h.group.raft.CurrentTerm() == term+1 })
+			testkit.Eventually(t, "the new term", func() bool { return h.group.raft.CurrentTerm() == term+1 })
 			if !sendHeartbeat(t, successor, h, term+1) || sendHeartbeat(t, leader, h, term) {
 				t.Error("want the new term acknowledged and the old term rejected")
 			}
@@ -137,7 +138,7 @@ func TestMainLoopWaitsForHeartbeatFastPath(t *testing.T) {
 		fastPath(rpc)
 	})
 	sendHeartbeat(t, leader, follower, leader.group.raft.CurrentTerm())
-	until(t, "the fast path", called.Load)
+	testkit.Eventually(t, "the fast path", called.Load)
 }
 
 // raft starts an election when LastContact is older than the heartbeat timeout.
@@ -151,6 +152,6 @@ func TestHeartbeatsResetElectionTimerDuringSlowWrite(t *testing.T) {
 		if !sendHeartbeat(t, leader, follower, r.CurrentTerm()) {
 			t.Fatal("heartbeat was not acknowledged")
 		}
-		until(t, "raft to record the contact", func() bool { return r.LastContact().After(before) })
+		testkit.Eventually(t, "raft to record the contact", func() bool { return r.LastContact().After(before) })
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // BenchmarkIdle says what nine groups of three brokers that do nothing cost, in one
@@ -20,7 +22,7 @@ func BenchmarkIdle(b *testing.B) {
 		}
 	}
 	for id := uint32(1); id <= 9; id++ {
-		until(b, "leaders", func() bool {
+		testkit.Eventually(b, "leaders", func() bool {
 			for _, h := range c.hosts {
 				if h.node.Group(id).State().Leading {
 					return true
@@ -32,7 +34,7 @@ func BenchmarkIdle(b *testing.B) {
 	// Spread over all, as the owner of groups does.
 	for id := uint32(1); id <= 9; id++ {
 		to := c.hosts[id%3]
-		until(b, "leadership to move", func() bool {
+		testkit.Eventually(b, "leadership to move", func() bool {
 			for _, h := range c.hosts {
 				if g := h.node.Group(id); g.State().Leading && h != to {
 					if err := g.Transfer(b.Context(), to.self()); err != nil {

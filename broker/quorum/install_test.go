@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // littleTrail has logs end right behind snapshots.
@@ -82,7 +84,7 @@ func TestSlowRestore(t *testing.T) {
 	if away.group, err = away.node.Open(t.Context(), 1, GroupConfig{Machine: away.machine}); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "it to fetch", fetching.Load)
+	testkit.Eventually(t, "it to fetch", fetching.Load)
 	for i := range 3 {
 		c.nw.Reset(leader.name, away.name)
 		c.put(fmt.Sprint("meanwhile ", i), leader, near)
@@ -205,7 +207,7 @@ func TestLogIsBounded(t *testing.T) {
 	for i := range 200 {
 		c.put(fmt.Sprint("entry ", i))
 	}
-	until(t, "entries to go", func() bool {
+	testkit.Eventually(t, "entries to go", func() bool {
 		for _, h := range c.hosts {
 			if entries, err := h.log.Entries(logKey(1)); err != nil || entries.Last()-entries.First() > 100 {
 				return false

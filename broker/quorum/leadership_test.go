@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestIsolatedNodeReturns: who was away does not unseat the leader. // B76
@@ -18,7 +20,7 @@ func TestIsolatedNodeReturns(t *testing.T) {
 	away := c.others(leader)[0]
 	term := leader.group.State().Term
 	c.nw.Isolate(away.name)
-	until(t, "it to miss its leader", func() bool { return !away.group.State().LeaderKnown })
+	testkit.Eventually(t, "it to miss its leader", func() bool { return !away.group.State().LeaderKnown })
 	// It stands for election over and over meanwhile, in vain and without a new term.
 	for i := range 40 {
 		c.put(fmt.Sprint("while away ", i), leader, c.others(leader, away)[0])
@@ -40,7 +42,7 @@ func TestRemovedNodeReturns(t *testing.T) {
 	c.change("remove it", func(g *Group) error { return g.Remove(t.Context(), gone.self()) }, c.others(gone)...)
 	leader := c.leader(c.others(gone)...)
 	term := leader.group.State().Term
-	until(t, "it to miss its leader", func() bool { return !gone.group.State().LeaderKnown })
+	testkit.Eventually(t, "it to miss its leader", func() bool { return !gone.group.State().LeaderKnown })
 	if got := gone.group.State().Term; got > term {
 		t.Errorf("it raised the term to %d all by itself", got)
 	}
@@ -84,9 +86,9 @@ func TestLearnerNeverLeads(t *testing.T) {
 	leader := c.put("last")
 	c.settled()
 	term := leader.group.State().Term
-	until(t, "the learner to know the term", func() bool { return learner.group.State().Term == term })
+	testkit.Eventually(t, "the learner to know the term", func() bool { return learner.group.State().Term == term })
 	c.nw.Isolate(learner.name)
-	until(t, "it to miss its leader", func() bool { return !learner.group.State().LeaderKnown })
+	testkit.Eventually(t, "it to miss its leader", func() bool { return !learner.group.State().LeaderKnown })
 	time.Sleep(3 * time.Second) // elections that it must not stand for
 	if s := learner.group.State(); s.Term != term || s.Leading || s.Voter {
 		t.Errorf("the learner is %+v, the term was %d", s, term)
@@ -129,7 +131,7 @@ func TestTransfer(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	for _, to := range c.hosts {
-		until(t, "leadership to move", func() bool {
+		testkit.Eventually(t, "leadership to move", func() bool {
 			leader := c.put("before")
 			if leader == to {
 				return true

@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // change has whoever leads of the hosts change members, until it is done: leadership may move.
 func (c *cluster) change(what string, change func(*Group) error, among ...*host) {
 	c.t.Helper()
-	until(c.t, what, func() bool {
+	testkit.Eventually(c.t, what, func() bool {
 		err := change(c.leader(among...).group)
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrBehind) && !errors.Is(err, ErrStuck) {
 			c.t.Fatalf("%s: %v", what, err)
@@ -39,7 +41,7 @@ func TestReplace(t *testing.T) {
 	for range 2 { // the second does nothing
 		c.change("add a learner", func(g *Group) error { return g.AddLearner(t.Context(), added.self()) })
 	}
-	until(t, "the learner to catch up", func() bool {
+	testkit.Eventually(t, "the learner to catch up", func() bool {
 		ok, lag := c.leader().group.CaughtUp(added.self())
 		return ok && lag == 0
 	})
@@ -110,7 +112,7 @@ func TestWipedVolume(t *testing.T) {
 	wiped.join(nil)
 	// The leader and it alone would be two of three, were it what it was.
 	c.nw.Isolate(witness.name)
-	until(t, "the leader to miss a majority", func() bool { return !leader.group.State().Leading })
+	testkit.Eventually(t, "the leader to miss a majority", func() bool { return !leader.group.State().Leading })
 	time.Sleep(4 * fast.Election)
 	for _, h := range []*host{leader, wiped} {
 		if s := h.group.State(); s.Leading {

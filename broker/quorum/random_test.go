@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestRandomFaults: whatever happens to a minority, what was acknowledged is there once,
@@ -19,10 +18,7 @@ import (
 // as far as goroutines let it.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	if s, err := strconv.ParseUint(os.Getenv("FELIX_SEED"), 10, 64); err == nil {
-		seed = s
-	}
+	seed := testkit.Seed(t)
 	steps := 25
 	if testing.Short() {
 		steps = 8
@@ -30,7 +26,6 @@ func TestRandomFaults(t *testing.T) {
 	for _, n := range []int{3, 5} {
 		t.Run(fmt.Sprint(n, " brokers"), func(t *testing.T) {
 			t.Parallel()
-			t.Logf("FELIX_SEED=%d", seed)
 			c := newCluster(t, n, func(cfg *NodeConfig) {
 				cfg.SnapshotEntries, cfg.TrailingBytes = 40, 512
 				cfg.AppendTimeout, cfg.ProposeTimeout = time.Second, 3*time.Second

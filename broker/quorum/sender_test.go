@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestWrongInstance: a connection that is meant for a server that was there before is refused. // B87
@@ -59,7 +61,7 @@ func TestStrandedConnections(t *testing.T) {
 		c.settled()
 	}
 	leader = c.leader()
-	until(t, "connections to be forgotten", func() bool {
+	testkit.Eventually(t, "connections to be forgotten", func() bool {
 		leader.node.mu.Lock()
 		defer leader.node.mu.Unlock()
 		return len(leader.node.conns) <= 2*2*int(connKinds)

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/testkit"
 )
 
 func inWAL(name string) bool { return strings.Contains(name, "/wal/") }
@@ -35,7 +36,7 @@ func TestDiskThatHangs(t *testing.T) {
 	if _, err := stuck.Wait(ctx); !errors.Is(err, ErrOutcomeUnknown) {
 		t.Errorf("proposal that hung: %v, want ErrOutcomeUnknown", err)
 	}
-	until(t, "it to say that it is stuck", func() bool { return leader.group.State().Stuck != nil })
+	testkit.Eventually(t, "it to say that it is stuck", func() bool { return leader.group.State().Stuck != nil })
 	s := leader.group.State()
 	var why *StuckError
 	if s.Leading || !errors.As(s.Stuck, &why) || why.What != "log store" || why.Err != nil {
@@ -51,7 +52,7 @@ func TestDiskThatHangs(t *testing.T) {
 	leader.machine.mu.Unlock()
 
 	release()
-	until(t, "it to be well", func() bool { return leader.group.State().Stuck == nil })
+	testkit.Eventually(t, "it to be well", func() bool { return leader.group.State().Stuck == nil })
 	c.put("after")
 	c.settled()
 	if n := leader.machine.texts()["refused"]; n != 0 {
@@ -67,7 +68,7 @@ func TestCloseWhileStuck(t *testing.T) {
 	_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
 	defer release()
 	p := leader.group.Propose([]byte("into the void"))
-	until(t, "it to be stuck", func() bool { return leader.group.State().Stuck != nil })
+	testkit.Eventually(t, "it to be stuck", func() bool { return leader.group.State().Stuck != nil })
 
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
@@ -118,7 +119,7 @@ func TestFullDisk(t *testing.T) {
 	leader.disk.SetSpace(-1)
 	c.put("after")
 	c.settled()
-	until(t, "it to be well", func() bool { return leader.group.State().Stuck == nil })
+	testkit.Eventually(t, "it to be well", func() bool { return leader.group.State().Stuck == nil })
 }
 
 // TestMachineThatHangs: a leader whose machine does not apply makes room for another.
@@ -137,7 +138,7 @@ func TestMachineThatHangs(t *testing.T) {
 	leader.machine.mu.Unlock()
 	defer once.Do(func() { close(let) })
 	p := leader.group.Propose([]byte("committed, but not applied there"))
-	until(t, "the machine to hang", hangs.Load)
+	testkit.Eventually(t, "the machine to hang", hangs.Load)
 	c.put("by another", c.others(leader)...)
 	if _, err := p.Wait(t.Context()); !errors.Is(err, ErrOutcomeUnknown) {
 		t.Errorf("proposal: %v", err)

@@ -3,16 +3,12 @@ package udp
 import (
 	"bytes"
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"log"
 	"log/slog"
-	"math/big"
 	"net"
 	"os"
 	"strings"
@@ -22,23 +18,16 @@ import (
 
 	"github.com/quic-go/quic-go"
 	"golang.org/x/sys/unix"
+
+	"felix.dev/felix/internal/testkit"
 )
 
-// tlsConfig is a server with a certificate that no client checks.
+// tlsConfig returns a server configuration whose certificate no client checks.
 func tlsConfig(t *testing.T) *tls.Config {
 	t.Helper()
-	pub, key, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, pub, key)
-	if err != nil {
-		t.Fatal(err)
-	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"test"},
-		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}},
+		Certificates: []tls.Certificate{testkit.NewCA(t, "udp").Server("localhost")},
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"math/big"
-	mathrand "math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/freeport"
 )
 
 // Token is the only one that is accepted, unless Hooks.Auth says otherwise.
@@ -163,8 +163,7 @@ func Start(cfg Config) (*Broker, error) {
 	return b, nil
 }
 
-// listen opens the socket. A free port is looked for below those that the system gives to whoever connects: a broker that is
-// to be restarted must find its port as it has left it.
+// listen opens the socket. Without an address it reserves a port, so that the broker can restart on it.
 func listen(addr string) (*net.UDPConn, error) {
 	if addr != "" {
 		a, err := net.ResolveUDPAddr("udp4", addr)
@@ -173,16 +172,11 @@ func listen(addr string) (*net.UDPConn, error) {
 		}
 		return net.ListenUDP("udp4", a)
 	}
-	var last error
-	for range 200 {
-		port := 10_000 + mathrand.IntN(22_000) //nolint:gosec // any will do
-		socket, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port})
-		if err == nil {
-			return socket, nil
-		}
-		last = err
+	reserved, err := freeport.Reserve()
+	if err != nil {
+		return nil, err
 	}
-	return nil, last
+	return net.ListenUDP("udp4", net.UDPAddrFromAddrPort(reserved))
 }
 
 // Addr is where the broker listens.

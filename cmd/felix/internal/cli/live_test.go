@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/testkit"
 )
 
 // screen is standard output or error that a test may look at while it is written on.
@@ -32,17 +33,6 @@ func (s *screen) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String()
-}
-
-// waitUntil waits for something that another goroutine or the network does.
-func waitUntil(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if is() {
-			return
-		}
-	}
-	t.Fatalf("%s: not within %v", what, patience)
 }
 
 // house is a broker of a test and its surroundings.
@@ -135,7 +125,7 @@ func TestSubOverRestart(t *testing.T) {
 	h := newHouse(t, nil)
 	sub := h.start(t.Context(), nil, nil, "sub", "demo", "--from", "earliest", "-n", "4")
 	h.start(t.Context(), nil, nil, "pub", "demo", "a", "b").wait(t, 0)
-	waitUntil(t, "two records", func() bool { return sub.out.String() == "a\nb\n" })
+	testkit.Eventually(t, "two records", func() bool { return sub.out.String() == "a\nb\n" })
 
 	h.close(t)
 	h.open(t)
@@ -164,7 +154,7 @@ func TestSubSlow(t *testing.T) {
 	reads, writes := io.Pipe()
 	const records = 4000
 	sub := h.start(t.Context(), nil, writes, "sub", "small", "-n", fmt.Sprint(records))
-	waitUntil(t, "a reader", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
 
 	// Nobody takes its output yet. 4000 KiB are more than its receive window and eight batches.
 	var input strings.Builder
@@ -188,9 +178,9 @@ func TestSubSlow(t *testing.T) {
 	}
 
 	// With --no-resume the same is an error that says where to go on.
-	waitUntil(t, "the first reader is gone", func() bool { return h.readers(t) == 0 }) // or it would count as the next one
+	testkit.Eventually(t, "the first reader is gone", func() bool { return h.readers(t) == 0 }) // or it would count as the next one
 	sub = h.start(t.Context(), nil, blocked{h, t, input.String()}, "sub", "small", "--no-resume", "-n", fmt.Sprint(records))
-	waitUntil(t, "a reader", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
 	h.start(t.Context(), nil, nil, "pub", "small", "first").wait(t, 0)
 	sub.wait(t, 1)
 	if got := sub.err.String(); !strings.Contains(got, "felix: the broker disconnected the subscriber because it was too slow") || !strings.Contains(got, "; use --from") {
@@ -238,12 +228,12 @@ func TestInterrupted(t *testing.T) {
 	watch := h.start(ctx, nil, nil, "subs", "--watch")
 	stdin, typist := io.Pipe()
 	pub := h.start(ctx, stdin, nil, "pub", "demo")
-	waitUntil(t, "a reader", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
 	if _, err := io.WriteString(typist, "one\n"); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the record", func() bool { return sub.out.String() == "one\n" })
-	waitUntil(t, "the table", func() bool { return strings.Contains(watch.out.String(), "1 subscriber, ") })
+	testkit.Eventually(t, "the record", func() bool { return sub.out.String() == "one\n" })
+	testkit.Eventually(t, "the table", func() bool { return strings.Contains(watch.out.String(), "1 subscriber, ") })
 	interrupt()
 	sub.wait(t, 0)
 	watch.wait(t, 0)

@@ -13,7 +13,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"go.uber.org/goleak"
 
-	"felix.dev/felix/test/ports"
+	"felix.dev/felix/internal/freeport"
 )
 
 // leakTested counts goroutines after the tests of this process. The commands of the scripts are processes of their
@@ -70,18 +70,15 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// freeport VARIABLE... sets variables to loopback addresses that nobody listens on, by UDP or TCP. They are below those that the
-// system gives to whoever connects, who might have them by the time that a broker of the script comes.
+// freeport VARIABLE... sets each variable to a reserved loopback address.
 func freePort(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: freeport VARIABLE...")
 	}
 	for _, name := range args {
-		addr, release, err := ports.Hold()
+		addr, err := freeport.Reserve()
 		ts.Check(err)
-		ts.Setenv(name, addr)
-		// Held until all are found, so that no two are the same.
-		defer func() { ts.Check(release()) }()
+		ts.Setenv(name, addr.String())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestTroubleIsShown: a log that failed is in the list of streams with what to do, and a reader that stalls is the
@@ -49,7 +50,7 @@ func TestTroubleIsShown(t *testing.T) {
 	blocked := &stalled{begun: make(chan struct{}), released: make(chan struct{})}
 	h.start(t.Context(), nil, blocked, "sub", "slow")
 	reading := h.start(t.Context(), nil, nil, "sub", "slow")
-	waitUntil(t, "two readers", func() bool { return h.readers(t) == 2 })
+	testkit.Eventually(t, "two readers", func() bool { return h.readers(t) == 2 })
 	// More than the client's window and the pipe behind it take.
 	record := strings.Repeat("x", 1<<20)
 	pub := []string{"pub", "slow"}
@@ -57,7 +58,7 @@ func TestTroubleIsShown(t *testing.T) {
 		run(append(pub, record)...)
 	}
 	<-blocked.begun
-	waitUntil(t, "the one that stalls is shown as blocked", func() bool {
+	testkit.Eventually(t, "the one that stalls is shown as blocked", func() bool {
 		rows := strings.Split(run("subs", "slow"), "\n")
 		return len(rows) > 2 && strings.Contains(rows[1], "blocked") && strings.Contains(rows[2], "waiting")
 	})
@@ -65,7 +66,7 @@ func TestTroubleIsShown(t *testing.T) {
 	if rows[0] != "slow" || rows[4] == "0" || rows[6] != "dev/developer" {
 		t.Errorf("the first row is %q", rows)
 	}
-	waitUntil(t, "the other one reads on", func() bool { return strings.Count(reading.out.String(), "\n") == 8 })
+	testkit.Eventually(t, "the other one reads on", func() bool { return strings.Count(reading.out.String(), "\n") == 8 })
 	close(blocked.released)
 }
 

@@ -11,18 +11,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-)
 
-// nobody is an address where nobody listens.
-func nobody(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
+	"felix.dev/felix/internal/testkit"
+)
 
 // The first broker that can be reached is asked, also with a body, and the next request goes there at once.
 func TestAdminOfACluster(t *testing.T) {
@@ -37,7 +28,7 @@ func TestAdminOfACluster(t *testing.T) {
 	defer srv.Close()
 	alive := strings.TrimPrefix(srv.URL, "http://")
 	s := &Settings{
-		AdminAddr: Value{Value: nobody(t) + ", " + alive + "," + nobody(t), From: "--admin"}, Token: Value{Value: "x", From: "--token"},
+		AdminAddr: Value{Value: testkit.FreeAddr(t) + ", " + alive + "," + testkit.FreeAddr(t), From: "--admin"}, Token: Value{Value: "x", From: "--token"},
 	}
 	c, err := s.Admin()
 	if err != nil {
@@ -63,7 +54,7 @@ func TestAdminOfACluster(t *testing.T) {
 
 // If nobody can be reached, all that was tried is in the error; the end of the context is not tried again.
 func TestAdminOfNobody(t *testing.T) {
-	a, b := nobody(t), nobody(t)
+	a, b := testkit.FreeAddr(t), testkit.FreeAddr(t)
 	s := &Settings{AdminAddr: Value{Value: a + "," + b, From: "--admin"}, Token: Value{Value: "x", From: "--token"}}
 	c, err := s.Admin()
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube/kubetest"
+	"felix.dev/felix/internal/testkit"
 )
 
 // running has pods run until they are deleted.
@@ -181,7 +182,7 @@ func TestHalfDone(t *testing.T) {
 	w.Brokers.KeepDraining()
 	out := &bytes.Buffer{}
 	b := w.begin(strings.NewReader(""), out, "drain", "felix-2", "--pause")
-	w.eventually(func() bool { return len(w.Brokers.Calls()) > 0 })
+	testkit.Eventually(w.t, "the command reaches the expected step", func() bool { return len(w.Brokers.Calls()) > 0 })
 	b.stop(nil)
 	if b.ends(t); !strings.Contains(b.stderr.String(), "interrupted\n  the drain ") ||
 		!strings.Contains(b.stderr.String(), "continue in the background; to cancel it, run 'kubectl felix drain felix-2 --undo'") {
@@ -201,18 +202,6 @@ func TestHalfDone(t *testing.T) {
 	want := "to finish manually, run: kubectl delete felixbroker felix -n shop; once it is deleted: kubectl delete persistentvolumeclaims -n shop -l app.kubernetes.io/component=broker,"
 	if !strings.Contains(r.stderr, want) || !strings.Contains(r.stderr, "saved.yaml") {
 		t.Errorf("recreate: %s", r.stderr)
-	}
-}
-
-// eventually waits until something is so.
-func (w *world) eventually(so func() bool) {
-	w.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(20 * time.Second); !so(); <-tick.C {
-		if time.Now().After(end) {
-			w.t.Fatal("it does not come to that")
-		}
 	}
 }
 
