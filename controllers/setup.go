@@ -59,7 +59,7 @@ func (c Config) Validate() error {
 // Setup registers both controllers with the manager, which must have been made with Scheme and ManagerCache.
 func Setup(mgr ctrl.Manager, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
-		return fmt.Errorf("controllers: %w", err)
+		return fmt.Errorf("set up controllers: %w", err)
 	}
 	if cfg.Clock == nil {
 		cfg.Clock = clock.RealClock{}
@@ -99,7 +99,7 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 		return err
 	}
 	if err := broker.SetupWithManager(mgr, secrets); err != nil {
-		return fmt.Errorf("controllers: FelixBroker: %w", err)
+		return fmt.Errorf("controllers: register FelixBroker controller: %w", err)
 	}
 	stream, err := felixstream.New(felixstream.Config{
 		Client: mgr.GetClient(), Secrets: secrets, Dialer: cfg.Dialer, Recorder: mgr.GetEventRecorder("felix-operator"),
@@ -109,7 +109,7 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 		return err
 	}
 	if err := stream.SetupWithManager(mgr, secrets); err != nil {
-		return fmt.Errorf("controllers: FelixStream: %w", err)
+		return fmt.Errorf("controllers: register FelixStream controller: %w", err)
 	}
 	return nil
 }
@@ -120,10 +120,10 @@ func secretsFor(mgr ctrl.Manager, namespaces []string) (cache.Cache, error) {
 	options.Scheme, options.Mapper, options.HTTPClient = mgr.GetScheme(), mgr.GetRESTMapper(), mgr.GetHTTPClient()
 	secrets, err := cache.New(mgr.GetConfig(), options)
 	if err != nil {
-		return nil, fmt.Errorf("controllers: cache of Secrets: %w", err)
+		return nil, fmt.Errorf("controllers: set up Secret cache: %w", err)
 	}
 	if err := mgr.Add(granted{secrets}); err != nil {
-		return nil, fmt.Errorf("controllers: cache of Secrets: %w", err)
+		return nil, fmt.Errorf("controllers: set up Secret cache: %w", err)
 	}
 	return secrets, nil
 }

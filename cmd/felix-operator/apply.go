@@ -35,13 +35,13 @@ type applyOptions struct {
 func (o *applyOptions) flags() *pflag.FlagSet {
 	flags := pflag.NewFlagSet("felix-operator apply", pflag.ContinueOnError)
 	flags.Usage = func() {}
-	flags.StringVar(&o.manager, "field-manager", "felix-operator-apply", "who owns the fields that are set")
-	flags.DurationVar(&o.timeout, "timeout", time.Minute, "how long to wait for the kinds to be there")
+	flags.StringVar(&o.manager, "field-manager", "felix-operator-apply", "field manager name for server-side apply")
+	flags.DurationVar(&o.timeout, "timeout", time.Minute, "time limit for applying each object, including the wait for its CRD")
 	return flags
 }
 
 func applyUsage() string {
-	return "felix-operator apply FILE... applies the objects in these files, as `kubectl apply --server-side` does, once their kinds are served.\n\nFlags:\n" +
+	return "Usage: felix-operator apply [flags] FILE...\n\nApply the objects in YAML or JSON files with server-side apply, retrying until their CRDs are served.\n\nFlags:\n" +
 		new(applyOptions).flags().FlagUsages()
 }
 
@@ -54,9 +54,9 @@ func parseApply(args []string) (applyOptions, error) {
 	o.files = flags.Args()
 	switch {
 	case len(o.files) == 0:
-		return o, errors.New("apply: no file is named")
+		return o, errors.New("apply: at least one file is required")
 	case o.timeout <= 0:
-		return o, errors.New("--timeout: must be more than 0")
+		return o, errors.New("--timeout: must be greater than 0")
 	}
 	return o, nil
 }
@@ -70,7 +70,7 @@ func applyFiles(ctx context.Context, cluster *rest.Config, o applyOptions, out i
 	}
 	c, err := client.New(cluster, client.Options{})
 	if err != nil {
-		return fmt.Errorf("the API server cannot be asked what it serves; it is worth another try: %w", err)
+		return fmt.Errorf("create Kubernetes API client: %w", err)
 	}
 	for i := range objects {
 		name := fmt.Sprintf("%s %s/%s", objects[i].GetKind(), objects[i].GetNamespace(), objects[i].GetName())
@@ -132,7 +132,7 @@ func readObjects(files []string) ([]unstructured.Unstructured, error) {
 				continue
 			}
 			if u.GetAPIVersion() == "" || u.GetKind() == "" || u.GetName() == "" {
-				err = errors.New("an object lacks its apiVersion, kind or name")
+				err = errors.New("an object is missing apiVersion, kind or metadata.name")
 				break
 			}
 			objects = append(objects, u)

@@ -147,7 +147,7 @@ func TestReadObjects(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"none", "---\n---\n", ""},
 		{"not yaml", "a: [", "objects.yaml"},
-		{"no object", "a: b", "lacks"},
+		{"no object", "a: b", "is missing"},
 	} {
 		objects, err := readObjects([]string{write(t, c.text)})
 		if c.want == "" && (err != nil || len(objects) > 0) || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
@@ -167,7 +167,7 @@ func TestRunApply(t *testing.T) {
 		stdout, stderr string
 	}{
 		{args: []string{"--help"}, stdout: "--field-manager"},
-		{status: exitUsage, stderr: "no file is named"},
+		{status: exitUsage, stderr: "at least one file is required"},
 		{args: []string{"--timeout=0s", "x"}, status: exitUsage, stderr: "--timeout"},
 		{args: []string{"--nope"}, status: exitUsage, stderr: "unknown flag"},
 		{args: []string{"x"}, status: exitFailure, stderr: "no cluster is named"},

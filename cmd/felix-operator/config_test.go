@@ -75,7 +75,7 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// TestRightsThatOutliveANamespace: a RoleBinding goes with its namespace, before what the operator's finalizer keeps there. // O19
+// TestRightsThatOutliveANamespace: a RoleBinding goes with its namespace, before what the operator's finalizer keeps there.
 func TestRightsThatOutliveANamespace(t *testing.T) {
 	missing := map[string]bool{"felixbrokers patch": true, "felixstreams patch": true, "namespaces get": true, "clusterrolebindings delete": true}
 	readConfig(t, "rbac/role.yaml", func(text string) error {

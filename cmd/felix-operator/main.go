@@ -41,7 +41,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 		fmt.Fprint(stdout, usage())
 		return 0
 	case err != nil:
-		fmt.Fprintf(stderr, "felix-operator: %v\nRun 'felix-operator --help' for the flags.\n", err)
+		fmt.Fprintf(stderr, "felix-operator: %v\nRun 'felix-operator --help' for usage.\n", err)
 		return exitUsage
 	case o.version:
 		fmt.Fprintln(stdout, version)
@@ -69,7 +69,7 @@ func runApply(ctx context.Context, args []string, stdout, stderr io.Writer, conn
 		fmt.Fprint(stdout, applyUsage())
 		return 0
 	case err != nil:
-		fmt.Fprintf(stderr, "felix-operator: %v\nRun 'felix-operator apply --help' for the flags.\n", err)
+		fmt.Fprintf(stderr, "felix-operator: %v\nRun 'felix-operator apply --help' for usage.\n", err)
 		return exitUsage
 	}
 	cluster, err := connect()

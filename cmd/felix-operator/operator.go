@@ -27,7 +27,7 @@ const podNamespace = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
 func namespaceOfPod(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("the operator's own namespace: %w", err)
+		return "", fmt.Errorf("read the operator pod's namespace: %w", err)
 	}
 	return strings.TrimSpace(string(text)), nil
 }
@@ -38,7 +38,7 @@ func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Log
 	bridge := lend(log)
 	scheme, err := controllers.Scheme()
 	if err != nil {
-		return fmt.Errorf("scheme: %w", err)
+		return fmt.Errorf("build scheme: %w", err)
 	}
 	manager, err := ctrl.NewManager(cluster, ctrl.Options{
 		Scheme:                  scheme,
@@ -54,17 +54,17 @@ func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Log
 		GracefulShutdownTimeout:       &o.shutdownTimeout,
 	})
 	if err != nil {
-		return fmt.Errorf("manager: %w", err)
+		return fmt.Errorf("create controller manager: %w", err)
 	}
 	ready := &readiness{}
 	if err := manager.Add(ready); err != nil {
-		return fmt.Errorf("readiness: %w", err)
+		return fmt.Errorf("register readiness check: %w", err)
 	}
 	if err := manager.AddHealthzCheck("process", healthz.Ping); err != nil {
-		return fmt.Errorf("liveness: %w", err)
+		return fmt.Errorf("register liveness check: %w", err)
 	}
 	if err := manager.AddReadyzCheck("caches", ready.Check); err != nil {
-		return fmt.Errorf("readiness: %w", err)
+		return fmt.Errorf("register readiness check: %w", err)
 	}
 	namespace := o.namespace
 	if namespace == "" {
@@ -74,7 +74,7 @@ func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Log
 	}
 	config := controllers.Config{PollInterval: o.pollInterval, Workers: o.workers, Namespace: namespace, Namespaces: o.namespaces}
 	if err := controllers.Setup(manager, config); err != nil {
-		return fmt.Errorf("controllers: %w", err)
+		return fmt.Errorf("set up controllers: %w", err)
 	}
 	return manager.Start(ctx)
 }

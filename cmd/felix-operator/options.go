@@ -32,24 +32,24 @@ func (o *options) flags() *pflag.FlagSet {
 	flags := pflag.NewFlagSet("felix-operator", pflag.ContinueOnError)
 	flags.SortFlags = false
 	flags.Usage = func() {}
-	flags.StringSliceVar(&o.namespaces, "namespaces", nil, "namespaces to work in, with commas; none: all (needs a ClusterRoleBinding)")
-	flags.StringVar(&o.namespace, "namespace", "", "the operator's own namespace; empty: that of its pod")
-	flags.BoolVar(&o.leaderElect, "leader-elect", false, "work only while holding a lease, so that several processes may run")
-	flags.StringVar(&o.leaseNamespace, "leader-elect-namespace", "", "where the lease is; empty: the process's own namespace")
-	flags.StringVar(&o.metricsAddr, "metrics-addr", ":8080", "where to serve /metrics; 0: nowhere")
-	flags.StringVar(&o.healthAddr, "health-addr", ":8081", "where to serve /healthz and /readyz; 0: nowhere")
-	flags.StringVar(&o.logFormat, "log-format", "json", "json or text")
-	flags.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
-	flags.IntVar(&o.workers, "workers", 8, "objects of one kind that are looked at at a time")
-	flags.DurationVar(&o.pollInterval, "poll-interval", 5*time.Second, "how often brokers are asked how they are")
-	flags.DurationVar(&o.shutdownTimeout, "shutdown-timeout", 20*time.Second, "how long work under way may take when the process is to stop")
-	flags.BoolVar(&o.version, "version", false, "print the version")
+	flags.StringSliceVar(&o.namespaces, "namespaces", nil, "comma-separated namespaces to watch (default all, which requires a ClusterRoleBinding)")
+	flags.StringVar(&o.namespace, "namespace", "", "operator namespace, which NetworkPolicies admit to the brokers' admin API (default the pod's namespace)")
+	flags.BoolVar(&o.leaderElect, "leader-elect", false, "enable leader election, so that only one operator replica is active")
+	flags.StringVar(&o.leaseNamespace, "leader-elect-namespace", "", "namespace of the leader election Lease (default the pod's namespace)")
+	flags.StringVar(&o.metricsAddr, "metrics-addr", ":8080", "listen address for /metrics; 0 disables the endpoint")
+	flags.StringVar(&o.healthAddr, "health-addr", ":8081", "listen address for /healthz and /readyz; 0 disables the endpoints")
+	flags.StringVar(&o.logFormat, "log-format", "json", "log format: json or text")
+	flags.StringVar(&o.logLevel, "log-level", "info", "minimum log level: debug, info, warn or error")
+	flags.IntVar(&o.workers, "workers", 8, "maximum concurrent reconciles per controller")
+	flags.DurationVar(&o.pollInterval, "poll-interval", 5*time.Second, "interval between broker status polls")
+	flags.DurationVar(&o.shutdownTimeout, "shutdown-timeout", 20*time.Second, "time to wait for running reconciles at shutdown")
+	flags.BoolVar(&o.version, "version", false, "print the version and exit")
 	return flags
 }
 
 // usage is what --help prints.
 func usage() string {
-	return "felix-operator runs FelixBrokers and FelixStreams on the cluster that KUBECONFIG, or the pod that it is in, names.\n`felix-operator apply --help`: it can apply objects, too.\n\nFlags:\n" +
+	return "Usage: felix-operator [flags]\n       felix-operator apply [flags] FILE...\n\nRun the FelixBroker and FelixStream controllers, using KUBECONFIG or the in-cluster configuration.\n\nFlags:\n" +
 		new(options).flags().FlagUsages()
 }
 
@@ -70,23 +70,23 @@ func (o *options) validate() error {
 	var problems []error
 	for _, namespace := range o.namespaces {
 		if reasons := validation.IsDNS1123Label(namespace); len(reasons) > 0 {
-			problems = append(problems, fmt.Errorf("--namespaces: %q is no namespace: %s", namespace, strings.Join(reasons, ", ")))
+			problems = append(problems, fmt.Errorf("--namespaces: %q is not a valid namespace name: %s", namespace, strings.Join(reasons, ", ")))
 		}
 	}
 	if !slices.Contains([]string{"json", "text"}, o.logFormat) {
-		problems = append(problems, fmt.Errorf("--log-format: %q is neither json nor text", o.logFormat))
+		problems = append(problems, fmt.Errorf("--log-format: must be json or text, got %q", o.logFormat))
 	}
 	if err := new(slog.Level).UnmarshalText([]byte(o.logLevel)); err != nil {
-		problems = append(problems, fmt.Errorf("--log-level: %q is none of debug, info, warn, error", o.logLevel))
+		problems = append(problems, fmt.Errorf("--log-level: must be debug, info, warn or error, got %q", o.logLevel))
 	}
 	if o.workers < 1 {
-		problems = append(problems, errors.New("--workers: at least 1"))
+		problems = append(problems, errors.New("--workers: must be at least 1"))
 	}
 	if o.pollInterval <= 0 {
-		problems = append(problems, errors.New("--poll-interval: must be more than 0"))
+		problems = append(problems, errors.New("--poll-interval: must be greater than 0"))
 	}
 	if o.shutdownTimeout <= 0 {
-		problems = append(problems, errors.New("--shutdown-timeout: must be more than 0"))
+		problems = append(problems, errors.New("--shutdown-timeout: must be greater than 0"))
 	}
 	return errors.Join(problems...)
 }

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-var errNotReady = errors.New("what is watched has not been read yet, or the process is stopping")
+var errNotReady = errors.New("informer caches have not synced, or the operator is shutting down")
 
 // readiness knows whether the process has read what it watches.
 type readiness struct{ ready atomic.Bool }

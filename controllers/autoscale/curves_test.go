@@ -26,7 +26,7 @@ func step(low, high float64, from, to time.Duration) loadFunc {
 }
 
 func TestALoadThatStays(t *testing.T) {
-	w := newWorld(4, constant(380e6))
+	w := newTestEnv(4, constant(380e6))
 	w.run(3 * time.Hour)
 	if w.target != 4 || w.ups+w.downs != 0 {
 		t.Errorf("%d brokers after %d steps up and %d down, want 4 and none", w.target, w.ups, w.downs)
@@ -37,7 +37,7 @@ func TestALoadThatStays(t *testing.T) {
 }
 
 func TestAStep(t *testing.T) {
-	w := newWorld(2, step(150e6, 750e6, 10*time.Minute, 60*time.Minute))
+	w := newTestEnv(2, step(150e6, 750e6, 10*time.Minute, 60*time.Minute))
 	w.run(10*time.Minute + 20*time.Second)
 	if w.target != 2 {
 		t.Errorf("%d brokers before the need has lasted for a window", w.target)
@@ -60,12 +60,12 @@ func TestAStep(t *testing.T) {
 	}
 }
 
-// O41: a wave of thirty per cent with a period of a minute, for an hour: at most one step down, whatever share of its
+// A wave of thirty per cent with a period of a minute, for an hour: at most one step down, whatever share of its
 // target a broker has on average.
 func TestAWaveMovesNothing(t *testing.T) {
 	for _, n := range []int32{3, 5, 8, 10} {
 		for _, load := range []float64{0.6, 0.7, 0.9, 0.99, 1.01, 1.2} {
-			w := newWorld(n, wave(load*float64(n)*perBroker, 0.3, time.Minute))
+			w := newTestEnv(n, wave(load*float64(n)*perBroker, 0.3, time.Minute))
 			w.run(time.Hour)
 			if w.downs > 1 {
 				t.Errorf("%d brokers at %.0f %% of their target: %d steps down in an hour", n, 100*load, w.downs)
@@ -80,16 +80,16 @@ func TestAWaveMovesNothing(t *testing.T) {
 }
 
 func TestASpikeMovesNothing(t *testing.T) {
-	w := newWorld(3, step(250e6, 1100e6, 20*time.Minute, 20*time.Minute+50*time.Second))
+	w := newTestEnv(3, step(250e6, 1100e6, 20*time.Minute, 20*time.Minute+50*time.Second))
 	w.run(2 * time.Hour)
 	if w.ups+w.downs != 0 {
 		t.Errorf("%d steps up and %d down by a spike that is shorter than the window", w.ups, w.downs)
 	}
 }
 
-// O42: figures are missing for half an hour: the number never falls, and the condition says so.
+// Figures are missing for half an hour: the number never falls, and the condition says so.
 func TestDeadMetrics(t *testing.T) {
-	w := newWorld(6, step(550e6, 100e6, 40*time.Minute, 10*time.Hour))
+	w := newTestEnv(6, step(550e6, 100e6, 40*time.Minute, 10*time.Hour))
 	w.dead = func(since time.Duration) bool { return since > 45*time.Minute && since <= 75*time.Minute }
 	w.run(46 * time.Minute)
 	for w.now.Sub(w.begun) < 75*time.Minute {
@@ -111,9 +111,9 @@ func TestDeadMetrics(t *testing.T) {
 	}
 }
 
-// O42: with MaxReplicas there are more and more of them instead.
+// With MaxReplicas there are more and more of them instead.
 func TestDeadMetricsWithMaxReplicas(t *testing.T) {
-	w := newWorld(3, constant(250e6))
+	w := newTestEnv(3, constant(250e6))
 	w.rules.MissingMax = true
 	w.dead = func(since time.Duration) bool { return since > 10*time.Minute && since <= 40*time.Minute }
 	w.run(10*time.Minute + 30*time.Second)
@@ -135,7 +135,7 @@ func TestDeadMetricsWithMaxReplicas(t *testing.T) {
 }
 
 func TestNeverFewerWhileSomethingIsUnderWay(t *testing.T) {
-	w := newWorld(6, constant(120e6))
+	w := newTestEnv(6, constant(120e6))
 	w.busy = func(since time.Duration) string {
 		if since < 3*time.Hour {
 			return "a roll is under way"
@@ -153,7 +153,7 @@ func TestNeverFewerWhileSomethingIsUnderWay(t *testing.T) {
 }
 
 func TestMoreBrokersDuringARoll(t *testing.T) {
-	w := newWorld(3, constant(500e6))
+	w := newTestEnv(3, constant(500e6))
 	w.busy = func(time.Duration) string { return "a roll is under way" }
 	w.run(10 * time.Minute)
 	if w.target != 5 {
@@ -162,7 +162,7 @@ func TestMoreBrokersDuringARoll(t *testing.T) {
 }
 
 func TestAtTheLimit(t *testing.T) {
-	w := newWorld(12, constant(3000e6))
+	w := newTestEnv(12, constant(3000e6))
 	w.run(10 * time.Minute)
 	if w.target != 12 || w.last.Active || w.last.Reason != v1alpha1.ReasonAtLimit {
 		t.Errorf("%d brokers, condition %v %s: %s", w.target, w.last.Active, w.last.Reason, w.last.Message)
@@ -171,7 +171,7 @@ func TestAtTheLimit(t *testing.T) {
 
 // An operator that restarts has forgotten everything, and has patience again.
 func TestAnOperatorThatRestartsMakesNoneFewer(t *testing.T) {
-	w := newWorld(6, constant(120e6))
+	w := newTestEnv(6, constant(120e6))
 	for range 20 {
 		w.run(25 * time.Minute)
 		w.memory = Memory{}
@@ -192,7 +192,7 @@ func TestAnOperatorThatRestartsMakesNoneFewer(t *testing.T) {
 
 func TestFewerIsTakenBackWhileABrokerDrains(t *testing.T) {
 	load := 300e6
-	w := newWorld(5, func(time.Duration) float64 { return load })
+	w := newTestEnv(5, func(time.Duration) float64 { return load })
 	for w.downs == 0 {
 		w.step()
 	}

@@ -65,9 +65,9 @@ func (c *choice) decide() Decision {
 	bounded := c.bounded(c.Current)
 	if bounded != c.Current {
 		// Whoever has changed the bounds has decided; how it comes about is still up to the planner.
-		d := c.active(directionOf(c.Current, bounded), "minReplicas is %d and maxReplicas is %d", c.Rules.Min, c.Rules.Max)
+		d := c.active(directionOf(c.Current, bounded), "the broker count is outside the autoscaling range of %d to %d", c.Rules.Min, c.Rules.Max)
 		d.Target, d.Recommended = bounded, bounded
-		d.Change = fmt.Sprintf("from %d to %d: minReplicas is %d and maxReplicas is %d", c.Current, bounded, c.Rules.Min, c.Rules.Max)
+		d.Change = fmt.Sprintf("scaling from %d to %d brokers: the autoscaling range is %d to %d", c.Current, bounded, c.Rules.Min, c.Rules.Max)
 		return d
 	}
 	if why := c.blindness(); why != "" {
@@ -88,7 +88,7 @@ func (c *choice) decide() Decision {
 
 // recommend says what would be done, step by step: who does it has a pace of his own.
 func (c *choice) recommend(need int32) Decision {
-	d := c.active(directionOf(c.Current, need), "the load asks for %d brokers, and spec.replicas says %d", need, c.Current)
+	d := c.active(directionOf(c.Current, need), "%d brokers are recommended for the current load; spec.replicas is %d", need, c.Current)
 	d.Recommended = need
 	return d
 }
@@ -99,22 +99,22 @@ func (c *choice) blindness() string {
 	case c.blind != "":
 		return c.blind
 	case len(c.Rules.Metrics) == 0:
-		return "there is no metric"
+		return "spec.autoscaling.metrics is empty"
 	case len(c.missing) > 0:
-		return "no fresh figures of " + few(c.missing)
+		return "no recent load metrics from " + few(c.missing)
 	case c.fresh == 0 && !c.young:
-		return "no broker is ready that could say what its load is"
+		return "no broker is ready to report load metrics"
 	}
 	return ""
 }
 
-// unseen holds the number, or goes to the largest, if the spec says so. It never makes fewer of them. // O42
+// unseen holds the number, or goes to the largest, if the spec says so. It never makes fewer of them.
 func (c *choice) unseen(why string) Decision {
 	c.memory.up, c.memory.down = nil, nil
 	if c.memory.missing.IsZero() {
 		c.memory.missing = c.Now
 	}
-	d := Decision{Target: c.Current, Recommended: c.Current, Reason: v1alpha1.ReasonMetricsMissing, Message: why + ": the number of brokers stays"}
+	d := Decision{Target: c.Current, Recommended: c.Current, Reason: v1alpha1.ReasonMetricsMissing, Message: why + "; keeping the current broker count"}
 	if c.Recommended > 0 {
 		d.Recommended = c.bounded(c.Recommended)
 	}
@@ -122,12 +122,12 @@ func (c *choice) unseen(why string) Decision {
 		return d
 	}
 	d.Recommended = c.Rules.Max
-	d.Message = fmt.Sprintf("%s: as onMetricsMissing says, there are to be %d brokers", why, c.Rules.Max)
+	d.Message = fmt.Sprintf("%s; recommending %d brokers because onMetricsMissing is MaxReplicas", why, c.Rules.Max)
 	if c.Now.Sub(c.memory.missing) < max(c.Rules.Up.Window, staleAfter) || !c.mayGrow() || c.Current >= c.Rules.Max {
 		return d
 	}
 	d.Target = min(c.Current+c.Rules.Up.MaxStep, c.Rules.Max)
-	d.Change = fmt.Sprintf("from %d to %d: %s, and onMetricsMissing is MaxReplicas", c.Current, d.Target, why)
+	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s, and onMetricsMissing is MaxReplicas", c.Current, d.Target, why)
 	return d
 }
 
@@ -145,7 +145,7 @@ func (c *choice) remember() {
 func (c *choice) more(need int32) Decision {
 	recommended := c.bounded(need)
 	if recommended <= c.Current {
-		d := c.hold(v1alpha1.ReasonAtLimit, "%s asks for more brokers than maxReplicas, which is %d", c.by.Type, c.Rules.Max)
+		d := c.hold(v1alpha1.ReasonAtLimit, "%s requires more brokers than maxReplicas (%d) allows", c.by.Type, c.Rules.Max)
 		d.Recommended = c.Rules.Max
 		return d
 	}
@@ -155,17 +155,17 @@ func (c *choice) more(need int32) Decision {
 	if !c.mayGrow() {
 		var d Decision
 		if c.cooling(c.Rules.Up) {
-			d = c.hold(v1alpha1.ReasonCooldown, "%s asks for more brokers; %s", c.by.Type, c.until(c.Rules.Up))
+			d = c.hold(v1alpha1.ReasonCooldown, "%s requires more brokers; %s", c.by.Type, c.until(c.Rules.Up))
 		} else {
-			d = c.active(v1alpha1.ReasonScalingUp, "%s asks for more brokers; those of the last step are not all there yet", c.by.Type)
+			d = c.active(v1alpha1.ReasonScalingUp, "%s requires more brokers; waiting for the previous scale-up to complete", c.by.Type)
 		}
 		d.Recommended = recommended
 		return d
 	}
 	to := min(recommended, c.Current+c.Rules.Up.MaxStep)
-	d := c.active(v1alpha1.ReasonScalingUp, "from %d to %d: %s asks for more brokers", c.Current, to, c.by.Type)
+	d := c.active(v1alpha1.ReasonScalingUp, "scaling from %d to %d brokers: %s is above its target", c.Current, to, c.by.Type)
 	d.Target, d.Recommended = to, recommended
-	d.Change = fmt.Sprintf("from %d to %d: %s", c.Current, to, c.said())
+	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s", c.Current, to, c.said())
 	return d
 }
 
@@ -176,23 +176,23 @@ func (c *choice) fewer(need int32) Decision {
 	var d Decision
 	switch {
 	case c.Busy != "":
-		d = c.hold(v1alpha1.ReasonHeld, "fewer brokers would do, but not now: %s", c.Busy)
+		d = c.hold(v1alpha1.ReasonHeld, "scale-down is postponed: %s", c.Busy)
 	case c.young || int32(len(c.Ready)) < c.Current:
-		d = c.hold(v1alpha1.ReasonHeld, "fewer brokers would do, but not all of them are ready")
+		d = c.hold(v1alpha1.ReasonHeld, "scale-down is postponed until all brokers are ready and report load metrics")
 	case c.cooling(c.Rules.Down):
-		d = c.hold(v1alpha1.ReasonCooldown, "fewer brokers would do; %s", c.until(c.Rules.Down))
+		d = c.hold(v1alpha1.ReasonCooldown, "scale-down is postponed: %s", c.until(c.Rules.Down))
 	default:
 		to := max(need, c.Current-c.Rules.Down.MaxStep)
-		d = c.active(v1alpha1.ReasonScalingDown, "from %d to %d: no metric has asked for more during %s", c.Current, to, c.Rules.Down.Window)
+		d = c.active(v1alpha1.ReasonScalingDown, "scaling from %d to %d brokers: all metrics were below target for %s", c.Current, to, c.Rules.Down.Window)
 		d.Target = to
-		d.Change = fmt.Sprintf("from %d to %d: no metric has asked for more during %s; %s", c.Current, to, c.Rules.Down.Window, c.said())
+		d.Change = fmt.Sprintf("scaling from %d to %d brokers: all metrics were below target for %s; %s", c.Current, to, c.Rules.Down.Window, c.said())
 	}
 	d.Recommended = need
 	return d
 }
 
 func (c *choice) steady() Decision {
-	return c.active(v1alpha1.ReasonAsExpected, "the number of brokers suits the load: %d; there may be %d to %d", c.Current, c.Rules.Min, c.Rules.Max)
+	return c.active(v1alpha1.ReasonAsExpected, "keeping the broker count at %d; the autoscaling range is %d to %d", c.Current, c.Rules.Min, c.Rules.Max)
 }
 
 // mayGrow says whether a step up may be made now: those of the last are there, or have had the time of a window to come.
@@ -220,7 +220,7 @@ func (c *choice) last(d Direction) time.Time {
 
 // until says when a cooldown is over, in words that do not change as time goes by.
 func (c *choice) until(d Direction) string {
-	return "nothing changes before " + c.last(d).Add(d.Cooldown).UTC().Format("15:04:05 UTC on January 2") + ", by its cooldown"
+	return "the cooldown ends at " + c.last(d).Add(d.Cooldown).UTC().Format("15:04:05 UTC on January 2")
 }
 
 func (c *choice) bounded(n int32) int32 { return min(max(n, c.Rules.Min), c.Rules.Max) }

@@ -26,7 +26,7 @@ func TestRandomLoads(t *testing.T) {
 				busy = "a roll is under way"
 			}
 		}
-		w := newWorld(4, func(since time.Duration) float64 { next(since); return load })
+		w := newTestEnv(4, func(since time.Duration) float64 { next(since); return load })
 		w.dead = func(time.Duration) bool { return dead }
 		w.busy = func(time.Duration) string { return busy }
 		w.rules.Up.MaxStep = 1 + rng.Int32N(3)
@@ -139,7 +139,7 @@ func TestCPUWithoutARequestCannotBeKnown(t *testing.T) {
 	}
 }
 
-// One broker of many that says nothing holds the number, and is named. // O42
+// One broker of many that says nothing holds the number, and is named.
 func TestOneThatSaysNothing(t *testing.T) {
 	in, pass := ready(4, load{}, egressRules())
 	pass(time.Minute)

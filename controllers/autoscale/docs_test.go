@@ -15,26 +15,26 @@ const document = "../../docs/guides/autoscaling.md"
 // plots are the simulations that docs/guides/autoscaling.md shows.
 var plots = map[string]func() string{
 	"step": func() string {
-		return plot(newWorld(2, step(150e6, 750e6, 20*time.Minute, 80*time.Minute)), 4*time.Hour, "150 MB/s, for an hour 750 MB/s")
+		return plot(newTestEnv(2, step(150e6, 750e6, 20*time.Minute, 80*time.Minute)), 4*time.Hour, "150 MB/s, for an hour 750 MB/s")
 	},
 	"wave": func() string {
-		return plot(newWorld(5, wave(450e6, 0.3, time.Minute)), time.Hour, "450 MB/s, 30 % more and less within each minute")
+		return plot(newTestEnv(5, wave(450e6, 0.3, time.Minute)), time.Hour, "450 MB/s, 30 % more and less within each minute")
 	},
 	"day": func() string {
-		return plot(newWorld(2, wave(600e6, 0.8, 4*time.Hour)), 8*time.Hour, "from 120 MB/s to 1080 MB/s and back, twice")
+		return plot(newTestEnv(2, wave(600e6, 0.8, 4*time.Hour)), 8*time.Hour, "from 120 MB/s to 1080 MB/s and back, twice")
 	},
 	"spike": func() string {
-		return plot(newWorld(3, step(250e6, 1100e6, 20*time.Minute, 20*time.Minute+50*time.Second)), time.Hour, "1100 MB/s for 50 seconds")
+		return plot(newTestEnv(3, step(250e6, 1100e6, 20*time.Minute, 20*time.Minute+50*time.Second)), time.Hour, "1100 MB/s for 50 seconds")
 	},
 	"dead": func() string {
-		w := newWorld(6, step(550e6, 100e6, 30*time.Minute, 10*time.Hour))
+		w := newTestEnv(6, step(550e6, 100e6, 30*time.Minute, 10*time.Hour))
 		w.dead = func(since time.Duration) bool { return since > 45*time.Minute && since <= 75*time.Minute }
 		return plot(w, 4*time.Hour, "no figures from minute 45 to 75, and little load from minute 30 on")
 	},
 }
 
 // plot runs a simulation and draws how many brokers there were, and how many the load alone would have taken.
-func plot(w *world, d time.Duration, caption string) string {
+func plot(w *testEnv, d time.Duration, caption string) string {
 	w.run(d)
 	text := asciigraph.PlotMany([][]float64{w.wanted, w.replicas},
 		asciigraph.Height(12), asciigraph.Width(72), asciigraph.Precision(0), asciigraph.LowerBound(0), asciigraph.UpperBound(12),

@@ -48,7 +48,7 @@ func (m Memory) measure(in *Input) figures {
 		for _, l := range known {
 			value, ok := l.of(metric.Type, in.Rules)
 			if !ok {
-				f.blind = "metric " + metric.Type + " cannot be known: spec.resources asks for no CPU"
+				f.blind = "metric " + metric.Type + " requires a CPU request or limit in spec.resources"
 			}
 			total += value
 		}
@@ -78,7 +78,7 @@ func brokers(shares float64) int32 {
 
 // said is what a person is told of the figures.
 func (f figures) said() string {
-	return fmt.Sprintf("%s is %s per broker, and %s is the target", f.by.Type, amount(f.value), amount(f.by.Target))
+	return fmt.Sprintf("%s is %s per broker (target %s)", f.by.Type, amount(f.value), amount(f.by.Target))
 }
 
 // amount is a number as people write it.

@@ -29,7 +29,7 @@ func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, 
 	if !f.CertificateKind {
 		return nil, &Problem{
 			Condition: v1alpha1.ConditionSupported, Field: "spec.tls.mode", Reason: v1alpha1.ReasonInvalid,
-			Message: "cert-manager is not installed: brokers wait for a certificate that nobody makes",
+			Message: "cert-manager is not installed, so the server certificate cannot be issued; install cert-manager or use another TLS mode",
 		}
 	}
 	dns, ips := ServerNames(b)

@@ -127,7 +127,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 			Listen: port(PortPeer),
 			Join:   peers(b),
 			// A claim that outlives its broker's membership may come back under another one of that ordinal: what is in
-			// it is set aside then, and never served or voted with (O08).
+			// it is set aside then, and never served or voted with.
 			Rejoin:   true,
 			CAFile:   peerTLSDir + "/ca.crt",
 			CertFile: peerTLSDir + "/tls.crt",
@@ -147,15 +147,15 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 	case b.IsRelay():
 		c.DataDir, c.Cluster, c.Relay, c.Postgres = "", nil, relayConfig(b, f), configPostgres{}
 		c.Streams.OnFull = relayOnFull(b)
-	case founds(b, f):
+	case mayBootstrap(b, f):
 		c.Cluster.Founder = PodName(b, 0)
 	}
 	return c
 }
 
-// founds says whether a broker may found the cluster. One that keeps its data may only once: brokers without a volume
-// have lost the cluster whenever all of them have stopped, and then it has to be founded again.
-func founds(b *v1alpha1.FelixBroker, f Facts) bool {
+// mayBootstrap reports whether a broker may bootstrap the cluster. A cluster with storage is bootstrapped only once.
+// A cluster without storage must be bootstrapped again after all brokers have stopped.
+func mayBootstrap(b *v1alpha1.FelixBroker, f Facts) bool {
 	return f.ClusterID == "" || b.Spec.Storage == nil
 }
 
@@ -173,7 +173,7 @@ func peers(b *v1alpha1.FelixBroker) []string {
 func (c configFile) text() ([]byte, error) {
 	out, err := yaml.Marshal(c)
 	if err != nil {
-		return nil, fmt.Errorf("desired: configuration: %w", err)
+		return nil, fmt.Errorf("desired: encode broker configuration: %w", err)
 	}
 	return out, nil
 }

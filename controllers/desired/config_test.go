@@ -125,7 +125,7 @@ func TestBatchBytesFitAFrame(t *testing.T) {
 	}
 }
 
-// O32: a cluster that exists is never founded again, unless its brokers keep nothing.
+// A cluster that exists is never founded again, unless its brokers keep nothing.
 func TestFounder(t *testing.T) {
 	memory := func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }
 	for name, c := range map[string]struct {

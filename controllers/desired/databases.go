@@ -39,15 +39,15 @@ func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, m
 	ref := s.Spec.Postgres.SecretRef
 	if secret == nil || secret.Labels[v1alpha1.LabelPostgres] != "true" {
 		return nil, v1alpha1.ReasonSecretNotFound, fmt.Sprintf(
-			`there is no Secret %s with the label %s: "true" in this namespace`, ref.Name, v1alpha1.LabelPostgres)
+			`no Secret %s with the label %s: "true" exists in this namespace`, ref.Name, v1alpha1.LabelPostgres)
 	}
 	key := ref.KeyOr(v1alpha1.DefaultPostgresKey)
 	text, has := secret.Data[key]
 	switch {
 	case !has || len(bytes.TrimSpace(text)) == 0:
-		return nil, v1alpha1.ReasonSecretInvalid, fmt.Sprintf("Secret %s has nothing under %s", ref.Name, key)
+		return nil, v1alpha1.ReasonSecretInvalid, fmt.Sprintf("Secret %s has no value for key %s", ref.Name, key)
 	case len(text) > maxDSN:
-		return nil, v1alpha1.ReasonSecretInvalid, fmt.Sprintf("Secret %s has %d bytes under %s: a connection string has at most %d", ref.Name, len(text), key, maxDSN)
+		return nil, v1alpha1.ReasonSecretInvalid, fmt.Sprintf("Secret %s has %d bytes in key %s; the limit for a connection string is %d bytes", ref.Name, len(text), key, maxDSN)
 	}
 	return text, "", ""
 }

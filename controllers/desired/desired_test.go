@@ -193,7 +193,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// O38: what is exposed has one protocol, and O36: it is UDP, while everything else stays inside.
+// What is exposed has one protocol, and it is UDP, while everything else stays inside.
 func TestServicesNeverMixProtocols(t *testing.T) {
 	for name, b := range map[string]*v1alpha1.FelixBroker{"defaults": broker(), "external": externalBroker(), "everything": everything()} {
 		out, _ := objects(t, b, facts())

@@ -7,7 +7,7 @@ import (
 // Facts is what the objects of a broker depend on beside its spec.
 type Facts struct {
 	// ClusterID is the identity of the cluster that the brokers have formed. As long as it is empty one broker is told
-	// to found it; afterwards none is, so that a broker that has lost its volume can never form a second one (O32).
+	// to found it; afterwards none is, so that a broker that has lost its volume can never form a second one.
 	ClusterID string
 	// Replicas is how many pods there are to be now. It is the planner's number, not the one of the spec: between the
 	// two lie drains.

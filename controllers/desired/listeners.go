@@ -41,7 +41,7 @@ func PodHost(b *v1alpha1.FelixBroker, pod string) string {
 
 // advertised is what the pods' argument says that clients are told, with the pod's name and ordinal left to the kubelet.
 // Inside the cluster it is the pod's own name: the address of a Service could lead to any pod, and to another one after
-// kube-proxy has forgotten a flow (O36).
+// kube-proxy has forgotten a flow.
 func advertised(b *v1alpha1.FelixBroker) string {
 	host := PodHost(b, "$("+envPodName+")")
 	if advertisesOutside(first(b)) {
@@ -99,7 +99,7 @@ func usable(b *v1alpha1.FelixBroker) (kept map[int]v1alpha1.Listener, problems [
 		name := ListenerServiceName(b, l.Name)
 		if hasOwnService(i, l) && slices.Contains(taken, name) {
 			problems = append(problems, listenerSays(l, v1alpha1.ReasonInvalid,
-				fmt.Sprintf("its Service would be called %s, as another one is: it is left out", name)))
+				fmt.Sprintf("listener ignored because the Service name %s is already in use; rename the listener", name)))
 			continue
 		}
 		kept[i] = l
@@ -121,16 +121,16 @@ func listenerProblem(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string
 	own := advertisesOutside(l)
 	switch {
 	case l.AdvertisedHostTemplate != "" && !external(l):
-		return "advertisedHostTemplate is for listeners that are reached from outside: brokers go by the names of their pods inside the cluster"
+		return "advertisedHostTemplate is ignored because it applies only to NodePort and LoadBalancer listeners"
 	case own && !marked(l.AdvertisedHostTemplate) && b.Replicas() > 1:
-		return "advertisedHostTemplate has neither {pod} nor {ordinal}: all brokers say that they are at the same address"
+		return "advertisedHostTemplate contains neither {pod} nor {ordinal}, so all brokers advertise the same address"
 	case own && l.Type == v1alpha1.ListenerNodePort && nodePort(l) == 0:
-		return fmt.Sprintf("brokers say that they are at port %d, which nodes do not have: a NodePort listener with addresses needs a port from %d to %d",
+		return fmt.Sprintf("port %d is outside the node port range; a NodePort listener with advertisedHostTemplate requires a port from %d to %d",
 			l.Port, firstNodePort, lastNodePort)
 	case external(l) && i > 0:
-		return fmt.Sprintf("a broker has one address, and says that of listener %s: clients of this one find their first broker, and are then sent there", first(b).Name)
+		return fmt.Sprintf("brokers advertise only the first listener (%s), so clients that bootstrap through this listener are redirected to the first listener's addresses", first(b).Name)
 	case external(l) && !own:
-		return "without advertisedHostTemplate clients from outside are sent on to the names of pods, which only the cluster knows"
+		return "external clients are redirected to pod DNS names that resolve only inside the Kubernetes cluster; set advertisedHostTemplate"
 	}
 	return ""
 }

@@ -46,7 +46,7 @@ func TestServicesOfListeners(t *testing.T) {
 		"load balancer without": {
 			listeners:  []v1alpha1.Listener{{Name: "x", Port: 5000, Type: lb}},
 			services:   []string{"events-x LoadBalancer 5000"},
-			problems:   []string{"only the cluster knows"},
+			problems:   []string{"resolve only inside"},
 			advertised: "$(POD_NAME).events-brokers.shop.svc:5000",
 		},
 		"nodes with addresses": {
@@ -63,18 +63,18 @@ func TestServicesOfListeners(t *testing.T) {
 		"one address for all": {
 			listeners:  []v1alpha1.Listener{{Name: "x", Port: 30000, Type: node, AdvertisedHostTemplate: "felix.example.com"}},
 			services:   []string{"events-x NodePort 30000/30000"},
-			problems:   []string{"all brokers say"},
+			problems:   []string{"all brokers advertise"},
 			advertised: "felix.example.com:30000",
 		},
 		"a template inside": {
 			listeners:  []v1alpha1.Listener{{Name: "x", Port: 5000, Type: internal, AdvertisedHostTemplate: "{pod}.example.com"}},
-			problems:   []string{"reached from outside"},
+			problems:   []string{"only to NodePort and LoadBalancer"},
 			advertised: "$(POD_NAME).events-brokers.shop.svc:5000",
 		},
 		"second one outside": {
 			listeners:  []v1alpha1.Listener{{Name: "quic", Port: 5000, Type: internal}, {Name: "x", Port: 6000, Type: lb}},
 			services:   []string{"events-x LoadBalancer 6000"},
-			problems:   []string{"says that of listener quic"},
+			problems:   []string{"only the first listener (quic)"},
 			advertised: "$(POD_NAME).events-brokers.shop.svc:5000",
 		},
 		"names that are taken": {
@@ -150,7 +150,7 @@ func TestAnnotationsOfListeners(t *testing.T) {
 	}
 }
 
-// O36: what is told to clients inside is a pod's name, never that of a Service.
+// What is told to clients inside is a pod's name, never that of a Service.
 func TestServerNames(t *testing.T) {
 	b := externalBroker()
 	b.Spec.Listeners = append(b.Spec.Listeners,

@@ -33,7 +33,7 @@ func podTemplate(b *v1alpha1.FelixBroker, configHash string) (corev1.PodTemplate
 	}
 	spec, err := patched(base.Spec, p.Spec.Raw)
 	if err != nil {
-		return out, append(problems, refused("spec", "left out as a whole: "+err.Error()))
+		return out, append(problems, refused("spec", "the entire patch is ignored: "+err.Error()))
 	}
 	out.Spec = spec
 	return out, append(problems, protect(&out.Spec, base.Spec)...)
@@ -44,7 +44,7 @@ func merged(field string, own, more map[string]string, problems []Problem) (map[
 	out := maps.Clone(own)
 	for _, k := range slices.Sorted(maps.Keys(more)) {
 		if v, ours := own[k]; ours && v != more[k] {
-			problems = append(problems, refused(field+"["+k+"]", fmt.Sprintf("it stays %q: the operator needs it", v)))
+			problems = append(problems, refused(field+"["+k+"]", fmt.Sprintf("override ignored: the operator requires the value %q", v)))
 			continue
 		}
 		out[k] = more[k]
@@ -56,16 +56,16 @@ func merged(field string, own, more map[string]string, problems []Problem) (map[
 func patched(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 	original, err := json.Marshal(base)
 	if err != nil {
-		return corev1.PodSpec{}, fmt.Errorf("the pod without it: %w", err)
+		return corev1.PodSpec{}, fmt.Errorf("encode the base pod spec: %w", err)
 	}
 	result, err := strategicpatch.StrategicMergePatch(original, patch, corev1.PodSpec{})
 	if err != nil {
-		return corev1.PodSpec{}, fmt.Errorf("it cannot be merged into a pod: %w", err)
+		return corev1.PodSpec{}, fmt.Errorf("strategic merge failed: %w", err)
 	}
 	var spec corev1.PodSpec
 	// A field that nobody knows would silently do nothing.
 	if err := yaml.UnmarshalStrict(result, &spec); err != nil {
-		return corev1.PodSpec{}, fmt.Errorf("it does not make a pod: %w", err)
+		return corev1.PodSpec{}, fmt.Errorf("the result is not a valid pod spec: %w", err)
 	}
 	if !slices.ContainsFunc(spec.Containers, isBroker) {
 		return corev1.PodSpec{}, errNoBroker
@@ -73,7 +73,7 @@ func patched(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 	return spec, nil
 }
 
-var errNoBroker = errors.New("the container " + Container + " has to stay")
+var errNoBroker = errors.New("container " + Container + " cannot be removed")
 
 func isBroker(c corev1.Container) bool { return c.Name == Container }
 
@@ -84,14 +84,14 @@ func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 
 	if spec.ServiceAccountName != base.ServiceAccountName || spec.DeprecatedServiceAccount != base.DeprecatedServiceAccount {
 		spec.ServiceAccountName, spec.DeprecatedServiceAccount = base.ServiceAccountName, base.DeprecatedServiceAccount
-		keep("serviceAccountName", "it stays "+base.ServiceAccountName+": only that account may ask whose a token is")
+		keep("serviceAccountName", "override ignored: brokers need ServiceAccount "+base.ServiceAccountName+" to review client tokens")
 	}
 	if least := base.TerminationGracePeriodSeconds; spec.TerminationGracePeriodSeconds == nil || *spec.TerminationGracePeriodSeconds < *least {
 		spec.TerminationGracePeriodSeconds = least
-		keep("terminationGracePeriodSeconds", "it stays "+seconds(*least)+", which a broker may take to hand its leaderships over")
+		keep("terminationGracePeriodSeconds", "override ignored: a broker may need "+seconds(*least)+" to transfer leadership and shut down")
 	}
 	for _, name := range protectVolumes(spec, base) {
-		keep("volumes["+name+"]", "it stays as it is: a broker's data, configuration and certificates come from there")
+		keep("volumes["+name+"]", "override ignored: the operator manages the volumes for data, configuration and credentials")
 	}
 
 	c := &spec.Containers[slices.IndexFunc(spec.Containers, isBroker)]
@@ -99,17 +99,17 @@ func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 	at := "containers[" + Container + "]."
 	if !equality.Semantic.DeepEqual(c.Ports, own.Ports) {
 		c.Ports = own.Ports
-		keep(at+"ports", "they stay as they are: Services and other brokers go by them")
+		keep(at+"ports", "override ignored: Services and peer brokers depend on these ports")
 	}
 	if !slices.Equal(c.Args, own.Args) {
 		c.Args = own.Args
-		keep(at+"args", "they stay as they are: they say who the broker is")
+		keep(at+"args", "override ignored: the arguments set the broker's identity and addresses")
 	}
 	for _, name := range protectMounts(c, own) {
-		keep(at+"volumeMounts["+name+"]", "it stays as it is: a broker looks for it there")
+		keep(at+"volumeMounts["+name+"]", "override ignored: the broker configuration depends on this mount")
 	}
 	for _, name := range protectEnv(c, own) {
-		keep(at+"env["+name+"]", "it stays as it is: the arguments are made of it")
+		keep(at+"env["+name+"]", "override ignored: the operator reserves this variable for the broker's arguments")
 	}
 	return problems
 }
@@ -151,16 +151,16 @@ func protectEnv(c *corev1.Container, own corev1.Container) (changed []string) {
 	return changed
 }
 
-// place is where something goes that is missing: variables come before those that are made of them.
-type place bool
+// insertPosition is where a missing element is restored. A variable must precede the variables that reference it.
+type insertPosition bool
 
 const (
-	atTheEnd   place = false
-	atTheFront place = true
+	atTheEnd   insertPosition = false
+	atTheFront insertPosition = true
 )
 
 // putBack has the list hold own, as it is, where it has what is meant by same. It says whether that changed the list.
-func putBack[T any](list *[]T, own T, same func(T) bool, missing place) bool {
+func putBack[T any](list *[]T, own T, same func(T) bool, missing insertPosition) bool {
 	i := slices.IndexFunc(*list, same)
 	switch {
 	case i < 0 && missing == atTheFront:

@@ -35,7 +35,7 @@ func upstreamKnown(b *v1alpha1.FelixBroker, f Facts) bool {
 }
 
 // relayConfig is where relays get the records, and where they find each other. The address of the Service is only where
-// they begin: from then on they go by the names of the brokers that it leads to (O37).
+// they begin: from then on they go by the names of the brokers that it leads to.
 func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 	u := b.Spec.Upstream
 	c := &configRelay{Upstream: configUpstream{
@@ -51,7 +51,8 @@ func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 	return c
 }
 
-// relayOnFull is what becomes of readers that are too slow: nobody who publishes upstream waits for one of a relay.
+// relayOnFull returns a relay's default slow-subscriber policy. A relay rejects Block in its own configuration: only the
+// upstream stream's policy decides whether subscribers apply backpressure to publishers.
 func relayOnFull(b *v1alpha1.FelixBroker) string {
 	if p := b.Spec.Delivery.SubscriberQueue.OnFull; p != v1alpha1.QueueBlock {
 		return string(p)

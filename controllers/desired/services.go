@@ -46,7 +46,7 @@ func AdminService(b *v1alpha1.FelixBroker) *corev1.Service {
 
 // ListenerServices are the Services of the listeners that have their own: for all pods, and where clients are told an
 // address for each broker, for each of the pods that there are to be now. Each has UDP only: load balancers that mix
-// protocols fail in many ways (O38).
+// protocols fail in many ways.
 func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Problem) {
 	kept, problems := usable(b)
 	var services []*corev1.Service

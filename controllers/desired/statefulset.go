@@ -13,7 +13,7 @@ import (
 // planner's, who know whether the data is still needed.
 //
 // The pods' template depends on the spec and on the configuration's hash, and on nothing that another version of the
-// operator would have otherwise (O33); a test holds it to that.
+// operator would have otherwise; a test holds it to that.
 func StatefulSet(b *v1alpha1.FelixBroker, f Facts, configHash string) (*appsv1.StatefulSet, []Problem) {
 	template, problems := podTemplate(b, configHash)
 	sts := &appsv1.StatefulSet{

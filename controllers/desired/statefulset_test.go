@@ -24,7 +24,7 @@ func templateHash(t *testing.T, b *v1alpha1.FelixBroker, f Facts) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// O33: another operator must not restart brokers that nobody has changed. When these numbers have to change, every
+// Another operator must not restart brokers that nobody has changed. When these numbers have to change, every
 // FelixBroker's pods are replaced by the upgrade: say so in the changelog.
 func TestPodTemplateStaysTheSame(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -70,7 +70,7 @@ func TestPodTemplateDependsOnNothingElse(t *testing.T) {
 	}
 }
 
-// O30: a claim template cannot be changed, so the old size stays in it until the StatefulSet is made again.
+// A claim template cannot be changed, so the old size stays in it until the StatefulSet is made again.
 func TestClaimTemplateKeepsItsSize(t *testing.T) {
 	b := broker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.Size = resource.MustParse("20Gi") })
 	for name, c := range map[string]struct {
@@ -99,7 +99,7 @@ func TestPodsAreRestricted(t *testing.T) {
 	}
 }
 
-// The kubelet must wait for longer than a broker may take. // O09
+// The kubelet must wait for longer than a broker may take.
 func TestGracePeriodIsLongerThanTheShutdown(t *testing.T) {
 	grace := *basePod(broker(), "h").Spec.TerminationGracePeriodSeconds
 	if float64(grace) < shutdownTimeout.Seconds()+15 || grace > 300 {

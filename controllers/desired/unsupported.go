@@ -16,7 +16,7 @@ const (
 	regionLabel = "topology.kubernetes.io/region"
 )
 
-// unsupported are the fields that this version knows and does nothing about (O25).
+// unsupported returns the settings that the API accepts but the brokers do not honour.
 func unsupported(b *v1alpha1.FelixBroker) []Problem {
 	var problems []Problem
 	not := func(field, format string, args ...any) {
@@ -27,16 +27,16 @@ func unsupported(b *v1alpha1.FelixBroker) []Problem {
 	}
 	s := &b.Spec
 	if b.IsRelay() && s.Delivery.SubscriberQueue.OnFull == v1alpha1.QueueBlock {
-		not("delivery.subscriberQueue.onFull", "readers of relays hold up nobody who publishes upstream: it is DropNew")
+		not("delivery.subscriberQueue.onFull", "Block cannot be a relay's default policy, so DropNew is used; streams that use Block upstream still apply backpressure through relays")
 	}
 	if d := s.Delivery.FanoutBatch.FlushDelay; d != nil && d.Duration != defaultFlushDelay {
-		not("delivery.fanoutBatch.flushDelay", "this version never waits for a batch to fill: %s has no effect", d.Duration)
+		not("delivery.fanoutBatch.flushDelay", "the value %s has no effect because brokers do not wait for a batch to fill", d.Duration)
 	}
 	if size := v1alpha1.Bytes(s.Delivery.FanoutBatch.MaxBytes); size > maxBatchBytes {
-		not("delivery.fanoutBatch.maxBytes", "a batch has to fit a frame: it is %d bytes", maxBatchBytes)
+		not("delivery.fanoutBatch.maxBytes", "reduced to %d bytes so that a batch fits in one frame", maxBatchBytes)
 	}
 	if k := s.RackTopologyKey; k != "" && k != zoneLabel && k != regionLabel {
-		not("rackTopologyKey", "Kubernetes tells pods only the %s and %s of their nodes: brokers have a zone by %q only if something else labels their pods with it before they start",
+		not("rackTopologyKey", "Kubernetes copies only the node labels %s and %s to pods; brokers have no zone unless another component adds the label %q to their pods before they start",
 			zoneLabel, regionLabel, k)
 	}
 	return problems

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// O25: what is not done is said.
+// What is not done is said.
 func TestUnsupportedIsSaid(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.FelixBroker)
@@ -79,7 +79,7 @@ func TestOptionalObjects(t *testing.T) {
 	}
 }
 
-// O15: a node may be emptied only while nothing is missing.
+// A node may be emptied only while nothing is missing.
 func TestDisruptionBudget(t *testing.T) {
 	for name, c := range map[string]struct {
 		replicas int32

@@ -33,17 +33,17 @@ type ConflictError struct {
 // Error says who has what.
 func (e *ConflictError) Error() string {
 	if e.Owner == "" {
-		return fmt.Sprintf("%s %s is there already and is not of this FelixBroker", e.Kind, e.Name)
+		return fmt.Sprintf("%s %s already exists and is not owned by this FelixBroker", e.Kind, e.Name)
 	}
-	return fmt.Sprintf("%s %s belongs to %s", e.Kind, e.Name, e.Owner)
+	return fmt.Sprintf("%s %s is owned by %s", e.Kind, e.Name, e.Owner)
 }
 
-// goingError says that an object is on its way out, so that it can only be made again when it is gone.
-type goingError struct{ kind, name string }
+// terminatingError means that an object cannot be recreated until its deletion completes.
+type terminatingError struct{ kind, name string }
 
-func (e *goingError) Error() string { return e.kind + " " + e.name + " is being deleted" }
+func (e *terminatingError) Error() string { return e.kind + " " + e.name + " is being deleted" }
 
-// applyAll applies every object: one that cannot be applied keeps none of the others (O03). It tells whether the
+// applyAll applies every object: one that cannot be applied keeps none of the others. It tells whether the
 // StatefulSet is another one since: what was seen of its pods says nothing about that one.
 func (r *Reconciler) applyAll(ctx context.Context, b *v1alpha1.FelixBroker, objects []client.Object) (another bool, err error) {
 	var problems []error
@@ -71,7 +71,7 @@ func (r *Reconciler) apply(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 	}
 	object, ok := live.(client.Object)
 	if !ok {
-		return false, fmt.Errorf("%s: is no object", kind)
+		return false, fmt.Errorf("%s does not implement client.Object", kind)
 	}
 	err = r.reader(wanted).Get(ctx, client.ObjectKeyFromObject(wanted), object)
 	if apierrors.IsNotFound(err) {
@@ -88,7 +88,7 @@ func (r *Reconciler) apply(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 			return false, err
 		}
 		if object.GetDeletionTimestamp() != nil {
-			return false, &goingError{kind: kind.Kind, name: wanted.GetName()}
+			return false, &terminatingError{kind: kind.Kind, name: wanted.GetName()}
 		}
 		object.GetObjectKind().SetGroupVersionKind(kind)
 		// What another process has applied may have held more than can be told from the outside: the first time it is
@@ -108,7 +108,7 @@ func (r *Reconciler) apply(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 	r.sent.keep(b.UID, wanted)
 	if restores {
 		r.event(b, corev1.EventTypeWarning, eventReplicasRestored, fmt.Sprintf(
-			"somebody has scaled the StatefulSet itself to %d: set back to %d; scale the FelixBroker", *set.Spec.Replicas, given(set)))
+			"the StatefulSet was scaled directly to %d replicas and has been reset to %d; scale the FelixBroker instead", *set.Spec.Replicas, given(set)))
 	}
 	return generation != object.GetGeneration(), nil
 }
@@ -154,7 +154,7 @@ func ours(b *v1alpha1.FelixBroker, kind string, object client.Object) error {
 	if owner != nil {
 		name := owner.Kind + " " + owner.Name
 		if owner.Kind == v1alpha1.BrokerKind && owner.Name == b.Name {
-			name = "an earlier FelixBroker " + b.Name + ", which is still being cleared away"
+			name = "a deleted FelixBroker " + b.Name + " and is awaiting garbage collection"
 		}
 		return &ConflictError{Kind: kind, Name: object.GetName(), Owner: name}
 	}

@@ -20,14 +20,14 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// papers are the certificates of a FelixBroker.
-type papers struct {
+// certificates is the result of reconciling a FelixBroker's TLS Secrets.
+type certificates struct {
 	out pki.Output
-	// bundle is what clients are to trust: also the authority of a certificate that is not the operator's.
+	// bundle is the CA bundle for clients. It includes the CA of an externally issued server certificate.
 	bundle []byte
-	// missing is why brokers have no certificate that clients see; empty: they have one.
+	// missing explains why there is no server certificate. It is empty if there is one.
 	missing string
-	// server is the certificate that clients see, where the operator does not make it.
+	// server is the server certificate, if it was issued externally.
 	server []byte
 }
 
@@ -77,9 +77,9 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 	return secret, nil
 }
 
-// certify has all certificates be there and be good for long enough. brokers are those that run, nil if they could not
-// be asked. Without papers there is none that is kept: those that were there before are good for what they were.
-func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*papers, error) {
+// certify issues and renews certificates. brokers lists the running brokers, and is nil if their status is
+// unavailable. A nil result means that nothing was stored and the existing certificates remain in use.
+func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
 	in := pki.Input{
 		Now: r.cfg.Clock.Now(), Leaves: map[string]pki.Data{}, Wanted: leaves(b),
@@ -106,15 +106,15 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 	}
 	out, err := pki.Step(in)
 	if err != nil {
-		return nil, fmt.Errorf("certificates: %w", err)
+		return nil, fmt.Errorf("reconcile certificates: %w", err)
 	}
 	// First what signs: nobody is told to trust an authority whose key is kept nowhere, and nothing that it has signed is
 	// there before it is.
 	if _, err := r.apply(ctx, b, secretWith(b, desired.CAName(b), corev1.SecretTypeOpaque, out.CA)); err != nil {
 		return nil, err
 	}
-	r.tellCertificates(b, out.Events)
-	p := &papers{out: out, bundle: out.Bundle}
+	r.recordCertificateEvents(b, out.Events)
+	p := &certificates{out: out, bundle: out.Bundle}
 	if !managed {
 		if err := r.foreignServer(ctx, b, p); err != nil {
 			return p, err
@@ -124,14 +124,14 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 }
 
 // foreignServer reads the certificate that clients see, where somebody else makes it.
-func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker, p *papers) error {
+func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	name := desired.ServerSecretName(b)
 	data, err := r.secret(ctx, r.cfg.Live, b, name)
 	if err != nil {
 		return err
 	}
 	if len(data[pki.KeyCert]) == 0 || len(data[pki.KeyKey]) == 0 {
-		p.missing = "Secret " + name + " with " + pki.KeyCert + " and " + pki.KeyKey + " is not there yet"
+		p.missing = "Secret " + name + " does not exist or lacks " + pki.KeyCert + " or " + pki.KeyKey
 		return nil
 	}
 	p.server = data[pki.KeyCert]
@@ -142,7 +142,7 @@ func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker,
 }
 
 // store writes the Secrets of what the authority has signed.
-func (r *Reconciler) store(ctx context.Context, b *v1alpha1.FelixBroker, p *papers) error {
+func (r *Reconciler) store(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	var problems []error
 	for _, leaf := range leaves(b) {
 		data := p.out.Leaves[leaf.Name]
@@ -178,8 +178,8 @@ func leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 	return pki.Leaves(b.Namespace, desired.HeadlessServiceName(b), nil, names, b.Spec.TLS.Mode == v1alpha1.TLSManaged)
 }
 
-// until is how long the certificates need no looking at.
-func (p *papers) until(now time.Time) time.Duration {
+// until returns the time until the certificates must be checked again, or 0 if it is unknown.
+func (p *certificates) until(now time.Time) time.Duration {
 	if p == nil || p.out.Next.IsZero() {
 		return 0
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // TestAnAuthorityThatIsNotKeptIsNotTold: somebody else's Secret is where the keys would be. Nothing is signed then that
-// anybody sees, and nothing is written again and again. // O16
+// anybody sees, and nothing is written again and again.
 func TestAnAuthorityThatIsNotKeptIsNotTold(t *testing.T) {
 	foreign := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-ca"}, Data: map[string][]byte{"a": []byte("b")}}
 	w := &writes{}
@@ -38,7 +38,7 @@ func TestAnAuthorityThatIsNotKeptIsNotTold(t *testing.T) {
 	}
 }
 
-// TestCertificatesOfAPausedBrokerAreNotMissing: nobody has looked, which is no reason to say that there are none. // O25
+// TestCertificatesOfAPausedBrokerAreNotMissing: nobody has looked, which is no reason to say that there are none.
 func TestCertificatesOfAPausedBrokerAreNotMissing(t *testing.T) {
 	b := newBench(t, (&writes{}).hooks(), newBroker())
 	b.ready()
@@ -54,7 +54,7 @@ func TestCertificatesOfAPausedBrokerAreNotMissing(t *testing.T) {
 	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonExpired)
 }
 
-// TestCertificatesAreToldOfOnce: one event for each thing that has become of them, however many they are. // O16
+// TestCertificatesAreToldOfOnce: one event for each thing that has become of them, however many they are.
 func TestCertificatesAreToldOfOnce(t *testing.T) {
 	b := newBench(t, (&writes{}).hooks(), newBroker())
 	b.ready()

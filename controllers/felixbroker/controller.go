@@ -64,13 +64,13 @@ type Config struct {
 func (c Config) Validate() error {
 	var problems []error
 	if c.Client == nil || c.Live == nil {
-		problems = append(problems, errors.New("client, live: are needed"))
+		problems = append(problems, errors.New("client and live reader are required"))
 	}
 	if c.Dialer == nil {
-		problems = append(problems, errors.New("dialer: is needed"))
+		problems = append(problems, errors.New("dialer is required"))
 	}
 	if c.Recorder == nil {
-		problems = append(problems, errors.New("recorder: is needed"))
+		problems = append(problems, errors.New("recorder is required"))
 	}
 	if c.PollInterval < 0 || c.RotationHold < 0 {
 		problems = append(problems, errors.New("poll interval, rotation hold: must not be negative"))
@@ -119,7 +119,7 @@ func New(cfg Config) (*Reconciler, error) {
 	}
 	if cfg.Registry != nil {
 		if err := r.metrics.register(cfg.Registry); err != nil {
-			return nil, fmt.Errorf("felixbroker: metrics: %w", err)
+			return nil, fmt.Errorf("felixbroker: register metrics: %w", err)
 		}
 	}
 	return r, nil

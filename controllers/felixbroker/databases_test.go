@@ -95,7 +95,7 @@ func TestConnectionStringsAreCopiedAndFollow(t *testing.T) {
 		b.wantCopies("nothing has changed", all)
 	}
 	if w.n > 0 {
-		t.Errorf("O16: %d writes", w.n)
+		t.Errorf("%d writes", w.n)
 	}
 	b.do(b.api.Update(t.Context(), uri("ns", "shop", "postgres://2", "true")))
 	all["ns.shop_uri"] = "postgres://2"

@@ -24,16 +24,16 @@ const (
 	eventScaledDown       = "ScaledDown"
 )
 
-// news is something that people are to know: the kind of event, its reason, and what it says.
-type news struct{ kind, reason, note string }
+// pendingEvent is a Kubernetes event that has not been recorded yet.
+type pendingEvent struct{ kind, reason, note string }
 
-// tell has people know of what has happened at one time. What has one reason is one event: of several at once the API server
-// is told in any order, and again ten seconds later.
-func (r *Reconciler) tell(b *v1alpha1.FelixBroker, all []news) {
+// recordEvents records a batch of events, merging those with the same type and reason. Otherwise the recorder would
+// send them in arbitrary order and send them again ten seconds later.
+func (r *Reconciler) recordEvents(b *v1alpha1.FelixBroker, all []pendingEvent) {
 	for len(all) > 0 {
 		first := all[0]
 		var notes []string
-		all = slices.DeleteFunc(slices.Clone(all), func(n news) bool {
+		all = slices.DeleteFunc(slices.Clone(all), func(n pendingEvent) bool {
 			same := n.kind == first.kind && n.reason == first.reason
 			if same {
 				notes = append(notes, n.note)
@@ -44,22 +44,22 @@ func (r *Reconciler) tell(b *v1alpha1.FelixBroker, all []news) {
 	}
 }
 
-// newsOf is what is told of an action. One that is repeated while it is waited for is told of once by its condition.
-func newsOf(action plan.Action) news {
+// actionEvent returns the event for a completed action.
+func actionEvent(action plan.Action) pendingEvent {
 	kind := corev1.EventTypeNormal
 	if _, takes := action.(plan.DeleteClaim); takes {
 		kind = corev1.EventTypeWarning
 	}
-	return news{kind, strings.TrimPrefix(fmt.Sprintf("%T", action), "plan."), action.String()}
+	return pendingEvent{kind, strings.TrimPrefix(fmt.Sprintf("%T", action), "plan."), action.String()}
 }
 
-// tellConditions has people know what has become of a condition.
-func (r *Reconciler) tellConditions(b *v1alpha1.FelixBroker, was []metav1.Condition) {
+// recordConditionEvents records events for notable changes in a condition's status or reason.
+func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1.Condition) {
 	before := map[string]metav1.Condition{}
 	for _, c := range was {
 		before[c.Type] = c
 	}
-	var all []news
+	var all []pendingEvent
 	for _, c := range b.Status.Conditions {
 		old := before[c.Type]
 		if old.Status == c.Status && old.Reason == c.Reason {
@@ -80,9 +80,9 @@ func (r *Reconciler) tellConditions(b *v1alpha1.FelixBroker, was []metav1.Condit
 		if c.Status == metav1.ConditionFalse {
 			kind = corev1.EventTypeWarning
 		}
-		all = append(all, news{kind, c.Reason, c.Type + ": " + c.Message})
+		all = append(all, pendingEvent{kind, c.Reason, c.Type + ": " + c.Message})
 	}
-	r.tell(b, all)
+	r.recordEvents(b, all)
 }
 
 // quiet are reasons of conditions that are False on a good day.
@@ -93,17 +93,17 @@ var quiet = map[string]bool{
 	v1alpha1.ReasonPaused: true,
 }
 
-// tellCertificates has people know of certificates.
-func (r *Reconciler) tellCertificates(b *v1alpha1.FelixBroker, events []pki.Event) {
-	all := make([]news, 0, len(events))
+// recordCertificateEvents records the events of package pki.
+func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []pki.Event) {
+	all := make([]pendingEvent, 0, len(events))
 	for _, e := range events {
 		kind := corev1.EventTypeNormal
 		if e.Warning {
 			kind = corev1.EventTypeWarning
 		}
-		all = append(all, news{kind, e.Reason, e.Message})
+		all = append(all, pendingEvent{kind, e.Reason, e.Message})
 	}
-	r.tell(b, all)
+	r.recordEvents(b, all)
 }
 
 // maxNote is what the API server takes of an event's text.
@@ -116,9 +116,9 @@ func (r *Reconciler) event(b *v1alpha1.FelixBroker, kind, reason, note string) {
 	r.cfg.Recorder.Eventf(b, nil, kind, reason, "Reconcile", "%s", note)
 }
 
-// noted has a person who reads the log know what the status says in other words.
-func noted(ctx context.Context, problem error) {
+// logIncomplete logs a reconcile failure that will be retried.
+func logIncomplete(ctx context.Context, problem error) {
 	if problem != nil {
-		logf.FromContext(ctx).Info("not all could be done; it is tried again", "problem", problem.Error())
+		logf.FromContext(ctx).Info("reconcile incomplete, will retry", "problem", problem.Error())
 	}
 }

@@ -35,7 +35,7 @@ func (r *Reconciler) hold(ctx context.Context, b *v1alpha1.FelixBroker) error {
 }
 
 // finish lets a FelixBroker that is being deleted go. It returns why not: it is protected by streams that refer to it.
-// Nothing here waits for brokers, so that no namespace waits for them (O19).
+// Nothing here waits for brokers, so that no namespace waits for them.
 func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
 	if !controllerutil.ContainsFinalizer(b, Finalizer) {
 		return "", nil
@@ -56,7 +56,7 @@ func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (prote
 	if !going {
 		// From here on things go that do not come back. The cache may hold one that is gone, whose name, and whose claims,
 		// another has by now. (Nobody makes one again in a namespace that goes; and where the operator has its rights by a
-		// RoleBinding that has gone already, it can read no more there. // O19)
+		// RoleBinding that has gone already, it can read no more there.)
 		uid := b.UID
 		if err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(b), b); err != nil || b.UID != uid {
 			return "", client.IgnoreNotFound(err)
@@ -133,14 +133,14 @@ func inUse(streams []string) string {
 	if more := len(streams) - shown; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	return "it is being deleted, and FelixStreams refer to it (" + names + "): delete them first, or set spec.deletionPolicy to Delete"
+	return "deletion is blocked by FelixStreams that reference this FelixBroker (" + names + "); delete them first, or set spec.deletionPolicy to Delete"
 }
 
 // deleteClaims is for storage.whenDeleted: Delete. Each goes when the pod that has it is gone.
 func (r *Reconciler) deleteClaims(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	var claims corev1.PersistentVolumeClaimList
 	if err := r.cfg.Live.List(ctx, &claims, client.InNamespace(b.Namespace), client.MatchingLabels(desired.Selector(b))); err != nil {
-		return fmt.Errorf("list claims: %w", err)
+		return fmt.Errorf("list PVCs: %w", err)
 	}
 	for i := range claims.Items {
 		claim := &claims.Items[i]
@@ -148,7 +148,7 @@ func (r *Reconciler) deleteClaims(ctx context.Context, b *v1alpha1.FelixBroker) 
 			continue
 		}
 		if err := r.cfg.Client.Delete(ctx, claim, client.Preconditions{UID: &claim.UID}); client.IgnoreNotFound(err) != nil {
-			return fmt.Errorf("delete claim %s: %w", claim.Name, err)
+			return fmt.Errorf("delete PVC %s: %w", claim.Name, err)
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func TestAStreamThatTheCacheHasNotHeardOfProtectsItsBroker(t *testing.T) {
 }
 
 // TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne: claims are deleted for the FelixBroker that goes, not for one
-// that has taken its name since. // O24
+// that has taken its name since.
 func TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()
@@ -94,7 +94,7 @@ func TestAProtectedBrokerIsNotTakenApart(t *testing.T) {
 }
 
 // TestANamespaceTakesTheRightsWithIt: where the operator works by a RoleBinding, that goes with the namespace, before the
-// FelixBroker that waits for the operator. What is left to it are the rights in the cluster as a whole. // O19
+// FelixBroker that waits for the operator. What is left to it are the rights in the cluster as a whole.
 func TestANamespaceTakesTheRightsWithIt(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }))
 	b.ready()

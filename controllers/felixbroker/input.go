@@ -81,7 +81,7 @@ func resizeProblem(c *corev1.PersistentVolumeClaim) string {
 				return condition.Message
 			}
 		}
-		return "its volume cannot be made larger"
+		return "the storage driver cannot expand the volume"
 	default:
 		return ""
 	}
@@ -105,10 +105,10 @@ func (r *Reconciler) expandable(ctx context.Context, c *corev1.PersistentVolumeC
 }
 
 // lost says why a claim's volume is gone for good; empty: it is not, or it is not known. Only a claim whose pod finds no
-// node can be: what that is for is to have the broker start elsewhere, without its data (O31).
+// node can be: what that is for is to have the broker start elsewhere, without its data.
 func (r *Reconciler) lost(ctx context.Context, s *seen, c *corev1.PersistentVolumeClaim) (string, error) {
 	if c.Status.Phase == corev1.ClaimLost {
-		return "its volume " + c.Spec.VolumeName + " is no more", nil
+		return "PersistentVolume " + c.Spec.VolumeName + " no longer exists", nil
 	}
 	pod := slices.IndexFunc(s.pods, func(p corev1.Pod) bool { return desired.DataClaim+"-"+p.Name == c.Name })
 	if pod < 0 || c.Spec.VolumeName == "" {
@@ -120,7 +120,7 @@ func (r *Reconciler) lost(ctx context.Context, s *seen, c *corev1.PersistentVolu
 	var volume corev1.PersistentVolume
 	switch err := r.cfg.Live.Get(ctx, types.NamespacedName{Name: c.Spec.VolumeName}, &volume); {
 	case apierrors.IsNotFound(err):
-		return "its volume " + c.Spec.VolumeName + " is no more", nil
+		return "PersistentVolume " + c.Spec.VolumeName + " no longer exists", nil
 	case apierrors.IsForbidden(err):
 		return "", nil
 	case err != nil:
@@ -134,7 +134,7 @@ func (r *Reconciler) lost(ctx context.Context, s *seen, c *corev1.PersistentVolu
 	if err != nil || there {
 		return "", err
 	}
-	return "its volume is on node " + host + ", which is no more", nil
+	return "the volume is on node " + host + ", which no longer exists", nil
 }
 
 // onlyHost is the machine that a volume is on, if it can be reached from one only.
@@ -153,19 +153,19 @@ func onlyHost(volume *corev1.PersistentVolume) string {
 // hasHost says whether there is a node on a machine. Whoever may not look takes it to be there.
 func (r *Reconciler) hasHost(ctx context.Context, host string) (bool, error) {
 	nodes, err := r.nodes(ctx)
-	if errors.Is(err, errMayNotLook) {
+	if errors.Is(err, errNodesForbidden) {
 		return true, nil
 	}
 	return slices.ContainsFunc(nodes, func(n corev1.Node) bool { return n.Labels[corev1.LabelHostname] == host || n.Name == host }), err
 }
 
-var errMayNotLook = errors.New("the operator may not list nodes")
+var errNodesForbidden = errors.New("the operator lacks permission to list nodes")
 
 func (r *Reconciler) nodes(ctx context.Context) ([]corev1.Node, error) {
 	var nodes corev1.NodeList
 	err := r.cfg.Live.List(ctx, &nodes)
 	if apierrors.IsForbidden(err) {
-		return nil, errMayNotLook
+		return nil, errNodesForbidden
 	}
 	return nodes.Items, err
 }

@@ -29,7 +29,7 @@ func on(host string) *corev1.PersistentVolume {
 	}
 }
 
-func TestLostClaims(t *testing.T) { // O31
+func TestLostClaims(t *testing.T) {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{corev1.LabelHostname: "n1"}}}
 	unplaced := corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
 		Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
@@ -64,7 +64,7 @@ func TestLostClaims(t *testing.T) { // O31
 	}
 }
 
-func TestClaimsThatCanGrow(t *testing.T) { // O30
+func TestClaimsThatCanGrow(t *testing.T) {
 	grows := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "grows"}, AllowVolumeExpansion: new(true)}
 	fixed := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "fixed"}}
 	b := newBench(t, interceptor.Funcs{}, grows, fixed)

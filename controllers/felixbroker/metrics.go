@@ -23,15 +23,15 @@ func newInstruments() *instruments {
 	return &instruments{
 		applied: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "felix_operator_applied_objects_total",
-			Help: "Objects that were made or changed at the API server, by kind.",
+			Help: "Kubernetes objects written with server-side apply, by kind.",
 		}, []string{"kind"}),
 		actions: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "felix_operator_actions_total",
-			Help: "Actions on brokers, pods and claims, by what they are and how they ended.",
+			Help: "Operator actions on brokers, StatefulSets, pods and PVCs, by action and result (done or failed).",
 		}, []string{"action", "result"}),
 		statuses: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "felix_operator_status_writes_total",
-			Help: "Writes of the status of a FelixBroker.",
+			Help: "FelixBroker status updates written to the API server.",
 		}),
 		conditions: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "felix_operator_broker_condition",
@@ -39,11 +39,11 @@ func newInstruments() *instruments {
 		}, append([]string{"condition"}, broker...)),
 		brokers: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "felix_operator_broker_replicas",
-			Help: "Pods of each FelixBroker: those it is to have (target), has (current) and that are ready (ready).",
+			Help: "Number of pods of each FelixBroker, by state (target, current or ready).",
 		}, append([]string{"which"}, broker...)),
 		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "felix_operator_broker_polls_total",
-			Help: "Times that a FelixBroker's brokers were asked how they are, by whether one answered.",
+			Help: "Status polls of broker clusters and relays, by result (answered or failed).",
 		}, []string{"result"}),
 	}
 }

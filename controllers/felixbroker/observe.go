@@ -22,7 +22,7 @@ import (
 )
 
 // ReplicasAnnotation on the StatefulSet is how many replicas the operator has given it. Somebody who scales the
-// StatefulSet itself changes only its spec, and that is undone (O40): what counts is what has been drained, or not.
+// StatefulSet itself changes only its spec, and that is undone: what counts is what has been drained, or not.
 const ReplicasAnnotation = "felix.dev/replicas"
 
 // seen is what there is, read once for a decision.
@@ -68,7 +68,7 @@ func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alp
 	if b.HasStorage() {
 		var claims corev1.PersistentVolumeClaimList
 		if err := reader.List(ctx, &claims, client.InNamespace(b.Namespace), client.MatchingLabels(desired.Selector(b))); err != nil {
-			return nil, fmt.Errorf("list claims: %w", err)
+			return nil, fmt.Errorf("list PVCs: %w", err)
 		}
 		for i := range claims.Items {
 			if claimOrdinal(b, claims.Items[i].Name) >= 0 {
@@ -121,7 +121,7 @@ func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, 
 	// Brokers without volumes form another cluster each time that all of them have stopped.
 	if id := b.Status.ClusterID; id != "" && status.Cluster != "" && status.Cluster != id && b.HasStorage() {
 		s.foreign = status.Cluster
-		s.trouble = fmt.Errorf("brokers answer as cluster %s, and this is cluster %s", status.Cluster, id)
+		s.trouble = fmt.Errorf("brokers report cluster ID %s, expected %s", status.Cluster, id)
 		return
 	}
 	s.cluster = &status

@@ -14,7 +14,7 @@ import (
 
 // TestAnEarlierBrokersPodsAreNotThisOnes: a FelixBroker that is made again under its name finds what is still being
 // cleared away. Its cluster must not become the new one's, which would then never be founded when the claims have gone,
-// and its pods are not restarted. // O24
+// and its pods are not restarted.
 func TestAnEarlierBrokersPodsAreNotThisOnes(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()

@@ -34,7 +34,7 @@ func (r *Reconciler) reach(ctx context.Context, b *v1alpha1.FelixBroker, o *outc
 		return nil
 	}
 	nodes, err := r.nodes(ctx)
-	if errors.Is(err, errMayNotLook) {
+	if errors.Is(err, errNodesForbidden) {
 		return nil
 	}
 	for i := range nodes {

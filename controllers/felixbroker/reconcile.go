@@ -23,7 +23,7 @@ import (
 const fresh = 15 * time.Second
 
 // errStale ends a pass whose sight is too old to do anything on. The next one looks again.
-var errStale = errors.New("what was seen is too old to act on: the API server is slow")
+var errStale = errors.New("actions skipped because the observed state is stale; the API server may be slow")
 
 // soon is when to look again after something was done whose effect nobody may tell of: brokers are not watched.
 const soon = time.Second
@@ -78,7 +78,7 @@ func (r *Reconciler) next(ctx context.Context, o *outcome) (ctrl.Result, error) 
 		again = min(again, o.plan.Look)
 	}
 	// A certificate nears its end, or a state of a rotation is over.
-	if until := o.papers.until(r.cfg.Clock.Now()); until > 0 {
+	if until := o.certificates.until(r.cfg.Clock.Now()); until > 0 {
 		again = min(again, until)
 	}
 	// What was done has to be seen before the next thing is.
@@ -90,10 +90,10 @@ func (r *Reconciler) next(ctx context.Context, o *outcome) (ctrl.Result, error) 
 		return ctrl.Result{}, err
 	}
 	if err != nil {
-		if _, going := errors.AsType[*goingError](err); going {
+		if _, going := errors.AsType[*terminatingError](err); going {
 			again = min(again, soon)
 		}
-		noted(ctx, err)
+		logIncomplete(ctx, err)
 	}
 	return ctrl.Result{RequeueAfter: again}, nil
 }
@@ -123,10 +123,10 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 		o.failed(err)
 		return
 	}
-	o.papers, err = r.certify(ctx, b, running(s))
+	o.certificates, err = r.certify(ctx, b, running(s))
 	o.failed(err)
-	if o.papers != nil {
-		identity = identityOf(o.papers.out.Leaves["operator"])
+	if o.certificates != nil {
+		identity = identityOf(o.certificates.out.Leaves["operator"])
 	}
 	if err := r.decide(ctx, b, o, s); err != nil {
 		o.failed(err)
@@ -151,7 +151,7 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 	if another {
 		// All pods may be of the template that was, and all is well with them: what the status says is about the new one.
 		o.plan.Waits = append(o.plan.Waits, plan.Wait{
-			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonRolling, Message: "the StatefulSet has changed",
+			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonRolling, Message: "the StatefulSet was updated",
 		})
 	}
 	o.failed(r.prune(ctx, b, objects, set))
@@ -161,7 +161,7 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 	if s.set != nil && s.set.DeletionTimestamp != nil {
 		// It is being made again; until it is gone nothing can be done to its pods.
 		o.plan.Actions = nil
-		o.failed(&goingError{kind: "StatefulSet", name: s.set.Name})
+		o.failed(&terminatingError{kind: "StatefulSet", name: s.set.Name})
 		return
 	}
 	// The plan of this pass is done from here on, or was to be: the next is made with its memory.
@@ -173,14 +173,14 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 		o.failed(errStale)
 		return
 	}
-	h := &hands{Reconciler: r, broker: b, set: set, cluster: cluster}
+	e := &executor{Reconciler: r, broker: b, set: set, cluster: cluster}
 	if set != nil && s.set == nil {
 		if err := r.free(ctx, b, set); err != nil {
 			o.failed(err)
 			return
 		}
 	}
-	o.failed(h.act(ctx, o.plan.Actions))
+	o.failed(e.act(ctx, o.plan.Actions))
 }
 
 // decide has the planner say what to do about what was seen.
@@ -214,8 +214,8 @@ func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]cl
 	if s.cluster != nil && facts.ClusterID == "" {
 		facts.ClusterID = s.cluster.Cluster
 	}
-	if o.papers != nil {
-		facts.CABundle = o.papers.bundle
+	if o.certificates != nil {
+		facts.CABundle = o.certificates.bundle
 	}
 	if s.set != nil {
 		facts.ClaimSize = claimSize(s.set)

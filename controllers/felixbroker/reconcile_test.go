@@ -27,7 +27,7 @@ func TestABrokerBecomesReadyAndIsLeftAlone(t *testing.T) {
 			t.Error("brokers are not asked again")
 		}
 	}
-	// O16
+	// An unchanged state must cause no writes.
 	if n := sim.Counts(); w.n > 0 || n.Writes > 0 || n.Reads == 0 {
 		t.Errorf("%d writes to the API server; brokers: %+v", w.n, n)
 	}
@@ -64,7 +64,7 @@ func TestSomebodyElsesObjectStays(t *testing.T) {
 	if len(is.OwnerReferences) > 0 || is.Labels["app"] != "mine" {
 		t.Errorf("it was taken: %+v", is.ObjectMeta)
 	}
-	// The rest is made all the same. // O03
+	// The rest is made all the same.
 	b.set()
 }
 
@@ -98,7 +98,7 @@ func TestADeletedBrokerLeavesNothingOfTheCluster(t *testing.T) {
 	}
 }
 
-func TestAnotherNumberOfTheStatefulSetIsUndone(t *testing.T) { // O40
+func TestAnotherNumberOfTheStatefulSetIsUndone(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	set := b.set()
@@ -112,7 +112,7 @@ func TestAnotherNumberOfTheStatefulSetIsUndone(t *testing.T) { // O40
 	}
 }
 
-func TestARollDeletesOnePod(t *testing.T) { // O01
+func TestARollDeletesOnePod(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	is := b.broker()

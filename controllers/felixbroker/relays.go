@@ -31,12 +31,12 @@ func (r *Reconciler) askEach(ctx context.Context, b *v1alpha1.FelixBroker, s *se
 	problems := make([]error, len(pods))
 	ctx, cancel := context.WithTimeout(ctx, askedWithin)
 	defer cancel()
-	room := make(chan struct{}, askedAtOnce)
+	slots := make(chan struct{}, askedAtOnce)
 	var all sync.WaitGroup
 	for i, pod := range pods {
 		all.Go(func() {
-			room <- struct{}{}
-			defer func() { <-room }()
+			slots <- struct{}{}
+			defer func() { <-slots }()
 			answers[i], problems[i] = r.askRelay(ctx, b, pod, identity)
 		})
 	}
@@ -71,7 +71,7 @@ func (r *Reconciler) askRelay(ctx context.Context, b *v1alpha1.FelixBroker, pod 
 	if m := plan.BrokerOf(&status, pod); m != nil {
 		return m, nil
 	}
-	return nil, fmt.Errorf("pod %s says nothing of itself", pod)
+	return nil, fmt.Errorf("the status response from pod %s does not include its relay", pod)
 }
 
 // findUpstream finds the FelixBroker that relays refer to. Without it nothing is made of them, and what there is stays.
@@ -92,7 +92,7 @@ func (r *Reconciler) findUpstream(ctx context.Context, b *v1alpha1.FelixBroker, 
 	o.plan.Actions = nil
 	o.plan.Waits = append([]plan.Wait{{
 		Condition: v1alpha1.ConditionReady, Reason: v1alpha1.ReasonBrokerNotFound, Stopped: true,
-		Message: "spec.upstream: there is no other FelixBroker " + ref.Name + " in this namespace: nothing is done about these relays",
+		Message: "spec.upstream.brokerRef: no other FelixBroker named " + ref.Name + " exists in this namespace; relay pods are not created or updated until it does",
 	}}, o.plan.Waits...)
 	return nil
 }

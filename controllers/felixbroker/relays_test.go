@@ -46,7 +46,7 @@ func TestAPoolOfRelays(t *testing.T) {
 	if err := b.api.Get(t.Context(), b.key, &budget); err != nil || budget.Spec.MaxUnavailable.IntVal != 1 {
 		t.Errorf("budget %+v: %v", budget.Spec, err)
 	}
-	// Nothing more is written, nor asked of relays but how they are. // O16
+	// Nothing more is written, nor asked of relays but how they are.
 	w.n = 0
 	b.world.Sim(b.key).ResetCounts()
 	for range 5 {
@@ -100,7 +100,7 @@ func TestRelaysFollowTheirLoad(t *testing.T) {
 	b.brokers(5)
 	b.loaded(4*time.Minute, 100)
 	b.brokers(3)
-	// Those that nobody can ask are not fewer. // O42
+	// Those that nobody can ask are not fewer.
 	b.loaded(2*time.Minute, 440)
 	b.world.Sim(b.key).SetUnreachable(true)
 	b.loaded(2*time.Minute, 0)
@@ -109,7 +109,7 @@ func TestRelaysFollowTheirLoad(t *testing.T) {
 	b.condition(v1alpha1.ConditionReady, "True", v1alpha1.ReasonServing)
 }
 
-func TestARollOfRelays(t *testing.T) { // O01
+func TestARollOfRelays(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker(relays), coreBroker())
 	b.ready()
 	set := b.set()

@@ -83,11 +83,11 @@ func (r *Reconciler) scaled(b *v1alpha1.FelixBroker, o *outcome) {
 func busy(o *outcome) string {
 	for _, w := range o.plan.Waits {
 		if w.Condition == v1alpha1.ConditionProgressing || w.Condition == v1alpha1.ConditionScaleSafe {
-			return fmt.Sprintf("something else is under way (%s)", w.Reason)
+			return fmt.Sprintf("another operation is in progress (%s)", w.Reason)
 		}
 	}
 	if len(o.plan.Actions) > 0 {
-		return "something else is under way"
+		return "another operation is in progress"
 	}
 	if !o.plan.InSync {
 		return "not every broker is in sync"

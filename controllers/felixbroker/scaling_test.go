@@ -111,7 +111,7 @@ func TestBrokersFollowTheirLoad(t *testing.T) {
 		t.Error("nobody was told that there are more")
 	}
 
-	// Nobody says anything: there are not fewer. // O42
+	// Nobody says anything: there are not fewer.
 	b.loaded(3*time.Minute, -1)
 	b.brokers(5)
 	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonMetricsMissing)

@@ -21,18 +21,18 @@ import (
 
 // outcome is what a look at a FelixBroker has come to.
 type outcome struct {
-	input    plan.Observed
-	plan     plan.Plan
-	problems []desired.Problem
-	papers   *papers
-	trouble  error
-	target   int32               // how many brokers are worked to; it is known once there is an input
-	scaling  *autoscale.Decision // nil: nothing was decided about that
-	upstream int32               // the QUIC port of the FelixBroker that relays refer to
-	foreign  string
-	services []corev1.Service
-	nodes    []string
-	failures []error
+	input        plan.Observed
+	plan         plan.Plan
+	problems     []desired.Problem
+	certificates *certificates
+	trouble      error
+	target       int32               // how many brokers are worked to; it is known once there is an input
+	scaling      *autoscale.Decision // nil: nothing was decided about that
+	upstream     int32               // the QUIC port of the FelixBroker that relays refer to
+	foreign      string
+	services     []corev1.Service
+	nodes        []string
+	failures     []error
 }
 
 // failed keeps what could not be done, for the status and for another try.
@@ -54,7 +54,7 @@ func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Obs
 	if o.trouble != nil {
 		s.Trouble = o.trouble.Error()
 	}
-	if p := o.papers; p != nil {
+	if p := o.certificates; p != nil {
 		s.Certificates, s.Rotation, s.RotationWaits = p.out.Certificates, p.out.Phase, p.out.Waits
 		if p.missing != "" {
 			reason := v1alpha1.ReasonSecretMissing
@@ -77,7 +77,7 @@ func (o *outcome) said() (conflict, failure string) {
 	for _, err := range flat(o.failures) {
 		if c, ok := errors.AsType[*ConflictError](err); ok {
 			conflicts = append(conflicts, c.Error())
-		} else if _, going := errors.AsType[*goingError](err); !going {
+		} else if _, going := errors.AsType[*terminatingError](err); !going {
 			others = append(others, err.Error())
 		}
 	}
@@ -112,6 +112,6 @@ func (r *Reconciler) writeStatus(ctx context.Context, b *v1alpha1.FelixBroker, i
 	r.metrics.statuses.Inc()
 	// Only what is written is told: otherwise it would be told again.
 	b.Status = is
-	r.tellConditions(b, was.Status.Conditions)
+	r.recordConditionEvents(b, was.Status.Conditions)
 	return nil
 }

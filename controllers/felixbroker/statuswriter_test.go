@@ -19,9 +19,9 @@ func TestWhatWentWrongIsSaidApart(t *testing.T) {
 	o.failed(errors.Join(
 		&ConflictError{Kind: "Service", Name: "fx"}, fmt.Errorf("apply: %w", &ConflictError{Kind: "Secret", Name: "s", Owner: "FelixBroker g"}),
 	))
-	o.failed(errors.Join(errors.New("first"), errors.Join(errors.New("second"), &goingError{kind: "StatefulSet", name: "fx"})))
+	o.failed(errors.Join(errors.New("first"), errors.Join(errors.New("second"), &terminatingError{kind: "StatefulSet", name: "fx"})))
 	conflict, failure := o.said()
-	if conflict != "Service fx is there already and is not of this FelixBroker; Secret s belongs to FelixBroker g" || failure != "first; second" {
+	if conflict != "Service fx already exists and is not owned by this FelixBroker; Secret s is owned by FelixBroker g" || failure != "first; second" {
 		t.Errorf("%q; %q", conflict, failure)
 	}
 }
@@ -30,7 +30,7 @@ func TestACertificateThatIsNotThereIsSaid(t *testing.T) {
 	for mode, want := range map[v1alpha1.TLSMode]string{
 		v1alpha1.TLSSecret: v1alpha1.ReasonSecretMissing, v1alpha1.TLSCertManager: v1alpha1.ReasonIssuerNotReady,
 	} {
-		o := &outcome{papers: &papers{missing: "there is none"}, trouble: errors.New("nobody")}
+		o := &outcome{certificates: &certificates{missing: "there is none"}, trouble: errors.New("nobody")}
 		b := newBroker(func(b *brokerObject) { b.Spec.TLS.Mode = mode })
 		if got := o.observation(b, metav1.Now().Time); got.CertificateTrouble == nil || got.CertificateTrouble.Reason != want || got.Trouble != "nobody" {
 			t.Errorf("%s: %+v", mode, got.CertificateTrouble)
@@ -38,7 +38,7 @@ func TestACertificateThatIsNotThereIsSaid(t *testing.T) {
 	}
 }
 
-func TestOnlyNewsIsTold(t *testing.T) {
+func TestEventsAreRecordedOnlyForChanges(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{})
 	broker := newBroker()
 	is := func(kind, status, reason string) []metav1.Condition {
@@ -61,7 +61,7 @@ func TestOnlyNewsIsTold(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			broker.Status.Conditions = tt.is
-			b.r.tellConditions(broker, tt.was)
+			b.r.recordConditionEvents(broker, tt.was)
 			select {
 			case text := <-b.recorder.Events:
 				if !tt.told {
@@ -74,13 +74,13 @@ func TestOnlyNewsIsTold(t *testing.T) {
 			}
 		})
 	}
-	// What comes about at once for one reason is one event. // O16
+	// What comes about at once for one reason is one event.
 	broker.Status.Conditions = append(is("Healthy", "True", "AsExpected"), is("QuorumHealthy", "True", "AsExpected")...)
-	b.r.tellConditions(broker, append(is("Healthy", "False", "BrokerJoining"), is("QuorumHealthy", "False", "AtQuorumEdge")...))
+	b.r.recordConditionEvents(broker, append(is("Healthy", "False", "BrokerJoining"), is("QuorumHealthy", "False", "AtQuorumEdge")...))
 	if text := <-b.recorder.Events; len(b.recorder.Events) > 0 || !strings.Contains(text, "Healthy: m; QuorumHealthy: m") {
 		t.Errorf("%d more events than %s", len(b.recorder.Events), text)
 	}
-	b.r.tellCertificates(broker, []pki.Event{{Reason: "CARotated", Message: strings.Repeat("x", 2000), Warning: true}})
+	b.r.recordCertificateEvents(broker, []pki.Event{{Reason: "CARotated", Message: strings.Repeat("x", 2000), Warning: true}})
 	if text := <-b.recorder.Events; len(text) > maxNote+100 || !strings.Contains(text, "Warning") {
 		t.Errorf("%d bytes: %.40s", len(text), text)
 	}

@@ -49,7 +49,7 @@ func ownedFields(live client.Object) (map[string]any, error) {
 		}
 		var tree map[string]any
 		if err := json.Unmarshal(entry.FieldsV1.GetRawBytes(), &tree); err != nil {
-			return nil, fmt.Errorf("managed fields of %s: %w", live.GetName(), err)
+			return nil, fmt.Errorf("decode managed fields of %s: %w", live.GetName(), err)
 		}
 		return tree, nil
 	}

@@ -35,15 +35,15 @@ func (r *Reconciler) act(ctx context.Context, s *situation, d decision, cluster 
 	}
 	if err != nil {
 		r.polls.made(brokerKey(s.stream), nil)
-		ctrl.LoggerFrom(ctx).Info("a call to the brokers failed", "broker", s.stream.Spec.BrokerRef.Name,
+		ctrl.LoggerFrom(ctx).Info("admin API request failed", "broker", s.stream.Spec.BrokerRef.Name,
 			"stream", wireName(s.stream).String(), "error", err.Error())
-		return failed(s, d, judge(s.broker, err))
+		return failed(s, d, classifyError(s.broker, err))
 	}
 	if d.call == callDelete {
 		s.actual = nil
 	}
 	r.polls.made(brokerKey(s.stream), s.actual)
-	r.tell(s.stream, d.event)
+	r.recordEvent(s.stream, d.event)
 	d.event = nil
 	d.finalizer = d.finalizer && d.call != callDelete
 	return d
@@ -72,8 +72,8 @@ func failed(s *situation, d decision, v verdict) decision {
 // requestID names the making of a FelixStream's stream in the brokers' logs, and makes a second attempt the same one.
 func requestID(s *v1alpha1.FelixStream) string { return "felixstream/" + string(s.UID) }
 
-// tell records an event, if there is one and somebody to tell.
-func (r *Reconciler) tell(s *v1alpha1.FelixStream, n *notice) {
+// recordEvent records n, unless n or the recorder is nil.
+func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {
 	if n == nil || r.cfg.Recorder == nil {
 		return
 	}
@@ -101,7 +101,7 @@ func (r *Reconciler) finalize(ctx context.Context, s *v1alpha1.FelixStream, want
 	// Finalizers are one list for all who have some: it is only replaced if it is the one that was seen.
 	patch := client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})
 	if err := r.cfg.Client.Patch(ctx, s, patch, client.FieldOwner(fieldManager)); err != nil {
-		return fmt.Errorf("felixstream: change the finalizers of %s: %w", s.Name, err)
+		return fmt.Errorf("felixstream: update finalizers of %s: %w", s.Name, err)
 	}
 	return nil
 }

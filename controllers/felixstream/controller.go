@@ -42,10 +42,10 @@ type Config struct {
 func (c Config) Validate() error {
 	var problems []error
 	if c.Client == nil {
-		problems = append(problems, errors.New("client: is needed"))
+		problems = append(problems, errors.New("client is required"))
 	}
 	if c.Dialer == nil {
-		problems = append(problems, errors.New("dialer: is needed"))
+		problems = append(problems, errors.New("dialer is required"))
 	}
 	for name, d := range map[string]time.Duration{
 		"poll interval": c.PollInterval, "retry interval": c.RetryInterval, "numbers interval": c.NumbersInterval,

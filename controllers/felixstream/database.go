@@ -34,7 +34,7 @@ func (r *Reconciler) readDatabase(ctx context.Context, s *v1alpha1.FelixStream, 
 	}
 	key, err := desired.DSNKey(s)
 	if err != nil {
-		return &database{invalid: stop(v1alpha1.ReasonInvalid, "the connection string cannot be handed to brokers: %s", err)}, nil
+		return &database{invalid: stop(v1alpha1.ReasonInvalid, "cannot derive a connection string file name from the tenant and spec.postgres.secretRef: %s", err)}, nil
 	}
 	source, err := readSecret(ctx, r.cfg.Secrets, s.Namespace, s.Spec.Postgres.SecretRef.Name)
 	if err != nil {
@@ -81,7 +81,7 @@ func (d *database) missing() *status.StreamProblem {
 	case d.absent != nil:
 		return d.absent
 	case !d.copied:
-		return stop(v1alpha1.ReasonApplying, "the connection string is not with the brokers yet")
+		return stop(v1alpha1.ReasonApplying, "waiting for the connection string to be copied to the brokers' Secret")
 	default:
 		return nil
 	}
@@ -93,11 +93,11 @@ func (d *database) behind() *status.StreamProblem {
 	case d == nil:
 		return nil
 	case d.absent != nil && d.copied:
-		return stop(d.absent.Reason, "%s: the brokers go on with what it said last", d.absent.Message)
+		return stop(d.absent.Reason, "%s; the brokers continue to use the last copied connection string", d.absent.Message)
 	case d.absent != nil:
 		return d.absent
 	case !d.current:
-		return stop(v1alpha1.ReasonApplying, "the brokers have not got the connection string yet")
+		return stop(v1alpha1.ReasonApplying, "waiting for the current connection string to be copied to the brokers' Secret")
 	default:
 		return nil
 	}

@@ -32,7 +32,7 @@ var (
 )
 
 // put changes a Secret.
-func (w *town) put(s *corev1.Secret) {
+func (w *testEnv) put(s *corev1.Secret) {
 	w.t.Helper()
 	if err := w.client.Update(w.t.Context(), s); err != nil {
 		w.t.Fatal(err)
@@ -40,7 +40,7 @@ func (w *town) put(s *corev1.Secret) {
 }
 
 func TestAStreamInADatabaseIsMadeOnceBrokersHaveItsConnectionString(t *testing.T) {
-	w := newTown(t, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }), newStream(stored))
+	w := newTestEnv(t, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }), newStream(stored))
 	sim := w.brokers(3)
 	none := func(what, reason string) {
 		t.Helper()
@@ -77,7 +77,7 @@ func TestAStreamInADatabaseIsMadeOnceBrokersHaveItsConnectionString(t *testing.T
 	} {
 		w.wantReason("orders", kind, reason)
 	}
-	// O16
+	// An unchanged state must cause no writes.
 	w.count()
 	sim.ResetCounts()
 	for range 5 {
@@ -89,7 +89,7 @@ func TestAStreamInADatabaseIsMadeOnceBrokersHaveItsConnectionString(t *testing.T
 }
 
 func TestTroubleWithADatabaseIsSaid(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(stored), secret("shop", "uri", "postgres://1", granted), kept("postgres://1"))
+	w := newTestEnv(t, newBroker(), newStream(stored), secret("shop", "uri", "postgres://1", granted), kept("postgres://1"))
 	sim := w.brokers(3)
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
@@ -127,7 +127,7 @@ func TestTroubleWithADatabaseIsSaid(t *testing.T) {
 }
 
 func TestAStreamOfAnotherDatabaseIsNotTaken(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(stored, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }),
+	w := newTestEnv(t, newBroker(), newStream(stored, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }),
 		secret("shop", "uri", "postgres://1", granted), kept("postgres://1"))
 	sim := w.brokers(3)
 	if _, err := sim.Make(admin.StreamSpec{Name: orders, Durability: "Postgres", Database: admin.Database{DSNFile: "other_uri"}}); err != nil {
@@ -139,7 +139,7 @@ func TestAStreamOfAnotherDatabaseIsNotTaken(t *testing.T) {
 }
 
 func TestAConnectionStringThatHasNoKeyIsRefused(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(stored, goes, func(s *v1alpha1.FelixStream) { s.Spec.Postgres.SecretRef.Key = "a/b" }))
+	w := newTestEnv(t, newBroker(), newStream(stored, goes, func(s *v1alpha1.FelixStream) { s.Spec.Postgres.SecretRef.Key = "a/b" }))
 	sim := w.brokers(3)
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonInvalid)
@@ -154,7 +154,7 @@ func TestAConnectionStringThatHasNoKeyIsRefused(t *testing.T) {
 }
 
 func TestASecretQueuesThoseThatNameIt(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(stored), newStream(stored, called("second", 0), func(s *v1alpha1.FelixStream) {
+	w := newTestEnv(t, newBroker(), newStream(stored), newStream(stored, called("second", 0), func(s *v1alpha1.FelixStream) {
 		s.Spec.Postgres.SecretRef.Name = "other"
 	}), newStream(called("third", 0)))
 	if got := namesOf(w.r.namedBy(t.Context(), secret("shop", "", "", nil))); len(got) != 1 || got[0] != "orders" {

@@ -42,15 +42,15 @@ type decision struct {
 	spec      admin.StreamSpec      // of callCreate
 	change    admin.StreamChange    // of callUpdate
 	only      admin.StreamCondition // of callDelete
-	event     *notice               // told once the call has succeeded
+	event     *pendingEvent         // told once the call has succeeded
 
 	stopped  *status.StreamProblem // see status.StreamObservation
 	settings *status.StreamProblem
 	waits    bool // for the cluster, or for somebody else: it is looked at again soon
 }
 
-// notice is an event.
-type notice struct {
+// pendingEvent is a Kubernetes event that has not been recorded yet.
+type pendingEvent struct {
 	warning bool
 	reason  string
 	action  string
@@ -72,7 +72,7 @@ func decide(s *situation) decision {
 		owner = s.actual.Spec.Owner.UID
 	}
 	if ahead := first(s.rivals, owner); ahead != nil && ahead.UID != s.stream.UID {
-		d.stopped = stop(v1alpha1.ReasonNameConflict, "FelixStream %s, which is older, has the stream %s", ahead.Name, wireName(s.stream))
+		d.stopped = stop(v1alpha1.ReasonNameConflict, "the older FelixStream %s already uses the stream name %s", ahead.Name, wireName(s.stream))
 		return d
 	}
 	switch {
@@ -92,13 +92,13 @@ func impediment(s *situation) *status.StreamProblem {
 	case s.database != nil && s.database.invalid != nil:
 		return s.database.invalid
 	case s.broker == nil:
-		return stop(v1alpha1.ReasonBrokerNotFound, "there is no FelixBroker %s in this namespace", name)
+		return stop(v1alpha1.ReasonBrokerNotFound, "FelixBroker %s does not exist in this namespace", name)
 	case s.broker.IsRelay():
-		return stop(v1alpha1.ReasonNotSupported, "FelixBroker %s is a pool of relays: name the FelixBroker behind it", name)
+		return stop(v1alpha1.ReasonNotSupported, "FelixBroker %s is a relay pool; spec.brokerRef must reference its upstream FelixBroker", name)
 	case s.broker.Spec.State == v1alpha1.StateHibernated:
 		return stop(v1alpha1.ReasonHibernated, "FelixBroker %s is hibernated", name)
 	case !s.broker.HasStorage() && onDisks(s.stream):
-		return stop(v1alpha1.ReasonNeedsStorage, "durability %s needs volumes, and FelixBroker %s has none: set its spec.storage in a new one, or durability Memory",
+		return stop(v1alpha1.ReasonNeedsStorage, "durability %s requires persistent storage, which FelixBroker %s lacks; use a FelixBroker created with spec.storage, or durability Memory",
 			durability(s.stream), name)
 	default:
 		return nil
@@ -112,22 +112,22 @@ func create(s *situation, d decision) decision {
 		d.stopped = stop(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being deleted", s.broker.Name)
 		return d
 	case unsupported(s.stream) != "":
-		d.stopped = stop(v1alpha1.ReasonNotSupported, "this version does not do %s; the stream is not made, as it would be another one", unsupported(s.stream))
+		d.stopped = stop(v1alpha1.ReasonNotSupported, "%s is not supported; the stream was not created", unsupported(s.stream))
 		return d
 	case s.database.missing() != nil:
 		d.stopped, d.waits = s.database.missing(), true
 		return d
 	case s.stream.Status.StreamID != "" && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport:
-		d.stopped = stop(v1alpha1.ReasonDrifted, "the stream %s (%s) is gone from the brokers, and driftPolicy Report makes no new one",
+		d.stopped = stop(v1alpha1.ReasonDrifted, "stream %s (%s) no longer exists on the brokers and is not recreated because driftPolicy is Report",
 			wireName(s.stream), s.stream.Status.StreamID)
 		return d
 	}
 	d.call, d.spec = callCreate, wanted(s.stream)
-	d.event = &notice{reason: "StreamCreated", action: "Create", text: fmt.Sprintf("made the stream %s", d.spec.Name)}
+	d.event = &pendingEvent{reason: "StreamCreated", action: "Create", text: fmt.Sprintf("created stream %s", d.spec.Name)}
 	if s.stream.Status.StreamID != "" {
-		d.event = &notice{
+		d.event = &pendingEvent{
 			warning: true, reason: "StreamRecreated", action: "Create",
-			text: fmt.Sprintf("the stream %s was gone from the brokers: made an empty one", d.spec.Name),
+			text: fmt.Sprintf("stream %s was missing from the brokers and has been recreated empty", d.spec.Name),
 		}
 	}
 	return d
@@ -137,12 +137,12 @@ func create(s *situation, d decision) decision {
 func correct(s *situation, d decision) decision {
 	want := wanted(s.stream)
 	if what := unsupported(s.stream); what != "" {
-		d.settings = stop(v1alpha1.ReasonNotSupported, "this version does not do %s; the stream's settings stay as they are", what)
+		d.settings = stop(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", what)
 		return d
 	}
 	change, words := difference(want, s.actual.Spec)
 	if never := impossible(want, s.actual.Spec); never != "" {
-		d.settings = stop(v1alpha1.ReasonInvalid, "the brokers have %s", never)
+		d.settings = stop(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", never)
 	}
 	if len(words) == 0 {
 		return d
@@ -150,12 +150,12 @@ func correct(s *situation, d decision) decision {
 	// The cluster had confirmed this very spec: what differs now was changed there by somebody else.
 	drifted := s.stream.Status.Applied == hash(want)
 	if drifted && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport {
-		d.settings = stop(v1alpha1.ReasonDrifted, "the brokers have %s", strings.Join(words, "; "))
+		d.settings = stop(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(words, "; "))
 		return d
 	}
 	change.If = admin.StreamCondition{Incarnation: s.actual.Incarnation, Owner: new(ownerOf(s.stream))}
 	d.call, d.change = callUpdate, change
-	d.event = &notice{reason: "StreamChanged", action: "Update", text: "changed the stream: it had " + strings.Join(words, "; ")}
+	d.event = &pendingEvent{reason: "StreamChanged", action: "Update", text: "updated the stream, which had " + strings.Join(words, "; ")}
 	if drifted {
 		d.event.warning, d.event.reason = true, "DriftCorrected"
 	}

@@ -22,7 +22,7 @@ type told struct {
 	waits     bool
 }
 
-func tell(d decision) told {
+func recordEvent(d decision) told {
 	out := told{call: d.call, finalizer: d.finalizer, waits: d.waits}
 	if d.stopped != nil {
 		out.stopped = d.stopped.Reason
@@ -74,7 +74,7 @@ func TestDecide(t *testing.T) {
 		{name: "it is gone", stream: edits{applied}, absent: true, want: told{call: callCreate, event: "StreamRecreated"}},
 		{name: "it is gone, which is reported", stream: edits{applied, report}, absent: true, want: told{stopped: v1alpha1.ReasonDrifted}},
 		{name: "it is as it should be", want: told{}},
-		// O27
+		// A spec change must be applied or reported, never ignored.
 		{name: "the spec has changed", stream: edits{full}, actual: []func(*admin.Stream){unbounded}, want: told{call: callUpdate, event: "StreamChanged"}},
 		{name: "the spec has changed, and drift is reported", stream: edits{full, report}, actual: []func(*admin.Stream){unbounded}, want: told{call: callUpdate, event: "StreamChanged"}},
 		{name: "it was changed by hand", stream: edits{applied}, actual: []func(*admin.Stream){bounded}, want: told{call: callUpdate, event: "DriftCorrected"}},
@@ -89,17 +89,17 @@ func TestDecide(t *testing.T) {
 		{name: "it was left by an object of this name", actual: []func(*admin.Stream){earlier}, want: told{call: callUpdate, event: "StreamAdopted"}},
 		{name: "it cannot be adopted", stream: edits{adopt, memory}, actual: []func(*admin.Stream){nobodys, func(s *admin.Stream) { s.Spec.Durability = "Quorum" }}, want: told{stopped: v1alpha1.ReasonAlreadyExists}},
 		{name: "it is adopted by one who asks too much", stream: edits{adopt, rejects}, actual: []func(*admin.Stream){nobodys}, want: told{stopped: v1alpha1.ReasonNotSupported}},
-		// O23
+		// Only the oldest FelixStream with a given stream name may manage the stream.
 		{name: "an older one has it", absent: true, rival: called("older", time.Hour), want: told{stopped: v1alpha1.ReasonNameConflict}},
 		{name: "an older one has it, and this one would adopt", stream: edits{adopt}, actual: []func(*admin.Stream){another}, rival: called("another", time.Hour), want: told{stopped: v1alpha1.ReasonNameConflict}},
 		{name: "a younger one wants it", absent: true, rival: called("younger", -time.Hour), want: told{call: callCreate, event: "StreamCreated"}},
-		// O20 O21
+		// A missing or unavailable FelixBroker is reported in a condition.
 		{name: "no broker", none: true, want: told{stopped: v1alpha1.ReasonBrokerNotFound}},
 		{name: "the broker sleeps", broker: func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated }, want: told{stopped: v1alpha1.ReasonHibernated}},
 		{name: "the broker is paused", broker: func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StatePaused }, absent: true, want: told{call: callCreate, event: "StreamCreated"}},
 		{name: "nobody answers", silent: true, absent: true, want: told{stopped: v1alpha1.ReasonBrokerNotReady, waits: true}},
 		{name: "the broker goes", broker: func(b *v1alpha1.FelixBroker) { b.DeletionTimestamp = new(newStream().CreationTimestamp) }, absent: true, want: told{stopped: v1alpha1.ReasonBrokerNotReady}},
-		// O25
+		// An unsupported setting must be reported, never ignored.
 		{name: "RejectNew in a database", stream: edits{rejects}, absent: true, want: told{stopped: v1alpha1.ReasonNotSupported}},
 		{name: "RejectNew of a stream in a database that is there", stream: edits{rejects}, want: told{settings: v1alpha1.ReasonNotSupported}},
 		{name: "relays", broker: func(b *v1alpha1.FelixBroker) { b.Spec.Upstream = &v1alpha1.Upstream{} }, want: told{stopped: v1alpha1.ReasonNotSupported}},
@@ -124,7 +124,7 @@ func TestDecide(t *testing.T) {
 			if tc.silent {
 				s.silent = silent
 			}
-			if diff := cmp.Diff(tc.want, tell(decide(s)), cmp.AllowUnexported(told{})); diff != "" {
+			if diff := cmp.Diff(tc.want, recordEvent(decide(s)), cmp.AllowUnexported(told{})); diff != "" {
 				t.Errorf("(-want +got)\n%s", diff)
 			}
 		})
@@ -149,11 +149,11 @@ func TestWhatIsSentIsSentOnCondition(t *testing.T) {
 	}
 }
 
-// O23
+// Only the oldest FelixStream with a given stream name may manage the stream.
 func TestAConflictNamesTheFirst(t *testing.T) {
 	s := &situation{now: noon, stream: newStream(), broker: newBroker()}
 	s.rivals = []v1alpha1.FelixStream{*s.stream, *newStream(called("older", time.Hour)), *newStream(called("oldest", 2*time.Hour))}
-	if got := decide(s).stopped; !strings.Contains(got.Message, "FelixStream oldest,") || !strings.Contains(got.Message, "team/default/orders") {
+	if got := decide(s).stopped; !strings.Contains(got.Message, "FelixStream oldest ") || !strings.Contains(got.Message, "team/default/orders") {
 		t.Errorf("got %q", got.Message)
 	}
 }

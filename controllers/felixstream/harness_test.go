@@ -24,8 +24,8 @@ import (
 	"felix.dev/felix/controllers/fleet/fleettest"
 )
 
-// town is a controller with an API server and a cluster that are made of memory.
-type town struct {
+// testEnv is a controller with an in-memory API server and broker cluster.
+type testEnv struct {
 	t      *testing.T
 	client client.Client
 	clock  *clocktesting.FakeClock
@@ -56,8 +56,8 @@ func (r *recorder) all() string {
 	return strings.Join(r.reasons, " ")
 }
 
-// newTown has the objects, and a cluster of three brokers unless there is none to be.
-func newTown(t *testing.T, objects ...client.Object) *town {
+// newTestEnv has the objects, and a cluster of three brokers unless there is none to be.
+func newTestEnv(t *testing.T, objects ...client.Object) *testEnv {
 	t.Helper()
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{clientgoscheme.AddToScheme, v1alpha1.AddToScheme} {
@@ -65,7 +65,7 @@ func newTown(t *testing.T, objects ...client.Object) *town {
 			t.Fatal(err)
 		}
 	}
-	w := &town{t: t, clock: clocktesting.NewFakeClock(noon), world: fleettest.NewWorld(), heard: &recorder{}}
+	w := &testEnv{t: t, clock: clocktesting.NewFakeClock(noon), world: fleettest.NewWorld(), heard: &recorder{}}
 	build := fake.NewClientBuilder().WithScheme(scheme).WithStatusSubresource(&v1alpha1.FelixStream{}, &v1alpha1.FelixBroker{})
 	for field, of := range indexes() {
 		build = build.WithIndex(&v1alpha1.FelixStream{}, field, of)
@@ -93,21 +93,21 @@ func newTown(t *testing.T, objects ...client.Object) *town {
 }
 
 // wrote counts a write and says whether it fails.
-func (w *town) wrote() error {
+func (w *testEnv) wrote() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.writes++
 	return w.broken
 }
 
-func (w *town) breakWrites(err error) {
+func (w *testEnv) breakWrites(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.broken = err
 }
 
 // count returns the writes to the API server since the last time.
-func (w *town) count() int {
+func (w *testEnv) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := w.writes
@@ -116,7 +116,7 @@ func (w *town) count() int {
 }
 
 // restart has another operator take over, which remembers nothing.
-func (w *town) restart() {
+func (w *testEnv) restart() {
 	w.t.Helper()
 	r, err := New(Config{Client: w.client, Dialer: w.world, Recorder: w.heard, Clock: w.clock})
 	if err != nil {
@@ -125,7 +125,7 @@ func (w *town) restart() {
 	w.r = r
 }
 
-func (w *town) create(o client.Object) {
+func (w *testEnv) create(o client.Object) {
 	w.t.Helper()
 	if err := w.client.Create(w.t.Context(), o); err != nil {
 		w.t.Fatal(err)
@@ -133,7 +133,7 @@ func (w *town) create(o client.Object) {
 }
 
 // brokers has brokers answer, and the operator have a certificate for them.
-func (w *town) brokers(n int) *fleettest.Sim {
+func (w *testEnv) brokers(n int) *fleettest.Sim {
 	w.t.Helper()
 	id, err := fleettest.Identity()
 	if err != nil {
@@ -154,7 +154,7 @@ func (w *town) brokers(n int) *fleettest.Sim {
 }
 
 // pass has the controller look at a FelixStream, after some time, and returns when it wants to look again.
-func (w *town) pass(name string) time.Duration {
+func (w *testEnv) pass(name string) time.Duration {
 	w.t.Helper()
 	after, err := w.try(name)
 	if err != nil {
@@ -163,13 +163,13 @@ func (w *town) pass(name string) time.Duration {
 	return after
 }
 
-func (w *town) try(name string) (time.Duration, error) {
+func (w *testEnv) try(name string) (time.Duration, error) {
 	w.clock.Step(10 * time.Second)
 	got, err := w.r.Reconcile(w.t.Context(), ctrl.Request{NamespacedName: types.NamespacedName{Namespace: "team", Name: name}})
 	return got.RequeueAfter, err
 }
 
-func (w *town) stream(name string) *v1alpha1.FelixStream {
+func (w *testEnv) stream(name string) *v1alpha1.FelixStream {
 	w.t.Helper()
 	s := &v1alpha1.FelixStream{}
 	if err := w.client.Get(w.t.Context(), types.NamespacedName{Namespace: "team", Name: name}, s); err != nil {
@@ -179,13 +179,13 @@ func (w *town) stream(name string) *v1alpha1.FelixStream {
 }
 
 // gone says whether there is no such FelixStream.
-func (w *town) gone(name string) bool {
+func (w *testEnv) gone(name string) bool {
 	err := w.client.Get(w.t.Context(), types.NamespacedName{Namespace: "team", Name: name}, &v1alpha1.FelixStream{})
 	return client.IgnoreNotFound(err) == nil && err != nil
 }
 
 // edit changes a spec as a person does, which makes another generation.
-func (w *town) edit(name string, edit func(*v1alpha1.FelixStream)) {
+func (w *testEnv) edit(name string, edit func(*v1alpha1.FelixStream)) {
 	w.t.Helper()
 	s := w.stream(name)
 	edit(s)
@@ -196,7 +196,7 @@ func (w *town) edit(name string, edit func(*v1alpha1.FelixStream)) {
 }
 
 // editBroker changes a FelixBroker as a person does.
-func (w *town) editBroker(edit func(*v1alpha1.FelixBroker)) {
+func (w *testEnv) editBroker(edit func(*v1alpha1.FelixBroker)) {
 	w.t.Helper()
 	b := &v1alpha1.FelixBroker{}
 	if err := w.client.Get(w.t.Context(), metrics, b); err != nil {
@@ -208,7 +208,7 @@ func (w *town) editBroker(edit func(*v1alpha1.FelixBroker)) {
 	}
 }
 
-func (w *town) remove(o client.Object) {
+func (w *testEnv) remove(o client.Object) {
 	w.t.Helper()
 	if err := w.client.Delete(w.t.Context(), o); err != nil {
 		w.t.Fatal(err)
@@ -216,7 +216,7 @@ func (w *town) remove(o client.Object) {
 }
 
 // wantReason fails unless a condition has a reason.
-func (w *town) wantReason(name, kind, reason string) {
+func (w *testEnv) wantReason(name, kind, reason string) {
 	w.t.Helper()
 	c := meta.FindStatusCondition(w.stream(name).Status.Conditions, kind)
 	if c == nil || c.Reason != reason {

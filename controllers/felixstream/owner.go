@@ -13,26 +13,26 @@ func take(s *situation, d decision) decision {
 	// It was made for a FelixStream of this very name, which is no more: objects of one name are never there together.
 	returns := owner.Namespace == me.Namespace && owner.Name == me.Name
 	if !returns && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
-		d.stopped = stop(v1alpha1.ReasonAlreadyExists, "the brokers have a stream %s already, %s; with adoptionPolicy Adopt this FelixStream takes it over",
+		d.stopped = stop(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
 			name, whose(owner))
 		return d
 	}
 	want := wanted(s.stream)
 	if never := impossible(want, s.actual.Spec); never != "" {
-		d.stopped = stop(v1alpha1.ReasonAlreadyExists, "the brokers have a stream %s already, which cannot become this one: it has %s", name, never)
+		d.stopped = stop(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, never)
 		return d
 	}
 	if what := unsupported(s.stream); what != "" {
-		d.stopped = stop(v1alpha1.ReasonNotSupported, "this version does not do %s", what)
+		d.stopped = stop(v1alpha1.ReasonNotSupported, "%s is not supported", what)
 		return d
 	}
 	change, _ := difference(want, s.actual.Spec)
 	change.Owner = &me
 	change.If = admin.StreamCondition{Incarnation: s.actual.Incarnation, Owner: &owner}
 	d.call, d.change = callUpdate, change
-	d.event = &notice{
+	d.event = &pendingEvent{
 		reason: "StreamAdopted", action: "Adopt",
-		text: fmt.Sprintf("took over the stream %s (%s), %s, with its records", name, s.actual.Incarnation, whose(owner)),
+		text: fmt.Sprintf("adopted stream %s (%s) and its records; it was %s", name, s.actual.Incarnation, whose(owner)),
 	}
 	return d
 }
@@ -40,7 +40,7 @@ func take(s *situation, d decision) decision {
 // whose says to whom a stream belongs.
 func whose(owner admin.Owner) string {
 	if owner == (admin.Owner{}) {
-		return "which no FelixStream made"
+		return "not owned by any FelixStream"
 	}
-	return fmt.Sprintf("which was made for FelixStream %s/%s", owner.Namespace, owner.Name)
+	return fmt.Sprintf("owned by FelixStream %s/%s", owner.Namespace, owner.Name)
 }

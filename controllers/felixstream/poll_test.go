@@ -102,7 +102,7 @@ func TestAnAnswerThatWasOvertakenIsUsedOnce(t *testing.T) {
 	}
 }
 
-// O20: no storm.
+// No storm.
 func TestASilentClusterIsNotWaitedForByEverybody(t *testing.T) {
 	clock := clocktesting.NewFakeClock(noon)
 	p := newPolls(clock)

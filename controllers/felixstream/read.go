@@ -74,7 +74,7 @@ func (r *Reconciler) ask(ctx context.Context, s *situation, cluster fleet.Cluste
 		return cluster.Streams(ctx, "", "")
 	})
 	if err != nil {
-		s.silent = silence(s.broker, err)
+		s.silent = unavailable(s.broker, err)
 		return
 	}
 	s.actual = actual

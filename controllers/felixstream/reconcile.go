@@ -57,8 +57,8 @@ func (r *Reconciler) reach(ctx context.Context, s *situation) fleet.Cluster {
 	}
 	cluster, err := r.dial(ctx, s.broker)
 	if err != nil {
-		ctrl.LoggerFrom(ctx).V(1).Info("the brokers cannot be asked", "broker", s.broker.Name, "error", err.Error())
-		s.silent = silence(s.broker, err)
+		ctrl.LoggerFrom(ctx).V(1).Info("cannot create admin API client", "broker", s.broker.Name, "error", err.Error())
+		s.silent = unavailable(s.broker, err)
 		return nil
 	}
 	if s.stream.DeletionTimestamp == nil {
@@ -83,7 +83,7 @@ func (r *Reconciler) end(ctx context.Context, s *situation) (ctrl.Result, error)
 	}
 	d = r.act(ctx, s, d, cluster)
 	if !d.finalizer {
-		r.tell(s.stream, d.event)
+		r.recordEvent(s.stream, d.event)
 		err := r.finalize(ctx, s.stream, false)
 		return ctrl.Result{}, ignoreGone(err)
 	}
@@ -106,8 +106,8 @@ func ignoreGone(err error) error {
 // different from the others', so that they do not all come at one time.
 func (r *Reconciler) next(s *situation, d decision) time.Duration {
 	switch {
-	case s.stream.DeletionTimestamp != nil && waited(s) > hurried:
-		return endingLag
+	case s.stream.DeletionTimestamp != nil && waited(s) > fastRetryPeriod:
+		return slowRetryInterval
 	case d.waits:
 		return r.cfg.RetryInterval
 	case impediment(s) != nil:

@@ -16,7 +16,7 @@ var orders = admin.Name{Tenant: "team", Namespace: "default", Stream: "orders"}
 func goes(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamDelete }
 
 func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(goes, func(s *v1alpha1.FelixStream) { s.Spec.Shards = 3 }))
+	w := newTestEnv(t, newBroker(), newStream(goes, func(s *v1alpha1.FelixStream) { s.Spec.Shards = 3 }))
 	sim := w.brokers(3)
 	w.pass("orders")
 	made, ok := sim.Made(orders)
@@ -37,7 +37,7 @@ func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
 	if s.Status.StreamID != made.Incarnation || s.Status.WireName != "team/default/orders" || len(s.Status.Shards) != 3 || s.Status.ReplicationFactor != 3 {
 		t.Errorf("got status %+v", s.Status)
 	}
-	// O27
+	// A spec change must be applied or reported, never ignored.
 	w.edit("orders", full)
 	w.pass("orders")
 	if made, _ = sim.Made(orders); made.Spec.Shards != 4 || made.Spec.Retention.MaxBytes != 1<<30 {
@@ -56,9 +56,9 @@ func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
 	}
 }
 
-// O16 O17
+// Needless writes would trigger further reconciles and load the API server.
 func TestAConvergedStreamIsOnlyRead(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(full, goes))
+	w := newTestEnv(t, newBroker(), newStream(full, goes))
 	sim := w.brokers(3)
 	w.pass("orders")
 	w.count()
@@ -77,7 +77,7 @@ func TestAConvergedStreamIsOnlyRead(t *testing.T) {
 }
 
 func TestNumbersAreBroughtUpToDateNowAndThen(t *testing.T) {
-	w := newTown(t, newBroker(), newStream())
+	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
 	w.pass("orders")
 	w.count()
@@ -101,7 +101,7 @@ func TestNumbersAreBroughtUpToDateNowAndThen(t *testing.T) {
 }
 
 func TestDrift(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(full))
+	w := newTestEnv(t, newBroker(), newStream(full))
 	sim := w.brokers(3)
 	w.pass("orders")
 	other := admin.StreamChange{Retention: &admin.Retention{MaxBytes: 1}}
@@ -136,7 +136,7 @@ func TestDrift(t *testing.T) {
 }
 
 func TestAdoption(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(full))
+	w := newTestEnv(t, newBroker(), newStream(full))
 	sim := w.brokers(3)
 	made, err := sim.Make(admin.StreamSpec{Name: orders, Durability: "Quorum", Shards: 2})
 	if err != nil {
@@ -158,7 +158,7 @@ func TestAdoption(t *testing.T) {
 
 // The stream outlives the object, and an object made again has it back with its records.
 func TestARetainedStreamComesBack(t *testing.T) {
-	w := newTown(t, newBroker(), newStream())
+	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
 	w.pass("orders")
 	sim.Publish(orders, 0, 10, 1000)
@@ -176,10 +176,10 @@ func TestARetainedStreamComesBack(t *testing.T) {
 	}
 }
 
-// O23
+// Only the oldest FelixStream with a given stream name may manage the stream.
 func TestTwoForOneStream(t *testing.T) {
 	for _, order := range [][]string{{"orders", "older"}, {"older", "orders"}} {
-		w := newTown(t, newBroker(), newStream(goes), newStream(called("older", time.Hour)))
+		w := newTestEnv(t, newBroker(), newStream(goes), newStream(called("older", time.Hour)))
 		sim := w.brokers(3)
 		for range 2 {
 			for _, name := range order {
@@ -200,19 +200,21 @@ func TestTwoForOneStream(t *testing.T) {
 	}
 }
 
-// O19 O20
+// Missing or unreachable brokers must not block the deletion of a FelixStream or its namespace.
 func TestAFinalizerHoldsNobodyWithoutACluster(t *testing.T) {
-	for name, happens := range map[string]func(*town){
-		"no broker":             func(w *town) { w.remove(newBroker()) },
-		"the broker sleeps":     func(w *town) { w.editBroker(func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated }) },
-		"the broker goes, mute": func(w *town) { w.world.Sim(metrics).SetUnreachable(true); w.remove(newBroker()) },
-		"retained": func(w *town) {
+	for name, happens := range map[string]func(*testEnv){
+		"no broker": func(w *testEnv) { w.remove(newBroker()) },
+		"the broker sleeps": func(w *testEnv) {
+			w.editBroker(func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated })
+		},
+		"the broker goes, mute": func(w *testEnv) { w.world.Sim(metrics).SetUnreachable(true); w.remove(newBroker()) },
+		"retained": func(w *testEnv) {
 			w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamRetain })
 			w.world.Sim(metrics).SetUnreachable(true)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newTown(t, newBroker(func(b *v1alpha1.FelixBroker) {
+			w := newTestEnv(t, newBroker(func(b *v1alpha1.FelixBroker) {
 				if name == "the broker goes, mute" {
 					b.Finalizers = []string{"felix.dev/broker"}
 				}
@@ -232,9 +234,9 @@ func TestAFinalizerHoldsNobodyWithoutACluster(t *testing.T) {
 	}
 }
 
-// O20
+// Deletion retries are limited, so that unreachable brokers cannot block it permanently.
 func TestADeletionWaitsForBrokersForAWhile(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(goes))
+	w := newTestEnv(t, newBroker(), newStream(goes))
 	sim := w.brokers(3)
 	w.pass("orders")
 	sim.SetUnreachable(true)
@@ -249,16 +251,16 @@ func TestADeletionWaitsForBrokersForAWhile(t *testing.T) {
 	if after := w.pass("orders"); after < time.Minute {
 		t.Errorf("looks again after %s", after)
 	}
-	w.clock.Step(patience)
+	w.clock.Step(deletionTimeout)
 	w.pass("orders")
 	if !w.gone("orders") {
 		t.Error("it is still there")
 	}
 }
 
-// O21
+// A FelixStream may be created before its FelixBroker.
 func TestAStreamWaitsForItsBroker(t *testing.T) {
-	w := newTown(t, newStream())
+	w := newTestEnv(t, newStream())
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonBrokerNotFound)
 	w.clock.Step(10 * time.Minute)
@@ -281,7 +283,7 @@ func TestAStreamWaitsForItsBroker(t *testing.T) {
 }
 
 func TestWhatBrokersRefuseIsSaid(t *testing.T) {
-	w := newTown(t, newBroker(), newStream())
+	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
 	sim.Refuse("CreateStream", &admin.Error{Code: admin.CodeLimitExceeded, Message: "there are 1000 streams", Retry: admin.RetryFatal})
 	if after := w.pass("orders"); after < 25*time.Second {
@@ -303,7 +305,7 @@ func TestWhatBrokersRefuseIsSaid(t *testing.T) {
 
 // The operator dies between any two steps: what it did is found, and done no second time.
 func TestACrashBetweenMakingAndSayingSo(t *testing.T) {
-	w := newTown(t, newBroker(), newStream())
+	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
 	w.breakWrites(errors.New("the API server is away"))
 	if _, err := w.try("orders"); err == nil {
@@ -324,7 +326,7 @@ func TestACrashBetweenMakingAndSayingSo(t *testing.T) {
 
 // A stream that is to go with its object is not made before the object says so.
 func TestTheFinalizerComesFirst(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(goes))
+	w := newTestEnv(t, newBroker(), newStream(goes))
 	sim := w.brokers(3)
 	w.breakWrites(errors.New("the API server is away"))
 	if _, err := w.try("orders"); err == nil {

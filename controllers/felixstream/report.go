@@ -22,7 +22,7 @@ const fieldManager = desired.FieldManager
 func observation(s *situation, d decision) status.StreamObservation {
 	o := status.StreamObservation{Now: s.now, Stopped: d.stopped, Settings: d.settings}
 	if what := unsupported(s.stream); what != "" {
-		o.Unsupported = stop(v1alpha1.ReasonNotSupported, "this version does not do %s", what)
+		o.Unsupported = stop(v1alpha1.ReasonNotSupported, "%s is not supported", what)
 	}
 	if d.stopped != nil || s.actual == nil {
 		return o
@@ -36,7 +36,7 @@ func observation(s *situation, d decision) status.StreamObservation {
 	switch _, words := difference(want, s.actual.Spec); {
 	case o.Settings != nil:
 	case len(words) > 0:
-		o.Settings = stop(v1alpha1.ReasonApplying, "the brokers have not taken all settings yet: they have %s", words[0])
+		o.Settings = stop(v1alpha1.ReasonApplying, "waiting for the brokers to apply the settings: the stream has %s", words[0])
 	default:
 		o.Applied = hash(want)
 	}

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// O23: whatever the order in which they are seen.
+// Whatever the order in which they are seen.
 func TestTheOldestHasTheName(t *testing.T) {
 	old, young := newStream(called("old", time.Hour)), newStream(called("young", time.Minute))
 	twin := newStream(called("twin", time.Hour))

@@ -101,11 +101,11 @@ func impossible(want, have admin.StreamSpec) string {
 		words = append(words, fmt.Sprintf("durability %s instead of %s", have.Durability, want.Durability))
 	}
 	if want.Database != have.Database && want.Durability == have.Durability {
-		words = append(words, fmt.Sprintf("%s of connection string %s instead of %s of %s",
+		words = append(words, fmt.Sprintf("database stream %s (connection string file %s) instead of %s (%s)",
 			have.Database.Stream, have.Database.DSNFile, want.Database.Stream, want.Database.DSNFile))
 	}
 	if want.Shards < have.Shards {
-		words = append(words, fmt.Sprintf("%d shards instead of %d, and shards only grow", have.Shards, want.Shards))
+		words = append(words, fmt.Sprintf("%d shards instead of %d (the shard count cannot be reduced)", have.Shards, want.Shards))
 	}
 	return strings.Join(words, "; ")
 }
@@ -122,7 +122,8 @@ func queue(q admin.Queue) string {
 	return fmt.Sprintf("{capacity %d, maxBytes %d, onFull %s}", q.Entries, q.Bytes, q.OnFull)
 }
 
-// hash is of the settings that a FelixStream decides.
+// hash returns the value of status.applied. It is stored, so the text that retention and queue return must not
+// change.
 func hash(want admin.StreamSpec) string {
 	text := fmt.Sprintf("%d %s %s %d", want.Shards, retention(want.Retention), queue(want.Queue), want.TailBytes)
 	sum := sha256.Sum256([]byte(text))
@@ -132,7 +133,7 @@ func hash(want admin.StreamSpec) string {
 // unsupported is what of a spec this version does not do; empty: nothing.
 func unsupported(s *v1alpha1.FelixStream) string {
 	if s.Spec.Retention.OnFull == v1alpha1.RetentionRejectNew && durability(s) == v1alpha1.DurabilityPostgres {
-		return "retention.onFull RejectNew of a stream in a database, which programs append to without a broker"
+		return "retention.onFull RejectNew on a PostgreSQL stream (which applications can append to directly)"
 	}
 	return ""
 }

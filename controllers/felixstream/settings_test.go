@@ -43,7 +43,7 @@ func TestWantedIsWhatACatalogTakesAsItIs(t *testing.T) {
 		}
 		back := admin.SpecOf(read.Normalized())
 		back.Owner = want.Owner
-		// O17: what comes back is not taken for a change.
+		// What comes back is not taken for a change.
 		if change, words := difference(want, back); len(words) > 0 || impossible(want, back) != "" {
 			t.Errorf("%s: difference %+v %q", name, change, words)
 		}
@@ -78,9 +78,9 @@ func TestDifferenceNamesAndChangesOnlyWhatDiffers(t *testing.T) {
 			name: "shards grow", edit: func(s *admin.StreamSpec) { s.Shards = 2 },
 			want: admin.StreamChange{Shards: new(uint32(4))}, words: []string{"shards 2 instead of 4"},
 		},
-		{ // O27
+		{
 			name: "shards do not shrink", edit: func(s *admin.StreamSpec) { s.Shards = 8 },
-			never: "8 shards instead of 4, and shards only grow",
+			never: "8 shards instead of 4 (the shard count cannot be reduced)",
 		},
 		{name: "durability", edit: func(s *admin.StreamSpec) { s.Durability = "Memory" }, never: "durability Memory instead of Quorum"},
 		{
@@ -120,11 +120,11 @@ func TestDifferenceNamesAndChangesOnlyWhatDiffers(t *testing.T) {
 	}
 }
 
-// O25
+// An unsupported setting must be reported, never ignored.
 func TestWhatIsNotSupportedIsNamed(t *testing.T) {
 	for want, edit := range map[string]func(*v1alpha1.FelixStream){
 		"": func(s *v1alpha1.FelixStream) { s.Spec.Retention.OnFull = v1alpha1.RetentionRejectNew },
-		"RejectNew of a stream in a database": func(s *v1alpha1.FelixStream) {
+		"RejectNew on a PostgreSQL stream": func(s *v1alpha1.FelixStream) {
 			s.Spec.Durability, s.Spec.Retention.OnFull = v1alpha1.DurabilityPostgres, v1alpha1.RetentionRejectNew
 		},
 	} {

@@ -43,7 +43,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Named("felixstream").
 		For(&v1alpha1.FelixStream{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Watches(&v1alpha1.FelixStream{}, handler.EnqueueRequestsFromMapFunc(r.rivals), builder.WithPredicates(comeOrGone())).
-		// A deletion and each change of a spec is another generation; a change of the status alone is none. // O17
+		// A deletion and each change of a spec is another generation; a change of the status alone is none.
 		Watches(&v1alpha1.FelixBroker{}, handler.EnqueueRequestsFromMapFunc(r.streamsOf),
 			builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.namedBy))).
@@ -112,7 +112,7 @@ func (r *Reconciler) streamsOf(ctx context.Context, o client.Object) []reconcile
 func (r *Reconciler) list(ctx context.Context, namespace, field, value string) []v1alpha1.FelixStream {
 	var list v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &list, client.InNamespace(namespace), client.MatchingFields{field: value}); err != nil {
-		ctrl.LoggerFrom(ctx).Error(err, "cannot list streams", "namespace", namespace, "field", field, "value", value)
+		ctrl.LoggerFrom(ctx).Error(err, "cannot list FelixStreams", "namespace", namespace, "field", field, "value", value)
 	}
 	return list.Items
 }

@@ -23,7 +23,7 @@ func namesOf(requests []reconcile.Request) []string {
 }
 
 func TestWhoIsQueued(t *testing.T) {
-	w := newTown(t, newBroker(), newStream(), newStream(called("rival", time.Hour)),
+	w := newTestEnv(t, newBroker(), newStream(), newStream(called("rival", time.Hour)),
 		newStream(func(s *v1alpha1.FelixStream) { s.Name, s.UID = "logs", "logs" }),
 		newStream(func(s *v1alpha1.FelixStream) { s.Name, s.UID, s.Spec.BrokerRef.Name = "else", "else", "another" }),
 	)
@@ -38,7 +38,7 @@ func TestWhoIsQueued(t *testing.T) {
 	}
 }
 
-// O17
+// A status update must not enqueue every stream of a FelixBroker.
 func TestWhatDoesNotQueue(t *testing.T) {
 	spec := predicate.GenerationChangedPredicate{}
 	before, after := newBroker(), newBroker()

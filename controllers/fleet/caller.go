@@ -12,11 +12,11 @@ import (
 
 // caller asks the pods of one target.
 type caller struct {
-	cfg    Config
-	target Target
-	link   *link
-	rooms  *[kinds]chan struct{}
-	room   *atomic.Int64
+	cfg       Config
+	target    Target
+	link      *link
+	slots     *[kinds]chan struct{}
+	freeBytes *atomic.Int64
 }
 
 // call is what is asked of one broker.
@@ -28,9 +28,9 @@ func (c *caller) ask(ctx context.Context, question call) error {
 	if err := c.begin(asking, began); err != nil {
 		return err
 	}
-	err := c.tryEach(ctx, question, c.cfg.moment(), c.cfg.moment())
+	err := c.tryEach(ctx, question, c.cfg.fastTimeout(), c.cfg.fastTimeout())
 	first, nobody := errors.AsType[*UnreachableError](err)
-	if nobody && time.Since(began) >= c.cfg.moment() && ctx.Err() == nil && c.enter(asking) {
+	if nobody && time.Since(began) >= c.cfg.fastTimeout() && ctx.Err() == nil && c.enter(asking) {
 		defer c.leave(asking)
 		err = c.tryEach(ctx, question, c.cfg.AttemptTimeout, min(c.cfg.CallTimeout, 2*c.cfg.AttemptTimeout))
 		if again, nobody := errors.AsType[*UnreachableError](err); nobody {
@@ -38,7 +38,7 @@ func (c *caller) ask(ctx context.Context, question call) error {
 		}
 	}
 	if ctx.Err() == nil { // else it says nothing about the brokers
-		c.learn(asking, began, time.Now(), err)
+		c.recordResult(asking, began, time.Now(), err)
 	}
 	return err
 }
@@ -55,7 +55,7 @@ func (c *caller) change(ctx context.Context, change call) error {
 	defer c.leave(changing)
 	err := c.tryEach(ctx, change, c.cfg.ChangeTimeout, c.cfg.ChangeTimeout+c.cfg.AttemptTimeout)
 	if ctx.Err() == nil {
-		c.learn(changing, began, time.Now(), err)
+		c.recordResult(changing, began, time.Now(), err)
 	}
 	return err
 }
@@ -97,7 +97,7 @@ func (c *caller) tryEach(ctx context.Context, call call, one, all time.Duration)
 func (c *caller) attempt(ctx context.Context, pod string, call call, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	ctx, done := withMeal(ctx, c.room)
+	ctx, done := withResponseBudget(ctx, c.freeBytes)
 	defer done()
 	return call(ctx, &admin.Client{BaseURL: c.target.url(pod), HTTP: c.link.http})
 }

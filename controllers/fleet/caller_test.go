@@ -29,7 +29,7 @@ func TestAskGoesOnToWhoAnswers(t *testing.T) {
 		{name: "nobody", answers: []any{nil, nil}, nobody: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestCluster(t)
 			for i, answer := range tc.answers {
 				if answer != nil {
 					w.start(PodNames("metrics", 2)[i], answerOf(answer))
@@ -61,7 +61,7 @@ func answerOf(v any) any {
 }
 
 func TestClusterStatusIsTheOneOfABrokerInTouch(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	w.start("metrics-0", admin.ClusterStatus{Cluster: "c", Asked: "metrics-0", Problem: "nobody leads"})
 	w.start("metrics-1", admin.ClusterStatus{Cluster: "c", Asked: "metrics-1"})
 	c := w.cluster(w.fleet(), w.ca.operator(), 2)
@@ -69,7 +69,7 @@ func TestClusterStatusIsTheOneOfABrokerInTouch(t *testing.T) {
 	if err != nil || st.Asked != "metrics-1" {
 		t.Errorf("got %+v, %v", st, err)
 	}
-	// O32: that a majority is lost is told, not taken for silence.
+	// That a majority is lost is told, not taken for silence.
 	w.answer("metrics-1", admin.ClusterStatus{Cluster: "c", Asked: "metrics-1", Problem: "nobody leads"})
 	st, err = c.ClusterStatus(t.Context())
 	if err != nil || st.Problem == "" {
@@ -87,7 +87,7 @@ func TestUnreachableErrorNamesFewOfMany(t *testing.T) {
 	for _, pod := range PodNames("metrics", 99) {
 		e.Attempts = append(e.Attempts, Attempt{Pod: pod, Err: errors.New("connection refused")})
 	}
-	want := "no broker of team/metrics answers: metrics-0: connection refused; metrics-1: connection refused; " +
+	want := "no broker of team/metrics responded: metrics-0: connection refused; metrics-1: connection refused; " +
 		"metrics-2: connection refused; and 96 more"
 	if diff := cmp.Diff(want, e.Error()); diff != "" {
 		t.Error(diff)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestEveryCallReachesABroker(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	c := w.cluster(w.fleet(), w.ca.operator(), 1)
 	w.start("metrics-0", nil)
 	name := admin.Name{Tenant: "team", Namespace: "default", Stream: "s"}

@@ -28,9 +28,9 @@ func (e *UnreachableError) Error() string {
 	const shown = 3
 	var b strings.Builder
 	if e.Because != nil {
-		return fmt.Sprintf("no broker of %s was asked: %v", e.Broker, e.Because)
+		return fmt.Sprintf("request to the brokers of %s was not sent: %v", e.Broker, e.Because)
 	}
-	fmt.Fprintf(&b, "no broker of %s answers", e.Broker)
+	fmt.Fprintf(&b, "no broker of %s responded", e.Broker)
 	for i, a := range e.Attempts[:min(shown, len(e.Attempts))] {
 		separator := "; "
 		if i == 0 {

@@ -64,9 +64,9 @@ func (c Config) withDefaults() Config {
 // Fleet is the Dialer that speaks to real brokers. It keeps connections for each FelixBroker, and remembers which of its
 // pods answered last.
 type Fleet struct {
-	cfg   Config
-	rooms [kinds]chan struct{} // hold one for each FelixBroker that is waited for
-	room  atomic.Int64         // for answers
+	cfg       Config
+	slots     [kinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
+	freeBytes atomic.Int64         // remaining shared response budget
 
 	mu       sync.Mutex // held for no call
 	clusters map[types.NamespacedName]*link
@@ -79,10 +79,10 @@ type link struct {
 
 	mu    sync.Mutex // held for no call
 	begin string     // pod that is asked first; one that is no more counts as none
-	// waiting is how many calls share each room.
+	// waiting counts the calls that share this FelixBroker's slot of each kind.
 	waiting [kinds]int
-	// manners is how it went, by kind of call and pods.
-	manners map[string]*manner
+	// backoffs is keyed by call kind and pod list.
+	backoffs map[string]*backoffState
 }
 
 // New makes a Fleet. Whoever is done with it calls Close.
@@ -91,9 +91,9 @@ func New(cfg Config) (*Fleet, error) {
 		return nil, fmt.Errorf("fleet: %w", err)
 	}
 	f := &Fleet{cfg: cfg.withDefaults(), clusters: map[types.NamespacedName]*link{}}
-	f.room.Store(maxAnswers)
-	for k := range f.rooms {
-		f.rooms[k] = make(chan struct{}, f.cfg.Slow)
+	f.freeBytes.Store(sharedResponseBudget)
+	for k := range f.slots {
+		f.slots[k] = make(chan struct{}, f.cfg.Slow)
 	}
 	return f, nil
 }
@@ -107,7 +107,7 @@ func (f *Fleet) Dial(_ context.Context, target Target) (Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fleet: brokers of %s: %w", target.Broker, err)
 	}
-	return &caller{cfg: f.cfg, target: target, link: l, rooms: &f.rooms, room: &f.room}, nil
+	return &caller{cfg: f.cfg, target: target, link: l, slots: &f.slots, freeBytes: &f.freeBytes}, nil
 }
 
 // link returns the connections for a target; those of another identity are let go.
@@ -125,8 +125,8 @@ func (f *Fleet) link(target Target) (*link, error) {
 	}
 	// HTTP/1.1 on purpose, which a transport with a dialer of its own speaks: a request that takes too long ends its
 	// connection, where with HTTP/2 others would go on being sent to a pod that is no more.
-	l := &link{identity: sum, manners: map[string]*manner{}, http: &http.Client{
-		Transport: measured{&http.Transport{
+	l := &link{identity: sum, backoffs: map[string]*backoffState{}, http: &http.Client{
+		Transport: countingTransport{&http.Transport{
 			DialContext:         f.dial,
 			TLSClientConfig:     config,
 			TLSHandshakeTimeout: f.cfg.AttemptTimeout,

@@ -6,7 +6,7 @@ import (
 )
 
 func TestBrokersAndOperatorProveWhoTheyAre(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	other := newAuthority(t, "other")
 	w.start("metrics-0", nil)
 	w.startWith("metrics-1", nil, other, "*.metrics-brokers.team.svc")
@@ -40,9 +40,9 @@ func TestBrokersAndOperatorProveWhoTheyAre(t *testing.T) {
 	}
 }
 
-// O28 O29: the CA is rotated: trust both, sign with the new one, drop the old one.
+// The CA is rotated: trust both, sign with the new one, drop the old one.
 func TestARotatedCAIsTakenWithoutARestart(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	f := w.fleet()
 	w.start("metrics-0", nil)
 	old := w.ca.operator()
@@ -68,7 +68,7 @@ func TestARotatedCAIsTakenWithoutARestart(t *testing.T) {
 }
 
 func TestConnectionsAreKeptAndLetGo(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	f := w.fleet()
 	id := w.ca.operator()
 	w.start("metrics-0", nil)
@@ -98,7 +98,7 @@ func TestConfigsAndTargetsThatCannotBeUsed(t *testing.T) {
 	if _, err := New(Config{AttemptTimeout: -time.Second, CallTimeout: -1}); err == nil {
 		t.Error("a config with negative times was taken")
 	}
-	w := newTown(t)
+	w := newTestCluster(t)
 	f := w.fleet()
 	good := Target{Broker: metrics, Pods: PodNames("metrics", 0), Identity: w.ca.operator()}
 	for name, breakIt := range map[string]func(*Target){

@@ -45,10 +45,10 @@ func PodNames(broker string, n int32) []string {
 func (t Target) Validate() error {
 	var problems []error
 	if t.Broker.Name == "" || t.Broker.Namespace == "" {
-		problems = append(problems, errors.New("broker: name and namespace are needed"))
+		problems = append(problems, errors.New("broker: name and namespace are required"))
 	}
 	if len(t.Pods) == 0 {
-		problems = append(problems, errors.New("pods: at least one is needed"))
+		problems = append(problems, errors.New("pods: at least one is required"))
 	}
 	if _, err := t.Identity.config(); err != nil {
 		problems = append(problems, err)
@@ -67,11 +67,11 @@ func (t Target) url(pod string) string {
 func (i Identity) config() (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(i.Certificate, i.Key)
 	if err != nil {
-		return nil, fmt.Errorf("client certificate: %w", err)
+		return nil, fmt.Errorf("load client certificate: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(i.CA) {
-		return nil, errors.New("ca: no certificate in PEM")
+		return nil, errors.New("ca: no PEM certificate found")
 	}
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,

@@ -29,11 +29,11 @@ type authority struct {
 func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	key, err := newKey()
 	if err != nil {
-		return nil, fmt.Errorf("new CA: %w", err)
+		return nil, fmt.Errorf("create CA: %w", err)
 	}
 	number, err := newSerial()
 	if err != nil {
-		return nil, fmt.Errorf("new CA: %w", err)
+		return nil, fmt.Errorf("create CA: %w", err)
 	}
 	template := &x509.Certificate{
 		SerialNumber: number,
@@ -48,11 +48,11 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("new CA: %w", err)
+		return nil, fmt.Errorf("create CA: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("new CA: %w", err)
+		return nil, fmt.Errorf("create CA: %w", err)
 	}
 	return &authority{cert: cert, key: key}, nil
 }

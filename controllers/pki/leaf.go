@@ -17,11 +17,11 @@ import (
 func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
 	key, err := newKey()
 	if err != nil {
-		return nil, nil, fmt.Errorf("certificate %s: %w", l.Name, err)
+		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
 	number, err := newSerial()
 	if err != nil {
-		return nil, nil, fmt.Errorf("certificate %s: %w", l.Name, err)
+		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
 	notAfter := now.Add(validFor)
 	if notAfter.After(by.cert.NotAfter) {
@@ -39,7 +39,7 @@ func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 	for _, text := range l.URIs {
 		u, err := url.Parse(text)
 		if err != nil {
-			return nil, nil, fmt.Errorf("certificate %s: name %q: %w", l.Name, text, err)
+			return nil, nil, fmt.Errorf("issue certificate %s: parse URI %q: %w", l.Name, text, err)
 		}
 		template.URIs = append(template.URIs, u)
 	}
@@ -54,15 +54,15 @@ func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, by.cert, key.Public(), by.key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("certificate %s: %w", l.Name, err)
+		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, nil, fmt.Errorf("certificate %s: %w", l.Name, err)
+		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
 	keyText, err := encodeKey(key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("certificate %s: %w", l.Name, err)
+		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
 	return Data{KeyCert: encodeCertificates(cert), KeyKey: keyText}, cert, nil
 }
@@ -70,20 +70,20 @@ func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 // fault says why there has to be another certificate; empty: this one is good.
 func fault(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x509.Certificate, string) {
 	if len(d[KeyCert]) == 0 || len(d[KeyKey]) == 0 {
-		return nil, "there is none"
+		return nil, "no certificate existed"
 	}
 	cert, _, err := parsePair(d[KeyCert], d[KeyKey])
 	switch {
 	case err != nil:
-		return nil, "it cannot be used: " + err.Error()
+		return nil, "the previous certificate is invalid: " + err.Error()
 	case now.Before(cert.NotBefore):
-		return cert, "it is not valid yet"
+		return cert, "the previous certificate is not valid yet"
 	case !now.Before(cert.NotAfter):
-		return cert, "it has expired"
+		return cert, "the previous certificate has expired"
 	case !now.Before(renewAt(cert, renewBefore)):
-		return cert, "it ends soon"
+		return cert, "the previous certificate expires soon"
 	case !names(cert, l):
-		return cert, "it is for other names"
+		return cert, "the required subject alternative names or key usages changed"
 	}
 	return cert, ""
 }

@@ -25,7 +25,7 @@ func parseCertificates(text []byte) ([]*x509.Certificate, error) {
 		block, rest := pem.Decode(text)
 		if block == nil {
 			if len(certs) == 0 {
-				return nil, errors.New("no certificate in it")
+				return nil, errors.New("no PEM certificate found")
 			}
 			return certs, nil
 		}
@@ -45,22 +45,22 @@ func parseCertificates(text []byte) ([]*x509.Certificate, error) {
 func parsePair(certText, keyText []byte) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	certs, err := parseCertificates(certText)
 	if err != nil {
-		return nil, nil, fmt.Errorf("certificate: %w", err)
+		return nil, nil, fmt.Errorf("parse certificate: %w", err)
 	}
 	block, _ := pem.Decode(keyText)
 	if block == nil {
-		return nil, nil, errors.New("key: no PEM in it")
+		return nil, nil, errors.New("parse private key: no PEM block found")
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
-		return nil, nil, fmt.Errorf("key: %w", err)
+		return nil, nil, fmt.Errorf("parse private key: %w", err)
 	}
 	key, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, nil, fmt.Errorf("key: it is a %T, and only ECDSA keys are used", parsed)
+		return nil, nil, fmt.Errorf("private key has type %T; only ECDSA keys are supported", parsed)
 	}
 	if !key.PublicKey.Equal(certs[0].PublicKey) {
-		return nil, nil, errors.New("the key belongs to another certificate")
+		return nil, nil, errors.New("private key does not match the certificate")
 	}
 	return certs[0], key, nil
 }

@@ -10,9 +10,9 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// silence is how long those are waited for that run and do not say which certificates they use: an older release. A
-// kubelet has long replaced their files by then.
-const silence = time.Hour
+// reportTimeout is how long a rotation waits for running brokers that do not report their certificates, such as those
+// of an older release. The kubelet updates their files well within this time.
+const reportTimeout = time.Hour
 
 // Reasons of events.
 const (
@@ -23,9 +23,9 @@ const (
 	EventIssued     = "CertificateIssued"
 )
 
-// found makes the first CA; or one in place of one that is lost. What trusts the lost one is known from the leaves: it
-// stays trusted for as long as it takes to give everybody the new one, as in any rotation. // O28
-func (s *state) found(in *Input) ([]Event, error) {
+// bootstrap creates the first CA or replaces a lost one. A lost CA's certificate is recovered from the leaf Secrets
+// and stays trusted until the rotation completes.
+func (s *state) bootstrap(in *Input) ([]Event, error) {
 	ca, err := newAuthority(in.Now, in.Duration)
 	if err != nil {
 		return nil, err
@@ -44,11 +44,11 @@ func (s *state) found(in *Input) ([]Event, error) {
 	s.since, s.requested = in.Now, in.Rotate
 	if len(s.previous) == 0 {
 		s.current, s.next, s.phase = ca, nil, PhaseStable
-		return []Event{{Reason: EventCACreated, Message: "made CA " + serial(ca.cert)}}, nil
+		return []Event{{Reason: EventCACreated, Message: "created CA " + serial(ca.cert)}}, nil
 	}
 	s.next, s.phase = ca, PhaseTrustBoth
 	return []Event{{Reason: EventCALost, Warning: true, Message: fmt.Sprintf(
-		"the key of the CA is not there any more: CA %s takes over, the old one stays trusted until all brokers trust the new one", serial(ca.cert))}}, nil
+		"the CA private key is missing or invalid; rotating to CA %s, and trusting the old CA until all brokers use the new CA", serial(ca.cert))}}, nil
 }
 
 // begin starts a rotation, if one is due or asked for.
@@ -56,11 +56,11 @@ func (s *state) begin(in *Input) ([]Event, error) {
 	var why string
 	switch {
 	case in.Rotate != "" && in.Rotate != s.requested:
-		why = "it was asked for"
+		why = "the " + RotateAnnotation + " annotation changed"
 	case !in.Now.Before(s.current.renewAt()):
-		why = "the CA ends on " + s.current.cert.NotAfter.UTC().Format(time.DateOnly)
+		why = "the current CA expires on " + s.current.cert.NotAfter.UTC().Format(time.DateOnly)
 	case in.Now.Before(s.current.cert.NotBefore):
-		why = "the CA is only valid from " + s.current.cert.NotBefore.UTC().Format(time.DateOnly) + " on"
+		why = "the current CA is not valid before " + s.current.cert.NotBefore.UTC().Format(time.DateOnly)
 	default:
 		return nil, nil
 	}
@@ -69,7 +69,7 @@ func (s *state) begin(in *Input) ([]Event, error) {
 		return nil, err
 	}
 	s.next, s.phase, s.since, s.requested = next, PhaseTrustBoth, in.Now, in.Rotate
-	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("CA %s is to follow CA %s, because %s", serial(next.cert), serial(s.current.cert), why)}}, nil
+	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("rotating to CA %s from CA %s because %s", serial(next.cert), serial(s.current.cert), why)}}, nil
 }
 
 // handOver has the next CA sign.
@@ -78,26 +78,26 @@ func (s *state) handOver(now time.Time) []Event {
 		s.previous = append(s.previous, s.current.cert)
 	}
 	s.current, s.next, s.phase, s.since = s.next, nil, PhaseSignNew, now
-	return []Event{{Reason: EventCARotating, Message: "CA " + serial(s.current.cert) + " signs; the one before is still trusted"}}
+	return []Event{{Reason: EventCARotating, Message: "CA " + serial(s.current.cert) + " now signs certificates; the previous CA is still trusted"}}
 }
 
 // drop ends the trust in those before.
 func (s *state) drop(now time.Time) []Event {
 	s.previous, s.phase, s.since = nil, PhaseStable, now
-	return []Event{{Reason: EventCARotated, Message: "only CA " + serial(s.current.cert) + " is trusted"}}
+	return []Event{{Reason: EventCARotated, Message: "CA rotation is complete; only CA " + serial(s.current.cert) + " is trusted"}}
 }
 
-// told is something that brokers report, which each of them is to have before the next phase.
-type told struct {
+// brokerCheck is a requirement that every broker's reported certificates must meet before the next phase.
+type brokerCheck struct {
 	what   string
 	speaks func(admin.Certificate) bool // the certificate says something about it
 	has    func(admin.Certificate) bool // and it is so
 }
 
 // untaken says who has not taken over what is needed; empty: all have.
-func (in *Input) untaken(since time.Time, t told) string {
+func (in *Input) untaken(since time.Time, t brokerCheck) string {
 	if in.Brokers == nil {
-		return "no broker can be asked whether it " + t.what
+		return "broker status is unavailable; cannot verify that every broker " + t.what
 	}
 	var not, silent []string
 	for i := range in.Brokers {
@@ -118,10 +118,10 @@ func (in *Input) untaken(since time.Time, t told) string {
 	}
 	switch {
 	case len(not) > 0:
-		return fmt.Sprintf("not every broker %s yet: %s", t.what, strings.Join(not, ", "))
-	case len(silent) > 0 && in.Now.Sub(since) < silence:
-		return fmt.Sprintf("not every broker says whether it %s; until %s these are given time: %s",
-			t.what, since.Add(silence).UTC().Format(time.RFC3339), strings.Join(silent, ", "))
+		return fmt.Sprintf("waiting until every broker %s; pending: %s", t.what, strings.Join(not, ", "))
+	case len(silent) > 0 && in.Now.Sub(since) < reportTimeout:
+		return fmt.Sprintf("cannot verify that every broker %s; waiting until %s for brokers that do not report their certificates: %s",
+			t.what, since.Add(reportTimeout).UTC().Format(time.RFC3339), strings.Join(silent, ", "))
 	}
 	return ""
 }
@@ -130,9 +130,9 @@ func (in *Input) untaken(since time.Time, t told) string {
 const nameAdmin = "admin"
 
 // trusting is that a broker trusts all of the CAs. Whom it trusts as clients is not ours to say.
-func trusting(bundle []*x509.Certificate) told {
-	return told{
-		what: "trusts the next CA",
+func trusting(bundle []*x509.Certificate) brokerCheck {
+	return brokerCheck{
+		what: "trusts the new CA",
 		speaks: func(c admin.Certificate) bool {
 			return (c.Name == NamePeer || c.Name == nameAdmin) && len(c.Trusts) > 0
 		},
@@ -143,9 +143,9 @@ func trusting(bundle []*x509.Certificate) told {
 }
 
 // serving is that a broker uses the newest of the given leaves, and no other.
-func serving(leaves map[string]*x509.Certificate) told {
-	return told{
-		what:   "uses the certificates of the new CA",
+func serving(leaves map[string]*x509.Certificate) brokerCheck {
+	return brokerCheck{
+		what:   "uses certificates signed by the new CA",
 		speaks: func(c admin.Certificate) bool { return leaves[c.Name] != nil && c.Serial != "" },
 		has:    func(c admin.Certificate) bool { return c.Serial == serial(leaves[c.Name]) },
 	}

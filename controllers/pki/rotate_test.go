@@ -42,7 +42,7 @@ func report(t fatal, node string, leaves map[string]Data) admin.ClusterBroker {
 
 type fatal interface{ Fatal(args ...any) }
 
-// O28: brokers that take files over in any order, and clients within the time that they are given, never meet a
+// Brokers that take files over in any order, and clients within the time that they are given, never meet a
 // certificate that they do not trust; and a rotation ends. Whenever the operator's own writes are cut off between the CA
 // and the leaves, it goes on.
 func TestRotation(t *testing.T) { rapid.Check(t, rotation) }
@@ -150,9 +150,9 @@ func TestRotationWaits(t *testing.T) {
 		waits   string
 		after   time.Duration
 	}{
-		{"nobody answers", nil, "no broker can be asked", time.Hour},
-		{"one has the old files", []admin.ClusterBroker{report(t, "felix-0", in.Leaves), report(t, "felix-1", old)}, "yet: felix-1", 48 * time.Hour},
-		{"one is silent", []admin.ClusterBroker{report(t, "felix-0", in.Leaves), {Node: "felix-1", Up: true}}, "given time: felix-1", 0},
+		{"nobody answers", nil, "broker status is unavailable", time.Hour},
+		{"one has the old files", []admin.ClusterBroker{report(t, "felix-0", in.Leaves), report(t, "felix-1", old)}, "pending: felix-1", 48 * time.Hour},
+		{"one is silent", []admin.ClusterBroker{report(t, "felix-0", in.Leaves), {Node: "felix-1", Up: true}}, "do not report their certificates: felix-1", 0},
 		{"one was silent for long", []admin.ClusterBroker{report(t, "felix-0", in.Leaves), {Node: "felix-1", Up: true}}, "", time.Hour},
 		{"one is away", []admin.ClusterBroker{report(t, "felix-0", in.Leaves), {Node: "felix-1"}}, "", 0},
 		{"hibernated", []admin.ClusterBroker{}, "", 0},

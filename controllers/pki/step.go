@@ -49,7 +49,7 @@ func (s *state) advance(in *Input, out *Output) error {
 		return err
 	}
 	if s.current == nil && s.next == nil {
-		if err := say(s.found(in)); err != nil {
+		if err := say(s.bootstrap(in)); err != nil {
 			return err
 		}
 	}
@@ -89,7 +89,7 @@ func (s *state) finish(in *Input, out *Output, leaves map[string]*x509.Certifica
 // held says until when a phase lasts at least; empty: it has lasted long enough.
 func (s *state) held(in *Input) string {
 	if until := s.since.Add(in.Hold); in.Now.Before(until) {
-		return "clients are given until " + until.UTC().Format(time.RFC3339) + " to take the trusted certificates over"
+		return "waiting until " + until.UTC().Format(time.RFC3339) + " for clients to reload the CA bundle"
 	}
 	return ""
 }
@@ -102,7 +102,7 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 		d := in.Leaves[l.Name]
 		cert, why := fault(d, l, in.Now, in.RenewBefore)
 		if why == "" && !s.accepts(cert) {
-			why = "it is of another CA"
+			why = "the previous certificate was signed by a different CA"
 		}
 		if why != "" {
 			fresh, c, err := issue(s.signer(), l, in.Now, in.Duration)
@@ -117,7 +117,7 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 			maps.Copy(merged, fresh)
 			d = merged
 			out.Events = append(out.Events, Event{Reason: EventIssued, Message: fmt.Sprintf(
-				"certificate %s %s, valid until %s: %s", l.Name, serial(cert), cert.NotAfter.UTC().Format(time.RFC3339), why)})
+				"issued %s certificate %s, valid until %s: %s", l.Name, serial(cert), cert.NotAfter.UTC().Format(time.RFC3339), why)})
 		}
 		out.Leaves[l.Name], certs[l.Name] = d, cert
 	}

@@ -110,19 +110,19 @@ func TestLeafIsReplaced(t *testing.T) {
 		why    string
 	}{
 		"nothing happens":     {func(*Input) {}, nil, ""},
-		"it ends soon":        {func(in *Input) { in.Now = start.Add(61 * 24 * time.Hour) }, map[string]bool{NameServer: true, NamePeer: true, NameOperator: true}, "it ends soon"},
-		"it has expired":      {func(in *Input) { in.Now = start.Add(91 * 24 * time.Hour) }, map[string]bool{NameServer: true, NamePeer: true, NameOperator: true}, "it has expired"},
+		"expires soon":        {func(in *Input) { in.Now = start.Add(61 * 24 * time.Hour) }, map[string]bool{NameServer: true, NamePeer: true, NameOperator: true}, "expires soon"},
+		"has expired":         {func(in *Input) { in.Now = start.Add(91 * 24 * time.Hour) }, map[string]bool{NameServer: true, NamePeer: true, NameOperator: true}, "has expired"},
 		"the clock went back": {func(in *Input) { in.Now = start.Add(-2 * time.Hour) }, map[string]bool{NameServer: true, NamePeer: true, NameOperator: true}, "not valid yet"},
-		"its Secret is gone":  {func(in *Input) { delete(in.Leaves, NamePeer) }, map[string]bool{NamePeer: true}, "there is none"},
+		"its Secret is gone":  {func(in *Input) { delete(in.Leaves, NamePeer) }, map[string]bool{NamePeer: true}, "no certificate existed"},
 		"its key is another's": {func(in *Input) {
 			in.Leaves[NamePeer] = Data{KeyCert: in.Leaves[NamePeer][KeyCert], KeyKey: in.Leaves[NameServer][KeyKey]}
-		}, map[string]bool{NamePeer: true}, "another certificate"},
+		}, map[string]bool{NamePeer: true}, "does not match the certificate"},
 		"it is garbage": {func(in *Input) {
 			in.Leaves[NameServer] = Data{KeyCert: []byte("x"), KeyKey: []byte("y")}
-		}, map[string]bool{NameServer: true}, "no certificate"},
+		}, map[string]bool{NameServer: true}, "no PEM certificate"},
 		"its names change": {func(in *Input) {
 			in.Wanted = Leaves("shop", "felix-brokers", []string{"felix", "felix-admin"}, []string{"other.example.com"}, true)
-		}, map[string]bool{NameServer: true}, "other names"},
+		}, map[string]bool{NameServer: true}, "subject alternative names"},
 		"the order of names changes": {func(in *Input) {
 			in.Wanted = Leaves("shop", "felix-brokers", []string{"felix-admin", "felix"}, []string{"10.1.2.3", "felix.example.com"}, true)
 		}, nil, ""},

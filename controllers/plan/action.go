@@ -130,22 +130,22 @@ func (a SetReplicas) String() string {
 }
 func (a DeletePod) String() string { return because("delete pod "+a.Pod, a.Why) }
 func (a TransferLeaders) String() string {
-	return fmt.Sprintf("hand over %d leaderships of %s", len(a.Transfers), a.Node)
+	return fmt.Sprintf("transfer leadership of %d groups from broker %s", len(a.Transfers), a.Node)
 }
-func (a Drain) String() string        { return "drain " + a.Node }
-func (a Undrain) String() string      { return "undrain " + a.Node }
-func (a RemoveBroker) String() string { return "remove " + a.Node + " from the cluster" }
+func (a Drain) String() string        { return "drain broker " + a.Node }
+func (a Undrain) String() string      { return "undrain broker " + a.Node }
+func (a RemoveBroker) String() string { return "remove broker " + a.Node + " from the cluster" }
 func (a SetQuorum) String() string {
-	return fmt.Sprintf("set replicas of groups to %d, voters to %d (0: as they are)", a.Replicas, a.Voters)
+	return fmt.Sprintf("set replication factor to %d and metadata voters to %d (0 means unchanged)", a.Replicas, a.Voters)
 }
 func (Balance) String() string       { return "balance leaders" }
-func (a ResizeClaim) String() string { return "resize claim " + a.Claim + " to " + a.To.String() }
+func (a ResizeClaim) String() string { return "resize PVC " + a.Claim + " to " + a.To.String() }
 func (a MarkClaim) String() string {
-	return fmt.Sprintf("mark claim %s as drained: %t", a.Claim, a.Drained)
+	return fmt.Sprintf("mark PVC %s as drained=%t", a.Claim, a.Drained)
 }
-func (a DeleteClaim) String() string { return because("delete claim "+a.Claim, a.Why) }
+func (a DeleteClaim) String() string { return because("delete PVC "+a.Claim, a.Why) }
 func (a RecreateStatefulSet) String() string {
-	return because("make the StatefulSet again, its pods stay", a.Why)
+	return because("recreate the StatefulSet without restarting its pods", a.Why)
 }
 
 func because(what, why string) string {

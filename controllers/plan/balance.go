@@ -7,21 +7,20 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// balancePatience is how long brokers have to level their leaderships after they were asked to: they are not asked
-// again before.
-const balancePatience = time.Minute
+// balanceInterval is the minimum time between leader balancing requests.
+const balanceInterval = time.Minute
 
 // balance has leaders go where they belong, when they are piled up somewhere and nothing else is going on. Brokers do so
-// by themselves, only more gently; after a roll it is wanted sooner. // O14
+// by themselves, only more gently; after a roll it is wanted sooner.
 func (v *view) balance() verdict {
-	if _, bad := v.unsettled(); bad || !v.lopsided() || v.Now.Sub(v.Memory.Balanced) < balancePatience {
+	if _, bad := v.unsettled(); bad || !v.lopsided() || v.Now.Sub(v.Memory.Balanced) < balanceInterval {
 		return verdict{}
 	}
 	return verdict{actions: []Action{Balance{}}}
 }
 
 // lopsided says that brokers lead numbers of groups that differ by more than one, and that a group could be led by who
-// should: else asking would change nothing, and would be done again and again. // O16
+// should: else asking would change nothing, and would be done again and again.
 func (v *view) lopsided() bool {
 	least, most := -1, 0
 	for i := range v.Cluster.Brokers {

@@ -9,7 +9,7 @@ import (
 )
 
 // BrokerOf returns the broker that a pod runs, or nil. It goes by the address at which the others reach the broker, and
-// only if that says nothing by its node id: what a broker calls itself need not have the pod's ordinal in it. // O06
+// only if that says nothing by its node id: what a broker calls itself need not have the pod's ordinal in it.
 func BrokerOf(c *admin.ClusterStatus, pod string) *admin.ClusterBroker {
 	if c == nil {
 		return nil

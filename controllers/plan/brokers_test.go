@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// O06: a pod's broker is found by where it is, not by what it is called.
+// A pod's broker is found by where it is, not by what it is called.
 func TestBrokerOf(t *testing.T) {
 	c := &admin.ClusterStatus{Brokers: []admin.ClusterBroker{
 		{Node: "felix-2", Peer: "felix-0.felix-brokers.shop.svc:5002", Up: true},

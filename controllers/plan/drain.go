@@ -10,7 +10,7 @@ import (
 )
 
 // shrink goes one step towards fewer pods. Only the broker of the highest ordinal ever leaves: it gives away what it
-// holds, and only when it holds nothing its pod goes. // O05 O07
+// holds, and only when it holds nothing its pod goes.
 func (v *view) shrink() verdict {
 	have := v.replicas()
 	if have <= v.want.Replicas {
@@ -18,7 +18,7 @@ func (v *view) shrink() verdict {
 	}
 	if v.tooFew() {
 		w := stopped(v1alpha1.ReasonInsufficientBrokers,
-			"%d brokers are wanted, and %d are needed for a replication factor of %d and %d voters: all %d stay",
+			"cannot scale down to %d brokers: %d are required for replication factor %d and %d metadata voters; keeping %d brokers",
 			v.want.Replicas, v.want.floor(), v.want.ReplicationFactor, v.want.Voters, have)
 		return verdict{waits: []Wait{w, w.about(v1alpha1.ConditionScaleSafe)}}
 	}
@@ -34,7 +34,7 @@ func (v *view) shrink() verdict {
 		return v.shrinkStranger(last, p)
 	}
 	apart := append(v.abandoned(), last)
-	toGo := waitFor(v1alpha1.ReasonScalingDown, "from %d to %d pods; %s is the next to go", have, v.want.Replicas, v.podName(last))
+	toGo := waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods; %s will be removed next", have, v.want.Replicas, v.podName(last))
 	if !b.Draining {
 		if w, bad := v.unsettled(apart...); bad {
 			return waiting(w, toGo, w.about(v1alpha1.ConditionScaleSafe))
@@ -42,7 +42,7 @@ func (v *view) shrink() verdict {
 		return verdict{actions: []Action{Drain{Node: b.Node, Pod: v.podName(last)}}, waits: []Wait{toGo}, busy: true}
 	}
 	if still := v.stillHolds(b); still != "" {
-		w := waitFor(v1alpha1.ReasonDraining, "broker %s gives away what it holds: %s", b.Node, still)
+		w := waitFor(v1alpha1.ReasonDraining, "draining broker %s; remaining: %s", b.Node, still)
 		return waiting(w, toGo, w.about(v1alpha1.ConditionScaleSafe))
 	}
 	if w, bad := v.unsettled(apart...); bad {
@@ -58,7 +58,7 @@ func (v *view) shrink() verdict {
 func (v *view) stepDown(last int32, toGo Wait, why string) verdict {
 	r := verdict{waits: []Wait{toGo}, busy: true}
 	// Of a pod that has no broker of this cluster nothing was given away: what is in its claim may be of another cluster,
-	// and is somebody's to look at. Only one without a volume holds nothing. // O24
+	// and is somebody's to look at. Only one without a volume holds nothing.
 	c := v.claim(last)
 	empty := c != nil && (v.brokers[last] != nil || c.Capacity.IsZero())
 	if empty && v.want.DeleteScaled && !c.Drained && !c.Terminating {
@@ -82,24 +82,24 @@ func (v *view) abandon() verdict {
 	if p := v.pods[last]; p == nil || p.Stuck == "" || p.Ready || !p.Terminating.IsZero() || !p.Unplaced && len(v.outdated()) > 0 {
 		return verdict{}
 	}
-	return v.stepDown(last, waitFor(v1alpha1.ReasonScalingDown, "from %d to %d pods", last+1, v.want.Replicas), "its pod cannot run, and has no broker of the cluster")
+	return v.stepDown(last, waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods", last+1, v.want.Replicas), "the last pod cannot run and is not a cluster member")
 }
 
 // shrinkStranger is shrink where it is not known which broker the last pod runs: it may not have joined yet, or never.
 func (v *view) shrinkStranger(last int32, p *Pod) verdict {
 	name := v.podName(last)
 	if len(v.strangers) > 0 {
-		w := stopped(v1alpha1.ReasonInsufficientBrokers, "it cannot be told whether pod %s is one of these brokers: %s", name, strings.Join(v.strangers, ", "))
+		w := stopped(v1alpha1.ReasonInsufficientBrokers, "cannot scale down: pod %s may run one of these brokers, which could not be matched to a pod: %s", name, strings.Join(v.strangers, ", "))
 		return waiting(w, w.about(v1alpha1.ConditionScaleSafe))
 	}
 	if p != nil && p.Stuck == "" && (p.Ready || !v.late(p)) {
-		return waiting(waitFor(v1alpha1.ReasonScalingDown, "pod %s may be joining the cluster: it leaves when it has joined, or when it has not until %s",
+		return waiting(waitFor(v1alpha1.ReasonScalingDown, "pod %s may be joining the cluster; scale-down continues after it joins, or at %s if it is not ready by then",
 			name, clockTime(p.Since.Add(v.want.PerBrokerTimeout))))
 	}
 	if w, bad := v.unsettled(append(v.abandoned(), last)...); bad {
 		return waiting(w)
 	}
-	return v.stepDown(last, waitFor(v1alpha1.ReasonScalingDown, "from %d to %d pods", last+1, v.want.Replicas), "it has no broker of the cluster")
+	return v.stepDown(last, waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods", last+1, v.want.Replicas), "the last pod is not a cluster member")
 }
 
 // stillHolds says what keeps a broker from leaving; nothing: it may. What the broker's own numbers say is checked
@@ -107,9 +107,9 @@ func (v *view) shrinkStranger(last int32, p *Pod) verdict {
 func (v *view) stillHolds(b *admin.ClusterBroker) string {
 	var what []string
 	if b.Holds() {
-		what = append(what, fmt.Sprintf("%d replicas, %d leaderships, %d shards", b.Replicas, b.Leads, b.Shards))
+		what = append(what, fmt.Sprintf("%d replicas, %d group leaderships, %d shards", b.Replicas, b.Leads, b.Shards))
 		if b.Voter {
-			what = append(what, "a vote in the metadata group")
+			what = append(what, "voter role in the metadata group")
 		}
 	}
 	var groups []uint32
@@ -121,7 +121,7 @@ func (v *view) stillHolds(b *admin.ClusterBroker) string {
 		}
 	}
 	if len(groups) > 0 && len(what) == 0 {
-		what = append(what, fmt.Sprintf("groups %v", groups))
+		what = append(what, fmt.Sprintf("membership of groups %v", groups))
 	}
 	for _, m := range v.Cluster.Moves {
 		if m.From != b.Node && m.To != b.Node {
@@ -130,7 +130,7 @@ func (v *view) stillHolds(b *admin.ClusterBroker) string {
 		if m.Problem != "" {
 			what = append(what, fmt.Sprintf("shard %d of %s cannot be moved: %s", m.Shard, m.Name, m.Problem))
 		} else if !b.Holds() {
-			what = append(what, fmt.Sprintf("shard %d of %s is on its way", m.Shard, m.Name))
+			what = append(what, fmt.Sprintf("shard %d of %s is being moved", m.Shard, m.Name))
 		}
 	}
 	return strings.Join(what, "; ")

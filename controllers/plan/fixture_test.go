@@ -23,7 +23,7 @@ func settled(t *testing.T, n int32, change ...func(*Desired)) *simOperator {
 	for _, c := range change {
 		c(&d)
 	}
-	w := newWorld(d.StorageSize == nil, plainNode)
+	w := newTestEnv(d.StorageSize == nil, plainNode)
 	w.cluster.rf, w.cluster.voters = int(d.ReplicationFactor), int(d.Voters)
 	s := newSimOperator(w, d)
 	if p, ok := s.settle(100); !ok || len(s.broken) > 0 {

@@ -8,9 +8,9 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// transferPatience is how long a broker's leaderships are asked to go elsewhere before it is stopped without that: it
-// hands over by itself when it stops, and what cannot be handed over must not hold up a roll for ever.
-const transferPatience = 20 * time.Second
+// transferTimeout limits how long leadership transfers are retried before a broker is stopped anyway. A broker also
+// transfers leadership at shutdown, and a failing transfer must not block a rolling update.
+const transferTimeout = 20 * time.Second
 
 // transferForgotten is when that is forgotten, of a pod that was not stopped then all the same: the next time is another
 // matter.
@@ -19,7 +19,7 @@ const transferForgotten = 5 * time.Minute
 // handOver has others lead what the broker of a pod leads; false: there is nothing to hand over, nobody to take it, or
 // it has been tried for long enough.
 func (v *view) handOver(p *Pod, b *admin.ClusterBroker) (Action, bool) {
-	if since, ok := v.Memory.Transferred[p.UID]; ok && v.Now.Sub(since) > transferPatience {
+	if since, ok := v.Memory.Transferred[p.UID]; ok && v.Now.Sub(since) > transferTimeout {
 		return nil, false
 	}
 	led := make(map[string]int)

@@ -34,14 +34,14 @@ func (v *view) unsettled(apart ...int32) (Wait, bool) {
 		_, ordinal, ok := splitPod(of)
 		if slices.Contains(v.strangers, b.Node) {
 			if !b.Up || !b.InSync {
-				return stopped(v1alpha1.ReasonBrokerDown, "broker %s, which is in no pod of this StatefulSet, is a member and not in sync: remove it if it will not come back",
+				return stopped(v1alpha1.ReasonBrokerDown, "broker %s is down or out of sync and matches no pod of this StatefulSet; remove it from the cluster if it is permanently lost",
 					b.Node), true
 			}
 			continue
 		}
 		// One that is to leave, and has nothing, is missed by nobody.
 		if ok && ordinal >= v.replicas() && !slices.Contains(apart, ordinal) && (b.Holds() || !b.Draining) && (!b.Up || !b.InSync) {
-			return waitFor(v1alpha1.ReasonBrokerDown, "broker %s is a member, and its pod %s is not there", b.Node, of), true
+			return waitFor(v1alpha1.ReasonBrokerDown, "broker %s is a cluster member, but its pod %s is missing", b.Node, of), true
 		}
 	}
 	return Wait{}, false
@@ -81,7 +81,7 @@ func (v *view) trouble(ordinal int32) (Wait, bool) {
 	p := v.pods[ordinal]
 	name := v.podName(ordinal)
 	if p == nil {
-		return waitFor(v.comingReason(), "pod %s is not there yet", name), true
+		return waitFor(v.comingReason(), "pod %s does not exist yet", name), true
 	}
 	if !p.Terminating.IsZero() {
 		return v.terminating(p), true
@@ -94,7 +94,7 @@ func (v *view) trouble(ordinal int32) (Wait, bool) {
 		return Wait{}, false
 	}
 	if v.late(p) {
-		return stopped(v1alpha1.ReasonBrokerNotRecovering, "pod %s has not come back since %s, which is longer than %s: %s",
+		return stopped(v1alpha1.ReasonBrokerNotRecovering, "pod %s has been unhealthy since %s, longer than perBrokerTimeout (%s): %s",
 			name, clockTime(v.awaySince(p)), v.want.PerBrokerTimeout, why), true
 	}
 	return waitFor(v.comingReason(), "pod %s: %s", name, why), true
@@ -112,7 +112,7 @@ func (v *view) comingReason() string {
 // pod's own readiness is known.
 func (v *view) lacks(p *Pod) string {
 	if !p.Ready {
-		return "it is not ready yet"
+		return "not ready yet"
 	}
 	if v.Cluster == nil {
 		return ""
@@ -122,14 +122,14 @@ func (v *view) lacks(p *Pod) string {
 	case b == nil:
 		return "its broker has not joined the cluster yet"
 	case !b.Up:
-		return "broker " + b.Node + " does not answer the others: " + b.Trouble
+		return "broker " + b.Node + " is unreachable from its peers: " + b.Trouble
 	case !b.InSync:
 		return "broker " + b.Node + " is not in sync: " + strings.Join(b.Because, "; ")
 	}
 	return ""
 }
 
-// late says that a pod has taken longer to come back than it may. // O02
+// late says that a pod has taken longer to come back than it may.
 func (v *view) late(p *Pod) bool { return v.Now.Sub(v.awaySince(p)) > v.want.PerBrokerTimeout }
 
 // awaySince is since when a pod is known not to be what it should be; Now: it is, or it was not known before.
@@ -147,16 +147,16 @@ func (v *view) awaySince(p *Pod) time.Time {
 const slowToGo = time.Minute
 
 // terminating is what is said of a pod that was asked to go. It is never forced: only a person can know that nothing
-// of it runs any more on a machine that does not answer. // O10
+// of it runs any more on a machine that does not answer.
 func (v *view) terminating(p *Pod) Wait {
 	if v.Now.Sub(p.Terminating) <= slowToGo {
 		return waitFor(v1alpha1.ReasonTerminating, "pod %s is shutting down", p.Name)
 	}
-	where := "it has no machine"
+	where := "the pod is not assigned to a node"
 	if p.Host != "" {
-		where = fmt.Sprintf("is machine %s there? If it is gone for good, delete its Node", p.Host)
+		where = fmt.Sprintf("check node %s, and delete its Node object if the node is permanently lost", p.Host)
 	}
-	return stopped(v1alpha1.ReasonTerminating, "pod %s should have been gone at %s: %s", p.Name, clockTime(p.Terminating), where)
+	return stopped(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, clockTime(p.Terminating), where)
 }
 
 // healthy says that a pod is there, ready and in sync.
@@ -165,11 +165,11 @@ func (v *view) healthy(p *Pod) bool {
 	return !bad
 }
 
-// clockTime is a time that does not change as time goes by: a message that did would be written at each pass. // O16
+// clockTime is a time that does not change as time goes by: a message that did would be written at each pass.
 func clockTime(t time.Time) string { return t.UTC().Format("15:04:05 UTC on January 2") }
 
 // withoutMajority lists the groups that would have no majority without a node. A group that is meant to have one
-// member goes away with that, whenever it is: excuse leaves those out. // O09
+// member goes away with that, whenever it is: excuse leaves those out.
 func withoutMajority(c *admin.ClusterStatus, node string, excuse bool) []uint32 {
 	var lost []uint32
 	for i := range c.Groups {
@@ -199,7 +199,7 @@ func withoutMajority(c *admin.ClusterStatus, node string, excuse bool) []uint32 
 // mayStop says whether the cluster can do without a broker that runs; if not, why.
 func (v *view) mayStop(b *admin.ClusterBroker) (Wait, bool) {
 	if lost := withoutMajority(v.Cluster, b.Node, true); len(lost) > 0 {
-		return waitFor(v1alpha1.ReasonAtQuorumEdge, "without broker %s there would be no majority of groups %v", b.Node, lost), false
+		return waitFor(v1alpha1.ReasonAtQuorumEdge, "stopping broker %s would leave groups %v without quorum", b.Node, lost), false
 	}
 	if b.CanStop || len(withoutMajority(v.Cluster, b.Node, false)) > 0 {
 		return Wait{}, true

@@ -14,15 +14,15 @@ func (v *view) hibernate() verdict {
 		return v.stopping(0)
 	}
 	r := verdict{busy: true}
-	progress := waitFor(v1alpha1.ReasonHibernating, "stopping all brokers, the one that leads last")
+	progress := waitFor(v1alpha1.ReasonHibernating, "stopping all brokers for hibernation")
 	if v.want.StorageSize == nil {
-		progress.Message += "; what they have in memory goes with them"
+		progress.Message += "; their in-memory data will be lost"
 	}
 	if have == 1 {
 		if others := v.stopping(1); others.busy {
 			return others
 		}
-		r.do(SetReplicas{From: have, To: 0, Why: "the spec says Hibernated, and the others have stopped"})
+		r.do(SetReplicas{From: have, To: 0, Why: "spec.state is Hibernated and all other brokers have stopped"})
 		r.say(progress)
 		return r
 	}
@@ -31,7 +31,7 @@ func (v *view) hibernate() verdict {
 		r.do(a)
 		return r
 	}
-	r.do(SetReplicas{From: have, To: 1, Why: "the spec says Hibernated"})
+	r.do(SetReplicas{From: have, To: 1, Why: "spec.state is Hibernated"})
 	return r
 }
 
@@ -43,7 +43,7 @@ func (v *view) stopping(from int32) verdict {
 	}
 	p := v.pods[beyond[0]]
 	if p.Terminating.IsZero() {
-		return waiting(waitFor(v1alpha1.ReasonHibernating, "pod %s is about to stop", p.Name))
+		return waiting(waitFor(v1alpha1.ReasonHibernating, "waiting for pod %s to terminate", p.Name))
 	}
 	w := v.terminating(p)
 	if !w.Stopped {
@@ -62,7 +62,7 @@ func (v *view) leadFromFirst() (Action, bool) {
 	if first == nil || leader == nil || first.Node == v.Cluster.Leader || !v.stays(first.Node) {
 		return nil, false
 	}
-	if since, ok := v.Memory.Transferred[leader.UID]; ok && v.Now.Sub(since) > transferPatience {
+	if since, ok := v.Memory.Transferred[leader.UID]; ok && v.Now.Sub(since) > transferTimeout {
 		return nil, false
 	}
 	for i := range v.Cluster.Groups {

@@ -8,7 +8,7 @@ import (
 
 // leavers finishes what a step down has begun: the broker whose pod is gone is taken out of the cluster, and then its
 // claim goes, if claims of those that leave are to go. A broker is not removed before its pod is gone: it would join
-// again by itself. // O08
+// again by itself.
 func (v *view) leavers() verdict {
 	if _, ok := v.governed(); !ok {
 		return verdict{} // the planners after this one say so
@@ -29,7 +29,7 @@ func (v *view) leavers() verdict {
 			continue // replicas are raised for it
 		}
 		r.busy = true
-		r.say(waitFor(v1alpha1.ReasonScalingDown, "broker %s, which has left, is taken out of the cluster", b.Node))
+		r.say(waitFor(v1alpha1.ReasonScalingDown, "removing scaled-down broker %s from the cluster", b.Node))
 		return r
 	}
 	if !v.want.DeleteScaled || v.want.State == v1alpha1.StateHibernated {
@@ -38,7 +38,7 @@ func (v *view) leavers() verdict {
 	for i := range v.Claims {
 		c := &v.Claims[i]
 		if c.Drained && !c.Terminating && c.Ordinal >= max(v.replicas(), v.want.Replicas) && v.pods[c.Ordinal] == nil && v.brokers[c.Ordinal] == nil {
-			r.do(DeleteClaim{Claim: c.Name, UID: c.UID, Why: "its broker has given everything away and left"})
+			r.do(DeleteClaim{Claim: c.Name, UID: c.UID, Why: "its broker was drained and removed"})
 		}
 	}
 	return r
@@ -49,7 +49,7 @@ func (v *view) leaving(ordinal int32) Wait {
 	if p := v.pods[ordinal]; !p.Terminating.IsZero() {
 		return v.terminating(p)
 	}
-	return waitFor(v1alpha1.ReasonScalingDown, "pod %s is about to go", v.podName(ordinal))
+	return waitFor(v1alpha1.ReasonScalingDown, "waiting for pod %s to terminate", v.podName(ordinal))
 }
 
 // left says that nothing is left to do for those that have left.

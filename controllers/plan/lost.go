@@ -7,12 +7,12 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// lostPatience is how long a pod whose volume is gone waits for it all the same: a machine may be back under its name.
-const lostPatience = time.Minute
+// lostVolumeGrace is how long a pod waits for a lost volume, because a node may register again under the same name.
+const lostVolumeGrace = time.Minute
 
 // restore replaces a claim whose volume is gone for good, with its pod, which would else wait for it for ever. It does
 // so for one at a time, and only if nothing is lost by it: every group has its majority without this broker, and no
-// shard is only there. // O31
+// shard is only there.
 func (v *view) restore() verdict {
 	for _, ordinal := range v.ordinals() {
 		c, p := v.claim(ordinal), v.pods[ordinal]
@@ -26,7 +26,7 @@ func (v *view) restore() verdict {
 
 func (v *view) replaceClaim(c *Claim, p *Pod) verdict {
 	blocked := func(w Wait, why string) verdict {
-		w.Message = "claim " + c.Name + " is lost (" + c.Lost + "); " + why + w.Message
+		w.Message = "PVC " + c.Name + " is lost (" + c.Lost + "); " + why + w.Message
 		lost := w.about(v1alpha1.ConditionStorageReady)
 		lost.Reason = v1alpha1.ReasonClaimLost
 		return verdict{waits: []Wait{w, lost}}
@@ -34,24 +34,24 @@ func (v *view) replaceClaim(c *Claim, p *Pod) verdict {
 	name := v.podName(c.Ordinal)
 	switch {
 	case p == nil:
-		return blocked(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s is not there yet", name), "")
+		return blocked(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s does not exist yet", name), "")
 	case !p.Terminating.IsZero():
 		return blocked(v.terminating(p), "")
-	case v.Now.Sub(p.Created) < lostPatience:
-		return blocked(waitFor(v1alpha1.ReasonRestoring, "pod %s waits for it until %s", name, clockTime(p.Created.Add(lostPatience))), "")
+	case v.Now.Sub(p.Created) < lostVolumeGrace:
+		return blocked(waitFor(v1alpha1.ReasonRestoring, "pod %s waits until %s for the volume to reappear", name, clockTime(p.Created.Add(lostVolumeGrace))), "")
 	case !p.Unplaced && p.Stuck == "" && !v.late(p):
-		return blocked(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s has a machine, and may come up", name), "")
+		return blocked(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s is scheduled and may still start", name), "")
 	}
 	if w, ok := v.survives(c.Ordinal); !ok {
 		w.Stopped = true
-		return blocked(w, "it is not replaced, as something would be lost with it. To give that up delete the claim and its pod. ")
+		return blocked(w, "automatic replacement could lose data. To accept the loss, delete the PVC and its pod. Cause: ")
 	}
 	r := verdict{busy: true}
 	if !c.Terminating {
-		r.do(DeleteClaim{Claim: c.Name, UID: c.UID, Why: c.Lost + ", and every group has its majority without it"})
+		r.do(DeleteClaim{Claim: c.Name, UID: c.UID, Why: c.Lost + "; every group has quorum without this broker"})
 	}
-	r.do(DeletePod{Pod: p.Name, UID: p.UID, Why: "it waits for a volume that is gone"})
-	w := waitFor(v1alpha1.ReasonRestoring, "replacing claim %s, which is lost (%s), and pod %s", c.Name, c.Lost, name)
+	r.do(DeletePod{Pod: p.Name, UID: p.UID, Why: "its volume is lost"})
+	w := waitFor(v1alpha1.ReasonRestoring, "replacing lost PVC %s (%s) and pod %s", c.Name, c.Lost, name)
 	r.say(w, w.about(v1alpha1.ConditionStorageReady))
 	return r
 }
@@ -69,20 +69,20 @@ func (v *view) survives(ordinal int32) (Wait, bool) {
 	b := v.brokers[ordinal]
 	if b == nil {
 		if len(v.strangers) > 0 {
-			return stopped(v1alpha1.ReasonBrokerDown, "it cannot be told which broker it is of: %v", v.strangers), false
+			return stopped(v1alpha1.ReasonBrokerDown, "the pod may belong to one of these brokers, which could not be matched to a pod: %v", v.strangers), false
 		}
 		return Wait{}, true // it is no member: nobody counts on it
 	}
 	if b.Shards > 0 {
-		return stopped(v1alpha1.ReasonBrokerDown, "%d shards are only on broker %s", b.Shards, b.Node), false
+		return stopped(v1alpha1.ReasonBrokerDown, "%d shards are stored only on broker %s", b.Shards, b.Node), false
 	}
 	if lost := withoutMajority(v.Cluster, b.Node, false); len(lost) > 0 {
-		return stopped(v1alpha1.ReasonAtQuorumEdge, "without broker %s there is no majority of groups %v", b.Node, lost), false
+		return stopped(v1alpha1.ReasonAtQuorumEdge, "without broker %s, groups %v have no quorum", b.Node, lost), false
 	}
 	// A broker may be the target of a group without being a member yet: then others are, and they have it.
 	for i := range v.Cluster.Moves {
 		if m := &v.Cluster.Moves[i]; slices.Contains([]string{m.From, m.To}, b.Node) {
-			return waitFor(v1alpha1.ReasonDraining, "shard %d of %s is on its way from or to broker %s", m.Shard, m.Name, b.Node), false
+			return waitFor(v1alpha1.ReasonDraining, "shard %d of %s is being moved from or to broker %s", m.Shard, m.Name, b.Node), false
 		}
 	}
 	return Wait{}, true

@@ -8,13 +8,13 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// O31: a claim whose volume is gone is replaced once, and only if every quorum survives without that broker.
+// A claim whose volume is gone is replaced once, and only if every quorum survives without that broker.
 func TestRestore(t *testing.T) {
 	lost := func(o *Observed, ordinal int) {
 		o.Claims[ordinal].Lost = "its volume is on node n1, which is no more"
 		o.Pods[ordinal].Created = o.Now.Add(-5 * time.Minute)
 		o.Pods[ordinal].Unplaced = true
-		unready(o, ordinal, 5*time.Minute, "there is no machine for it")
+		unready(o, ordinal, 5*time.Minute, "unschedulable")
 		down(o, plainNode(int32(ordinal)))
 		for i := range o.Cluster.Groups {
 			if g := &o.Cluster.Groups[i]; g.Leader == "" {
@@ -22,7 +22,7 @@ func TestRestore(t *testing.T) {
 			}
 		}
 	}
-	replace := []string{"delete claim data-felix-1: …", "delete pod felix-1: it waits for a volume that is gone"}
+	replace := []string{"delete PVC data-felix-1: …", "delete pod felix-1: its volume is lost"}
 	tests := []struct {
 		name    string
 		change  func(*Observed)
@@ -47,20 +47,20 @@ func TestRestore(t *testing.T) {
 		{"it has the only copy of shards", func(o *Observed) {
 			lost(o, 1)
 			brokerOf(o, "felix-1").Shards = 1
-		}, nil, v1alpha1.ReasonClaimLost, []string{"1 shards are only", "delete the claim"}},
+		}, nil, v1alpha1.ReasonClaimLost, []string{"1 shards are stored only", "delete the PVC"}},
 		{"a shard is on its way to it", func(o *Observed) {
 			lost(o, 1)
 			o.Cluster.Moves = []admin.ClusterMove{{From: "felix-0", To: "felix-1"}}
-		}, nil, v1alpha1.ReasonClaimLost, []string{"on its way"}},
+		}, nil, v1alpha1.ReasonClaimLost, []string{"being moved"}},
 		{"it never was a member", func(o *Observed) {
 			lost(o, 1)
 			o.Cluster.Brokers = []admin.ClusterBroker{o.Cluster.Brokers[0], o.Cluster.Brokers[2]}
 		}, replace, v1alpha1.ReasonRestoring, nil},
-		{"a majority is lost", func(o *Observed) { // O32
+		{"a majority is lost", func(o *Observed) {
 			lost(o, 1)
 			down(o, "felix-2")
 			o.Cluster.Leader, o.Cluster.Problem = "", "no leader"
-		}, nil, v1alpha1.ReasonClaimLost, []string{"nothing is formed anew"}},
+		}, nil, v1alpha1.ReasonClaimLost, []string{"does not force a new quorum"}},
 		{"nobody answers", func(o *Observed) { lost(o, 1); o.Cluster = nil }, nil, v1alpha1.ReasonClaimLost, nil},
 		{"it is there all the same", func(o *Observed) { o.Claims[1].Lost = "they say so" }, nil, "", nil},
 	}

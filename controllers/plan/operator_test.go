@@ -8,9 +8,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// simOperator carries plans out in a world, and checks each action against what must never be done.
+// simOperator executes plans in a testEnv and checks each action against the safety invariants.
 type simOperator struct {
-	w      *world
+	w      *testEnv
 	want   Desired
 	memory Memory
 	log    []string
@@ -20,7 +20,7 @@ type simOperator struct {
 	steps  []string // replicas, one after the other
 }
 
-func newSimOperator(w *world, d Desired) *simOperator {
+func newSimOperator(w *testEnv, d Desired) *simOperator {
 	return &simOperator{w: w, want: d, down: make(map[int32]bool)}
 }
 
@@ -128,10 +128,10 @@ func (s *simOperator) setReplicas(a SetReplicas) {
 	if a.To < w.set.replicas && s.want.State != v1alpha1.StateHibernated {
 		leaves := w.node(a.To)
 		if a.To != w.set.replicas-1 {
-			s.wrong("%v: more than one step", a) // O05
+			s.wrong("%v: more than one step", a)
 		}
 		if b := w.cluster.brokers[leaves]; b != nil && (!b.draining || w.cluster.holds(leaves)) {
-			s.wrong("%v: %s is not drained", a, leaves) // O06 O07
+			s.wrong("%v: %s is not drained", a, leaves)
 		}
 		for ordinal, p := range w.pods {
 			if ordinal >= w.set.replicas && p != nil {
@@ -156,7 +156,7 @@ func (s *simOperator) deletePod(a DeletePod) {
 	if b := c.brokers[node]; b != nil && b.up {
 		for other := range s.down {
 			if other != ordinal {
-				s.wrong("%v: pod %d, which was stopped before, is not back", a, other) // O01
+				s.wrong("%v: pod %d, which was stopped before, is not back", a, other)
 			}
 		}
 		for _, g := range c.groups {
@@ -168,7 +168,7 @@ func (s *simOperator) deletePod(a DeletePod) {
 	newest := len(w.templates) - 1
 	for other, q := range w.pods {
 		if other != ordinal && p.template != newest && q.template == newest && q.stuck && q.going.IsZero() {
-			s.wrong("%v: the newest template does not work in pod %d", a, other) // O01
+			s.wrong("%v: the newest template does not work in pod %d", a, other)
 		}
 	}
 	s.down[ordinal] = true
@@ -183,7 +183,7 @@ func (s *simOperator) deleteClaim(a DeleteClaim) {
 		return
 	}
 	for _, g := range c.groups {
-		if m := c.member(g, w.node(ordinal)); m != nil && m.instance == claim.instance && !c.survives(g, m.node) { // O31
+		if m := c.member(g, w.node(ordinal)); m != nil && m.instance == claim.instance && !c.survives(g, m.node) {
 			s.wrong("%v: group %d is lost with it", a, g.id)
 		}
 	}

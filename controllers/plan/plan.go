@@ -24,7 +24,7 @@ func Next(o Observed, d Desired) Plan {
 		if o.StatefulSet != nil {
 			p.Replicas = o.StatefulSet.Replicas
 		}
-		p.Waits = []Wait{stopped(v1alpha1.ReasonPaused, "the operator only looks")}
+		p.Waits = []Wait{stopped(v1alpha1.ReasonPaused, "reconciliation is paused")}
 	case o.StatefulSet == nil:
 		p = v.create()
 	case d.State == v1alpha1.StateHibernated:

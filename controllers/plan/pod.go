@@ -33,14 +33,14 @@ func PodOf(pod *corev1.Pod) (Pod, bool) {
 			}
 		case c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable:
 			p.Unplaced = true
-			p.Stuck = "there is no machine for it: " + c.Message
+			p.Stuck = "unschedulable: " + c.Message
 		}
 	}
 	if p.Ready || p.Unplaced {
 		return p, true
 	}
 	if pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded {
-		p.Stuck = "it has ended: " + firstOf(pod.Status.Message, pod.Status.Reason, string(pod.Status.Phase))
+		p.Stuck = "terminated: " + firstOf(pod.Status.Message, pod.Status.Reason, string(pod.Status.Phase))
 		return p, true
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {

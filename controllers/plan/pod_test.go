@@ -37,7 +37,7 @@ func TestPodOf(t *testing.T) {
 			p.Status.Conditions = []corev1.PodCondition{{
 				Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: "0/3 nodes",
 			}}
-		}, func(p *Pod) { p.Unplaced, p.Stuck = true, "there is no machine for it: 0/3 nodes" }},
+		}, func(p *Pod) { p.Unplaced, p.Stuck = true, "unschedulable: 0/3 nodes" }},
 		{"its image is being fetched", func(p *corev1.Pod) {
 			p.Status.ContainerStatuses = []corev1.ContainerStatus{waiting("ContainerCreating", "")}
 		}, nil},
@@ -63,7 +63,7 @@ func TestPodOf(t *testing.T) {
 		}, nil},
 		{
 			"it was evicted", func(p *corev1.Pod) { p.Status.Phase, p.Status.Reason = corev1.PodFailed, "Evicted" },
-			func(p *Pod) { p.Stuck = "it has ended: Evicted" },
+			func(p *Pod) { p.Stuck = "terminated: Evicted" },
 		},
 	}
 	for _, test := range tests {

@@ -8,7 +8,7 @@ import (
 )
 
 // quorum brings how many brokers hold each group, and how many vote, to what is wanted. More need brokers that are there
-// already, so a scale-up comes first; fewer come before brokers are taken away. // O22
+// already, so a scale-up comes first; fewer come before brokers are taken away.
 func (v *view) quorum() verdict {
 	if _, ok := v.governed(); !ok {
 		return verdict{}
@@ -24,12 +24,12 @@ func (v *view) quorum() verdict {
 	}
 	if set == (SetQuorum{}) {
 		if g, extra := v.surplus(); extra {
-			return waiting(waitFor(v1alpha1.ReasonChangingQuorum, "group %d is still to let members go", g))
+			return waiting(waitFor(v1alpha1.ReasonChangingQuorum, "waiting for group %d to remove surplus voters", g))
 		}
 		return verdict{}
 	}
 	if need, there := max(set.Replicas, set.Voters), v.active(); there < need {
-		w := waitFor(v1alpha1.ReasonInsufficientBrokers, "a replication factor of %d and %d voters need %d brokers, and %d are active",
+		w := waitFor(v1alpha1.ReasonInsufficientBrokers, "replication factor %d and %d metadata voters require %d brokers, but only %d are active",
 			want, wantVotes, need, there)
 		return waiting(w, w.about(v1alpha1.ConditionScaleSafe))
 	}
@@ -38,7 +38,7 @@ func (v *view) quorum() verdict {
 	}
 	return verdict{
 		actions: []Action{set},
-		waits: []Wait{waitFor(v1alpha1.ReasonChangingQuorum, "from a replication factor of %d and %d voters to %d and %d",
+		waits: []Wait{waitFor(v1alpha1.ReasonChangingQuorum, "changing from replication factor %d with %d metadata voters to replication factor %d with %d metadata voters",
 			has, votes, want, max(votes, wantVotes))},
 		busy: true,
 	}

@@ -14,12 +14,12 @@ import (
 
 // Whatever is wanted, one wish after the other, whatever pods, claims and people do meanwhile, and wherever the operator
 // dies between two actions: it never does what must not be done, and it gets there in the end. Node ids have nothing to do
-// with ordinals. // O01 O04 O05 O06 O07 O08 O22 O30 O31 O40
+// with ordinals.
 func TestNothingIsMadeWorse(t *testing.T) { rapid.Check(t, nothingIsMadeWorse) }
 
 func nothingIsMadeWorse(t *rapid.T) {
 	permuted := rapid.Permutation([]int{0, 1, 2, 3, 4, 5, 6}).Draw(t, "node ids")
-	w := newWorld(rapid.Bool().Draw(t, "in memory"), func(ordinal int32) string { return fmt.Sprintf("%s-%d", simName, permuted[ordinal]) })
+	w := newTestEnv(rapid.Bool().Draw(t, "in memory"), func(ordinal int32) string { return fmt.Sprintf("%s-%d", simName, permuted[ordinal]) })
 	fewest := int32(1)
 	if w.memory {
 		fewest = 3 // what only one broker has in memory is lost when that restarts, whoever does it

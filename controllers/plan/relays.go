@@ -23,11 +23,11 @@ func NextRelays(o Observed, d Desired) Plan {
 		if o.StatefulSet != nil {
 			p.Replicas = o.StatefulSet.Replicas
 		}
-		p.Waits = []Wait{stopped(v1alpha1.ReasonPaused, "the operator only looks")}
+		p.Waits = []Wait{stopped(v1alpha1.ReasonPaused, "reconciliation is paused")}
 	case o.StatefulSet == nil:
 		p = Plan{
 			Replicas: n, Actions: []Action{SetReplicas{To: n}},
-			Waits: []Wait{waitFor(v1alpha1.ReasonCreating, "making the StatefulSet, with %d pods", n)},
+			Waits: []Wait{waitFor(v1alpha1.ReasonCreating, "creating the StatefulSet with %d pods", n)},
 		}
 	default:
 		p = v.decide(func() verdict { return v.poolSize(n) }, v.poolRoll)
@@ -50,25 +50,25 @@ func (v *view) poolSize(n int32) verdict {
 			reason = v1alpha1.ReasonWaking
 		}
 		r.do(SetReplicas{From: have, To: n})
-		r.say(waitFor(reason, "from %d to %d pods", have, n))
+		r.say(waitFor(reason, "scaling from %d to %d pods", have, n))
 	case n == 0 && have > 0 && v.want.State == v1alpha1.StateHibernated:
-		r.do(SetReplicas{From: have, To: 0, Why: "the spec says Hibernated"})
+		r.do(SetReplicas{From: have, To: 0, Why: "spec.state is Hibernated"})
 		r.say(waitFor(v1alpha1.ReasonHibernating, "stopping all relays"))
 	case len(beyond) > 0:
 		return waiting(v.leaving(beyond[0]))
 	case n < have:
-		r.do(SetReplicas{From: have, To: have - 1, Why: "one relay at a time sends its clients to the others and goes"})
-		r.say(waitFor(v1alpha1.ReasonScalingDown, "from %d to %d pods, one after the other", have, n))
+		r.do(SetReplicas{From: have, To: have - 1, Why: "relays are removed one at a time so that their clients can reconnect to the remaining relays"})
+		r.say(waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods, one at a time", have, n))
 	}
 	r.busy = len(r.actions) > 0
 	return r
 }
 
 // poolRoll brings the pods to the newest template, as roll does: one after the other, and none after one that has not come
-// back. // O01
+// back.
 func (v *view) poolRoll() verdict {
 	if !v.StatefulSet.Synced {
-		return waiting(waitFor(v1alpha1.ReasonRolling, "the StatefulSet's controller has not yet seen the newest StatefulSet"))
+		return waiting(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
 	}
 	old := v.outdated()
 	var r verdict
@@ -77,7 +77,7 @@ func (v *view) poolRoll() verdict {
 			r.say(w)
 		}
 		if len(old) > 0 {
-			r.say(stopped(v1alpha1.ReasonOnDelete, "%d pods are of an old template until somebody deletes them: %s", len(old), podNames(old)))
+			r.say(stopped(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
 		}
 		return r
 	}
@@ -87,15 +87,15 @@ func (v *view) poolRoll() verdict {
 	r.busy = true
 	dead := slices.DeleteFunc(slices.Clone(old), func(p *Pod) bool { return p.Ready || p.Stuck == "" && !v.late(p) })
 	for _, p := range dead {
-		r.do(DeletePod{Pod: p.Name, UID: p.UID, Why: "it does not work, and there is a newer template"})
+		r.do(DeletePod{Pod: p.Name, UID: p.UID, Why: "the pod is outdated and unhealthy"})
 	}
 	if len(dead) == 0 {
 		if w, bad := v.worst(nil); bad {
 			return waiting(w)
 		}
 		next := slices.MaxFunc(old, func(a, b *Pod) int { return cmp.Compare(a.Ordinal, b.Ordinal) })
-		r.do(DeletePod{Pod: next.Name, UID: next.UID, Why: "there is a newer template"})
+		r.do(DeletePod{Pod: next.Name, UID: next.UID, Why: "the pod is outdated"})
 	}
-	r.say(waitFor(v1alpha1.ReasonRolling, "%d pods are of an old template", len(old)))
+	r.say(waitFor(v1alpha1.ReasonRolling, "%d pods are outdated", len(old)))
 	return r
 }

@@ -7,10 +7,10 @@ import (
 )
 
 // roll brings the pods to the newest template, one after the other: the next one is stopped only when all are in sync
-// again, and none when one has not come back. // O01
+// again, and none when one has not come back.
 func (v *view) roll() verdict {
 	if !v.StatefulSet.Synced {
-		return waiting(waitFor(v1alpha1.ReasonRolling, "the StatefulSet's controller has not yet seen the newest StatefulSet"))
+		return waiting(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
 	}
 	old := v.outdated()
 	if len(old) == 0 {
@@ -18,7 +18,7 @@ func (v *view) roll() verdict {
 	}
 	if v.want.Update == v1alpha1.UpdateOnDelete {
 		r := v.recovery()
-		r.say(stopped(v1alpha1.ReasonOnDelete, "%d pods are of an old template until somebody deletes them: %s", len(old), podNames(old)))
+		r.say(stopped(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
 		return r
 	}
 	if w, bad := v.failedUpdate(old); bad {
@@ -70,7 +70,7 @@ func (v *view) outdated() []*Pod {
 }
 
 // failedUpdate says which pod of the newest template does not work: no other may follow it, not even one that does not
-// work either. Going back is not held up by it, since then it is itself of an old template. // O01
+// work either. Going back is not held up by it, since then it is itself of an old template.
 func (v *view) failedUpdate(old []*Pod) (Wait, bool) {
 	for _, ordinal := range v.ordinals() {
 		p := v.pods[ordinal]
@@ -78,7 +78,7 @@ func (v *view) failedUpdate(old []*Pod) (Wait, bool) {
 			continue
 		}
 		if w, bad := v.trouble(ordinal); bad && w.Stopped {
-			w.Message += "; the update is stopped, and these pods are left as they were: " + podNames(old)
+			w.Message += "; the rolling update is halted, and these pods were not updated: " + podNames(old)
 			return w, true
 		}
 	}
@@ -88,7 +88,7 @@ func (v *view) failedUpdate(old []*Pod) (Wait, bool) {
 // dead are those of the given pods that cannot run, or that have not come up for long, and whose brokers do not answer
 // either: replacing them takes nothing from anybody.
 func (v *view) dead(old []*Pod) []*Pod {
-	// A minority is asked too: what is neither ready nor answers is of use to nobody, and may be what is missing. // O32
+	// A minority is asked too: what is neither ready nor answers is of use to nobody, and may be what is missing.
 	told := v.Cluster != nil || !v.anyReady()
 	var dead []*Pod
 	for _, p := range old {
@@ -113,7 +113,7 @@ func (v *view) replaceDead(dead []*Pod, old int) verdict {
 		r.do(v.restart(p))
 	}
 	if len(r.actions) > 0 {
-		r.say(waitFor(v1alpha1.ReasonRolling, "replacing the pods that cannot run, of %d of an old template: %s", old, podNames(dead)))
+		r.say(waitFor(v1alpha1.ReasonRolling, "%d pods are outdated; replacing the failed pods first: %s", old, podNames(dead)))
 	}
 	return r
 }
@@ -131,7 +131,7 @@ func (v *view) keeps(p *Pod) (Wait, bool) {
 		return Wait{}, false
 	}
 	if w, ok := v.survives(p.Ordinal); !ok {
-		w.Message = "pod " + p.Name + " is not replaced, because what it holds would go with it: " + w.Message
+		w.Message = "pod " + p.Name + " is not replaced because its data could be lost: " + w.Message
 		return w, true
 	}
 	return Wait{}, false
@@ -144,11 +144,11 @@ func (v *view) anyReady() bool {
 // rollNext stops the next pod, if it may be.
 func (v *view) rollNext(old []*Pod) verdict {
 	next := v.order(old)[0]
-	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are of an old template: %s; the next is %s",
+	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are outdated (%s); %s will be restarted next",
 		len(old), v.replicas(), podNames(old), next.Name)
 	if c := v.claim(next.Ordinal); c != nil && c.Terminating {
 		if w, ok := v.survives(next.Ordinal); !ok {
-			w.Message = "claim " + c.Name + " is being deleted, and goes when pod " + next.Name + " does: " + w.Message
+			w.Message = "PVC " + c.Name + " is terminating, so restarting pod " + next.Name + " could lose data: " + w.Message
 			return waiting(w, progress)
 		}
 	}
@@ -158,7 +158,7 @@ func (v *view) rollNext(old []*Pod) verdict {
 	b := v.brokers[next.Ordinal]
 	apart := []int32{}
 	if w, bad := v.trouble(next.Ordinal); bad {
-		if !w.Stopped && !v.untried(next) { // it may still come back by itself // O02
+		if !w.Stopped && !v.untried(next) { // it may still come back by itself
 			return waiting(w, progress)
 		}
 		apart = append(apart, next.Ordinal)
@@ -181,11 +181,11 @@ func (v *view) rollNext(old []*Pod) verdict {
 }
 
 // rollLone stops the only broker: there is no order, and nobody to be in sync with. It is away for as long as its
-// restart takes. // O09
+// restart takes.
 func (v *view) rollLone(p *Pod, progress Wait) verdict {
 	switch {
 	case !p.Ready && !v.late(p):
-		return waiting(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s: it is not ready yet", p.Name), progress)
+		return waiting(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s: not ready yet", p.Name), progress)
 	case p.Ready && v.want.Update == v1alpha1.UpdateSupervised:
 		return waiting(v.supervised(p), progress)
 	}
@@ -207,15 +207,15 @@ func (v *view) untried(p *Pod) bool {
 }
 
 func (v *view) restart(p *Pod) Action {
-	why := "it is of an old template"
+	why := "the pod is outdated"
 	if w, bad := v.trouble(p.Ordinal); bad {
-		why += ", and " + w.Message
+		why += "; " + w.Message
 	}
 	return DeletePod{Pod: p.Name, UID: p.UID, Why: why}
 }
 
 func (v *view) supervised(p *Pod) Wait {
-	return stopped(v1alpha1.ReasonSupervised, "pod %s leads the cluster's metadata and is the next to be restarted: delete it when it suits", p.Name)
+	return stopped(v1alpha1.ReasonSupervised, "pod %s is the metadata leader and the update strategy is Supervised; delete the pod to continue the update", p.Name)
 }
 
 // lone says that there is one broker, and that there is to be one.

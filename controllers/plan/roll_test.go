@@ -63,7 +63,7 @@ func TestRollOrder(t *testing.T) {
 			} else if got[4] != leader {
 				t.Errorf("the last was %s, and %s led the metadata", got[4], leader)
 			}
-			if !strings.Contains(s.String(), "hand over") {
+			if !strings.Contains(s.String(), "transfer leadership") {
 				t.Error("no leadership was handed over")
 			}
 		})
@@ -89,20 +89,20 @@ func TestRoll(t *testing.T) {
 		words   []string
 	}{
 		{"nothing to do", nil, nil, nil, "", nil},
-		{"the first", outdated, nil, []string{"delete pod felix-2: it is of an old template"}, v1alpha1.ReasonRolling, []string{"3 of 3"}},
+		{"the first", outdated, nil, []string{"delete pod felix-2: the pod is outdated"}, v1alpha1.ReasonRolling, []string{"3 of 3"}},
 		{"the controller has not seen it", func(o *Observed) {
 			outdated(o)
 			o.StatefulSet.Synced = false
-		}, nil, nil, v1alpha1.ReasonRolling, []string{"not yet seen"}},
-		// O01
+		}, nil, nil, v1alpha1.ReasonRolling, []string{"observe the latest generation"}},
+		// A bad template must not take down more than one broker.
 		{"one does not come back: it stops", func(o *Observed) {
 			current(o, 2)
 			unready(o, 2, time.Minute, "CrashLoopBackOff: exit code 1")
 			down(o, "felix-2")
-		}, nil, nil, "BrokerNotRecovering!", []string{"felix-2", "exit code 1", "left as they were: felix-0, felix-1"}},
+		}, nil, nil, "BrokerNotRecovering!", []string{"felix-2", "exit code 1", "were not updated: felix-0, felix-1"}},
 		{"one has no machine: it stops", func(o *Observed) {
 			current(o, 2)
-			unready(o, 2, time.Minute, "there is no machine for it")
+			unready(o, 2, time.Minute, "unschedulable")
 			o.Pods[2].Unplaced = true
 			down(o, "felix-2")
 		}, nil, nil, "BrokerNotRecovering!", nil},
@@ -110,7 +110,7 @@ func TestRoll(t *testing.T) {
 			current(o, 2)
 			unready(o, 2, 16*time.Minute, "")
 			down(o, "felix-2")
-		}, nil, nil, "BrokerNotRecovering!", []string{"longer than 15m0s"}},
+		}, nil, nil, "BrokerNotRecovering!", []string{"longer than perBrokerTimeout (15m0s)"}},
 		{"one is ready and never in sync: it stops", func(o *Observed) {
 			current(o, 2)
 			brokerOf(o, "felix-2").InSync = false
@@ -121,8 +121,8 @@ func TestRoll(t *testing.T) {
 			unready(o, 2, time.Minute, "CrashLoopBackOff: exit code 1")
 			down(o, "felix-2")
 			brokerOf(o, "felix-2").Draining = true
-		}, func(d *Desired) { d.Replicas, d.ReplicationFactor, d.Voters = 1, 1, 1 }, []string{"delete pod felix-2: it is of an old template…"}, v1alpha1.ReasonRolling, []string{"cannot run"}},
-		// O02
+		}, func(d *Desired) { d.Replicas, d.ReplicationFactor, d.Voters = 1, 1, 1 }, []string{"delete pod felix-2: the pod is outdated…"}, v1alpha1.ReasonRolling, []string{"replacing the failed pods"}},
+		// Restarting a slow broker would only restart its recovery.
 		{"one takes its time", func(o *Observed) {
 			current(o, 2)
 			unready(o, 2, 14*time.Minute, "")
@@ -141,7 +141,7 @@ func TestRoll(t *testing.T) {
 			for i := range o.Cluster.Groups {
 				o.Cluster.Groups[i].Leader = "felix-0"
 			}
-		}, nil, []string{"delete pod felix-1: it is of an old template, and pod felix-1 has not come back since…"}, v1alpha1.ReasonRolling, nil},
+		}, nil, []string{"delete pod felix-1: the pod is outdated; pod felix-1 has been unhealthy since…"}, v1alpha1.ReasonRolling, nil},
 		{"ready, and not in sync since days ago: nobody calls it broken yet", func(o *Observed) {
 			current(o, 2)
 			o.Pods[2].Since = o.Now.Add(-72 * time.Hour)
@@ -151,15 +151,15 @@ func TestRoll(t *testing.T) {
 			outdated(o)
 			o.Pods[0].Terminating = o.Now.Add(20 * time.Second)
 		}, nil, nil, v1alpha1.ReasonTerminating, []string{"felix-0 is shutting down"}},
-		// O10
+		// A stuck pod is never force-deleted: it may still be running on an unreachable node.
 		{"one does not go", func(o *Observed) {
 			outdated(o)
 			o.Pods[0].Terminating, o.Pods[0].Host = o.Now.Add(-20*time.Minute), "n7"
-		}, nil, nil, "Terminating!", []string{"felix-0", "machine n7"}},
+		}, nil, nil, "Terminating!", []string{"felix-0", "node n7"}},
 		{"one is missing", func(o *Observed) {
 			outdated(o)
 			o.Pods = o.Pods[1:]
-		}, nil, nil, v1alpha1.ReasonWaitingForSync, []string{"felix-0 is not there"}},
+		}, nil, nil, v1alpha1.ReasonWaitingForSync, []string{"felix-0 does not exist"}},
 		{"without it there would be no majority", func(o *Observed) {
 			outdated(o)
 			o.Cluster.Groups[1].Members[0].State = "its disk is full"
@@ -181,7 +181,7 @@ func TestRoll(t *testing.T) {
 			outdated(o)
 			o.Cluster.Cluster = "c2"
 		}, nil, nil, "ForeignCluster!", []string{"c1", "c2"}},
-		// O32
+		// Quorum loss must be reported and never resolved by bootstrapping a new cluster.
 		{"a majority is lost", func(o *Observed) {
 			outdated(o)
 			down(o, "felix-1")
@@ -197,24 +197,24 @@ func TestRoll(t *testing.T) {
 		{
 			"only the leader is left, supervised", func(o *Observed) { current(o, 0, 1); o.Cluster.Leader = "felix-2" },
 			func(d *Desired) { d.Update = v1alpha1.UpdateSupervised }, nil, "Supervised!",
-			[]string{"felix-2", "delete it"},
+			[]string{"felix-2", "delete the pod"},
 		},
 		{
 			"others first, supervised", func(o *Observed) { outdated(o); o.Cluster.Leader = "felix-2" },
 			func(d *Desired) { d.Update = v1alpha1.UpdateSupervised },
-			[]string{"delete pod felix-1: it is of an old template"},
+			[]string{"delete pod felix-1: the pod is outdated"},
 			v1alpha1.ReasonRolling, nil,
 		},
 		{"by hand", outdated, func(d *Desired) { d.Update = v1alpha1.UpdateOnDelete }, nil, "OnDelete!", []string{"felix-0, felix-1, felix-2"}},
 		{"its claim is being deleted: the others have everything", func(o *Observed) {
 			outdated(o)
 			o.Claims[2].Terminating = true
-		}, nil, []string{"delete pod felix-2: it is of an old template"}, v1alpha1.ReasonRolling, nil},
+		}, nil, []string{"delete pod felix-2: the pod is outdated"}, v1alpha1.ReasonRolling, nil},
 		{"its claim is being deleted, and has the only copy of something", func(o *Observed) {
 			outdated(o)
 			o.Claims[2].Terminating = true
 			brokerOf(o, "felix-2").Shards = 2
-		}, nil, nil, "BrokerDown!", []string{"data-felix-2", "2 shards are only"}},
+		}, nil, nil, "BrokerDown!", []string{"data-felix-2", "2 shards are stored only"}},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestRoll(t *testing.T) {
 	}
 }
 
-// Going back needs nobody to wait for the pod that does not work. // O01
+// Going back needs nobody to wait for the pod that does not work.
 func TestRollBack(t *testing.T) {
 	for name, bad := range map[string]template{"crashing": {bad: true}, "hanging": {hangs: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -260,7 +260,7 @@ func TestRollBack(t *testing.T) {
 // Nothing ever worked: all pods are replaced at once, since they need each other to start.
 func TestRollDead(t *testing.T) {
 	d := settled(t, 3).want
-	w := newWorld(false, plainNode)
+	w := newTestEnv(false, plainNode)
 	w.templates = []template{{bad: true}}
 	w.cluster.rf, w.cluster.voters = 3, 3
 	s := newSimOperator(w, d)
@@ -298,7 +298,7 @@ func TestRollDeadInMemory(t *testing.T) {
 	}
 }
 
-// O09: a single broker is restarted although no group survives that, and also when it does not say how it is.
+// A single broker is restarted although no group survives that, and also when it does not say how it is.
 func TestRollLone(t *testing.T) {
 	one := func(d *Desired) { d.ReplicationFactor, d.Voters = 1, 1 }
 	s := settled(t, 1, one)
@@ -308,15 +308,15 @@ func TestRollLone(t *testing.T) {
 		t.Error(diff)
 	}
 	deaf := observed(s, func(o *Observed) { o.Cluster, o.StatefulSet.UpdateRevision = nil, "r7" })
-	check(t, Next(deaf, s.want), []string{"delete pod felix-0: it is of an old template"}, v1alpha1.ReasonRolling)
+	check(t, Next(deaf, s.want), []string{"delete pod felix-0: the pod is outdated"}, v1alpha1.ReasonRolling)
 	starting := observed(s, func(o *Observed) { o.StatefulSet.UpdateRevision = "r7"; unready(o, 0, time.Minute, "") })
 	check(t, Next(starting, s.want), nil, v1alpha1.ReasonWaitingForSync)
 	s.want.Update = v1alpha1.UpdateSupervised
 	check(t, Next(observed(s, func(o *Observed) { o.StatefulSet.UpdateRevision = "r7" }), s.want), nil, "Supervised!")
-	// O24: what would go with it is not risked.
+	// What would go with it is not risked.
 	s.want.Update = v1alpha1.UpdateOrdered
 	going := observed(s, func(o *Observed) { o.StatefulSet.UpdateRevision, o.Claims[0].Terminating = "r7", true })
-	check(t, Next(going, s.want), nil, "AtQuorumEdge!", "data-felix-0 is being deleted")
+	check(t, Next(going, s.want), nil, "AtQuorumEdge!", "data-felix-0 is terminating")
 
 	// Three brokers, and each has groups of its own: each is away while it restarts, one after the other.
 	s = settled(t, 3, one)

@@ -16,7 +16,7 @@ func (v *view) create() Plan {
 	why := ""
 	for ordinal, p := range v.pods {
 		if p.Terminating.IsZero() && ordinal >= n {
-			n, why = ordinal+1, "pod "+p.Name+" is there"
+			n, why = ordinal+1, "pod "+p.Name+" still exists"
 		}
 	}
 	if v.want.State != v1alpha1.StateHibernated {
@@ -30,12 +30,12 @@ func (v *view) create() Plan {
 	}
 	return Plan{
 		Replicas: n, Actions: []Action{SetReplicas{To: n, Why: why}},
-		Waits: []Wait{waitFor(reason, "making the StatefulSet, with %d pods", n)},
+		Waits: []Wait{waitFor(reason, "creating the StatefulSet with %d pods", n)},
 	}
 }
 
 // grow raises the replicas to what is wanted, all at once, whatever else is going on: pods that come take nothing from
-// those that are there. It also undoes what somebody else has lowered. // O40
+// those that are there. It also undoes what somebody else has lowered.
 func (v *view) grow() verdict {
 	n, have := v.want.Replicas, v.replicas()
 	why := ""
@@ -52,7 +52,7 @@ func (v *view) grow() verdict {
 	if have == 0 {
 		reason = v1alpha1.ReasonWaking
 	}
-	r.say(waitFor(reason, "from %d to %d pods", have, n))
+	r.say(waitFor(reason, "scaling from %d to %d pods", have, n))
 	return r
 }
 
@@ -60,14 +60,14 @@ func (v *view) grow() verdict {
 const maxReplicas = 99
 
 // needed is how many replicas it takes for every broker that holds something to have a pod, as far as that is more than
-// from: one whose pod somebody has scaled away is brought back, and drained in order. // O04 O05
+// from: one whose pod somebody has scaled away is brought back, and drained in order.
 func (v *view) needed(from int32) (n int32, who string) {
 	if _, ok := v.governed(); !ok {
 		return 0, ""
 	}
 	for ordinal, b := range v.brokers {
 		if ordinal >= max(from, n) && ordinal < maxReplicas && b.Holds() {
-			n, who = ordinal+1, fmt.Sprintf("broker %s holds replicas, leaderships or shards, and has no pod", b.Node)
+			n, who = ordinal+1, fmt.Sprintf("broker %s has no pod but still has replicas, leader or voter roles, or shards", b.Node)
 		}
 	}
 	return n, who
@@ -90,7 +90,7 @@ func (v *view) undrain() verdict {
 			continue
 		}
 		r.do(Undrain{Node: b.Node, Pod: v.podName(ordinal)})
-		r.say(waitFor(v1alpha1.ReasonScalingUp, "broker %s is to stay: it takes part again", b.Node))
+		r.say(waitFor(v1alpha1.ReasonScalingUp, "returning broker %s to service because no scale-down is removing it", b.Node))
 	}
 	return r
 }

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// O05 O06 O08: one step at a time, each after the broker is drained, whatever it calls itself.
+// One step at a time, each after the broker is drained, whatever it calls itself.
 func TestScaleDown(t *testing.T) {
 	s := settled(t, 6)
 	s.w.node = plainNode
@@ -24,7 +24,7 @@ func TestScaleDown(t *testing.T) {
 	log := s.String()
 	for _, pod := range []string{"felix-5", "felix-4", "felix-3"} {
 		at := -1
-		for _, want := range []string{"drain " + pod, "mark claim data-" + pod, "set replicas", "remove " + pod, "delete claim data-" + pod} {
+		for _, want := range []string{"drain broker " + pod, "mark PVC data-" + pod, "set replicas", "remove broker " + pod, "delete PVC data-" + pod} {
 			i := strings.Index(log[at+1:], want)
 			if i < 0 {
 				t.Fatalf("%s: no %q after what comes before it in\n%s", pod, want, log)
@@ -32,7 +32,7 @@ func TestScaleDown(t *testing.T) {
 			at += 1 + i
 		}
 	}
-	// O08: what comes back has nothing of the old.
+	// What comes back has nothing of the old.
 	s.want.Replicas = 5
 	done(t, s, 100)
 }
@@ -103,13 +103,13 @@ func TestScaleDownWaits(t *testing.T) {
 		wait    string
 		words   []string
 	}{
-		{"it begins", nil, nil, []string{"drain felix-3"}, v1alpha1.ReasonScalingDown, []string{"felix-3"}},
-		// O07
-		{"too few for the replication factor", nil, func(d *Desired) { d.Replicas = 2 }, nil, "InsufficientBrokers!", []string{"all 4 stay"}},
+		{"it begins", nil, nil, []string{"drain broker felix-3"}, v1alpha1.ReasonScalingDown, []string{"felix-3"}},
+		// The remaining brokers must be able to store every replica.
+		{"too few for the replication factor", nil, func(d *Desired) { d.Replicas = 2 }, nil, "InsufficientBrokers!", []string{"keeping 4 brokers"}},
 		{"too few for the voters", nil, func(d *Desired) { d.Replicas, d.ReplicationFactor = 2, 1 }, []string{}, "", nil},
 		{"another broker is not in sync", func(o *Observed) { brokerOf(o, "felix-1").InSync = false }, nil, nil, v1alpha1.ReasonWaitingForSync, []string{"felix-1"}},
 		{"it is given away", leaving, nil, nil, v1alpha1.ReasonDraining, []string{"replicas"}},
-		{"it is empty", empty, nil, []string{"mark claim data-felix-3 as drained: true", "set replicas from 4 to 3: broker felix-3 is drained"}, v1alpha1.ReasonScalingDown, nil},
+		{"it is empty", empty, nil, []string{"mark PVC data-felix-3 as drained=true", "set replicas from 4 to 3: broker felix-3 is drained"}, v1alpha1.ReasonScalingDown, nil},
 		{"it is empty, and a group is still to have it", func(o *Observed) {
 			empty(o)
 			o.Cluster.Groups[2].Target = append(slices.Clone(o.Cluster.Groups[2].Target), "felix-3")
@@ -129,27 +129,27 @@ func TestScaleDownWaits(t *testing.T) {
 			unready(o, 3, time.Hour, "CrashLoopBackOff")
 			b := brokerOf(o, "felix-3")
 			b.Up, b.InSync = false, false
-		}, nil, []string{"drain felix-3"}, v1alpha1.ReasonScalingDown, nil},
+		}, nil, []string{"drain broker felix-3"}, v1alpha1.ReasonScalingDown, nil},
 		{"the last one is joining", func(o *Observed) {
 			o.Cluster.Brokers = o.Cluster.Brokers[:3]
 			unready(o, 3, time.Minute, "")
 		}, nil, nil, v1alpha1.ReasonWaitingForSync, nil},
-		// Its claim is not marked: what is in it was never given away, and may be of another cluster. // O24
+		// Its claim is not marked: what is in it was never given away, and may be of another cluster.
 		{"the last one has never joined", func(o *Observed) {
 			o.Cluster.Brokers = o.Cluster.Brokers[:3]
 			unready(o, 3, time.Hour, "")
-		}, nil, []string{"set replicas from 4 to 3: it has no broker of the cluster"}, v1alpha1.ReasonScalingDown, nil},
+		}, nil, []string{"set replicas from 4 to 3: the last pod is not a cluster member"}, v1alpha1.ReasonScalingDown, nil},
 		{"the last one cannot run and has never joined, under a roll", func(o *Observed) {
 			o.Cluster.Brokers = o.Cluster.Brokers[:3]
-			unready(o, 3, time.Hour, "there is no machine for it")
+			unready(o, 3, time.Hour, "unschedulable")
 			o.Pods[3].Unplaced = true
 			o.Claims[3].Capacity = resource.Quantity{} // it has no volume yet
 			o.StatefulSet.UpdateRevision = "r1"
-		}, nil, []string{"mark claim data-felix-3 as drained: true", "set replicas from 4 to 3: its pod cannot run, and has no broker of the cluster"}, v1alpha1.ReasonScalingDown, nil},
+		}, nil, []string{"mark PVC data-felix-3 as drained=true", "set replicas from 4 to 3: the last pod cannot run and is not a cluster member"}, v1alpha1.ReasonScalingDown, nil},
 		{"it cannot be told who the last one is", func(o *Observed) {
 			b := brokerOf(o, "felix-3")
 			b.Node, b.Peer, b.Client = "somebody", "10.0.0.3:5002", ""
-			unready(o, 3, time.Hour, "there is no machine for it")
+			unready(o, 3, time.Hour, "unschedulable")
 		}, nil, nil, "InsufficientBrokers!", []string{"somebody"}},
 	}
 	for _, test := range tests {
@@ -185,7 +185,7 @@ func replaced(nodes []string, old, fresh string) []string {
 	return nodes
 }
 
-// O04 O40: pods that are not there are no reason to have fewer, and fewer replicas than brokers are undone.
+// Pods that are not there are no reason to have fewer, and fewer replicas than brokers are undone.
 func TestScaleUp(t *testing.T) {
 	s := settled(t, 3)
 	if p := Next(observed(s, func(o *Observed) { o.Pods = o.Pods[:1] }), s.want); p.Replicas != 3 || len(p.Actions) > 0 {
@@ -200,7 +200,7 @@ func TestScaleUp(t *testing.T) {
 	s = settled(t, 5)
 	s.want.Replicas = 3 // and somebody has set the StatefulSet to 3 himself
 	p = Next(observed(s, func(o *Observed) { o.StatefulSet.Replicas, o.Pods = 3, o.Pods[:3] }), s.want)
-	check(t, p, []string{"set replicas from 3 to 5: broker felix-4 holds replicas…"}, v1alpha1.ReasonScalingUp)
+	check(t, p, []string{"set replicas from 3 to 5: broker felix-4 has no pod but still has replicas…"}, v1alpha1.ReasonScalingUp)
 	s.w.set.replicas = 3
 	done(t, s, 200)
 
@@ -223,7 +223,7 @@ func TestCreate(t *testing.T) {
 	check(t, Next(observed(s, func(o *Observed) { gone(o); o.Pods = nil }), s.want), []string{"set replicas from 0 to 5…"}, v1alpha1.ReasonRestoring)
 	check(t, Next(observed(s, func(o *Observed) { gone(o); o.Pods, o.Cluster = nil, nil }), s.want), []string{"set replicas from 0 to 3"}, v1alpha1.ReasonRestoring)
 	s.want.State = v1alpha1.StateHibernated
-	check(t, Next(observed(s, func(o *Observed) { gone(o); o.Pods = o.Pods[:2] }), s.want), []string{"set replicas from 0 to 2: pod felix-1 is there"}, v1alpha1.ReasonRestoring)
+	check(t, Next(observed(s, func(o *Observed) { gone(o); o.Pods = o.Pods[:2] }), s.want), []string{"set replicas from 0 to 2: pod felix-1 still exists"}, v1alpha1.ReasonRestoring)
 	check(t, Next(observed(s, func(o *Observed) { gone(o); o.Pods = nil }), s.want), []string{"set replicas from 0 to 0"}, v1alpha1.ReasonRestoring)
 	s.want.State = v1alpha1.StatePaused
 	p := Next(observed(s, gone), s.want)
@@ -236,10 +236,10 @@ func TestUndrain(t *testing.T) {
 	s := settled(t, 4)
 	drained := func(o *Observed) { brokerOf(o, "felix-3").Draining = true }
 	p := Next(observed(s, drained), s.want)
-	check(t, p, []string{"undrain felix-3"}, v1alpha1.ReasonScalingUp)
+	check(t, p, []string{"undrain broker felix-3"}, v1alpha1.ReasonScalingUp)
 	s.want.Replicas = 2
 	p = Next(observed(s, drained), s.want)
-	check(t, p, []string{"undrain felix-3"}, v1alpha1.ReasonScalingUp)
+	check(t, p, []string{"undrain broker felix-3"}, v1alpha1.ReasonScalingUp)
 	if w := waitAbout(p, v1alpha1.ConditionScaleSafe); w.Reason != v1alpha1.ReasonInsufficientBrokers {
 		t.Errorf("%v", p.Waits)
 	}

@@ -27,7 +27,7 @@ func TestHibernate(t *testing.T) {
 	if len(s.w.pods) > 0 || s.w.set.replicas != 0 {
 		t.Fatalf("%d pods, %d replicas", len(s.w.pods), s.w.set.replicas)
 	}
-	if len(order) != 5 || order[4] != "felix-0" || !strings.HasPrefix(s.log[0], "hand over 1 leaderships of felix-2") {
+	if len(order) != 5 || order[4] != "felix-0" || !strings.HasPrefix(s.log[0], "transfer leadership of 1 groups from broker felix-2") {
 		t.Errorf("stopped in the order %v, after %s", order, s.log[0])
 	}
 	if p := s.pass(100); len(p.Actions)+len(p.Waits) > 0 || p.Replicas != 0 {
@@ -56,7 +56,7 @@ func TestHibernateAnyway(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			check(t, Next(observed(s, change), s.want), []string{"set replicas from 3 to 1: the spec says Hibernated"}, v1alpha1.ReasonHibernating)
+			check(t, Next(observed(s, change), s.want), []string{"set replicas from 3 to 1: spec.state is Hibernated"}, v1alpha1.ReasonHibernating)
 		})
 	}
 	check(t, Next(observed(s, func(o *Observed) { o.StatefulSet.Replicas = 1 }), s.want), nil, v1alpha1.ReasonHibernating, "felix-1")
@@ -73,16 +73,16 @@ func TestQuorum(t *testing.T) {
 		wait    string
 	}{
 		{"as it is", 5, nil, nil, nil, ""},
-		{"more replicas", 5, func(d *Desired) { d.ReplicationFactor = 5 }, nil, []string{"set replicas of groups to 5, voters to 0…"}, v1alpha1.ReasonChangingQuorum},
-		{"more voters", 5, func(d *Desired) { d.Voters = 5 }, nil, []string{"set replicas of groups to 0, voters to 5…"}, v1alpha1.ReasonChangingQuorum},
-		{"both", 5, func(d *Desired) { d.Voters, d.ReplicationFactor = 5, 5 }, nil, []string{"set replicas of groups to 5, voters to 5…"}, v1alpha1.ReasonChangingQuorum},
-		{"fewer replicas", 5, func(d *Desired) { d.ReplicationFactor = 1 }, nil, []string{"set replicas of groups to 1, voters to 0…"}, v1alpha1.ReasonChangingQuorum},
+		{"more replicas", 5, func(d *Desired) { d.ReplicationFactor = 5 }, nil, []string{"set replication factor to 5 and metadata voters to 0…"}, v1alpha1.ReasonChangingQuorum},
+		{"more voters", 5, func(d *Desired) { d.Voters = 5 }, nil, []string{"set replication factor to 0 and metadata voters to 5…"}, v1alpha1.ReasonChangingQuorum},
+		{"both", 5, func(d *Desired) { d.Voters, d.ReplicationFactor = 5, 5 }, nil, []string{"set replication factor to 5 and metadata voters to 5…"}, v1alpha1.ReasonChangingQuorum},
+		{"fewer replicas", 5, func(d *Desired) { d.ReplicationFactor = 1 }, nil, []string{"set replication factor to 1 and metadata voters to 0…"}, v1alpha1.ReasonChangingQuorum},
 		{"fewer voters: never", 5, func(d *Desired) { d.Voters = 1 }, nil, nil, ""},
 		{"a release that does not say how many vote", 5, func(d *Desired) { d.Voters = 5 }, func(o *Observed) { o.Cluster.Voters = 0 }, nil, ""},
 		{"not in sync", 5, func(d *Desired) { d.ReplicationFactor = 1 }, func(o *Observed) { brokerOf(o, "felix-0").InSync = false }, nil, v1alpha1.ReasonWaitingForSync},
-		// O22
+		// The broker count must never be lower than the replication factor.
 		{"more replicas and more brokers: brokers first", 3, func(d *Desired) { d.ReplicationFactor, d.Replicas = 5, 5 }, nil, []string{"set replicas from 3 to 5"}, v1alpha1.ReasonScalingUp},
-		{"fewer replicas and fewer brokers: replicas first", 5, func(d *Desired) { d.ReplicationFactor, d.Replicas, d.Voters = 1, 3, 1 }, nil, []string{"set replicas of groups to 1…"}, v1alpha1.ReasonChangingQuorum},
+		{"fewer replicas and fewer brokers: replicas first", 5, func(d *Desired) { d.ReplicationFactor, d.Replicas, d.Voters = 1, 3, 1 }, nil, []string{"set replication factor to 1…"}, v1alpha1.ReasonChangingQuorum},
 		{"a drain has not ended", 5, func(d *Desired) { d.ReplicationFactor = 5 }, func(o *Observed) {
 			o.StatefulSet.Replicas, o.Pods = 4, o.Pods[:4]
 			b := brokerOf(o, "felix-4")
@@ -111,10 +111,10 @@ func TestQuorum(t *testing.T) {
 	s := settled(t, 3)
 	s.want.ReplicationFactor = 5 // admission would not let it: there are 3
 	p := Next(observed(s, nil), s.want)
-	check(t, p, nil, v1alpha1.ReasonInsufficientBrokers, "need 5")
+	check(t, p, nil, v1alpha1.ReasonInsufficientBrokers, "require 5")
 }
 
-// O14: leaders that have piled up are levelled; when that is not to be had nobody is asked again and again. // O16
+// Leaders that have piled up are levelled; when that is not to be had nobody is asked again and again.
 func TestBalance(t *testing.T) {
 	s := settled(t, 3)
 	piled := func(s *simOperator) {
@@ -131,13 +131,13 @@ func TestBalance(t *testing.T) {
 	}
 	piled(s)
 	check(t, s.pass(100), nil, "") // not again at once
-	s.w.now = s.w.now.Add(balancePatience)
+	s.w.now = s.w.now.Add(balanceInterval)
 	check(t, s.pass(100), []string{"balance leaders"}, "")
-	s.w.now = s.w.now.Add(balancePatience)
+	s.w.now = s.w.now.Add(balanceInterval)
 	check(t, s.pass(100), nil, "") // it did what could be done
 }
 
-// O16: nothing is done, and nothing is waited for, when all is well; and messages do not change as time goes by.
+// Nothing is done, and nothing is waited for, when all is well; and messages do not change as time goes by.
 func TestQuiet(t *testing.T) {
 	s := settled(t, 3)
 	for range 100 {

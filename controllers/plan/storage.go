@@ -9,7 +9,7 @@ import (
 
 // storage grows claims to the wanted size, also while something else is going on: a broker that waits for room must not
 // wait for its own recovery. What is larger stays. The StatefulSet, whose claim template cannot be changed, is made
-// again without touching its pods, when all claims have been asked to grow. // O30
+// again without touching its pods, when all claims have been asked to grow.
 func (v *view) storage() verdict {
 	size := v.want.StorageSize
 	if size == nil {
@@ -22,7 +22,7 @@ func (v *view) storage() verdict {
 		switch {
 		case c == nil || c.Lost != "":
 		case c.Terminating:
-			w := storageWait(v1alpha1.ReasonClaimLost, "claim %s is being deleted, and goes when its pod does", c.Name)
+			w := storageWait(v1alpha1.ReasonClaimLost, "PVC %s is terminating and will be removed when its pod is deleted", c.Name)
 			w.Stopped = true
 			r.say(w)
 		case c.Requested.Cmp(*size) < 0 && !c.Expandable:
@@ -31,12 +31,12 @@ func (v *view) storage() verdict {
 			if c.Requested.Cmp(*size) < 0 {
 				continue // it cannot be changed before it is bound
 			}
-			r.say(storageWait(v1alpha1.ReasonClaimPending, "claim %s has no volume yet: %s", c.Name, firstOf(c.Problem, "it is being made")))
+			r.say(storageWait(v1alpha1.ReasonClaimPending, "PVC %s is not bound yet: %s", c.Name, firstOf(c.Problem, "waiting for a volume to be provisioned")))
 		case c.Requested.Cmp(*size) < 0:
 			r.do(ResizeClaim{Claim: c.Name, UID: c.UID, To: *size})
 			growing = append(growing, c.Name)
 		case c.Capacity.Cmp(c.Requested) < 0:
-			w := storageWait(v1alpha1.ReasonResizing, "claim %s is growing from %s to %s", c.Name, c.Capacity.String(), c.Requested.String())
+			w := storageWait(v1alpha1.ReasonResizing, "PVC %s is expanding from %s to %s", c.Name, c.Capacity.String(), c.Requested.String())
 			if c.Problem != "" {
 				w.Message += ": " + c.Problem
 			}
@@ -44,14 +44,14 @@ func (v *view) storage() verdict {
 		}
 	}
 	if len(rigid) > 0 {
-		w := storageWait(v1alpha1.ReasonClassCannotExpand, "%s is wanted, and the storage class of these claims does not let them grow: %s",
+		w := storageWait(v1alpha1.ReasonClassCannotExpand, "cannot resize PVCs to %s because their StorageClass does not allow volume expansion: %s",
 			size.String(), strings.Join(rigid, ", "))
 		w.Stopped = true
 		r.waits = append([]Wait{w}, r.waits...)
 		return r
 	}
 	if len(growing) > 0 {
-		w := storageWait(v1alpha1.ReasonResizing, "to %s: %s", size.String(), strings.Join(growing, ", "))
+		w := storageWait(v1alpha1.ReasonResizing, "expanding PVCs to %s: %s", size.String(), strings.Join(growing, ", "))
 		r.say(w, w.about(v1alpha1.ConditionProgressing))
 		return r
 	}
@@ -65,12 +65,12 @@ func (v *view) template(r verdict) verdict {
 		return r
 	}
 	if has.Cmp(*size) > 0 {
-		w := storageWait(v1alpha1.ReasonInvalid, "the StatefulSet's claims have %s, and volumes do not shrink to %s", has.String(), size.String())
+		w := storageWait(v1alpha1.ReasonInvalid, "the StatefulSet's volume claim template requests %s, and volumes cannot shrink to %s", has.String(), size.String())
 		w.Stopped = true
 		r.say(w)
 		return r
 	}
-	w := storageWait(v1alpha1.ReasonResizing, "the StatefulSet is to be made again for claims of %s", size.String())
+	w := storageWait(v1alpha1.ReasonResizing, "the StatefulSet will be recreated with a volume claim template of %s", size.String())
 	r.say(w)
 	// Without a StatefulSet no pod comes back: not while one is missing or on its way out.
 	for _, ordinal := range v.ordinals() {
@@ -79,7 +79,7 @@ func (v *view) template(r verdict) verdict {
 		}
 	}
 	if v.StatefulSet.Synced && len(v.beyond(v.replicas())) == 0 {
-		r.do(RecreateStatefulSet{Why: fmt.Sprintf("its claim template asks for %s, and cannot be changed to %s", has.String(), size.String())})
+		r.do(RecreateStatefulSet{Why: fmt.Sprintf("its immutable volume claim template requests %s instead of %s", has.String(), size.String())})
 	}
 	return r
 }

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// O30, B83: claims grow, the StatefulSet is made again, and no pod is touched, also when the operator dies in between. What
+// Claims grow, the StatefulSet is made again, and no pod is touched, also when the operator dies in between. What
 // somebody has made larger by hand stays so.
 func TestStorageGrows(t *testing.T) {
 	s := settled(t, 3)
@@ -36,20 +36,20 @@ func TestStorageGrows(t *testing.T) {
 	if got := s.w.set.claimSize.String(); got != "3Gi" {
 		t.Errorf("the claim template has %s", got)
 	}
-	if n := strings.Count(s.String(), "make the StatefulSet again"); n != 1 {
+	if n := strings.Count(s.String(), "recreate the StatefulSet"); n != 1 {
 		t.Errorf("the StatefulSet was made again %d times", n)
 	}
 }
 
 func TestStorage(t *testing.T) {
-	grow := []string{"resize claim data-felix-0 to 2Gi", "resize claim data-felix-1 to 2Gi", "resize claim data-felix-2 to 2Gi"}
+	grow := []string{"resize PVC data-felix-0 to 2Gi", "resize PVC data-felix-1 to 2Gi", "resize PVC data-felix-2 to 2Gi"}
 	grown := func(o *Observed) {
 		for i := range o.Claims {
 			o.Claims[i].Requested = resource.MustParse("2Gi")
 			o.Claims[i].Capacity = resource.MustParse("2Gi")
 		}
 	}
-	again := "make the StatefulSet again, its pods stay…"
+	again := "recreate the StatefulSet without restarting its pods…"
 	tests := []struct {
 		name    string
 		change  func(*Observed)
@@ -76,7 +76,7 @@ func TestStorage(t *testing.T) {
 		}, nil, v1alpha1.ReasonTerminating, nil},
 		{
 			"a pod is restarted: the StatefulSet stays", func(o *Observed) { grown(o); o.StatefulSet.UpdateRevision = "r1" },
-			[]string{"delete pod felix-2: it is of an old template"},
+			[]string{"delete pod felix-2: the pod is outdated"},
 			v1alpha1.ReasonRolling, nil,
 		},
 		{"a roll is stuck: it goes on all the same", func(o *Observed) {
@@ -87,7 +87,7 @@ func TestStorage(t *testing.T) {
 		{"it has more", func(o *Observed) {
 			grown(o)
 			o.StatefulSet.ClaimSize = new(resource.MustParse("4Gi"))
-		}, nil, "Invalid!", []string{"4Gi", "do not shrink"}},
+		}, nil, "Invalid!", []string{"4Gi", "cannot shrink"}},
 		{"a claim is being deleted", func(o *Observed) {
 			grown(o)
 			o.Claims[2].Terminating = true

@@ -79,11 +79,11 @@ func (v *view) podOfNode(node string) *Pod {
 func (v *view) governed() (Wait, bool) {
 	switch {
 	case v.Cluster == nil && v.ClusterID == "":
-		return waitFor(v1alpha1.ReasonBootstrapping, "no broker answers yet: the cluster is being founded"), false
+		return waitFor(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping and no broker is reachable yet"), false
 	case v.Cluster == nil:
-		return waitFor(v1alpha1.ReasonNoBroker, "no broker answers"), false
+		return waitFor(v1alpha1.ReasonNoBroker, "no broker is reachable"), false
 	case v.ClusterID != "" && v.Cluster.Cluster != "" && v.Cluster.Cluster != v.ClusterID && v.want.StorageSize != nil:
-		return stopped(v1alpha1.ReasonForeignCluster, "the brokers answer as cluster %s, and this one is %s: nothing is done about them",
+		return stopped(v1alpha1.ReasonForeignCluster, "brokers report cluster ID %s, expected %s; cluster operations are suspended",
 			v.Cluster.Cluster, v.ClusterID), false
 	case v.Cluster.Problem == "":
 		return Wait{}, true
@@ -92,12 +92,12 @@ func (v *view) governed() (Wait, bool) {
 		if g := &v.Cluster.Groups[i]; g.Group == 0 {
 			if up, voters := votersUp(g); up < voters/2+1 {
 				return stopped(v1alpha1.ReasonQuorumLost,
-					"%d of the %d voters of the metadata group answer, which is no majority: nothing is formed anew, the others have to come back (%s)",
+					"the metadata group has lost quorum: %d of %d voters are reachable (%s); bring the unavailable brokers back, because the operator does not force a new quorum",
 					up, voters, v.Cluster.Problem), false
 			}
 		}
 	}
-	return waitFor(v1alpha1.ReasonLeaderless, "the cluster can decide nothing now: %s", v.Cluster.Problem), false
+	return waitFor(v1alpha1.ReasonLeaderless, "the cluster cannot commit metadata changes: %s", v.Cluster.Problem), false
 }
 
 func votersUp(g *admin.ClusterGroup) (up, voters int) {

@@ -45,7 +45,7 @@ func relays(b *v1alpha1.FelixBroker) {
 
 var nodes3 = []string{"node-a", "node-b", "node-c"}
 
-// seen is a cluster of three on which nothing happens; its nodes are not called as their pods are (O06).
+// seen is a cluster of three on which nothing happens; its nodes are not called as their pods are.
 func seen(change ...func(*Observation)) Observation {
 	o := Observation{
 		Now:         now,
@@ -194,10 +194,10 @@ func TestBrokerConditions(t *testing.T) {
 			ready: {isFalse, "Bootstrapping"}, healthy: {isFalse, "Bootstrapping"}, quorum: {isFalse, "Bootstrapping"},
 			progressing: {isTrue, "Creating"}, udp: {isUnknown, "Unknown"},
 		}},
-		"no broker is ready": {broker(), seen(silent(0)), map[string]said{ // O32
+		"no broker is ready": {broker(), seen(silent(0)), map[string]said{
 			ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
 		}},
-		"one is ready, none answers": {broker(), seen(silent(1)), map[string]said{ // O32
+		"one is ready, none answers": {broker(), seen(silent(1)), map[string]said{
 			ready: {isUnknown, "Unknown"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
 		}},
 		"all are ready, none answers": {broker(), seen(silent(3)), map[string]said{
@@ -213,11 +213,11 @@ func TestBrokerConditions(t *testing.T) {
 			ready: {isFalse, "NameConflict"}, progressing: {isFalse, "NameConflict"},
 		}},
 
-		// Replication. O15
+		// Replication.
 		"one broker is down": {broker(), seen(without("node-c")), map[string]said{
 			healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "AtQuorumEdge"},
 		}},
-		"majority lost": {broker(), seen(without("node-b"), without("node-c"), func(o *o) { o.Cluster.Problem = "there is no leader" }), map[string]said{ // O32
+		"majority lost": {broker(), seen(without("node-b"), without("node-c"), func(o *o) { o.Cluster.Problem = "there is no leader" }), map[string]said{
 			ready: {isFalse, "QuorumLost"}, healthy: {isFalse, "QuorumLost"}, quorum: {isFalse, "QuorumLost"},
 		}},
 		"nobody leads a group": {broker(), seen(func(o *o) { o.Cluster.Groups[2].Leader = "" }), map[string]said{
@@ -226,7 +226,7 @@ func TestBrokerConditions(t *testing.T) {
 		"nothing can be changed": {broker(), seen(func(o *o) { o.Cluster.Problem = "asked too early" }), map[string]said{
 			ready: {isFalse, "Leaderless"},
 		}},
-		"a follower does not apply": {broker(), seen(func(o *o) { // O15
+		"a follower does not apply": {broker(), seen(func(o *o) {
 			o.Cluster.Groups[1].Members[2].CaughtUp = false
 		}), map[string]said{healthy: {isFalse, "UnderReplicated"}, quorum: {isFalse, "AtQuorumEdge"}}},
 		"a follower is stuck": {broker(), seen(func(o *o) { o.Cluster.Groups[1].Members[2].State = "its log is damaged" }), map[string]said{
@@ -259,14 +259,14 @@ func TestBrokerConditions(t *testing.T) {
 
 		// What is under way.
 		"rolling": {broker(), seen(waits(progressing, "Rolling", false)), map[string]said{progressing: {isTrue, "Rolling"}}},
-		"does not come back": {broker(), seen(waits(progressing, "BrokerNotRecovering", true), waits(progressing, "Rolling", false)), map[string]said{ // O01
+		"does not come back": {broker(), seen(waits(progressing, "BrokerNotRecovering", true), waits(progressing, "Rolling", false)), map[string]said{
 			progressing: {isFalse, "BrokerNotRecovering"},
 		}},
-		"a pod terminates": {broker(), seen(func(o *o) { o.Pods[0].Terminating = now }), map[string]said{progressing: {isTrue, "Terminating"}}}, // O10
+		"a pod terminates": {broker(), seen(func(o *o) { o.Pods[0].Terminating = now }), map[string]said{progressing: {isTrue, "Terminating"}}},
 		"refused": {broker(), seen(func(o *o) { o.Failure = "StatefulSet events: invalid" }, waits(progressing, "Rolling", false)), map[string]said{
 			progressing: {isFalse, "Failed"},
 		}},
-		"too small":                      {broker(), seen(waits(scaleSafe, "InsufficientBrokers", true)), map[string]said{scaleSafe: {isFalse, "InsufficientBrokers"}}}, // O07
+		"too small":                      {broker(), seen(waits(scaleSafe, "InsufficientBrokers", true)), map[string]said{scaleSafe: {isFalse, "InsufficientBrokers"}}},
 		"too small to hold the replicas": {broker(func(b *b) { b.Spec.Replicas = new(int32(2)) }), seen(), map[string]said{scaleSafe: {isFalse, "InsufficientBrokers"}}},
 		"resizing":                       {broker(), seen(waits(storage, "Resizing", false)), map[string]said{storage: {isFalse, "Resizing"}}},
 		"in memory":                      {broker(keepsNothing), seen(), map[string]said{storage: {isTrue, "MemoryOnly"}}},
@@ -288,7 +288,7 @@ func TestBrokerConditions(t *testing.T) {
 		"late":                  {broker(), seen(expire("server", now.Add(359*time.Hour))), map[string]said{certs: {isFalse, "ExpiringSoon"}}},
 		"to be replaced":        {broker(), seen(expire("server", now.Add(361*time.Hour))), nil},
 		"not valid yet":         {broker(), seen(func(o *o) { o.Certificates[0].NotBefore = now.Add(time.Hour) }), map[string]said{certs: {isFalse, "Invalid"}}},
-		"another CA takes over": {broker(), seen(func(o *o) { o.Rotation = pki.PhaseTrustBoth }), map[string]said{certs: {isFalse, "RotatingCA"}}}, // O28
+		"another CA takes over": {broker(), seen(func(o *o) { o.Rotation = pki.PhaseTrustBoth }), map[string]said{certs: {isFalse, "RotatingCA"}}},
 		"no Secret":             {broker(), seen(func(o *o) { o.CertificateTrouble = &Trouble{"SecretMissing", "there is no Secret mine"} }), map[string]said{certs: {isFalse, "SecretMissing"}}},
 		"a broker uses an old one": {broker(), seen(facts(func(f *admin.BrokerFacts) {
 			f.Certificates = []admin.Certificate{{Name: "peer", NotAfter: now.Add(-time.Second)}}
@@ -297,14 +297,14 @@ func TestBrokerConditions(t *testing.T) {
 			f.Certificates = []admin.Certificate{{Name: "server", Problem: "no PEM", NotAfter: now.AddDate(1, 0, 0)}}
 		})), map[string]said{certs: {isFalse, "Invalid"}}},
 
-		// What is asked for in vain. O25
+		// What is asked for in vain.
 		"racks": {broker(), seen(func(o *o) {
 			o.Problems = []desired.Problem{{Condition: supported, Field: "spec.rackTopologyKey", Reason: "NotSupported", Message: "no"}}
 		}), map[string]said{supported: {isFalse, "NotSupported"}}},
 		"template": {broker(), seen(func(o *o) {
 			o.Problems = []desired.Problem{{Condition: template, Field: "spec.podTemplate", Reason: "Refused", Message: "no"}}
 		}), map[string]said{template: {isFalse, "Refused"}}},
-		"small buffers": {broker(), seen(facts(func(f *admin.BrokerFacts) { f.UDP.Receive = 50 })), map[string]said{udp: {isFalse, "KernelLimit"}}}, // O39
+		"small buffers": {broker(), seen(facts(func(f *admin.BrokerFacts) { f.UDP.Receive = 50 })), map[string]said{udp: {isFalse, "KernelLimit"}}},
 		"buffers are not known": {broker(), seen(func(o *o) {
 			for i := range o.Cluster.Brokers {
 				o.Cluster.Brokers[i].Facts = nil
@@ -382,7 +382,7 @@ func TestBrokerStatus(t *testing.T) {
 	}
 }
 
-// O16: on a cluster on which nothing happens, the status is the same at each pass, and so is never written.
+// On a cluster on which nothing happens, the status is the same at each pass, and so is never written.
 func TestStatusIsQuiet(t *testing.T) {
 	for name, o := range map[string]Observation{
 		"calm": seen(), "broken": seen(without("node-c"), without("node-b")), "silent": seen(silent(2)),
@@ -405,7 +405,7 @@ func TestStatusIsQuiet(t *testing.T) {
 	}
 }
 
-// O16: a condition's time is that of its status.
+// A condition's time is that of its status.
 func TestTransitionTimes(t *testing.T) {
 	b := broker()
 	b.Status = Broker(b, seen())

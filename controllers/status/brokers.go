@@ -24,7 +24,7 @@ type peer struct {
 }
 
 // peersOf matches pods and brokers, by the address at which a broker says that it is and never by the ordinal in its
-// name (O06).
+// name.
 func peersOf(b *v1alpha1.FelixBroker, o *Observation) []peer {
 	var wanted int32
 	if o.StatefulSet != nil {

@@ -22,7 +22,7 @@ func certificatesValid(b *v1alpha1.FelixBroker, o *Observation, peers []peer) ve
 		return no(t.Reason, t.Message)
 	}
 	if len(o.Certificates) == 0 && len(b.Status.Certificates) == 0 {
-		return no(v1alpha1.ReasonSecretMissing, "there are no certificates yet")
+		return no(v1alpha1.ReasonSecretMissing, "no certificates have been issued yet")
 	}
 	soon := renewalSlack(b)
 	var late []string
@@ -31,21 +31,21 @@ func certificatesValid(b *v1alpha1.FelixBroker, o *Observation, peers []peer) ve
 		case c.problem != "":
 			return no(v1alpha1.ReasonInvalid, c.name+": "+c.problem)
 		case o.Now.Before(c.notBefore):
-			return no(v1alpha1.ReasonInvalid, fmt.Sprintf("%s is valid only from %s on", c.name, day(c.notBefore)))
+			return no(v1alpha1.ReasonInvalid, fmt.Sprintf("%s is not valid before %s", c.name, day(c.notBefore)))
 		case c.notAfter.IsZero():
 		case left <= 0:
-			return no(v1alpha1.ReasonExpired, fmt.Sprintf("%s has expired on %s", c.name, day(c.notAfter)))
+			return no(v1alpha1.ReasonExpired, fmt.Sprintf("%s expired on %s", c.name, day(c.notAfter)))
 		case left < soon:
-			late = append(late, fmt.Sprintf("%s expires on %s, and should have been replaced", c.name, day(c.notAfter)))
+			late = append(late, fmt.Sprintf("%s expires on %s and is overdue for renewal", c.name, day(c.notAfter)))
 		}
 	}
 	switch {
 	case len(late) > 0:
 		return no(v1alpha1.ReasonExpiringSoon, strings.Join(late[:min(len(late), 4)], "; "))
 	case o.Rotation != "" && o.Rotation != pki.PhaseStable:
-		return no(v1alpha1.ReasonRotatingCA, withCause("another CA takes over: "+string(o.Rotation), o.RotationWaits))
+		return no(v1alpha1.ReasonRotatingCA, withCause("CA rotation is in phase "+string(o.Rotation), o.RotationWaits))
 	}
-	return fine("all certificates are inside their window")
+	return fine("all certificates are valid")
 }
 
 // renewalSlack is how long before its end a certificate is late: half of the time that there is to replace it.
@@ -63,11 +63,11 @@ func inUse(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []used {
 	var all []used
 	if len(o.Certificates) == 0 { // they were not looked at, and are what they were
 		for _, c := range b.Status.Certificates {
-			all = append(all, used{name: "the certificate " + c.Name, notAfter: c.NotAfter.Time})
+			all = append(all, used{name: "certificate " + c.Name, notAfter: c.NotAfter.Time})
 		}
 	}
 	for _, c := range o.Certificates {
-		all = append(all, used{name: "the certificate " + c.Name, notBefore: c.NotBefore, notAfter: c.NotAfter})
+		all = append(all, used{name: "certificate " + c.Name, notBefore: c.NotBefore, notAfter: c.NotAfter})
 	}
 	for _, p := range peers {
 		if p.broker == nil || p.broker.Facts == nil || !p.broker.Up {
@@ -75,7 +75,7 @@ func inUse(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []used {
 		}
 		for _, c := range p.broker.Facts.Certificates {
 			all = append(all, used{
-				name: fmt.Sprintf("the certificate %s that %s uses", c.Name, p.name), problem: c.Problem, notAfter: c.NotAfter,
+				name: fmt.Sprintf("certificate %s on broker %s", c.Name, p.name), problem: c.Problem, notAfter: c.NotAfter,
 			})
 		}
 	}

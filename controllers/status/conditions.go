@@ -46,7 +46,7 @@ func waitOf(waits []plan.Wait, condition string) (plan.Wait, bool) {
 }
 
 // merge makes conditions of verdicts, in the given order of types. The time of a condition's last transition moves only
-// when its status changes (O16): a condition that says the same for another reason has not changed. Conditions of other
+// when its status changes: a condition that says the same for another reason has not changed. Conditions of other
 // types are somebody else's, and stay behind ours.
 func merge(last []metav1.Condition, order []string, verdicts map[string]verdict, generation int64, now time.Time) []metav1.Condition {
 	out := make([]metav1.Condition, 0, len(order))

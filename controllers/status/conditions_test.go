@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// O16: messages hold nothing that changes by itself, and are not too long.
+// Messages hold nothing that changes by itself, and are not too long.
 func TestClip(t *testing.T) {
 	for in, want := range map[string]string{
 		"short": "short",

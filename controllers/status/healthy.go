@@ -7,8 +7,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// healthy says whether nothing is under-replicated and every broker is there and in sync. What is worst is said first
-// (O15).
+// healthy says whether nothing is under-replicated and every broker is there and in sync. What is worst is said first.
 func healthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return waiting(w)
@@ -16,13 +15,13 @@ func healthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	down, joining := named(peers, v1alpha1.PhaseDown), named(peers, v1alpha1.PhaseJoining)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated && readyPods(o.Pods) == 0:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped")
+		return no(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	case o.Cluster == nil && b.Status.ClusterID == "":
-		return no(v1alpha1.ReasonBootstrapping, "the cluster is being founded")
+		return no(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
 	case o.Cluster == nil && len(down) > 0:
-		return no(v1alpha1.ReasonBrokerDown, withCause(few(down)+": not ready, and nobody answers", o.Trouble))
+		return no(v1alpha1.ReasonBrokerDown, withCause(few(down)+": not ready, and no broker is reachable", o.Trouble))
 	case o.Cluster == nil:
-		return unknown(withCause("no broker answers", o.Trouble))
+		return unknown(withCause("no broker is reachable", o.Trouble))
 	}
 	r := replicationOf(o.Cluster)
 	full, broken := disks(peers)
@@ -30,24 +29,24 @@ func healthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	case len(r.lost) > 0:
 		return no(v1alpha1.ReasonQuorumLost, lostMessage(r.lost))
 	case len(r.leaderless) > 0:
-		return no(v1alpha1.ReasonLeaderless, count(r.leaderless)+": nobody leads")
+		return no(v1alpha1.ReasonLeaderless, count(r.leaderless)+": no leader")
 	case len(full) > 0:
-		return no(v1alpha1.ReasonDiskFull, few(full)+": no room on the disk")
+		return no(v1alpha1.ReasonDiskFull, few(full)+": disk is full")
 	case len(down) > 0:
-		return no(v1alpha1.ReasonBrokerDown, few(down)+": not there")
+		return no(v1alpha1.ReasonBrokerDown, few(down)+": down or unreachable")
 	case len(broken) > 0:
 		return no(v1alpha1.ReasonBrokerDown, few(broken))
 	}
 	if moving := append(named(peers, v1alpha1.PhaseDraining), named(peers, v1alpha1.PhaseDrained)...); len(moving) > 0 {
-		return no(v1alpha1.ReasonDraining, few(moving)+": on the way out of the cluster")
+		return no(v1alpha1.ReasonDraining, few(moving)+": draining or awaiting removal from the cluster")
 	}
 	switch {
 	case len(joining) > 0:
 		return no(v1alpha1.ReasonBrokerJoining, few(joining)+": not in sync yet")
 	case len(r.under) > 0:
-		return no(v1alpha1.ReasonUnderReplicated, count(r.under)+": fewer replicas in sync than there should be")
+		return no(v1alpha1.ReasonUnderReplicated, count(r.under)+": under-replicated")
 	}
-	return fine("all brokers are active, and nothing is under-replicated")
+	return fine("all brokers are active and all groups are fully replicated")
 }
 
 // disks are the brokers whose disk is full, and what the others say that cannot write for another reason.
@@ -60,16 +59,16 @@ func disks(peers []peer) (full, broken []string) {
 		case d.Full:
 			full = append(full, p.name)
 		case d.Problem != "":
-			broken = append(broken, p.name+" cannot write: "+d.Problem)
+			broken = append(broken, p.name+" cannot write to disk: "+d.Problem)
 		}
 	}
 	return full, broken
 }
 
-// udpBuffers says whether the kernel gives sockets what brokers want. It cannot be set from within a pod (O39).
+// udpBuffers says whether the kernel gives sockets what brokers want. It cannot be set from within a pod.
 func udpBuffers(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	if b.Spec.State == v1alpha1.StateHibernated && len(o.Pods) == 0 {
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped")
+		return no(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	}
 	heard := 0
 	var small []string
@@ -79,33 +78,33 @@ func udpBuffers(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 		}
 		heard++
 		if u := p.broker.Facts.UDP; !u.Sufficient() {
-			small = append(small, fmt.Sprintf("%s has %d B to receive and %d B to send, and wants %d B of each", p.name, u.Receive, u.Send, u.Wanted))
+			small = append(small, fmt.Sprintf("%s has UDP buffers of %d bytes (receive) and %d bytes (send), but requested %d bytes each", p.name, u.Receive, u.Send, u.Wanted))
 		}
 	}
 	switch {
 	case len(small) > 0:
 		return no(v1alpha1.ReasonKernelLimit, small[0]+others(len(small)-1)+"; raise net.core.rmem_max and net.core.wmem_max on the nodes")
 	case heard == 0:
-		return unknown("no broker has said yet what its kernel gives it")
+		return unknown("no broker has reported its UDP buffer sizes yet")
 	}
-	return fine("socket buffers are as large as brokers want them")
+	return fine("UDP socket buffers have the requested size")
 }
 
 func others(n int) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", and %d others", n)
+	return fmt.Sprintf("; %d more brokers are affected", n)
 }
 
 func paused(b *v1alpha1.FelixBroker) verdict {
 	if b.Spec.State == v1alpha1.StatePaused {
-		return yes(v1alpha1.ReasonPaused, "spec.state is Paused: the operator only looks")
+		return yes(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status")
 	}
-	return no(v1alpha1.ReasonReconciling, "the operator works")
+	return no(v1alpha1.ReasonReconciling, "reconciliation is active")
 }
 
-// honoured says what of a spec is left out (O25).
+// honoured says what of a spec is left out.
 func honoured(o *Observation, condition, all string) verdict {
 	var reason string
 	var messages []string

@@ -7,27 +7,27 @@ import (
 // progressing says whether something is under way. False and not Complete: something is wanted, and has stopped.
 func progressing(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if b.Spec.State == v1alpha1.StatePaused {
-		return no(v1alpha1.ReasonPaused, "spec.state is Paused: the operator only looks")
+		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status")
 	}
 	if o.Conflict != "" {
 		return no(v1alpha1.ReasonNameConflict, o.Conflict)
 	}
 	if o.Failure != "" {
-		return no(v1alpha1.ReasonFailed, o.Failure+"; it is tried again")
+		return no(v1alpha1.ReasonFailed, o.Failure+"; the operator will retry")
 	}
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionProgressing); ok {
 		return waiting(w)
 	}
-	// The planner has nothing to wait for, and yet a pod takes its time (O10).
+	// The planner has nothing to wait for, and yet a pod takes its time.
 	for i := range o.Pods {
 		if !o.Pods[i].Terminating.IsZero() {
 			return yes(v1alpha1.ReasonTerminating, "pod "+o.Pods[i].Name+" is shutting down")
 		}
 	}
 	if b.Spec.State == v1alpha1.StateHibernated {
-		return no(v1alpha1.ReasonComplete, "the brokers are stopped")
+		return no(v1alpha1.ReasonComplete, "the brokers are stopped for hibernation")
 	}
-	return no(v1alpha1.ReasonComplete, "there is nothing to do")
+	return no(v1alpha1.ReasonComplete, "no operation is in progress")
 }
 
 // scaleSafe says whether the wanted size can be reached without losing a replica.
@@ -36,9 +36,9 @@ func scaleSafe(b *v1alpha1.FelixBroker, o *Observation) verdict {
 		return waiting(w)
 	}
 	if n, rf := wantedBrokers(b, o), b.ReplicationFactor(); n < rf {
-		return no(v1alpha1.ReasonInsufficientBrokers, number(n)+" brokers cannot hold "+number(rf)+" replicas")
+		return no(v1alpha1.ReasonInsufficientBrokers, number(n)+" brokers are too few for replication factor "+number(rf))
 	}
-	return fine("no replica is lost on the way to the wanted size")
+	return fine("the desired broker count can be reached without losing replicas")
 }
 
 // storageReady says whether the volumes are as the spec says.
@@ -47,10 +47,10 @@ func storageReady(b *v1alpha1.FelixBroker, o *Observation) verdict {
 		return waiting(w)
 	}
 	if !b.HasStorage() {
-		return yes(v1alpha1.ReasonMemoryOnly, "the spec asks for no volumes: streams are in memory only")
+		return yes(v1alpha1.ReasonMemoryOnly, "spec.storage is not set, so the brokers have no persistent volumes")
 	}
 	if o.StatefulSet == nil {
-		return no(v1alpha1.ReasonClaimPending, "there are no volumes yet")
+		return no(v1alpha1.ReasonClaimPending, "waiting for the StatefulSet and its PVCs to be created")
 	}
-	return fine("volumes have the size that the spec asks for, or more")
+	return fine("all volumes have at least the requested size")
 }

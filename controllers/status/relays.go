@@ -10,8 +10,8 @@ import (
 func ofRelays(verdicts map[string]verdict, b *v1alpha1.FelixBroker, o *Observation, peers []peer) {
 	verdicts[v1alpha1.ConditionReady] = relaysReady(b, o)
 	verdicts[v1alpha1.ConditionHealthy] = relaysHealthy(b, o, peers)
-	verdicts[v1alpha1.ConditionQuorumHealthy] = fine("relays have no quorum: each of them serves by itself")
-	verdicts[v1alpha1.ConditionScaleSafe] = fine("relays keep nothing that could be lost")
+	verdicts[v1alpha1.ConditionQuorumHealthy] = fine("relays run independently and need no quorum")
+	verdicts[v1alpha1.ConditionScaleSafe] = fine("relays are stateless, so scaling cannot lose data")
 	verdicts[v1alpha1.ConditionStorageReady] = yes(v1alpha1.ReasonMemoryOnly, "relays have no volumes")
 }
 
@@ -25,11 +25,11 @@ func relaysReady(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	}
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated:
-		return no(v1alpha1.ReasonHibernated, "the relays are stopped, or about to be")
+		return no(v1alpha1.ReasonHibernated, "the relays are stopped or stopping for hibernation")
 	case readyPods(o.Pods) == 0:
 		return no(v1alpha1.ReasonNoBroker, "no relay is ready")
 	}
-	return yes(v1alpha1.ReasonServing, "relays are ready")
+	return yes(v1alpha1.ReasonServing, "at least one relay is ready")
 }
 
 // relaysHealthy says whether every relay is there, ready, and has no trouble with upstream.
@@ -38,20 +38,20 @@ func relaysHealthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdic
 		return waiting(w)
 	}
 	if b.Spec.State == v1alpha1.StateHibernated && readyPods(o.Pods) == 0 {
-		return no(v1alpha1.ReasonHibernated, "the relays are stopped")
+		return no(v1alpha1.ReasonHibernated, "the relays are stopped for hibernation")
 	}
 	if down := named(peers, v1alpha1.PhaseDown); len(down) > 0 {
-		return no(v1alpha1.ReasonBrokerDown, few(down)+": cannot run")
+		return no(v1alpha1.ReasonBrokerDown, few(down)+": pod cannot run")
 	}
 	if leaving := named(peers, v1alpha1.PhaseDraining); len(leaving) > 0 {
-		return no(v1alpha1.ReasonDraining, few(leaving)+": sending clients to the others")
+		return no(v1alpha1.ReasonDraining, few(leaving)+": draining client connections")
 	}
 	if joining := named(peers, v1alpha1.PhaseJoining); len(joining) > 0 {
 		return no(v1alpha1.ReasonBrokerJoining, few(joining)+": not ready")
 	}
 	for _, p := range peers {
 		if p.broker != nil && len(p.broker.Because) > 0 {
-			return no(v1alpha1.ReasonUpstreamTrouble, p.name+" says: "+strings.Join(p.broker.Because, "; "))
+			return no(v1alpha1.ReasonUpstreamTrouble, p.name+" reports: "+strings.Join(p.broker.Because, "; "))
 		}
 	}
 	return fine("all relays are ready")

@@ -45,13 +45,13 @@ func recommended(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 func autoscaling(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	switch {
 	case autoscale.RulesOf(b).Off():
-		return no(v1alpha1.ReasonOff, "spec.autoscaling is off")
+		return no(v1alpha1.ReasonOff, "autoscaling is disabled")
 	case b.Spec.State == v1alpha1.StatePaused:
-		return no(v1alpha1.ReasonPaused, "spec.state is Paused: the operator only looks")
+		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status")
 	case b.Spec.State == v1alpha1.StateHibernated:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped, or about to be")
+		return no(v1alpha1.ReasonHibernated, "the brokers are stopped or stopping for hibernation")
 	case o.Scaling == nil:
-		return unknown("nothing has been decided yet")
+		return unknown("the autoscaler has not evaluated the load yet")
 	case o.Scaling.Active:
 		return yes(o.Scaling.Reason, o.Scaling.Message)
 	}

@@ -17,23 +17,23 @@ func ready(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	pods := readyPods(o.Pods)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped, or about to be; their volumes stay")
+		return no(v1alpha1.ReasonHibernated, "the brokers are stopped or stopping for hibernation; any PVCs are retained")
 	case o.Foreign != "":
 		return no(v1alpha1.ReasonForeignCluster,
-			fmt.Sprintf("brokers answer as cluster %s, and this one is %s: somebody has given them other volumes", o.Foreign, b.Status.ClusterID))
+			fmt.Sprintf("brokers report cluster ID %s, expected %s; check whether their volumes belong to another cluster", o.Foreign, b.Status.ClusterID))
 	case pods == 0 && b.Status.ClusterID == "" && o.Cluster == nil:
-		return no(v1alpha1.ReasonBootstrapping, "no broker is ready yet: the cluster is being founded")
+		return no(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping and no broker is ready yet")
 	case o.Cluster == nil && pods == 0:
 		return no(v1alpha1.ReasonNoBroker, withCause("no broker is ready", o.Trouble))
 	case o.Cluster == nil:
-		return unknown(withCause(fmt.Sprintf("%d brokers are ready, and none could be asked", pods), o.Trouble))
+		return unknown(withCause(fmt.Sprintf("%d broker pods are ready, but the operator cannot read the cluster status", pods), o.Trouble))
 	}
 	r := replicationOf(o.Cluster)
 	switch {
 	case len(r.lost) > 0:
 		return no(v1alpha1.ReasonQuorumLost, lostMessage(r.lost))
 	case len(r.leaderless) > 0:
-		return no(v1alpha1.ReasonLeaderless, count(r.leaderless)+": nobody leads")
+		return no(v1alpha1.ReasonLeaderless, count(r.leaderless)+": no leader")
 	case o.Cluster.Problem != "":
 		return no(v1alpha1.ReasonLeaderless, o.Cluster.Problem)
 	case pods == 0:
@@ -51,31 +51,31 @@ func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	pods := readyPods(o.Pods)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated && pods == 0:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped")
+		return no(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	case o.Cluster == nil && b.Status.ClusterID == "":
-		return no(v1alpha1.ReasonBootstrapping, "the cluster is being founded")
+		return no(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
 	case o.Cluster == nil && pods < majority:
 		// Who is not ready has not been in all of its groups since it started: that is no majority. Nothing is formed
-		// anew because of it (O32).
+		// anew because of it.
 		return no(v1alpha1.ReasonQuorumLost, withCause(
-			fmt.Sprintf("no broker answers, and %d are ready of the %d that a majority takes; nothing is formed anew by itself", pods, majority), o.Trouble))
+			fmt.Sprintf("no broker is reachable and %d pods are ready, but quorum requires %d; the operator does not force a new quorum", pods, majority), o.Trouble))
 	case o.Cluster == nil:
-		return unknown(withCause("no broker answers", o.Trouble))
+		return unknown(withCause("no broker is reachable", o.Trouble))
 	}
 	r := replicationOf(o.Cluster)
 	switch {
 	case len(r.lost) > 0:
 		return no(v1alpha1.ReasonQuorumLost, lostMessage(r.lost))
 	case len(r.edge) > 0:
-		return no(v1alpha1.ReasonAtQuorumEdge, count(r.edge)+": one more failure takes the majority")
+		return no(v1alpha1.ReasonAtQuorumEdge, count(r.edge)+": one more broker failure can cause quorum loss")
 	case len(r.alone) > 0:
-		return no(v1alpha1.ReasonNotReplicated, count(r.alone)+": one replica is all that the spec asks for, and it may not fail")
+		return no(v1alpha1.ReasonNotReplicated, count(r.alone)+": configured with a single replica, which tolerates no broker failure")
 	}
-	return fine("one more broker may fail")
+	return fine("every group can tolerate a broker failure")
 }
 
 func lostMessage(lost []uint32) string {
-	return count(lost) + ": no majority answers; nothing is formed anew by itself, the brokers that hold it have to come back"
+	return count(lost) + ": quorum lost; bring the unavailable brokers back, because the operator does not force a new quorum"
 }
 
 // withCause adds a cause, if one is known.

@@ -82,9 +82,9 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 	}
 	switch {
 	case o.Stopped != nil:
-		return metav1.Condition{Status: metav1.ConditionUnknown, Reason: o.Stopped.Reason, Message: "condition Ready says why"}
+		return metav1.Condition{Status: metav1.ConditionUnknown, Reason: o.Stopped.Reason, Message: "see the Ready condition"}
 	case o.Actual == nil:
-		return metav1.Condition{Status: metav1.ConditionUnknown, Reason: v1alpha1.ReasonNotCreated, Message: "there is no stream yet"}
+		return metav1.Condition{Status: metav1.ConditionUnknown, Reason: v1alpha1.ReasonNotCreated, Message: "the stream has not been created yet"}
 	}
 	switch kind {
 	case v1alpha1.ConditionConfigApplied:
@@ -98,13 +98,13 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 		if s.InDatabase() {
 			return well(v1alpha1.ReasonAsExpected, "") // the database's own business
 		}
-		return ofShards(o.Actual, shardInSync, v1alpha1.ReasonUnderReplicated, "lack replicas that have everything")
+		return ofShards(o.Actual, shardInSync, v1alpha1.ReasonUnderReplicated, "are under-replicated or unavailable")
 	default: // v1alpha1.ConditionPlaced
 		if s.InDatabase() {
-			return well(v1alpha1.ReasonPlaced, "every broker serves it")
+			return well(v1alpha1.ReasonPlaced, "every broker serves this PostgreSQL stream")
 		}
 		placed := func(k *admin.Shard) bool { return shardPlaced(k, o) }
-		c := ofShards(o.Actual, placed, v1alpha1.ReasonMoving, "are not yet where they are to be")
+		c := ofShards(o.Actual, placed, v1alpha1.ReasonMoving, "are being moved or awaiting placement")
 		if c.Status == metav1.ConditionTrue {
 			c.Reason = v1alpha1.ReasonPlaced
 		}
@@ -117,7 +117,7 @@ func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition 
 		return because(o.Stopped)
 	}
 	if o.Actual == nil {
-		return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNotCreated, Message: "there is no stream yet"}
+		return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNotCreated, Message: "the stream has not been created yet"}
 	}
 	if s.InDatabase() {
 		return databaseReady(o)
@@ -128,13 +128,13 @@ func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition 
 		case k.Error != "":
 			bad = append(bad, fmt.Sprintf("shard %d: %s", k.Shard, k.Error))
 		case shardLeader(k) == "":
-			bad = append(bad, fmt.Sprintf("shard %d: nobody leads it", k.Shard))
+			bad = append(bad, fmt.Sprintf("shard %d has no leader", k.Shard))
 		}
 	}
 	if len(bad) == 0 {
 		return well(v1alpha1.ReasonServing, "")
 	}
-	message := fmt.Sprintf("%d of %d shards cannot be used; %s", len(bad), len(o.Actual.Shards), bad[0])
+	message := fmt.Sprintf("%d of %d shards are unavailable; %s", len(bad), len(o.Actual.Shards), bad[0])
 	return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNoLeader, Message: short(message)}
 }
 

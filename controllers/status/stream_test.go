@@ -69,7 +69,7 @@ func TestStreamConditions(t *testing.T) {
 			StreamObservation{},
 			"False/NotCreated Unknown/NotCreated Unknown/NotCreated Unknown/NotCreated True/AsExpected",
 		},
-		{ // O25
+		{
 			"not supported",
 			StreamObservation{Stopped: stopped, Unsupported: &StreamProblem{Reason: v1alpha1.ReasonNotSupported}},
 			"False/NameConflict Unknown/NameConflict Unknown/NameConflict Unknown/NameConflict False/NotSupported",
@@ -79,7 +79,7 @@ func TestStreamConditions(t *testing.T) {
 			StreamObservation{Actual: quorum(2), Replicas: 3, Settings: problem},
 			"True/Serving True/AsExpected False/Drifted True/Placed True/AsExpected",
 		},
-		{ // O15
+		{
 			"a replica is behind",
 			StreamObservation{Replicas: 3, Actual: quorum(2, first(func(k *admin.Shard) { k.InSync = k.InSync[:2] }))},
 			"True/Serving False/UnderReplicated True/Applied True/Placed True/AsExpected",
@@ -94,7 +94,7 @@ func TestStreamConditions(t *testing.T) {
 			StreamObservation{Replicas: 3, Actual: quorum(2, first(func(k *admin.Shard) { k.Error = "the disk is full" }))},
 			"False/NoLeader False/UnderReplicated True/Applied True/Placed True/AsExpected",
 		},
-		{ // O27
+		{
 			"replicas are being added",
 			StreamObservation{Replicas: 5, Actual: quorum(2)},
 			"True/Serving True/AsExpected True/Applied False/Moving True/AsExpected",
@@ -126,7 +126,7 @@ func TestStreamConditions(t *testing.T) {
 	}
 }
 
-// O16
+// An unchanged state must cause no writes.
 func TestTheTimeOfAConditionOfAStreamIsThatOfItsStatus(t *testing.T) {
 	s := aStream()
 	o := StreamObservation{Now: streamNow, Actual: quorum(1), Replicas: 3}

@@ -34,6 +34,6 @@ func databaseReady(o StreamObservation) metav1.Condition {
 	}
 	return metav1.Condition{
 		Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonDatabaseUnreachable,
-		Message: "its database cannot be used: readers wait and publishes are refused; condition DatabaseReachable says why",
+		Message: "the database is unavailable, so subscribers wait and publishes are rejected; see the DatabaseReachable condition",
 	}
 }

@@ -56,7 +56,7 @@ func TestConditionsOfAStreamInADatabase(t *testing.T) {
 			if !slices.Contains(v1alpha1.Reasons(), c.Reason) {
 				t.Errorf("%s: reason %s", tc.name, c.Reason)
 			}
-			// O16: neither since when, which each broker says otherwise, nor our end of a connection.
+			// Neither since when, which each broker says otherwise, nor our end of a connection.
 			if strings.Contains(c.Message, "12:00") || strings.Contains(c.Message, "40123") {
 				t.Errorf("%s: %s: %q", tc.name, c.Type, c.Message)
 			}

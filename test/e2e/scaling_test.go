@@ -215,7 +215,7 @@ func (s *scalings) check(t *testing.T, p *relayPool) {
 			continue
 		}
 		was := s.steps[i-1].target
-		move := fmt.Sprintf("from %d to %d: ", was, is.target)
+		move := fmt.Sprintf("scaling from %d to %d brokers: ", was, is.target)
 		moves = append(moves, move)
 		directions = append(directions, max(-1, min(1, is.target-was)))
 		if !strings.HasPrefix(is.message, move) {

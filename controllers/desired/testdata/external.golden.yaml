@@ -731,4 +731,4 @@ spec:
 status:
   availableReplicas: 0
   replicas: 0
-# Supported NotSupported spec.listeners[nodes]: a broker has one address, and says that of listener public: clients of this one find their first broker, and are then sent there
+# Supported NotSupported spec.listeners[nodes]: brokers advertise only the first listener (public), so clients that bootstrap through this listener are redirected to the first listener's addresses

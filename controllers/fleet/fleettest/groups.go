@@ -160,11 +160,11 @@ func (s *Sim) order(g *group, chosen []string) []string {
 // elect gives each group a leader that can have one, and takes those away that cannot lead. s.mu is held.
 func (s *Sim) elect() {
 	for _, g := range s.groups {
-		if g.leader != "" && s.canLead(g, g.leader) && s.majority(g) && !s.days.leaderless[g.id] {
+		if g.leader != "" && s.canLead(g, g.leader) && s.majority(g) && !s.faults.leaderless[g.id] {
 			continue
 		}
 		g.leader = ""
-		if !s.majority(g) || s.days.leaderless[g.id] {
+		if !s.majority(g) || s.faults.leaderless[g.id] {
 			continue
 		}
 		nodes := slices.Clone(g.target)

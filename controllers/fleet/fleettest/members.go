@@ -62,7 +62,7 @@ func (s *Sim) TransferLeader(_ context.Context, id uint32, to, _ string) error {
 		if to == "" {
 			to = g.target[0]
 		}
-		if m := g.member(to); !s.canLead(g, to) || !m.caughtUp || s.days.leaderless[id] {
+		if m := g.member(to); !s.canLead(g, to) || !m.caughtUp || s.faults.leaderless[id] {
 			return refused("broker %s cannot lead group %d", to, id)
 		}
 		s.lead(g, to)
@@ -78,7 +78,7 @@ func (s *Sim) BalanceLeaders(context.Context, string) error {
 		return err
 	}
 	for _, g := range s.groups {
-		if len(g.target) > 0 && s.canLead(g, g.target[0]) && g.member(g.target[0]).caughtUp && !s.days.leaderless[g.id] {
+		if len(g.target) > 0 && s.canLead(g, g.target[0]) && g.member(g.target[0]).caughtUp && !s.faults.leaderless[g.id] {
 			s.lead(g, g.target[0])
 		}
 	}

@@ -19,7 +19,7 @@ func (s *Sim) StartIn(node, zone string) {
 		return // it waits for its cluster
 	case b == nil:
 		if s.id == "" {
-			s.found()
+			s.bootstrap()
 		}
 		b = &broker{node: node}
 		s.brokers[node] = b
@@ -81,8 +81,8 @@ func (s *Sim) newDisk(node string) {
 	s.made = s.disks[node]
 }
 
-// found begins a cluster. s.mu is held.
-func (s *Sim) found() {
+// bootstrap begins a cluster. s.mu is held.
+func (s *Sim) bootstrap() {
 	s.founded++
 	s.id = fmt.Sprintf("%s-%d", s.name.Name, s.founded)
 	for i := range s.count + 1 {

@@ -28,7 +28,7 @@ type Sim struct {
 	disks    map[string]int     // node: which data directory it has; it outlives pods
 	streams  map[string]*stream // by name
 	made     int                // streams so far
-	days     badDays
+	faults   faults
 	counts   Counts
 }
 
@@ -49,7 +49,7 @@ func newSim(name types.NamespacedName) *Sim {
 	return &Sim{
 		name: name, founding: true, replicas: 3, voters: 3, count: 8, speed: 64,
 		brokers: map[string]*broker{}, disks: map[string]int{}, streams: map[string]*stream{},
-		days:   badDays{behind: map[string]bool{}, leaderless: map[uint32]bool{}, refused: map[string]error{}},
+		faults: faults{behind: map[string]bool{}, leaderless: map[uint32]bool{}, refused: map[string]error{}},
 		counts: Counts{Calls: map[string]int{}},
 	}
 }

@@ -110,7 +110,7 @@ func TestDrainTakesStepsAndRemoveWaitsForIt(t *testing.T) {
 	}
 	s.SetSpeed(64)
 	settle(t, s, 4)
-	// O08: one that comes again after it was removed is a new member, and gets its share.
+	// One that comes again after it was removed is a new member, and gets its share.
 	s.Start("metrics-4")
 	settle(t, s, 5)
 	if b := brokerOf(t, s, "metrics-4"); b.Replicas == 0 || b.Draining {
@@ -135,7 +135,7 @@ func TestADrainWithNobodyToTakeOverIsStuck(t *testing.T) {
 	settle(t, s, 3)
 }
 
-// O32
+// Quorum loss must be reported and never resolved by bootstrapping a new cluster.
 func TestALostMajorityIsToldAndForgetsNothing(t *testing.T) {
 	s := started(t, 3)
 	id := s.ID()
@@ -179,7 +179,7 @@ func TestALostClusterIsFoundedAgainOnlyByWhoMay(t *testing.T) {
 	}
 }
 
-func TestBadDays(t *testing.T) {
+func TestInjectedFaults(t *testing.T) {
 	s := started(t, 3)
 	s.SetInSync("metrics-1", false)
 	s.Step()

@@ -61,7 +61,7 @@ func (s *Sim) catchUp(g *group) {
 			m.disk, m.voter, m.caughtUp = s.brokers[m.node].disk, false, false
 			continue
 		}
-		if s.isThere(m) && !s.days.behind[m.node] {
+		if s.isThere(m) && !s.faults.behind[m.node] {
 			m.caughtUp = true
 		}
 	}

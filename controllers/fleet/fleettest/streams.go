@@ -197,7 +197,7 @@ func (s *Sim) shown(x *stream) admin.Stream {
 		shard := admin.Shard{Shard: uint32(i), NextOffset: x.records[i], LogBytes: x.bytes[i]}
 		if x.spec.Durability == inDatabase {
 			// Nobody has it: every broker serves it.
-			if why := s.days.databases; why != "" {
+			if why := s.faults.databases; why != "" {
 				shard.Error, shard.Detail = "its database cannot be used", why
 			}
 		} else if owner := x.owners[i]; owner != "" {

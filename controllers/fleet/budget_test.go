@@ -36,27 +36,27 @@ func costOf(t *testing.T, answer any) int64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return (&bites{}).count(data)
+	return (&countingBody{}).count(data)
 }
 
 func TestWhatAnswersCost(t *testing.T) {
 	cost := costOf(t, manyStreams(10000))
 	t.Logf("10,000 streams cost %d MiB", cost>>20)
-	if cost > maxAnswer {
-		t.Errorf("10,000 streams cost %d, and %d may", cost, maxAnswer)
+	if cost > maxResponseCost {
+		t.Errorf("10,000 streams cost %d, and %d may", cost, maxResponseCost)
 	}
 	status := admin.ClusterStatus{Brokers: make([]admin.ClusterBroker, 10), Groups: make([]admin.ClusterGroup, 64)}
-	if cost := costOf(t, status); cost > freeAnswer {
-		t.Errorf("the status of 10 brokers and 64 groups costs %d, and is free up to %d", cost, freeAnswer)
+	if cost := costOf(t, status); cost > unsharedResponseCost {
+		t.Errorf("the status of 10 brokers and 64 groups costs %d, and is free up to %d", cost, unsharedResponseCost)
 	}
 	// What is small to send and large to keep costs what it takes to keep.
 	const n = 1000
 	small := `{"streams":[` + strings.Repeat("{},", n) + `{}]}`
-	if cost := (&bites{}).count([]byte(small)); cost < n*entryCost {
+	if cost := (&countingBody{}).count([]byte(small)); cost < n*entryCost {
 		t.Errorf("%d empty streams cost %d", n, cost)
 	}
 	text := `{"message":"` + strings.Repeat(`{[\",`, n) + `"}`
-	if cost := (&bites{}).count([]byte(text)); cost > byteCost*int64(len(text))+2*objectCost {
+	if cost := (&countingBody{}).count([]byte(text)); cost > byteCost*int64(len(text))+2*objectCost {
 		t.Errorf("a text costs %d", cost)
 	}
 }
@@ -90,20 +90,20 @@ func TestHostileAnswersAreGivenUp(t *testing.T) {
 				_ = hostile(w, int(pages.Add(1))) // who reads has gone
 			}))
 			defer pod.Close()
-			var room atomic.Int64
-			room.Store(maxAnswers)
-			ctx, over := withMeal(t.Context(), &room)
+			var freeBytes atomic.Int64
+			freeBytes.Store(sharedResponseBudget)
+			ctx, release := withResponseBudget(t.Context(), &freeBytes)
 			line := &http.Transport{}
 			defer line.CloseIdleConnections()
-			_, err := (&admin.Client{BaseURL: pod.URL, HTTP: &http.Client{Transport: measured{line}}}).Streams(ctx, "", "")
+			_, err := (&admin.Client{BaseURL: pod.URL, HTTP: &http.Client{Transport: countingTransport{line}}}).Streams(ctx, "", "")
 			if !errors.Is(err, errTooLarge) {
 				t.Errorf("got %v", err)
 			}
-			if left := room.Load(); left < maxAnswers-maxAnswer || left == maxAnswers {
+			if left := freeBytes.Load(); left < sharedResponseBudget-maxResponseCost || left == sharedResponseBudget {
 				t.Errorf("%d are left meanwhile", left)
 			}
-			if over(); room.Load() != maxAnswers {
-				t.Errorf("%d are left afterwards", room.Load())
+			if release(); freeBytes.Load() != sharedResponseBudget {
+				t.Errorf("%d are left afterwards", freeBytes.Load())
 			}
 		})
 	}
@@ -111,23 +111,23 @@ func TestHostileAnswersAreGivenUp(t *testing.T) {
 
 // When all have taken what there is, small answers are still read, and large ones another time.
 func TestSmallAnswersAreReadBesideLargeOnes(t *testing.T) {
-	w := newTown(t)
+	w := newTestCluster(t)
 	f := w.fleet()
-	f.room.Store(1000)
+	f.freeBytes.Store(1000)
 	w.start("metrics-0", admin.ClusterStatus{Cluster: "c"})
 	c := w.cluster(f, w.ca.operator(), 1)
 	if _, err := c.ClusterStatus(t.Context()); err != nil {
 		t.Error(err)
 	}
 	w.answer("metrics-0", manyStreams(1000))
-	if _, err := c.Streams(t.Context(), "", ""); !errors.Is(err, errNoRoom) || !IsUnreachable(err) {
+	if _, err := c.Streams(t.Context(), "", ""); !errors.Is(err, errBudgetExhausted) || !IsUnreachable(err) {
 		t.Errorf("got %v", err)
 	}
-	f.room.Store(maxAnswers)
+	f.freeBytes.Store(sharedResponseBudget)
 	if all, err := c.Streams(t.Context(), "", ""); err != nil || len(all) != 1000 {
 		t.Errorf("%d streams, %v", len(all), err)
 	}
-	if f.room.Load() != maxAnswers {
-		t.Errorf("%d are left", f.room.Load())
+	if f.freeBytes.Load() != sharedResponseBudget {
+		t.Errorf("%d are left", f.freeBytes.Load())
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-func TestJudge(t *testing.T) {
+func TestClassifyError(t *testing.T) {
 	noSecret := apierrors.NewNotFound(schema.GroupResource{Resource: "secrets"}, "metrics-operator-tls")
 	for _, tc := range []struct {
 		err    error
@@ -31,19 +31,19 @@ func TestJudge(t *testing.T) {
 		{noSecret, v1alpha1.ReasonBrokerNotReady, false, false},
 		{errors.New("x"), v1alpha1.ReasonBrokerNotReady, false, false},
 	} {
-		got := judge(newBroker(), tc.err)
+		got := classifyError(newBroker(), tc.err)
 		if got.problem.Reason != tc.reason || got.gone != tc.gone || got.final != tc.final || got.problem.Message == "" {
 			t.Errorf("%v: got %s %q, gone %v, final %v", tc.err, got.problem.Reason, got.problem.Message, got.gone, got.final)
 		}
 	}
 }
 
-// O16: errors of connections have ports in them that are others each time.
+// Errors of connections have ports in them that are others each time.
 func TestMessagesStayTheSameAsLongAsTheProblemDoes(t *testing.T) {
 	var messages []string
 	for _, port := range []string{"40001", "40002"} {
 		err := &fleet.UnreachableError{Broker: metrics, Attempts: []fleet.Attempt{{Pod: "metrics-0", Err: errors.New("read 10.0.0.1:" + port)}}}
-		messages = append(messages, silence(newBroker(), err).Message)
+		messages = append(messages, unavailable(newBroker(), err).Message)
 	}
 	if messages[0] != messages[1] {
 		t.Errorf("got %q and %q", messages[0], messages[1])

@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// hands are those of a bench that is ready.
-func (b *bench) hands() *hands {
+// executor returns an executor for the fixture's ready FelixBroker.
+func (b *bench) executor() *executor {
 	b.Helper()
 	identity, err := b.r.identity(b.Context(), b.broker())
 	if err != nil {
@@ -28,14 +28,14 @@ func (b *bench) hands() *hands {
 	}
 	set := b.set()
 	set.TypeMeta, set.ManagedFields = metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"}, nil
-	return &hands{Reconciler: b.r, broker: b.broker(), set: set, cluster: b.r.dial(b.Context(), b.broker(), s, identity)}
+	return &executor{Reconciler: b.r, broker: b.broker(), set: set, cluster: b.r.dial(b.Context(), b.broker(), s, identity)}
 }
 
 func TestActionsOnBrokers(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.Replicas = new(int32(4)) }))
 	b.ready()
 	sim := b.world.Sim(b.key)
-	h := b.hands()
+	h := b.executor()
 	actions := []plan.Action{
 		plan.SetQuorum{Replicas: 3, Voters: 3},
 		plan.Balance{},
@@ -57,7 +57,7 @@ func TestActionsOnBrokers(t *testing.T) {
 	sim.Refuse("DrainBroker", refused)
 	sim.ResetCounts()
 	err := h.act(t.Context(), []plan.Action{plan.Drain{Node: "fx-3"}, plan.Balance{}})
-	if !errors.Is(err, refused) || sim.Counts().Calls["BalanceLeaders"] > 0 || !strings.Contains(err.Error(), "drain fx-3") {
+	if !errors.Is(err, refused) || sim.Counts().Calls["BalanceLeaders"] > 0 || !strings.Contains(err.Error(), "drain broker fx-3") {
 		t.Errorf("%v; %v", err, sim.Counts().Calls)
 	}
 	sim.SetUnreachable(true)
@@ -73,7 +73,7 @@ func TestActionsOnBrokers(t *testing.T) {
 func TestActionsOnObjects(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()
-	h := b.hands()
+	h := b.executor()
 	err := h.act(t.Context(), []plan.Action{
 		plan.SetReplicas{From: 3, To: 2},
 		plan.DeletePod{Pod: "fx-2", UID: "fx-2"},

@@ -206,8 +206,8 @@ func TestSilenceIsOfThePodsThatWereAsked(t *testing.T) {
 			}
 			return time.Since(began)
 		}
-		const moment = time.Second
-		if took := tell("good-0", false, "silent-0"); took <= moment {
+		const fastTimeout = time.Second
+		if took := tell("good-0", false, "silent-0"); took <= fastTimeout {
 			t.Errorf("a first call to a silent pod took %v", took)
 		}
 		if took := tell("good-0", false, "silent-0"); took != 0 {
@@ -220,14 +220,14 @@ func TestSilenceIsOfThePodsThatWereAsked(t *testing.T) {
 		// Somebody is waited for, and nobody else for longer than a moment.
 		var one sync.WaitGroup
 		one.Go(func() { tell("slow", false, "silent-1") })
-		time.Sleep(2 * moment)
+		time.Sleep(2 * fastTimeout)
 		if took := tell("good-0", true, "silent-0", "good-0-1"); took != 0 {
 			t.Errorf("a worker waited %v for who is known to be well", took)
 		}
 		if took := tell("good-0", true, "good-0-2"); took != 0 {
 			t.Errorf("a worker waited %v for who has become ready", took)
 		}
-		if took := tell("good-0", false, "silent-2"); took != moment {
+		if took := tell("good-0", false, "silent-2"); took != fastTimeout {
 			t.Errorf("a worker waited %v for who was well", took)
 		}
 		one.Wait()

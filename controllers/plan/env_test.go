@@ -11,8 +11,8 @@ import (
 
 const simName = "felix"
 
-// world is a model of a StatefulSet, its controller, kubelets and the brokers in the pods. Time goes in ticks.
-type world struct {
+// testEnv is a model of a StatefulSet, its controller, kubelets and the brokers in the pods. Time goes in ticks.
+type testEnv struct {
 	now       time.Time
 	set       *simSet
 	pods      map[int32]*simPod
@@ -58,9 +58,9 @@ type simClaim struct {
 
 const tick = 5 * time.Second
 
-// newWorld has no StatefulSet yet.
-func newWorld(memory bool, node func(int32) string) *world {
-	return &world{
+// newTestEnv has no StatefulSet yet.
+func newTestEnv(memory bool, node func(int32) string) *testEnv {
+	return &testEnv{
 		now: time.Date(2026, 11, 30, 21, 0, 0, 0, time.UTC), pods: make(map[int32]*simPod), claims: make(map[int32]*simClaim),
 		templates: []template{{}}, memory: memory, cluster: newSimCluster(), node: node,
 	}
@@ -68,13 +68,13 @@ func newWorld(memory bool, node func(int32) string) *world {
 
 func plainNode(ordinal int32) string { return fmt.Sprintf("%s-%d", simName, ordinal) }
 
-func (w *world) uid() string {
+func (w *testEnv) uid() string {
 	w.uids++
 	return fmt.Sprint("u", w.uids)
 }
 
 // step lets a tick pass.
-func (w *world) step() {
+func (w *testEnv) step() {
 	w.now = w.now.Add(tick)
 	w.controller()
 	for _, ordinal := range slices.Sorted(maps.Keys(w.pods)) {
@@ -94,7 +94,7 @@ func (w *world) step() {
 }
 
 // controller is the StatefulSet's.
-func (w *world) controller() {
+func (w *testEnv) controller() {
 	if w.set == nil {
 		return
 	}
@@ -115,7 +115,7 @@ func (w *world) controller() {
 	}
 }
 
-func (w *world) kubelet(ordinal int32, p *simPod) {
+func (w *testEnv) kubelet(ordinal int32, p *simPod) {
 	if !p.going.IsZero() {
 		if p.stops--; p.stops <= 0 {
 			delete(w.pods, ordinal)
@@ -141,7 +141,7 @@ func (w *world) kubelet(ordinal int32, p *simPod) {
 	}
 }
 
-func (w *world) terminate(ordinal int32) {
+func (w *testEnv) terminate(ordinal int32) {
 	if p := w.pods[ordinal]; p != nil && p.going.IsZero() {
 		p.going, p.stops = w.now.Add(30*time.Second), 2
 		p.ready, p.since = false, w.now
@@ -149,7 +149,7 @@ func (w *world) terminate(ordinal int32) {
 }
 
 // instance is the data directory that a pod has.
-func (w *world) instance(ordinal int32) string {
+func (w *testEnv) instance(ordinal int32) string {
 	if p := w.pods[ordinal]; w.memory && p != nil {
 		return p.instance
 	}
@@ -160,14 +160,14 @@ func (w *world) instance(ordinal int32) string {
 }
 
 // runs says that a pod's broker answers.
-func (w *world) runs(ordinal int32) bool {
+func (w *testEnv) runs(ordinal int32) bool {
 	p := w.pods[ordinal]
 	lost := w.claims[ordinal] != nil && w.claims[ordinal].lost != ""
 	return p != nil && p.going.IsZero() && p.starts == 0 && !p.stuck && !lost && w.instance(ordinal) != "" && !w.templates[p.template].hangs
 }
 
 // running are the brokers that run: their nodes' instances and peers.
-func (w *world) running() map[string]simProcess {
+func (w *testEnv) running() map[string]simProcess {
 	m := make(map[string]simProcess)
 	for ordinal := range w.pods {
 		if w.runs(ordinal) {
@@ -178,7 +178,7 @@ func (w *world) running() map[string]simProcess {
 }
 
 // observe is what the operator sees.
-func (w *world) observe(memory Memory) Observed {
+func (w *testEnv) observe(memory Memory) Observed {
 	o := Observed{Now: w.now, Name: simName, Cluster: w.cluster.status(), ClusterID: w.cluster.id, Memory: memory}
 	if w.memory {
 		o.ClusterID = ""
@@ -200,7 +200,7 @@ func (w *world) observe(memory Memory) Observed {
 			seen.Stuck = "CrashLoopBackOff"
 		}
 		if seen.Unplaced {
-			seen.Stuck = "there is no machine for it"
+			seen.Stuck = "unschedulable"
 		}
 		o.Pods = append(o.Pods, seen)
 	}

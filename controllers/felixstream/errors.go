@@ -11,19 +11,19 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// silence is what a cluster that could not be asked means for its streams. Errors of connections have addresses and
-// ports in them, which are other ones each time: they go to the log, not to a status.
-func silence(b *v1alpha1.FelixBroker, err error) *status.StreamProblem {
+// unavailable converts a failed request into a condition. It omits connection errors, whose changing addresses and
+// ports would cause a status write on every reconcile.
+func unavailable(b *v1alpha1.FelixBroker, err error) *status.StreamProblem {
 	answer, answered := errors.AsType[*admin.Error](err)
 	switch {
 	case answered:
 		return stop(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s: %s", b.Name, answer.Message)
 	case fleet.IsUnreachable(err):
-		return stop(v1alpha1.ReasonBrokerNotReady, "no broker of FelixBroker %s answers", b.Name)
+		return stop(v1alpha1.ReasonBrokerNotReady, "the brokers of FelixBroker %s are unreachable", b.Name)
 	case apierrors.IsNotFound(err):
-		return stop(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being set up: the operator has no certificate for it yet", b.Name)
+		return stop(v1alpha1.ReasonBrokerNotReady, "the operator's client certificate for FelixBroker %s has not been issued yet", b.Name)
 	default:
-		return stop(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s cannot be asked", b.Name)
+		return stop(v1alpha1.ReasonBrokerNotReady, "cannot call the admin API of FelixBroker %s", b.Name)
 	}
 }
 
@@ -37,19 +37,19 @@ type verdict struct {
 	final bool
 }
 
-func judge(b *v1alpha1.FelixBroker, err error) verdict {
+func classifyError(b *v1alpha1.FelixBroker, err error) verdict {
 	answer, answered := errors.AsType[*admin.Error](err)
 	if !answered {
-		return verdict{problem: silence(b, err)}
+		return verdict{problem: unavailable(b, err)}
 	}
 	switch answer.Code {
 	case admin.CodeNotFound, admin.CodeConflict, admin.CodeAlreadyExists:
-		return verdict{problem: stop(v1alpha1.ReasonApplying, "the stream has changed meanwhile: %s", answer.Message), gone: true}
+		return verdict{problem: stop(v1alpha1.ReasonApplying, "the stream was modified concurrently: %s", answer.Message), gone: true}
 	case admin.CodeInvalidRequest:
-		return verdict{problem: stop(v1alpha1.ReasonInvalid, "the brokers refuse it: %s", answer.Message), final: true}
+		return verdict{problem: stop(v1alpha1.ReasonInvalid, "the brokers rejected the request: %s", answer.Message), final: true}
 	case admin.CodeRefused, admin.CodeLimitExceeded, admin.CodeForbidden:
-		return verdict{problem: stop(v1alpha1.ReasonFailed, "the brokers refuse it: %s", answer.Message), final: true}
+		return verdict{problem: stop(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", answer.Message), final: true}
 	default:
-		return verdict{problem: silence(b, err)}
+		return verdict{problem: unavailable(b, err)}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// world is a pool of brokers and its operator, by a clock of its own.
-type world struct {
+// testEnv simulates a pool of brokers and its operator on a fake clock.
+type testEnv struct {
 	now   time.Time
 	begun time.Time
 	rules Rules
@@ -56,9 +56,9 @@ func egressRules() Rules {
 	}
 }
 
-func newWorld(target int32, load loadFunc) *world {
+func newTestEnv(target int32, load loadFunc) *testEnv {
 	begun := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	w := &world{now: begun, begun: begun, rules: egressRules(), target: target, load: load}
+	w := &testEnv{now: begun, begun: begun, rules: egressRules(), target: target, load: load}
 	for range target {
 		w.brokers = append(w.brokers, &pod{made: begun.Add(-time.Hour)})
 	}
@@ -66,13 +66,13 @@ func newWorld(target int32, load loadFunc) *world {
 }
 
 // run lets time pass.
-func (w *world) run(d time.Duration) {
+func (w *testEnv) run(d time.Duration) {
 	for end := w.now.Add(d); w.now.Before(end); {
 		w.step()
 	}
 }
 
-func (w *world) step() {
+func (w *testEnv) step() {
 	w.now = w.now.Add(saysEvery)
 	since := w.now.Sub(w.begun)
 	w.scale()
@@ -122,7 +122,7 @@ func (w *world) step() {
 }
 
 // scale has pods come at once, and go one by one when they are drained.
-func (w *world) scale() {
+func (w *testEnv) scale() {
 	for len(w.brokers) < int(w.target) {
 		w.brokers = append(w.brokers, &pod{made: w.now})
 	}

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// O19 O20
+// Missing or unreachable brokers must not block the deletion of a FelixStream or its namespace.
 func TestEnd(t *testing.T) {
 	silent := &status.StreamProblem{Reason: v1alpha1.ReasonBrokerNotReady, Message: "no broker answers"}
 	going := func(b *v1alpha1.FelixBroker) { b.DeletionTimestamp = new(newStream().CreationTimestamp) }
@@ -32,7 +32,7 @@ func TestEnd(t *testing.T) {
 		{name: "the broker sleeps", broker: func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated }, want: told{event: "StreamLeft"}},
 		{name: "relays", broker: func(b *v1alpha1.FelixBroker) { b.Spec.Upstream = &v1alpha1.Upstream{} }, want: told{}},
 		{name: "nobody answers", silent: true, want: told{finalizer: true, waits: true, stopped: v1alpha1.ReasonDeleting}},
-		{name: "nobody answers for long", silent: true, since: patience + time.Second, want: told{event: "StreamLeft"}},
+		{name: "nobody answers for long", silent: true, since: deletionTimeout + time.Second, want: told{event: "StreamLeft"}},
 		{name: "nobody answers, and the broker goes too", silent: true, broker: going, want: told{event: "StreamLeft"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestEnd(t *testing.T) {
 				s.silent = silent
 			}
 			d := end(s)
-			if diff := cmp.Diff(tc.want, tell(d), cmp.AllowUnexported(told{})); diff != "" {
+			if diff := cmp.Diff(tc.want, recordEvent(d), cmp.AllowUnexported(told{})); diff != "" {
 				t.Errorf("(-want +got)\n%s", diff)
 			}
 			if want := ownerOf(s.stream); d.call == callDelete && (d.only.Owner == nil || *d.only.Owner != want) {
@@ -72,8 +72,8 @@ func TestADeletionThatFails(t *testing.T) {
 		{"it is refused", admin.CodeRefused, told{finalizer: true, waits: true, stopped: v1alpha1.ReasonDeleting}},
 	} {
 		s := &situation{now: noon, stream: newStream(deleted(v1alpha1.StreamDelete, 0)), broker: newBroker()}
-		got := failed(s, end(s), judge(s.broker, &admin.Error{Code: tc.code, Message: "m"}))
-		if diff := cmp.Diff(tc.want, tell(got), cmp.AllowUnexported(told{})); diff != "" {
+		got := failed(s, end(s), classifyError(s.broker, &admin.Error{Code: tc.code, Message: "m"}))
+		if diff := cmp.Diff(tc.want, recordEvent(got), cmp.AllowUnexported(told{})); diff != "" {
 			t.Errorf("%s (-want +got)\n%s", tc.name, diff)
 		}
 	}

@@ -18,8 +18,8 @@ import (
 
 var metrics = types.NamespacedName{Namespace: "team", Name: "metrics"}
 
-// town is brokers of a test: pods by the address at which the fleet looks for them.
-type town struct {
+// testCluster is a set of fake broker pods, keyed by the address that the fleet dials.
+type testCluster struct {
 	t       *testing.T
 	ca      *authority
 	mu      sync.Mutex
@@ -28,18 +28,18 @@ type town struct {
 	asked   []string
 }
 
-func newTown(t *testing.T) *town {
+func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
-	return &town{t: t, ca: newAuthority(t, "first"), pods: map[string]*httptest.Server{}, answers: map[string]any{}}
+	return &testCluster{t: t, ca: newAuthority(t, "first"), pods: map[string]*httptest.Server{}, answers: map[string]any{}}
 }
 
 // start has a pod answer.
-func (w *town) start(pod string, answer any) {
+func (w *testCluster) start(pod string, answer any) {
 	w.t.Helper()
 	w.startWith(pod, answer, w.ca, "*.metrics-brokers.team.svc")
 }
 
-func (w *town) startWith(pod string, answer any, ca *authority, names ...string) {
+func (w *testCluster) startWith(pod string, answer any, ca *authority, names ...string) {
 	w.t.Helper()
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
 		w.mu.Lock()
@@ -64,14 +64,14 @@ func (w *town) startWith(pod string, answer any, ca *authority, names ...string)
 	w.pods[pod+".metrics-brokers.team.svc:5001"], w.answers[pod] = s, answer
 }
 
-func (w *town) answer(pod string, answer any) {
+func (w *testCluster) answer(pod string, answer any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answers[pod] = answer
 }
 
 // order returns who was asked since the last time.
-func (w *town) order() []string {
+func (w *testCluster) order() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	asked := w.asked
@@ -79,7 +79,7 @@ func (w *town) order() []string {
 	return asked
 }
 
-func (w *town) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (w *testCluster) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	w.mu.Lock()
 	s := w.pods[address]
 	w.mu.Unlock()
@@ -89,8 +89,8 @@ func (w *town) dial(ctx context.Context, network, address string) (net.Conn, err
 	return (&net.Dialer{}).DialContext(ctx, network, s.Listener.Addr().String())
 }
 
-// fleet makes a fleet that finds the town's pods. Its patience is that of a busy machine: these pods all answer.
-func (w *town) fleet() *Fleet {
+// fleet returns a Fleet that dials the test cluster, with timeouts long enough for a busy host.
+func (w *testCluster) fleet() *Fleet {
 	w.t.Helper()
 	f, err := New(Config{AttemptTimeout: time.Minute, ChangeTimeout: time.Minute, CallTimeout: 2 * time.Minute, DialContext: w.dial})
 	if err != nil {
@@ -100,7 +100,7 @@ func (w *town) fleet() *Fleet {
 	return f
 }
 
-func (w *town) cluster(f *Fleet, id Identity, pods int32) Cluster {
+func (w *testCluster) cluster(f *Fleet, id Identity, pods int32) Cluster {
 	w.t.Helper()
 	c, err := f.Dial(w.t.Context(), Target{Broker: metrics, Pods: PodNames("metrics", pods), Identity: id})
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// badDays is what a test makes go wrong.
-type badDays struct {
+// faults is the set of failures that a test has injected.
+type faults struct {
 	unreachable bool
 	behind      map[string]bool  // nodes that do not catch up
 	leaderless  map[uint32]bool  // groups
@@ -20,7 +20,7 @@ type badDays struct {
 func (s *Sim) SetUnreachable(unreachable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.days.unreachable = unreachable
+	s.faults.unreachable = unreachable
 }
 
 // SetInSync has a broker fall behind and stay there, until it is taken back.
@@ -28,9 +28,9 @@ func (s *Sim) SetInSync(node string, inSync bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if inSync {
-		delete(s.days.behind, node)
+		delete(s.faults.behind, node)
 	} else {
-		s.days.behind[node] = true
+		s.faults.behind[node] = true
 	}
 	for _, g := range s.groups {
 		if m := g.member(node); m != nil && !inSync {
@@ -44,9 +44,9 @@ func (s *Sim) SetLeaderless(group uint32, leaderless bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if leaderless {
-		s.days.leaderless[group] = true
+		s.faults.leaderless[group] = true
 	} else {
-		delete(s.days.leaderless, group)
+		delete(s.faults.leaderless, group)
 	}
 	s.elect()
 }
@@ -55,7 +55,7 @@ func (s *Sim) SetLeaderless(group uint32, leaderless bool) {
 func (s *Sim) SetDatabases(trouble string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.days.databases = trouble
+	s.faults.databases = trouble
 }
 
 // Refuse has a method of fleet.Cluster, called by its name, return an error; nil: no longer.
@@ -63,18 +63,18 @@ func (s *Sim) Refuse(call string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		delete(s.days.refused, call)
+		delete(s.faults.refused, call)
 	} else {
-		s.days.refused[call] = err
+		s.faults.refused[call] = err
 	}
 }
 
 // trouble is why a call is not answered well today. s.mu is held.
 func (s *Sim) trouble(call string) error {
-	if s.days.unreachable || !s.anyUp() {
+	if s.faults.unreachable || !s.anyUp() {
 		return &fleet.UnreachableError{Broker: s.name, Attempts: []fleet.Attempt{{Pod: s.name.Name + "-0", Err: errSilent}}}
 	}
-	return s.days.refused[call]
+	return s.faults.refused[call]
 }
 
 var errSilent = errors.New("fleettest: connection refused")

@@ -1,0 +1,151 @@
+package felixbroker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/desired"
+	"felix.dev/felix/controllers/fleet"
+	"felix.dev/felix/controllers/plan"
+)
+
+// executor carries out a plan's actions on one FelixBroker.
+type executor struct {
+	*Reconciler
+	broker  *v1alpha1.FelixBroker
+	set     *appsv1.StatefulSet // desired state except for replicas; nil if it cannot be built
+	cluster fleet.Cluster       // nil without pods or a client certificate
+}
+
+// errNoBrokers means that an action needs the admin API before a client can be created.
+var errNoBrokers = errors.New("cannot call the admin API: no broker pod or usable operator client certificate exists yet")
+
+// act executes actions in order. It stops at the first failure, because later actions depend on earlier ones.
+func (e *executor) act(ctx context.Context, actions []plan.Action) error {
+	var done []pendingEvent
+	defer func() { e.recordEvents(e.broker, done) }()
+	for _, action := range actions {
+		name := strings.TrimPrefix(fmt.Sprintf("%T", action), "plan.")
+		if err := e.do(ctx, action); err != nil {
+			e.metrics.actions.WithLabelValues(name, "failed").Inc()
+			return fmt.Errorf("%s: %w", action, err)
+		}
+		e.metrics.actions.WithLabelValues(name, "done").Inc()
+		done = append(done, actionEvent(action))
+	}
+	return nil
+}
+
+func (e *executor) do(ctx context.Context, action plan.Action) error {
+	switch a := action.(type) {
+	case plan.SetReplicas:
+		return e.setReplicas(ctx, a)
+	case plan.DeletePod:
+		return e.remove(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: a.Pod}}, a.UID)
+	case plan.DeleteClaim:
+		claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: a.Claim}}
+		return e.remove(ctx, claim, a.UID)
+	case plan.ResizeClaim:
+		return e.resize(ctx, a)
+	case plan.MarkClaim:
+		return e.mark(ctx, a)
+	case plan.RecreateStatefulSet:
+		set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: desired.StatefulSetName(e.broker)}}
+		return client.IgnoreNotFound(e.cfg.Client.Delete(ctx, set, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
+	default:
+		if e.cluster == nil {
+			return errNoBrokers
+		}
+		return e.ask(ctx, action)
+	}
+}
+
+// ask does what brokers do. What is done already is a success.
+func (e *executor) ask(ctx context.Context, action plan.Action) error {
+	request := "felix-operator"
+	switch a := action.(type) {
+	case plan.Drain:
+		return e.cluster.DrainBroker(ctx, a.Node, request)
+	case plan.Undrain:
+		return e.cluster.UndrainBroker(ctx, a.Node, request)
+	case plan.RemoveBroker:
+		err := e.cluster.RemoveBroker(ctx, a.Node, false, request)
+		if errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
+			return nil
+		}
+		return err
+	case plan.SetQuorum:
+		return e.cluster.SetCluster(ctx, admin.ClusterChange{Replicas: int(a.Replicas), Voters: int(a.Voters)}, request)
+	case plan.Balance:
+		return e.cluster.BalanceLeaders(ctx, request)
+	case plan.TransferLeaders:
+		for _, t := range a.Transfers {
+			// A leadership that stays is handed over when the broker stops: that is no reason to go on with nothing.
+			if err := e.cluster.TransferLeader(ctx, t.Group, t.To, request); err != nil && unreachable(err) {
+				return err
+			}
+		}
+		return nil
+	default:
+		return fmt.Errorf("unknown action %T", action)
+	}
+}
+
+// setReplicas has the StatefulSet have another number of pods. It is made if there is none.
+func (e *executor) setReplicas(ctx context.Context, a plan.SetReplicas) error {
+	if e.set == nil {
+		return errors.New("cannot build a StatefulSet from the FelixBroker spec")
+	}
+	set := e.set.DeepCopy()
+	give(set, a.To)
+	_, err := e.send(ctx, e.broker, set)
+	return err
+}
+
+// give has a StatefulSet have n replicas, and remember that it was the operator who said so.
+func give(set *appsv1.StatefulSet, n int32) {
+	set.Spec.Replicas = &n
+	metav1.SetMetaDataAnnotation(&set.ObjectMeta, ReplicasAnnotation, fmt.Sprint(n))
+}
+
+// remove deletes the object with this UID. That it is gone, or another one, is a success: what was to go is gone.
+func (e *executor) remove(ctx context.Context, object client.Object, uid string) error {
+	id := types.UID(uid)
+	err := e.cfg.Client.Delete(ctx, object, client.Preconditions{UID: &id})
+	if apierrors.IsConflict(err) {
+		return nil
+	}
+	return client.IgnoreNotFound(err)
+}
+
+// resize raises what a claim asks for, and touches nothing else of it: its labels and annotations are others'.
+func (e *executor) resize(ctx context.Context, a plan.ResizeClaim) error {
+	return e.patchClaim(ctx, a.Claim, fmt.Sprintf(`{"metadata":{"uid":%q},"spec":{"resources":{"requests":{"storage":%q}}}}`, a.UID, a.To.String()))
+}
+
+// mark notes on a claim whether its broker has given everything away.
+func (e *executor) mark(ctx context.Context, a plan.MarkClaim) error {
+	value := "null"
+	if a.Drained {
+		value = `"true"`
+	}
+	return e.patchClaim(ctx, a.Claim, fmt.Sprintf(`{"metadata":{"uid":%q,"annotations":{%q:%s}}}`, a.UID, plan.AnnotationDrained, value))
+}
+
+// patchClaim changes a claim, if it is still the one with the UID in the patch.
+func (e *executor) patchClaim(ctx context.Context, name, patch string) error {
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: name}}
+	err := e.cfg.Client.Patch(ctx, claim, client.RawPatch(types.MergePatchType, []byte(patch)), client.FieldOwner(fieldManager))
+	return client.IgnoreNotFound(err)
+}

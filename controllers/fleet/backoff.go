@@ -1,0 +1,120 @@
+package fleet
+
+import (
+	"errors"
+	"strings"
+	"time"
+)
+
+// Healthy brokers respond within fastTimeout. Longer reads and all changes need one of a few slots, and unresponsive
+// pods are retried with exponential backoff. Unhealthy clusters therefore cannot occupy every worker for longer than
+// fastTimeout.
+
+// kind selects the pool of slots that a call uses.
+type kind int
+
+const (
+	asking   kind = iota // a read that exceeded fastTimeout
+	changing             // a mutating request
+	kinds
+)
+
+const (
+	// minBackoff is the first delay before unresponsive pods are retried. It doubles up to maxBackoff.
+	minBackoff = 5 * time.Second
+	maxBackoff = 5 * time.Minute
+	// maxBackoffEntries limits the backoff states per FelixBroker. Each relay of a pool has its own.
+	maxBackoffEntries = 512
+)
+
+// errBusy means that a change was not sent because all slots were in use.
+var errBusy = errors.New("too many clusters have admin API changes in progress")
+
+// backoffState tracks the failures of one ordered list of pods. A different list, or a different order after a pod
+// becomes ready, starts without backoff.
+type backoffState struct {
+	failedPods int // failed attempts since the last response or backoff
+	failures   int // consecutive rounds in which no pod responded
+	until      time.Time
+	lastErr    error
+}
+
+// SlowOf returns Config.Slow for the given worker count. With three or more workers, slow calls leave at least one
+// free.
+func SlowOf(workers int) int { return max(1, (workers-1)/2) }
+
+// key identifies a backoff state. Reads and changes are tracked separately, because a broker may serve reads while
+// changes time out.
+func (c *caller) key(k kind) string {
+	if k == changing {
+		return "changing " + strings.Join(c.target.Pods, " ")
+	}
+	return strings.Join(c.target.Pods, " ")
+}
+
+// begin returns the last error while the call is in backoff, and nil otherwise.
+func (c *caller) begin(k kind, now time.Time) error {
+	l := c.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if m := l.backoffs[c.key(k)]; m != nil && now.Before(m.until) {
+		return m.lastErr
+	}
+	return nil
+}
+
+// enter acquires a slot and reports whether one was free. Concurrent calls to one FelixBroker share a slot.
+func (c *caller) enter(k kind) bool {
+	l := c.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.waiting[k] == 0 {
+		select {
+		case c.slots[k] <- struct{}{}:
+		default:
+			return false
+		}
+	}
+	l.waiting[k]++
+	return true
+}
+
+func (c *caller) leave(k kind) {
+	l := c.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.waiting[k]--; l.waiting[k] == 0 {
+		<-c.slots[k]
+	}
+}
+
+// recordResult updates the backoff state after a call.
+func (c *caller) recordResult(k kind, began, now time.Time, err error) {
+	l := c.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	id := c.key(k)
+	m := l.backoffs[id]
+	if m == nil {
+		if len(l.backoffs) >= maxBackoffEntries {
+			clear(l.backoffs)
+		}
+		m = &backoffState{}
+		l.backoffs[id] = m
+	}
+	unreachable, failed := errors.AsType[*UnreachableError](err)
+	if !failed {
+		delete(l.backoffs, id)
+		return
+	}
+	// Do not back off after a fast failure, which costs no time, or while untried pods remain.
+	if m.failedPods += len(unreachable.Attempts); now.Sub(began) < c.cfg.fastTimeout() || m.failedPods < len(c.target.Pods) {
+		return
+	}
+	m.until, m.lastErr = now.Add(min(minBackoff<<min(m.failures, 10), maxBackoff)), err
+	m.failures++
+	m.failedPods = 0
+}
+
+// fastTimeout returns the time within which a healthy broker responds.
+func (c Config) fastTimeout() time.Duration { return c.AttemptTimeout / 3 }

@@ -1,0 +1,140 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"reflect"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/admin"
+)
+
+// The cost of a response estimates its memory use: its bytes, which exist twice during decoding, plus the decoded
+// values, which can be much larger. Entries of the top-level list are streams, brokers or groups. Nested objects are
+// smaller.
+const (
+	byteCost   = 2
+	valueCost  = 16 // of what follows a comma
+	objectCost = 64
+)
+
+var entryCost = int64(max(reflect.TypeFor[admin.Stream]().Size(), reflect.TypeFor[admin.ClusterBroker]().Size()))
+
+const (
+	// maxResponseCost limits the responses to one call. 10,000 streams of three shards cost 20 MiB.
+	maxResponseCost = 48 << 20
+	// unsharedResponseCost is the cost that a call may incur before it draws on the shared budget. It covers the status
+	// of about ten brokers.
+	unsharedResponseCost = 256 << 10
+	// sharedResponseBudget limits the additional cost of all responses being read.
+	sharedResponseBudget = 96 << 20
+)
+
+var (
+	errTooLarge        = errors.New("fleet: admin API response exceeds the size limit")
+	errBudgetExhausted = errors.New("fleet: concurrent admin API responses have exhausted the memory budget")
+)
+
+// responseBudget tracks the memory cost of the responses to one call.
+type responseBudget struct {
+	freeBytes *atomic.Int64 // remaining shared budget
+	cost      int64
+	taken     int64 // reserved from freeBytes
+}
+
+type budgetKey struct{}
+
+// charge adds cost, and fails if it exceeds the per-call limit or the shared budget.
+func (m *responseBudget) charge(cost int64) error {
+	if m.cost += cost; m.cost > maxResponseCost {
+		return errTooLarge
+	}
+	more := m.cost - unsharedResponseCost - m.taken
+	if more <= 0 {
+		return nil
+	}
+	if m.freeBytes.Add(-more) < 0 {
+		m.freeBytes.Add(more)
+		return errBudgetExhausted
+	}
+	m.taken += more
+	return nil
+}
+
+// release returns the call's reservation to the shared budget.
+func (m *responseBudget) release() { m.freeBytes.Add(m.taken) }
+
+// countingTransport charges response bodies to the budget in the request's context.
+type countingTransport struct{ http.RoundTripper }
+
+func (t countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	if m, ok := r.Context().Value(budgetKey{}).(*responseBudget); ok {
+		resp.Body = &countingBody{ReadCloser: resp.Body, budget: m}
+	}
+	return resp, nil
+}
+
+// CloseIdleConnections is what http.Client looks for.
+func (t countingTransport) CloseIdleConnections() {
+	if c, ok := t.RoundTripper.(interface{ CloseIdleConnections() }); ok {
+		c.CloseIdleConnections()
+	}
+}
+
+// countingBody charges a JSON body to a budget as it is read.
+type countingBody struct {
+	io.ReadCloser
+	budget          *responseBudget
+	depth           int
+	inText, escaped bool
+}
+
+// Read implements io.Reader.
+func (b *countingBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if tooMuch := b.budget.charge(b.count(p[:n])); tooMuch != nil {
+		return 0, tooMuch
+	}
+	return n, err
+}
+
+// count returns the cost of the next bytes of JSON. Invalid JSON costs at least its length.
+func (b *countingBody) count(p []byte) int64 {
+	cost := byteCost * int64(len(p))
+	for _, c := range p {
+		switch {
+		case b.escaped:
+			b.escaped = false
+		case b.inText:
+			b.inText, b.escaped = c != '"', c == '\\'
+		case c == '"':
+			b.inText = true
+		case c == ',':
+			cost += valueCost
+		case c == '{' && b.depth == 2: // of the list in the answer
+			cost += entryCost
+			b.depth++
+		case c == '{':
+			cost += objectCost
+			b.depth++
+		case c == '[':
+			b.depth++
+		case c == '}', c == ']':
+			b.depth--
+		}
+	}
+	return cost
+}
+
+// withResponseBudget returns a context whose responses are charged to freeBytes, and a function that releases the
+// charge.
+func withResponseBudget(ctx context.Context, freeBytes *atomic.Int64) (context.Context, func()) {
+	m := &responseBudget{freeBytes: freeBytes}
+	return context.WithValue(ctx, budgetKey{}, m), m.release
+}
