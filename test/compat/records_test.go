@@ -4,11 +4,14 @@ package compat
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // routingKeys is the number of distinct keys. Record n has key n modulo routingKeys.
@@ -46,7 +49,16 @@ func (d *deployment) publish(t *testing.T, with build, stream string, first, end
 // read reads a whole stream and checks it with checkRecords.
 func (d *deployment) read(t *testing.T, with build, stream string, count int) []record {
 	t.Helper()
-	return checkRecords(t, stream, d.felix(t, with, "sub", stream, "--from", "earliest", "--to-end", "--json", "--quiet"), count)
+	var printed string
+	// A follower may not have applied the last acknowledged records yet.
+	testkit.Retry(t, "read every record of "+stream, pollInterval, func(context.Context) error {
+		printed = d.felix(t, with, "sub", stream, "--from", "earliest", "--to-end", "--json", "--quiet")
+		if got := strings.Count(printed, "\n"); d.clustered && got < count {
+			return fmt.Errorf("got %d records, want %d", got, count)
+		}
+		return nil
+	})
+	return checkRecords(t, stream, printed, count)
 }
 
 // checkRecords verifies that a subscriber printed exactly the first count records, with each key on one shard and

@@ -23,6 +23,9 @@ const (
 	logTail = 3000
 )
 
+// toolSettings are the only FELIX_* variables that are inherited. They configure hack/tool.sh.
+var toolSettings = []string{"FELIX_TOOLS_DIR", "FELIX_FROM_SOURCE"}
+
 // Runner holds the settings that programs run with.
 type Runner struct {
 	Dir   string
@@ -34,7 +37,8 @@ func (r Runner) command(ctx context.Context, program string, args []string) *exe
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Stdin, cmd.WaitDelay = r.Dir, r.Stdin, 10*time.Second
 	inherited := slices.DeleteFunc(cmd.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "FELIX_") && !strings.HasPrefix(v, "FELIX_TOOLS_DIR=")
+		name, _, _ := strings.Cut(v, "=")
+		return strings.HasPrefix(name, "FELIX_") && !slices.Contains(toolSettings, name)
 	})
 	cmd.Env = slices.Concat(inherited, r.Env)
 	return cmd
