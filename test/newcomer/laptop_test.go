@@ -32,7 +32,7 @@ var expectedOutput = map[string][][]string{
 		},
 		{`DropNew`, `CatchUp`, `Block`, `deliveries`},
 		{`(?m)^n3 +127\.0\.0\.1:`},
-		{`created ledger \(Quorum, 1 shard\)`, `(?m)^replicated$`, `SYNC +STOP`},
+		{`created ledger \(Quorum, 1 shard\)`, `(?m)^replicated$`, `IN-SYNC +CAN-STOP`},
 	},
 	"docs/start/go-client.md": {
 		devBrokerOutput,
