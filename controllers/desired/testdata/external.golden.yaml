@@ -118,6 +118,7 @@ metadata:
     uid: 11111111-2222-3333-4444-555555555555
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5443
@@ -158,6 +159,7 @@ metadata:
     name: events
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5443
@@ -189,6 +191,7 @@ metadata:
     name: events
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: admin
     port: 5001
@@ -488,6 +491,7 @@ metadata:
     name: events
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 6000

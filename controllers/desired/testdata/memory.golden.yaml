@@ -119,6 +119,7 @@ metadata:
     uid: 11111111-2222-3333-4444-555555555555
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5000
@@ -160,6 +161,7 @@ metadata:
     name: events
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5000
@@ -191,6 +193,7 @@ metadata:
     name: events
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: admin
     port: 5001

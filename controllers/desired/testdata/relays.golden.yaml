@@ -108,6 +108,7 @@ metadata:
     uid: 11111111-2222-3333-4444-555555555555
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5000
@@ -145,6 +146,7 @@ metadata:
     name: edge
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5000
@@ -176,6 +178,7 @@ metadata:
     name: edge
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: admin
     port: 5001

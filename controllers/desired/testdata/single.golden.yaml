@@ -116,6 +116,7 @@ metadata:
     uid: 11111111-2222-3333-4444-555555555555
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5000
@@ -157,6 +158,7 @@ metadata:
     name: events
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: quic
     port: 5000
@@ -188,6 +190,7 @@ metadata:
     name: events
     uid: 11111111-2222-3333-4444-555555555555
 spec:
+  ipFamilyPolicy: PreferDualStack
   ports:
   - name: admin
     port: 5001
