@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"text/template"
@@ -29,6 +31,10 @@ var flagProbes = []flagProbe{
 	},
 }
 
+// unusedDefault matches defaults that the release showed in its help but never applied: "stream update" changes only
+// the settings that are given.
+var unusedDefault = regexp.MustCompile(`^felix stream update --(fsync|on-full|retain-on-full|shards) default `)
+
 func TestFlags(t *testing.T) {
 	t.Parallel()
 	tmpl, err := template.ParseFiles("testdata/flags.go.tmpl")
@@ -41,7 +47,8 @@ func TestFlags(t *testing.T) {
 				return os.WriteFile(path, []byte(p.run(t, released, source.Bytes())), 0o644)
 			})
 			must(t, err)
-			checkKept(t, strings.Split(string(readFile(t, before)), "\n"), strings.Split(p.run(t, current, source.Bytes()), "\n"))
+			promised := slices.DeleteFunc(strings.Split(string(readFile(t, before)), "\n"), unusedDefault.MatchString)
+			checkKept(t, promised, strings.Split(p.run(t, current, source.Bytes()), "\n"))
 		})
 	}
 }
