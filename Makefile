@@ -86,7 +86,7 @@ soak: ## Fresh seeds, time limits, long chaos runs, the newest clients and the f
 .PHONY: test-compat
 test-compat: build ## Compare APIs with the released commit, open its data and upgrade its cluster
 	hack/need.sh postgres
-	RACE=0 hack/test.sh -tags compat -count=1 -timeout 18m ./test/compat/...
+	RACE=0 hack/test.sh -tags compat -count=1 -parallel 4 -timeout 18m ./test/compat/...
 
 .PHONY: test-install
 test-install: ## Install from a release archive and with go install, outside the checkout

@@ -20,7 +20,7 @@ func TestBrokersAndOperatorProveWhoTheyAre(t *testing.T) {
 		return c.BalanceLeaders(t.Context(), "r")
 	}
 	stranger := other.operator()
-	stranger.CA = w.ca.pem
+	stranger.CA = w.ca.PEM()
 	for _, tc := range []struct {
 		name, pod string
 		id        Identity
@@ -52,7 +52,7 @@ func TestARotatedCAIsTakenWithoutARestart(t *testing.T) {
 	}
 	next := newAuthority(t, "second")
 	both := old
-	both.CA = append(append([]byte{}, old.CA...), next.pem...)
+	both.CA = append(append([]byte{}, old.CA...), next.PEM()...)
 	if err := call(both); err != nil {
 		t.Errorf("trusting both: %v", err)
 	}

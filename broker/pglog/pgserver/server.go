@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"felix.dev/felix/internal/freeport"
 )
 
 // Server is a PostgreSQL that runs, or could.
@@ -42,7 +43,7 @@ func Start(ctx context.Context, dir string, settings ...string) (*Server, error)
 	if err := s.init(ctx); err != nil {
 		return nil, err
 	}
-	if s.port, err = freePort(ctx); err != nil {
+	if s.port, err = freePort(); err != nil {
 		return nil, err
 	}
 	return s, s.Run(ctx)
@@ -152,7 +153,7 @@ func (s *Server) Clone(ctx context.Context, dir string) (*Server, error) {
 		return nil, err
 	}
 	var err error
-	if c.port, err = freePort(ctx); err != nil {
+	if c.port, err = freePort(); err != nil {
 		return nil, err
 	}
 	return c, c.Run(ctx)
@@ -186,13 +187,11 @@ func (s *Server) end(how syscall.Signal) error {
 	return err
 }
 
-// freePort is one of loopback that nobody has now.
-func freePort(ctx context.Context) (int, error) {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", "127.0.0.1:0")
+// freePort reserves a loopback port, which stays available while the server is stopped.
+func freePort() (int, error) {
+	addr, err := freeport.Reserve()
 	if err != nil {
 		return 0, fmt.Errorf("pgserver: %w", err)
 	}
-	port := l.Addr().(*net.TCPAddr).Port //nolint:errcheck,forcetypeassert // of TCP
-	return port, l.Close()
+	return int(addr.Port()), nil
 }
