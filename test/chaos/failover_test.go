@@ -97,9 +97,7 @@ func TestLeaderKilledInFlight(t *testing.T) {
 		}
 		leader.killMember()
 		for range cap(told) {
-			if took := <-told; took > 10*time.Second {
-				t.Errorf("a publish in flight was told after %v, want at most 10 s", took)
-			}
+			testkit.TimeLimit(t, "the result of a publish in flight", <-told, 10*time.Second)
 		}
 		w.underWay()
 	}
@@ -244,9 +242,7 @@ func TestOnlyBrokerKilled(t *testing.T) {
 	if err == nil {
 		_, err = pending.Wait(t.Context())
 	}
-	if took := time.Since(begin); took > 10*time.Second {
-		t.Errorf("told after %v, want at most 10 s", took)
-	}
+	testkit.TimeLimit(t, "the result of the publish", time.Since(begin), 10*time.Second)
 	// Its address is all that it was given, and it has learned the others: it may have gone there.
 	if err != nil && !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
 		t.Errorf("got %v", err)

@@ -131,9 +131,7 @@ func TestSlowFollower(t *testing.T) {
 	nw.Delay(slow, leader.node(), time.Second, 0)
 	after := p90()
 	t.Logf("p90 of a publish: %v, and %v with a follower that is a second away", before, after)
-	if after > 900*time.Millisecond {
-		t.Errorf("p90 is %v with a slow follower, and was %v: it waits for the slow one", after, before)
-	}
+	testkit.TimeLimit(t, "a publish with a slow follower (p90)", after, 900*time.Millisecond)
 }
 
 // A broker that was alone for long comes back and unseats nobody: groups that others lead keep leader and term.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A broker with many connections and subscriptions is killed: all of them are back within a minute, at the others, and traffic
@@ -99,9 +100,10 @@ func TestAllComeBackAtOnce(t *testing.T) {
 	t.Logf("%d connections, %d subscriptions: %d lost, %d back; the first after %v, the last after %v; publishes meanwhile: median %v, longest %v",
 		clients, subscriptions, lost.Load(), back.Load(), time.Duration(first.Load()).Round(time.Millisecond),
 		time.Duration(last.Load()).Round(time.Millisecond), waits[len(waits)/2].Round(time.Millisecond), waits[len(waits)-1].Round(time.Millisecond))
-	if back.Load() < int64(subscriptions) || time.Duration(last.Load()) > time.Minute {
-		t.Errorf("%d of %d are back, the last after %v; want all within a minute", back.Load(), subscriptions, time.Duration(last.Load()))
+	if back.Load() < int64(subscriptions) {
+		t.Errorf("%d of %d subscriptions resumed", back.Load(), subscriptions)
 	}
+	testkit.TimeLimit(t, "resuming all subscriptions", time.Duration(last.Load()), time.Minute)
 	if spread := time.Duration(last.Load() - first.Load()); spread < 20*time.Millisecond {
 		t.Errorf("all have come within %v", spread)
 	}

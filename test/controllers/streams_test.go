@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestAStreamIsServedAndGoesWithItsObject(t *testing.T) {
@@ -143,9 +144,7 @@ func TestStreamsDoNotBlockNamespaceDeletion(t *testing.T) {
 		l.gone(s)
 	}
 	l.gone(b)
-	if took := time.Since(begin); took > time.Minute {
-		t.Errorf("it took %s", took)
-	}
+	testkit.TimeLimit(t, "deletion", time.Since(begin), time.Minute)
 }
 
 func TestStreamIsDeletedWithoutItsBroker(t *testing.T) {
@@ -170,9 +169,7 @@ func TestStreamCreatedBeforeBrokerBecomesReady(t *testing.T) {
 	l.settled(b)
 	begin := time.Now()
 	l.served(s)
-	if took := time.Since(begin); took > 30*time.Second {
-		t.Errorf("it took %s", took)
-	}
+	testkit.TimeLimit(t, "serving the stream", time.Since(begin), 30*time.Second)
 }
 
 func TestOlderFelixStreamWinsNameConflict(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/e2e/report"
 )
 
@@ -34,9 +35,7 @@ func TestApplyToFirstPublish(t *testing.T) {
 	first := l.flowing(t, 1, time.Minute).FirstAck.Sub(b.applied)
 	measured("from apply to the first acknowledged publish", first)
 	t.Logf("Ready after %s, first acknowledged publish after %s", ready.Round(100*time.Millisecond), first.Round(100*time.Millisecond))
-	if ready > time.Minute || first > time.Minute {
-		t.Errorf("a minute is promised")
-	}
+	testkit.TimeLimit(t, "readiness and the first publish", max(ready, first), time.Minute)
 	b.settled(t, 3, 2*time.Minute)
 	measured("from apply to everything in sync", time.Since(b.applied))
 	for name, p := range b.pods(t) {
