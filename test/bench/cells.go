@@ -142,7 +142,7 @@ func size(n int) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// newPlan is section 7 of the performance notes.
+// newPlan returns all benchmark cases.
 func newPlan(s settings) *plan {
 	p := &plan{}
 	s.fanouts(p)
@@ -277,15 +277,15 @@ func (s settings) ping(p *plan) {
 
 func (s settings) stalls(p *plan) {
 	for _, k := range []int{1, 3, 5} {
-		name := fmt.Sprintf("%d of 10 readers stalled, 4 KiB", k)
+		name := fmt.Sprintf("%d of 10 subscribers stalled, 4 KiB", k)
 		p.group(name, s.felix("slow", "--fanout", "10", "--stalled", strconv.Itoa(k), "--size", "4096",
 			"--window", strconv.Itoa(4<<20), "--duration", (2*s.duration).String(), "--warmup", "500ms"))
-		p.judge(name, name+": rate of the others kept", "", value{command: prod, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
+		p.judge(name, name+": relative rate of the others", "", value{command: prod, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
 	}
-	name := fmt.Sprintf("%d of %d readers stalled, 4 KiB", s.many/10, s.many)
+	name := fmt.Sprintf("%d of %d subscribers stalled, 4 KiB", s.many/10, s.many)
 	p.group(name, s.felix("slow", "--fanout", strconv.Itoa(s.many), "--stalled", strconv.Itoa(s.many/10), "--size", "4096",
 		"--duration", s.duration.String(), "--volume", strconv.Itoa(1<<20)))
-	p.judge(name, name+": rate of the others kept", "", value{command: prod, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
+	p.judge(name, name+": relative rate of the others", "", value{command: prod, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
 	p.judge(name, name+": lost by the others", "records", value{command: prod, key: "missing"}, atMost, 0)
 	p.judge(name, name+": peak RSS, difference", "bytes", value{command: prod, key: "slow.broker_rss_difference_bytes"}, atMost, 64<<20)
 }

@@ -25,27 +25,23 @@ func main() {
 	}
 }
 
-// errMissed is returned when a measured cell missed its target or could not be
-// measured because the product failed.
-var errMissed = errors.New("not every target was met")
-
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	var s settings
-	n := f.Int("n", 5, "rounds")
+	n := f.Int("n", 5, "number of rounds")
 	f.DurationVar(&s.duration, "duration", time.Second, "publishing time of a run")
-	f.StringVar(&s.dir, "dir", "", "where durable data goes, of both sides (default: the temporary directory)")
-	f.IntVar(&s.idle, "idle", 10000, "subscriptions of the idle cell")
-	f.IntVar(&s.many, "many", 1000, "subscriptions of the cell in which one of every ten stalls")
+	f.StringVar(&s.dir, "dir", "", "data directory for Felix and the reference programs (default: the temporary directory)")
+	f.IntVar(&s.idle, "idle", 10000, "number of subscriptions in the idle case")
+	f.IntVar(&s.many, "many", 1000, "number of subscriptions in the case where 10% stall")
 	only := f.String("only", "", "run only groups whose name matches this regular expression")
-	list := f.Bool("list", false, "print the command lines and do nothing")
-	product := f.String("felix", "bin/felix", "the product")
-	limit := f.String("quiclimit", os.Getenv("QUICLIMIT"), "reference program (also QUICLIMIT); empty: its cells are left out")
-	peer := f.String("natsbench", os.Getenv("NATSBENCH"), "reference program (also NATSBENCH); empty: its cells are left out")
+	list := f.Bool("list", false, "print the commands without running them")
+	product := f.String("felix", "bin/felix", "path of the felix binary")
+	limit := f.String("quiclimit", os.Getenv("QUICLIMIT"), "reference program (also QUICLIMIT); if empty, its comparisons are skipped")
+	peer := f.String("natsbench", os.Getenv("NATSBENCH"), "reference program (also NATSBENCH); if empty, its comparisons are skipped")
 	rawName := f.String("raw", "", "write a JSON line for each run to this file")
-	timeout := f.Duration("timeout", 3*time.Minute, "bound on one run")
-	strict := f.Bool("strict", false, "fail if a target is missed")
+	timeout := f.Duration("timeout", 3*time.Minute, "time limit for one run")
+	strict := f.Bool("strict", false, "fail if a Felix run fails or a result is outside its threshold")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -76,18 +72,15 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return errors.Join(err, errors.New("nothing was run"))
 	}
 	var rows []row
-	missed := false
 	for _, c := range p.cells {
-		row := judge(c, results)
-		missed = missed || row.failed
-		rows = append(rows, row)
+		rows = append(rows, judge(c, results))
 	}
 	writeTable(stdout, header{
 		date: time.Now().Format(time.DateOnly), version: versionOf(results), machine: machine(ctx),
 		rounds: *n, duration: s.duration.String(),
 	}, rows)
-	if err == nil && missed && *strict {
-		err = errMissed
+	if err == nil && *strict {
+		err = checkThresholds(rows)
 	}
 	return err
 }

@@ -32,8 +32,8 @@ func (s settings) quorum(p *plan) {
 				p.tell(name, name+", "+q, "us", value{command: prod, key: q + "_us"}, reference(q+"_us"))
 			}
 			if n == 1 && bytes == 256 {
-				p.judge(name, name+", p50 in data syncs of the disk at rest", "", value{command: prod, key: "cluster.p50_per_disk_sync"}, atMost, 4.5)
-				p.tell(name, "data sync of the disk at rest, p50", "us", value{command: prod, key: "cluster.disk_sync_p50_us"}, nil)
+				p.judge(name, name+", p50 in data syncs of the idle disk", "", value{command: prod, key: "cluster.p50_per_disk_sync"}, atMost, 4.5)
+				p.tell(name, "data sync of the idle disk, p50", "us", value{command: prod, key: "cluster.disk_sync_p50_us"}, nil)
 			}
 			p.tell(name, name+", CPU of the brokers per million", "s", cpuCost(prod), reference("broker_cpu_s_per_mdeliveries"))
 			p.tell(name, name+", through a follower, acked/s", "1/s", rate(forwarded), reference("msgs_per_s"))
@@ -71,5 +71,5 @@ func (s settings) idleCluster(p *plan) {
 	p.judge(name, name+": CPU of all brokers", "% of a core", key("cpu_percent"), atMost, 5)
 	p.judge(name, name+": data syncs", "syncs", key("syncs"), atMost, 0)
 	p.tell(name, name+": RSS of all brokers", "bytes", key("rss_bytes"), nil)
-	p.tell(name, name+": to make the streams", "s", key("create_s"), nil)
+	p.tell(name, name+": time to create the streams", "s", key("create_s"), nil)
 }

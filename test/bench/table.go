@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -45,7 +46,7 @@ type row struct {
 	low, high          float64 // of what is judged, over single rounds
 	verdict            string
 	missing            bool // the cell could not be measured here
-	failed             bool // it was, and its target was missed, or the product failed
+	failed             bool // a Felix run failed, or the result is outside its threshold
 }
 
 func judge(c cell, results []result) row {
@@ -78,7 +79,7 @@ func judge(c cell, results []result) row {
 		r.verdict = "told"
 	}
 	if c.relation == atLeast && r.judged < c.limit || c.relation == atMost && r.judged > c.limit {
-		r.verdict, r.failed = "MISSED", true
+		r.verdict, r.failed = "missed", true
 	}
 	return r
 }
@@ -103,17 +104,17 @@ type header struct {
 func writeTable(w io.Writer, h header, rows []row) {
 	fmt.Fprintf(w, "%s, felix %s, %s. Medians of %d interleaved runs of %s; in brackets the rounds' lowest and highest.\n\n",
 		h.date, h.version, h.machine, h.rounds, h.duration)
-	fmt.Fprintln(w, "| cell | product | reference | ratio | target | verdict |")
-	fmt.Fprintln(w, "| --- | --- | --- | --- | --- | --- |")
+	fmt.Fprintln(w, "| Case | Felix | Reference | Ratio | Note |")
+	fmt.Fprintln(w, "| --- | --- | --- | --- | --- |")
 	for _, r := range rows {
 		fmt.Fprintf(w, "| %s |\n", strings.Join([]string{
-			r.name, r.productText(), r.referenceText(), r.ratioText(), r.targetText(), strings.ReplaceAll(r.verdict, "|", "/"),
+			r.name, r.productText(), r.referenceText(), r.ratioText(), r.noteText(),
 		}, " | "))
 	}
 }
 
 func (r *row) measured() bool {
-	return r.verdict == "met" || r.verdict == "MISSED" || r.verdict == "told"
+	return r.verdict == "met" || r.verdict == "missed" || r.verdict == "told"
 }
 
 func (r *row) productText() string {
@@ -144,10 +145,29 @@ func (r *row) ratioText() string {
 	return fmt.Sprintf("%s [%s … %s]", quantity(r.judged, ""), quantity(r.low, ""), quantity(r.high, ""))
 }
 
-func (r *row) targetText() string {
-	if r.relation == told {
+// noteText explains why a row has no figures.
+func (r *row) noteText() string {
+	if r.measured() {
 		return "–"
 	}
+	return strings.ReplaceAll(r.verdict, "|", "/")
+}
+
+// checkThresholds returns an error that lists the failed rows, or nil if there are none.
+func checkThresholds(rows []row) error {
+	var errs []error
+	for _, r := range rows {
+		switch {
+		case r.failed && r.measured():
+			errs = append(errs, fmt.Errorf("%s: expected %s", r.name, r.thresholdText()))
+		case r.failed:
+			errs = append(errs, fmt.Errorf("%s: %s", r.name, r.verdict))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (r *row) thresholdText() string {
 	sign := "≥"
 	if r.relation == atMost {
 		sign = "≤"

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Makes the table of docs/benchmarks.md: builds felix and the reference programs, runs all of them in turn, prints
-# the table, and keeps every run in dist/. Arguments go to the table program: see `go run ./test/bench -h`.
+# Produces the figures for docs/benchmarks.md. Builds felix and the reference programs, alternates their runs, prints
+# a table and saves the results in dist/. For the arguments, see `go run ./test/bench -h`.
 #
 #   REFERENCES=DIR test/bench/table.sh             DIR has quiclimit/ and natsbench/, each a Go module
 #   QUICLIMIT=FILE NATSBENCH=FILE test/bench/table.sh -n 3 -only '10 x 4 KiB'
 #
-# Without the references their cells are left out. Nothing else should run on the machine meanwhile.
+# Comparisons are skipped if their reference program is missing. Run this on an idle host.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$root"
 mkdir -p dist
 
-# What go build does by itself takes the version from git; that is what the report says.
+# Stamp the version, which appears in the report.
 version=$(git describe --tags --always --dirty 2>/dev/null || echo unknown)
 CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=$version" -o dist/felix-bench ./cmd/felix
 go build -buildvcs=false -o dist/bench-table ./test/bench
@@ -24,9 +24,9 @@ if [ -n "${REFERENCES:-}" ]; then
 	NATSBENCH=${NATSBENCH:-$root/dist/natsbench}
 fi
 export QUICLIMIT=${QUICLIMIT:-} NATSBENCH=${NATSBENCH:-}
-[ -n "$QUICLIMIT" ] || echo "table.sh: no quiclimit (REFERENCES or QUICLIMIT): its cells are left out" >&2
-[ -n "$NATSBENCH" ] || echo "table.sh: no natsbench (REFERENCES or NATSBENCH): its cells are left out" >&2
+[ -n "$QUICLIMIT" ] || echo "table.sh: no quiclimit (REFERENCES or QUICLIMIT): skipping its comparisons" >&2
+[ -n "$NATSBENCH" ] || echo "table.sh: no natsbench (REFERENCES or NATSBENCH): skipping its comparisons" >&2
 
 stamp=$(date +%Y%m%d-%H%M%S)
 dist/bench-table -felix dist/felix-bench -raw "dist/bench-$stamp.jsonl" "$@" | tee "dist/bench-$stamp.md"
-echo "kept: dist/bench-$stamp.md dist/bench-$stamp.jsonl" >&2
+echo "saved: dist/bench-$stamp.md dist/bench-$stamp.jsonl" >&2

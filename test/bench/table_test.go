@@ -39,9 +39,9 @@ func TestJudge(t *testing.T) {
 		failed  bool
 	}{
 		{name: "medians at least", cell: compare(atLeast, 2), results: append(product, reference...), judged: 2, verdict: "met"},
-		{name: "missed", cell: compare(atLeast, 2.1), results: append(product, reference...), judged: 2, verdict: "MISSED", failed: true},
+		{name: "missed", cell: compare(atLeast, 2.1), results: append(product, reference...), judged: 2, verdict: "missed", failed: true},
 		{name: "at most", cell: compare(atMost, 2), results: append(product, reference...), judged: 2, verdict: "met"},
-		{name: "too much", cell: compare(atMost, 1.9), results: append(product, reference...), judged: 2, verdict: "MISSED", failed: true},
+		{name: "too much", cell: compare(atMost, 1.9), results: append(product, reference...), judged: 2, verdict: "missed", failed: true},
 		{name: "alone", cell: alone(atLeast, 100), results: product, judged: 100, verdict: "met"},
 		{name: "no reference", cell: compare(atLeast, 1), results: product, judged: 100, verdict: "no reference", missing: true},
 		{
@@ -95,15 +95,32 @@ func TestWriteTable(t *testing.T) {
 	writeTable(&out, header{date: "2026-11-30", version: "v1", machine: "2 CPUs", rounds: 2, duration: "1s"}, rows)
 	want := `2026-11-30, felix v1, 2 CPUs. Medians of 2 interleaved runs of 1s; in brackets the rounds' lowest and highest.
 
-| cell | product | reference | ratio | target | verdict |
-| --- | --- | --- | --- | --- | --- |
-| fan-out | 42k/s | quiclimit ring+GRO: 45k/s | 0.933 [0.8 … 1.1] | ≥ 0.75× | met |
-| memory | 3.0 MiB [2.0 MiB … 4.0 MiB] | – | – | ≤ 64.0 MiB | met |
-| ping | – | NATS+TLS | – | ≤ 1.25× | no reference |
-| all | 42k/s [40k/s … 44k/s] | – | – | – | told |
+| Case | Felix | Reference | Ratio | Note |
+| --- | --- | --- | --- | --- |
+| fan-out | 42k/s | quiclimit ring+GRO: 45k/s | 0.933 [0.8 … 1.1] | – |
+| memory | 3.0 MiB [2.0 MiB … 4.0 MiB] | – | – | – |
+| ping | – | NATS+TLS | – | no reference |
+| all | 42k/s [40k/s … 44k/s] | – | – | – |
 `
 	if diff := cmp.Diff(out.String(), want); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)
+	}
+}
+
+func TestCheckThresholds(t *testing.T) {
+	p := &plan{}
+	p.compare("g", "within", "1/s", rate(prod), rate(nats), atLeast, 0.5)
+	p.compare("g", "ratio", "1/s", rate(prod), rate(nats), atLeast, 0.75)
+	p.judge("g", "absolute", "1/s", rate(prod), atMost, 10)
+	p.judge("g", "memory", "bytes", value{command: prod, key: "rss"}, atMost, 1)
+	results := append(runs("g", prod, "msgs_per_s", 50), runs("g", nats, "msgs_per_s", 100)...)
+	var rows []row
+	for _, c := range p.cells {
+		rows = append(rows, judge(c, results))
+	}
+	want := "ratio: expected ≥ 0.75×\nabsolute: expected ≤ 10/s\nmemory: FAILED: no rss"
+	if err := checkThresholds(rows); err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
