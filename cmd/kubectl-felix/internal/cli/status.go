@@ -11,10 +11,11 @@ func (a *app) statusCommand() *cobra.Command {
 		Use: "status [NAME]", Short: "Show the status of a FelixBroker",
 		Long: `Show a FelixBroker's conditions, brokers, Raft groups, storage, certificates and streams.
 
-  SYNC     Whether all replicas on the broker are up to date.
-  STOP     Whether the broker can stop without any group losing quorum.
-  LAG      Number of records by which the broker's slowest subscriber is behind.
-  MEMBERS  Members of a group. + marks a learner and ! marks an unreachable member.
+  IN-SYNC   Whether all replicas on the broker are up to date.
+  CAN-STOP  Whether the broker can stop without any group losing quorum.
+  SUB-LAG   Number of records by which the broker's slowest subscriber is behind.
+  LAG       Number of Raft entries by which a group's slowest member is behind.
+  MEMBERS   Members of a group. + marks a learner and ! marks an unreachable member.
 
 With NAME, the only required permission is get on the FelixBroker. Omitted sections are listed
 with the permissions they need.`,

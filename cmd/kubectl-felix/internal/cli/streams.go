@@ -16,7 +16,7 @@ func (a *app) streamsCommand() *cobra.Command {
 		Long: `List the FelixStreams of a FelixBroker, or of the whole namespace if NAME is omitted.
 
   LED      Number of shards that have a leader.
-  IN SYNC  Number of shards whose replicas are all in sync.
+  IN-SYNC  Number of shards whose replicas are all in sync.
   BYTES    Size of the stream, refreshed every five minutes.`,
 		Example: "  kubectl felix streams\n  kubectl felix streams felix -o wide",
 		Args:    arguments(0, 1),

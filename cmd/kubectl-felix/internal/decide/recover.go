@@ -133,10 +133,11 @@ func (s *Scene) withoutMajority(d *Diagnosis) {
 // Raft terms and indexes that a surviving broker has already committed with different records.
 func restoreAdvice(b *v1alpha1.FelixBroker) string {
 	return fmt.Sprintf(`restore the volumes of all brokers from the same backup (docs/operations/backup-restore.md):
-      1. Run 'kubectl felix hibernate %[1]s' and wait until all broker pods have terminated.
+      1. Stop all clients. Run 'kubectl felix hibernate %[1]s' and wait until all broker pods have terminated.
       2. Delete every PVC data-%[1]s-N, including those that survived. Snapshot them first to keep their data.
       3. Recreate the PVCs from the backup, with their original names and labels.
       4. Run 'kubectl felix wake %[1]s'.
     Records acknowledged after the backup are lost.
+    Their offsets are reused: reset stored subscriber offsets and restart relays before you start publishers.
     Never let a broker with newer data rejoin: it can fork a stream and lose acknowledged records.`, b.Name)
 }

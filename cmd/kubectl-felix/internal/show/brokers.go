@@ -13,7 +13,7 @@ import (
 
 // brokerTable has a row for each broker that the operator knows of, and what is seen of its pod and in the cluster.
 func brokerTable(w io.Writer, s *Seen, wide bool) {
-	header := []string{"POD", "PHASE", "ROLE", "LEADS", "REPLICAS", "SHARDS", "SYNC", "STOP", "CLIENTS", "SUBSCRIBERS", "LAG", "DISK FREE", "ZONE", "POD STATE", "REASON"}
+	header := []string{"POD", "PHASE", "ROLE", "LEADS", "REPLICAS", "SHARDS", "IN-SYNC", "CAN-STOP", "CLIENTS", "SUBSCRIBERS", "SUB-LAG", "DISK FREE", "ZONE", "POD STATE", "REASON"}
 	if wide {
 		header = append(header, "NODE ID", "NODE", "VERSION", "UPTIME", "REVISION")
 	}

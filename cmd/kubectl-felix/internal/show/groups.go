@@ -14,7 +14,7 @@ func groupTable(w io.Writer, s *Seen, wide bool) {
 		return
 	}
 	section(w, "Groups")
-	t := columns("GROUP", "LEADER", "TERM", "MEMBERS", "BEHIND", "NEXT")
+	t := columns("GROUP", "LEADER", "TERM", "MEMBERS", "LAG", "NEXT")
 	usual := 0
 	for i := range s.Cluster.Groups {
 		g := &s.Cluster.Groups[i]

@@ -96,7 +96,7 @@ func stateMeans(s v1alpha1.State) string {
 	if s == v1alpha1.StatePaused {
 		return "reconciliation is suspended"
 	}
-	return "no pods run; volumes are retained"
+	return "no pods are running; volumes are retained"
 }
 
 // verdict is the condition that matters most, in a few words.

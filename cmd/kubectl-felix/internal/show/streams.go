@@ -18,7 +18,7 @@ func Streams(w io.Writer, all []v1alpha1.FelixStream, now time.Time, wide bool) 
 		fmt.Fprintln(w, "no streams")
 		return
 	}
-	header := []string{"STREAM", "READY", "DURABILITY", "SHARDS", "LED", "IN SYNC", "BYTES", "REASON"}
+	header := []string{"STREAM", "READY", "DURABILITY", "SHARDS", "LED", "IN-SYNC", "BYTES", "REASON"}
 	if wide {
 		header = append(header, "BROKER", "FULL NAME", "LEADERS", "AGE")
 	}
