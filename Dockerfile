@@ -1,18 +1,17 @@
-# The broker with its command line, and the operator, in an image that holds two files and one empty folder: static
-# binaries on scratch, no shell, no certificates of others, and nothing that runs as root. config/manager runs
-# /felix-operator of it; FelixBrokers name it, or another version, as their image.
+# Builds one image for brokers (/felix) and the operator (/felix-operator). It contains two static binaries and an
+# empty /data, has no shell or CA roots, and runs as a non-root user.
 #
 #   make image
 #   docker run --read-only -v felix-data:/data -v /etc/felix:/etc/felix:ro -p 5000:5000/udp -p 127.0.0.1:5001:5001 \
 #     felix:VERSION serve --data /data --config /etc/felix/broker.yaml --admin :5001
 #
-# docs/reference/configuration.md says what is in /etc/felix. The default command alone knows nobody's keys, and refuses to start.
+# See docs/reference/configuration.md for the files in /etc/felix. The default command fails unless you configure authentication.
 
 FROM golang:1.26 AS build
 WORKDIR /src
 ENV CGO_ENABLED=0 GOTOOLCHAIN=local
 
-# The modules on their own first: a change of our source does not fetch them again.
+# Download modules in their own layer, so that source changes do not invalidate it.
 COPY go.mod go.sum ./
 RUN --mount=type=cache,target=/go/pkg/mod go mod download
 
@@ -25,11 +24,11 @@ RUN --mount=type=cache,target=/go/pkg/mod \
 
 FROM scratch
 COPY --from=build /out/felix /out/felix-operator /
-# A new volume takes its owner from this folder, so that the user below may write to it.
+# A new volume inherits this directory's owner, which makes it writable by the user below.
 COPY --from=build --chown=65532:65532 /out/data /data
 USER 65532:65532
 VOLUME /data
-# QUIC, and the admin's HTTP.
+# QUIC clients and the admin API.
 EXPOSE 5000/udp 5001/tcp
 ENTRYPOINT ["/felix"]
 CMD ["serve", "--data", "/data"]

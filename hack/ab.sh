@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Compares `felix bench` of two revisions: builds both, runs them in turn (A B, B A, ...), and prints Welch's
-# and the paired t-test for each metric. A is BASE, B is this work tree as it is, uncommitted changes included.
+# Compares `felix bench` of two revisions: builds both, alternates runs (A B, B A, ...), and prints Welch's
+# and the paired t-test for each metric. A is BASE, B is the working tree, including uncommitted changes.
 #
 #   hack/ab.sh main fanout --size 4096 --fanout 10 --duration 2s
 #   PAIRS=20 METRICS=p50_us,p99_us hack/ab.sh HEAD~1 latency --size 256
 #
-# Both sides get the same arguments and --json. Nothing of the checkout is touched.
+# Both sides get the same arguments and --json. The checkout is not modified.
 set -euo pipefail
 
 usage() {
@@ -29,7 +29,7 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT TERM
 
-build() { # SOURCE OUTPUT; the same flags for both, or the flags would be compared
+build() { # SOURCE OUTPUT; both sides use the same build flags
 	(cd "$1" && CGO_ENABLED=0 go build -buildvcs=false -trimpath -o "$2" ./cmd/felix)
 }
 git worktree add --quiet --detach "$work/base" "$commit"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the Go benchmarks beside the hot paths and prints benchstat's summary. With a file to compare with, it
-# prints the difference. What `felix bench` measures is another thing: the whole broker (see hack/ab.sh).
+# Runs the Go microbenchmarks and prints benchstat's summary, or a comparison with the results in OLD.
+# To compare a whole broker between revisions, use hack/ab.sh.
 #
 #   hack/bench.sh                            -> dist/bench.txt
 #   OLD=dist/before.txt hack/bench.sh        compare

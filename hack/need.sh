@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Makes sure that this machine has what a target needs beyond Go, make and git. As root on a Debian machine
-# it installs what is missing; anybody else is told what to install. Exit status 1: it is not there.
+# Checks for a system dependency of a make target. As root on Debian, installs the missing packages.
+# Otherwise lists them and exits with status 1.
 #
 #   hack/need.sh cc        a C compiler, for the race detector
 #   hack/need.sh python    python3 with venv, for the published Python client
-#   hack/need.sh postgres  initdb and postgres, for streams that are kept in PostgreSQL
-#   hack/need.sh node      what the nodes of a Kubernetes for tests are made of (hack/k8s)
+#   hack/need.sh postgres  initdb and postgres, for PostgreSQL streams
+#   hack/need.sh node      the container runtime and network tools of the test cluster (hack/k8s)
 set -euo pipefail
 
 has() {
@@ -28,12 +28,12 @@ cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
 postgres) packages=(postgresql postgresql-client) ;;
 node) packages=(containerd containernetworking-plugins runc nftables iproute2 util-linux procps openssl) ;;
-*) echo "hack/need.sh: I know nothing of '$what'" >&2; exit 2 ;;
+*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres or node" >&2; exit 2 ;;
 esac
 has "$what" && exit 0
 
 if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
-	echo "this needs: ${packages[*]} (I am not root on a Debian machine and cannot install it)" >&2
+	echo "hack/need.sh: install these packages: ${packages[*]} (automatic installation requires root on Debian)" >&2
 	exit 1
 fi
 echo "installing ${packages[*]}" >&2

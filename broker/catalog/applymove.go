@@ -95,7 +95,7 @@ func (m MoveShard) find(t *transition) (*Entry, ShardPlace, error) {
 }
 
 func (m MoveShard) stale(p ShardPlace) error {
-	return fmt.Errorf("catalog: move shard %d of stream %s to %q: %w: owner %q, epoch %d instead of %d, moving to %q",
+	return fmt.Errorf("catalog: move shard %d of stream %s to %q: %w: the catalog has owner %q, epoch %d (expected %d) and destination %q",
 		m.Shard, m.Name, m.To, ErrStale, p.Owner, p.Epoch, m.Epoch, p.Moving)
 }
 

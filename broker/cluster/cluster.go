@@ -16,7 +16,7 @@ import (
 type Cluster struct {
 	cfg     Config
 	since   int64 // which start this is; rises from one to the next
-	machine *machine
+	machine *stateMachine
 	meta    atomic.Pointer[quorum.Group] // nil before it is open
 	known   atomic.Bool                  // Start is done: the catalog is known
 

@@ -38,8 +38,8 @@ type manifest struct {
 	State   []byte   `json:"state"`
 }
 
-// machine is the catalog as the state machine of the metadata group.
-type machine struct {
+// stateMachine is the catalog as the state machine of the metadata group.
+type stateMachine struct {
 	changed func(*catalog.State) // called after every change, in order; quick
 	lost    func(error)          // told when the log cannot be followed any more
 
@@ -61,10 +61,10 @@ type applied struct {
 	result catalog.Result
 }
 
-var _ quorum.Machine = (*machine)(nil)
+var _ quorum.Machine = (*stateMachine)(nil)
 
-func newMachine(changed func(*catalog.State), lost func(error)) *machine {
-	m := &machine{changed: changed, lost: lost, waiters: make(map[string]chan applied), passed: make(chan struct{})}
+func newMachine(changed func(*catalog.State), lost func(error)) *stateMachine {
+	m := &stateMachine{changed: changed, lost: lost, waiters: make(map[string]chan applied), passed: make(chan struct{})}
 	m.state.Store(catalog.New())
 	return m
 }
@@ -83,14 +83,14 @@ func newEntry(cmd catalog.Command, at time.Time) (id string, data []byte, err er
 }
 
 // Recover takes the newest snapshot of this broker.
-func (m *machine) Recover(data []byte) error {
+func (m *stateMachine) Recover(data []byte) error {
 	if data == nil {
 		return nil
 	}
 	return m.take(data)
 }
 
-func (m *machine) take(data []byte) error {
+func (m *stateMachine) take(data []byte) error {
 	var from manifest
 	if err := json.Unmarshal(data, &from); err != nil {
 		return fmt.Errorf("cluster: read manifest of the catalog: %w", err)
@@ -111,7 +111,7 @@ func (m *machine) take(data []byte) error {
 // Apply applies an entry. One that cannot be read is of a later release: going on
 // as if it had not been there would make this broker's catalog another one than
 // that of the others, so it goes no further.
-func (m *machine) Apply(index, _ uint64, data []byte) any {
+func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	st := m.state.Load()
 	if m.broken != nil {
 		return applied{index: index, result: catalog.Result{Err: m.broken}}
@@ -139,7 +139,7 @@ func (m *machine) Apply(index, _ uint64, data []byte) any {
 	return applied{index: index, result: result}
 }
 
-func (m *machine) lose(index uint64, err error) applied {
+func (m *stateMachine) lose(index uint64, err error) applied {
 	m.broken = refuse(CodeVersion, "this release cannot read catalog entry %d (%v): upgrade to the release that the other brokers run", index, err)
 	m.lost(m.broken)
 	return applied{index: index, result: catalog.Result{Err: m.broken}}
@@ -157,7 +157,7 @@ func readEntry(data []byte) (logEntry, error) {
 }
 
 // advance publishes a state and tells whoever waits for it.
-func (m *machine) advance(st *catalog.State, index uint64, id string, result catalog.Result) {
+func (m *stateMachine) advance(st *catalog.State, index uint64, id string, result catalog.Result) {
 	before := m.state.Swap(st)
 	if before.Version() != st.Version() {
 		m.changed(st)
@@ -176,7 +176,7 @@ func (m *machine) advance(st *catalog.State, index uint64, id string, result cat
 }
 
 // expect has the outcome of an entry sent once it is applied here.
-func (m *machine) expect(id string) (outcome <-chan applied, forget func()) {
+func (m *stateMachine) expect(id string) (outcome <-chan applied, forget func()) {
 	w := make(chan applied, 1)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -190,14 +190,14 @@ func (m *machine) expect(id string) (outcome <-chan applied, forget func()) {
 
 // progress is up to where the log is applied, and what is closed when there is
 // more.
-func (m *machine) progress() (uint64, <-chan struct{}) {
+func (m *stateMachine) progress() (uint64, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.index, m.passed
 }
 
 // Snapshot notes the state, which is immutable.
-func (m *machine) Snapshot() (quorum.Snapshot, error) {
+func (m *stateMachine) Snapshot() (quorum.Snapshot, error) {
 	if m.broken != nil {
 		return nil, m.broken // what could not be read must stay in the log
 	}
@@ -206,7 +206,7 @@ func (m *machine) Snapshot() (quorum.Snapshot, error) {
 }
 
 // Restore takes the snapshot of another broker: the manifest has all of it.
-func (m *machine) Restore(_ uint64, data []byte, _ quorum.Server) error {
+func (m *stateMachine) Restore(_ uint64, data []byte, _ quorum.Server) error {
 	if data == nil {
 		return errors.New("cluster: the catalog manifest is empty")
 	}

@@ -19,7 +19,7 @@ var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 // tape is a machine and the entries that it was given.
 type tape struct {
 	t       *testing.T
-	m       *machine
+	m       *stateMachine
 	changes int
 	lost    error
 	entries [][]byte // by index, from 1

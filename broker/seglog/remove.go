@@ -50,7 +50,7 @@ func Remove(fsys vfs.FS, dir string) error {
 		}
 	}
 	if len(ls.other) > 0 {
-		return fmt.Errorf("seglog: remove %s: the directory stays, %d files in it are not the log's (%s)", dir, len(ls.other), ls.other[0])
+		return fmt.Errorf("seglog: remove %s: the directory contains %d unrelated files, such as %s", dir, len(ls.other), ls.other[0])
 	}
 	if err := fsys.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("seglog: remove %s: %w", dir, err)

@@ -15,10 +15,10 @@ const document = "../../docs/guides/autoscaling.md"
 // plots are the simulations that docs/guides/autoscaling.md shows.
 var plots = map[string]func() string{
 	"step": func() string {
-		return plot(newTestEnv(2, step(150e6, 750e6, 20*time.Minute, 80*time.Minute)), 4*time.Hour, "150 MB/s, for an hour 750 MB/s")
+		return plot(newTestEnv(2, step(150e6, 750e6, 20*time.Minute, 80*time.Minute)), 4*time.Hour, "150 MB/s, rising to 750 MB/s for one hour")
 	},
 	"wave": func() string {
-		return plot(newTestEnv(5, wave(450e6, 0.3, time.Minute)), time.Hour, "450 MB/s, 30 % more and less within each minute")
+		return plot(newTestEnv(5, wave(450e6, 0.3, time.Minute)), time.Hour, "450 MB/s, oscillating by 30% every minute")
 	},
 	"day": func() string {
 		return plot(newTestEnv(2, wave(600e6, 0.8, 4*time.Hour)), 8*time.Hour, "from 120 MB/s to 1080 MB/s and back, twice")
@@ -29,7 +29,7 @@ var plots = map[string]func() string{
 	"dead": func() string {
 		w := newTestEnv(6, step(550e6, 100e6, 30*time.Minute, 10*time.Hour))
 		w.dead = func(since time.Duration) bool { return since > 45*time.Minute && since <= 75*time.Minute }
-		return plot(w, 4*time.Hour, "no figures from minute 45 to 75, and little load from minute 30 on")
+		return plot(w, 4*time.Hour, "load drops at minute 30; metrics are missing from minute 45 to 75")
 	},
 }
 

@@ -85,10 +85,10 @@ func (c Config) Validate() error {
 type Reconciler struct {
 	cfg     Config
 	metrics *instruments
-	memory  *memories[plan.Memory]
-	scalers *memories[scaler]
+	memory  *stateCache[plan.Memory]
+	scalers *stateCache[scaler]
 	// leftovers are when brokers were asked last for connection strings that no FelixStream names.
-	leftovers *memories[time.Time]
+	leftovers *stateCache[time.Time]
 	sent      *sent
 	kinds     *kinds
 }
@@ -114,8 +114,8 @@ func New(cfg Config) (*Reconciler, error) {
 		cfg.Forget = func(types.NamespacedName) {}
 	}
 	r := &Reconciler{
-		cfg: cfg, metrics: newInstruments(), memory: newMemories[plan.Memory](), scalers: newMemories[scaler](),
-		leftovers: newMemories[time.Time](), sent: newSent(), kinds: newKinds(cfg.Client.RESTMapper()),
+		cfg: cfg, metrics: newInstruments(), memory: newStateCache[plan.Memory](), scalers: newStateCache[scaler](),
+		leftovers: newStateCache[time.Time](), sent: newSent(), kinds: newKinds(cfg.Client.RESTMapper()),
 	}
 	if cfg.Registry != nil {
 		if err := r.metrics.register(cfg.Registry); err != nil {

@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# A whole Kubernetes on this machine for tests: a control plane and nodes that run real pods. As root, on Linux with
-# cgroup v1; elsewhere use kind with the same tests (test/e2e/README.md).
+# Runs a local Kubernetes test cluster with a control plane and nodes that run real pods. Requires root on Linux
+# with cgroup v1. Elsewhere, run the same tests on kind (test/e2e/README.md).
 #
-#   hack/k8s/cluster.sh up [NODES]      start it, or what of it does not run (3 nodes)
-#   hack/k8s/cluster.sh run COMMAND...  in its network, with KUBECONFIG set and its kubectl in the PATH
-#   hack/k8s/cluster.sh load TAR...     give every node these images
-#   hack/k8s/cluster.sh off NODE        cut the power of a node (n1, n2, ...)
-#   hack/k8s/cluster.sh on NODE         and give it back
-#   hack/k8s/cluster.sh down            end all of it and delete its folder
+#   hack/k8s/cluster.sh up [NODES]      start the cluster, or its stopped components (default 3 nodes)
+#   hack/k8s/cluster.sh run COMMAND...  run a command in the cluster's network, with KUBECONFIG and kubectl set up
+#   hack/k8s/cluster.sh load TAR...     import image archives on every running node
+#   hack/k8s/cluster.sh off NODE        kill all processes of a node (n1, n2, ...)
+#   hack/k8s/cluster.sh on NODE         start the node again
+#   hack/k8s/cluster.sh down            stop the cluster and delete its directory
 #
-# FELIX_CLUSTER names it (felix-e2e); two of different names do not meet. Its folder is $TMPDIR/$FELIX_CLUSTER.
+# FELIX_CLUSTER names the cluster (default felix-e2e). Each cluster is isolated, with its state in $TMPDIR/$FELIX_CLUSTER.
 #
-# A node is a set of namespaces with a containerd, a kubelet and a kube-proxy of its own, and a cable to a bridge in the
-# control plane's namespace. Addresses are those that are set aside for tests of networks (198.18.0.0/15), and no
-# namespace has a way out. The machine's own network, mounts and settings stay as they are.
+# A node is a set of namespaces with its own containerd, kubelet and kube-proxy. A veth pair connects it to a bridge in
+# the control plane's namespace. Addresses come from the benchmarking range 198.18.0.0/15, and there is no external
+# route. The host's network, mounts and settings are not modified.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 name=${FELIX_CLUSTER:-felix-e2e}
@@ -30,18 +30,18 @@ server=https://$fabric.1:6443
 
 inside=(nsenter "--net=/run/netns/$name")
 kubectl() { "${inside[@]}" "$bin/kubectl" --kubeconfig "$dir/kubeconfig" "$@"; }
-answers() { # NAMESPACE ADDRESS PORT: whether somebody listens there, as seen from that network
+answers() { # NAMESPACE ADDRESS PORT: reports whether the port accepts connections from that namespace
 	timeout 2 nsenter "--net=/run/netns/$1" bash -c ": </dev/tcp/$2/$3"
 }
 
 # --- Where it can run
 
 check() {
-	[ "$(id -u)" -eq 0 ] || die "a cluster needs root, for namespaces, mounts and control groups"
+	[ "$(id -u)" -eq 0 ] || die "root is required to create namespaces, mounts and cgroups"
 	[ -d /sys/fs/cgroup/memory ] ||
-		die "this machine has only cgroup v2, and the nodes here are made for v1; use kind (test/e2e/README.md)"
-	case $dir in /run/* | /var/*) die "the folder must not be below /run or /var, where nodes have their own: set TMPDIR" ;; esac
-	"$here/../need.sh" node || die "without these programs there are no nodes"
+		die "cgroup v1 is required, but this host has only v2; use kind (test/e2e/README.md)"
+	case $dir in /run/* | /var/*) die "the cluster directory must be outside /run and /var, where nodes mount their own directories; set TMPDIR" ;; esac
+	"$here/../need.sh" node || die "cannot start nodes: required packages are missing"
 }
 
 # --- The control plane
@@ -106,7 +106,7 @@ cable() { # INDEX NODES: the node's network namespace, and the way to its pods f
 		ip -n "$name" link set "to-n$i" master fabric up
 		ip -n "$space" address add "$address/24" dev eth0
 		ip -n "$space" link set eth0 up
-		# kube-proxy fails on a machine that has no default route. Nobody forwards what goes there.
+		# kube-proxy fails on a machine that has no default route. The gateway does not forward this traffic.
 		ip -n "$space" route add default via "$fabric.1"
 		nsenter "--net=/run/netns/$space" sysctl -qw net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1
 	fi
@@ -188,7 +188,7 @@ conntrack: {maxPerCore: 0, min: 0, tcpEstablishedTimeout: 0s, tcpCloseWaitTimeou
 YAML
 }
 
-power() { # NODE: starts its first process, in control groups below those of whoever called
+power() { # NODE: starts its first process, in cgroups below the caller's
 	mkdir -p "$dir/volumes/$1"
 	# The groups are read before the process moves into the first of them: they change as it moves.
 	daemon "$1" bash -c '
@@ -251,7 +251,7 @@ up() {
 		within 180 "node n$i" kubectl wait --for=condition=Ready "node/n$i" --timeout=1s
 	done
 	kubectl apply -f "$here/cluster.yaml" >/dev/null
-	# kube-proxy has had no rights until now, and asks again after up to a minute: each node's in its own time.
+	# kube-proxy had no permissions until now, and each node's instance can take a minute to retry.
 	for i in $(seq "$count"); do
 		within 180 "kube-proxy on n$i" answers "$name-n$i" "$first_service" 443
 	done
@@ -261,7 +261,7 @@ up() {
 
 down() {
 	local node group
-	[ -d "$dir/run" ] || { echo "cluster $name: nothing to end"; return 0; }
+	[ -d "$dir/run" ] || { echo "cluster $name: not running"; return 0; }
 	for node in "$dir"/nodes/n*; do
 		[ ! -d "$node" ] || unplug "$(basename "$node")"
 	done
@@ -274,10 +274,10 @@ down() {
 	while read -r group; do
 		find "$group" -depth -type d -exec rmdir {} + 2>/dev/null || true
 	done < <(find /sys/fs/cgroup -type d -name "$name" -prune 2>/dev/null)
-	# run/ last: whoever is killed in between leaves something to end, and not half a cluster to begin with.
+	# Delete run/ last, so that an interrupted teardown can be repeated.
 	find "$dir" -mindepth 1 -maxdepth 1 ! -name run -exec rm -rf {} +
 	rm -rf "$dir"
-	echo "cluster $name: ended"
+	echo "cluster $name: deleted"
 }
 
 load() {
@@ -286,7 +286,7 @@ load() {
 		pid=$(pid_of "$(basename "$node")") || continue
 		first=$(awk '{ print $1 }' "/proc/$pid/task/$pid/children")
 		for tar; do
-			# The file is opened out here: the node may see another folder at its path.
+			# Open the file on the host, because the node has different mounts.
 			nsenter --target "$first" --mount -- ctr --namespace k8s.io --address /run/containerd/containerd.sock \
 				images import - <"$tar" >/dev/null
 		done
@@ -298,9 +298,9 @@ command=${1:-}
 case $command in
 up | down) "$command" "$@" ;;
 run | load | off | on)
-	[ -e "$dir/programs" ] || die "cluster $name does not run: hack/k8s/cluster.sh up"
+	[ -e "$dir/programs" ] || die "cluster $name is not running; start it with 'hack/k8s/cluster.sh up'"
 	bin=$(cat "$dir/programs")
-	[ $# -gt 0 ] || die "$command: what?"
+	[ $# -gt 0 ] || die "$command: missing argument"
 	case $command in
 	load) load "$@" ;;
 	off) node_exists "$1" && unplug "$1" ;;

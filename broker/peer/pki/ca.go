@@ -34,12 +34,12 @@ func CreateCA(dir string, now time.Time) error {
 		if _, err := os.Lstat(name); err == nil {
 			return fmt.Errorf("pki: %s: %w: refusing to overwrite the cluster CA", name, fs.ErrExist)
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("pki: new CA: %w", err)
+			return fmt.Errorf("pki: create CA: %w", err)
 		}
 	}
 	key, keyPEM, err := newKey()
 	if err != nil {
-		return fmt.Errorf("pki: new CA: %w", err)
+		return fmt.Errorf("pki: create CA: %w", err)
 	}
 	ca := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "felix cluster CA"},
@@ -52,17 +52,17 @@ func CreateCA(dir string, now time.Time) error {
 	}
 	certPEM, err := sign(ca, ca, key.Public(), key)
 	if err != nil {
-		return fmt.Errorf("pki: new CA: %w", err)
+		return fmt.Errorf("pki: create CA: %w", err)
 	}
 	// The key first: a certificate without its key would be a CA that signs nothing.
 	if err := vfs.MkdirAllSync(vfs.OS, dir, 0o700); err != nil {
-		return fmt.Errorf("pki: new CA: %w", err)
+		return fmt.Errorf("pki: create CA: %w", err)
 	}
 	if err := vfs.WriteFileAtomic(vfs.OS, keyFile, keyPEM, 0o600); err != nil {
-		return fmt.Errorf("pki: new CA: %w", err)
+		return fmt.Errorf("pki: create CA: %w", err)
 	}
 	if err := vfs.WriteFileAtomic(vfs.OS, certFile, certPEM, 0o644); err != nil {
-		return fmt.Errorf("pki: new CA: %w", err)
+		return fmt.Errorf("pki: create CA: %w", err)
 	}
 	return nil
 }
