@@ -137,7 +137,7 @@ func (f *nodeInfo) troubleWriting() error {
 			continue
 		}
 		if e, ok := errors.AsType[*quorum.StuckError](q.State().Stuck); ok && e.Err != nil {
-			return fmt.Errorf("Raft group %s: %w", e.What, e.Err)
+			return fmt.Errorf("raft group %s: %w", e.What, e.Err)
 		}
 	}
 	for _, v := range f.b.streams.all() {
