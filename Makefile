@@ -18,10 +18,15 @@ IMAGE_TAR_NAME ?= felix.local/felix:e2e
 CLUSTER ?= felix-hand
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
-# Packages whose tests need neither a long time nor a program from outside. `make test-controllers` has a Kubernetes.
-PACKAGES = $$(go list ./... | grep -v -E '/test/(chaos$$|e2e$$|postgres$$|controllers(/|$$)|conformance(/|$$))')
-# Tests wait for much of their time: three packages at a time keep two processors busy.
-AT_ONCE = $$(( $$(getconf _NPROCESSORS_ONLN) * 3 / 2 ))
+# Packages whose tests need no external program.
+PACKAGES = $(shell go list ./... | sed 's,^felix.dev/felix,.,' | grep -v -E '/test/(chaos$$|e2e$$|postgres$$|controllers(/|$$)|conformance(/|$$))')
+# The race detector makes these ten times slower. `make test-controllers` runs the controllers with it, and the other
+# two start no goroutines.
+NO_RACE = ./controllers ./controllers/% ./api/% ./hack/house
+# go test starts packages in order, so the slowest come first.
+SLOWEST = ./test/faults ./broker ./broker/cluster ./broker/quorum ./cmd/felix/internal/cli ./client ./broker/server
+# Tests mostly wait, so it takes several packages per CPU to keep the host busy.
+AT_ONCE = $$(( $$(getconf _NPROCESSORS_ONLN) * 5 / 2 ))
 
 ##@ Build
 
@@ -68,8 +73,9 @@ clean: ## Remove build output (keeps ./data)
 ##@ Test
 
 .PHONY: test
-test: ## Run the unit and integration tests with the race detector
-	hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(PACKAGES)
+test: ## Run the unit and integration tests, most with the race detector
+	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 $(filter $(NO_RACE),$(PACKAGES))
+	hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(SLOWEST) $(filter-out $(SLOWEST) $(NO_RACE),$(PACKAGES))
 
 .PHONY: test-short
 test-short: ## Run the quick tests without the race detector
@@ -93,8 +99,8 @@ test-install: ## Install from a release archive and with go install, outside the
 	RACE=0 hack/test.sh -tags install -count=1 -timeout 14m ./test/install/...
 
 .PHONY: test-chaos
-test-chaos: ## Kill, pause and partition brokers under load (CHAOS_FOR=20m adds seeds)
-	RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} hack/test.sh -tags chaos -count=1 -timeout $${CHAOS_TIMEOUT:-120m} ./test/chaos/...
+test-chaos: ## Kill, pause and partition brokers under load (CHAOS_SHORT=1; CHAOS_FOR=20m adds seeds)
+	RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} hack/test.sh -tags chaos $(if $(CHAOS_SHORT),-short) -count=1 -timeout $${CHAOS_TIMEOUT:-120m} ./test/chaos/...
 
 .PHONY: test-postgres
 test-postgres: ## Test PostgreSQL streams against a real server

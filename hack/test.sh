@@ -11,7 +11,8 @@ flags=(-vet=off) # `make verify` runs every vet check
 if [ "${RACE:-1}" = 1 ]; then
 	if hack/need.sh cc; then
 		flags+=(-race)
-		export CGO_ENABLED=1
+		# By default every race-enabled process sleeps for a second before it exits.
+		export CGO_ENABLED=1 GORACE=${GORACE:-atexit_sleep_ms=0}
 	else
 		echo "WARNING: no C compiler, so the tests run WITHOUT the race detector" >&2
 	fi

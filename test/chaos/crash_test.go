@@ -25,6 +25,14 @@ func TestMain(m *testing.M) {
 	}))
 }
 
+// long skips a scenario that only `make soak` and a full `make test-chaos` run.
+func long(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("not part of the short chaos run")
+	}
+}
+
 // rounds is how often the broker is killed.
 func rounds(t *testing.T) int {
 	t.Helper()
@@ -164,6 +172,7 @@ func TestTerminateUnderLoad(t *testing.T) {
 // TestPauseUnderLoad stops the broker's process for a while, for less and for longer
 // than a connection lives without a sign of it, and kills it while it is stopped.
 func TestPauseUnderLoad(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	p := newProcess(t)
 	p.start()

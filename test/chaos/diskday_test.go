@@ -63,6 +63,7 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 }
 
 func TestDiskFullOnAFollower(t *testing.T) {
+	long(t)
 	onDisk(t, true, func(d *disk) { d.fill() }, func(w *crowd, m *inproc) {
 		w.underWay()
 		w.letRun(testkit.Rand(w.t), 2*time.Second, 3*time.Second)
@@ -82,6 +83,7 @@ func TestFlushHangsOnTheLeader(t *testing.T) {
 }
 
 func TestFlushHangsOnAFollower(t *testing.T) {
+	long(t)
 	onDisk(t, true, func(d *disk) { d.stuck() }, func(w *crowd, _ *inproc) {
 		for range 5 {
 			w.underWay()
@@ -101,6 +103,7 @@ func TestFlushFailsOnTheLeader(t *testing.T) {
 }
 
 func TestSlowDisk(t *testing.T) {
+	long(t)
 	for name, follower := range map[string]bool{"leader": false, "follower": true} {
 		t.Run(name, func(t *testing.T) {
 			onDisk(t, follower, func(d *disk) { d.slow(200 * time.Millisecond) }, func(w *crowd, _ *inproc) {

@@ -108,6 +108,7 @@ func TestLeaderKilledInFlight(t *testing.T) {
 // TestFailoverTimes kills the leader ten times and shows how long it takes until a publish is acknowledged again. Times are shown,
 // not judged: the machine has other things to do.
 func TestFailoverTimes(t *testing.T) {
+	long(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	var took []time.Duration
@@ -154,6 +155,7 @@ func TestHistoryFromTheNewLeader(t *testing.T) {
 
 // A reader from the end that has got nothing yet goes on where it began, over a change of the leader.
 func TestLatestOverAFailover(t *testing.T) {
+	long(t)
 	for _, before := range []int{0, 15} {
 		t.Run(fmt.Sprintf("%d records before", before), func(t *testing.T) {
 			c := newProcesses(t, 3)
@@ -178,6 +180,7 @@ func TestLatestOverAFailover(t *testing.T) {
 
 // From the end means from the end, on every broker, while records flow.
 func TestLatestWhileRecordsFlow(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -196,6 +199,7 @@ func TestLatestWhileRecordsFlow(t *testing.T) {
 
 // Kill -9 of all brokers, and a reader that keeps its subscription: it goes on at the next record.
 func TestReaderOverAHardRestart(t *testing.T) {
+	long(t)
 	for _, durability := range []string{"Quorum", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
 			c := newProcesses(t, 3)
@@ -227,6 +231,7 @@ func TestReaderOverAHardRestart(t *testing.T) {
 
 // A client that has one address is told, within 10 s, that its broker is gone.
 func TestOnlyBrokerKilled(t *testing.T) {
+	long(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
 	leader := c.leader(streamQuorum, 0)

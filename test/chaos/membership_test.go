@@ -70,6 +70,7 @@ func TestRollingRestart(t *testing.T) {
 // A follower's volume is wiped and the leader is killed at once. Who has lost what it voted for does not vote, so nobody leads
 // until somebody is there who has it all; nothing that was acknowledged is lost.
 func TestVolumeWiped(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -138,6 +139,7 @@ func TestForeignDataIsRefused(t *testing.T) {
 
 // A broker that was removed comes back with what it had. It is told, and disturbs nobody: no term changes.
 func TestRemovedBrokerReturns(t *testing.T) {
+	long(t)
 	c := newProcesses(t, 4, steady)
 	c.create(streamQuorum, "Quorum")
 	gone := c.process(3)
@@ -198,6 +200,7 @@ func terms(s *admin.ClusterStatus) string {
 
 // A broker comes back at other addresses, and then all of them do at once.
 func TestAddressesChange(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamQuorum, "Quorum")
@@ -247,6 +250,7 @@ func TestAddressesChange(t *testing.T) {
 // A follower is paused while the leader's retention takes what it has not stored. When it leads afterwards, all that is
 // retained is there.
 func TestRetentionAndAPausedFollower(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamParts, "Quorum", func(s *admin.StreamSpec) { s.Retention.MaxBytes = 256 << 10 })
@@ -274,6 +278,7 @@ func TestRetentionAndAPausedFollower(t *testing.T) {
 // A follower that was away while more was published than logs keep catches up by a snapshot of each group, installed once, in
 // bounded memory.
 func TestFollowerFarBehind(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3, func(_ string, cfg *broker.Config) { cfg.Streams.SegmentBytes = 8 << 20 })
 	c.create(streamQuorum, "Quorum")

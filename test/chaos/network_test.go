@@ -17,6 +17,7 @@ import (
 // A minority refuses writes, says why, and its clients move over: who knows the others is acknowledged, who does not is told within the
 // time that a broker holds a publish. What the deposed leader had taken and the others had not never reaches a reader.
 func TestMinorityRefuses(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64())
 	c.create(streamQuorum, "Quorum")
@@ -49,6 +50,7 @@ func TestMinorityRefuses(t *testing.T) {
 
 // Links are cut in one direction: the leader's to one, to both, and from both.
 func TestOneWayCuts(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64())
 	c.create(streamQuorum, "Quorum")
@@ -76,7 +78,8 @@ func TestOneWayCuts(t *testing.T) {
 }
 
 // Nobody can talk to anybody for a while: then everybody is answered soon, whatever was under way.
-func TestNobodyTalks(t *testing.T) {
+func TestRecoversAfterFullPartition(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64())
 	w := gather(c, rng)
@@ -100,6 +103,7 @@ func TestNobodyTalks(t *testing.T) {
 
 // One slow follower does not slow acknowledgements: a majority is the leader and the faster one.
 func TestSlowFollower(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64(), steady)
 	c.create(streamQuorum, "Quorum")
@@ -136,6 +140,7 @@ func TestSlowFollower(t *testing.T) {
 
 // A broker that was alone for long comes back and unseats nobody: groups that others lead keep leader and term.
 func TestIsolatedBrokerReturns(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c, nw := newInproc(t, 3, rng.Uint64(), steady)
 	c.create(streamQuorum, "Quorum")
@@ -194,6 +199,7 @@ func (c *cluster) untilBalanced() {
 // The wall clocks are stepped, forwards and backwards, of the leader and of a follower: nobody's lease depends on them, and what is
 // retained by age is not gone early.
 func TestClockSteps(t *testing.T) {
+	long(t)
 	rng := testkit.Rand(t)
 	c, _ := newInproc(t, 3, rng.Uint64())
 	c.create(streamQuorum, "Quorum")

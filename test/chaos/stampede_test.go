@@ -21,6 +21,7 @@ import (
 // that was there before goes on meanwhile. They do not all come at the same moment. FELIX_CHAOS_CLIENTS is how many there are (200, with 500
 // subscriptions: a small machine has as much to do with the clients as with the brokers).
 func TestAllComeBackAtOnce(t *testing.T) {
+	long(t)
 	clients := 200
 	if s := os.Getenv("FELIX_CHAOS_CLIENTS"); s != "" {
 		var err error
