@@ -30,9 +30,9 @@ const (
 	chartFolder    = "../../charts/felix"
 	// chartRelease makes other names than config/default has: what it shares with it are the kinds and the brokers' role.
 	chartRelease = "chart"
-	// oldText is in the kinds of the earlier chart.
-	oldText = "The image of the brokers, as it was said before."
-	newText = "The image of the brokers."
+	// The description of spec.image starts with oldText in the earlier chart and with newText in the current one.
+	oldText = "Earlier description of the image."
+	newText = "Container image of the brokers."
 )
 
 // helm runs helm for the release of this test.
@@ -136,7 +136,7 @@ func TestChart(t *testing.T) {
 	// The kinds are there, from config/: the release takes them over.
 	began := time.Now()
 	helm(t, "install", earlierChart(t), "--values", file, "--take-ownership", "--force-conflicts", "--wait", "--timeout", "4m")
-	if text, err := imageText(begun); err != nil || text != oldText {
+	if text, err := imageText(begun); err != nil || !strings.HasPrefix(text, oldText) {
 		t.Errorf("after installing the earlier chart the kind says %q, %v", text, err)
 	}
 	eventually(t, 3*time.Minute, "brokers and streams from values are ready", b.ready)
@@ -148,7 +148,7 @@ func TestChart(t *testing.T) {
 	measured("helm test", time.Since(began))
 
 	helm(t, "upgrade", chartFolder, "--values", file, "--force-conflicts", "--wait", "--timeout", "4m")
-	if text, err := imageText(begun); err != nil || text != newText {
+	if text, err := imageText(begun); err != nil || !strings.HasPrefix(text, newText) {
 		t.Errorf("after the upgrade the kind says %q, %v", text, err)
 	}
 	eventually(t, time.Minute, "brokers and streams are ready after the upgrade", b.ready)
@@ -162,7 +162,7 @@ func TestChart(t *testing.T) {
 	if !apierrors.IsNotFound(err) {
 		t.Errorf("the operator is there after uninstalling: %v", err)
 	}
-	if text, err := imageText(begun); err != nil || text != newText {
+	if text, err := imageText(begun); err != nil || !strings.HasPrefix(text, newText) {
 		t.Errorf("after uninstalling the kind says %q, %v", text, err)
 	}
 	if got := chartUID(t, b); got != uid {
