@@ -84,6 +84,9 @@ func (s *clusterStreams) follow(ctx context.Context, st *catalog.State) (done bo
 	done = s.ownShards(ctx, entries)
 	s.byName.Store(&next)
 	s.generation.Add(1)
+	for name, v := range next {
+		s.watchers.replaced(now[name], v)
+	}
 	for k := range s.known {
 		if !keys[k] {
 			s.forward.Remove(k)

@@ -18,6 +18,7 @@ import (
 type directory struct {
 	generation atomic.Uint64
 	byName     atomic.Pointer[map[stream.Name]*served] // replaced as a whole
+	watchers   streamWatchers
 	// brokers are those of the cluster that clients can reach; nil: there is only this one.
 	brokers func() []wire.Broker
 }
@@ -74,6 +75,7 @@ func (d *directory) lookup(n catalog.Name) (*served, error) {
 // caller is the one who changes streams.
 func (d *directory) publish(n catalog.Name, v *served) {
 	next := maps.Clone(*d.byName.Load())
+	previous := next[nameOf(n)]
 	if v == nil {
 		delete(next, nameOf(n))
 	} else {
@@ -81,6 +83,7 @@ func (d *directory) publish(n catalog.Name, v *served) {
 	}
 	d.byName.Store(&next)
 	d.generation.Add(1)
+	d.watchers.replaced(previous, v)
 }
 
 // problems are the shards that somebody should look at, with what to do.

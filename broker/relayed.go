@@ -45,7 +45,7 @@ func (b *Broker) openRelay() error {
 	var err error
 	d.relay, err = relay.New(relay.Config{
 		Client: func(tenant string) (client.Config, error) { return cfg.Upstream.client(tenant, &b.cfg) },
-		Self:   d.self, Shard: shard, Gone: d.gone,
+		Self:   d.self, Shard: shard, Gone: d.gone, Grown: d.grown,
 		IdleTimeout: time.Duration(cfg.IdleTimeout), HistoryReaders: cfg.HistoryReaders, Backfill: cfg.Backfill, RingBytes: cfg.RingBytes,
 		MaxStreams: b.cfg.Limits.MaxStreams, Metrics: b.metrics, Log: b.log,
 	})
@@ -104,6 +104,18 @@ func (d *relayed) add(s *relay.Stream) *stream.Stream {
 	return v.stream
 }
 
+// grown serves the shards that were added to a stream.
+func (d *relayed) grown(s *relay.Stream) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.opened[s.Name] != s {
+		return
+	}
+	if st, err := d.directory.Stream(s.Name); err == nil && len(st.Places()) < len(s.Places()) {
+		d.publish(relayedName(s.Name), d.show(s))
+	}
+}
+
 // gone serves a stream no longer.
 func (d *relayed) gone(s *relay.Stream) {
 	d.mu.Lock()
@@ -125,7 +137,7 @@ func (b *Broker) relayedStream(s *relay.Stream) *served {
 		entry: catalog.Entry{Spec: catalog.StreamSpec{
 			Name: relayedName(s.Name), Shards: uint32(len(mirrors)), Durability: catalog.Memory, Routing: s.Routing,
 		}},
-		stream: stream.NewStream(s.Name, "", stream.Memory, s.Routing, s.Places()),
+		stream: stream.NewStream(s.Name, "", stream.Memory, s.Routing, s.Places()[:len(mirrors)]), // s may grow meanwhile
 	}
 	for i, m := range mirrors {
 		h := &health{log: b.log.With(slog.String("stream", s.Name.String()), slog.Int("shard", i)), m: b.metrics}

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// What changes of a stream upstream counts at the relay once that has asked again: whose it
-// is without its readers noticing, how they may lag and its shards after a reset.
+// What changes of a stream upstream counts at the relay once that has asked again: its owner and
+// shards without interrupting subscribers, and its queue settings after a reset.
 func TestRelayNoticesChangesOfAStream(t *testing.T) {
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}).start()

@@ -151,8 +151,9 @@ func (b *Broker) openServer(ctx context.Context) error {
 	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.cert.Certificate, b.tokens(b.verifier), b.streams, b.engine
 	if b.relayed != nil {
 		cfg.Directory, cfg.RelayID = b.relayed, b.relayed.self
+		cfg.Refresh = b.relayed.relay.Refresh
 	}
-	cfg.Describe = b.describe
+	cfg.Describe, cfg.Watch = b.describe, b.streams.watchers.watch
 	if err := b.openClientAuth(cfg); err != nil {
 		return err
 	}

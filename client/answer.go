@@ -17,6 +17,8 @@ type answer struct {
 	// One of these if it failed.
 	failed  *Error
 	refused *wire.PublishRefused
+	// changed is set if the frame is a shards_changed notice, which belongs to no batch.
+	changed *Shards
 }
 
 // readAnswer reads one frame of a publish stream. An error means that the stream cannot be trusted any more.
@@ -42,6 +44,8 @@ func readAnswer(h wire.Header, payload []byte) (answer, error) {
 		return answer{id: m.RequestID, failed: errorOf(m.Message, m.Code, m.Retry, m.Detail)}, nil
 	case *wire.PublishRefused:
 		return answer{id: m.RequestID, refused: m}, nil
+	case *wire.ShardsChanged:
+		return answer{changed: &Shards{Count: m.Shards, Routing: m.Routing}}, nil
 	case *wire.ErrorMsg:
 		// The broker ends the stream and says why.
 		return answer{}, errorOf(m.Message, m.Code, m.Retry, m.Detail)
@@ -52,6 +56,10 @@ func readAnswer(h wire.Header, payload []byte) (answer, error) {
 // settle takes an answer. Answers come in any order. An error means that the stream must be given up; it does not fail
 // publishes by itself. The lock is held.
 func (q *publishQueue) settle(a answer) error {
+	if a.changed != nil {
+		q.p.shardsChanged(*a.changed)
+		return nil
+	}
 	b := q.find(a.id)
 	if b == nil {
 		if q.late > 0 { // for a batch that was given up
@@ -72,6 +80,7 @@ func (q *publishQueue) settle(a answer) error {
 		}
 		return nil
 	}
+	q.p.checkMismatch(b, a.failed)
 	switch {
 	case q.p.cfg.Idempotent:
 		return q.settleIdempotent(b, a)

@@ -12,6 +12,8 @@ type batch struct {
 	// key is sent with the batch if keyed: that of its first record. All its records have keys of the same shard.
 	key   []byte
 	keyed bool
+	// shards is what the keys were mapped by. It is zero if the publisher has not looked up the shard count.
+	shards Shards
 
 	count uint32
 	size  int // of the records

@@ -182,5 +182,6 @@ func validAddr(a string) error {
 const (
 	offeredFlags    = wire.Flags(0x1FFF)
 	offeredFeatures = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |
-		wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused
+		wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused | wire.FeatureExtended
+	offeredFeaturesHi = wire.FeatureHiResharding
 )

@@ -20,9 +20,10 @@ type conn struct {
 	q    *quic.Conn
 	// flags and features are what the broker advertised on the connection's first stream. Every stream of the
 	// connection gets the same.
-	flags    wire.Flags
-	features wire.Features
-	events   *matcher
+	flags      wire.Flags
+	features   wire.Features
+	featuresHi wire.FeaturesHi
+	events     *matcher
 
 	// Guarded by pool.mu: subs counts the subscriptions that use the connection or are about to; retiring says that the
 	// broker is shutting down, so that nothing new is begun here.
@@ -57,6 +58,9 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	cn.flags, cn.features = wire.BaseFlags, 0
 	if ok != nil {
 		cn.flags, cn.features = ok.ServerFlags, ok.ServerFeatures
+		if cn.features.Has(wire.FeatureExtended) {
+			cn.featuresHi = ok.ServerFeaturesHi
+		}
 	}
 	cn.spare = st
 	return cn, nil

@@ -77,7 +77,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 			return err
 		}
 		err = use(wire.AppendMessage(nil, &wire.Auth{
-			TenantID: c.cfg.Tenant, Token: token, ClientFlags: &flags, ClientFeatures: offeredFeatures,
+			TenantID: c.cfg.Tenant, Token: token, ClientFlags: &flags, ClientFeatures: offeredFeatures, ClientFeaturesHi: offeredFeaturesHi,
 		}))
 		refused, ok := errors.AsType[*Error](err)
 		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.refuse(token) || !again {

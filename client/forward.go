@@ -14,6 +14,9 @@ type Forward struct {
 	// Key selects the shard if Keyed is set.
 	Key   []byte
 	Keyed bool
+	// Shards is the shard count and routing by which the broker maps Key, even if the stream has grown since. If its
+	// Count is 0, or the broker is too old, the stream's current count applies.
+	Shards Shards
 	// Records holds the encoded records. Do not modify or reuse Key or Records until Done is called.
 	Records wire.Records
 	// Idempotent sends the batch with the original publisher's Producer ID and Sequence number.
@@ -52,7 +55,9 @@ type Forwarder struct {
 	leaving error
 	addr    string
 	// answered says that the present stream was of use.
-	answered bool
+	answered        bool
+	pin             pinner
+	onShardsChanged func(Shards)
 }
 
 const (
@@ -71,6 +76,14 @@ func (c *Client) NewForwarder(s Stream) (*Forwarder, error) {
 		client: c, stream: s, tenant: []byte(c.cfg.Tenant), namespace: []byte(s.Namespace), name: []byte(s.Name),
 		wake: make(chan struct{}, 1), base: 1,
 	}, nil
+}
+
+// OnShardsChanged sets a function that receives the stream's shards when the broker reports that they may differ from
+// the Shards of a forwarded batch. The function must not block.
+func (f *Forwarder) OnShardsChanged(changed func(Shards)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.onShardsChanged = changed
 }
 
 // Send queues a batch without blocking. The Forwarder owns b until it calls b.Done.
@@ -126,6 +139,9 @@ func (f *Forwarder) take(out []byte) []byte {
 		if len(out) > 0 && len(out)+len(b.Records.Bytes) > maxWrite {
 			break
 		}
+		if b.Keyed || b.Shards.Count != 0 {
+			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards)
+		}
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: true, RequestID: b.id, AckMode: wire.AckPerBatch,
 			Idempotent: b.Idempotent, ProducerID: b.Producer, Sequence: b.Sequence,
@@ -176,6 +192,14 @@ func (f *Forwarder) hold(b *Forward, why error, addr string) {
 // settle takes one answer.
 func (f *Forwarder) settle(a answer, from string) error {
 	f.mu.Lock()
+	if a.changed != nil {
+		notify := f.onShardsChanged
+		f.mu.Unlock()
+		if notify != nil {
+			notify(*a.changed)
+		}
+		return nil
+	}
 	b := f.find(a.id)
 	if b == nil || b.held {
 		f.mu.Unlock()

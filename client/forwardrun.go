@@ -70,7 +70,7 @@ func (f *Forwarder) connect(ctx context.Context) (*publishStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &publishStream{control: st, addr: cn.addr, dead: make(chan struct{})}, nil
+	return newPublishStream(cn, st), nil
 }
 
 // connectFailed answers those that cannot wait any longer: all of them, if waiting does not help.
@@ -87,6 +87,7 @@ func (f *Forwarder) connectFailed(ctx context.Context, err error) {
 func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.mu.Lock()
 	f.next, f.inflight = 0, 0
+	f.pin = pinner{supported: st.canPin}
 	f.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
 	defer stop()

@@ -124,11 +124,23 @@ func (q *publishQueue) settleRefused(b *batch, m *wire.PublishRefused) error {
 			return &restart{refused}
 		}
 	case wire.RefusedUnknown:
-		if q.sentOnce() {
-			// The broker has forgotten the producer, but nothing that is outstanding could have been stored before.
+		if b.keyed && !q.pin.supported {
+			q.p.lookUpRouting(0) // added shards may have moved the key
+		}
+		if !q.sentOnce() {
+			break
+		}
+		// Neither this batch nor a later one was stored.
+		if b == q.batches[0] {
 			q.renumber()
 			return &restart{refused}
 		}
+		// An earlier batch may have been, and would be duplicated under a new producer ID. Wait for its response.
+		if !q.draining || b.sequence < q.broken {
+			q.broken = b.sequence
+		}
+		q.draining, b.held = true, true
+		return q.drained()
 	case wire.RefusedExpired, wire.RefusedReused:
 	}
 	// What the broker has stored of this publish queue cannot be found out any more.

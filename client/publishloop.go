@@ -88,6 +88,7 @@ func (q *publishQueue) connectFailed(err error) {
 func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.late, q.leaving = st, 0, 0, 0, nil
+	q.pin = pinner{supported: st.canPin}
 	q.p.mu.Unlock()
 	if q.lacksProducer() { // since the stream was opened: nothing could be sent on it
 		st.fail(&restart{errNewProducer})

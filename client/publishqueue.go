@@ -40,6 +40,7 @@ type publishQueue struct {
 	wake   chan struct{}
 	// stream is what the publish queue writes to, nil while there is none.
 	stream *publishStream
+	pin    pinner
 	// writing is when the present Write began, zero if there is none.
 	writing time.Time
 	// inflight counts batches of this stream without an answer.
@@ -93,6 +94,9 @@ func (q *publishQueue) add(m *Message) *Pending {
 		}
 		if m.keyed() {
 			q.p.refreshRouting(b.created)
+		}
+		if r := q.p.routing; r != nil && r.known {
+			b.shards = r.Shards
 		}
 		if keyed {
 			b.key, b.keyed = bytes.Clone(m.Key), true
@@ -191,6 +195,7 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 			b.numbered, b.sequence = true, q.nextSequence
 			q.nextSequence++
 		}
+		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards)
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: !p.cfg.Unacked, RequestID: b.id, AckMode: wire.AckPerBatch,
 			Idempotent: p.cfg.Idempotent, ProducerID: q.producer, Sequence: b.sequence,

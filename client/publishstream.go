@@ -20,6 +20,12 @@ type publishStream struct {
 	// finishing says that the sending side was finished: the end of the other side is no loss then, and what is still
 	// on its way must not be taken back.
 	finishing atomic.Bool
+	// canPin reports whether the broker accepts pin_shards.
+	canPin bool
+}
+
+func newPublishStream(cn *conn, st *control) *publishStream {
+	return &publishStream{control: st, addr: cn.addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding)}
 }
 
 // fail gives the stream up. The first reason counts.
@@ -54,7 +60,7 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 			return nil, err
 		}
 	}
-	return &publishStream{control: st, addr: cn.addr, dead: make(chan struct{})}, nil
+	return newPublishStream(cn, st), nil
 }
 
 // lacksProducer says that an idempotent publish queue has no producer id. It may lose the one that it has at any time: a publish that

@@ -8,9 +8,12 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// routingAge is how old the number of shards may be that a publisher computes with. Shards are added to a stream by
-// hand, and rarely; until a publisher has noticed, a batch may hold records of keys that have a new shard.
-const routingAge = 30 * time.Second
+const (
+	// routingAge is how often a publisher looks up the shard count, for brokers that do not send shards_changed.
+	routingAge = 30 * time.Second
+	// initialRoutingAge is the maximum age of a cached shard count that a new publisher starts with.
+	initialRoutingAge = time.Second
+)
 
 // routing is how a publisher finds the shard of a key.
 type routing struct {
@@ -34,13 +37,19 @@ type routes struct {
 
 func newRoutes() *routes { return &routes{byName: map[Stream]*routing{}} }
 
+func (rs *routes) store(s Stream, r *routing) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.byName[s] = r
+}
+
 // routing returns what is known of a stream, and asks for it if that is too old. Callers that come at the same time may
 // ask twice, which does no harm.
-func (c *Client) routing(ctx context.Context, s Stream) (*routing, error) {
+func (c *Client) routing(ctx context.Context, s Stream, maxAge time.Duration) (*routing, error) {
 	c.routes.mu.Lock()
 	r := c.routes.byName[s]
 	c.routes.mu.Unlock()
-	if r != nil && time.Since(r.asked) < routingAge {
+	if r != nil && time.Since(r.asked) < maxAge {
 		return r, nil
 	}
 	shards, err := c.Shards(ctx, s)
@@ -52,16 +61,14 @@ func (c *Client) routing(ctx context.Context, s Stream) (*routing, error) {
 	default:
 		r = &routing{Shards: shards, known: true, asked: time.Now()}
 	}
-	c.routes.mu.Lock()
-	c.routes.byName[s] = r
-	c.routes.mu.Unlock()
+	c.routes.store(s, r)
 	return r, nil
 }
 
 // findRouting asks for the stream's shards. The lock is held, and released while the broker is asked.
 func (p *Publisher) findRouting(ctx context.Context) error {
 	p.mu.Unlock()
-	r, err := p.client.routing(ctx, p.stream)
+	r, err := p.client.routing(ctx, p.stream, initialRoutingAge)
 	p.mu.Lock()
 	switch {
 	case err != nil:
@@ -70,8 +77,9 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 		return ErrClosed
 	case !r.known && p.cfg.Idempotent:
 		return &UnsupportedError{What: "stream_shards, which is required for idempotent publishing with keys"}
+	case p.routing == nil: // a concurrent call may have set a newer one
+		p.useRouting(r)
 	}
-	p.useRouting(r)
 	return nil
 }
 
@@ -93,12 +101,20 @@ func (p *Publisher) useRouting(r *routing) {
 
 // refreshRouting looks whether the stream has more shards by now, in the background. The lock is held.
 func (p *Publisher) refreshRouting(now time.Time) {
-	if p.refreshing || p.closed || now.Sub(p.routing.asked) < routingAge {
+	if now.Sub(p.routing.asked) >= routingAge {
+		p.lookUpRouting(routingAge)
+	}
+}
+
+// lookUpRouting replaces the routing in the background with one no older than maxAge. The lock is held.
+func (p *Publisher) lookUpRouting(maxAge time.Duration) {
+	if p.refreshing || p.closed {
 		return
 	}
 	p.refreshing = true
+	before := p.routing
 	p.running.Go(func() {
-		r, err := p.client.routing(p.life, p.stream)
+		r, err := p.client.routing(p.life, p.stream, maxAge)
 		if err != nil {
 			if p.life.Err() == nil {
 				p.client.log.Warn("failed to refresh the shard count; using the cached value",
@@ -109,6 +125,9 @@ func (p *Publisher) refreshRouting(now time.Time) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.refreshing = false
+		if p.routing.Shards != before.Shards {
+			return // a notice overtook the lookup
+		}
 		if r == nil {
 			again := *p.routing
 			again.asked = time.Now() // not at once

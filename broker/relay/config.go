@@ -25,6 +25,9 @@ type Config struct {
 	// Gone is told of a stream that is not served any more, before its readers are. It
 	// must not block. Required.
 	Gone func(*Stream)
+	// Grown is called after shards were added to a stream. It must not block. If it is nil,
+	// the stream is closed instead, and reopened on its next use.
+	Grown func(*Stream)
 
 	// IdleTimeout is how long what nobody uses is kept (1 min).
 	IdleTimeout time.Duration

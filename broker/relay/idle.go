@@ -43,7 +43,7 @@ func (r *Relay) lookAfter() {
 // keep looks after one stream, and says whether it stays.
 func (s *Stream) keep(now time.Time) bool {
 	idle := true
-	for _, k := range s.shards {
+	for _, k := range s.shards() {
 		k.dropParked(now.Add(-parkedFor))
 		if k.idle(now, s.relay.cfg.IdleTimeout) {
 			k.stopFeeding()
@@ -109,15 +109,18 @@ func (s *Stream) Refresh() {
 	if err != nil {
 		return
 	}
+	have := len(s.shards()) // before the request: the stream may grow while it is in flight
 	d, err := c.Describe(ctx, upstreamName(s.Name), []string{r.cfg.Self})
 	if err != nil {
 		return
 	}
 	was := s.details.Swap(d.Details)
 	switch own := r.cfg.Shard.Queue; {
-	case int(d.Count) != len(s.shards) || d.Routing != s.Routing:
+	case int(d.Count) < have || d.Routing != s.Routing:
 		s.retire(stream.EndShutdown, "the shard count changed")
 	case queueOf(own, d.Details) != queueOf(own, was):
 		s.retire(stream.EndShutdown, "the subscriber queue settings changed")
+	case int(d.Count) > have:
+		s.grow(d.Count)
 	}
 }

@@ -141,7 +141,10 @@ func (r *Relay) dropKnown(now time.Time) {
 // *stream.Error.
 func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (client.Description, error) {
 	if s := r.opened(name); s != nil {
-		return client.Description{Shards: client.Shards{Count: uint32(len(s.shards)), Routing: s.Routing}, Details: s.details.Load()}, nil
+		s.awaitRefresh(ctx) // clients map keys and discover shards by the result
+	}
+	if s := r.opened(name); s != nil {
+		return client.Description{Shards: client.Shards{Count: uint32(len(s.shards())), Routing: s.Routing}, Details: s.details.Load()}, nil
 	}
 	return r.look(ctx, name, openAge, via)
 }

@@ -181,7 +181,7 @@ func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 	r.closed = true
 	r.mu.Unlock()
 	for _, s := range r.all() {
-		for _, k := range s.shards {
+		for _, k := range s.shards() {
 			if len(to) > 0 {
 				k.mirror.Spread(stream.EndMoved, to)
 			}
@@ -200,7 +200,7 @@ func (r *Relay) Close() {
 	r.end()
 	r.mu.Unlock()
 	for _, s := range r.all() {
-		for _, k := range s.shards {
+		for _, k := range s.shards() {
 			_ = k.mirror.CloseLog() // a history has nothing to close
 		}
 	}

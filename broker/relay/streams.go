@@ -24,17 +24,21 @@ type Stream struct {
 	Routing wire.Routing
 
 	relay   *Relay
-	shards  []*shard
 	details atomic.Pointer[wire.StreamDetails] // nil: upstream is too old to say
 	asked   time.Time                          // when upstream was last asked for it; the keeper's
 	once    sync.Once
 	retired chan struct{} // closed when it is not served any more
+
+	opened    atomic.Pointer[[]*shard] // replaced under growing
+	growing   sync.Mutex               // also held to close retired, so that a retired stream gains no shards
+	refreshed atomic.Pointer[refresh]
 }
 
 // Places are those of its shards, in order.
 func (s *Stream) Places() []stream.Place {
-	out := make([]stream.Place, len(s.shards))
-	for i, k := range s.shards {
+	shards := s.shards()
+	out := make([]stream.Place, len(shards))
+	for i, k := range shards {
 		out[i] = k
 	}
 	return out
@@ -42,15 +46,16 @@ func (s *Stream) Places() []stream.Place {
 
 // Mirrors are its shards as they are read here, in order.
 func (s *Stream) Mirrors() []*stream.Shard {
-	out := make([]*stream.Shard, len(s.shards))
-	for i, k := range s.shards {
+	shards := s.shards()
+	out := make([]*stream.Shard, len(shards))
+	for i, k := range shards {
 		out[i] = k.mirror
 	}
 	return out
 }
 
 // Hidden counts the offsets of a shard that were passed over, not received.
-func (s *Stream) Hidden(shard int) uint64 { return s.shards[shard].jumped.Load() }
+func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].jumped.Load() }
 
 // ask finds a stream upstream and makes what is served of it.
 func (r *Relay) ask(ctx context.Context, name stream.Name) (*Stream, error) {
@@ -64,19 +69,8 @@ func (r *Relay) ask(ctx context.Context, name stream.Name) (*Stream, error) {
 	}
 	s := &Stream{Name: name, Routing: d.Routing, relay: r, asked: time.Now(), retired: make(chan struct{})}
 	s.details.Store(d.Details)
-	for i := range d.Count {
-		k := &shard{stream: s, index: i}
-		k.use()
-		cfg := r.cfg.Shard
-		cfg.Name, cfg.Shard, cfg.Queue = name, i, queueOf(cfg.Queue, d.Details)
-		if k.forwarder, err = c.NewForwarder(upstreamName(name)); err == nil {
-			k.mirror, err = stream.OpenMirror(cfg, stream.Mirrored{Proposer: k, History: k, Paced: true})
-		}
-		if err != nil {
-			s.discard()
-			return nil, err
-		}
-		s.shards = append(s.shards, k)
+	if err := s.openShards(c, d.Count); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -96,8 +90,10 @@ func queueOf(own stream.Queue, d *wire.StreamDetails) stream.Queue {
 }
 
 // discard gives up a stream that nobody has used.
-func (s *Stream) discard() {
-	for _, k := range s.shards {
+func (s *Stream) discard() { discardShards(s.shards()) }
+
+func discardShards(shards []*shard) {
+	for _, k := range shards {
 		_ = k.mirror.CloseLog() // a history has nothing to close
 		k.forwarder.Close()
 	}
@@ -107,7 +103,9 @@ func (s *Stream) discard() {
 func (s *Stream) retire(reason stream.EndReason, why string) {
 	s.once.Do(func() {
 		r := s.relay
+		s.growing.Lock()
 		close(s.retired)
+		s.growing.Unlock()
 		r.cfg.Log.Info("stopped relaying stream", slog.String("stream", s.Name.String()), slog.String("why", why))
 		r.forget(s)
 		r.cfg.Gone(s)
@@ -122,13 +120,13 @@ func (s *Stream) retire(reason stream.EndReason, why string) {
 func (s *Stream) close(reason stream.EndReason) {
 	ctx, cancel := context.WithTimeout(s.relay.life, readersWait)
 	defer cancel()
-	for _, k := range s.shards {
+	for _, k := range s.shards() {
 		k.stopFeeding()
 		_ = k.mirror.Close(ctx, reason) // nothing is unconfirmed in a mirror's queue
 	}
 	tick := time.NewTicker(readersPoll)
 	defer tick.Stop()
-	for _, k := range s.shards {
+	for _, k := range s.shards() {
 		for ctx.Err() == nil && k.mirror.Info().Subscriptions > 0 {
 			select {
 			case <-tick.C:

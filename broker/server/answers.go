@@ -63,8 +63,8 @@ func newAnswers(out answerStream, limit int, timeout time.Duration, total *atomi
 
 // await waits while too many publishes are unanswered or too many answers unread:
 // that is what stops reading a stream. It is called before anything is held for a
-// frame; the session is the only one who reserves, so that there is room still when
-// it comes to that.
+// frame; only the session reserves for publishes, so the capacity is still available
+// then. A shards_changed notice may exceed the limit.
 func (a *answers) await() {
 	if a == nil {
 		return

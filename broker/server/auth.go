@@ -35,7 +35,11 @@ func (s *session) authenticate(m *wire.Auth) error {
 		s.answer(&wire.OK{})
 		return nil
 	}
-	s.answer(&wire.AuthOK{ServerFlags: s.srv.flags(), ServerFeatures: serverFeatures})
+	ok := &wire.AuthOK{ServerFlags: s.srv.flags(), ServerFeatures: serverFeatures, ServerFeaturesHi: serverFeaturesHi & s.offer.FeaturesHi}
+	if ok.ServerFeaturesHi != 0 {
+		ok.ServerFeatures |= wire.FeatureExtended
+	}
+	s.answer(ok)
 	return nil
 }
 

@@ -84,6 +84,11 @@ type Config struct {
 	// that does. via names the relays that the question has come through. Nil: Directory
 	// is asked, and details are not told.
 	Describe func(name stream.Name, via []string) (Description, error)
+	// Watch calls changed whenever Directory starts to return another Stream for name, until stop returns. changed must
+	// not block. If Watch is nil, clients are not notified of added shards.
+	Watch func(name stream.Name, changed func(*stream.Stream)) (stop func())
+	// Refresh, if set, is called when a client knows of shards that Directory lacks. It must not block.
+	Refresh func(name stream.Name)
 	// RelayID names this relay among all that there are; empty: it is none.
 	RelayID string
 

@@ -142,7 +142,14 @@ func (s *session) place(p *publishing, tenant, namespace, name, key []byte, keye
 		return nil, refusal
 	}
 	places := r.stream.Places()
-	i := wire.ShardOf(key, keyed, uint32(len(places)), r.stream.Routing)
+	shards := uint32(len(places))
+	if s.pin.shards != 0 {
+		if keyed && !s.pin.fits(r.stream) {
+			return nil, shardsMismatch()
+		}
+		shards, p.pub.PinnedShards = s.pin.shards, s.pin.shards
+	}
+	i := wire.ShardOf(key, keyed, shards, r.stream.Routing)
 	room := r.room(s.conn, i)
 	for _, b := range [...]struct {
 		budget *budget

@@ -16,6 +16,9 @@ import (
 // serverFeatures are what every broker serves: a client may meet one of a cluster next.
 const serverFeatures = wire.ClusterFeatures | wire.IdempotentFeatures
 
+// serverFeaturesHi is the second feature word. A client receives only the bits that it offered.
+const serverFeaturesHi = wire.FeatureHiResharding
+
 const (
 	closeShutdown    = 0
 	closeAuthTimeout = 1

@@ -45,6 +45,7 @@ type session struct {
 	principal    *auth.Principal // nil until authenticated
 	offer        wire.Offer
 	routes       routes
+	pin          pin
 	cachedGrants map[stream.Name]*cachedGrant // to publish; nil without an external authorizer
 	undecided    time.Time                    // until then no authorizer is asked
 	waitBudget   waitBudget
@@ -68,6 +69,7 @@ func (s *session) run() {
 	defer s.waitBudget.stop()
 	defer s.releaseGrants()
 	err := s.loop()
+	s.pin.stopWatching()
 	var end *fatalError
 	switch {
 	case errors.As(err, &end):
@@ -177,6 +179,8 @@ func (s *session) messageFrame(h wire.Header) error {
 		return s.publishBatchJSON(m)
 	case *wire.PublishIdempotent:
 		return s.publishIdempotent(m)
+	case *wire.PinShards:
+		return s.pinShards(m)
 	}
 	if s.out == nil {
 		return fatal(wire.CodeInvalidRequest, "%s requires a bidirectional stream", m.MessageType())

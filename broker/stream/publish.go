@@ -13,6 +13,8 @@ type Publish struct {
 	// Key is the one that has led here, if Keyed, and stays readable as long.
 	Keyed bool
 	Key   []byte
+	// PinnedShards is the shard count that the publisher maps keys by, or 0 if it left that to the broker.
+	PinnedShards uint32
 	// With HasProducer the batch is answered once per (Producer, Sequence).
 	HasProducer        bool
 	Producer, Sequence uint64

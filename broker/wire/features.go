@@ -50,6 +50,9 @@ type FeaturesHi uint32
 const (
 	FeatureHiInspect       FeaturesHi = 0x1
 	FeatureHiExplicitShard FeaturesHi = 0x8
+	// FeatureHiResharding enables PinShards and ShardsChanged. It is an extension of this broker, so it uses a bit far
+	// from those that the protocol assigns.
+	FeatureHiResharding FeaturesHi = 0x4000_0000
 )
 
 // Has reports whether all bits of want are set.

@@ -60,6 +60,8 @@ var messageKinds = kindsOf(
 	func() Message { return new(PublishBatchJSON) },
 	func() Message { return new(PublishOK) },
 	func() Message { return new(PublishError) },
+	func() Message { return new(PinShards) },
+	func() Message { return new(ShardsChanged) },
 	func() Message { return new(ProducerInit) },
 	func() Message { return new(ProducerInitOK) },
 	func() Message { return new(PublishIdempotent) },

@@ -21,7 +21,9 @@ var messages = map[string]Message{
 	"auth": &Auth{
 		TenantID: "t1", Token: "x.y.z", ClientFlags: new(Flags(0x1FFF)), ClientFeatures: 0xFB77FFFF, ClientFeaturesHi: 1,
 	},
-	"ok": &OK{},
+	"ok":             &OK{},
+	"pin_shards":     &PinShards{TenantID: "t1", Namespace: "n", Stream: "s", Shards: 2, Routing: RoutingJump},
+	"shards_changed": &ShardsChanged{Shards: 4, Routing: RoutingJump},
 	"auth_ok": &AuthOK{
 		ServerFlags: StandaloneFlags, ServerFeatures: 0x8000_0001, ServerFeaturesHi: 8, ListenerPorts: []uint16{1, 65535}, PublishWindow: new(uint32(0)),
 	},

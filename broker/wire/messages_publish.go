@@ -60,6 +60,31 @@ type PublishError struct {
 // MessageType is "publish_error".
 func (*PublishError) MessageType() string { return "publish_error" }
 
+// PinShards sets the shard count and routing by which the broker maps the keys of all later publishes on the same QUIC
+// stream. A count of 0 restores the default, the stream's current count. It requires FeatureHiResharding.
+type PinShards struct {
+	TenantID  string  `json:"tenant_id"`
+	Namespace string  `json:"namespace"`
+	Stream    string  `json:"stream"`
+	Shards    uint32  `json:"shards"`
+	Routing   Routing `json:"routing,omitempty"`
+}
+
+// MessageType is "pin_shards".
+func (*PinShards) MessageType() string { return "pin_shards" }
+
+// ShardsChanged reports the current shards of the stream that the last PinShards named.
+type ShardsChanged struct {
+	Shards  uint32  `json:"shards"`
+	Routing Routing `json:"routing,omitempty"`
+}
+
+// MessageType is "shards_changed".
+func (*ShardsChanged) MessageType() string { return "shards_changed" }
+
+// ReasonShardsMismatch is the error reason for a publish whose pinned shards the stream does not have.
+const ReasonShardsMismatch = "shards_mismatch"
+
 // ProducerInit asks for a producer id.
 type ProducerInit struct {
 	RequestID uint64 `json:"request_id"`

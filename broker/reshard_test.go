@@ -1,0 +1,195 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+// eachPublishPath runs a test with the broker that administers streams and the broker that clients connect to.
+func eachPublishPath(t *testing.T, test func(t *testing.T, core, entry *memberBroker)) {
+	t.Run("direct", func(t *testing.T) {
+		core := newTestCluster(t).lone("core").start()
+		test(t, core, core)
+	})
+	t.Run("forwarded", func(t *testing.T) {
+		c := newTestCluster(t)
+		a, b := c.add("a").start(), c.add("b").start()
+		c.add("z").start()
+		c.settled(3)
+		test(t, a, b)
+	})
+	t.Run("relayed", func(t *testing.T) {
+		c := newTestCluster(t)
+		core := c.lone("core").start()
+		test(t, core, c.relay("relay", []*memberBroker{core}).start())
+	})
+}
+
+// growingStream is a stream whose records are numbered, with the number as both key and payload.
+type growingStream struct {
+	t              *testing.T
+	core           *memberBroker
+	reader, writer *client.Client
+	name           string
+	shards         uint32
+}
+
+func newGrowingStream(t *testing.T, core, entry *memberBroker, name string, shards uint32) *growingStream {
+	t.Helper()
+	core.create(admin.StreamSpec{Name: named(name), Shards: shards, Durability: "Durable"})
+	s := &growingStream{t: t, core: core, reader: core.client(), writer: entry.client(), name: name, shards: shards}
+	s.awaitShards(s.writer)
+	return s
+}
+
+func (s *growingStream) awaitShards(c *client.Client) {
+	s.t.Helper()
+	testkit.Eventually(s.t, "the shard count", func() bool {
+		got, err := c.Shards(s.t.Context(), streamOf(s.name))
+		return err == nil && got.Count == s.shards
+	})
+}
+
+func (s *growingStream) grow(shards uint32) {
+	s.t.Helper()
+	if _, err := s.core.broker.Admin().UpdateStream(s.t.Context(), named(s.name), admin.StreamChange{Shards: &shards}); err != nil {
+		s.t.Fatal(err)
+	}
+	s.shards = shards
+}
+
+// stored waits for at least n records and returns the shards that contain each one.
+func (s *growingStream) stored(n int) (found map[string][]uint32) {
+	s.t.Helper()
+	testkit.Retry(s.t, "the records", 20*time.Millisecond, func(ctx context.Context) error {
+		found = map[string][]uint32{}
+		for shard := range s.shards {
+			sub, err := s.reader.Subscribe(ctx, streamOf(s.name), client.SubscribeConfig{Start: client.Earliest(), Shard: shard})
+			if err != nil {
+				return err
+			}
+			for sub.Position() < sub.LiveOffset() {
+				e, err := sub.Next(ctx)
+				if err != nil {
+					return err
+				}
+				found[string(e.Payload)] = append(found[string(e.Payload)], shard)
+			}
+			_ = sub.Close()
+		}
+		if len(found) < n {
+			return fmt.Errorf("found %d of %d", len(found), n)
+		}
+		return nil
+	})
+	return found
+}
+
+func shardOfKey(key string, shards uint32) uint32 {
+	return wire.ShardOf([]byte(key), true, shards, wire.RoutingModulo)
+}
+
+func TestPublishWhileShardsAreAdded(t *testing.T) {
+	eachPublishPath(t, func(t *testing.T, core, entry *memberBroker) {
+		for name, cfg := range map[string]client.PublisherConfig{
+			"plain": {}, "idempotent": {Idempotent: true}, "unacked": {Unacked: true},
+		} {
+			t.Run(name, func(t *testing.T) { publishAcrossGrowth(t, newGrowingStream(t, core, entry, name, 2), cfg) })
+		}
+		t.Run("single shard", func(t *testing.T) {
+			publishAcrossGrowth(t, newGrowingStream(t, core, entry, "single", 1), client.PublisherConfig{})
+		})
+	})
+}
+
+func publishAcrossGrowth(t *testing.T, s *growingStream, cfg client.PublisherConfig) {
+	const round, after = 40, 5
+	before := s.shards
+	cfg.Linger = time.Minute // only Flush sends
+	p, err := s.writer.NewPublisher(streamOf(s.name), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := 0
+	enqueue := func() {
+		for range round {
+			key := []byte(strconv.Itoa(n))
+			if _, err := p.Publish(t.Context(), client.Message{Key: key, Payload: key}); err != nil {
+				t.Fatal(err)
+			}
+			n++
+		}
+	}
+	// flush checks every record and reports whether the last round used the new shard count.
+	flush := func() bool {
+		if err := p.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		found, switched := s.stored(n), true
+		for i := range n {
+			key := strconv.Itoa(i)
+			in, old, current := found[key], shardOfKey(key, before), shardOfKey(key, after)
+			if len(in) != 1 || in[0] != old && in[0] != current {
+				t.Fatalf("record %s is in shards %v, want either %d or %d", key, in, old, current)
+			}
+			switched = switched && (i < n-round || in[0] == current)
+		}
+		return switched
+	}
+	enqueue()
+	flush()
+	enqueue() // batched before the change and sent after it
+	s.grow(after)
+	for !flush() {
+		if n > 50*round {
+			t.Fatal("the publisher still uses the old shard count")
+		}
+		enqueue()
+	}
+}
+
+// A publisher that lost an acknowledgement resends the batch on a new QUIC stream, after the key has moved.
+func TestRetryAfterShardsAreAddedIsDeduplicated(t *testing.T) {
+	eachPublishPath(t, func(t *testing.T, core, entry *memberBroker) {
+		s := newGrowingStream(t, core, entry, "s", 2)
+		key := "k"
+		for shardOfKey(key, 5) < 2 {
+			key += "k"
+		}
+		send := func(payload string, shards uint32) error {
+			f, err := s.writer.NewForwarder(streamOf("s"))
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			done := make(chan error, 1)
+			f.Send(&client.Forward{
+				Key: []byte(key), Keyed: true, Shards: client.Shards{Count: shards}, Records: wire.RecordsOf([]byte(payload)),
+				Idempotent: true, Producer: uint64(shards), Done: func(_ uint64, err error) { done <- err },
+			})
+			return <-done
+		}
+		first := send("old", 2)
+		s.grow(5)
+		if err := errors.Join(first, send("new", 5), send("old", 2)); err != nil {
+			t.Fatal(err)
+		}
+		if e, ok := errors.AsType[*client.Error](send("too wide", 6)); !ok || e.Reason != wire.ReasonShardsMismatch {
+			t.Errorf("a batch for 6 of 5 shards: got %v, want %s", e, wire.ReasonShardsMismatch)
+		}
+		found := s.stored(2)
+		if len(found) != 2 || !slices.Equal(found["old"], []uint32{shardOfKey(key, 2)}) || !slices.Equal(found["new"], []uint32{shardOfKey(key, 5)}) {
+			t.Errorf("got shards %v, want old in %d and new in %d", found, shardOfKey(key, 2), shardOfKey(key, 5))
+		}
+	})
+}
