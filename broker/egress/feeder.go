@@ -156,6 +156,10 @@ func (f *feeder) finish(e stream.End) stream.End {
 			NodeID: e.Moved.NodeID, Addr: e.Moved.Addr, Generation: e.Moved.Generation,
 		})
 	case stream.EndDeleted:
+		if f.sub.TellDeleted() {
+			f.notify(&wire.StreamDeleted{SubscriptionID: f.sub.ID()})
+			break
+		}
 		_ = f.w.Close()
 	case stream.EndCancelled:
 		f.w.CancelWrite(0)

@@ -17,7 +17,7 @@ import (
 const serverFeatures = wire.ClusterFeatures | wire.IdempotentFeatures
 
 // serverFeaturesHi is the second feature word. A client receives only the bits that it offered.
-const serverFeaturesHi = wire.FeatureHiResharding
+const serverFeaturesHi = wire.FeatureHiStreamDeleted | wire.FeatureHiResharding
 
 const (
 	closeShutdown    = 0

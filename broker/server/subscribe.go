@@ -115,6 +115,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 		Skips:     s.offer.Flags.Has(wire.FlagEventOffsets | wire.FlagEventSkipped),
 		Lagged:    s.offer.Flags.Has(wire.FlagEventOffsets) && s.offer.Features.Has(wire.FeatureSubscriptionLagged),
 		Moved:     s.offer.Features.Has(wire.FeatureShardMoved),
+		Deleted:   s.offer.FeaturesHi.Has(wire.FeatureHiStreamDeleted),
 		Conn:      s.conn.remote,
 		Principal: principalLabel(s.principal.Tenant, s.principal.Subject),
 	}

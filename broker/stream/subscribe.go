@@ -16,6 +16,8 @@ type SubscribeOptions struct {
 	// subscription_lagged and shard_moved notices.
 	Offsets, Skips, Lagged, Moved bool
 	QueueEntries                  int // 0: the shard's
+	// Deleted is set if the client offered the stream_deleted notice.
+	Deleted bool
 	// Live is the readable end if that is known to be beyond the shard's mark, which
 	// only a mirror's can be: a reader may begin up to there.
 	Live uint64

@@ -91,6 +91,9 @@ func (s *Subscription) Lagged() bool { return s.opts.Lagged && s.opts.Offsets }
 // TellMoved says that the client reads the notice of a shard that has moved.
 func (s *Subscription) TellMoved() bool { return s.opts.Moved }
 
+// TellDeleted reports whether the client accepts the stream_deleted notice.
+func (s *Subscription) TellDeleted() bool { return s.opts.Deleted }
+
 // Shard is what it reads.
 func (s *Subscription) Shard() *Shard { return s.shard }
 

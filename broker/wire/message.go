@@ -74,6 +74,7 @@ var messageKinds = kindsOf(
 	func() Message { return new(EventBatchJSON) },
 	func() Message { return new(SubscriptionLagged) },
 	func() Message { return new(ShardMoved) },
+	func() Message { return new(StreamDeleted) },
 	func() Message { return new(NotLeader) },
 	func() Message { return new(Topology) },
 	func() Message { return new(TopologyView) },

@@ -22,6 +22,7 @@ var messages = map[string]Message{
 		TenantID: "t1", Token: "x.y.z", ClientFlags: new(Flags(0x1FFF)), ClientFeatures: 0xFB77FFFF, ClientFeaturesHi: 1,
 	},
 	"ok":             &OK{},
+	"stream_deleted": &StreamDeleted{SubscriptionID: bigID},
 	"pin_shards":     &PinShards{TenantID: "t1", Namespace: "n", Stream: "s", Shards: 2, Routing: RoutingJump},
 	"shards_changed": &ShardsChanged{Shards: 4, Routing: RoutingJump},
 	"auth_ok": &AuthOK{

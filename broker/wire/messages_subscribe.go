@@ -103,6 +103,15 @@ type ShardMoved struct {
 // MessageType is "shard_moved".
 func (*ShardMoved) MessageType() string { return "shard_moved" }
 
+// StreamDeleted is the last frame of an event stream whose stream was deleted. It
+// requires FeatureHiStreamDeleted.
+type StreamDeleted struct {
+	SubscriptionID uint64 `json:"subscription_id"`
+}
+
+// MessageType is "stream_deleted".
+func (*StreamDeleted) MessageType() string { return "stream_deleted" }
+
 // NotLeader sends the client of a request to the broker that leads the shard.
 // Only if the client offered FeatureRedirect.
 type NotLeader struct {
