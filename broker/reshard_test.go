@@ -193,3 +193,36 @@ func TestRetryAfterShardsAreAddedIsDeduplicated(t *testing.T) {
 		}
 	})
 }
+
+func TestFollowShardsStartsAtFirstRecord(t *testing.T) {
+	ctx, c, core, _ := relayTest(t)
+	s := newGrowingStream(t, core, c.relay("relay", []*memberBroker{core}).start(), "followed", 1)
+	first, err := s.writer.Subscribe(ctx, streamOf(s.name), client.SubscribeConfig{NoReconnect: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.grow(3)
+	keys := map[uint32]string{}
+	for key := "k"; len(keys) < 3; key += "k" {
+		keys[shardOfKey(key, 3)] = key
+	}
+	for _, key := range keys {
+		if _, err := s.reader.Publish(ctx, streamOf(s.name), client.Message{Key: []byte(key), Payload: []byte(key)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	subs := []*client.Subscription{first}
+	for sub, err := range s.writer.FollowShards(ctx, streamOf(s.name), 1, func(uint32) client.SubscribeConfig { return client.SubscribeConfig{} }) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if subs = append(subs, sub); len(subs) == 3 {
+			break
+		}
+	}
+	for shard, want := range keys {
+		if e, err := subs[shard].Next(ctx); err != nil || string(e.Payload) != want {
+			t.Errorf("shard %d: got %q, %v, want %q", shard, e.Payload, err, want)
+		}
+	}
+}

@@ -180,6 +180,9 @@ func (s *Subscription) finish(err error) error {
 // it to At to continue in a new subscription. It is valid only if HasOffsets is true.
 func (s *Subscription) Position() uint64 { return s.position.Load() }
 
+// Shard returns the index of the shard that the subscription reads.
+func (s *Subscription) Shard() uint32 { return s.target.shard }
+
 // StartOffset returns the offset at which the broker started the subscription.
 func (s *Subscription) StartOffset() uint64 { return s.start }
 

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
@@ -92,7 +93,33 @@ func (r *reading) run(ctx context.Context, c *client.Client, shards []uint32) er
 	for i, s := range subs {
 		group.Go(func() error { return r.shard(groupCtx, s, shards[i]) })
 	}
+	if r.opts.shard < 0 && !r.opts.toEnd {
+		group.Go(func() error { return r.follow(groupCtx, c, group, uint32(len(shards))) })
+	}
 	return r.outcome(ctx, group.Wait())
+}
+
+// follow starts a goroutine in group for each shard that is added to the stream.
+func (r *reading) follow(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
+	for s, err := range c.FollowShards(ctx, r.stream, known, r.subscribeConfig) {
+		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
+			return nil // the broker has no sharded streams
+		}
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeUnauthenticated {
+			// Open subscriptions outlive their token. Records may be missed from now on, so --quiet does not apply.
+			fmt.Fprintf(r.app.env.Stderr, "# warning: shards added from now on will not be read: %s\n", oneLine(err))
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		r.notice("shard %d was added; reading from offset %d", s.Shard(), s.StartOffset())
+		group.Go(func() error {
+			defer func() { _ = s.Close() }() // Close never fails
+			return r.shard(ctx, s, s.Shard())
+		})
+	}
+	return nil
 }
 
 // outcome tells an end that was asked for from a failure.

@@ -29,7 +29,7 @@ func (a *app) subCommand() *cobra.Command {
 		Use:   "sub STREAM",
 		Short: "Subscribe to a stream and print its records",
 		Long: `Subscribe to a stream and print its records. STREAM is NAME or NAMESPACE/NAME. By default the command reads all
-shards. Records are ordered only within a shard.
+shards, including any that are added while it runs. Records are ordered only within a shard.
 
 After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
 offset and prints a notice to standard error.

@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestSubFollowsAddedShards(t *testing.T) {
+	h := newHouse(t, nil)
+	const records = 100
+	sub := h.start(t.Context(), nil, nil, "sub", "demo", "-n", fmt.Sprint(records), "--timeout", "20s")
+	testkit.Eventually(t, "the subscriber", func() bool { return h.readers(t) == 1 })
+	name := admin.Name{Tenant: "dev", Namespace: "default", Stream: "demo"}
+	if _, err := h.Broker.Admin().UpdateStream(t.Context(), name, admin.StreamChange{Shards: new(uint32(4))}); err != nil {
+		t.Fatal(err)
+	}
+	var input strings.Builder
+	var want []string
+	for i := range records {
+		fmt.Fprintf(&input, "k%d:%03d\n", i, i)
+		want = append(want, fmt.Sprintf("%03d", i))
+	}
+	h.start(t.Context(), strings.NewReader(input.String()), nil, "pub", "demo", "--key-separator", ":").wait(t, 0)
+	sub.wait(t, 0)
+	if got := slices.Sorted(strings.FieldsSeq(sub.out.String())); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
