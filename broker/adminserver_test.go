@@ -89,6 +89,7 @@ func TestHealthPort(t *testing.T) {
 // A broker that waits for others lives, also while nobody of its cluster answers: a probe
 // that killed it would only make it wait from the start.
 func TestLivenessDoesNotDependOnOthers(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	b := c.add("a", func(cfg *Config) {
 		cfg.Cluster.Join = []string{testkit.FreeAddr(t)} // nobody is there

@@ -45,6 +45,7 @@ func (f fullFile) WriteAt(b []byte, at int64) (int, error) {
 // wrong does: it lives and says what is wrong, the others go on, and it catches up by itself
 // once there is room.
 func TestRestartWithAFullDisk(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	disk := &fullDisk{FS: vfs.OS}
 	a := c.add("a").start()

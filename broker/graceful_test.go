@@ -15,6 +15,7 @@ import (
 // A broker that is the only one stops and starts within the time that it is given, and has
 // what it had: there is nobody to hand anything over to, and nobody to wait for.
 func TestOnlyBrokerRestarts(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a", func(cfg *Config) { cfg.Cluster.Replicas, cfg.Cluster.Voters = 1, 1 }).start()
 	c.settled(1)
@@ -48,6 +49,7 @@ func TestOnlyBrokerRestarts(t *testing.T) {
 // A broker whose cluster has lost its majority stops within the time that it is given: a
 // pod that nobody can end keeps the next one from coming.
 func TestStopWithoutAMajority(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	all := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
 	c.settled(3)

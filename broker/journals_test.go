@@ -20,6 +20,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // slowFS is a disk whose flushes take a millisecond.
@@ -172,7 +173,7 @@ func TestPowerLossUnderManyStreams(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for seed := range uint64(6) {
+	for seed := range testkit.Cases[uint64](2, 6) {
 		disk := faultfs.New(seed)
 		disk.SetWriteback(0.2)
 		open := func(fsys vfs.FS) (*wal.Log, *journals, []*shardLog) {

@@ -162,6 +162,7 @@ func (c *testCluster) settled(voters int) {
 }
 
 func TestThreeBrokersServeOneStream(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a").start()
 	b := c.add("b").start()

@@ -15,6 +15,7 @@ import (
 // A broker that waits for its cluster says so: it lives, is not ready, and answers who
 // asks about the cluster.
 func TestWaitingForTheClusterCanBeAsked(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	b := c.add("a", func(cfg *Config) {
 		cfg.Cluster.Join = []string{testkit.FreeAddr(t)} // nobody is there

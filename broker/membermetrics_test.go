@@ -43,6 +43,7 @@ func (b *memberBroker) metric(series string) float64 {
 // The metrics of a cluster say who leads, what was proposed and forwarded, and why
 // readers had to go elsewhere.
 func TestClusterMetricsTellTheTruth(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	counted := func(cfg *Config) { cfg.Registry = prometheus.NewRegistry() }
 	all := []*memberBroker{c.add("a", counted).start(), c.add("b", counted).start(), c.add("z", counted).start()}

@@ -25,6 +25,7 @@ func (c *testCluster) holds(on *memberBroker, node string) string {
 // A drained broker holds nothing, whatever it held: replicas and leaderships of groups,
 // durable shards with their records, memory shards.
 func TestDrainedBrokerHoldsNothing(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a").start()
 	b := c.add("b").start()
@@ -103,6 +104,7 @@ func (c *testCluster) count(ctx context.Context, through *memberBroker, stream s
 
 // A broker that was alone founds a cluster with the streams that it has.
 func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a")
 	member := a.cfg.Cluster
@@ -134,6 +136,7 @@ func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
 // A broker that is stopped hands its leaderships over; its readers and publishers go
 // on elsewhere, and nothing is lost or repeated.
 func TestStoppedLeadersAreFollowed(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	brokers := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
 	c.settled(3)

@@ -14,6 +14,7 @@ import (
 // Any broker says what each of them is on: whether the kernel gives it the buffers that
 // it wants, what room its disk has, when its certificates end and whom it trusts.
 func TestNodeInfo(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	ca := testkit.NewCA(t, "clients")
 	file := t.TempDir() + "/ca.crt"
@@ -102,6 +103,7 @@ func TestNodeInfoFromAnotherRelease(t *testing.T) {
 
 // Who asks about a stream hears who holds it.
 func TestShardsHaveReplicas(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a").start()
 	c.add("b").start()

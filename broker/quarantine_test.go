@@ -71,6 +71,7 @@ func TestQuarantine(t *testing.T) {
 // broker joins as a new one, with what the others have agreed on since, and nothing of
 // what it had.
 func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	rejoin := func(cfg *Config) { cfg.Cluster.Rejoin = true }
 	a := c.add("a", rejoin).start()

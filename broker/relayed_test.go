@@ -78,6 +78,7 @@ func relayTest(t *testing.T) (context.Context, *testCluster, *memberBroker, *run
 // those who begin at the end, in the history and in between see the same offsets as at
 // the core.
 func TestRelayServesReadersFromOneSubscription(t *testing.T) {
+	t.Parallel()
 	_, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}).start()
 	at, through := core.client(), relay.client()
@@ -114,6 +115,7 @@ func TestRelayServesReadersFromOneSubscription(t *testing.T) {
 
 // What is older than the ring comes from upstream until the reader meets the ring.
 func TestRelayHistoryMeetsTheRing(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.Backfill = 8 }).start()
 	at, through := core.client(), relay.client()
@@ -154,13 +156,14 @@ func TestRelayHistoryMeetsTheRing(t *testing.T) {
 
 // What upstream says of a position is what the reader is told.
 func TestRelayRefusesPositionsAsUpstreamDoes(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	core.create(admin.StreamSpec{Name: named("ring"), Durability: "Memory", TailBytes: 64 << 10})
 	relay := c.relay("relay", []*memberBroker{core}).start()
 	at, through := core.client(), relay.client()
 	r.publish(at, "s", 0, 3)
-	for range 2000 {
-		if _, err := at.Publish(ctx, streamOf("ring"), client.Message{Payload: make([]byte, 100)}); err != nil {
+	for range 100 { // three times the ring
+		if _, err := at.Publish(ctx, streamOf("ring"), client.Message{Payload: make([]byte, 2000)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -185,6 +188,7 @@ func TestRelayRefusesPositionsAsUpstreamDoes(t *testing.T) {
 
 // A stream that is deleted upstream ends here as it does there; its successor is another.
 func TestRelayEndsWithTheStream(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}).start()
 	through := relay.client()
@@ -223,6 +227,7 @@ func TestRelayEndsWithTheStream(t *testing.T) {
 
 // What nobody uses goes: the upstream subscription, and then the stream.
 func TestRelayForgetsWhatNobodyUses(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.IdleTimeout = Duration(200 * time.Millisecond) }).start()
 	through := relay.client()
@@ -238,6 +243,7 @@ func TestRelayForgetsWhatNobodyUses(t *testing.T) {
 
 // The metrics of a relay move when that happens which they count.
 func TestRelayCounts(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
 		cfg.Registry = prometheus.NewRegistry()

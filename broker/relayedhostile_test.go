@@ -28,6 +28,7 @@ func reasonOf(err error) string {
 // Names of streams that are not there take no stream's place: a tenant's client that
 // makes them up keeps nobody from his streams.
 func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Limits.MaxStreams = 3 }).start()
 	through := relay.client()
@@ -53,6 +54,7 @@ func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
 
 // A tenant for whom the relay has no token is not told that upstream is away.
 func TestRelayWithoutATokenForTheTenant(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, _ := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
 		u := &cfg.Relay.Upstream
@@ -66,6 +68,7 @@ func TestRelayWithoutATokenForTheTenant(t *testing.T) {
 
 // Relays that are each other's upstream say so, and nobody waits for a time to run out.
 func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
+	t.Parallel()
 	ctx, c, _, _ := relayTest(t)
 	for name, ring := range map[string]int{"itself": 1, "two": 2, "three": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -90,6 +93,7 @@ func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 
 // Readers who want the newest do not wait for large records that are older.
 func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, _ := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
 		cfg.Registry, cfg.Streams.TailBytes = prometheus.NewRegistry(), 4<<20
@@ -130,6 +134,7 @@ func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
 // Block holds through relays: a reader who takes nothing holds publishers at the core up,
 // loses nothing, and everybody goes on when he reads again.
 func TestRelayBlocksForItsReaders(t *testing.T) {
+	t.Parallel()
 	_, c, core, _ := relayTest(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testWait) // megabytes through three brokers
 	defer cancel()
@@ -200,6 +205,7 @@ func TestRelayBlocksForItsReaders(t *testing.T) {
 // Readers of history whose clients take nothing are not in the way of others, and go on
 // when they take something.
 func TestRelaySlowReadersOfHistoryLoseTheirTurns(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, _ := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
 		cfg.Relay.HistoryReaders, cfg.Relay.Backfill, cfg.Egress.SlowConsumerTimeout = 1, 1, Duration(10*time.Minute)
@@ -240,6 +246,7 @@ func TestRelaySlowReadersOfHistoryLoseTheirTurns(t *testing.T) {
 // Rings have a bound together, whatever there are of them, and nobody loses anything when
 // it is reached.
 func TestRelayBoundsItsRings(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, _ := relayTest(t)
 	const bound = 2 << 20
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.RingBytes = bound }).start()

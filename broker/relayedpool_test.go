@@ -83,6 +83,7 @@ func (w *relayCrowd) least() int64 {
 // Readers through three relays of a Quorum core have every record once and in order, while
 // the core's leader and a relay go; and the core sends the stream once to each relay.
 func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	core := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
 	c.settled(3)
@@ -165,6 +166,7 @@ func gathered(b *memberBroker, name string) (float64, error) {
 // A relay that shuts down sends its readers to the others, all of them, and they find
 // their place in the ring there.
 func TestRelayDrainsToItsPool(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relays := []*memberBroker{c.relay("r1", []*memberBroker{core}), c.relay("r2", []*memberBroker{core}), c.relay("r3", []*memberBroker{core})}
 	for _, b := range relays {
@@ -206,6 +208,7 @@ func TestRelayDrainsToItsPool(t *testing.T) {
 
 // A relay of a relay: offsets, history, publishes and ends pass through both.
 func TestRelayOfARelay(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	core.create(admin.StreamSpec{Name: named("keyed"), Shards: 4})
 	near := c.relay("near", []*memberBroker{core}).start()
@@ -274,6 +277,7 @@ func TestRelayOfARelay(t *testing.T) {
 // A relay waits for upstream: what was published meanwhile is refused in time, readers
 // stay, and go on when it is there again.
 func TestRelayWithoutUpstream(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}).start()
 	through := relay.client()

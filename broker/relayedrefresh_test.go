@@ -13,6 +13,7 @@ import (
 // What changes of a stream upstream counts at the relay once that has asked again: its owner and
 // shards without interrupting subscribers, and its queue settings after a reset.
 func TestRelayNoticesChangesOfAStream(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}).start()
 	through := relay.client()

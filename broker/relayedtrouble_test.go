@@ -22,6 +22,7 @@ import (
 // a reader of the first hears that his position is gone, as at the core, and is not given
 // records of the second as if they went on.
 func TestRelayNoticesAnotherIncarnation(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}).start()
 	through := relay.client()
@@ -70,6 +71,7 @@ func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 
 // Readers who are behind wait for their turn to read from upstream, and all get everything.
 func TestRelayBoundsReadersOfHistory(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
 		cfg.Registry = prometheus.NewRegistry()
@@ -112,6 +114,7 @@ func TestRelayBoundsReadersOfHistory(t *testing.T) {
 
 // Readers of history who leave while they wait for upstream give their turn back at once.
 func TestRelayReadersOfHistoryLeave(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.Backfill = 1 }).start()
 	at := core.client()
@@ -141,6 +144,7 @@ func TestRelayReadersOfHistoryLeave(t *testing.T) {
 // A relay gives nobody more than it may have itself, and uses a better token as soon as
 // there is one.
 func TestRelayMayNot(t *testing.T) {
+	t.Parallel()
 	ctx, c, _, r := relayTest(t)
 	key, err := auth.GenerateKey(nil)
 	if err != nil {
@@ -197,6 +201,7 @@ func TestRelayMayNot(t *testing.T) {
 // Upstream that comes back with less than it had, as from a backup, is believed: readers
 // who have more hear so, and what the relay still has of the rest is not served.
 func TestRelayOfUpstreamThatHasLostRecords(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	r.publish(core.client(), "s", 0, 5)
 	core.stop()

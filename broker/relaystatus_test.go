@@ -12,6 +12,7 @@ import (
 
 // A relay says how it is and how much it has to do, as a cluster of itself, and that there is nothing to change.
 func TestARelayShowsItself(t *testing.T) {
+	t.Parallel()
 	ctx, c, core, r := relayTest(t)
 	relay := c.relay("edge-0", []*memberBroker{core}, func(cfg *Config) { cfg.Advertise = "edge-0.edge-brokers.shop.svc:5000" }).start()
 	at, through := core.client(), relay.client()

@@ -14,6 +14,7 @@ import (
 // Whichever broker of a cluster is asked, it says how a stream stands, also if others serve it; and if they do not
 // answer, that nothing is known, instead of nothing being there.
 func TestEveryBrokerShowsTheSameStream(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a").start()
 	b := c.add("b").start()

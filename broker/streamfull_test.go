@@ -147,6 +147,7 @@ func fullFor(t *testing.T, c *client.Client, name string) {
 // A full stream of a cluster refuses whoever asks, through every broker and relay, also after its
 // leader has gone.
 func TestAFullStreamOfACluster(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	brokers := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
 	c.settled(3)

@@ -18,6 +18,7 @@ import (
 // after it was restarted: the other one may become the owner at any moment, and would not
 // have it. When the move is called off it goes on.
 func TestShardTransferIsPersistent(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	brokers := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
 	c.settled(3)
@@ -85,6 +86,7 @@ func TestShardTransferIsPersistent(t *testing.T) {
 // had acknowledged to nobody, at offsets that were others' since: what comes is not put
 // behind them.
 func TestMovedOntoWhatWasLeft(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	brokers := []*memberBroker{c.add("a").start(), c.add("b").start()}
 	c.settled(2)

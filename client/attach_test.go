@@ -119,6 +119,7 @@ func TestEventStreamAndAnswerInEitherOrder(t *testing.T) {
 
 // An event stream that never begins costs its subscribe, within the time of a request, and no other one.
 func TestEventStreamThatDoesNotBegin(t *testing.T) {
+	t.Parallel()
 	var first atomic.Bool
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Order: func(*fakebroker.Sub) bool { return first.Swap(true) }}})
 	b.Store().Append(demoKey, payloads(1)...)

@@ -291,6 +291,7 @@ func TestSubscriptionMovesOver(t *testing.T) {
 
 // During an election the brokers name the leader that is dead, and nobody. A first subscribe waits it out.
 func TestSubscribeDuringElection(t *testing.T) {
+	t.Parallel()
 	dead, _ := cluster(t, fakebroker.Hooks{})
 	var asked atomic.Int64
 	election := fakebroker.Hooks{Subscribe: func(*wire.Subscribe) wire.Message {
@@ -337,6 +338,7 @@ func TestSubscribeSentToSilence(t *testing.T) {
 
 // What cannot be served within the time of a request is told.
 func TestSubscribeGivesUp(t *testing.T) {
+	t.Parallel()
 	none := fakebroker.Hooks{Subscribe: func(*wire.Subscribe) wire.Message {
 		return &wire.ErrorMsg{Message: "no leader", Code: "shard_unavailable", Retry: "retry"}
 	}}

@@ -51,6 +51,7 @@ func newForwarder(t *testing.T, c *Client) *Forwarder {
 
 // Numbered batches are stored once and in order, whatever is lost on the way and whoever stops serving.
 func TestForwarderSendsNumberedBatchesAgain(t *testing.T) {
+	t.Parallel()
 	for name, fault := range map[string]func(p *fakebroker.Publish){
 		"answer lost": func(p *fakebroker.Publish) { p.Store(); p.CloseConn() },
 		"frame lost":  func(p *fakebroker.Publish) { p.CloseConn() },

@@ -239,6 +239,7 @@ func TestIdempotentFollowsTheLeader(t *testing.T) {
 
 // A gap that does not close ends with the time of the publish, not in an endless exchange.
 func TestIdempotentGapThatStays(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(_ int64, p *fakebroker.Publish) bool {
 		if p.Sequence == 1 {
 			p.Fail(wire.CodeOverloaded, wire.RetryAfter, "", 0)

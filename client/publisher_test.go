@@ -238,6 +238,7 @@ func TestNoAnswer(t *testing.T) {
 
 // Publishes that were on a connection when it died fail as unknown, soon; later ones go to the new connection.
 func TestConnectionLostWithPublishInFlight(t *testing.T) {
+	t.Parallel()
 	got := make(chan struct{}, 10)
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(*fakebroker.Publish) bool {
 		got <- struct{}{}

@@ -83,6 +83,7 @@ func TestRequestsOfAStandAloneBroker(t *testing.T) {
 
 // A broker that does not answer a request costs its time and no more.
 func TestRequestTimesOut(t *testing.T) {
+	t.Parallel()
 	block := make(chan struct{})
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Request: func(wire.Message) wire.Message {
 		<-block

@@ -34,6 +34,7 @@ func restartBroker(t *testing.T, old *fakebroker.Broker, cfg fakebroker.Config) 
 
 // A broker that is killed and comes back is resumed at last+1; the application keeps its object.
 func TestResumeAfterKill(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(3)...)
 	c := dial(t, fast(configFor(b)))
@@ -64,6 +65,7 @@ func TestResumeAfterKill(t *testing.T) {
 
 // If the broker stays away, Next returns an error that says where to go on.
 func TestResumeGivesUp(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(3)...)
 	c := dial(t, fast(configFor(b)))
@@ -84,6 +86,7 @@ func TestResumeGivesUp(t *testing.T) {
 
 // The caller's context ends a call in the middle of resuming, and the next call goes on with it.
 func TestResumeHonoursContextAndClose(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, fakebroker.Config{})
 	c := dial(t, fast(configFor(b)))
 	lost := make(chan struct{}, 1)

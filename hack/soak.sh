@@ -15,7 +15,7 @@ for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
 done
 
-export FELIX_SEED=${FELIX_SEED:-$((RANDOM * 32768 + RANDOM + 1))} FELIX_TIME_LIMITS=1 FELIX_FROM_SOURCE=${FELIX_FROM_SOURCE-1}
+export FELIX_SEED=${FELIX_SEED:-$((RANDOM * 32768 + RANDOM + 1))} FELIX_SOAK=1 FELIX_FROM_SOURCE=${FELIX_FROM_SOURCE-1}
 echo "FELIX_SEED=$FELIX_SEED"
 make bin/felix
 

@@ -210,7 +210,7 @@ func TestCRDs(t *testing.T) {
 			if errs := crdvalidation.ValidateCustomResourceDefinition(t.Context(), a.crd); len(errs) > 0 {
 				t.Error(errs.ToAggregate())
 			}
-			// O35: `kubectl apply` keeps the whole object in an annotation, which has an end.
+			// `kubectl apply` keeps the whole object in an annotation, which has an end.
 			text, err := os.ReadFile(filepath.Join(bases, "felix.dev_"+plural+".yaml"))
 			if err != nil {
 				t.Fatal(err)

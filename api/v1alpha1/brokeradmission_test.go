@@ -9,7 +9,7 @@ metadata: {name: felix, namespace: shop}
 spec:
 `
 
-// TestBrokerAdmission has an accepted and a refused example of each rule (O27).
+// TestBrokerAdmission has an accepted and a refused example of each rule.
 func TestBrokerAdmission(t *testing.T) {
 	a := admit(t, "felixbrokers")
 	seen := judge(t, a, brokerHeader, brokerExamples())

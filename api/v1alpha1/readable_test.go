@@ -13,7 +13,7 @@ import (
 )
 
 // TestAdmittedIsReadable: what the API server takes can be read in Go, whatever its author has in mind. One object that
-// cannot be would keep the operator from listing any, in any namespace. // O25
+// cannot be would keep the operator from listing any, in any namespace.
 func TestAdmittedIsReadable(t *testing.T) {
 	for _, kind := range []struct {
 		name, plural, spec string
@@ -51,14 +51,12 @@ subscriberQueue: {capacity: 10, maxBytes: 1Mi}
 			parts(&spec, whole["spec"], "spec", func(path string, set func(any)) {
 				for _, value := range hostile {
 					set(value)
-					if errs := a.errors(t.Context(), whole, nil); len(errs) > 0 {
-						continue
-					}
 					bytes, err := json.Marshal(whole)
 					if err != nil {
 						t.Fatal(err)
 					}
-					if err := json.Unmarshal(bytes, kind.blank()); err != nil {
+					// Decoding comes first because it costs far less than the CEL rules.
+					if err := json.Unmarshal(bytes, kind.blank()); err != nil && len(a.errors(t.Context(), whole, nil)) == 0 {
 						t.Errorf("%s: %v is admitted, and cannot be read: %v", path, value, err)
 					}
 				}

@@ -12,7 +12,7 @@ metadata: {name: orders, namespace: shop}
 spec:
 `
 
-// TestStreamAdmission has an accepted and a refused example of each rule (O27).
+// TestStreamAdmission has an accepted and a refused example of each rule.
 func TestStreamAdmission(t *testing.T) {
 	a := admit(t, "felixstreams")
 	seen := judge(t, a, streamHeader, streamExamples())

@@ -78,7 +78,7 @@ func TestWhoManagesAStreamDoesNotGiveItAway(t *testing.T) {
 	}
 }
 
-func TestSufficientUDPBuffers(t *testing.T) { // O39
+func TestSufficientUDPBuffers(t *testing.T) {
 	for _, tc := range []struct {
 		is   UDPBuffers
 		want bool

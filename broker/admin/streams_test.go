@@ -67,7 +67,7 @@ func TestStreamLifeCycle(t *testing.T) {
 	}
 }
 
-// B88: the reply is lost, the request is sent again with its id: success.
+// The reply is lost, the request is sent again with its id: success.
 func TestCreateIsRetriedAfterALostReply(t *testing.T) {
 	h := newHouse(t)
 	c := h.manager()

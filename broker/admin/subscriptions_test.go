@@ -27,7 +27,7 @@ func ids(list SubscriptionList) []uint64 {
 	return out
 }
 
-// B04: somebody asks who is slow, and is told which subscription, from where and
+// Somebody asks who is slow, and is told which subscription, from where and
 // whose.
 func TestWhoIsSlow(t *testing.T) {
 	h := newHouse(t)

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // watched calls a hook before every operation that changes something.
@@ -81,7 +82,7 @@ func TestPowerLoss(t *testing.T) {
 			t.Fatalf("seed %d, %s: none of the states allowed is left (-got +want):\n%s", seed, when, cmp.Diff(got, allowed[0], opts))
 		}
 	}
-	for i := range 40 {
+	for i := range testkit.Cases(20, 40) {
 		before := c.current.Load()
 		var during []*faultfs.FS
 		watch.hook = func() {

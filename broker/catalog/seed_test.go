@@ -2,4 +2,7 @@ package catalog
 
 import "felix.dev/felix/internal/testkit"
 
-func init() { testkit.SeedRapid() }
+func init() {
+	testkit.SeedRapid()
+	testkit.RapidCases(40)
+}

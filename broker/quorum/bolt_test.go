@@ -24,7 +24,7 @@ func testGroup() *Group {
 }
 
 // TestBoltDamage: whatever a file of bolt's has become, opening it says so or gives
-// what was written; it does not end the process. // B79
+// what was written; it does not end the process.
 func TestBoltDamage(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "whole")
@@ -127,7 +127,7 @@ func tryBolt(path string) error {
 	return s.Set([]byte(keyVoted), []byte("n3.i1"))
 }
 
-// TestBoltStaysSmall: a thousand elections later the file is what it was. // B78
+// TestBoltStaysSmall: a thousand elections later the file is what it was.
 func TestBoltStaysSmall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	store, err := openBolt(path)
@@ -149,7 +149,7 @@ func TestBoltStaysSmall(t *testing.T) {
 	}
 }
 
-// TestStateOfAnother: a directory that belongs to another server is not used. // B87
+// TestStateOfAnother: a directory that belongs to another server is not used.
 func TestStateOfAnother(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	store, err := openBolt(path)

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestPowerCutOfAll: what was acknowledged survives all brokers losing power at once. // B48
+// TestPowerCutOfAll: what was acknowledged survives all brokers losing power at once.
 func TestPowerCutOfAll(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []faultfs.Policy{faultfs.Drop, faultfs.Random} {
@@ -43,7 +43,7 @@ func TestPowerCutOfAll(t *testing.T) {
 }
 
 // TestDamageAtOpen: state that cannot be trusted is refused with one clear error, and
-// nothing is changed. // B79
+// nothing is changed.
 func TestDamageAtOpen(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)

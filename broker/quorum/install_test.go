@@ -13,7 +13,7 @@ import (
 func littleTrail(cfg *NodeConfig) { cfg.TrailingBytes = 1 }
 
 // TestConflictingEntries: a follower with entries of its own, which its leader has
-// compacted past, is installed once and goes on. // B74
+// compacted past, is installed once and goes on.
 func TestConflictingEntries(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, func(cfg *NodeConfig) { littleTrail(cfg); calm(cfg) }) // each leader may install once
@@ -52,7 +52,7 @@ func TestConflictingEntries(t *testing.T) {
 }
 
 // TestSlowRestore: while a follower fetches for long, its leader beats on, does not begin again although the
-// connection breaks, and keeps what comes after the snapshot. // B75
+// connection breaks, and keeps what comes after the snapshot.
 func TestSlowRestore(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, func(cfg *NodeConfig) { littleTrail(cfg); calm(cfg) })
@@ -149,7 +149,7 @@ func TestInstallInterrupted(t *testing.T) {
 	c.settled()
 }
 
-// TestFarBehindInLargeEntries: what a follower lacks comes in pieces. // B50
+// TestFarBehindInLargeEntries: what a follower lacks comes in pieces.
 func TestFarBehindInLargeEntries(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, func(cfg *NodeConfig) { cfg.TrailingBytes, cfg.SnapshotBytes = 64<<20, 64<<20 })
@@ -190,7 +190,7 @@ func TestRestartFromSnapshot(t *testing.T) {
 	for _, h := range c.hosts {
 		h.stop()
 	}
-	for _, h := range c.hosts { // all of them with other addresses // B80, B81
+	for _, h := range c.hosts { // all of them with other addresses
 		h.restart()
 	}
 	c.leader()
@@ -200,7 +200,7 @@ func TestRestartFromSnapshot(t *testing.T) {
 	}
 }
 
-// TestLogIsBounded: snapshots are taken by themselves, and entries go with them. // B78
+// TestLogIsBounded: snapshots are taken by themselves, and entries go with them.
 func TestLogIsBounded(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, func(cfg *NodeConfig) { cfg.SnapshotEntries, cfg.TrailingBytes = 50, 1 })

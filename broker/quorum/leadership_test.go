@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestIsolatedNodeReturns: who was away does not unseat the leader. // B76
+// TestIsolatedNodeReturns: who was away does not unseat the leader.
 func TestIsolatedNodeReturns(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, calm)
@@ -33,7 +33,7 @@ func TestIsolatedNodeReturns(t *testing.T) {
 	}
 }
 
-// TestRemovedNodeReturns: a member that was removed while it was away cannot disturb. // B76
+// TestRemovedNodeReturns: a member that was removed while it was away cannot disturb.
 func TestRemovedNodeReturns(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, calm)
@@ -56,7 +56,7 @@ func TestRemovedNodeReturns(t *testing.T) {
 	}
 }
 
-// TestLearnerNeverLeads: not by transfer, not by itself. // B77
+// TestLearnerNeverLeads: not by transfer, not by itself.
 func TestLearnerNeverLeads(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, calm)

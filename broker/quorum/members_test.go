@@ -97,7 +97,7 @@ func TestLeaderRemovesItself(t *testing.T) {
 }
 
 // TestWipedVolume: a broker whose volume was wiped is another server: it has no vote
-// until it has caught up. // B87
+// until it has caught up.
 func TestWipedVolume(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -130,7 +130,7 @@ func TestWipedVolume(t *testing.T) {
 	c.settled()
 }
 
-// TestPromoteTooEarly: who lacks entries gets no vote. // B87
+// TestPromoteTooEarly: who lacks entries gets no vote.
 func TestPromoteTooEarly(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -172,7 +172,7 @@ func TestOneChangeAtATime(t *testing.T) {
 	c.settled()
 }
 
-// TestSlowFollower: it does not slow those who wait for a majority. // B90
+// TestSlowFollower: it does not slow those who wait for a majority.
 func TestSlowFollower(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, calm)

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestWrongInstance: a connection that is meant for a server that was there before is refused. // B87
+// TestWrongInstance: a connection that is meant for a server that was there before is refused.
 func TestWrongInstance(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
@@ -49,7 +49,7 @@ func TestUnknownGroup(t *testing.T) {
 }
 
 // TestStrandedConnections: those that died without a word are given up, and what was
-// dialed before is forgotten. // B80
+// dialed before is forgotten.
 func TestStrandedConnections(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, calm)

@@ -88,7 +88,7 @@ func TestCloseWhileStuck(t *testing.T) {
 	c.settled()
 }
 
-// TestFullDisk: a leader whose disk is full steps down, says why, and comes back. // B82
+// TestFullDisk: a leader whose disk is full steps down, says why, and comes back.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, calm)

@@ -277,7 +277,7 @@ func (k *node) events(key ShardKey, from uint64) (out []string) {
 				k.b.t.Fatal(err)
 			}
 			for i, p := range e.Records.All() {
-				out = append(out, fmt.Sprint(e.Base+uint64(i), " ", string(p)))
+				out = append(out, fmt.Sprint(e.Base+uint64(i))+" "+string(p))
 			}
 		}
 	}

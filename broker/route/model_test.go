@@ -174,7 +174,7 @@ func waitOf(c *call) <-chan struct{} {
 // answered once and truly, none overtakes another, and idempotent ones are there once.
 func TestModel(t *testing.T) {
 	seed := testkit.Seed(t)
-	for i := range uint64(3) {
+	for i := range testkit.Cases[uint64](1, 3) {
 		synctest.Test(t, func(t *testing.T) { runModel(t, seed+i) })
 	}
 }

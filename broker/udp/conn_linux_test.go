@@ -167,9 +167,9 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// B61: only EINVAL, and only for a train, becomes the error that quic-go
+// Only EINVAL, and only for a train, becomes the error that quic-go
 // falls back on.
-func TestB61TrainError(t *testing.T) {
+func TestTrainError(t *testing.T) {
 	sys := func(e error) error { return &net.OpError{Op: "write", Err: os.NewSyscallError("sendmsg", e)} }
 	segment := cmsg(unix.SOL_UDP, unix.UDP_SEGMENT, []byte{1, 2})
 	tos := cmsg(unix.IPPROTO_IP, unix.IP_TOS, word(2))

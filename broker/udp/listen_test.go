@@ -57,8 +57,8 @@ func TestListenErrors(t *testing.T) {
 	}
 }
 
-// B64: buffers smaller than wanted are one line that names the wanted size.
-func TestB64OneLineForSmallBuffers(t *testing.T) {
+// Buffers smaller than wanted are one line that names the wanted size.
+func TestOneLineForSmallBuffers(t *testing.T) {
 	t.Setenv(quicGoWarning, "")
 	if err := os.Unsetenv(quicGoWarning); err != nil { // t.Setenv puts back what was there
 		t.Fatal(err)

@@ -7,8 +7,8 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// TestB62PathWatch holds the verdict on counters as they were seen on real paths.
-func TestB62PathWatch(t *testing.T) {
+// TestPathWatch holds the verdict on counters as they were seen on real paths.
+func TestPathWatch(t *testing.T) {
 	type look struct {
 		sent, received uint64
 		rtt            time.Duration

@@ -138,8 +138,8 @@ func TestQUIC(t *testing.T) {
 	}
 }
 
-// B61: offload turned off by the environment.
-func TestB61OffloadOff(t *testing.T) {
+// Offload turned off by the environment.
+func TestOffloadOff(t *testing.T) {
 	t.Setenv("QUIC_GO_DISABLE_GSO", "true")
 	server, report := listen(t, Options{GRO: true})
 	client, _ := listen(t, Options{GRO: true})
@@ -149,9 +149,9 @@ func TestB61OffloadOff(t *testing.T) {
 	}
 }
 
-// B61: the kernel refuses a train, the first one or after it had worked: the
+// The kernel refuses a train, the first one or after it had worked: the
 // connection survives, its bytes arrive, and it sends no more trains.
-func TestB61TrainRefused(t *testing.T) {
+func TestTrainRefused(t *testing.T) {
 	if raceDetector {
 		t.Skip("quic-go's fallback is not clean under the race detector")
 	}
@@ -189,9 +189,9 @@ func TestB61TrainRefused(t *testing.T) {
 	}
 }
 
-// B64: buffers of 208 KiB and a burst of 100 MB: one line, and all of it
+// Buffers of 208 KiB and a burst of 100 MB: one line, and all of it
 // arrives.
-func TestB64SmallBuffersDeliver(t *testing.T) {
+func TestSmallBuffersDeliver(t *testing.T) {
 	t.Setenv(quicGoWarning, "")
 	if err := os.Unsetenv(quicGoWarning); err != nil {
 		t.Fatal(err)

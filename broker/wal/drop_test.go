@@ -92,7 +92,7 @@ func TestDropFails(t *testing.T) {
 		do(t, e.TruncateTo(4))
 		testkit.Eventually(t, "it works in the end", func() bool { return l.Stats().Dropped >= 3 })
 		again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-		if diff := cmp.Diff(entryRange(4, 4, 1, 100), all(t, mustEntries(t, again, "e"))); diff != "" {
+		if diff := diffEntries(entryRange(4, 4, 1, 100), all(t, mustEntries(t, again, "e"))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", op, diff)
 		}
 	}

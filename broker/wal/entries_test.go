@@ -2,6 +2,7 @@ package wal
 
 import (
 	"errors"
+	"reflect"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -39,11 +40,11 @@ func TestEntries(t *testing.T) {
 		e := mustEntries(t, l, "g1")
 		for _, step := range steps {
 			do(t, step.do(e))
-			if diff := cmp.Diff(step.want, all(t, e)); diff != "" {
+			if diff := diffEntries(step.want, all(t, e)); diff != "" {
 				t.Fatalf("cache %d, %s (-want +got):\n%s", cache, step.name, diff)
 			}
 			again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-			if diff := cmp.Diff(step.want, all(t, mustEntries(t, again, "g1"))); diff != "" {
+			if diff := diffEntries(step.want, all(t, mustEntries(t, again, "g1"))); diff != "" {
 				t.Fatalf("cache %d, %s, opened again (-want +got):\n%s", cache, step.name, diff)
 			}
 			mustClose(t, again)
@@ -83,4 +84,12 @@ func TestEntryTooLarge(t *testing.T) {
 		t.Error("a long key is taken")
 	}
 	do(t, e.Append(entryRange(1, 2, 1, 10)))
+}
+
+// diffEntries is cmp.Diff with a shortcut, because cmp compares payloads one byte at a time.
+func diffEntries(want, got []Entry) string {
+	if reflect.DeepEqual(want, got) {
+		return ""
+	}
+	return cmp.Diff(want, got)
 }

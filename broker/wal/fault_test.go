@@ -35,12 +35,12 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 						t.Fatalf("write %d: %v; %v", n, err, l.Err())
 					}
 					refused++
-					if diff := cmp.Diff(want, all(t, e)); diff != "" {
+					if diff := diffEntries(want, all(t, e)); diff != "" {
 						t.Fatalf("write %d, refused (-want +got):\n%s", n, diff)
 					}
 					if part < 1<<20 {
 						again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Keep, 1)))
-						if diff := cmp.Diff(want, all(t, mustEntries(t, again, "e"))); diff != "" {
+						if diff := diffEntries(want, all(t, mustEntries(t, again, "e"))); diff != "" {
 							t.Fatalf("write %d, %d bytes, refused and opened again (-want +got):\n%s", n, part, diff)
 						}
 						mustClose(t, again)
@@ -61,7 +61,7 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 				t.Fatalf("write %d: nothing was refused", n)
 			}
 			again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-			if diff := cmp.Diff(want, all(t, mustEntries(t, again, "e"))); diff != "" {
+			if diff := diffEntries(want, all(t, mustEntries(t, again, "e"))); diff != "" {
 				t.Fatalf("write %d (-want +got):\n%s", n, diff)
 			}
 			if diff := cmp.Diff(pieces, replayed(t, mustJournal(t, again, "j"))); part < 1<<20 && diff != "" {
@@ -88,7 +88,7 @@ func TestDiskFullBetweenTheBatchesOfAnAppend(t *testing.T) {
 		want := entryRange(follow, follow+20, 2, 300)
 		do(t, e.Append(want))
 		again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-		if diff := cmp.Diff(want, all(t, mustEntries(t, again, "e"))); diff != "" {
+		if diff := diffEntries(want, all(t, mustEntries(t, again, "e"))); diff != "" {
 			t.Fatalf("from %d (-want +got):\n%s", follow, diff)
 		}
 	}
@@ -110,7 +110,7 @@ func TestFailedFlushPoisons(t *testing.T) {
 	if j.Append(2, 3, []byte("x"), func(_, _ uint64, _ error) {}) {
 		t.Error("a poisoned log takes an append")
 	}
-	if diff := cmp.Diff(entryRange(1, 3, 1, 10), all(t, e)); diff != "" {
+	if diff := diffEntries(entryRange(1, 3, 1, 10), all(t, e)); diff != "" {
 		t.Errorf("held (-want +got):\n%s", diff)
 	}
 	if err := l.Close(); !errors.Is(err, ErrPoisoned) {
@@ -126,7 +126,7 @@ func TestFailedFlushPoisons(t *testing.T) {
 	if diff := cmp.Diff(have, replayed(t, mustJournal(t, after, "j"))); diff != "" {
 		t.Errorf("read after the failed flush, gone after the power cut (-read +left):\n%s", diff)
 	}
-	if diff := cmp.Diff(entryRange(1, 3, 1, 10), all(t, mustEntries(t, after, "e"))); diff != "" {
+	if diff := diffEntries(entryRange(1, 3, 1, 10), all(t, mustEntries(t, after, "e"))); diff != "" {
 		t.Errorf("acknowledged (-want +got):\n%s", diff)
 	}
 }
@@ -178,7 +178,7 @@ func TestAnyOperationFails(t *testing.T) {
 				if len(want) == 0 {
 					want = nil
 				}
-				if diff := cmp.Diff(want, got); diff != "" {
+				if diff := diffEntries(want, got); diff != "" {
 					t.Fatalf("%s (-want +got):\n%s", name, diff)
 				}
 				_ = l.Close()
@@ -204,7 +204,7 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 		l, rec := mustOpen(t, testConfig(fsys))
 		do(t, mustBe(ErrReadOnly, rec.ReadOnly))
 		e := mustEntries(t, l, "e")
-		if diff := cmp.Diff(want, all(t, e)); diff != "" {
+		if diff := diffEntries(want, all(t, e)); diff != "" {
 			t.Fatalf("files %v (-want +got):\n%s", with, diff)
 		}
 		next := entryRange(e.Last()+1, e.Last()+2, 2, 10)
@@ -213,7 +213,7 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 		}
 		fsys.SetReadOnly(false)
 		do(t, e.Append(next))
-		if diff := cmp.Diff(append(want, next...), all(t, e)); diff != "" {
+		if diff := diffEntries(append(want, next...), all(t, e)); diff != "" {
 			t.Fatalf("files %v (-want +got):\n%s", with, diff)
 		}
 		mustClose(t, l)
@@ -241,7 +241,7 @@ func TestDiskFillsUp(t *testing.T) {
 	fsys.SetSpace(-1)
 	do(t, e.Append(entryRange(last+1, last+3, 1, 500)))
 	again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-	if diff := cmp.Diff(all(t, e), all(t, mustEntries(t, again, "e"))); diff != "" {
+	if diff := diffEntries(all(t, e), all(t, mustEntries(t, again, "e"))); diff != "" {
 		t.Error(diff)
 	}
 	if !strings.Contains(err.Error(), "disk full") {

@@ -103,7 +103,7 @@ func TestGoldenFilesAreRead(t *testing.T) {
 			t.Errorf("journal (-want +got):\n%s", diff)
 		}
 		want := append(entryRange(2, 2, 1, 20), entryRange(3, 4, 2, 40)...)
-		if diff := cmp.Diff(want, all(t, mustEntries(t, l, "raft/1"))); diff != "" {
+		if diff := diffEntries(want, all(t, mustEntries(t, l, "raft/1"))); diff != "" {
 			t.Errorf("store (-want +got):\n%s", diff)
 		}
 	}

@@ -53,7 +53,7 @@ func TestTornTail(t *testing.T) {
 			do(t, vfs.WriteFileAtomic(image, path, b, filePerm))
 			l, rec := mustOpen(t, testConfig(image))
 			e := mustEntries(t, l, "e")
-			if diff := cmp.Diff(entryRange(1, 9, 1, 30), all(t, e)); diff != "" {
+			if diff := diffEntries(entryRange(1, 9, 1, 30), all(t, e)); diff != "" {
 				t.Fatalf("cut at %d (-want +got):\n%s", cut, diff)
 			}
 			if torn := cut >= at[9]+batchHeaderLen; torn != (rec.Cut != nil) {
@@ -63,7 +63,7 @@ func TestTornTail(t *testing.T) {
 			mustClose(t, l)
 			l, rec = mustOpen(t, testConfig(image))
 			want := append(entryRange(1, 9, 1, 30), entryRange(10, 11, 2, 5)...)
-			if diff := cmp.Diff(want, all(t, mustEntries(t, l, "e"))); diff != "" || rec.Cut != nil {
+			if diff := diffEntries(want, all(t, mustEntries(t, l, "e"))); diff != "" || rec.Cut != nil {
 				t.Fatalf("cut at %d, gone on (-want +got):\n%s\n%+v", cut, diff, rec.Cut)
 			}
 			mustClose(t, l)
@@ -169,7 +169,7 @@ func TestRecycledFile(t *testing.T) {
 		if rec.Cut != nil {
 			t.Fatalf("%+v", rec.Cut)
 		}
-		if diff := cmp.Diff(all(t, e), all(t, mustEntries(t, again, "e"))); diff != "" {
+		if diff := diffEntries(all(t, e), all(t, mustEntries(t, again, "e"))); diff != "" {
 			t.Fatalf("entry %d (-want +got):\n%s", i, diff)
 		}
 		mustClose(t, again)

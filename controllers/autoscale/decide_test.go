@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Whatever brokers say, or do not: the number stays within its bounds, goes by one step at a time, never down while
 // something is under way or the load is not known, and a message stays the same as long as nothing is decided.
 func TestRandomLoads(t *testing.T) {
-	for seed := range uint64(16) {
+	for seed := range testkit.Cases[uint64](3, 16) {
 		rng := rand.New(rand.NewPCG(seed, 41))
 		load, until, dead, busy := 300e6, time.Duration(0), false, ""
 		next := func(since time.Duration) {

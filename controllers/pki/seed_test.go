@@ -2,4 +2,7 @@ package pki
 
 import "felix.dev/felix/internal/testkit"
 
-func init() { testkit.SeedRapid() }
+func init() {
+	testkit.SeedRapid()
+	testkit.RapidCases(25)
+}

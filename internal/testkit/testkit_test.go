@@ -66,10 +66,19 @@ func TestTimeLimitFailsOnlyWhenEnabled(t *testing.T) {
 		took    time.Duration
 		fails   bool
 	}{{"", time.Minute, false}, {"1", time.Second, false}, {"1", time.Minute, true}} {
-		t.Setenv("FELIX_TIME_LIMITS", tt.setting)
+		t.Setenv("FELIX_SOAK", tt.setting)
 		r := &recorder{TB: t}
 		if TimeLimit(r, "failover", tt.took, time.Second); (r.failure != "") != tt.fails {
 			t.Errorf("%+v: failure %q", tt, r.failure)
+		}
+	}
+}
+
+func TestCases(t *testing.T) {
+	for setting, want := range map[string]int{"": 2, "1": 16} {
+		t.Setenv("FELIX_SOAK", setting)
+		if got := Cases(2, 16); got != want {
+			t.Errorf("FELIX_SOAK=%q: %d cases, want %d", setting, got, want)
 		}
 	}
 }

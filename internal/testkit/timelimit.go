@@ -1,13 +1,12 @@
 package testkit
 
 import (
-	"os"
 	"testing"
 	"time"
 )
 
 // TimeLimit compares a wall-clock duration with its limit. The result depends on the host's load, so exceeding the
-// limit fails the test only if FELIX_TIME_LIMITS is set, as in `make soak`. Otherwise it is logged. It may be called
+// limit fails the test only if FELIX_SOAK is set, as in `make soak`. Otherwise it is logged. It may be called
 // from any goroutine.
 func TimeLimit(t testing.TB, what string, took, limit time.Duration) {
 	t.Helper()
@@ -15,7 +14,7 @@ func TimeLimit(t testing.TB, what string, took, limit time.Duration) {
 		return
 	}
 	report := t.Logf
-	if os.Getenv("FELIX_TIME_LIMITS") != "" {
+	if soaking() {
 		report = t.Errorf
 	}
 	report("%s took %v, limit %v", what, took, limit)

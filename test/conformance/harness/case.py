@@ -129,7 +129,7 @@ class BrokerCase(unittest.TestCase):
         self.assertIs(type(caught.exception), kind, f"{caught.exception!r}")
         if code is not None:
             self.assertEqual(caught.exception.code, code)
-        if os.environ.get("FELIX_TIME_LIMITS"):
+        if os.environ.get("FELIX_SOAK"):
             self.assertLess(time.monotonic() - start, within, "the error took too long")
 
 

@@ -37,7 +37,7 @@ func documented(t *testing.T, verb string) (needs, more []string) {
 }
 
 // Each verb asks for what docs/reference/kubectl.md says and for nothing else; without one of what it needs it fails and names it, and
-// without one of the others it does not fail. // O43
+// without one of the others it does not fail.
 func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 	status, statusMore := documented(t, "status")
 	recovers, _ := documented(t, "recover")

@@ -39,7 +39,7 @@ func (w *world) lost(governed bool, away []int32, gone []int32) {
 	}}, nil)
 }
 
-func TestRecoverSaysWhatBecameOfIt(t *testing.T) { // O32
+func TestRecoverSaysWhatBecameOfIt(t *testing.T) {
 	w := newWorld(t)
 	golden(t, "recover-whole.txt", w.ok("recover"))
 	w.lost(true, []int32{2}, nil)
@@ -74,7 +74,7 @@ func TestRecoverAdvisesRestoringAllVolumes(t *testing.T) {
 	}
 }
 
-func TestGiveUp(t *testing.T) { // O32
+func TestGiveUp(t *testing.T) {
 	w := newWorld(t)
 	w.fails("felix-2 is up", "recover", "--give-up", "felix-2")
 	w.lost(true, []int32{2}, nil)
@@ -100,7 +100,7 @@ func TestGiveUp(t *testing.T) { // O32
 	w.fails("has no quorum", "recover", "--give-up", "felix-1")
 }
 
-func TestRecreate(t *testing.T) { // O32
+func TestRecreate(t *testing.T) {
 	w := newWorld(t)
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.lost(true, []int32{2}, nil)

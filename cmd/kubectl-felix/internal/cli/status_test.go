@@ -28,7 +28,7 @@ func TestStatus(t *testing.T) {
 }
 
 // With nothing but get on the FelixBroker there is a status, and it says what is missing for more.
-func TestStatusWithOnePermission(t *testing.T) { // O43
+func TestStatusWithOnePermission(t *testing.T) {
 	w := newWorld(t)
 	w.Deny("list felixbrokers", "list pods", "list persistentvolumeclaims", "list felixstreams", "get secrets", "get configmaps", "create pods/portforward")
 	golden(t, "status-one-permission.txt", w.ok("status", "felix"))

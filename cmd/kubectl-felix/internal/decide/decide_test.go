@@ -44,7 +44,7 @@ func standing(brokers string, governed bool) *Scene {
 	return s
 }
 
-func TestDiagnose(t *testing.T) { // O32
+func TestDiagnose(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		s    func() *Scene
@@ -116,7 +116,7 @@ func TestDiagnose(t *testing.T) { // O32
 	}
 }
 
-func TestRecreateNeedsTwoWitnesses(t *testing.T) { // O32
+func TestRecreateNeedsTwoWitnesses(t *testing.T) {
 	s := standing("ugg", false)
 	if _, err := PlanRecreate(s); err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestRecreateNeedsTwoWitnesses(t *testing.T) { // O32
 	}
 }
 
-func TestGiveUp(t *testing.T) { // O32
+func TestGiveUp(t *testing.T) {
 	s := standing("uua", true)
 	g, err := PlanGiveUp(s, "felix-2")
 	if err != nil || g.Claim != "data-felix-2" || g.ClaimUID != "u" || g.PodUID != "" || !strings.Contains(strings.Join(g.Losses, "\n"), "1 shards that only") {

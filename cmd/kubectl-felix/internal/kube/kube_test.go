@@ -34,7 +34,7 @@ func connected(t *testing.T) (*kubetest.Server, *kube.API, context.Context) {
 	return s, api, ctx
 }
 
-func TestWhatIsNotAllowedIsNamed(t *testing.T) { // O43
+func TestWhatIsNotAllowedIsNamed(t *testing.T) {
 	s, api, ctx := connected(t)
 	s.Deny("list felixstreams", "create pods/portforward", "delete pods", "create serviceaccounts/token")
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "felix"}}
