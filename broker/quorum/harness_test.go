@@ -277,7 +277,12 @@ func (c *cluster) settled(hosts ...*host) {
 			want = max(want, h.group.State().Last)
 		}
 		for _, h := range hosts {
-			if s := h.group.State(); s.Commit < want || s.Last != want || h.machine.state() != hosts[0].machine.state() {
+			if s := h.group.State(); s.Commit < want || s.Last != want {
+				return false
+			}
+		}
+		for _, h := range hosts { // checked last because state copies an entry, which may be large
+			if h.machine.state() != hosts[0].machine.state() {
 				return false
 			}
 		}

@@ -63,6 +63,10 @@ func TestWhatAnswersCost(t *testing.T) {
 
 // An answer is given up when it is larger than it may be, in all its pages, and gives back what it took.
 func TestHostileAnswersAreGivenUp(t *testing.T) {
+	streams, err := json.Marshal(manyStreams(1000).Streams)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, hostile := range map[string]func(w io.Writer, page int) error{
 		"one without an end": func(w io.Writer, _ int) error {
 			_, err := io.WriteString(w, `{"streams":[`)
@@ -79,9 +83,8 @@ func TestHostileAnswersAreGivenUp(t *testing.T) {
 			return err
 		},
 		"pages without an end": func(w io.Writer, page int) error {
-			list := manyStreams(1000)
-			list.Next = fmt.Sprint(page)
-			return json.NewEncoder(w).Encode(list)
+			_, err := fmt.Fprintf(w, `{"streams":%s,"next":"%d"}`, streams, page)
+			return err
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

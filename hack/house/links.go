@@ -1,6 +1,7 @@
 package house
 
 import (
+	"bytes"
 	"fmt"
 	"net/url"
 	"path"
@@ -40,8 +41,13 @@ func brokenLinks(files map[string][]byte) []string {
 		for _, link := range targets.pages[name].links {
 			check(name, link)
 		}
-		for _, m := range manualPath.FindAllSubmatch(source, -1) {
-			check(".", string(m[1]))
+		for line := range bytes.Lines(source) {
+			if !bytes.Contains(line, []byte("docs/")) { // the expression has no literal prefix and scans slowly
+				continue
+			}
+			for _, m := range manualPath.FindAllSubmatch(line, -1) {
+				check(".", string(m[1]))
+			}
 		}
 	}
 	slices.Sort(broken)

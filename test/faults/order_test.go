@@ -187,7 +187,7 @@ func TestOffsetsAreConsecutiveAcrossSegments(t *testing.T) {
 	publish(t, publisher(t, n.dial(), s), 1, 0, records, 64)
 	c := n.dial()
 	ctx := bounded(t)
-	for range 4 {
+	for range testkit.Cases(1, 4) {
 		var g errgroup.Group
 		for range 8 {
 			r := newReader(subscribe(t, c, s, client.SubscribeConfig{Start: client.At(rng.Uint64N(records))}))

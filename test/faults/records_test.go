@@ -51,11 +51,11 @@ func filling(n uint64) []byte { return pattern[n%256:] }
 
 // pattern is longer than any record of a test.
 var pattern = func() []byte {
-	b := make([]byte, 8<<20)
+	b := make([]byte, 64<<10) // one period
 	for i := range b {
 		b[i] = byte(i) ^ byte(i>>8)
 	}
-	return b
+	return bytes.Repeat(b, 128)
 }()
 
 // parseRecord reads a record back and checks all of it.
