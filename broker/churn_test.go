@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Streams that come, change and go while others publish to them and read them:
@@ -73,9 +74,7 @@ func TestChurn(t *testing.T) {
 	<-half.Done()
 	begin := time.Now()
 	r.stop()
-	if took := time.Since(begin); took > 30*time.Second {
-		t.Errorf("the shutdown took %s", took)
-	}
+	testkit.TimeLimit(t, "shutdown", time.Since(begin), 30*time.Second)
 	cancel()
 	wg.Wait()
 }

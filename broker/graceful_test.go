@@ -71,8 +71,6 @@ func stopsInTime(t *testing.T, b *memberBroker) {
 		t.Errorf("%s: %v", b.node, err)
 	}
 	// A pod has 15 s more than that before it is killed.
-	if took := time.Since(began); took > allowed+15*time.Second {
-		t.Errorf("%s took %v to stop", b.node, took)
-	}
+	testkit.TimeLimit(t, "shutdown of "+b.node, time.Since(began), allowed+15*time.Second)
 	b.broker = nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // cluster starts brokers with one identity and one log between them.
@@ -198,11 +199,7 @@ func TestPublishersSurviveTheirBroker(t *testing.T) {
 					t.Errorf("record %d: %v", i, err)
 				}
 			}
-			if took := time.Since(begin); took > 10*time.Second {
-				t.Errorf("it took %v", took)
-			} else {
-				t.Logf("it took %v", took)
-			}
+			testkit.TimeLimit(t, "failover", time.Since(begin), 10*time.Second)
 			closePublisher(t, p)
 			got := store.Records(demoKey)
 			if cfg.Idempotent {
@@ -239,11 +236,7 @@ func TestSubscriptionSurvivesItsBroker(t *testing.T) {
 	if diff := cmp.Diff(listed(3, 4), next(t, sub, 1)); diff != "" {
 		t.Errorf("after the kill (-want +got):\n%s", diff)
 	}
-	if took := time.Since(begin); took > 10*time.Second {
-		t.Errorf("it took %v", took)
-	} else {
-		t.Logf("it took %v", took)
-	}
+	testkit.TimeLimit(t, "failover", time.Since(begin), 10*time.Second)
 	if err := <-lost; err == nil {
 		t.Error("lost without a reason")
 	}

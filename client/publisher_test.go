@@ -244,7 +244,9 @@ func TestConnectionLostWithPublishInFlight(t *testing.T) {
 		got <- struct{}{}
 		return true
 	}}})
-	c := dial(t, fast(configFor(b)))
+	cfg := fast(configFor(b))
+	cfg.PublishTimeout = time.Hour // only the lost connection can fail the publish
+	c := dial(t, cfg)
 	p := newPublisher(t, c, demo, PublisherConfig{})
 	pending := publishAll(t, p, 0, 1)[0]
 	<-got
@@ -252,9 +254,7 @@ func TestConnectionLostWithPublishInFlight(t *testing.T) {
 	b.Kill()
 	_, err := pending.Wait(testContext(t))
 	is(t, err, ErrOutcomeUnknown)
-	if took := time.Since(began); took > 20*time.Second { // its own time is 30 s
-		t.Errorf("it took %v with an idle timeout of 2 s", took)
-	}
+	testkit.TimeLimit(t, "failing the publish", time.Since(began), 20*time.Second)
 	// While nobody is there a publish fails too, and is known not to be stored.
 	_, err = publishAll(t, p, 1, 2)[0].Wait(testContext(t))
 	is(t, err, ErrRetryable)

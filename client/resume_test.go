@@ -73,13 +73,11 @@ func TestResumeGivesUp(t *testing.T) {
 	next(t, sub, 3)
 	b.Kill()
 	began := time.Now()
-	_, err := sub.Next(testContext(t))
+	_, err := sub.Next(testContext(t)) // expires before DefaultResumeTimeout would
 	if e := as[*LostError](t, err); e.Position != 3 || !e.Resumable {
 		t.Errorf("got %+v, want position 3", e)
 	}
-	if took := time.Since(began); took > 20*time.Second {
-		t.Errorf("it took %v", took)
-	}
+	testkit.TimeLimit(t, "giving up", time.Since(began), 20*time.Second)
 	_, again := sub.Next(testContext(t))
 	is(t, again, err)
 }

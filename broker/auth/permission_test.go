@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestPatternMatch(t *testing.T) {
@@ -85,8 +87,10 @@ func TestPatternMatchIsLinear(t *testing.T) {
 	if p.match(s) {
 		t.Fatal("matched")
 	}
-	if d := time.Since(start); d > time.Second {
-		t.Fatalf("took %v", d)
+	testkit.TimeLimit(t, "matching", time.Since(start), time.Second)
+	// A quadratic matcher needs 10^12 steps for this input and exceeds the test timeout.
+	if compilePattern(strings.Repeat("*a", 250_000) + "*b*").match(strings.Repeat("a", 4_000_000)) {
+		t.Fatal("matched the long input")
 	}
 }
 

@@ -2,8 +2,11 @@ package peer
 
 import (
 	"io"
+	"net"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestCloseWhileStuck: closing a connection whose peer takes nothing does not wait for it.
@@ -22,11 +25,25 @@ func TestCloseWhileStuck(t *testing.T) {
 	if n, err := io.CopyN(conn, zeros{}, 256<<20); !isTimeout(err) {
 		t.Fatalf("%d bytes were taken, %v", n, err)
 	}
+	socket := &deadlineRecorder{Conn: conn.socket.Conn}
+	conn.socket.Conn = socket
 	start := time.Now()
 	_ = conn.Close() // what it says is not what this is about
-	if d := time.Since(start); d > 3*time.Second {
-		t.Errorf("Close took %v; TLS alone would take five seconds", d)
+	testkit.TimeLimit(t, "Close", time.Since(start), 3*time.Second)
+	if socket.longest > 3*time.Second {
+		t.Errorf("Close allowed a write to block for %v; TLS alone allows five seconds", socket.longest)
 	}
+}
+
+// deadlineRecorder records the longest write timeout of a connection.
+type deadlineRecorder struct {
+	net.Conn
+	longest time.Duration
+}
+
+func (r *deadlineRecorder) SetWriteDeadline(at time.Time) error {
+	r.longest = max(r.longest, time.Until(at))
+	return r.Conn.SetWriteDeadline(at)
 }
 
 type zeros struct{}

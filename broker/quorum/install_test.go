@@ -91,8 +91,11 @@ func TestSlowRestore(t *testing.T) {
 		if err := leader.group.Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second) // heartbeats have to come
-		if s := away.group.State(); !s.LeaderKnown || time.Since(s.LastContact) > 6*time.Second || !s.Restoring || s.Stuck != nil {
+		reset := time.Now()
+		time.Sleep(time.Second) // prolongs the restore
+		testkit.TimeLimit(t, "the next heartbeat", time.Since(away.group.State().LastContact), 6*time.Second)
+		testkit.Eventually(t, "a heartbeat during the restore", func() bool { return away.group.State().LastContact.After(reset) })
+		if s := away.group.State(); !s.LeaderKnown || !s.Restoring || s.Stuck != nil {
 			t.Errorf("while it fetches: %+v", s)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -180,19 +181,24 @@ func TestSlowFollower(t *testing.T) {
 	slow := c.others(leader)[0]
 	c.nw.Delay(leader.name, slow.name, 400*time.Millisecond, 0)
 	c.nw.Delay(slow.name, leader.name, 400*time.Millisecond, 0)
-	late := 0
+	var took []time.Duration
 	for i := range 50 {
 		began := time.Now()
 		if _, err := leader.group.Propose([]byte(fmt.Sprint("entry ", i))).Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if time.Since(began) > 400*time.Millisecond {
-			late++
+		took = append(took, time.Since(began))
+	}
+	slices.Sort(took)
+	testkit.TimeLimit(t, "a commit at the 90th percentile", took[44], 400*time.Millisecond)
+	// With an hour of delay, a commit that waits for the follower cannot finish.
+	c.nw.Delay(slow.name, leader.name, time.Hour, 0)
+	for i := range 50 {
+		if _, err := leader.group.Propose(fmt.Append(nil, "later entry ", i)).Wait(t.Context()); err != nil {
+			t.Fatal(err)
 		}
 	}
-	if late > 5 { // the machine that tests run on is slow at times too
-		t.Errorf("%d of 50 entries took as long as the slow follower", late)
-	}
 	c.nw.HealAll()
+	c.nw.Reset(slow.name, leader.name) // discards the delayed responses
 	c.settled()
 }

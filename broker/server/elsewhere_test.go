@@ -180,7 +180,10 @@ func TestSubscribeElsewhere(t *testing.T) {
 
 // The shard stops being served between the look at its place and the registration.
 func TestSubscribeAtAShardThatHasJustMoved(t *testing.T) {
-	h := start(t, inCluster)
+	h := start(t, func(c *Config) {
+		inCluster(c)
+		longSubscribeWaits(c)
+	})
 	shard := shardsOf(h.memory("old", 1, nil))[0]
 	if err := shard.Close(t.Context(), stream.EndMoved); err != nil {
 		t.Fatal(err)
@@ -198,9 +201,7 @@ func TestSubscribeAtAShardThatHasJustMoved(t *testing.T) {
 	if e := k.wantError(wire.CodeShardUnavailable); e.Detail == nil || e.Detail.Reason != "moving" {
 		t.Errorf("got %+v", e)
 	}
-	if took := time.Since(begin); took >= h.server.cfg.EventStreamWait { // the shortest wait there is
-		t.Errorf("told after %s", took)
-	}
+	testkit.TimeLimit(t, "the redirect and the rejection", time.Since(begin), 5*time.Second)
 	if n := h.server.open()[0].subscriptionCount(); n != 0 {
 		t.Errorf("%d subscriptions are left", n)
 	}

@@ -86,6 +86,9 @@ func (h *harness) stop() {
 		h.dir.close(ctx, h.t)
 		h.server.Close(ctx)
 		h.engine.Close()
+		if ctx.Err() != nil {
+			h.t.Error("shutdown waited until its context expired")
+		}
 	})
 }
 

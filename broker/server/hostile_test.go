@@ -189,7 +189,7 @@ func TestAnswersNeverRead(t *testing.T) {
 // A client that never reads its answers does not take the time that others have for
 // an orderly end.
 func TestDrainDoesNotWaitForUnreadAnswers(t *testing.T) {
-	h := start(t, nil)
+	h := start(t, func(c *Config) { c.AnswerTimeout = time.Hour })
 	h.memory("s", 1, nil)
 	c := h.dial(func(c *quic.Config) { c.InitialStreamReceiveWindow, c.MaxStreamReceiveWindow = 512, 512 })
 	k := c.authed()
@@ -207,17 +207,17 @@ func TestDrainDoesNotWaitForUnreadAnswers(t *testing.T) {
 	if err := h.server.Drain(ctx); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(begun); took > testWait/2 {
-		t.Errorf("took %s", took)
+	if ctx.Err() != nil {
+		t.Error("Drain waited until its context expired")
 	}
+	testkit.TimeLimit(t, "Drain", time.Since(begun), testWait/2)
 }
 
 // What waits for room at a stuck shard takes none of the process's meanwhile.
 func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
-	const wait = 2 * testWait
 	h := start(t, func(c *Config) {
 		c.IngressBytes, c.ConnectionIngressBytes, c.ShardIngressBytes = 256<<10, 256<<10, 64<<10
-		c.PublishIngressWait = wait
+		c.PublishIngressWait = time.Hour
 	})
 	stuck := h.held("stuck")
 	h.memory("healthy", 1, nil)
@@ -227,10 +227,9 @@ func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
 	}
 	testkit.Eventually(t, "the first is with its shard", func() bool { return stuck.appended() == 1 })
 	k := h.dial().authed()
-	begun := time.Now()
 	k.publish(publish(1, "healthy", strings.Repeat("x", 120<<10)))
-	if a := k.ack(); !a.OK || time.Since(begun) > wait/2 {
-		t.Errorf("after %s: %+v", time.Since(begun), a)
+	if a := k.ack(); !a.OK {
+		t.Errorf("got %+v", a)
 	}
 	stuck.release()
 }
@@ -272,9 +271,11 @@ func TestStrangersHaveLittleTimeWhenItIsCrowded(t *testing.T) {
 	begun := time.Now()
 	h.dial()
 	late := h.dial() // the seventh: more than three quarters are taken
-	if code := late.closeCode(); code != closeAuthTimeout || time.Since(begun) > timeout/2 {
-		t.Errorf("close code %d after %s", code, time.Since(begun))
+	if code := late.closeCode(); code != closeAuthTimeout {
+		t.Errorf("close code %d", code)
 	}
+	testkit.TimeLimit(t, "closing the late connection", time.Since(begun), timeout/2)
+	// With equal timeouts the early connection would have been closed first.
 	select {
 	case <-early.conn.Context().Done():
 		t.Error("who came before was closed as well")
@@ -320,9 +321,7 @@ func TestCloseMeetsNewConnections(t *testing.T) {
 		time.Sleep(time.Duration(rng.IntN(5000)) * time.Microsecond)
 		begun := time.Now()
 		h.stop()
-		if took := time.Since(begun); took > testWait/2 {
-			t.Errorf("took %s", took)
-		}
+		testkit.TimeLimit(t, "shutdown", time.Since(begun), testWait/2)
 		stopped()
 		<-dialled
 	}

@@ -72,7 +72,7 @@ func TestHostileClientsAtRandom(t *testing.T) {
 func TestShutdownUnderAttack(t *testing.T) {
 	seed := testkit.Seed(t)
 	h := startWith(t, egress.Config{SlowConsumerTimeout: 2 * time.Second}, func(c *Config) {
-		c.AuthTimeout, c.AnswerTimeout, c.EventStreamWait = time.Minute, time.Minute, time.Minute
+		c.AuthTimeout, c.AnswerTimeout, c.EventStreamWait = time.Hour, time.Hour, time.Hour
 		c.ConnectionIngressBytes, c.ShardIngressBytes = 192<<10, 96<<10
 	})
 	for _, name := range []string{"plain", "churn", "block"} {
@@ -95,9 +95,7 @@ func TestShutdownUnderAttack(t *testing.T) {
 	time.Sleep(300 * time.Millisecond)
 	begun := time.Now()
 	h.stop()
-	if took := time.Since(begun); took > answersEnd+readersEnd+testWait/2 {
-		t.Errorf("took %s", took)
-	}
+	testkit.TimeLimit(t, "shutdown", time.Since(begun), answersEnd+readersEnd+testWait/2)
 	cancel()
 	wg.Wait()
 	if st := h.server.Stats(); st.Streams != 0 || st.IngressBytes != 0 || h.server.owed.Load() != 0 || len(h.server.open()) != 0 {

@@ -347,7 +347,7 @@ func TestSubscribeWhileTheStreamIsDeleted(t *testing.T) {
 
 // The lookup that is out of date: the stream is gone when the shard is asked.
 func TestSubscribeAtAClosedShard(t *testing.T) {
-	h := start(t, nil)
+	h := start(t, longSubscribeWaits)
 	st := h.memory("s", 1, nil)
 	c := h.dial()
 	if err := shardsOf(st)[0].Close(t.Context(), stream.EndDeleted); err != nil {
@@ -357,9 +357,7 @@ func TestSubscribeAtAClosedShard(t *testing.T) {
 	if e, ok := c.subscribe(&wire.Subscribe{Stream: "s"}).(*wire.ErrorMsg); !ok || e.Code != "not_found" {
 		t.Fatalf("got %+v", e)
 	}
-	if took := time.Since(begin); took >= h.server.cfg.EventStreamWait { // the shortest wait there is
-		t.Errorf("refused after %s", took)
-	}
+	testkit.TimeLimit(t, "the rejection", time.Since(begin), 5*time.Second)
 }
 
 // What was committed before a stream was deleted is delivered, then FIN.
@@ -490,3 +488,6 @@ func TestEndOfConnectionIsNotTheClients(t *testing.T) {
 		}
 	}
 }
+
+// longSubscribeWaits makes a subscribe request that waits for a timeout outlast the test.
+func longSubscribeWaits(c *Config) { c.EventStreamWait, c.PrepareWait = time.Hour, time.Hour }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,10 +54,13 @@ func produced(id, sequence uint64, payloads ...string) Batch {
 	return Batch{Records: records(payloads...), HasProducer: true, Producer: id, Sequence: sequence}
 }
 
+// historyIDs numbers the subscriptions of history, above the ids that tests choose.
+var historyIDs atomic.Uint64
+
 // history reads everything through a subscription.
 func history(t *testing.T, s *Shard, from wire.Start) []event {
 	t.Helper()
-	sub, err := s.Subscribe(SubscribeOptions{ID: rand.Uint64(), Start: from, Offsets: true, Skips: true})
+	sub, err := s.Subscribe(SubscribeOptions{ID: 1<<32 + historyIDs.Add(1), Start: from, Offsets: true, Skips: true})
 	if err != nil {
 		t.Fatal(err)
 	}

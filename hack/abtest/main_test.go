@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestInterleaveOrder(t *testing.T) {
@@ -114,13 +117,22 @@ func TestTimeoutKillsTheGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	stderr, inherited, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stderr.Close()
 	begin := time.Now()
-	_, err = s.measure(context.Background(), 100*time.Millisecond, []metric{cpuMetric()}, os.Stderr)
+	_, err = s.measure(context.Background(), 100*time.Millisecond, []metric{cpuMetric()}, inherited)
 	if err == nil || !strings.Contains(err.Error(), "took longer") {
 		t.Errorf("error %v", err)
 	}
-	// With a surviving child the pipe stays open until WaitDelay, which is 5 s.
-	if took := time.Since(begin); took > 4*time.Second {
-		t.Errorf("came back after %v: the child survived", took)
+	// A surviving child would keep the pipe open.
+	if err := errors.Join(inherited.Close(), stderr.SetReadDeadline(time.Now().Add(testkit.Timeout))); err != nil {
+		t.Fatal(err)
 	}
+	if _, err := io.Copy(io.Discard, stderr); err != nil {
+		t.Errorf("the child survived: %v", err)
+	}
+	testkit.TimeLimit(t, "killing the command", time.Since(begin), 4*time.Second)
 }

@@ -74,7 +74,7 @@ func TestOneWayCut(t *testing.T) {
 		t.Run(way.name, func(t *testing.T) {
 			t.Parallel()
 			path := newProxy(t, n.addr)
-			c := n.dial(via(path), byDefault)
+			c := n.dial(via(path), byDefault, longPublishTimeout)
 			p := publisher(t, c, s)
 			sub := subscribe(t, c, s, client.SubscribeConfig{NoReconnect: true})
 			ctx := bounded(t)
@@ -97,9 +97,7 @@ func TestOneWayCut(t *testing.T) {
 			}
 			took := time.Since(begin)
 			t.Logf("the reader was told after %s", took)
-			if took > 10*time.Second+slack {
-				t.Errorf("it took %s to notice", took)
-			}
+			testkit.TimeLimit(t, "detecting the cut", took, 10*time.Second+slack)
 			way.cut(path).Store(false)
 			testkit.Eventually(t, "the publisher finds its way back", func() bool {
 				_, err := tryPublish(ctx, p, 9, 1, 1, 100)
@@ -108,6 +106,9 @@ func TestOneWayCut(t *testing.T) {
 		})
 	}
 }
+
+// longPublishTimeout ensures that only the loss of the connection can fail a publish.
+func longPublishTimeout(c *client.Config) { c.PublishTimeout = time.Hour }
 
 // slack is what a busy machine may add to a bound that is in the outcome itself.
 const slack = 5 * time.Second
@@ -118,7 +119,7 @@ func TestKillWithAPublishInFlight(t *testing.T) {
 	t.Parallel()
 	b := startProcess(t, nil)
 	s := b.create("s")
-	p := publisher(t, b.dial(byDefault), s)
+	p := publisher(t, b.dial(byDefault, longPublishTimeout), s)
 	publish(t, p, 1, 0, 10, 100)
 	ctx := bounded(t)
 	b.kill()
@@ -130,9 +131,7 @@ func TestKillWithAPublishInFlight(t *testing.T) {
 	if _, err := pending.Wait(ctx); !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
 		t.Errorf("the publisher was told %v", err)
 	}
-	if took := time.Since(begin); took > 10*time.Second+slack {
-		t.Errorf("it took %s", took)
-	}
+	testkit.TimeLimit(t, "failing the publish", time.Since(begin), 10*time.Second+slack)
 }
 
 // TestKillAndRestartKeepsASubscription: a subscription object outlives kill -9

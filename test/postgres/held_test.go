@@ -46,10 +46,9 @@ func connections(t testing.TB, c rower, name string) (n int) {
 // time; what is published to others is written, and all of them are read.
 func TestTransactionHoldsManyStreams(t *testing.T) {
 	d := newDatabase(t)
-	const patient = 30 * time.Second
 	b := startBroker(t, func(c *broker.Config) {
-		c.Postgres.Connections = 4 // of which publishes have one, for a second each
-		c.Postgres.StatementTimeout = broker.Duration(patient)
+		c.Postgres.Connections = 4                               // of which publishes have one, for a second each
+		c.Postgres.StatementTimeout = broker.Duration(time.Hour) // a read that waits for a publish outlasts the test
 	})
 	const held = 6
 	b.createMany(d, held)
@@ -75,9 +74,7 @@ func TestTransactionHoldsManyStreams(t *testing.T) {
 	began := time.Now()
 	appendTo(t, d.connect(), "a") // is read although all publishes wait
 	wants(t, sub, 0, "a")
-	if took := time.Since(began); took > patient/2 {
-		t.Errorf("reading took %v", took)
-	}
+	testkit.TimeLimit(t, "reading", time.Since(began), 15*time.Second)
 	if at, err := b.publish("b"); err != nil || at != 1 {
 		t.Fatal(at, err)
 	}

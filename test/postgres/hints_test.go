@@ -35,9 +35,7 @@ func TestListenerIsCut(t *testing.T) {
 	begin := time.Now()
 	commit(t, tx)
 	wants(t, sub, 1, "b")
-	if took := time.Since(begin); took > 20*time.Second {
-		t.Errorf("it took %v, with a poll interval of 1 s", took)
-	}
+	testkit.TimeLimit(t, "delivery by polling", time.Since(begin), 20*time.Second)
 	b.listening()
 }
 

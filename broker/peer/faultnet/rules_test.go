@@ -7,6 +7,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestCuts: who hears whom, on connections that exist, whoever dialed them; and afterwards all of it comes.
@@ -108,9 +110,7 @@ func TestDelay(t *testing.T) {
 	if there < aWhile {
 		t.Errorf("what is delayed came after %v, what is not after %v", there, back)
 	}
-	if there > patience/2 {
-		t.Errorf("%d chunks took %v: they wait for each other", chunks, there)
-	}
+	testkit.TimeLimit(t, "delivering the delayed chunks", there, patience/2)
 	start = time.Now()
 	a.dial(b)
 	if d := time.Since(start); d < aWhile {

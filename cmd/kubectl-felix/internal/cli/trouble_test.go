@@ -1,16 +1,20 @@
 package cli
 
 import (
+	"encoding/json"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube/kubetest"
+	"felix.dev/felix/internal/testkit"
 )
 
 // An operator that does not run leaves a status that was true once.
@@ -87,10 +91,38 @@ func TestABrokerSaysNothing(t *testing.T) {
 	if out := w.ok("status"); !strings.Contains(out, "metadata leader: felix-1") || !strings.Contains(out, "no answer") || strings.Contains(out, "Not shown") {
 		t.Errorf("status:\n%s", out)
 	}
-	// As long as the silent one is given it must not take.
-	if took := time.Since(began); took >= askWithin {
-		t.Errorf("status took %s", took)
+	testkit.TimeLimit(t, "status", time.Since(began), askWithin)
+}
+
+type handlerTransport http.HandlerFunc
+
+func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h(w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
 	}
+	return w.Result(), nil
+}
+
+func TestClusterStatusDoesNotWaitForUnresponsiveBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		via := func(h handlerTransport) *admin.Client {
+			return &admin.Client{BaseURL: "http://127.0.0.1", HTTP: &http.Client{Transport: h}}
+		}
+		q := &brokers{pods: []string{"felix-0", "felix-1"}, clients: map[string]*admin.Client{
+			"felix-0": via(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }),
+			"felix-1": via(func(w http.ResponseWriter, _ *http.Request) {
+				if err := json.NewEncoder(w).Encode(cluster()); err != nil {
+					t.Error(err)
+				}
+			}),
+		}}
+		began := time.Now()
+		if _, err := q.cluster(t.Context()); err != nil || time.Since(began) >= askWithin {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
 }
 
 // A relay that does not answer does not hide the others.
