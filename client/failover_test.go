@@ -344,3 +344,21 @@ func TestSubscribeGivesUp(t *testing.T) {
 		t.Errorf("got %+v, want shard_unavailable", e)
 	}
 }
+
+func TestPlainPublisherTriesAnotherBrokerBeforeSending(t *testing.T) {
+	t.Parallel()
+	brokers, store := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})
+	c := dialFirst(t, configFor(brokers...))
+	publish := func(i int) {
+		t.Helper()
+		if _, err := publishAll(t, newPublisher(t, c, demo, PublisherConfig{}), i, i+1)[0].Wait(testContext(t)); err != nil {
+			t.Fatalf("record %d: %v", i, err)
+		}
+	}
+	publish(0) // takes the connection's spare stream, so that the next publisher must open one
+	brokers[0].Kill()
+	publish(1)
+	if got := store.Records(demoKey); len(got) != 2 {
+		t.Errorf("%d records are stored, want 2", len(got))
+	}
+}

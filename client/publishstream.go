@@ -46,7 +46,9 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	addr := q.addr
 	q.p.mu.Unlock()
 	cn, st, err := q.openStream(ctx, addr)
-	if isDraining(err) || err != nil && addr != "" && ctx.Err() == nil { // another one may serve
+	// Nothing has been sent yet, so even a publisher that never resends may try another broker.
+	lost := cn != nil && !cn.alive() && !q.p.client.pool.alone(cn.addr)
+	if isDraining(err) || err != nil && (addr != "" || lost) && ctx.Err() == nil {
 		cn, st, err = q.openStream(ctx, "")
 	}
 	if err != nil {
