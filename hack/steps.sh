@@ -54,7 +54,7 @@ summary() {
 	local name
 	printf '\n=== summary after %d min %d s\n' $((SECONDS / 60)) $((SECONDS % 60))
 	for name in "${finished[@]}"; do
-		grep -E '^(DONE [0-9]+ tests|[0-9]+ passed, [0-9]+ failed|controllers: [0-9.]+ %|--- FAIL|  (from apply|namespace with))' "$logs/$name" |
+		grep -E '^(DONE [0-9]+ tests|[0-9]+ passed, [0-9]+ failed|controllers: [0-9.]+ %|--- FAIL|  from apply)' "$logs/$name" |
 			tail -n 6 | sed "s/^/$name: /" || true
 	done
 	if [ ${#failed[@]} -gt 0 ]; then

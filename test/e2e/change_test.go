@@ -92,6 +92,7 @@ func (b *broker) leadersEven(t *testing.T) {
 
 // An image that does not run stops the update at the first pod; the others serve.
 func TestBadImage(t *testing.T) {
+	long(t)
 	b := shared(t)
 	fb, err := b.get(begun)
 	if err != nil {

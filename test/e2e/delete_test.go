@@ -19,6 +19,7 @@ import (
 // What there is of brokers and streams in a namespace that is deleted goes within a minute, whatever finalizers they have,
 // and the namespace with it.
 func TestNamespaceDeletion(t *testing.T) {
+	long(t)
 	b := fresh(t, "felix-e2e-gone")
 	eager := b.streamObject("eager", felixv1.DurabilityQuorum)
 	eager.Spec.DeletionPolicy = felixv1.StreamDelete

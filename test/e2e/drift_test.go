@@ -140,6 +140,7 @@ func (b *broker) versions(ctx context.Context) (map[string]string, error) {
 // When nothing changes nothing is written: not one object, and not one request of the operator but those by which it
 // stays the leader.
 func TestSteadyState(t *testing.T) {
+	long(t)
 	b := shared(t)
 	// What other tests have left is written while it goes.
 	eventually(t, 3*time.Minute, "no namespace is on its way out", func(ctx context.Context) error {
@@ -157,10 +158,7 @@ func TestSteadyState(t *testing.T) {
 	// What the last changes have left to do is done when nothing moves for a while. From then on writes are counted. Brokers
 	// that were held up for seconds have chosen other leaders by then, and that is a change: it begins anew.
 	const quiet = 40 * time.Second // longer than from one look at a stream to the next
-	span := time.Minute
-	if env.short {
-		span = 30 * time.Second
-	}
+	const span = time.Minute
 	var last map[string]string
 	var wrote, writes map[string]int
 	var since, counting time.Time

@@ -21,6 +21,7 @@ import (
 
 // The pod that leads is deleted, as a drain of its node would.
 func TestLeaderPodDeleted(t *testing.T) {
+	long(t)
 	b := shared(t)
 	b.underLoad(t, "leader's pod deleted", func() { b.deleteLeader(t, nil) })
 }

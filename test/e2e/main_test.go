@@ -85,7 +85,7 @@ func measured(what string, value any) {
 func long(t *testing.T) {
 	t.Helper()
 	if env.short {
-		t.Skip("E2E_SHORT is set, and this takes minutes")
+		t.Skip("not part of the short run (E2E_SHORT)")
 	}
 }
 

@@ -165,6 +165,7 @@ func TestOperatorKilledInTheMiddle(t *testing.T) {
 
 // Without an operator the API goes on as before: nothing waits for a webhook.
 func TestWithoutOperator(t *testing.T) {
+	long(t)
 	b := shared(t)
 	b.underLoad(t, "no operator", func() {
 		scaleOperator(t, 0)

@@ -115,6 +115,7 @@ func TestPluginRecordsRefused(t *testing.T) {
 
 // However a command is interrupted, its pod goes with it.
 func TestPluginRecordsInterrupted(t *testing.T) {
+	long(t)
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
 	const name = "plugin-interrupted"

@@ -236,6 +236,7 @@ func TestPluginLogs(t *testing.T) {
 
 // What brokers take and send, under load.
 func TestPluginTop(t *testing.T) {
+	long(t)
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
 	l := b.startLoad(t, nil)
