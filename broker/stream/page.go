@@ -32,6 +32,15 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 			s.page = *b
 		}
 	}
+	// One grant covers both a large page and its re-encoded copy. A feeder that waited for a second
+	// grant would keep the page outside every limit.
+	copies := 1
+	if !s.opts.Offsets || s.needsOwnPiece() {
+		copies = 2
+	}
+	if pageBytes > largePiece {
+		pageBytes /= copies
+	}
 	p, err := s.reader().Read(mark, pageBytes, s.page)
 	if err != nil {
 		if s.unread() { // what was waited for
@@ -55,7 +64,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	}
 	if p.Need > 0 {
 		s.pass(p.Next)
-		s.need = p.Need
+		s.need = copies * p.Need
 		return 0, false
 	}
 	if len(p.Frames) == 0 {

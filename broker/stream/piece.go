@@ -30,7 +30,7 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 		s.lose()
 		return Piece{}, false
 	}
-	alone := s.into || (s.skip > 0 && s.opts.Skips && s.opts.Offsets)
+	alone := s.needsOwnPiece()
 	if (alone || !s.opts.Offsets) && s.wants(first.Size) {
 		return Piece{}, false
 	}
@@ -55,13 +55,19 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 	return p, true
 }
 
+// needsOwnPiece reports whether the next frame must be rewritten, because the cursor is inside it or
+// skipped offsets precede it.
+func (s *Subscription) needsOwnPiece() bool {
+	return s.into || (s.skip > 0 && s.opts.Skips && s.opts.Offsets)
+}
+
 // wants says that a copy of a frame needs more memory than the reader may take.
 func (s *Subscription) wants(size int) bool {
 	if size <= largePiece {
 		return false
 	}
 	if len(s.rest) > 0 { // beside the page
-		size += cap(s.page)
+		size += len(s.page)
 	}
 	if size <= s.own {
 		return false
