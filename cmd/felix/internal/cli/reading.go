@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
@@ -105,9 +104,10 @@ func (r *reading) follow(ctx context.Context, c *client.Client, group *errgroup.
 		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
 			return nil // the broker has no sharded streams
 		}
-		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeUnauthenticated {
-			// Open subscriptions outlive their token. Records may be missed from now on, so --quiet does not apply.
-			fmt.Fprintf(r.app.env.Stderr, "# warning: shards added from now on will not be read: %s\n", oneLine(err))
+		if err != nil && ctx.Err() == nil {
+			// Open subscriptions continue, for example after their token expires. Records may be missed from now on,
+			// so --quiet does not apply.
+			fmt.Fprintf(r.app.env.Stderr, "# warning: new shards will not be read: %s\n", oneLine(err))
 			return nil
 		}
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -29,5 +30,13 @@ func TestSubFollowsAddedShards(t *testing.T) {
 	sub.wait(t, 0)
 	if got := slices.Sorted(strings.FieldsSeq(sub.out.String())); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestFailedShardPollOnlyWarns(t *testing.T) {
+	var stderr strings.Builder
+	r := &reading{app: &app{env: Env{Stderr: &stderr}}} // the empty stream name fails permanently
+	if err := r.follow(t.Context(), new(client.Client), nil, 1); err != nil || !strings.Contains(stderr.String(), "warning") {
+		t.Errorf("got error %v and output %q, want only a warning", err, stderr.String())
 	}
 }
