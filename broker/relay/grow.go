@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 )
 
@@ -43,8 +44,21 @@ func (s *Stream) openShards(c *client.Client, count uint32) error {
 		}
 		added = append(added, k)
 	}
+	if len(have) > 0 && len(added) > 0 {
+		s.grown.Store(new(time.Now()))
+	}
 	s.opened.Store(new(slices.Concat(have, added)))
 	return nil
+}
+
+// growthGrace is how long after growth an upstream broker may still report an earlier shard count.
+const growthGrace = 10 * time.Second
+
+// predatesGrowth reports whether a description probably comes from an upstream broker that has not learned of the
+// added shards yet. A stream that was recreated with fewer shards is detected by the first refresh after growthGrace.
+func (s *Stream) predatesGrowth(count uint32, routing wire.Routing, now time.Time) bool {
+	grown := s.grown.Load()
+	return grown != nil && now.Sub(*grown) < growthGrace && routing == s.Routing && count > 0 && int(count) < len(s.shards())
 }
 
 // grow adds shards beside the existing ones, whose subscriptions and in-flight publishes continue.

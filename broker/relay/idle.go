@@ -111,7 +111,7 @@ func (s *Stream) Refresh() {
 	}
 	have := len(s.shards()) // before the request: the stream may grow while it is in flight
 	d, err := c.Describe(ctx, upstreamName(s.Name), []string{r.cfg.Self})
-	if err != nil {
+	if err != nil || s.predatesGrowth(d.Count, d.Routing, time.Now()) {
 		return
 	}
 	was := s.details.Swap(d.Details)

@@ -29,8 +29,9 @@ type Stream struct {
 	once    sync.Once
 	retired chan struct{} // closed when it is not served any more
 
-	opened    atomic.Pointer[[]*shard] // replaced under growing
-	growing   sync.Mutex               // also held to close retired, so that a retired stream gains no shards
+	opened    atomic.Pointer[[]*shard]  // replaced under growing
+	growing   sync.Mutex                // also held to close retired, so that a retired stream gains no shards
+	grown     atomic.Pointer[time.Time] // when shards were last added; nil if never
 	refreshed atomic.Pointer[refresh]
 }
 
