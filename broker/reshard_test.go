@@ -150,8 +150,8 @@ func publishAcrossGrowth(t *testing.T, s *growingStream, cfg client.PublisherCon
 	flush()
 	enqueue() // batched before the change and sent after it
 	s.grow(after)
-	for !flush() {
-		if n > 50*round {
+	for deadline := time.Now().Add(testkit.Timeout); !flush(); {
+		if time.Now().After(deadline) {
 			t.Fatal("the publisher still uses the old shard count")
 		}
 		enqueue()
@@ -181,7 +181,13 @@ func TestRetryAfterShardsAreAddedIsDeduplicated(t *testing.T) {
 		}
 		first := send("old", 2)
 		s.grow(5)
-		if err := errors.Join(first, send("new", 5), send("old", 2)); err != nil {
+		var second error
+		testkit.Eventually(t, "the brokers to learn of the added shards", func() bool {
+			second = send("new", 5)
+			e, ok := errors.AsType[*client.Error](second)
+			return !ok || e.Code != wire.CodeShardUnavailable
+		})
+		if err := errors.Join(first, second, send("old", 2)); err != nil {
 			t.Fatal(err)
 		}
 		if e, ok := errors.AsType[*client.Error](send("too wide", 6)); !ok || e.Reason != wire.ReasonShardsMismatch {

@@ -30,9 +30,27 @@ func newManualCluster(t *testing.T) (c *cluster, leader, follower *host) {
 		}
 	})
 	leader, follower = c.hosts[0], c.hosts[1]
-	leader.group.trans.incoming <- raft.RPC{
-		Command: &raft.TimeoutNowRequest{RPCHeader: header(follower.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
+	r, from := leader.group.raft, header(follower.group.trans.self)
+	deliver := func(command any) {
+		done := make(chan raft.RPCResponse, 1)
+		leader.group.trans.incoming <- raft.RPC{Command: command, RespChan: done}
+		<-done
 	}
+	// Raft would repeat a failed election only after an hour.
+	var retryAt time.Time
+	testkit.Eventually(t, "the election", func() bool {
+		if r.State() == raft.Leader {
+			return true
+		}
+		if time.Now().After(retryAt) {
+			if r.State() == raft.Candidate { // it ignores TimeoutNow until a higher term ends its election
+				deliver(&raft.RequestVoteRequest{RPCHeader: from, Term: r.CurrentTerm() + 1, LeadershipTransfer: true})
+			}
+			deliver(&raft.TimeoutNowRequest{RPCHeader: from})
+			retryAt = time.Now().Add(2 * time.Second)
+		}
+		return false
+	})
 	c.put("first", leader)
 	c.settled()
 	return c, leader, follower
