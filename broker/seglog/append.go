@@ -80,7 +80,7 @@ func (l *Log) Append(recs []Record) error {
 	if l.cfg.Fsync != FsyncManual || l.cfg.Committed != nil {
 		wake(l.kick)
 	}
-	if l.cfg.Prefill && w.wantsFill(&l.cfg) {
+	if l.cfg.Prefill && w.wantsFill(&l.cfg, l.segmentBytes.Load()) {
 		wake(l.work)
 	}
 	return nil
@@ -157,7 +157,7 @@ func (l *Log) ready(size int64) (*writer, error) {
 		}
 		l.syncDirs = false
 	}
-	if end := w.seg.end.Load(); end > segmentHeaderLen && end+size > l.cfg.SegmentBytes {
+	if end := w.seg.end.Load(); end > segmentHeaderLen && end+size > l.segmentBytes.Load() {
 		if err := l.roll(); err != nil {
 			return nil, err
 		}

@@ -137,9 +137,7 @@ func (c *Config) setDefaults() {
 	if c.SegmentBytes == 0 {
 		c.SegmentBytes = defaultSegmentBytes
 	}
-	if c.MaxBytes > 0 {
-		c.SegmentBytes = min(c.SegmentBytes, max(c.MaxBytes/segmentsPerMaxBytes, minSegmentForMaxBytes))
-	}
+	c.SegmentBytes = segmentBytesFor(c.SegmentBytes, c.MaxBytes)
 	if c.IndexEvery == 0 {
 		c.IndexEvery = defaultIndexEvery
 	}
@@ -161,6 +159,14 @@ func (c *Config) setDefaults() {
 	if c.prefill == (prefillSizes{}) {
 		c.prefill = defaultPrefill
 	}
+}
+
+// segmentBytesFor returns the segment size of a log that is limited to maxBytes.
+func segmentBytesFor(configured, maxBytes int64) int64 {
+	if maxBytes <= 0 {
+		return configured
+	}
+	return min(configured, max(maxBytes/segmentsPerMaxBytes, minSegmentForMaxBytes))
 }
 
 // WithDefaults is the configuration with what is not set filled in.

@@ -10,10 +10,11 @@ import (
 // alone, which is all that there may be of a log that takes nothing more until it has room.
 // Like Append it may call SnapshotState, and is not to be called beside it.
 func (l *Log) Expire() error {
-	if l.cfg.MaxAge == 0 {
+	maxAge := l.maxAge()
+	if maxAge == 0 {
 		return nil
 	}
-	_, closing := l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, l.cfg.MaxAge) })
+	_, closing := l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, maxAge) })
 	_, err := l.Trim() // also where a full disk has no room for another segment
 	return errors.Join(closing, err)
 }
@@ -27,7 +28,8 @@ func (l *Log) closeActive(is func(w *writer) bool) (was bool, err error) {
 	if l.Err() != nil || w == nil || w.seg.end.Load() <= segmentHeaderLen || !is(w) {
 		return false, nil // what is wrong with the log is said to the next append
 	}
-	_, err = l.ready(l.cfg.SegmentBytes) // there is no room for as much in the segment
+	l.discardPrepared()                 // a quiet log would keep its zeros indefinitely
+	_, err = l.ready(l.maxSegmentBytes) // there is no room for as much in the segment
 	return true, err
 }
 

@@ -37,11 +37,11 @@ type prepared struct {
 }
 
 // wantsFill says whether the keeper should be woken: half of what lay ahead is used.
-func (w *writer) wantsFill(cfg *Config) bool {
+func (w *writer) wantsFill(cfg *Config, segmentBytes int64) bool {
 	used := w.seg.end.Load()
 	ahead := w.fill.ahead()
-	return used+ahead < cfg.SegmentBytes && ahead < cfg.prefill.ahead(used)/2 ||
-		used > cfg.SegmentBytes/2 && used < cfg.SegmentBytes/2+cfg.prefill.min
+	return used+ahead < segmentBytes && ahead < cfg.prefill.ahead(used)/2 ||
+		used > segmentBytes/2 && used < segmentBytes/2+cfg.prefill.min
 }
 
 // runKeeper does what can wait: it finishes closed segments, removes old ones and
@@ -49,13 +49,12 @@ func (w *writer) wantsFill(cfg *Config) bool {
 func (l *Log) runKeeper() {
 	defer l.wg.Done()
 	// Only closed segments age, so that a log without any has no timer either.
-	period := min(max(l.cfg.MaxAge/8, time.Second), time.Minute)
-	timer := time.NewTimer(period)
+	timer := time.NewTimer(time.Minute)
 	defer timer.Stop()
 	var notBefore time.Time // of the next attempt to fill
 	for {
-		if l.cfg.MaxAge > 0 && len(*l.segs.Load()) > 1 {
-			timer.Reset(period)
+		if maxAge := l.maxAge(); maxAge > 0 && len(*l.segs.Load()) > 1 {
+			timer.Reset(min(max(maxAge/8, time.Second), time.Minute))
 		} else {
 			timer.Stop()
 		}
@@ -126,14 +125,14 @@ func (l *Log) fillAhead() error {
 	}
 	used := w.seg.end.Load()
 	if want := l.cfg.prefill.ahead(used); w.fill.ahead() < want {
-		if err := l.fillSegment(w, min(used+want, l.cfg.SegmentBytes)); err != nil {
+		if err := l.fillSegment(w, min(used+want, l.segmentBytes.Load())); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
 	have := l.prepared != nil
 	l.mu.Unlock()
-	if have || used <= l.cfg.SegmentBytes/2 || l.cfg.SegmentBytes < l.cfg.prefill.min {
+	if have || used <= l.segmentBytes.Load()/2 || l.segmentBytes.Load() < l.cfg.prefill.min {
 		return nil
 	}
 	return l.prepare()
@@ -174,7 +173,7 @@ func (l *Log) prepare() error {
 	if err != nil {
 		return err
 	}
-	size := min(l.cfg.prefill.max, l.cfg.SegmentBytes)
+	size := min(l.cfg.prefill.max, l.segmentBytes.Load())
 	if err := l.zeroFile(f, size); err != nil {
 		_ = f.Close()
 		_ = l.fs.Remove(path)
@@ -208,6 +207,14 @@ func (l *Log) takePrepared() *prepared {
 	p := l.prepared
 	l.prepared = nil
 	return p
+}
+
+// discardPrepared removes the file that was preallocated for the next segment, if any.
+func (l *Log) discardPrepared() {
+	if p := l.takePrepared(); p != nil {
+		_ = p.file.Close()
+		_ = l.fs.Remove(p.path) // zeros; Open removes it too
+	}
 }
 
 func (l *Log) isStopping() bool {

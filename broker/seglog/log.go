@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -23,7 +24,7 @@ const (
 // segment.idxMu, segment.mu, fill.mu, mu (docs/internals/locks.md). Of these listMu and mu are
 // never held across disk I/O, and readers take neither appendMu nor trimMu.
 type Log struct {
-	cfg Config
+	cfg Config // limits and segmentBytes supersede its retention and segment size
 	fs  vfs.FS
 	log *slog.Logger
 
@@ -84,6 +85,15 @@ type Log struct {
 	trimMu    sync.Mutex // one retention pass at a time
 	unlinking *segment   // trimmed, but its file is still there; guarded by trimMu
 
+	maxSegmentBytes int64        // Config.SegmentBytes before MaxBytes reduced it
+	segmentBytes    atomic.Int64 // the size at which segments roll
+
+	limits      atomic.Pointer[Retention]
+	ownerLimits atomic.Pointer[Retention] // FsyncManual: enforced by the owner, never by Trim
+	expired     atomic.Uint64             // see Expired
+	earlyRoll   atomic.Int64              // when RollTrimmed last rolled, in Unix microseconds
+	head        headRecord                // guarded by trimMu
+
 	syncs     atomic.Uint64
 	syncNanos atomic.Int64
 	appended  atomic.Int64 // bytes
@@ -102,6 +112,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, Recovery{}, err
 	}
+	maxSegmentBytes := cmp.Or(cfg.SegmentBytes, defaultSegmentBytes)
 	cfg.setDefaults()
 	l := &Log{
 		cfg:      cfg,
@@ -111,6 +122,9 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		work:     make(chan struct{}, 1),
 		stopping: make(chan struct{}),
 	}
+	l.limits.Store(&Retention{MaxBytes: cfg.MaxBytes, MaxAge: cfg.MaxAge, KeepAll: cfg.KeepAll})
+	l.maxSegmentBytes = maxSegmentBytes
+	l.segmentBytes.Store(cfg.SegmentBytes)
 	l.flushed = sync.NewCond(&l.mu)
 	l.journaled = l.onJournal
 	l.segs.Store(new([]*segment))
@@ -199,14 +213,8 @@ func (l *Log) Close() error {
 
 	close(l.stopping) // no append is under way, none will begin: the flusher's last flush is complete
 	l.wg.Wait()
-	l.mu.Lock()
-	err, prep := l.failure, l.prepared
-	l.prepared = nil
-	l.mu.Unlock()
-	if prep != nil {
-		_ = prep.file.Close()
-		_ = l.fs.Remove(prep.path) // zeros; Open removes it too
-	}
+	err := l.failed()
+	l.discardPrepared()
 	if err == nil && l.corrupt == nil && l.pending == nil {
 		l.writeMark()
 	}

@@ -51,21 +51,21 @@ func (l *Log) Checkpoint() error {
 
 // TrimTo says that nothing below offset is needed any more: Oldest is at least that at
 // once, and segments that lie below it and were flushed are removed, but for what is
-// needed to rebuild the owner's state. If that is everything the active segment goes too,
-// and another one is begun. It is for logs in FsyncManual mode. After Open Oldest is where
+// needed to rebuild the owner's state. The active segment is rolled first, under the
+// conditions of RollTrimmed. It is for logs in FsyncManual mode. After Open Oldest is where
 // the oldest segment begins: call it again.
 func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	if l.cfg.Fsync != FsyncManual {
 		return 0, errNotManual
 	}
-	_, closing := l.closeActive(func(*writer) bool { return l.next.Load() <= offset }) // a full disk may need the rest of it first
+	closing := l.rollBefore(offset) // a full disk may need the rest of it first
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
 	if err := l.Err(); err != nil && !errors.Is(err, ErrPoisoned) {
 		return 0, err
 	}
 	raise(&l.oldest, min(offset, l.next.Load()))
-	removed, err = l.removeOldest(func(_ *segment, following uint64) (bool, error) { return following <= offset, nil })
+	removed, err = l.removeBefore(offset)
 	return removed, errors.Join(closing, err)
 }
 
@@ -125,7 +125,8 @@ func (l *Log) forgetSegments(base uint64) {
 	for _, w := range closed {
 		w.close()
 	}
-	l.unlinking, l.badTail = nil, false
+	l.expired.Store(0)
+	l.unlinking, l.badTail, l.head = nil, false, headRecord{}
 	l.pending = &repair{purge: true}
 }
 

@@ -375,9 +375,7 @@ func TestUnsyncedNames(t *testing.T) {
 
 	entered, release = d.fs.Hold(faultfs.OpSyncDir, nil)
 	trimmed := make(chan error)
-	l.trimMu.Lock()
-	l.cfg.MaxBytes = 1 // as if the log had been opened with it
-	l.trimMu.Unlock()
+	l.SetRetention(Retention{MaxBytes: 1})
 	segs := *l.segs.Load()
 	go func() {
 		_, err := l.Trim()

@@ -125,6 +125,13 @@ func (s *segment) release() (idle bool) {
 	return true
 }
 
+// releaseAndClose gives up a reference without leaving the file open for later reads.
+func (s *segment) releaseAndClose() {
+	if s.release() {
+		s.drop()
+	}
+}
+
 // drop closes the file of a segment that nobody is using.
 func (s *segment) drop() {
 	s.mu.Lock()

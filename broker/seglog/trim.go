@@ -18,23 +18,14 @@ func (l *Log) Trim() (removed int, err error) {
 	if err := l.Err(); err != nil && !errors.Is(err, ErrPoisoned) {
 		return 0, err // closed, or damaged: then everything stays as it is
 	}
-	total := int64(0)
-	for _, s := range *l.segs.Load() {
-		total += s.end.Load()
-	}
-	return l.removeOldest(func(s *segment, _ uint64) (bool, error) {
-		expired, err := l.expired(s, total)
-		if expired {
-			total -= s.end.Load()
-		}
-		return expired, err
-	})
+	point, pointErr := l.retentionPoint(l.limits.Load().trimBytes(), l.maxAge(), false)
+	removed, err = l.removeBefore(point)
+	return removed, errors.Join(pointErr, err)
 }
 
-// removeOldest removes segments from the oldest on for as long as they may go and are
-// expired, which is asked with the offset that the next one begins at. The caller
-// holds trimMu.
-func (l *Log) removeOldest(expired func(s *segment, following uint64) (bool, error)) (removed int, err error) {
+// removeBefore removes the segments below offset that are no longer needed, oldest first.
+// The caller holds trimMu.
+func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 	for {
 		// One that was taken out of the list before but could not be removed comes
 		// first: a gap between files would be damage to the next Open.
@@ -42,13 +33,10 @@ func (l *Log) removeOldest(expired func(s *segment, following uint64) (bool, err
 			return removed, err
 		}
 		s := (*l.segs.Load())
-		if len(s) < 2 || s[1].base > min(l.synced.Load(), l.stateFrom.Load()) {
+		if len(s) < 2 || s[1].base > min(offset, l.synced.Load(), l.stateFrom.Load()) {
 			return removed, nil
 		}
 		oldest := s[0]
-		if gone, err := expired(oldest, s[1].base); err != nil || !gone {
-			return removed, err
-		}
 		l.takeOldest()
 		oldest.retire(true)
 		l.unlinking = oldest
@@ -59,20 +47,6 @@ func (l *Log) removeOldest(expired func(s *segment, following uint64) (bool, err
 		removed++
 		l.log.Debug("segment removed by retention", "segment", oldest.path)
 	}
-}
-
-func (l *Log) expired(s *segment, total int64) (bool, error) {
-	if l.cfg.MaxBytes > 0 && !l.cfg.KeepAll && total > l.cfg.MaxBytes {
-		return true, nil
-	}
-	if l.cfg.MaxAge == 0 {
-		return false, nil
-	}
-	newest, err := l.newestOf(s)
-	if err != nil {
-		return false, err
-	}
-	return l.aged(newest, l.cfg.MaxAge), nil
 }
 
 // newestOf returns the time of a closed segment's newest record.

@@ -154,9 +154,7 @@ func TestTrimUnderReader(t *testing.T) {
 		read <- result{p, err}
 	}()
 	<-entered
-	l.trimMu.Lock()
-	l.cfg.MaxBytes = 1
-	l.trimMu.Unlock()
+	l.SetRetention(Retention{MaxBytes: 1})
 	removed, err := l.Trim()
 	if err != nil || removed == 0 {
 		t.Fatalf("trim under a reader: %d, %v", removed, err)
@@ -190,9 +188,7 @@ func TestTrimFailsAndGoesOn(t *testing.T) {
 	cfg.Committed = c.report
 	l, _ := mustOpen(t, cfg)
 	fillLog(t, l, c, 200, 100)
-	l.trimMu.Lock()
-	l.cfg.MaxBytes = 1
-	l.trimMu.Unlock()
+	l.SetRetention(Retention{MaxBytes: 1})
 	for _, fault := range []faultfs.Fault{
 		{Op: faultfs.OpRemove, Name: faultfs.HasSuffix(segmentSuffix), Err: syscall.EROFS},
 		{Op: faultfs.OpSyncDir},

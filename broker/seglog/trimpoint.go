@@ -2,38 +2,108 @@ package seglog
 
 import "time"
 
-// TrimPoint is the first offset that a retention of maxBytes and maxAge (0: no bound)
-// keeps: the base of the oldest segment that stays. It removes nothing. The active
-// segment stays, unless with all nothing in it is younger than maxAge either: then another
-// one is begun, so that what comes next is not in it, and the end is given.
+// TrimPoint returns the first offset that a retention of maxBytes and maxAge keeps, where
+// 0 is unlimited. It removes nothing. Both limits apply to whole closed segments, but
+// with all, age applies to each record, and an entirely expired active segment is rolled.
 func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
-	segs := *l.segs.Load()
-	total := int64(0)
+	if all && maxAge > 0 { // TrimTo retries a failed roll
+		_, _ = l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, maxAge) })
+	}
+	l.trimMu.Lock()
+	defer l.trimMu.Unlock()
+	return l.retentionPoint(maxBytes, maxAge, all)
+}
+
+// retentionPoint computes TrimPoint. With an error it returns the offset it had reached.
+// The caller holds trimMu.
+func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
+	oldest := l.Oldest()
+	point, err := l.agePoint(oldest, maxAge, all)
+	if point > oldest {
+		raise(&l.expired, point)
+	}
+	return max(point, l.sizePoint(maxBytes)), err
+}
+
+// sizePoint returns the offset after the closed segments that exceed maxBytes, or 0.
+func (l *Log) sizePoint(maxBytes int64) (point uint64) {
+	segs, total := *l.segs.Load(), int64(0)
 	for _, s := range segs {
 		total += s.end.Load()
 	}
-	oldest := l.Oldest()
-	for i := 0; i < len(segs)-1; i++ {
-		expired := maxBytes > 0 && total > maxBytes
-		if !expired && maxAge > 0 {
-			newest, err := l.newestOf(segs[i])
-			if err != nil {
-				return oldest, err
-			}
-			expired = l.aged(newest, maxAge)
+	for ; maxBytes > 0 && total > maxBytes && len(segs) > 1; segs = segs[1:] {
+		point, total = segs[1].base, total-segs[0].end.Load()
+	}
+	return point
+}
+
+// agePoint advances point past expired closed segments and, with all, expired records.
+func (l *Log) agePoint(point uint64, maxAge time.Duration, all bool) (uint64, error) {
+	segs := *l.segs.Load()
+	if maxAge == 0 || len(segs) == 0 {
+		return point, nil
+	}
+	for ; len(segs) > 1; segs = segs[1:] {
+		if segs[1].base <= point {
+			continue
 		}
-		if !expired {
-			return oldest, nil
+		newest, err := l.newestOf(segs[0])
+		if err != nil {
+			return point, err
 		}
-		total -= segs[i].end.Load()
-		oldest = segs[i+1].base
+		if !l.aged(newest, maxAge) {
+			break
+		}
+		point = segs[1].base
 	}
-	if !all || maxAge == 0 {
-		return oldest, nil
+	if !all {
+		return point, nil
 	}
-	next := oldest
-	if aged, _ := l.closeActive(func(w *writer) bool { next = l.next.Load(); return l.aged(w.seg.idx.newest, maxAge) }); aged {
-		return next, nil // if it could not be closed TrimTo tries that again
+	return l.firstRetained(segs[0], point, maxAge)
+}
+
+// headRecord caches the time of the first retained record, so that checking an idle log
+// reads nothing.
+type headRecord struct {
+	known  bool
+	offset uint64
+	time   int64
+}
+
+// firstRetained scans s, starting at offset from, for the first record that has not expired.
+// The scan is linear because a clock change can leave times out of order. The caller holds trimMu.
+func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint64, error) {
+	if l.head.known && l.head.offset == from && !l.aged(l.head.time, maxAge) {
+		return from, nil
 	}
-	return oldest, nil
+	next := l.Next()
+	if from >= next || s.damaged != nil {
+		return from, nil
+	}
+	f, ok, err := s.acquire(l.fs)
+	if !ok {
+		return from, err
+	}
+	defer s.releaseAndClose()
+	e, err := l.lookup(s, f, from)
+	if err != nil {
+		return from, err
+	}
+	sc := newScanner(f, s.end.Load(), s.seed, e.pos, e.offset)
+	defer sc.close()
+	for from < next {
+		h, _, err := sc.record()
+		if err != nil { // records after corruption expire with their segment
+			return from, asScanEnd(err)
+		}
+		if h.next() <= from {
+			continue
+		}
+		if !l.aged(h.time, maxAge) {
+			l.head = headRecord{known: true, offset: from, time: h.time}
+			break
+		}
+		from = h.next()
+	}
+	return from, nil
 }

@@ -1,0 +1,110 @@
+package seglog
+
+import (
+	"cmp"
+	"errors"
+	"time"
+)
+
+// Retention holds the fields of Config that can change while the log is open.
+type Retention struct {
+	MaxBytes int64
+	MaxAge   time.Duration
+	KeepAll  bool
+}
+
+// trimBytes returns the size above which records are removed, or 0.
+func (r *Retention) trimBytes() int64 {
+	if r.KeepAll {
+		return 0
+	}
+	return r.MaxBytes
+}
+
+// SetRetention replaces the limits and the segment size derived from them. It removes
+// nothing. In FsyncManual mode the limits only decide when TrimTo rolls the active segment.
+func (l *Log) SetRetention(r Retention) {
+	if l.cfg.Fsync == FsyncManual {
+		l.ownerLimits.Store(&r)
+		return
+	}
+	l.trimMu.Lock()
+	defer l.trimMu.Unlock()
+	l.limits.Store(&r)
+	if size := segmentBytesFor(l.maxSegmentBytes, r.MaxBytes); l.segmentBytes.Swap(size) > size {
+		l.discardPrepared()
+	}
+}
+
+func (l *Log) maxAge() time.Duration { return l.limits.Load().MaxAge }
+
+// Expired returns the offset after the last record that was found to exceed the age limit
+// since Open. Unlike Oldest, the size limit does not advance it.
+func (l *Log) Expired() uint64 { return l.expired.Load() }
+
+// AdvanceOldest moves Oldest past the records below committed that retention no longer
+// covers, including expired ones in the active segment. It does not write to segments, so it works
+// on a full disk and must be repeated after Open. RollTrimmed and Trim free the space.
+//
+// It returns the time until another call can have an effect, which is 0 if that is
+// unknown. again is false if the log needs no further call under its current limits.
+func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, err error) {
+	l.trimMu.Lock()
+	defer l.trimMu.Unlock()
+	if err := l.Err(); err != nil && !errors.Is(err, ErrPoisoned) {
+		return 0, false, err
+	}
+	maxAge := l.maxAge()
+	point, err := l.retentionPoint(l.limits.Load().trimBytes(), maxAge, true)
+	raise(&l.oldest, min(point, committed))
+	switch {
+	case err != nil || point > committed:
+		return 0, true, err
+	case maxAge == 0:
+		return 0, false, nil
+	case point == l.Next():
+		return maxAge, true, nil
+	case l.head.known && l.head.offset == point:
+		return time.UnixMicro(l.head.time).Add(maxAge).Sub(l.cfg.Now()), true, nil
+	}
+	return 0, true, nil
+}
+
+// earlyRollInterval keeps a short age limit from rolling a busy log at every check.
+const earlyRollInterval = time.Minute
+
+// RollTrimmed starts a new segment if Trim needs that to remove the records below Oldest:
+// they are in the active segment, or no later state snapshot exists, as in a copied log.
+// A segment with retained records is rolled at most once a minute, and only if the size
+// limit would then remove nothing more. Like Append, it may call SnapshotState.
+func (l *Log) RollTrimmed() error { return l.rollBefore(l.Oldest()) }
+
+func (l *Log) rollBefore(offset uint64) error {
+	limits, now := cmp.Or(l.ownerLimits.Load(), l.limits.Load()), l.cfg.Now()
+	rolled, err := l.closeActive(func(*writer) bool {
+		switch {
+		case l.Next() <= offset:
+			return true
+		case l.stateFrom.Load() >= offset,
+			l.cfg.Fsync == FsyncManual && limits.MaxAge == 0,
+			now.Sub(time.UnixMicro(l.earlyRoll.Load())).Abs() < earlyRollInterval:
+			return false
+		}
+		return limits.trimBytes() == 0 || l.bytesFrom(offset)+segmentHeaderLen <= limits.trimBytes()
+	})
+	if rolled && err == nil {
+		l.earlyRoll.Store(now.UnixMicro())
+	}
+	return err
+}
+
+// bytesFrom returns the size of the segment that contains offset and of all later ones.
+func (l *Log) bytesFrom(offset uint64) (total int64) {
+	for _, s := range *l.segs.Load() {
+		if s.base <= offset {
+			total = 0
+		}
+		total += s.end.Load()
+	}
+	return total
+}
