@@ -148,6 +148,7 @@ func (s *clusterStreams) ownShards(ctx context.Context, entries []catalog.Entry)
 			wanted[k] = true
 			o := s.where.ownedShard(k)
 			if o != nil && (e.Deleting || o.asWanted(e)) {
+				o.updateRetention(&e.Spec)
 				continue
 			}
 			g.Go(func() error {

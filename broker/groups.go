@@ -179,10 +179,5 @@ func settingsOf(spec []byte) (replica.Settings, error) {
 	if err := json.Unmarshal(spec, &s); err != nil {
 		return replica.Settings{}, fmt.Errorf("broker: settings of a shard: %w", err)
 	}
-	out := replica.Settings{MaxAge: s.Spec.Retention.MaxAge}
-	if s.Spec.Retention.MaxBytes > 0 {
-		out.MaxBytes = perShard(s.Spec.Retention.MaxBytes, s.Spec.Shards)
-		out.KeepAll = s.Spec.Retention.OnFull == catalog.RejectNew
-	}
-	return out, nil
+	return replica.Settings(shardRetention(&s.Spec)), nil
 }

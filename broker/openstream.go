@@ -131,6 +131,7 @@ func (o *opener) openShard(e *catalog.Entry, i int, fresh bool) (openShard, erro
 		return k, err
 	}
 	k.openedAt = k.Mark()
+	k.retain(&e.Spec)
 	return k, nil
 }
 
@@ -183,11 +184,10 @@ func (o *opener) logConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	spec := &e.Spec
 	cfg := seglog.Config{
 		FS: o.fs, Dir: shardDir(o.dataDir, e, i), SegmentBytes: o.cfg.SegmentBytes, Prefill: true,
-		First: e.FirstOffsets[i], MaxAge: spec.Retention.MaxAge, Now: o.now, Log: o.log,
+		First: e.FirstOffsets[i], Now: o.now, Log: o.log,
 	}
-	if spec.Retention.MaxBytes > 0 {
-		cfg.MaxBytes, cfg.KeepAll = perShard(spec.Retention.MaxBytes, spec.Shards), spec.Retention.OnFull == catalog.RejectNew
-	}
+	limits := shardRetention(spec)
+	cfg.MaxBytes, cfg.MaxAge, cfg.KeepAll = limits.MaxBytes, limits.MaxAge, limits.KeepAll
 	mode, every := o.cfg.Fsync, time.Duration(o.cfg.FsyncEvery)
 	if spec.Fsync.Mode != "" {
 		mode, every = string(spec.Fsync.Mode), cmp.Or(spec.Fsync.Every, every)

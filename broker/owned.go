@@ -27,16 +27,24 @@ type ownedShard struct {
 	entry   catalog.Entry // that it was opened with
 	shard   int
 	leaving atomic.Bool // it takes nothing more: it is being moved or deleted
+
+	limits catalog.Retention // in effect; used only by the reconciler
+}
+
+// updateRetention applies a stream's retention limits if they have changed.
+func (o *ownedShard) updateRetention(spec *catalog.StreamSpec) {
+	if spec.Retention != o.limits {
+		o.limits = spec.Retention
+		o.retain(spec)
+	}
 }
 
 // open says whether an owned shard is as the catalog wants it.
 func (o *ownedShard) asWanted(e *catalog.Entry) bool {
-	have, want := o.entry.Spec, e.Spec
-	have.Shards = want.Shards
 	if o.leaving.Load() && e.Places[o.shard].Moving == "" {
 		return false // it was not moved after all
 	}
-	return have == want && o.entry.Places[o.shard].Epoch == e.Places[o.shard].Epoch
+	return appliesInPlace(o.entry.Spec, e.Spec) && o.entry.Places[o.shard].Epoch == e.Places[o.shard].Epoch
 }
 
 // openOwned opens a shard that this broker owns.
@@ -55,7 +63,7 @@ func (s *clusterStreams) openOwned(e *catalog.Entry, shard int) error {
 	if err != nil {
 		return err
 	}
-	o := &ownedShard{openShard: k, entry: *e, shard: shard}
+	o := &ownedShard{openShard: k, entry: *e, shard: shard, limits: e.Spec.Retention}
 	if gone { // who took it may have to ask for pages again
 		o.leaving.Store(true)
 		err = o.Close(context.Background(), stream.EndShutdown) // nothing was done with it

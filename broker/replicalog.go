@@ -34,6 +34,7 @@ func (g *groups) openLog(o replica.Opening) (replica.Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.SetRetention(shardRetention(&e.Spec))
 	switch {
 	case recovery.Corruption != nil: // until it is rebuilt from the others
 		h.damage(recovery.Corruption, true)
@@ -50,6 +51,9 @@ type replicaLog struct {
 
 	segments *seglog.Log
 }
+
+// SetRetention passes changed limits to the log.
+func (l replicaLog) SetRetention(r seglog.Retention) { l.segments.SetRetention(r) }
 
 // Sync implements replica.Log.
 func (l replicaLog) Sync() error { return l.segments.Sync() }

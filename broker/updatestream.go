@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// update changes a stream's settings. More shards are added beside the others; any
+// update changes a stream's settings. Shard count and retention change in place; any
 // other change of a durable stream closes its shards and opens them anew, so that
 // its readers resume. A memory stream would lose its records, and refuses that.
 func (s *streams) update(ctx context.Context, n catalog.Name, change catalog.Change) (*served, error) {
@@ -32,8 +32,6 @@ func (s *streams) update(ctx context.Context, n catalog.Name, change catalog.Cha
 	if err != nil {
 		return nil, err
 	}
-	grown, rest := e.Spec, have.entry.Spec
-	rest.Shards = grown.Shards
 	switch {
 	case e.Spec == have.entry.Spec && have.stream != nil:
 		if e.Owner != have.entry.Owner {
@@ -43,7 +41,7 @@ func (s *streams) update(ctx context.Context, n catalog.Name, change catalog.Cha
 			have = &next
 		}
 		return have, nil
-	case grown == rest && have.stream != nil:
+	case appliesInPlace(have.entry.Spec, e.Spec) && have.stream != nil:
 		return s.grow(have, &e)
 	}
 	return s.reopen(ctx, have, &e)
@@ -83,7 +81,8 @@ func changesSettings(spec *catalog.StreamSpec, c catalog.Change) bool {
 		c.Fsync != nil && *c.Fsync != spec.Fsync
 }
 
-// grow adds the shards that a stream does not have yet. The caller holds changing.
+// grow adds the shards that a stream does not have yet, and applies changed retention limits
+// to the existing ones. The caller holds changing.
 func (s *streams) grow(have *served, e *catalog.Entry) (*served, error) {
 	next := *have
 	next.entry, next.shards = *e, slices.Clone(have.shards)
@@ -96,6 +95,11 @@ func (s *streams) grow(have *served, e *catalog.Entry) (*served, error) {
 		}
 		places = append(places, k.Shard)
 		next.shards = append(next.shards, k)
+	}
+	if e.Spec.Retention != have.entry.Spec.Retention { // adding shards alone removes no records
+		for i := range have.shards {
+			have.shards[i].retain(&e.Spec)
+		}
 	}
 	next.stream = stream.NewStream(have.stream.Name, e.Incarnation, have.stream.Durability, have.stream.Routing, places)
 	s.publish(e.Spec.Name, &next)

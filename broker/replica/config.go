@@ -55,7 +55,7 @@ type Config struct {
 	InflightEntries int           // entries under way [4]
 	InflightBytes   int           // bytes of them [16 MiB]
 	QueueBytes      int           // bytes of publishes that wait for an entry [64 MiB]
-	TrimEvery       time.Duration // how often retention is looked at [10 s]
+	TrimEvery       time.Duration // how often retention is looked at [5 s]
 	HandOver        time.Duration // how long readers are kept until the next leader is known [1 s]
 	FetchBytes      int           // of one page of what other brokers send [1 MiB]
 
@@ -98,7 +98,7 @@ func (c *Config) setDefaults() {
 	def(&c.InflightEntries, 4)
 	def(&c.InflightBytes, 16<<20)
 	def(&c.QueueBytes, 64<<20)
-	def(&c.TrimEvery, 10*time.Second)
+	def(&c.TrimEvery, 5*time.Second)
 	def(&c.HandOver, time.Second)
 	def(&c.FetchBytes, 1<<20)
 	if c.Peers == nil {

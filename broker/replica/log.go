@@ -26,6 +26,11 @@ type Log interface {
 	Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error)
 }
 
+// retentionAware is a Log that uses the retention limits to decide when to roll a segment.
+type retentionAware interface {
+	SetRetention(r seglog.Retention)
+}
+
 // Segments is the Log of a segmented log.
 func Segments(l *seglog.Log) Log { return segments{stream.Segments(l), l} }
 
@@ -34,6 +39,7 @@ type segments struct {
 	l *seglog.Log
 }
 
+func (s segments) SetRetention(r seglog.Retention)   { s.l.SetRetention(r) }
 func (s segments) Err() error                        { return s.l.Err() }
 func (s segments) Sync() error                       { return s.l.Sync() }
 func (s segments) TrimTo(offset uint64) (int, error) { return s.l.TrimTo(offset) }

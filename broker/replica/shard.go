@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -26,6 +27,8 @@ type shard struct {
 	epoch    atomic.Uint64         // grows as the log begins anew or is opened again
 	synced   atomic.Pointer[syncPoint]
 	flying   atomic.Int64 // bytes of items that hold room
+
+	trimFailed atomic.Bool // the last trimLog failed
 
 	// mu is held while the shard is applied to and while it is repaired: an entry for it
 	// waits for the repair. Disk and network I/O.
@@ -87,6 +90,9 @@ func (s *shard) readSettings(spec []byte) {
 		}
 	}
 	s.settings.Store(&settings)
+	if l, ok := s.log.log().(retentionAware); ok {
+		l.SetRetention(seglog.Retention(settings))
+	}
 }
 
 // broken is why the shard is not whole, or nil.

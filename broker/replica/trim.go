@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
@@ -21,6 +22,7 @@ func (g *Group) trimming() {
 		case <-g.ctx.Done():
 			return
 		}
+		g.retryTrims()
 		if g.Serving() {
 			g.proposeTrims()
 		}
@@ -29,6 +31,7 @@ func (g *Group) trimming() {
 
 func (g *Group) proposeTrims() {
 	var trims []trim
+	expired := map[*shard]uint64{}
 	for _, s := range g.all() {
 		set := s.settings.Load()
 		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.broken() != nil {
@@ -37,25 +40,40 @@ func (g *Group) proposeTrims() {
 		maxBytes := set.MaxBytes
 		if set.KeepAll {
 			maxBytes = 0
-			s.trimLog() // what storage did not give up before takes the room of new records
 		}
-		// What takes nothing more until it has room may have all its records in one segment.
-		point, err := s.log.TrimPoint(maxBytes, set.MaxAge, set.KeepAll)
-		if err != nil {
+		byAge, ageErr := s.log.TrimPoint(0, set.MaxAge, true)
+		bySize, sizeErr := s.log.TrimPoint(maxBytes, 0, false)
+		if err := errors.Join(ageErr, sizeErr); err != nil { // the offsets reached so far are valid
 			g.cfg.Log.Warn("failed to check shard retention", "shard", s.key, "err", err)
-			continue
 		}
-		if point = min(point, s.Mark()); point > s.Oldest() && len(trims) < maxTrims {
+		if byAge > s.Oldest() {
+			expired[s] = byAge
+		}
+		if point := min(max(byAge, bySize), s.Mark()); point > s.Oldest() {
 			trims = append(trims, trim{s.slot, point})
 		}
 	}
-	if len(trims) == 0 {
-		return
+	for entry := range slices.Chunk(trims, maxTrims) {
+		p := g.Propose(appendTrims(nil, entry))
+		<-p.Done() // within the quorum group's timeout
+		if _, err := p.Result(); err != nil {
+			g.cfg.Log.Debug("retention postponed until the next check", "err", err)
+			break
+		}
 	}
-	p := g.Propose(appendTrims(nil, trims))
-	<-p.Done() // within the quorum group's patience
-	if _, err := p.Result(); err != nil {
-		g.cfg.Log.Debug("retention postponed until the next check", "err", err)
+	// A trim entry does not name the limit that caused it, so the leader, which serves the
+	// subscribers, expires its own rings. ExpireTail stops at the applied trim.
+	for s, offset := range expired {
+		s.ExpireTail(offset)
+	}
+}
+
+// retryTrims repeats the removals that failed. A quiet shard may get no further trim entry.
+func (g *Group) retryTrims() {
+	for _, s := range g.all() {
+		if s.trimFailed.Load() && s.broken() == nil {
+			s.trimLog()
+		}
 	}
 }
 
@@ -71,9 +89,10 @@ func (g *Group) applyTrims(trims []trim) {
 }
 
 // trimLog gives up what readers cannot ask for any more. What cannot be removed now is
-// tried again with the next trim.
+// tried again by retryTrims.
 func (s *shard) trimLog() {
-	if _, err := s.log.TrimTo(min(s.Oldest(), s.log.Next())); err != nil && !errors.Is(err, seglog.ErrClosed) {
+	_, err := s.log.TrimTo(min(s.Oldest(), s.log.Next()))
+	if repeated := s.trimFailed.Swap(err != nil); err != nil && !repeated && !errors.Is(err, seglog.ErrClosed) {
 		s.g.cfg.Log.Warn("retention cannot remove old segments", "shard", s.key, "err", err)
 	}
 }

@@ -47,6 +47,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 		for _, p := range late {
 			p.Done(Result{Err: closedError(reason)})
 		}
+		s.retention.stop()
 		s.tasks.Wait() // nothing runs and nothing waits, so that nobody starts another
 		s.endSubscriptions(reason)
 	})

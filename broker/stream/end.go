@@ -1,5 +1,7 @@
 package stream
 
+import "felix.dev/felix/broker/seglog"
+
 // EndReason says why a subscription is over.
 type EndReason uint8
 
@@ -88,6 +90,9 @@ func (s *Subscription) checkEnd() (Status, bool) {
 	case 0, EndDeleted, EndShutdown, EndMoved: // what is committed is delivered first
 	default:
 		return s.ended(r, nil), true
+	}
+	if next, oldest := s.next.Load(), s.shard.expired.Load(); next < oldest {
+		return s.ended(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
 	}
 	if s.overflow.Load() {
 		s.overflow.Store(false)

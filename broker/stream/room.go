@@ -26,18 +26,18 @@ func NoRoom(maxBytes int64) *Error {
 
 // room is how many bytes the write group at hand may add. What is too old is removed first, if
 // there is not enough for all of it. The sequencer's.
-func (s *Shard) room(c *writeGroup) int64 {
-	if s.cfg.MaxBytes == 0 {
+func (s *Shard) room(c *writeGroup, maxBytes int64) int64 {
+	if maxBytes == 0 {
 		return math.MaxInt64
 	}
 	wanted := int64(0)
 	for _, p := range c.publishes {
 		wanted += p.Room()
 	}
-	left := s.cfg.MaxBytes - s.kept()
+	left := maxBytes - s.kept()
 	if left < wanted && s.cfg.Expire != nil {
 		s.cfg.Expire()
-		left = s.cfg.MaxBytes - s.kept()
+		left = maxBytes - s.kept()
 	}
 	return left
 }

@@ -115,8 +115,7 @@ func (s *Shard) append(c *writeGroup) {
 	s.queue.mu.Lock()
 	s.queue.inflight = append(s.queue.inflight, c)
 	s.queue.mu.Unlock()
-	if err := s.log.Append(c.records); err != nil {
-		s.producers.forget()
+	if err := s.appendToLog(c.records); err != nil {
 		failure := appendError(err)
 		if errors.Is(err, seglog.ErrPoisoned) { // before the log's own word
 			s.failed.Store(failure)
@@ -126,16 +125,27 @@ func (s *Shard) append(c *writeGroup) {
 			s.next, s.staging = from, place
 			c.fail(failure)
 		}
-		return
+	}
+}
+
+// appendToLog writes records and updates the producer state to match.
+func (s *Shard) appendToLog(records []seglog.Record) error {
+	s.appendMu.Lock()
+	defer s.appendMu.Unlock()
+	if err := s.log.Append(records); err != nil {
+		s.producers.forget()
+		return err
 	}
 	s.producers.keep()
+	return nil
 }
 
 // admitProducers assigns offsets, answers re-sent idempotent batches and refuses
 // wrong ones and those without room; what is left in the write group is to be appended and
 // ends at end.
 func (s *Shard) admitProducers(c *writeGroup) (end uint64) {
-	room := s.room(c)
+	maxBytes := s.maxBytes.Load()
+	room := s.room(c, maxBytes)
 	keep, next := c.publishes[:0], s.next
 	for _, p := range c.publishes {
 		if p.HasProducer {
@@ -150,7 +160,7 @@ func (s *Shard) admitProducers(c *writeGroup) (end uint64) {
 			}
 		}
 		if p.Room() > room && !p.hidden {
-			p.Done(Result{Err: NoRoom(s.cfg.MaxBytes)})
+			p.Done(Result{Err: NoRoom(maxBytes)})
 			continue
 		}
 		room -= p.Room()

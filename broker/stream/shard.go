@@ -26,6 +26,13 @@ type Shard struct {
 
 	queue queue
 
+	retention retention
+	maxBytes  atomic.Int64  // Config.MaxBytes, until Retain changes it
+	expired   atomic.Uint64 // records below it are not delivered, even from the tail ring
+	// appendMu keeps retention from rolling a segment, and so from storing the producer
+	// state, while that state lags behind the log.
+	appendMu sync.Mutex
+
 	// The sequencer's own: whoever holds queue.running.
 	next      uint64 // offset of the next record
 	reserved  uint64 // memory: offsets below may be handed out
@@ -88,6 +95,7 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 
 func newShard(cfg Config) *Shard {
 	s := &Shard{cfg: cfg, producers: newProducers(), closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes}, next: cfg.First}
+	s.maxBytes.Store(cfg.MaxBytes)
 	s.queue.idle.L = &s.queue.mu
 	s.blockers.subs = make(map[*Subscription]time.Time)
 	s.blockers.moved = make(chan struct{}, 1)

@@ -170,6 +170,17 @@ func (t *tail) trim(limit int64) {
 	t.evict(limit, nil)
 }
 
+// evictBefore removes the chunks that lie entirely below offset, except the newest.
+func (t *tail) evictBefore(offset uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	limit := t.held
+	for i := 1; i < len(t.chunks) && t.chunks[i].from <= offset; i++ {
+		limit -= int64(len(t.chunks[i-1].buf))
+	}
+	t.evict(limit, nil)
+}
+
 // clear empties the ring. Who stages in a chunk of it begins another.
 func (t *tail) clear() {
 	t.mu.Lock()

@@ -1,0 +1,72 @@
+package broker
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+func (r *running) firstShard(name string) *openShard {
+	r.t.Helper()
+	v, err := r.broker.streams.lookup(named(name).CatalogName())
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return v.shard(0)
+}
+
+func TestRetentionHidesExpiredRecordsAtStart(t *testing.T) {
+	var later atomic.Int64
+	clock := func(c *Config) {
+		c.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
+	}
+	dir := t.TempDir()
+	r := run(t, dir, clock)
+	r.create(admin.StreamSpec{Name: named("s"), Retention: admin.Retention{MaxAge: admin.Duration(time.Hour)}})
+	c := r.client()
+	r.publish(c, "s", 0, 3)
+	later.Store(int64(40 * time.Minute))
+	r.publish(c, "s", 3, 2)
+	_ = c.Close()
+	r.stop()
+	later.Store(int64(80 * time.Minute))
+	r = run(t, dir, clock)
+	r.read(r.client(), "s", client.Earliest(), 3, 2)
+}
+
+func TestRetentionChangeAppliesInPlace(t *testing.T) {
+	r := run(t, t.TempDir())
+	c := r.client()
+	// A segment of 256 KiB fits 7 records, so segments begin at 0, 7, 14 and 21.
+	for name, test := range map[string]struct {
+		change admin.StreamChange
+		oldest uint64
+	}{
+		"smaller":      {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 512 << 10}}, 14},
+		"below-active": {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 128 << 10}}, 21},
+		"wider":        {admin.StreamChange{Shards: new(uint32(4))}, 0},
+	} {
+		r.create(admin.StreamSpec{Name: named(name), Retention: admin.Retention{MaxBytes: 2 << 20}})
+		const total = 27
+		for range total {
+			if _, err := c.Publish(r.ctx(), streamOf(name), client.Message{Payload: make([]byte, 32<<10)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before := r.firstShard(name).Shard
+		if _, err := r.admin().UpdateStream(r.ctx(), named(name), test.change); err != nil {
+			t.Fatal(err)
+		}
+		if r.firstShard(name).Shard != before {
+			t.Errorf("%s: the shard was reopened", name)
+		}
+		if got := before.Oldest(); got != test.oldest {
+			t.Fatalf("%s: oldest offset %d, want %d", name, got, test.oldest)
+		}
+		testkit.Eventually(t, "space is freed", func() bool { return before.Info().LogBytes <= int64(total-test.oldest)*(33<<10) })
+	}
+}

@@ -1,0 +1,117 @@
+package stream
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs/faultfs"
+)
+
+const retainedAge = time.Minute
+
+func openRetained(t *testing.T, disk *faultfs.FS, failed func(error)) *Shard {
+	t.Helper()
+	var log *seglog.Log
+	s, err := Open(Config{}, func(h Hooks) (_ Log, err error) {
+		log, _, err = seglog.Open(seglog.Config{
+			FS: disk, Dir: "/log", Committed: h.Committed, OnRecover: h.OnRecover,
+			RestoreState: h.RestoreState, SnapshotState: h.SnapshotState,
+		})
+		return Segments(log), err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		closeShard(t, s, EndShutdown)
+		if err := log.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	s.Retain(log, seglog.Retention{MaxAge: retainedAge}, failed)
+	return s
+}
+
+func TestRetentionExpiresTricklingShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, failed := faultfs.New(1), func(err error) { t.Error(err) }
+		s := openRetained(t, disk, failed)
+		send := func(sequence uint64) {
+			t.Helper()
+			done := make(chan Result, 1)
+			s.Publish(&Publish{
+				Records: records(string(make([]byte, 1000))), HasProducer: true, Producer: 7, Sequence: sequence,
+				Done: func(r Result) { done <- r },
+			})
+			if r := <-done; r.Err != nil || r.Offset != sequence {
+				t.Fatalf("batch %d: %+v", sequence, r)
+			}
+		}
+		empty := s.Info().LogBytes
+		stalled, live := subscribe(t, s, SubscribeOptions{ID: 1}), subscribe(t, s, SubscribeOptions{ID: 2, Offsets: true})
+		const total = 200
+		for second := range uint64(total) {
+			send(second)
+			if got, st := drain(t, live); len(got) != 1 || st != Idle {
+				t.Fatalf("second %d: %d events, status %v", second, len(got), st)
+			}
+			expired := second - min(second, 60)
+			if i := s.Info(); i.Oldest > expired || i.Oldest+5 < expired || i.LogBytes > 140*1100 {
+				t.Fatalf("second %d: %+v", second, i)
+			}
+			time.Sleep(time.Second)
+		}
+		ring := s.Info().TailBytes
+		time.Sleep(retainedAge + minRetentionWait)
+		if i := s.Info(); i.Oldest != total || i.LogBytes != empty || i.TailBytes > min(ring, 128<<10) {
+			t.Errorf("quiet shard: %+v", i)
+		}
+		if _, st := stalled.Next(1<<10, 1<<10); st != Ended || stalled.End().Reason != EndTooOld {
+			t.Errorf("stalled subscriber: status %v, want too_old", st)
+		}
+		if _, st := drain(t, live); st != Idle {
+			t.Errorf("live subscriber: status %v", st)
+		}
+		s = openRetained(t, disk.CrashImage(faultfs.Drop, 1), failed)
+		send(total - 1) // a duplicate
+		send(total)
+	})
+}
+
+func TestRetentionExpiresOnUnwritableDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, failures := faultfs.New(1), make(chan error, 100)
+		s := openRetained(t, disk, func(err error) { failures <- err })
+		empty := s.Info().LogBytes
+		mustPublish(t, s, "old")
+		disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Times: -1})
+		time.Sleep(2 * retainedAge)
+		if s.Oldest() != 1 || len(failures) != 1 {
+			t.Errorf("oldest offset %d, %d failures reported", s.Oldest(), len(failures))
+		}
+		disk.Heal()
+		time.Sleep(2 * minRetentionWait)
+		if got := s.Info().LogBytes; got != empty {
+			t.Errorf("%d bytes after the disk recovered, want %d", got, empty)
+		}
+	})
+}
+
+func TestRetentionBySizeKeepsTailRing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failed := func(err error) { t.Error(err) }
+		s := openRetained(t, faultfs.New(1), failed)
+		s.Retain(s.retention.log, seglog.Retention{MaxAge: time.Hour, MaxBytes: 64 << 10}, failed)
+		lagging := subscribe(t, s, SubscribeOptions{ID: 1, Offsets: true})
+		const total = 30
+		for range total {
+			mustPublish(t, s, string(make([]byte, 8<<10)))
+		}
+		time.Sleep(2 * maxRetentionWait)
+		if got, st := drain(t, lagging); s.Oldest() == 0 || len(got) != total || st != Idle {
+			t.Errorf("oldest offset %d, %d events, status %v", s.Oldest(), len(got), st)
+		}
+	})
+}
