@@ -48,7 +48,7 @@ func (s *session) pinShards(m *wire.PinShards) error {
 	s.pin.shards, s.pin.routing = m.Shards, m.Routing
 	name := stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}
 	if m.Shards == 0 || s.mayKnowOf(name) != nil {
-		return nil
+		return nil //nolint:nilerr // the next publish reports the missing permission
 	}
 	s.watchPinned(name) // before the lookup, so that no change is missed
 	st := s.publishable(name)

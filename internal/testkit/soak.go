@@ -1,9 +1,9 @@
 package testkit
 
 import (
-"flag"
-"os"
-"strconv"
+	"flag"
+	"os"
+	"strconv"
 )
 
 // Cases returns the number of random cases that a test runs: soak if FELIX_SOAK is set, as in `make soak`, and usual
@@ -18,12 +18,12 @@ func Cases[N ~int | ~uint64](usual, soak N) N {
 // RapidCases sets the number of cases of a package's rapid property tests outside soak runs. Call it from an init
 // function; RAPID_CHECKS and -rapid.checks override it.
 func RapidCases(usual int) {
-if soaking() || os.Getenv("RAPID_CHECKS") != "" {
-return
-}
-if err := flag.Set("rapid.checks", strconv.Itoa(usual)); err != nil {
-panic(err)
-}
+	if soaking() || os.Getenv("RAPID_CHECKS") != "" {
+		return
+	}
+	if err := flag.Set("rapid.checks", strconv.Itoa(usual)); err != nil {
+		panic(err)
+	}
 }
 
 func soaking() bool { return os.Getenv("FELIX_SOAK") != "" }
