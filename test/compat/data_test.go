@@ -118,7 +118,7 @@ func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams ma
 func (d *deployment) catalog(t *testing.T) (items []string) {
 	t.Helper()
 	var streams []object
-	must(t, json.Unmarshal([]byte(d.felix(t, released, "stream", "list", "-o", "json")), &streams))
+	testkit.Must(t, json.Unmarshal([]byte(d.felix(t, released, "stream", "list", "-o", "json")), &streams))
 	for _, s := range streams {
 		delete(s, "shards") // leaders and sizes change
 		items = append(items, leaves(as[string](as[object](s["spec"])["stream"]), s)...)
@@ -131,13 +131,13 @@ func startPostgres(t *testing.T) string {
 	t.Helper()
 	// Under root the server runs as another user, which cannot enter t.TempDir.
 	dir, err := os.MkdirTemp("", "felix-compat")
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
-	must(t, os.Chmod(dir, 0o755))
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, os.RemoveAll(dir)) })
+	testkit.Must(t, os.Chmod(dir, 0o755))
 	server, err := pgserver.Start(t.Context(), dir, "fsync=off")
-	must(t, err)
-	t.Cleanup(func() { must(t, server.Kill()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, server.Kill()) })
 	file := filepath.Join(t.TempDir(), "dsn")
-	must(t, os.WriteFile(file, []byte(server.DSN()), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(server.DSN()), 0o600))
 	return file
 }

@@ -54,13 +54,13 @@ func newDeployment(t *testing.T, brokers int, clustered bool) *deployment {
 	// dev-cluster does not reserve the ports that it picks, so a parallel test could take them.
 	reserved := map[string]string{}
 	reservePorts := func(file string) object {
-		text := loopbackAddr.ReplaceAllStringFunc(string(readFile(t, file)), func(addr string) string {
+		text := loopbackAddr.ReplaceAllStringFunc(string(testkit.ReadFile(t, file)), func(addr string) string {
 			if reserved[addr] == "" {
 				reserved[addr] = testkit.FreeAddr(t)
 			}
 			return reserved[addr]
 		})
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		return readYAML(t, file)
 	}
 	d.token = as[string](reservePorts(contextFile)["token"])
@@ -76,8 +76,8 @@ func newDeployment(t *testing.T, brokers int, clustered bool) *deployment {
 			delete(config, "cluster")
 		}
 		text, err := yaml.Marshal(config)
-		must(t, err)
-		must(t, os.WriteFile(b.config, text, 0o600))
+		testkit.Must(t, err)
+		testkit.Must(t, os.WriteFile(b.config, text, 0o600))
 		d.brokers = append(d.brokers, b)
 	}
 	return d
@@ -92,7 +92,7 @@ func (d *deployment) felix(t *testing.T, with build, args ...string) string {
 // output waits for a process to succeed and returns its standard output.
 func output(t *testing.T, p *proc.Process) string {
 	t.Helper()
-	must(t, p.Wait(t))
+	testkit.Must(t, p.Wait(t))
 	return p.Stdout()
 }
 

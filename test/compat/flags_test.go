@@ -15,6 +15,7 @@ import (
 	"testing"
 	"text/template"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/internal/proc"
 )
 
@@ -38,16 +39,16 @@ var unusedDefault = regexp.MustCompile(`^felix stream update --(fsync|on-full|re
 func TestFlags(t *testing.T) {
 	t.Parallel()
 	tmpl, err := template.ParseFiles("testdata/flags.go.tmpl")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, p := range flagProbes {
 		t.Run(p.Program, func(t *testing.T) {
 			var source bytes.Buffer
-			must(t, tmpl.Execute(&source, p))
+			testkit.Must(t, tmpl.Execute(&source, p))
 			before, err := cached(fmt.Sprintf("flags-%.8x", sha256.Sum256(source.Bytes())), func(path string) error {
 				return os.WriteFile(path, []byte(p.run(t, released, source.Bytes())), 0o644)
 			})
-			must(t, err)
-			promised := slices.DeleteFunc(strings.Split(string(readFile(t, before)), "\n"), unusedDefault.MatchString)
+			testkit.Must(t, err)
+			promised := slices.DeleteFunc(strings.Split(string(testkit.ReadFile(t, before)), "\n"), unusedDefault.MatchString)
 			checkKept(t, promised, strings.Split(p.run(t, current, source.Bytes()), "\n"))
 		})
 	}
@@ -61,9 +62,9 @@ func (p flagProbe) run(t *testing.T, b build, source []byte) string {
 	replace, err := json.Marshal(map[string]map[string]string{
 		"Replace": {filepath.Join(b.dir, "cmd", p.Program, p.Dir, "zz_probe.go"): probe},
 	})
-	must(t, err)
-	must(t, os.WriteFile(probe, source, 0o644))
-	must(t, os.WriteFile(overlay, replace, 0o644))
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(probe, source, 0o644))
+	testkit.Must(t, os.WriteFile(overlay, replace, 0o644))
 	// The empty environment keeps defaults such as $HOME/.kube/cache independent of the user.
 	out := proc.Runner{Dir: b.dir, Env: buildEnv}.Run(t, "go", "run", "-overlay", overlay, "-exec", "env -i", "./cmd/"+p.Program)
 	if !strings.Contains(out, " default ") {

@@ -16,6 +16,8 @@ import (
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // packageSet maps a directory of the module to its package.
@@ -42,9 +44,9 @@ func loadPackages(b build) (packageSet, error) {
 func bothPackageSets(t *testing.T) (before, after packageSet) {
 	t.Helper()
 	before, err := releasedPackages()
-	must(t, err)
+	testkit.Must(t, err)
 	after, err = currentPackages()
-	must(t, err)
+	testkit.Must(t, err)
 	return before, after
 }
 

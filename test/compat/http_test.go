@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestAdminEndpoints compares the routes and metrics that a running broker of each build serves.
@@ -24,7 +26,7 @@ func TestAdminEndpoints(t *testing.T) {
 		d.felix(t, b, "stream", "create", "orders", "--durability", "Quorum")
 		d.felix(t, b, "pub", "orders", "--idempotent", "record")
 		_, metrics, err := d.brokers[0].request(t.Context(), http.MethodGet, "/metrics", d.token)
-		must(t, err)
+		testkit.Must(t, err)
 		return allowedMethods(t, d, paths), metricShapes(metrics)
 	}
 	routesBefore, seriesBefore := observe(released)
@@ -79,11 +81,11 @@ func metricShapes(scrape string) (shapes []string) {
 func stringLiterals(t *testing.T, pattern string, dir ...string) (found []string) {
 	t.Helper()
 	wanted := regexp.MustCompile(pattern)
-	must(t, filepath.WalkDir(filepath.Join(dir...), func(path string, _ fs.DirEntry, err error) error {
+	testkit.Must(t, filepath.WalkDir(filepath.Join(dir...), func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
-		source := readFile(t, path)
+		source := testkit.ReadFile(t, path)
 		var s scanner.Scanner
 		s.Init(token.NewFileSet().AddFile(path, -1, len(source)), source, nil, 0)
 		for _, kind, text := s.Scan(); kind != token.EOF; _, kind, text = s.Scan() {

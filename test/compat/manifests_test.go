@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestChartValues(t *testing.T) {
@@ -88,6 +90,6 @@ func leaves(path string, value any) []string {
 func readYAML(t *testing.T, path ...string) object {
 	t.Helper()
 	var o object
-	must(t, yaml.Unmarshal(readFile(t, path...), &o))
+	testkit.Must(t, yaml.Unmarshal(testkit.ReadFile(t, path...), &o))
 	return o
 }

@@ -69,7 +69,7 @@ func checkRecords(t *testing.T, stream, printed string, count int) []record {
 	next := map[uint32]uint64{}
 	for line := range strings.Lines(printed) {
 		var r record
-		must(t, json.Unmarshal([]byte(line), &r))
+		testkit.Must(t, json.Unmarshal([]byte(line), &r))
 		if r.Offset < next[r.Shard] || r.Gap != 0 {
 			t.Fatalf("%s: expected offset %d, got %+v", stream, next[r.Shard], r)
 		}

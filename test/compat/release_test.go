@@ -117,17 +117,3 @@ func checkKept(t *testing.T, before, after []string) {
 	}
 	t.Logf("compared %d items", len(before))
 }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func readFile(t *testing.T, path ...string) []byte {
-	t.Helper()
-	data, err := os.ReadFile(filepath.Join(path...))
-	must(t, err)
-	return data
-}

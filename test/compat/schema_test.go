@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 type object = map[string]any
@@ -118,8 +120,8 @@ func TestSchemaBreaks(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var before, after object
-			must(t, yaml.Unmarshal([]byte(c.before), &before))
-			must(t, yaml.Unmarshal([]byte(c.after), &after))
+			testkit.Must(t, yaml.Unmarshal([]byte(c.before), &before))
+			testkit.Must(t, yaml.Unmarshal([]byte(c.after), &after))
 			if got := schemaBreaks("", before, after); len(got) != c.breaks {
 				t.Errorf("got %q, want %d breaks", got, c.breaks)
 			}

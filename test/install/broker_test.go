@@ -4,7 +4,6 @@ package install
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -65,18 +64,4 @@ func checkContains(t *testing.T, what, text string, wanted ...string) {
 			t.Errorf("%s lacks %q:\n%.1000s", what, want, text)
 		}
 	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func readFile(t *testing.T, path ...string) []byte {
-	t.Helper()
-	data, err := os.ReadFile(filepath.Join(path...))
-	must(t, err)
-	return data
 }

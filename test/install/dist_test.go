@@ -13,6 +13,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/internal/proc"
 )
 
@@ -26,7 +27,7 @@ func TestDist(t *testing.T) {
 	}}
 	checkout.Run(t, "hack/dist.sh")
 	checksum := func(t *testing.T, name string) string {
-		return fmt.Sprintf("%x", sha256.Sum256(readFile(t, dist, name)))
+		return fmt.Sprintf("%x", sha256.Sum256(testkit.ReadFile(t, dist, name)))
 	}
 	extract := func(t *testing.T, archive, program string) string {
 		dir := t.TempDir()
@@ -36,8 +37,8 @@ func TestDist(t *testing.T) {
 
 	t.Run("checksums", func(t *testing.T) {
 		files, err := os.ReadDir(dist)
-		must(t, err)
-		sums := string(readFile(t, dist, "checksums.txt"))
+		testkit.Must(t, err)
+		sums := string(testkit.ReadFile(t, dist, "checksums.txt"))
 		for _, f := range files {
 			if f.Name() != "checksums.txt" {
 				checkContains(t, "checksums.txt", sums, checksum(t, f.Name())+"  "+f.Name()+"\n")
@@ -54,7 +55,7 @@ func TestDist(t *testing.T) {
 				Platforms []struct{ URI, SHA256, Bin string }
 			}
 		}
-		must(t, yaml.Unmarshal(readFile(t, dist, "krew-felix.yaml"), &plugin))
+		testkit.Must(t, yaml.Unmarshal(testkit.ReadFile(t, dist, "krew-felix.yaml"), &plugin))
 		if plugin.Spec.Version != version || len(plugin.Spec.Platforms) != 1 {
 			t.Fatalf("got %+v, want version %s and one platform", plugin.Spec, version)
 		}
@@ -68,7 +69,7 @@ func TestDist(t *testing.T) {
 
 	operator := []string{"kind: Deployment", image, "name: felixbrokers.felix.dev", "name: felixstreams.felix.dev"}
 	t.Run("install manifest", func(t *testing.T) {
-		checkContains(t, "install.yaml", string(readFile(t, dist, "install.yaml")), operator...)
+		checkContains(t, "install.yaml", string(testkit.ReadFile(t, dist, "install.yaml")), operator...)
 	})
 	t.Run("chart", func(t *testing.T) {
 		helm := strings.TrimSpace(checkout.Run(t, "hack/tool.sh", "helm"))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/internal/proc"
 )
 
@@ -28,7 +29,7 @@ func TestModule(t *testing.T) {
 			b := startBroker(t, felix)
 			program := readmeProgram(t, b.addr)
 			app := proc.Runner{Dir: b.Dir, Env: env}
-			must(t, os.WriteFile(filepath.Join(app.Dir, "main.go"), []byte(program), 0o644))
+			testkit.Must(t, os.WriteFile(filepath.Join(app.Dir, "main.go"), []byte(program), 0o644))
 			app.Run(t, "go", "mod", "init", "example.com/app")
 			app.Run(t, "go", "mod", "edit", "-require", module+"@v0.0.0", "-replace", module+"="+replacement)
 			app.Run(t, "go", "mod", "tidy")
@@ -46,7 +47,7 @@ var goBlock = regexp.MustCompile("(?ms)^```go\n(.*?)^```")
 func readmeProgram(t *testing.T, addr string) string {
 	t.Helper()
 	const defaultAddr = "127.0.0.1:5000"
-	block := goBlock.FindStringSubmatch(string(readFile(t, root, "README.md")))
+	block := goBlock.FindStringSubmatch(string(testkit.ReadFile(t, root, "README.md")))
 	if block == nil || !strings.Contains(block[1], defaultAddr) {
 		t.Fatalf("the first Go block of README.md must be a program that dials %s", defaultAddr)
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/internal/proc"
 )
 
@@ -37,9 +38,9 @@ func snapshotRepository(t *testing.T) string {
 		if errors.Is(err, os.ErrNotExist) { // deleted but not yet committed
 			continue
 		}
-		must(t, err)
-		must(t, os.MkdirAll(filepath.Join(repo.Dir, filepath.Dir(name)), 0o755))
-		must(t, os.WriteFile(filepath.Join(repo.Dir, name), data, 0o644))
+		testkit.Must(t, err)
+		testkit.Must(t, os.MkdirAll(filepath.Join(repo.Dir, filepath.Dir(name)), 0o755))
+		testkit.Must(t, os.WriteFile(filepath.Join(repo.Dir, name), data, 0o644))
 	}
 	repo.Run(t, "git", "init", "--quiet")
 	repo.Run(t, "git", "add", "--all")
@@ -61,12 +62,12 @@ func offlineGoEnv(t *testing.T, repo string) []string {
 	// shared cache even if the test is killed.
 	private := t.TempDir()
 	for _, dir := range []string{".", "cache/download"} {
-		must(t, os.MkdirAll(filepath.Join(private, dir), 0o755))
+		testkit.Must(t, os.MkdirAll(filepath.Join(private, dir), 0o755))
 		entries, err := os.ReadDir(filepath.Join(shared, dir))
-		must(t, err)
+		testkit.Must(t, err)
 		for _, e := range entries {
 			if !slices.Contains([]string{"cache", domain, gitHost}, e.Name()) {
-				must(t, os.Symlink(filepath.Join(shared, dir, e.Name()), filepath.Join(private, dir, e.Name())))
+				testkit.Must(t, os.Symlink(filepath.Join(shared, dir, e.Name()), filepath.Join(private, dir, e.Name())))
 			}
 		}
 	}
