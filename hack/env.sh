@@ -9,4 +9,5 @@ GOFLAGS=$(go env GOFLAGS)
 export GOFLAGS
 
 # Tools and test dependencies are stored outside the checkout, so that clones share them.
+# shellcheck disable=SC2034 # used by the scripts that source this file
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/felix

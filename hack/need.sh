@@ -6,12 +6,14 @@
 #   hack/need.sh python    python3 with venv, for the published Python client
 #   hack/need.sh postgres  initdb and postgres, for PostgreSQL streams
 #   hack/need.sh node      the container runtime and network tools of the test cluster (hack/k8s)
+#   hack/need.sh shellcheck
 set -euo pipefail
 
 has() {
 	case $1 in
 	cc) command -v "$(go env CC)" ;;
 	python) command -v python3 && python3 -c 'import ensurepip, venv' ;;
+	shellcheck) command -v shellcheck ;;
 	postgres) compgen -G '/usr/lib/postgresql/*/bin/initdb' || command -v initdb ;;
 	node)
 		local program
@@ -22,13 +24,14 @@ has() {
 	esac >/dev/null 2>&1
 }
 
-what=${1:?usage: hack/need.sh cc|python|postgres|node}
+what=${1:?usage: hack/need.sh cc|python|postgres|node|shellcheck}
 case $what in
 cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
+shellcheck) packages=(shellcheck) ;;
 postgres) packages=(postgresql postgresql-client) ;;
 node) packages=(containerd containernetworking-plugins runc nftables iproute2 util-linux procps openssl) ;;
-*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres or node" >&2; exit 2 ;;
+*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, node or shellcheck" >&2; exit 2 ;;
 esac
 has "$what" && exit 0
 

@@ -7,7 +7,7 @@ set -euo pipefail
 . "$(dirname "$0")/env.sh"
 
 case ${1:?usage: hack/prebuilt.sh NAME} in
-kubernetes) packages=(kubernetes-{server,node,client}=1.34.3) ;;
+kubernetes) packages=(kubernetes-{server,node,client}"=1.34.3") ;;
 helm) packages=(kubernetes-helm=4.2.0) ;;
 kustomize) packages=(kustomize=5.8.1) ;;
 *) exit 1 ;;

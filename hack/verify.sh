@@ -67,6 +67,7 @@ check "format (gofumpt, gci)" formatted
 check "golangci-lint, with every go vet check" "$lint" run ./...
 check "config/ can be built" kustomized
 check "shell scripts parse" shell
+check "shellcheck and ruff" hack/lint-scripts.sh
 
 if [ ${#failed[@]} -gt 0 ]; then
 	echo "verify: ${#failed[@]} failed:"
