@@ -19,7 +19,7 @@ func TestRun(t *testing.T) {
 	got, err := s.Run(t.Context(), []Block{
 		{Text: "x=1; cat\n"}, // nothing to read
 		{Text: "echo $x\n"},
-		{Text: "trap 'echo ended >end; exit 0' INT\necho here\nwhile :; do read -rt 0.1 <> <(:) || :; done\n", Stays: true},
+		{Text: "trap 'echo ended >end; exit 0' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Stays: true},
 		{Text: "package a\n", File: "a/a.go"},
 		{Text: "echo \"${x-unset}\"; cat a/a.go\n"},
 	})
@@ -33,7 +33,7 @@ func TestRun(t *testing.T) {
 
 // Two servers of one page may use the same port.
 func TestRunStopsServerBeforeStartingNext(t *testing.T) {
-	server := Block{Text: "mkdir port\ntrap 'rmdir port; exit 0' INT\necho here\nwhile :; do read -rt 0.1 <> <(:) || :; done\n", Stays: true}
+	server := Block{Text: "mkdir port\ntrap 'rmdir port; exit 0' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Stays: true}
 	if _, err := shell(t).Run(t.Context(), []Block{server, server, {Text: "test -d port\n"}}); err != nil {
 		t.Error(err)
 	}
@@ -46,8 +46,8 @@ func TestRunFails(t *testing.T) {
 		"pipe":    {{Text: "false | cat\necho not reached >no\n", Line: 7}},
 		"unset":   {{Text: "echo $nobody\n", Line: 7}},
 		"ended":   {{Text: "true\n", Stays: true, Line: 7}, {Text: "echo not reached >no\n"}},
-		"early":   {{Text: "echo $$ >pid; echo here\n", Stays: true, Line: 7}, {Text: "while kill -0 $(cat pid) 2>/dev/null; do read -rt 0.1 <> <(:) || :; done\n"}},
-		"bad end": {{Text: "trap 'exit 3' INT\necho here\nwhile :; do read -rt 0.1 <> <(:) || :; done\n", Stays: true, Line: 7}},
+		"early":   {{Text: "echo $$ >pid; echo here\n", Stays: true, Line: 7}, {Text: "while kill -0 $(cat pid) 2>/dev/null; do sleep 0.1 || :; done\n"}},
+		"bad end": {{Text: "trap 'exit 3' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Stays: true, Line: 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := shell(t)
