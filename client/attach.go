@@ -112,7 +112,7 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventStream, error
 	defer cancel()
 	waiting, stopWaiting := context.WithCancelCause(ctx)
 	defer stopWaiting(nil)
-	defer context.AfterFunc(cn.q.Context(), func() { stopWaiting(errNoAnswer) })()
+	defer context.AfterFunc(cn.link.Context(), func() { stopWaiting(errNoAnswer) })()
 	e, err := cn.events.await(waiting, id)
 	if err != nil {
 		return nil, cn.requestError(ctx, err)

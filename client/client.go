@@ -182,7 +182,7 @@ func (c *Client) Connections() []Info {
 	infos := make([]Info, 0, len(p.conns))
 	for _, cn := range p.conns {
 		infos = append(infos, Info{
-			Addr: cn.addr, Flags: cn.flags, Features: cn.features, GSO: cn.q.ConnectionState().GSO, Subscriptions: cn.subs,
+			Addr: cn.addr, Flags: cn.flags, Features: cn.features, GSO: cn.link.State().GSO, Subscriptions: cn.subs,
 		})
 	}
 	return infos

@@ -6,18 +6,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quic-go/quic-go"
-
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
 )
 
-// conn is one QUIC connection to one broker.
+// conn is one connection to one broker.
 type conn struct {
 	client *Client
 	// addr is what was dialled: configured, learned or named by a redirect.
 	addr string
-	q    *quic.Conn
+	link transport.Conn
 	// flags and features are what the broker advertised on the connection's first stream. Every stream of the
 	// connection gets the same.
 	flags      wire.Flags
@@ -49,7 +48,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 		return nil, causeOf(ctx, err)
 	}
 	c.tokens.renew()
-	cn := &conn{client: c, addr: addr, q: q, events: newMatcher()}
+	cn := &conn{client: c, addr: addr, link: transport.QUIC{Conn: q}, events: newMatcher()}
 	st, ok, err := cn.authenticated(ctx)
 	if err != nil {
 		cn.close("authentication failed")
@@ -74,20 +73,24 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-func (cn *conn) alive() bool { return cn.q.Context().Err() == nil }
+func (cn *conn) alive() bool { return cn.link.Context().Err() == nil }
 
 // why is the reason for which the connection ended.
-func (cn *conn) why() error { return context.Cause(cn.q.Context()) }
+func (cn *conn) why() error { return context.Cause(cn.link.Context()) }
 
 // close ends the connection. It is safe to call more than once.
 func (cn *conn) close(reason string) {
 	// The error only repeats that the connection is closed.
-	_ = cn.q.CloseWithError(0, reason)
+	_ = cn.link.CloseWithError(0, reason)
 }
 
 // watch ends the connection when everything on it would wait for ever and a new one may do better: when its path no
 // longer carries what is sent though the broker is heard, and when the broker has fallen silent and another one is known.
 func (cn *conn) watch() {
+	q, ok := cn.link.(transport.QUIC)
+	if !ok {
+		return
+	}
 	var path udp.PathWatch
 	var silence silenceWatch
 	var looked time.Time
@@ -95,10 +98,10 @@ func (cn *conn) watch() {
 	defer tick.Stop()
 	for {
 		select {
-		case <-cn.q.Context().Done():
+		case <-cn.link.Context().Done():
 			return
 		case now := <-tick.C:
-			stats := cn.q.ConnectionStats()
+			stats := q.ConnectionStats()
 			if now.Sub(looked) >= udp.PathWatchInterval {
 				looked = now
 				if path.Dead(now, stats) {
@@ -115,11 +118,11 @@ func (cn *conn) watch() {
 // acceptEvents hands out the event streams that the broker opens until the connection ends, and then waits for what
 // it has started.
 func (cn *conn) acceptEvents() {
-	ctx := cn.q.Context()
+	ctx := cn.link.Context()
 	var admitting sync.WaitGroup
 	defer admitting.Wait()
 	for {
-		s, err := cn.q.AcceptUniStream(ctx)
+		s, err := cn.link.AcceptUniStream(ctx)
 		if err != nil {
 			return
 		}
@@ -129,7 +132,7 @@ func (cn *conn) acceptEvents() {
 }
 
 // admit reads an event stream's hello and brings the stream to its subscription, all within the time of a request.
-func (cn *conn) admit(ctx context.Context, s *quic.ReceiveStream) {
+func (cn *conn) admit(ctx context.Context, s transport.ReceiveStream) {
 	timeout := cn.client.cfg.RequestTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -7,9 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/quic-go/quic-go"
-
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
 )
 
 // Names of the kinds of streams, for ProtocolError.
@@ -21,7 +20,7 @@ const (
 
 // control is a stream that this client opened: for one request, or for the publishes of one publisher.
 type control struct {
-	s      *quic.Stream
+	s      transport.Stream
 	frames *frameBuf
 }
 
@@ -45,7 +44,7 @@ func (st *control) drop() {
 // authenticated opens a stream and authenticates it. ok is nil if the broker does not negotiate.
 func (cn *conn) authenticated(ctx context.Context) (st *control, ok *wire.AuthOK, err error) {
 	err = cn.withToken(ctx, func(auth []byte) error {
-		s, err := cn.q.OpenStreamSync(ctx)
+		s, err := cn.link.OpenStream(ctx)
 		if err != nil {
 			return err
 		}
@@ -143,7 +142,7 @@ func (cn *conn) ask(ctx context.Context, request wire.Message) (answer wire.Mess
 		return answer, cn.requestError(ctx, err)
 	}
 	err = cn.withToken(ctx, func(auth []byte) error {
-		s, err := cn.q.OpenStreamSync(ctx)
+		s, err := cn.link.OpenStream(ctx)
 		if err != nil {
 			return err
 		}

@@ -131,7 +131,7 @@ const topologyAge = time.Minute
 // followTopology adds the brokers of the cluster behind a connection to those that are tried when it is lost, as long as it
 // lives.
 func (c *Client) followTopology(cn *conn) {
-	ctx := cn.q.Context()
+	ctx := cn.link.Context()
 	for {
 		brokers, err := cn.topology(ctx)
 		switch {

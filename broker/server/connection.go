@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/internal/transport"
 )
 
 const (
@@ -35,8 +36,8 @@ const (
 // connection is one client connection and everything on it.
 type connection struct {
 	srv    *Server
-	quic   *quic.Conn
-	ctx    context.Context // of quic
+	link   transport.Conn
+	ctx    context.Context // of link
 	id     uint64
 	remote string
 
@@ -59,9 +60,9 @@ type connection struct {
 	tasks sync.WaitGroup // sessions, and subscriptions until their end was reported
 }
 
-func newConnection(s *Server, qc *quic.Conn) *connection {
+func newConnection(s *Server, link transport.Conn) *connection {
 	return &connection{
-		srv: s, quic: qc, ctx: qc.Context(), id: s.connections.Add(1), remote: qc.RemoteAddr().String(),
+		srv: s, link: link, ctx: link.Context(), id: s.connections.Add(1), remote: link.RemoteAddr().String(),
 		ingress:         newBudget(s.cfg.ConnectionIngressBytes),
 		arriving:        newBudget(s.cfg.ConnectionIngressBytes),
 		authenticated:   make(chan struct{}),
@@ -81,7 +82,7 @@ func (c *connection) run() {
 	var accepting sync.WaitGroup
 	accepting.Go(func() {
 		c.accept(func() (func(), error) {
-			str, err := c.quic.AcceptUniStream(c.ctx)
+			str, err := c.link.AcceptUniStream(c.ctx)
 			if err != nil {
 				return nil, err
 			}
@@ -89,7 +90,7 @@ func (c *connection) run() {
 		})
 	})
 	c.accept(func() (func(), error) {
-		str, err := c.quic.AcceptStream(c.ctx)
+		str, err := c.link.AcceptStream(c.ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -97,7 +98,7 @@ func (c *connection) run() {
 	})
 	accepting.Wait()
 	c.tasks.Wait()
-	c.srv.windows.forget(c.quic)
+	c.srv.windows.forget(c.link)
 }
 
 // accept runs a session for each stream that next gives. Of an unauthenticated
@@ -164,13 +165,13 @@ func (c *connection) authTimeout() {
 // authenticate lifts what an unauthenticated connection is held to.
 func (c *connection) authenticate() {
 	c.authOnce.Do(func() {
-		c.srv.windows.open(c.quic)
+		c.srv.windows.open(c.link)
 		close(c.authenticated)
 	})
 }
 
 func (c *connection) close(code quic.ApplicationErrorCode, text string) {
-	if err := c.quic.CloseWithError(code, text); err != nil {
+	if err := c.link.CloseWithError(code, text); err != nil {
 		c.srv.log.Debug("connection was already closed", slog.String("remote", c.remote), slog.Any("error", err))
 	}
 }
@@ -233,7 +234,7 @@ func (c *connection) subscriptionCount() int {
 func (c *connection) quiet(ctx context.Context) {
 	tick := time.NewTicker(quietFor)
 	defer tick.Stop()
-	for last := c.quic.ConnectionStats().BytesSent; ; {
+	for last := c.link.BytesSent(); ; {
 		select {
 		case <-c.ctx.Done():
 			return
@@ -241,7 +242,7 @@ func (c *connection) quiet(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		now := c.quic.ConnectionStats().BytesSent
+		now := c.link.BytesSent()
 		if now == last {
 			return
 		}

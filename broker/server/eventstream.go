@@ -7,6 +7,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/internal/transport"
 )
 
 // lastWords is how long a reset waits at most for what was written before it.
@@ -17,7 +18,7 @@ const lastWords = 250 * time.Millisecond
 // which subscription is lost, and the last records before the end. So a stream that
 // is not stuck is reset only after that had time to go out.
 type eventStream struct {
-	*quic.SendStream
+	transport.SendStream
 	conn *connection
 	// stuck is set by a write that failed: what is left cannot go out.
 	stuck bool

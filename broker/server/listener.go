@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/internal/transport"
 )
 
 // ALPN is the protocol name of the client listener.
@@ -59,7 +60,7 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 		MaxStreamReceiveWindow:         uint64(cfg.StreamWindow),
 		InitialConnectionReceiveWindow: uint64(min(initialConnectionWindow, cfg.ConnectionWindow)),
 		MaxConnectionReceiveWindow:     uint64(cfg.ConnectionWindow),
-		AllowConnectionWindowIncrease:  w.allow,
+		AllowConnectionWindowIncrease:  func(c *quic.Conn, delta uint64) bool { return w.allow(transport.QUIC{Conn: c}, delta) },
 		MaxIncomingStreams:             int64(cfg.MaxStreams),
 		MaxIncomingUniStreams:          int64(cfg.MaxUniStreams),
 	}
@@ -69,7 +70,7 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 type socket struct {
 	conn      *udp.Conn
 	transport *quic.Transport
-	listener  *quic.Listener
+	listener  transport.Listener
 	network   Network
 }
 
@@ -113,10 +114,12 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 		ConnContext:         g.connContext,
 		VerifySourceAddress: g.verifyAddress,
 	}
-	if s.listener, err = s.transport.Listen(tlsConfig(cfg), quicConfig(cfg, w)); err != nil {
+	listener, err := s.transport.Listen(tlsConfig(cfg), quicConfig(cfg, w))
+	if err != nil {
 		s.close()
 		return nil, fmt.Errorf("server: listen on %s: %w", cfg.Addr, err)
 	}
+	s.listener = transport.QUICListener{Listener: listener}
 	return s, nil
 }
 

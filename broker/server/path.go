@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/internal/transport"
 )
 
 // watchPaths ends connections whose clients are heard but get nothing any more, so
@@ -18,7 +19,7 @@ func (s *Server) watchPaths() {
 			return
 		case now := <-tick.C:
 			for _, c := range s.open() {
-				if c.path.Dead(now, c.quic.ConnectionStats()) {
+				if q, ok := c.link.(transport.QUIC); ok && c.path.Dead(now, q.ConnectionStats()) {
 					s.log.Warn("connection closed: packets arrive from the client, but it acknowledges none; the network may be dropping large datagrams",
 						slog.String("remote", c.remote))
 					c.close(closePathLost, "path lost")

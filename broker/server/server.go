@@ -147,7 +147,7 @@ func (s *Server) Err() error {
 
 func (s *Server) accept() {
 	for {
-		qc, err := s.socket.listener.Accept(context.Background())
+		link, err := s.socket.listener.Accept()
 		if err != nil {
 			if !s.draining.Load() {
 				s.failure = fmt.Errorf("server: stopped accepting connections: %w", err)
@@ -155,9 +155,9 @@ func (s *Server) accept() {
 			}
 			return
 		}
-		s.connLimiter.completed(qc.Context())
+		s.connLimiter.completed(link.Context())
 		s.m.Sessions.Accepted.Inc()
-		c := newConnection(s, qc)
+		c := newConnection(s, link)
 		s.mu.Lock()
 		s.conns[c] = struct{}{}
 		s.mu.Unlock()

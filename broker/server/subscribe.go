@@ -154,7 +154,7 @@ func (s *session) subscribed(sub *stream.Subscription) *wire.Subscribed {
 func (s *session) openEventStream(id uint64) (*eventStream, *stream.Error) {
 	ctx, cancel := context.WithTimeout(s.conn.ctx, s.srv.cfg.EventStreamWait)
 	defer cancel()
-	out, err := s.conn.quic.OpenUniStreamSync(ctx)
+	out, err := s.conn.link.OpenUniStream(ctx)
 	if err != nil {
 		return nil, refuseAfter(wire.CodeOverloaded, "event_streams", s.srv.cfg.OverloadRetry,
 			"the client allows no more event streams on this connection")

@@ -3,7 +3,7 @@ package server
 import (
 	"sync"
 
-	"github.com/quic-go/quic-go"
+	"felix.dev/felix/internal/transport"
 )
 
 const (
@@ -23,15 +23,15 @@ type windows struct {
 
 	mu      sync.Mutex
 	granted uint64
-	byConn  map[*quic.Conn]uint64 // authenticated connections and what they were granted
+	byConn  map[transport.Conn]uint64 // authenticated connections and what they were granted
 }
 
 func newWindows(limit uint64) *windows {
-	return &windows{limit: limit, byConn: make(map[*quic.Conn]uint64)}
+	return &windows{limit: limit, byConn: make(map[transport.Conn]uint64)}
 }
 
 // open lets the windows of a connection grow.
-func (w *windows) open(c *quic.Conn) {
+func (w *windows) open(c transport.Conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, ok := w.byConn[c]; !ok {
@@ -40,15 +40,15 @@ func (w *windows) open(c *quic.Conn) {
 }
 
 // forget gives back what the connection was granted.
-func (w *windows) forget(c *quic.Conn) {
+func (w *windows) forget(c transport.Conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.granted -= w.byConn[c]
 	delete(w.byConn, c)
 }
 
-// allow is quic.Config's AllowConnectionWindowIncrease.
-func (w *windows) allow(c *quic.Conn, delta uint64) bool {
+// allow reports whether the connection's window may grow by delta, and reserves that amount if so.
+func (w *windows) allow(c transport.Conn, delta uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	had, ok := w.byConn[c]

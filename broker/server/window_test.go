@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/internal/transport"
 )
 
 func TestWindows(t *testing.T) {
 	w := newWindows(100)
-	a, b := new(quic.Conn), new(quic.Conn)
+	a, b := transport.QUIC{Conn: new(quic.Conn)}, transport.QUIC{Conn: new(quic.Conn)}
 	if w.allow(a, 1) {
 		t.Error("a connection that has not authenticated grew")
 	}

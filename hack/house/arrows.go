@@ -22,6 +22,7 @@ var level = map[string]int{
 
 	"internal/buildinfo": 0,
 	"internal/freeport":  0,
+	"internal/transport": 0,
 
 	"broker/wire/frameio":  1,
 	"broker/vfs/faultfs":   1,
@@ -76,7 +77,7 @@ var level = map[string]int{
 
 // only narrows a package further than its level does: it may import only these Felix packages.
 var only = map[string][]string{
-	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport"},
+	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
 	"broker/udp":          {},

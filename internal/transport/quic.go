@@ -1,0 +1,67 @@
+package transport
+
+import (
+	"context"
+
+	"github.com/quic-go/quic-go"
+)
+
+// QUICListener adapts a QUIC listener to Listener.
+type QUICListener struct{ *quic.Listener }
+
+// Accept implements Listener.
+func (l QUICListener) Accept() (Conn, error) {
+	c, err := l.Listener.Accept(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	return QUIC{c}, nil
+}
+
+// QUIC adapts a QUIC connection to Conn. Its streams are quic-go's own, without a wrapper.
+type QUIC struct{ *quic.Conn }
+
+// OpenStream implements Conn.
+func (c QUIC) OpenStream(ctx context.Context) (Stream, error) {
+	s, err := c.OpenStreamSync(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// OpenUniStream implements Conn.
+func (c QUIC) OpenUniStream(ctx context.Context) (SendStream, error) {
+	s, err := c.OpenUniStreamSync(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// AcceptStream implements Conn.
+func (c QUIC) AcceptStream(ctx context.Context) (Stream, error) {
+	s, err := c.Conn.AcceptStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// AcceptUniStream implements Conn.
+func (c QUIC) AcceptUniStream(ctx context.Context) (ReceiveStream, error) {
+	s, err := c.Conn.AcceptUniStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// State implements Conn.
+func (c QUIC) State() State {
+	s := c.ConnectionState()
+	return State{TLS: s.TLS, GSO: s.GSO}
+}
+
+// BytesSent implements Conn.
+func (c QUIC) BytesSent() uint64 { return c.ConnectionStats().BytesSent }
