@@ -45,7 +45,7 @@ func (c RegisterBroker) apply(t *transition) error {
 // new instance: they have lost no more than by a restart. Durable ones stay with
 // the old instance, and are lost for as long as it is.
 func (t *transition) replaceInstance(old *Broker, instance string) {
-	for _, e := range t.old.entries {
+	for e := range t.old.All() {
 		if e.Spec.Durability != Memory {
 			continue
 		}
@@ -99,7 +99,7 @@ func (c RemoveBroker) apply(t *transition) error {
 	if len(h.Groups) > 0 || h.Shards > 0 && !c.Force {
 		return h
 	}
-	for _, e := range t.old.entries { // nothing is moved to it any more
+	for e := range t.old.Unsettled() { // nothing is moved to it any more
 		if i := slices.IndexFunc(e.Places, func(p ShardPlace) bool { return p.Moving == c.Node }); i >= 0 {
 			changed := *e
 			changed.Places = slices.Clone(e.Places)
@@ -120,7 +120,7 @@ func (c RemoveBroker) apply(t *transition) error {
 // of or shall be (of the metadata group only as a voter), and shards that only it
 // has or that are on their way to it.
 func (s *State) Holdings(node string) *HoldsError {
-	h := &HoldsError{Node: node}
+	h := &HoldsError{Node: node, Shards: s.ShardsOwnedBy(node)}
 	for _, g := range s.Groups() {
 		member := slices.ContainsFunc(g.Members, func(m Member) bool {
 			return m.Node == node && (m.Voter || g.ID != MetadataGroup)
@@ -129,9 +129,9 @@ func (s *State) Holdings(node string) *HoldsError {
 			h.Groups = append(h.Groups, g.ID)
 		}
 	}
-	for _, e := range s.entries {
+	for e := range s.Unsettled() {
 		for _, p := range e.Places {
-			if p.Owner == node || p.Moving == node {
+			if p.Owner != node && p.Moving == node {
 				h.Shards++
 			}
 		}

@@ -3,7 +3,6 @@ package catalog
 import (
 	"errors"
 	"fmt"
-	"slices"
 )
 
 func (FoundCluster) kind() Kind { return "found_cluster" }
@@ -14,7 +13,7 @@ func (c FoundCluster) apply(t *transition) error {
 		return nil
 	case t.old.cluster != "":
 		return fmt.Errorf("catalog: bootstrap cluster %s: %w: %s", c.Cluster, ErrOtherCluster, t.old.cluster)
-	case len(t.old.entries) != 0:
+	case t.old.Streams() != 0:
 		return errors.New("catalog: bootstrap cluster: the catalog must be empty; existing streams are imported afterwards")
 	case c.Cluster == "" || len(c.Cluster) > maxText:
 		return fmt.Errorf("catalog: bootstrap cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxText)
@@ -45,8 +44,7 @@ func (c ImportStreams) apply(t *transition) error {
 	}
 	for i := range c.Entries {
 		e := c.Entries[i]
-		key := e.Spec.Name.String()
-		if t.next.entries[key] != nil {
+		if t.next.Lookup(e.Spec.Name) != nil {
 			continue
 		}
 		e.Places = make([]ShardPlace, e.Spec.Shards)
@@ -61,7 +59,7 @@ func (c ImportStreams) apply(t *transition) error {
 		t.setEntry(&e)
 	}
 	for _, g := range c.Graves {
-		if !slices.ContainsFunc(t.next.tombstones, func(have tombstone) bool { return have.name == g.name }) {
+		if t.next.tombstones.find(g.name.key()) == nil {
 			t.addTombstone(g)
 			t.result.Changed = true
 		}

@@ -36,7 +36,7 @@ func (c SealStream) apply(t *transition) error {
 // dying finds a stream that is to be deleted; without an entry and without an
 // error it was deleted before.
 func (t *transition) dying(n Name, incarnation string) (*Entry, error) {
-	have := t.old.entries[n.String()]
+	have := t.old.Lookup(n)
 	if have != nil && (incarnation == "" || have.Incarnation == incarnation) {
 		return have, nil
 	}
@@ -116,6 +116,9 @@ func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 	t.removeEntry(e.Spec.Name)
 	t.addTombstone(g)
 	if t.old.cluster != "" {
-		t.next.buried = bounded(append(slices.Clone(t.next.buried), e.Incarnation), maxBuried)
+		t.next.buried = t.next.buried.push(e.Incarnation, e.Incarnation)
+		for t.next.buried.len() > maxBuried {
+			t.next.buried = t.next.buried.without(t.next.buried.oldest())
+		}
 	}
 }

@@ -80,7 +80,7 @@ func (c CancelMove) apply(t *transition) error {
 
 // find is the place of a shard with one owner.
 func (m MoveShard) find(t *transition) (*Entry, ShardPlace, error) {
-	e := t.old.entries[m.Name.String()]
+	e := t.old.Lookup(m.Name)
 	switch {
 	case e == nil || e.Incarnation != m.Incarnation:
 		return nil, ShardPlace{}, fmt.Errorf("catalog: move shard %d of stream %s: %w", m.Shard, m.Name, ErrNotFound)

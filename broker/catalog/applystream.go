@@ -16,7 +16,7 @@ func (c CreateStream) apply(t *transition) error {
 	if err := c.Owner.Validate(); err != nil {
 		return &InvalidError{Name: spec.Name, Err: err}
 	}
-	if have := t.old.entries[spec.Name.String()]; have != nil {
+	if have := t.old.Lookup(spec.Name); have != nil {
 		switch {
 		case have.Deleting:
 			return fmt.Errorf("catalog: create stream %s: %w", spec.Name, ErrDeleting)
@@ -26,7 +26,7 @@ func (c CreateStream) apply(t *transition) error {
 		}
 		return fmt.Errorf("catalog: create stream %s: %w", spec.Name, ErrExists)
 	}
-	if len(t.old.entries) >= t.limits.MaxStreams {
+	if t.old.Streams() >= t.limits.MaxStreams {
 		return fmt.Errorf("catalog: create stream %s: %w (%d)", spec.Name, ErrLimit, t.limits.MaxStreams)
 	}
 	switch {
@@ -108,7 +108,7 @@ func (s *State) anyStays() bool {
 func (UpdateStream) kind() Kind { return "update_stream" }
 
 func (c UpdateStream) apply(t *transition) error {
-	have := t.old.entries[c.Name.String()]
+	have := t.old.Lookup(c.Name)
 	switch {
 	case have == nil || c.Incarnation != "" && c.Incarnation != have.Incarnation:
 		return fmt.Errorf("catalog: update stream %s: %w", c.Name, ErrNotFound)
@@ -159,7 +159,7 @@ func (ReserveOffsets) kind() Kind { return "reserve_offsets" }
 // is no use to anybody and is passed over.
 func (c ReserveOffsets) apply(t *transition) error {
 	for _, m := range c.Marks {
-		have := t.next.entries[m.Name.String()]
+		have := t.next.Lookup(m.Name)
 		switch {
 		case have == nil || have.Incarnation != m.Incarnation || int(m.Shard) >= len(have.Reserved):
 			continue

@@ -182,7 +182,7 @@ func TestBuriedIsBounded(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if len(c.state.buried) != maxBuried || c.state.Buried(incarnation(9)) || !c.state.Buried(incarnation(10)) {
-		t.Errorf("%d are remembered", len(c.state.buried))
+	if c.state.buried.len() != maxBuried || c.state.Buried(incarnation(9)) || !c.state.Buried(incarnation(10)) {
+		t.Errorf("%d are remembered", c.state.buried.len())
 	}
 }

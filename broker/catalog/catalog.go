@@ -89,8 +89,9 @@ type Catalog struct {
 
 	current atomic.Pointer[State] // what readers see; always durable
 
-	mu    sync.Mutex               // one change at a time; held while the file is written
-	asked map[string]*reservations // guarded by mu; by incarnation
+	mu          sync.Mutex               // one change at a time; held while the file is written
+	asked       map[string]*reservations // guarded by mu; by incarnation
+	reservedAll bool                     // guarded by mu; Reserve has written since Open
 }
 
 // Open reads the catalog's file. It writes nothing: a catalog whose disk is full

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 var epoch = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
@@ -62,8 +61,7 @@ func create(t *testing.T, c *Catalog, s StreamSpec) Entry {
 // same compares what two catalogs hold.
 func same(t *testing.T, got, want *Catalog) {
 	t.Helper()
-	opts := cmp.Options{cmp.AllowUnexported(State{}, Entry{}, tombstone{}), cmpopts.EquateEmpty()}
-	if diff := cmp.Diff(got.current.Load(), want.current.Load(), opts); diff != "" {
+	if diff := cmp.Diff(got.current.Load(), want.current.Load(), equalStates); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 }

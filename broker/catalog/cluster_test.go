@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -103,7 +104,12 @@ func on(i int) ShardPlace { return ShardPlace{Owner: node(i)} }
 func in(group uint32) ShardPlace { return ShardPlace{Group: group} }
 
 // equalStates compares everything that two states have.
-var equalStates = cmp.Options{cmp.AllowUnexported(State{}, Entry{}, tombstone{}), cmpopts.EquateEmpty()}
+// equalStates also compares the indexes, so it detects one that commands left out of date.
+var equalStates = cmp.Options{
+	cmp.Exporter(func(reflect.Type) bool { return true }), cmpopts.EquateEmpty(),
+	cmp.Transformer("tombstones", fifo[tombstone].list), cmp.Transformer("buried", fifo[string].list),
+	cmpopts.IgnoreFields(streamIndex{}, "byIncarnation"), // tests reuse incarnations across names
+}
 
 // encoded is the state's form; the state must be as it is read again.
 func encoded(t fellow, s *State) []byte {

@@ -74,7 +74,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := len(c.current.Load().tombstones); got != 3 {
+	if got := c.current.Load().tombstones.len(); got != 3 {
 		t.Errorf("got %d graves", got)
 	}
 	c = open(t, cfg)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
-	"slices"
 
 	"felix.dev/felix/broker/vfs"
 )
@@ -41,13 +40,12 @@ type fileBody struct {
 // if they wrote it again is version 3, a stream in a database version 4, and one that
 // refuses what it has no room for version 5.
 func encode(s *State) ([]byte, error) {
-	body := fileBody{Floor: s.floor, Streams: make([]fileStream, 0, len(s.entries)), Graves: make([]fileTombstone, 0, len(s.tombstones))}
-	for _, e := range s.entries {
+	body := fileBody{Floor: s.floor, Streams: make([]fileStream, 0, s.Streams()), Graves: make([]fileTombstone, 0, s.tombstones.len())}
+	for e := range s.All() {
 		body.Streams = append(body.Streams, toFile(e))
 	}
-	slices.SortFunc(body.Streams, func(a, b fileStream) int { return compareNames(a.name(), b.name()) })
-	for i := range s.tombstones {
-		body.Graves = append(body.Graves, tombstoneToFile(&s.tombstones[i]))
+	for _, g := range s.tombstones.list() {
+		body.Graves = append(body.Graves, tombstoneToFile(&g))
 	}
 	body.Cluster = clusterToFile(s)
 	version := versionOf(s, body.Cluster != nil)
@@ -123,14 +121,13 @@ func decode(path string, data []byte) (*State, error) {
 		if err != nil {
 			return nil, corrupt("content", err)
 		}
-		key := e.Spec.Name.String()
-		if st.entries[key] != nil {
-			return nil, corrupt("stream "+key+" is listed twice", nil)
+		if st.Lookup(e.Spec.Name) != nil {
+			return nil, corrupt("stream "+e.Spec.Name.String()+" is listed twice", nil)
 		}
-		st.entries[key] = e
+		st.streams.set(e.Spec.Name, e)
 	}
 	for _, g := range body.Graves {
-		st.tombstones = append(st.tombstones, tombstoneFromFile(g))
+		st.tombstones = st.tombstones.push(g.name().key(), tombstoneFromFile(g))
 	}
 	if err := clusterFromFile(body.Cluster, st); err != nil {
 		return nil, corrupt("content", err)

@@ -25,7 +25,7 @@ func clusterToFile(s *State) *fileCluster {
 	}
 	return &fileCluster{
 		ID: s.cluster, Index: s.index, Version: s.version, Importing: s.importing, Settings: s.settings,
-		Brokers: s.Brokers(), Removed: s.removed, Groups: s.Groups(), Buried: s.buried,
+		Brokers: s.Brokers(), Removed: s.removed, Groups: s.Groups(), Buried: s.buried.list(),
 	}
 }
 
@@ -38,7 +38,10 @@ func clusterFromFile(f *fileCluster, s *State) error {
 		return err
 	}
 	s.cluster, s.index, s.version, s.importing, s.settings = f.ID, f.Index, f.Version, f.Importing, f.Settings
-	s.removed, s.buried = f.Removed, f.Buried
+	s.removed = f.Removed
+	for _, incarnation := range f.Buried {
+		s.buried = s.buried.push(incarnation, incarnation)
+	}
 	for _, b := range f.Brokers {
 		if err := b.Validate(); err != nil {
 			return fmt.Errorf("broker %q: %w", b.NodeID, err)
@@ -63,7 +66,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 	if f.ID != "" && (len(s.brokers) == 0 || len(s.groups) != int(f.Settings.Groups)+1) {
 		return fmt.Errorf("invalid cluster with %d brokers and %d groups", len(s.brokers), len(s.groups))
 	}
-	for _, e := range s.entries {
+	for e := range s.All() {
 		if err := s.checkPlaces(e); err != nil {
 			return fmt.Errorf("stream %s: %w", e.Spec.Name, err)
 		}

@@ -36,7 +36,7 @@ func founding(found FoundCluster, single *State, limit int) ([]Command, error) {
 		}
 		page.Entries = append(page.Entries, e)
 	}
-	for _, g := range single.tombstones {
+	for _, g := range single.tombstones.list() {
 		if err := add(g); err != nil {
 			return nil, err
 		}

@@ -70,8 +70,8 @@ func TestFounding(t *testing.T) {
 			}
 		}
 	}
-	if c.state.floor != single.floor || len(c.state.tombstones) != 2 {
-		t.Errorf("floor %d, want %d; %d graves", c.state.floor, single.floor, len(c.state.tombstones))
+	if c.state.floor != single.floor || c.state.tombstones.len() != 2 {
+		t.Errorf("floor %d, want %d; %d graves", c.state.floor, single.floor, c.state.tombstones.len())
 	}
 	encoded(t, c.state)
 }

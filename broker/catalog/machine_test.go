@@ -20,7 +20,7 @@ func aCommand(t *rapid.T, s *State) Command {
 	}
 	n := aName()
 	life := incarnation(one("incarnation", 6))
-	if e := s.entries[n.String()]; e != nil && rapid.Bool().Draw(t, "living") {
+	if e := s.Lookup(n); e != nil && rapid.Bool().Draw(t, "living") {
 		life = e.Incarnation
 	}
 	move := MoveShard{Name: n, Incarnation: life, Shard: uint32(one("shard", 3) - 1), Epoch: uint64(one("epoch", 4)), To: aNode()}
@@ -134,7 +134,7 @@ func bytesOf(t *rapid.T, s *State) []byte {
 
 // noteOffsets keeps the ends of what was tombstoned.
 func noteOffsets(highest map[string][]uint64, e *Entry, s *State) {
-	if s.entries[e.Spec.Name.String()] != nil {
+	if s.Lookup(e.Spec.Name) != nil {
 		return
 	}
 	key := e.Spec.Name.String()

@@ -22,6 +22,10 @@ type Name struct {
 // String is "tenant/namespace/stream".
 func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }
 
+// key orders names by tenant, then namespace, then stream. String does not, because '-' and '.'
+// sort before '/'.
+func (n Name) key() string { return n.Tenant + "\x00" + n.Namespace + "\x00" + n.Stream }
+
 // Validate reports every part that is not allowed.
 func (n Name) Validate() error {
 	return errors.Join(checkPart("tenant", n.Tenant), checkPart("namespace", n.Namespace), checkPart("stream", n.Stream))

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
@@ -70,7 +69,6 @@ func TestPowerLoss(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Path, cfg.FS, cfg.MaxGraves = "/data/catalog.json", watch, 2
 	c := open(t, cfg)
-	opts := cmp.Options{cmp.AllowUnexported(State{}, Entry{}, tombstone{}), cmpopts.EquateEmpty()}
 	cuts := 0
 	check := func(when string, image *faultfs.FS, allowed ...*State) {
 		t.Helper()
@@ -78,8 +76,8 @@ func TestPowerLoss(t *testing.T) {
 		left := cfg
 		left.FS = image
 		got := open(t, left).current.Load()
-		if !slices.ContainsFunc(allowed, func(want *State) bool { return cmp.Equal(got, want, opts) }) {
-			t.Fatalf("seed %d, %s: none of the states allowed is left (-got +want):\n%s", seed, when, cmp.Diff(got, allowed[0], opts))
+		if !slices.ContainsFunc(allowed, func(want *State) bool { return cmp.Equal(got, want, equalStates) }) {
+			t.Fatalf("seed %d, %s: none of the states allowed is left (-got +want):\n%s", seed, when, cmp.Diff(got, allowed[0], equalStates))
 		}
 	}
 	for i := range testkit.Cases(20, 40) {

@@ -28,13 +28,13 @@ func (c *Catalog) reservationsOf(e *Entry) *reservations {
 // the shard may hand out every offset below it. A shard asks before it hands out
 // an offset at its mark; it does well to ask early and in the background.
 //
-// A write reserves a whole block, and a block for every other memory shard that
-// is short, so that a broker with many of them does not write once for each.
+// A write reserves a whole block for each shard of the stream that is short. After a restart
+// every memory shard is short, so the first write covers all streams.
 func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.current.Load()
-	have := old.entries[n.String()]
+	have := old.Lookup(n)
 	switch {
 	case have == nil:
 		return 0, fmt.Errorf("catalog: reserve offsets of stream %s: %w", n, ErrNotFound)
@@ -49,13 +49,18 @@ func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err e
 		return have.Reserved[shard], nil
 	}
 	var cmd ReserveOffsets
-	for _, e := range old.entries {
-		cmd.Marks = append(cmd.Marks, c.raise(e)...)
+	if c.reservedAll {
+		cmd.Marks = c.raise(have)
+	} else {
+		for e := range old.All() {
+			cmd.Marks = append(cmd.Marks, c.raise(e)...)
+		}
 	}
 	if _, err := c.change(cmd); err != nil {
 		return 0, err
 	}
-	return c.current.Load().entries[n.String()].Reserved[shard], nil
+	c.reservedAll = true
+	return c.current.Load().Lookup(n).Reserved[shard], nil
 }
 
 // raise asks for a full block for each shard of an entry that has less than half

@@ -11,10 +11,10 @@ import (
 // It is immutable: Apply returns another one. What it returns shares its slices,
 // which are not to be changed.
 type State struct {
-	entries map[string]*Entry // by Name.String()
+	streams streamIndex
 	// tombstones are the deleted names that have no living stream, oldest first, and
 	// at most the configured number of them.
-	tombstones []tombstone
+	tombstones fifo[tombstone]
 	// floor is where streams start whose name has no tombstone: beyond everything
 	// that was in tombstones that had to be forgotten.
 	floor uint64
@@ -29,7 +29,7 @@ type State struct {
 	brokers   map[string]*Broker // by node id
 	removed   []instanceID       // may not come back, oldest first
 	groups    map[uint32]*Group
-	buried    []string // incarnations of deleted streams, oldest first
+	buried    fifo[string] // incarnations of deleted streams, oldest first
 }
 
 // instanceID is a data directory of a broker.
@@ -45,7 +45,7 @@ const (
 )
 
 // New is the state of a catalog that nothing was done with.
-func New() *State { return &State{entries: make(map[string]*Entry)} }
+func New() *State { return &State{} }
 
 // Cluster is the cluster's id; empty: there is none, or it is not founded yet.
 func (s *State) Cluster() string { return s.cluster }
@@ -108,7 +108,7 @@ func (s *State) Groups() []Group {
 
 // Get finds a stream; the error is ErrNotFound.
 func (s *State) Get(n Name) (Entry, error) {
-	e := s.entries[n.String()]
+	e := s.Lookup(n)
 	if e == nil {
 		return Entry{}, fmt.Errorf("catalog: stream %s: %w", n, ErrNotFound)
 	}
@@ -117,22 +117,17 @@ func (s *State) Get(n Name) (Entry, error) {
 
 // List returns all streams, ordered by name.
 func (s *State) List() []Entry {
-	out := make([]Entry, 0, len(s.entries))
-	for _, e := range s.entries {
+	out := make([]Entry, 0, s.Streams())
+	for e := range s.All() {
 		out = append(out, *e)
 	}
-	slices.SortFunc(out, func(a, b Entry) int { return compareNames(a.Spec.Name, b.Spec.Name) })
 	return out
 }
 
 // Streams is how many streams there are.
-func (s *State) Streams() int { return len(s.entries) }
+func (s *State) Streams() int { return s.streams.byName.len }
 
 // Buried says that a stream of this incarnation was deleted in this cluster and
 // that its data may go. That an incarnation is not known at all is no reason to
 // remove anything.
-func (s *State) Buried(incarnation string) bool { return slices.Contains(s.buried, incarnation) }
-
-func compareNames(a, b Name) int {
-	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Stream, b.Stream))
-}
+func (s *State) Buried(incarnation string) bool { return s.buried.find(incarnation) != nil }

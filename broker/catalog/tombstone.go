@@ -1,7 +1,5 @@
 package catalog
 
-import "slices"
-
 // tombstone records, for a deleted name, the offsets at which a recreated stream must
 // start.
 type tombstone struct {
@@ -13,21 +11,21 @@ type tombstone struct {
 // takeTombstone takes a name's tombstone out of the state, or returns what a name without
 // one has.
 func (t *transition) takeTombstone(n Name) tombstone {
-	i := slices.IndexFunc(t.next.tombstones, func(g tombstone) bool { return g.name == n })
-	if i < 0 {
+	item := t.next.tombstones.find(n.key())
+	if item == nil {
 		return tombstone{name: n, floor: t.next.floor}
 	}
-	g := t.next.tombstones[i]
-	t.next.tombstones = slices.Concat(t.next.tombstones[:i], t.next.tombstones[i+1:])
-	return g
+	t.next.tombstones = t.next.tombstones.without(item)
+	return item.value
 }
 
 // addTombstone adds a tombstone; the oldest beyond the limit are forgotten into the floor.
 func (t *transition) addTombstone(g tombstone) {
-	all := append(slices.Clone(t.next.tombstones), g)
-	for len(all) > t.limits.MaxGraves {
-		t.next.floor = max(t.next.floor, all[0].highest())
-		all = all[1:]
+	all := t.next.tombstones.push(g.name.key(), g)
+	for all.len() > t.limits.MaxGraves {
+		oldest := all.oldest()
+		t.next.floor = max(t.next.floor, oldest.value.highest())
+		all = all.without(oldest)
 	}
 	t.next.tombstones = all
 }

@@ -14,7 +14,7 @@ type transition struct {
 	limits    Settings
 	result    Result
 
-	ownEntries, ownBrokers, ownGroups bool // copied already
+	ownBrokers, ownGroups bool // copied already
 }
 
 // transit applies a command within limits, which are the cluster's settings or a
@@ -68,20 +68,13 @@ func (t *transition) allowed(cmd Command) error {
 }
 
 func (t *transition) setEntry(e *Entry) {
-	t.mutableEntries()[e.Spec.Name.String()] = e
+	t.next.streams.set(e.Spec.Name, e)
 	t.result.Changed = true
 }
 
 func (t *transition) removeEntry(n Name) {
-	delete(t.mutableEntries(), n.String())
+	t.next.streams.set(n, nil)
 	t.result.Changed = true
-}
-
-func (t *transition) mutableEntries() map[string]*Entry {
-	if !t.ownEntries {
-		t.next.entries, t.ownEntries = maps.Clone(t.next.entries), true
-	}
-	return t.next.entries
 }
 
 func (t *transition) setBroker(b Broker) {

@@ -45,7 +45,7 @@ func (ch Change) apply(s StreamSpec) StreamSpec {
 func (c *Catalog) Update(n Name, ch Change) (Entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := c.current.Load().entries[n.String()]
+	old := c.current.Load().Lookup(n)
 	r, err := c.change(UpdateStream{Name: n, Change: ch})
 	if err != nil {
 		return Entry{}, err

@@ -90,7 +90,7 @@ func (s *State) anyOwned() bool {
 }
 
 func (s *State) any(is func(*Entry) bool) bool {
-	for _, e := range s.entries {
+	for e := range s.All() {
 		if is(e) {
 			return true
 		}

@@ -133,7 +133,7 @@ func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	}
 	m.recent = append(m.recent, e.ID)
 	if len(m.recent) > maxRecent {
-		m.recent = slices.Clone(m.recent[len(m.recent)-maxRecent:])
+		m.recent = m.recent[len(m.recent)-maxRecent:]
 	}
 	m.advance(next, index, e.ID, result)
 	return applied{index: index, result: result}

@@ -84,13 +84,13 @@ func (m *moves) run(ctx context.Context) {
 // coming are the durable shards that are on their way to this broker.
 func (m *moves) coming() []ShardMove {
 	var out []ShardMove
-	for _, e := range m.c.State().List() {
+	for e := range m.c.State().Unsettled() {
 		if e.Spec.Durability == catalog.Memory || e.Deleting {
 			continue
 		}
 		for i, p := range e.Places {
 			if p.Moving == m.c.cfg.Self.Node && p.Owner != p.Moving {
-				out = append(out, ShardMove{Entry: e, Shard: uint32(i), From: p.Owner, Epoch: p.Epoch})
+				out = append(out, ShardMove{Entry: *e, Shard: uint32(i), From: p.Owner, Epoch: p.Epoch})
 			}
 		}
 	}

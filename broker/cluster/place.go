@@ -109,7 +109,7 @@ func (c *Cluster) settled(ctx context.Context, cmd catalog.Command) error {
 // movesUnderWay counts durable shards that are on their way.
 func movesUnderWay(st *catalog.State) int {
 	n := 0
-	for _, e := range st.List() {
+	for e := range st.Unsettled() {
 		for _, p := range e.Places {
 			if p.Moving != "" && e.Spec.Durability != catalog.Memory {
 				n++
@@ -122,7 +122,7 @@ func movesUnderWay(st *catalog.State) int {
 // memoryMoves are the shards in memory that are on their way.
 func memoryMoves(st *catalog.State) []catalog.MoveShard {
 	var out []catalog.MoveShard
-	for _, e := range st.List() {
+	for e := range st.Unsettled() {
 		for i, p := range e.Places {
 			if p.Moving != "" && e.Spec.Durability == catalog.Memory && !e.Deleting {
 				out = append(out, catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Shard: uint32(i), Epoch: p.Epoch, To: p.Moving})

@@ -163,15 +163,11 @@ func (b *BrokerStatus) lacks(format string, args ...any) {
 
 // countShards counts the shards with one owner, and lists those on their way.
 func (s *Status) countShards(st *catalog.State, lastReports map[string]lastReport) {
-	at := make(map[string]*BrokerStatus, len(s.Brokers))
 	for i := range s.Brokers {
-		at[s.Brokers[i].NodeID] = &s.Brokers[i]
+		s.Brokers[i].Holds.Shards = st.ShardsOwnedBy(s.Brokers[i].NodeID)
 	}
-	for _, e := range st.List() {
+	for e := range st.Unsettled() {
 		for i, p := range e.Places {
-			if b := at[p.Owner]; b != nil && p.Group == 0 {
-				b.Holds.Shards++
-			}
 			if p.Moving != "" {
 				m := MoveStatus{Stream: e.Spec.Name, Shard: uint32(i), From: p.Owner, To: p.Moving}
 				for _, r := range lastReports[p.Moving].report.Moves {

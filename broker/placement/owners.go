@@ -1,21 +1,39 @@
 package placement
 
-import "felix.dev/felix/broker/catalog"
+import (
+	"iter"
+
+	"felix.dev/felix/broker/catalog"
+)
 
 // ownerLoad counts the shards that each broker has alone, or is about to have.
 func ownerLoad(s *catalog.State) map[string]int {
 	load := make(map[string]int)
-	for _, e := range s.List() {
+	for _, b := range s.Brokers() {
+		load[b.NodeID] = s.ShardsOwnedBy(b.NodeID)
+	}
+	for e := range s.Unsettled() {
 		for _, p := range e.Places {
-			switch {
-			case p.Moving != "":
+			if p.Moving != "" {
 				load[p.Moving]++
-			case p.Owner != "":
-				load[p.Owner]++
+				load[p.Owner]--
 			}
 		}
 	}
 	return load
+}
+
+// moveCandidates yields the streams that may need a move started or cancelled. Every stream is
+// visited only while a draining or removed broker still owns shards.
+func moveCandidates(s *catalog.State, b *brokers) iter.Seq[*catalog.Entry] {
+	staying := 0
+	for _, node := range b.nodes {
+		staying += s.ShardsOwnedBy(node)
+	}
+	if staying == s.OwnedShards() {
+		return s.Unsettled()
+	}
+	return s.All()
 }
 
 // ownerMoves are the moves of shards that must leave their owner, and those moves
@@ -23,7 +41,8 @@ func ownerLoad(s *catalog.State) map[string]int {
 func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 	b := brokersOf(v)
 	load := ownerLoad(v.State)
-	for _, e := range v.State.List() {
+	up := b.up()
+	for e := range moveCandidates(v.State, &b) {
 		if e.Deleting {
 			continue
 		}
@@ -42,8 +61,11 @@ func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 				load[p.Moving]--
 				load[p.Owner]++
 			}
-			to := least(b.up(), func(n string) int { return load[n] })
-			if to == "" || to == p.Owner || !mustGo(v.State, &b, &e, p) {
+			if !mustGo(v.State, &b, e, p) {
+				continue
+			}
+			to := least(up, func(n string) int { return load[n] })
+			if to == "" || to == p.Owner {
 				continue
 			}
 			load[p.Owner]--

@@ -1,0 +1,51 @@
+package catalog
+
+// fifo is an immutable queue whose items can also be found and removed by key. If a key is
+// pushed twice, both items are queued and the key refers to the newer one.
+type fifo[V any] struct {
+	byAge  tree[uint64, *fifoItem[V]]
+	byKey  tree[string, *fifoItem[V]]
+	pushed uint64
+}
+
+type fifoItem[V any] struct {
+	seq   uint64
+	key   string
+	value V
+}
+
+func (q fifo[V]) len() int { return q.byAge.len }
+
+// find returns nil if no item has the key.
+func (q fifo[V]) find(key string) *fifoItem[V] { return q.byKey.get(key) }
+
+// oldest returns the first item of a queue that is not empty.
+func (q fifo[V]) oldest() *fifoItem[V] {
+	n := q.byAge.root
+	for n.left != nil {
+		n = n.left
+	}
+	return n.value
+}
+
+func (q fifo[V]) push(key string, value V) fifo[V] {
+	item := &fifoItem[V]{q.pushed, key, value}
+	return fifo[V]{q.byAge.with(item.seq, item), q.byKey.with(key, item), q.pushed + 1}
+}
+
+func (q fifo[V]) without(item *fifoItem[V]) fifo[V] {
+	q.byAge = q.byAge.with(item.seq, nil)
+	if q.find(item.key) == item {
+		q.byKey = q.byKey.with(item.key, nil)
+	}
+	return q
+}
+
+// list returns the values, oldest first.
+func (q fifo[V]) list() []V {
+	out := make([]V, 0, q.len())
+	for item := range q.byAge.values() {
+		out = append(out, item.value)
+	}
+	return out
+}

@@ -1,0 +1,97 @@
+package catalog
+
+import (
+	"cmp"
+	"iter"
+	"reflect"
+	"slices"
+)
+
+// streamIndex holds the streams and the indexes that spare callers a scan of all of them.
+type streamIndex struct {
+	byName        tree[string, *Entry] // by Name.key
+	byIncarnation tree[string, *Entry]
+	unsettled     tree[string, *Entry] // by Name.key
+	owned         tree[string, int]    // unreplicated shards, by node id of the owner
+}
+
+// set stores the stream of a name, or removes it if e is nil.
+func (x *streamIndex) set(n Name, e *Entry) {
+	key := n.key()
+	if old := x.byName.get(key); old != nil {
+		x.byIncarnation = x.byIncarnation.with(old.Incarnation, nil)
+		x.unsettled = x.unsettled.with(key, nil)
+		x.count(old, -1)
+	}
+	x.byName = x.byName.with(key, e)
+	if e == nil {
+		return
+	}
+	x.byIncarnation = x.byIncarnation.with(e.Incarnation, e)
+	if e.Deleting || slices.ContainsFunc(e.Places, func(p ShardPlace) bool { return p.Moving != "" }) {
+		x.unsettled = x.unsettled.with(key, e)
+	}
+	x.count(e, 1)
+}
+
+func (x *streamIndex) count(e *Entry, delta int) {
+	for _, p := range e.Places {
+		if p.Owner != "" {
+			x.owned = x.owned.with(p.Owner, x.owned.get(p.Owner)+delta)
+		}
+	}
+}
+
+// Lookup returns the stream with a name, or nil if there is none. The entry is shared and must
+// not be modified.
+func (s *State) Lookup(n Name) *Entry { return s.streams.byName.get(n.key()) }
+
+// ByIncarnation is Lookup by incarnation.
+func (s *State) ByIncarnation(incarnation string) *Entry {
+	return s.streams.byIncarnation.get(incarnation)
+}
+
+// All yields every stream in name order. The entries are shared and must not be modified.
+func (s *State) All() iter.Seq[*Entry] { return s.streams.byName.values() }
+
+// Unsettled yields, in name order, the streams that are being deleted or have a shard that is
+// being moved. It does not visit other streams.
+func (s *State) Unsettled() iter.Seq[*Entry] { return s.streams.unsettled.values() }
+
+// ShardsOwnedBy returns the number of unreplicated shards that a node owns.
+func (s *State) ShardsOwnedBy(node string) int { return s.streams.owned.get(node) }
+
+// OwnedShards returns the number of unreplicated shards, including those of removed brokers.
+func (s *State) OwnedShards() int {
+	total := 0
+	for n := range s.streams.owned.values() {
+		total += n
+	}
+	return total
+}
+
+// StreamChange is the difference between two states for one name. If the stream was deleted and
+// recreated in between, Old and New have different incarnations.
+type StreamChange struct {
+	Name Name
+	Old  *Entry // nil if the stream was created
+	New  *Entry // nil if the stream was deleted
+}
+
+// Changes yields, in name order, the streams that differ between since and s. A nil since is
+// the empty state.
+//
+// If s was derived from since by any number of commands, the cost is O(log n) for each changed
+// stream. Otherwise, as after installing a snapshot, every stream is compared.
+func (s *State) Changes(since *State) iter.Seq[StreamChange] {
+	if since == nil {
+		since = New()
+	}
+	return func(yield func(StreamChange) bool) {
+		for old, next := range s.streams.byName.diff(since.streams.byName) {
+			if !reflect.DeepEqual(old, next) && !yield(StreamChange{Name: cmp.Or(next, old).Spec.Name, Old: old, New: next}) {
+				return
+			}
+		}
+	}
+}
