@@ -2,7 +2,7 @@
 # Installs pinned conda-forge packages once and prints the directory of their programs. Exits 1 if the caller must build
 # from source instead: micromamba is missing, the installation failed, or FELIX_FROM_SOURCE is set.
 #
-#   hack/prebuilt.sh kubernetes|helm|kustomize
+#   hack/prebuilt.sh kubernetes|helm|kustomize|seaweedfs
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 
@@ -10,6 +10,7 @@ case ${1:?usage: hack/prebuilt.sh NAME} in
 kubernetes) packages=(kubernetes-{server,node,client}"=1.34.3") ;;
 helm) packages=(kubernetes-helm=4.2.0) ;;
 kustomize) packages=(kustomize=5.8.1) ;;
+seaweedfs) packages=(seaweedfs=4.18) ;;
 *) exit 1 ;;
 esac
 [ -z "${FELIX_FROM_SOURCE:-}" ] && command -v micromamba >/dev/null || exit 1
