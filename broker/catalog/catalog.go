@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,6 +49,8 @@ type Config struct {
 	Now func() time.Time
 	// Random makes incarnations. Nil: the system's secure source.
 	Random io.Reader
+	// Log receives a warning if Open finds a torn write. If nil, nothing is logged.
+	Log *slog.Logger
 }
 
 // Validate reports every problem of the configuration at once.
@@ -72,6 +75,9 @@ func (c Config) withDefaults() Config {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
+	if c.Log == nil {
+		c.Log = slog.New(slog.DiscardHandler)
+	}
 	if c.Random == nil {
 		c.Random = rand.Reader
 	}
@@ -92,6 +98,7 @@ type Catalog struct {
 	mu          sync.Mutex               // one change at a time; held while the file is written
 	asked       map[string]*reservations // guarded by mu; by incarnation
 	reservedAll bool                     // guarded by mu; Reserve has written since Open
+	journal     journal                  // guarded by mu
 }
 
 // Open reads the catalog's file. It writes nothing: a catalog whose disk is full
@@ -108,7 +115,7 @@ func Open(cfg Config) (*Catalog, error) {
 		c.current.Store(st)
 		return c, nil
 	}
-	st, err := readFile(cfg.FS, cfg.Path)
+	st, j, err := readFile(cfg.FS, cfg.Path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !cfg.MustExist:
 		st = New()
@@ -119,6 +126,11 @@ func Open(cfg Config) (*Catalog, error) {
 	case st.cluster != "" || st.index != 0:
 		return nil, fmt.Errorf("catalog: %s: %w", cfg.Path, ErrOfCluster)
 	}
+	if j.torn > 0 {
+		cfg.Log.Warn("ignored a torn write at the end of the catalog journal; the change was never acknowledged",
+			"file", cfg.Path, "offset", j.next, "bytes", j.torn)
+	}
+	c.journal = j
 	c.current.Store(st)
 	return c, nil
 }

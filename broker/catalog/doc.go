@@ -14,7 +14,8 @@
 // # Invariants
 //
 //   - A change becomes visible only after it is durable. A change that cannot be persisted
-//     is rolled back on disk where possible, and the next change rewrites the whole state.
+//     is rolled back on disk where possible, and can be retried.
+//   - Changing a stream costs O(log n) time and, amortised, writes a constant number of bytes.
 //   - A command's effect depends only on the state and the command. A rejected command
 //     changes nothing. Repeating an applied command succeeds.
 //   - A command that this release does not fully understand returns [UnknownCommandError].

@@ -2,10 +2,8 @@ package catalog
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
-	"io/fs"
 
 	"felix.dev/felix/broker/vfs"
 )
@@ -16,7 +14,7 @@ import (
 
 const (
 	formatName    = "felix-catalog"
-	formatVersion = 5
+	formatVersion = 6
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -26,6 +24,8 @@ type fileEnvelope struct {
 	Version int             `json:"version"`
 	CRC32C  string          `json:"crc32c"` // 8 hexadecimal digits
 	Body    json.RawMessage `json:"body"`
+
+	JournalBytes int `json:"journal_bytes,omitempty"` // version 6
 }
 
 type fileBody struct {
@@ -40,6 +40,18 @@ type fileBody struct {
 // if they wrote it again is version 3, a stream in a database version 4, and one that
 // refuses what it has no room for version 5.
 func encode(s *State) ([]byte, error) {
+	env, err := envelopeOf(s)
+	if err != nil {
+		return nil, err
+	}
+	data, err := json.Marshal(env)
+	if err != nil {
+		return nil, err
+	}
+	return append(data, '\n'), nil
+}
+
+func envelopeOf(s *State) (fileEnvelope, error) {
 	body := fileBody{Floor: s.floor, Streams: make([]fileStream, 0, s.Streams()), Graves: make([]fileTombstone, 0, s.tombstones.len())}
 	for e := range s.All() {
 		body.Streams = append(body.Streams, toFile(e))
@@ -50,14 +62,7 @@ func encode(s *State) ([]byte, error) {
 	body.Cluster = clusterToFile(s)
 	version := versionOf(s, body.Cluster != nil)
 	raw, err := json.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	data, err := json.Marshal(fileEnvelope{Format: formatName, Version: version, CRC32C: checksum(raw), Body: raw})
-	if err != nil {
-		return nil, err
-	}
-	return append(data, '\n'), nil
+	return fileEnvelope{Format: formatName, Version: version, CRC32C: checksum(raw), Body: raw}, err
 }
 
 // versionOf is the only version that a state is written in: that of a file is not
@@ -80,18 +85,40 @@ func checksum(b []byte) string { return fmt.Sprintf("%08x", crc32.Checksum(b, ca
 
 // readFile reads a catalog's file. A file that is not there is fs.ErrNotExist;
 // one that cannot be read as a catalog is a *CorruptError or a *VersionError.
-func readFile(fsys vfs.FS, path string) (*State, error) {
+func readFile(fsys vfs.FS, path string) (*State, journal, error) {
 	data, err := vfs.ReadFile(fsys, path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
 	if err != nil {
-		return nil, fmt.Errorf("catalog: read: %w", err)
+		return nil, journal{}, fmt.Errorf("catalog: read: %w", err)
 	}
-	return decode(path, data)
+	return decodeFile(path, data)
 }
 
 func decode(path string, data []byte) (*State, error) {
+	st, _, err := decodeFile(path, data)
+	return st, err
+}
+
+func decodeFile(path string, data []byte) (*State, journal, error) {
+	head, start := splitJournal(data)
+	env, err := decodeEnvelope(path, head)
+	if err != nil {
+		return nil, journal{}, err
+	}
+	if (start != 0) != (env.JournalBytes != 0) {
+		return nil, journal{}, &CorruptError{Path: path, Reason: "the journal or its size is missing"}
+	}
+	st, err := decodeBody(path, env)
+	if err != nil || start == 0 {
+		return st, journal{}, err
+	}
+	j, err := replayJournal(st, data, start, env.JournalBytes)
+	if err != nil {
+		return nil, journal{}, &CorruptError{Path: path, Reason: "journal", Err: err}
+	}
+	return st, j, nil
+}
+
+func decodeEnvelope(path string, data []byte) (*fileEnvelope, error) {
 	corrupt := func(reason string, err error) error { return &CorruptError{Path: path, Reason: reason, Err: err} }
 	if len(data) == 0 {
 		return nil, corrupt("the file is empty", nil)
@@ -110,6 +137,11 @@ func decode(path string, data []byte) (*State, error) {
 	case env.CRC32C != checksum(env.Body):
 		return nil, corrupt(fmt.Sprintf("stored checksum is %q, computed checksum is %q", env.CRC32C, checksum(env.Body)), nil)
 	}
+	return &env, nil
+}
+
+func decodeBody(path string, env *fileEnvelope) (*State, error) {
+	corrupt := func(reason string, err error) error { return &CorruptError{Path: path, Reason: reason, Err: err} }
 	var body fileBody
 	if err := json.Unmarshal(env.Body, &body); err != nil {
 		return nil, corrupt("content", err)
@@ -132,7 +164,11 @@ func decode(path string, data []byte) (*State, error) {
 	if err := clusterFromFile(body.Cluster, st); err != nil {
 		return nil, corrupt("content", err)
 	}
-	if want := versionOf(st, body.Cluster != nil); env.Version != want {
+	want := versionOf(st, body.Cluster != nil)
+	if env.JournalBytes != 0 {
+		want = max(want, journalVersion)
+	}
+	if env.Version != want {
 		return nil, corrupt(fmt.Sprintf("declared version is %d, but the content has version %d", env.Version, want), nil)
 	}
 	return st, nil

@@ -168,9 +168,9 @@ func TestContentThatMakesNoSense(t *testing.T) {
 }
 
 func TestVersionOfALaterRelease(t *testing.T) {
-	_, err := decode("c", envelope(6, `{"anything":[]}`))
+	_, err := decode("c", envelope(7, `{"anything":[]}`))
 	var version *VersionError
-	if !errors.As(err, &version) || version.Version != 6 || version.Understood != 5 {
+	if !errors.As(err, &version) || version.Version != 7 || version.Understood != 6 {
 		t.Errorf("got %v", err)
 	}
 }

@@ -1,11 +1,20 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 
 	"felix.dev/felix/broker/vfs"
 )
+
+// journalThreshold is the number of streams and tombstones from which the file has a journal.
+// A smaller catalog is cheap to rewrite and stays readable by earlier releases.
+const journalThreshold = 64
+
+var errFileReplaced = errors.New("the file was replaced while the catalog was open")
 
 // change applies a command and commits what comes of it. The caller holds c.mu.
 func (c *Catalog) change(cmd Command) (Result, error) {
@@ -20,25 +29,107 @@ func (c *Catalog) change(cmd Command) (Result, error) {
 // commit makes the next state durable and then visible. When the disk refuses,
 // readers keep the old state. The caller holds c.mu.
 func (c *Catalog) commit(old, next *State) error {
-	if c.cfg.InMemory {
-		c.current.Store(next)
-		return nil
-	}
-	data, err := encode(next)
-	if err != nil {
-		return &WriteError{Path: c.cfg.Path, Err: err}
-	}
-	if err := vfs.WriteFileSynced(c.cfg.FS, c.cfg.Path, data, 0o600); err != nil {
-		return &WriteError{Path: c.cfg.Path, Err: err} // the file is the old one
-	}
-	if err := c.cfg.FS.SyncDir(filepath.Dir(c.cfg.Path)); err != nil {
-		// The new file has its name, but perhaps not for good. The change is
-		// refused, so it must not come back after a crash either: put the old
-		// state in its place.
-		return &WriteError{Path: c.cfg.Path, Err: errors.Join(err, c.restore(old))}
+	if !c.cfg.InMemory {
+		if err := c.persist(old, next); err != nil {
+			return &WriteError{Path: c.cfg.Path, Err: err}
+		}
 	}
 	c.current.Store(next)
 	return nil
+}
+
+// persist appends a change to the journal, or compacts the file once the journal is three
+// quarters full. If the disk has no space for that, the last quarter takes all changes except
+// creations, so that streams can still be deleted.
+func (c *Catalog) persist(old, next *State) error {
+	j := &c.journal
+	if j.end == 0 {
+		return c.rewrite(old, next)
+	}
+	record, err := encodeRecord(j.seq+1, old, next)
+	if err != nil {
+		return err
+	}
+	if j.next+len(record) <= j.end-(j.end-j.start)/4 {
+		if err := c.appendRecord(record); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errFileReplaced) {
+			return err
+		}
+	}
+	err = c.rewrite(old, next)
+	if vfs.IsFull(err) && j.next+len(record) <= j.end && next.Streams() <= old.Streams() {
+		return c.appendRecord(record)
+	}
+	return err
+}
+
+// appendRecord opens the file for each record, so that a Catalog holds no descriptor.
+func (c *Catalog) appendRecord(record []byte) error {
+	j := &c.journal
+	f, err := c.cfg.FS.OpenFile(c.cfg.Path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // Datasync decides the outcome
+	if size, err := f.Size(); err != nil || size != int64(j.end+len(journalClose)) {
+		return cmp.Or(err, errFileReplaced)
+	}
+	// Only the last record may be torn, so everything before it must be durable first. The
+	// previous process may have been killed before it synced.
+	if !j.synced {
+		if err := errors.Join(j.eraseTorn(f), c.cfg.FS.SyncDir(filepath.Dir(c.cfg.Path))); err != nil {
+			return err
+		}
+		j.synced = true
+	}
+	if err := writeSynced(f, record, j.next); err != nil {
+		j.torn, j.synced = len(record), false
+		return errors.Join(err, j.eraseTorn(f)) // a refused change must not appear after a restart
+	}
+	j.next, j.seq = j.next+len(record), j.seq+1
+	return nil
+}
+
+func (j *journal) eraseTorn(f vfs.File) error {
+	err := writeSynced(f, padding(j.torn), j.next)
+	if err == nil {
+		j.torn = 0
+	}
+	return err
+}
+
+func writeSynced(f vfs.File, data []byte, offset int) error {
+	if _, err := f.WriteAt(data, int64(offset)); err != nil {
+		return err
+	}
+	return f.Datasync()
+}
+
+// rewrite atomically replaces the file with a snapshot of next.
+func (c *Catalog) rewrite(old, next *State) error {
+	data, j, err := encodeFile(next)
+	if err != nil {
+		return err
+	}
+	if err := vfs.WriteFileSynced(c.cfg.FS, c.cfg.Path, data, 0o600); err != nil {
+		return err // the file is unchanged
+	}
+	if err := c.cfg.FS.SyncDir(filepath.Dir(c.cfg.Path)); err != nil {
+		// The rename may or may not be durable. The change is refused, so it must not appear
+		// after a crash: put the old state back. The next change rewrites the file in any case.
+		c.journal = journal{}
+		return errors.Join(err, c.restore(old))
+	}
+	j.synced = true
+	c.journal = j
+	return nil
+}
+
+func encodeFile(s *State) ([]byte, journal, error) {
+	if s.Streams()+s.tombstones.len() >= journalThreshold {
+		return encodeJournaled(s)
+	}
+	data, err := encode(s)
+	return data, journal{}, err
 }
 
 func (c *Catalog) restore(old *State) error {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -58,7 +59,12 @@ func (f *watchedFile) Datasync() error {
 
 // Whenever the power goes, the catalog opens with all that was acknowledged: the
 // state before the change under way or the one after it, whole.
-func TestPowerLoss(t *testing.T) {
+func TestPowerLoss(t *testing.T) { testPowerLoss(t, 0) }
+
+// The catalog gets its journal during the test.
+func TestPowerLossWithJournal(t *testing.T) { testPowerLoss(t, journalThreshold-2) }
+
+func testPowerLoss(t *testing.T, streams int) {
 	const seed = 7
 	rng := rand.New(rand.NewPCG(seed, 0))
 	disk := faultfs.New(seed)
@@ -69,6 +75,7 @@ func TestPowerLoss(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Path, cfg.FS, cfg.MaxGraves = "/data/catalog.json", watch, 2
 	c := open(t, cfg)
+	createMany(t, c, streams)
 	cuts := 0
 	check := func(when string, image *faultfs.FS, allowed ...*State) {
 		t.Helper()
@@ -76,7 +83,7 @@ func TestPowerLoss(t *testing.T) {
 		left := cfg
 		left.FS = image
 		got := open(t, left).current.Load()
-		if !slices.ContainsFunc(allowed, func(want *State) bool { return cmp.Equal(got, want, equalStates) }) {
+		if !slices.ContainsFunc(allowed, func(want *State) bool { return bytes.Equal(snapshotOf(t, got), snapshotOf(t, want)) }) {
 			t.Fatalf("seed %d, %s: none of the states allowed is left (-got +want):\n%s", seed, when, cmp.Diff(got, allowed[0], equalStates))
 		}
 	}

@@ -1,0 +1,191 @@
+package catalog
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+)
+
+// A journaled file is a snapshot followed by a preallocated area that records overwrite from the
+// front; see docs/internals/formats/catalog.md. The area is filled with white space and the file
+// stays valid JSON, so a release without journal support reports the version and not corruption.
+const (
+	journalVersion = 6
+	journalOpen    = `,"journal":[null` + "\n"
+	journalClose   = "]}\n"
+	recordPrefix   = `,{"crc32c":`
+	journalPadding = "\t" // never occurs in a record
+	// minJournalBytes leaves room for the largest stream in the quarter that creations cannot use.
+	minJournalBytes = 128 << 10
+)
+
+// journal is the position of the writer in a journaled file. The zero value means that the file
+// has no journal. Positions are file offsets with start <= next <= next+torn <= end.
+type journal struct {
+	start, next, end int
+	torn             int    // bytes at next that an unfinished append may have written
+	seq              uint64 // of the last record
+	synced           bool   // this process has made the file and its name durable
+}
+
+type journalRecord struct {
+	CRC32C string          `json:"crc32c"`
+	Change json.RawMessage `json:"change"`
+}
+
+// journalChange is the effect of a command. The command itself is not stored, because its effect
+// depends on limits that may be configured differently at the next start.
+type journalChange struct {
+	Seq               uint64          `json:"seq"`
+	Floor             uint64          `json:"floor,omitempty"`
+	Streams           []Entry         `json:"streams,omitempty"`
+	RemovedStreams    []fileName      `json:"removed_streams,omitempty"`
+	Tombstones        []fileTombstone `json:"tombstones,omitempty"`
+	RemovedTombstones []fileName      `json:"removed_tombstones,omitempty"`
+}
+
+// encodeJournaled returns a file with an empty journal. The journal is as large as the snapshot,
+// so the cost of the next rewrite is constant per byte appended.
+func encodeJournaled(s *State) ([]byte, journal, error) {
+	env, err := envelopeOf(s)
+	if err != nil {
+		return nil, journal{}, err
+	}
+	env.Version, env.JournalBytes = max(env.Version, journalVersion), max(len(env.Body), minJournalBytes)
+	data, err := json.Marshal(env)
+	if err != nil {
+		return nil, journal{}, err
+	}
+	data = append(data[:len(data)-1], journalOpen...)
+	j := journal{start: len(data), next: len(data), end: len(data) + env.JournalBytes}
+	return append(append(data, padding(env.JournalBytes)...), journalClose...), j, nil
+}
+
+func padding(n int) []byte { return bytes.Repeat([]byte(journalPadding), n) }
+
+// encodeRecord returns the record that turns old into next.
+func encodeRecord(seq uint64, old, next *State) ([]byte, error) {
+	change := journalChange{Seq: seq, Floor: next.floor}
+	for c := range next.Changes(old) {
+		if c.New == nil {
+			change.RemovedStreams = append(change.RemovedStreams, fileName(c.Name))
+		} else {
+			change.Streams = append(change.Streams, *c.New)
+		}
+	}
+	for removed, added := range next.tombstones.byAge.diff(old.tombstones.byAge) {
+		if removed != nil {
+			change.RemovedTombstones = append(change.RemovedTombstones, fileName(removed.value.name))
+		} else {
+			change.Tombstones = append(change.Tombstones, tombstoneToFile(&added.value))
+		}
+	}
+	raw, err := json.Marshal(change)
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Appendf(nil, recordPrefix+`%q,"change":%s}`+"\n", checksum(raw), raw), nil
+}
+
+// splitJournal returns the envelope of a file as a JSON object, and the offset of the journal or
+// 0 if there is none.
+func splitJournal(data []byte) (envelope []byte, start int) {
+	start = bytes.IndexByte(data, '\n') + 1
+	head, ok := bytes.CutSuffix(data[:start], []byte(journalOpen))
+	if !ok {
+		return data, 0
+	}
+	return append(bytes.Clone(head), '}'), start
+}
+
+// replayJournal applies the journal of size bytes at data[start:] to a state that is not shared yet.
+func replayJournal(s *State, data []byte, start, size int) (journal, error) {
+	area, closed := bytes.CutSuffix(data[start:], []byte(journalClose))
+	if !closed || len(area) != size {
+		return journal{}, fmt.Errorf("found %d of %d bytes or no end marker: the file was truncated or edited", len(area), size)
+	}
+	j := journal{start: start, next: start, end: start + size}
+	for rest := bytes.TrimRight(area, journalPadding); len(rest) > 0; {
+		line, after, terminated := bytes.Cut(rest, []byte("\n"))
+		if len(after) == 0 && isTorn(line, terminated) {
+			j.torn = len(rest)
+			break
+		}
+		j.seq++
+		err := errors.New("missing newline")
+		if terminated {
+			err = replayRecord(s, line, j.seq)
+		}
+		if err != nil {
+			return journal{}, fmt.Errorf("record %d at byte %d: %w", j.seq, j.next, err)
+		}
+		j.next, rest = j.next+len(line)+1, after
+	}
+	return j, nil
+}
+
+// isTorn reports whether the last line of a journal is an append that a crash interrupted: part
+// of it is still padding. Zeros, or a whole record with altered bytes, are corruption.
+func isTorn(line []byte, terminated bool) bool {
+	switch {
+	case bytes.IndexByte(line, 0) >= 0:
+		return false
+	case bytes.LastIndex(line, []byte(recordPrefix)) > 0: // another record follows
+		return false
+	case bytes.Contains(line, []byte(journalPadding)):
+		return true
+	case terminated:
+		return false
+	}
+	_, err := recordContent(line[:len(line)-1]) // succeeds if only the newline was altered
+	return err != nil
+}
+
+func recordContent(line []byte) ([]byte, error) {
+	line, ok := bytes.CutPrefix(line, []byte(","))
+	if !ok {
+		return nil, errors.New("missing separator")
+	}
+	var r journalRecord
+	if err := json.Unmarshal(line, &r); err != nil {
+		return nil, err
+	}
+	if sum := checksum(r.Change); sum != r.CRC32C {
+		return nil, fmt.Errorf("stored checksum is %.20q, computed checksum is %q", r.CRC32C, sum)
+	}
+	return r.Change, nil
+}
+
+func replayRecord(s *State, line []byte, seq uint64) error {
+	raw, err := recordContent(line)
+	if err != nil {
+		return err
+	}
+	var change journalChange
+	if err := strictly(raw, &change); err != nil {
+		return err
+	}
+	if change.Seq != seq {
+		return fmt.Errorf("unexpected sequence number %d", change.Seq)
+	}
+	s.floor = change.Floor
+	for _, n := range change.RemovedStreams {
+		s.streams.set(n.name(), nil)
+	}
+	for _, e := range change.Streams {
+		if err := s.checkPlaces(&e); err != nil {
+			return err
+		}
+		s.streams.set(e.Spec.Name, &e)
+	}
+	for _, n := range change.RemovedTombstones {
+		if item := s.tombstones.find(n.name().key()); item != nil {
+			s.tombstones = s.tombstones.without(item)
+		}
+	}
+	for _, g := range change.Tombstones {
+		s.tombstones = s.tombstones.push(g.name().key(), tombstoneFromFile(g))
+	}
+	return nil
+}
