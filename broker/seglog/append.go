@@ -78,10 +78,10 @@ func (l *Log) Append(recs []Record) error {
 	l.direct.Store(true)
 	raise(&l.need, next)
 	if l.cfg.Fsync != FsyncManual || l.cfg.Committed != nil {
-		wake(l.kick)
+		l.flusher.wake()
 	}
 	if l.cfg.Prefill && w.wantsFill(&l.cfg, l.segmentBytes.Load()) {
-		wake(l.work)
+		l.keeper.wake()
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ type Config struct {
 	SnapshotState func() []byte
 
 	// Committed is called with the first offset that is not yet committed, rising,
-	// always from the same goroutine, possibly before the Append that it belongs to
+	// from one goroutine at a time, possibly before the Append that it belongs to
 	// has returned. FsyncAlways: all below is flushed. FsyncInterval: all below is
 	// written. With a non-nil error (once, ErrPoisoned) nothing more will be
 	// committed. It must not call Append or Close.

@@ -29,6 +29,7 @@
 // # Concurrency
 //
 // Only the owner calls Append, from one goroutine at a time. The flusher goroutine calls
-// Config.Committed. A Cursor is not safe for concurrent use; everything else is. A log has
-// two goroutines, plus one during a flush in interval mode. Close waits for them.
+// Config.Committed. A Cursor is not safe for concurrent use; everything else is. A busy log
+// has two goroutines, plus one during a flush in interval mode, and an idle log has none.
+// Close waits for them.
 package seglog

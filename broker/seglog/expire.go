@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"errors"
+	"math"
 	"time"
 )
 
@@ -29,7 +30,7 @@ func (l *Log) closeActive(is func(w *writer) bool) (was bool, err error) {
 		return false, nil // what is wrong with the log is said to the next append
 	}
 	l.discardPrepared()                 // a quiet log would keep its zeros indefinitely
-	_, err = l.ready(l.maxSegmentBytes) // there is no room for as much in the segment
+	_, err = l.ready(math.MaxInt64 / 2) // more than any segment holds
 	return true, err
 }
 

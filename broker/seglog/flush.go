@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,7 +16,7 @@ func (l *Log) waitSync() error {
 	}
 	l.wantSync++
 	want := l.wantSync
-	wake(l.kick)
+	l.flusher.wake()
 	for l.doneSync < want && l.failure == nil {
 		l.flushed.Wait()
 	}
@@ -28,37 +29,46 @@ type flushState struct {
 	reported  bool   // the failure was
 	resets    uint64 // as of Log.resets
 
-	timer   *time.Timer // FsyncInterval: until the next flush
-	armed   bool
+	timer   *time.Timer   // FsyncInterval: until the next flush
+	armed   time.Duration // the interval that timer is running for, or 0
 	done    chan error
 	running *syncTask // a flush beside
 }
 
-// runFlusher flushes what was appended and reports it. It ends after Close, with
-// everything flushed or the log poisoned.
-func (l *Log) runFlusher(st flushState) {
-	defer l.wg.Done()
-	st.done = make(chan error, 1)
-	st.timer = time.NewTimer(l.cfg.FsyncEvery)
-	st.timer.Stop()
-	defer st.timer.Stop()
+// runFlusher flushes appended records and reports them, until the log is idle or stopping.
+func (l *Log) runFlusher() {
+	st := &l.flushing
+	if st.timer == nil {
+		st.done = make(chan error, 1)
+		st.timer = time.NewTimer(time.Hour)
+		st.timer.Stop()
+	}
+	// The idle check shares the signal channel, which keeps a timer out of every select.
+	var lingered atomic.Bool
+	linger := time.AfterFunc(workerLinger, func() {
+		lingered.Store(true)
+		l.flusher.notify()
+	})
+	defer linger.Stop()
 	for {
 		due := false
 		select {
-		case <-l.kick:
+		case <-l.flusher.signal:
 		case <-st.timer.C:
-			st.armed, due = false, true
+			st.armed, due = 0, true
 		case err := <-st.done:
 			l.endSync(*st.running, err)
 			st.running = nil
 		case <-l.stopping:
-			l.lastFlush(&st)
 			return
 		}
 		if st.running == nil {
-			l.flush(&st, due)
+			l.flush(st, due)
 		}
-		l.report(&st)
+		l.report(st)
+		if lingered.Load() && st.running == nil && st.armed == 0 && l.flusher.retire() {
+			return
+		}
 	}
 }
 
@@ -66,13 +76,14 @@ func (l *Log) runFlusher(st flushState) {
 // anything meanwhile.
 func (l *Log) flush(st *flushState, due bool) {
 	asked := l.syncRequested()
-	switch l.cfg.Fsync {
+	policy := l.policy.Load()
+	switch policy.mode {
 	case FsyncAlways:
 		due = l.need.Load() > l.synced.Load()
 	case FsyncInterval:
-		if !due && !asked && !st.armed && l.failed() == nil && l.synced.Load() < l.next.Load() {
-			st.timer.Reset(l.cfg.FsyncEvery)
-			st.armed = true
+		if !due && !asked && st.armed != policy.every && l.failed() == nil && l.synced.Load() < l.next.Load() {
+			st.timer.Reset(policy.every)
+			st.armed = policy.every
 		}
 	case FsyncManual:
 		due = false
@@ -86,15 +97,15 @@ func (l *Log) flush(st *flushState, due bool) {
 	}
 	// With a journal, what it commits meanwhile is to be reported: a lone append is the
 	// exception, nobody else is there to wait.
-	if l.cfg.Fsync == FsyncAlways && l.inJournal.Load() == 0 && (!asked || l.cfg.Journal == nil) {
+	if policy.mode == FsyncAlways && l.inJournal.Load() == 0 && (!asked || l.cfg.Journal == nil) {
 		l.endSync(t, t.sync())
 		return
 	}
 	st.running = &t
-	go func() { st.done <- t.sync() }() // received before the flusher ends
+	go func() { st.done <- t.sync() }() // received by the flusher or lastFlush
 }
 
-// lastFlush ends the flusher with everything on disk.
+// lastFlush flushes and reports everything, after the flusher has stopped.
 func (l *Log) lastFlush(st *flushState) {
 	if st.running != nil {
 		l.endSync(*st.running, <-st.done)
@@ -171,9 +182,10 @@ func (l *Log) report(st *flushState) {
 	l.mu.Lock()
 	err, resets := l.failure, l.resets
 	l.mu.Unlock()
-	next := l.durable.Load()
-	if l.cfg.Fsync != FsyncAlways && err == nil {
-		next = l.next.Load()
+	// Loaded before the policy, so that written excludes appends that followed a change to FsyncAlways.
+	next, written := l.durable.Load(), l.next.Load()
+	if l.policy.Load().mode != FsyncAlways && err == nil {
+		next = written
 	}
 	if resets != st.resets {
 		st.resets, st.committed = resets, 0

@@ -29,7 +29,7 @@ type span struct{ from, next uint64 }
 // journal hands an append that was written to the segment to the journal, if it may
 // and does take it. Otherwise the segment has to be flushed for it.
 func (l *Log) journal(from, next uint64, data []byte) bool {
-	if l.cfg.Journal == nil || l.cfg.Fsync != FsyncAlways || len(data) > l.cfg.JournalMax {
+	if l.cfg.Journal == nil || l.policy.Load().mode != FsyncAlways || len(data) > l.cfg.JournalMax {
 		return false
 	}
 	l.inJournal.Add(1)
@@ -52,7 +52,7 @@ func (l *Log) onJournal(from, next uint64, err error) {
 		l.mu.Unlock()
 	}
 	l.inJournal.Add(-1)
-	wake(l.kick)
+	l.flusher.wake()
 }
 
 // advanceLocked computes what is durable: what the segment holds, and what the journal

@@ -47,37 +47,35 @@ func (w *writer) wantsFill(cfg *Config, segmentBytes int64) bool {
 // runKeeper does what can wait: it finishes closed segments, removes old ones and
 // fills files with zeros ahead of use. It holds no lock while it does.
 func (l *Log) runKeeper() {
-	defer l.wg.Done()
-	// Only closed segments age, so that a log without any has no timer either.
-	timer := time.NewTimer(time.Minute)
-	defer timer.Stop()
-	var notBefore time.Time // of the next attempt to fill
-	for {
-		if maxAge := l.maxAge(); maxAge > 0 && len(*l.segs.Load()) > 1 {
-			timer.Reset(min(max(maxAge/8, time.Second), time.Minute))
-		} else {
-			timer.Stop()
-		}
-		select {
-		case <-l.work:
-		case <-timer.C:
+	for !l.isStopping() && !l.keeper.retire() {
+		<-l.keeper.signal // pending, since retire reported false
+		if due := l.ageDue.Swap(false); l.finishClosed() || due {
 			l.trimAndLog()
-			continue
-		case <-l.stopping:
-			l.finishClosed()
-			return
+			l.scheduleAgeCheck()
 		}
-		if l.finishClosed() {
-			l.trimAndLog()
-		}
-		if !l.cfg.Prefill || !l.direct.Load() || time.Now().Before(notBefore) {
+		if !l.cfg.Prefill || !l.direct.Load() || time.Now().Before(l.fillAfter) {
 			continue
 		}
 		if err := l.fillAhead(); err != nil {
-			notBefore = time.Now().Add(fillRetry)
+			l.fillAfter = time.Now().Add(fillRetry)
 			l.log.Debug("segment preallocation paused", "dir", l.cfg.Dir, "err", err)
 		}
 	}
+}
+
+// scheduleAgeCheck arranges the keeper's next Trim if there are closed segments that can expire.
+func (l *Log) scheduleAgeCheck() {
+	maxAge := l.maxAge()
+	if maxAge == 0 || len(*l.segs.Load()) < 2 {
+		return
+	}
+	if l.ageTimer != nil {
+		l.ageTimer.Stop()
+	}
+	l.ageTimer = time.AfterFunc(min(max(maxAge/8, time.Second), time.Minute), func() {
+		l.ageDue.Store(true)
+		l.keeper.wake()
+	})
 }
 
 // trimAndLog says once what keeps retention from its work, however often it tries.

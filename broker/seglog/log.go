@@ -24,7 +24,7 @@ const (
 // segment.idxMu, segment.mu, fill.mu, mu (docs/internals/locks.md). Of these listMu and mu are
 // never held across disk I/O, and readers take neither appendMu nor trimMu.
 type Log struct {
-	cfg Config // limits and segmentBytes supersede its retention and segment size
+	cfg Config // limits, policy and segmentBytes supersede the fields that can change
 	fs  vfs.FS
 	log *slog.Logger
 
@@ -73,19 +73,24 @@ type Log struct {
 	inJournal atomic.Int64                       // appends that the journal has not answered for
 	direct    atomic.Bool                        // the last append was not for the journal
 
-	kick     chan struct{} // wakes the flusher
-	work     chan struct{} // wakes the keeper
+	flusher  worker
+	keeper   worker
 	stopping chan struct{} // closed by Close, after the last append
-	wg       sync.WaitGroup
 
-	preparedCount uint64 // the keeper's, for names
-	trimTrouble   string // the keeper's: what it said last of retention
+	policy   atomic.Pointer[syncPolicy]
+	flushing flushState // the flusher's
+
+	preparedCount uint64      // the keeper's, for names
+	trimTrouble   string      // the keeper's: the last retention error it logged
+	fillAfter     time.Time   // the keeper's: the earliest next attempt to preallocate
+	ageTimer      *time.Timer // the keeper's: wakes it to apply the age limit
+	ageDue        atomic.Bool // ageTimer has fired
 
 	syncMu    sync.Mutex // one Sync at a time, and none while the log is reset
 	trimMu    sync.Mutex // one retention pass at a time
 	unlinking *segment   // trimmed, but its file is still there; guarded by trimMu
 
-	maxSegmentBytes int64        // Config.SegmentBytes before MaxBytes reduced it
+	maxSegmentBytes atomic.Int64 // Config.SegmentBytes before MaxBytes reduced it
 	segmentBytes    atomic.Int64 // the size at which segments roll
 
 	limits      atomic.Pointer[Retention]
@@ -118,12 +123,13 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		cfg:      cfg,
 		fs:       cfg.FS,
 		log:      cfg.Log,
-		kick:     make(chan struct{}, 1),
-		work:     make(chan struct{}, 1),
+		flusher:  worker{signal: make(chan struct{}, 1)},
+		keeper:   worker{signal: make(chan struct{}, 1)},
 		stopping: make(chan struct{}),
 	}
 	l.limits.Store(&Retention{MaxBytes: cfg.MaxBytes, MaxAge: cfg.MaxAge, KeepAll: cfg.KeepAll})
-	l.maxSegmentBytes = maxSegmentBytes
+	l.policy.Store(&syncPolicy{cfg.Fsync, cfg.FsyncEvery})
+	l.maxSegmentBytes.Store(maxSegmentBytes)
 	l.segmentBytes.Store(cfg.SegmentBytes)
 	l.flushed = sync.NewCond(&l.mu)
 	l.journaled = l.onJournal
@@ -135,9 +141,10 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		}
 		return nil, rec, err
 	}
-	l.wg.Add(2)
-	go l.runFlusher(flushState{committed: l.next.Load()})
-	go l.runKeeper()
+	l.flushing.committed = l.next.Load()
+	l.scheduleAgeCheck()
+	l.flusher.enable(l.runFlusher)
+	l.keeper.enable(l.runKeeper)
 	return l, rec, nil
 }
 
@@ -177,7 +184,7 @@ func (l *Log) poison(err error) {
 	if first {
 		l.log.Error("log poisoned: appends fail until it is reopened", "dir", l.cfg.Dir, "err", err)
 	}
-	wake(l.kick) // the flusher tells the owner
+	l.flusher.wake() // the flusher tells the owner
 }
 
 // raise makes a rising value at least v.
@@ -187,13 +194,6 @@ func raise(at *atomic.Uint64, v uint64) {
 		if old >= v || at.CompareAndSwap(old, v) {
 			return
 		}
-	}
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 
@@ -211,8 +211,14 @@ func (l *Log) Close() error {
 	l.closed = true
 	l.mu.Unlock()
 
-	close(l.stopping) // no append is under way, none will begin: the flusher's last flush is complete
-	l.wg.Wait()
+	close(l.stopping) // no append is under way, none will begin: the last flush is complete
+	l.flusher.stop()
+	l.lastFlush(&l.flushing)
+	l.keeper.stop()
+	if l.ageTimer != nil {
+		l.ageTimer.Stop()
+	}
+	l.finishClosed()
 	err := l.failed()
 	l.discardPrepared()
 	if err == nil && l.corrupt == nil && l.pending == nil {

@@ -22,19 +22,20 @@ func (r *Retention) trimBytes() int64 {
 }
 
 // SetRetention replaces the limits and the segment size derived from them. It removes
-// nothing. In FsyncManual mode the limits only decide when TrimTo rolls the active segment.
+// nothing. In FsyncManual mode the owner enforces the limits, with TrimPoint and TrimTo.
 func (l *Log) SetRetention(r Retention) {
 	if l.cfg.Fsync == FsyncManual {
 		l.ownerLimits.Store(&r)
-		return
+	} else {
+		l.trimMu.Lock()
+		defer l.trimMu.Unlock()
+		l.limits.Store(&r)
 	}
-	l.trimMu.Lock()
-	defer l.trimMu.Unlock()
-	l.limits.Store(&r)
-	if size := segmentBytesFor(l.maxSegmentBytes, r.MaxBytes); l.segmentBytes.Swap(size) > size {
-		l.discardPrepared()
-	}
+	l.resizeSegments()
 }
+
+// retention returns the limits, whether the log or its owner enforces them.
+func (l *Log) retention() *Retention { return cmp.Or(l.ownerLimits.Load(), l.limits.Load()) }
 
 func (l *Log) maxAge() time.Duration { return l.limits.Load().MaxAge }
 
@@ -80,7 +81,7 @@ const earlyRollInterval = time.Minute
 func (l *Log) RollTrimmed() error { return l.rollBefore(l.Oldest()) }
 
 func (l *Log) rollBefore(offset uint64) error {
-	limits, now := cmp.Or(l.ownerLimits.Load(), l.limits.Load()), l.cfg.Now()
+	limits, now := l.retention(), l.cfg.Now()
 	rolled, err := l.closeActive(func(*writer) bool {
 		switch {
 		case l.Next() <= offset:

@@ -44,7 +44,7 @@ func (l *Log) roll() error {
 		l.mu.Lock()
 		l.finish = append(l.finish, old)
 		l.mu.Unlock()
-		wake(l.work)
+		l.keeper.wake()
 	}
 	return err
 }

@@ -28,6 +28,9 @@ func (b *blockers) any() bool { return b.count.Load() > 0 }
 func (b *blockers) add(s *Subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if s.queue.Load().OnFull != Block { // checked under mu, because the policy can change
+		return
+	}
 	if _, ok := b.subs[s]; !ok {
 		b.count.Add(1)
 	}
@@ -75,7 +78,7 @@ func (b *blockers) full(staged, committed position, now time.Time, limit time.Du
 	defer b.mu.Unlock()
 	for s, since := range b.subs {
 		at := s.position()
-		if !s.queue.full(staged.minus(at)) {
+		if !s.queue.Load().full(staged.minus(at)) {
 			b.subs[s] = time.Time{}
 			continue
 		}

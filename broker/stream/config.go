@@ -33,6 +33,9 @@ type Config struct {
 	// MaxBytes is for a shard that keeps what it has: a publish beyond it is refused, and
 	// of a memory shard's ring nothing goes. 0: none is. A replica's proposer sees to it.
 	MaxBytes int64
+	// MaxAge is the age at which records leave the ring of a memory shard or a mirror; 0: never.
+	// A mirror then reads them from its history. Other shards follow their log, see Shard.Retain.
+	MaxAge time.Duration
 	// Expire, with MaxBytes, removes what the log need not keep any more; nil: there is
 	// no such thing. It is called between two Appends.
 	Expire func()
@@ -96,6 +99,9 @@ func (c *Config) Validate() error {
 	}
 	if c.MaxBytes < 0 {
 		bad("max bytes", c.MaxBytes)
+	}
+	if c.MaxAge < 0 {
+		bad("max age", c.MaxAge)
 	}
 	if c.Queue.Entries < 0 || c.Queue.Entries > 1<<20 {
 		bad("queue entries", c.Queue.Entries)

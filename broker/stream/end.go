@@ -92,7 +92,10 @@ func (s *Subscription) checkEnd() (Status, bool) {
 		return s.ended(r, nil), true
 	}
 	if next, oldest := s.next.Load(), s.shard.expired.Load(); next < oldest {
-		return s.ended(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
+		if !s.shard.isMirror() {
+			return s.ended(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
+		}
+		s.cur, s.into = cursor{}, false // the history decides whether the record is retained
 	}
 	if s.overflow.Load() {
 		s.overflow.Store(false)
@@ -107,7 +110,7 @@ func (s *Subscription) ended(r EndReason, err error) Status {
 		if r == EndMoved {
 			s.end.Moved = s.moved.Load()
 		}
-		if s.queue.OnFull == Block { // its client is yet to be told, which publishers need not wait for
+		if s.queue.Load().OnFull == Block { // its client is yet to be told, which publishers need not wait for
 			s.shard.blockers.remove(s)
 		}
 	}

@@ -66,7 +66,7 @@ func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 	defer s.subs.mu.Unlock()
 	for _, sub := range s.subs.byID {
 		if sub.placed.Load() && sub.armed.Load() {
-			filled += sub.queue.fill(s.tail.position().minus(sub.position()))
+			filled += sub.queue.Load().fill(s.tail.position().minus(sub.position()))
 		}
 	}
 	return filled, len(s.subs.byID)
@@ -79,7 +79,7 @@ func (s *Subscription) arm(at position) {
 	}
 	s.place(at)
 	s.armed.Store(true)
-	if s.queue.OnFull == Block {
+	if s.queue.Load().OnFull == Block {
 		s.shard.blockers.add(s)
 	}
 }
@@ -88,23 +88,23 @@ func (s *Subscription) arm(at position) {
 // was written. While that write was under way its piece had left the queue and the
 // rest stood still, so looking now gives the verdict that every commit would have.
 func (s *Subscription) checkLag() {
-	if s.queue.OnFull == CatchUp || s.over {
+	if s.queue.Load().OnFull == CatchUp || s.over {
 		return
 	}
 	lag := s.shard.tail.position().minus(s.position())
 	if !s.armed.Load() {
 		// History below live is paced by the reader; the bound counts from the moment
 		// it has caught up.
-		if s.cur.c != nil && s.next.Load() >= s.live && !s.queue.exceeded(lag) {
+		if s.cur.c != nil && s.next.Load() >= s.live && !s.queue.Load().exceeded(lag) {
 			s.arm(s.position())
 		}
 		return
 	}
-	if s.queue.OnFull == Block {
+	if s.queue.Load().OnFull == Block {
 		return // the sequencer looks after it
 	}
-	if s.queue.exceeded(lag) {
-		s.over, s.limit = true, s.queue.bound(s.position())
+	if s.queue.Load().exceeded(lag) {
+		s.over, s.limit = true, s.queue.Load().bound(s.position())
 	}
 }
 
@@ -132,7 +132,7 @@ func (s *Subscription) lose() {
 	s.cur = cursor{}
 	s.next.Store(mark)
 	s.place(s.shard.tail.position())
-	if s.queue.OnFull == Block {
+	if s.queue.Load().OnFull == Block {
 		s.shard.blockers.add(s)
 	}
 }

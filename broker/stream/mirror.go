@@ -45,11 +45,11 @@ type Held interface {
 	Release()
 }
 
+func (s *Shard) isMirror() bool { return s.rep != nil && s.rep.mirror }
+
 // bindReader prepares a reader of a mirror for a history that is held.
 func (s *Subscription) bindReader() {
-	if r := s.shard.rep; r == nil {
-		return
-	} else if _, mirror := r.Log.(kept); mirror {
+	if s.shard.isMirror() {
 		s.wanted, s.unwanted = context.WithCancel(context.Background())
 	}
 }
@@ -92,7 +92,7 @@ func (s *Shard) Holds(offset uint64) bool {
 		return true
 	}
 	_, _, _, ok := s.tail.seek(offset)
-	return ok
+	return ok && offset >= s.expired.Load()
 }
 
 // ErrFedAlready refuses records that are below the mirror's mark: readers have passed it.
@@ -113,7 +113,8 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 		return nil, err
 	}
 	s.staging = staging{end: m.Next, at: s.tail.position()}
-	s.rep.paced = m.Paced
+	s.rep.paced, s.rep.mirror, s.tail.timed = m.Paced, true, true
+	s.retainTail(cfg.MaxAge)
 	s.Lead()
 	return s, nil
 }

@@ -75,7 +75,7 @@ func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
 	if s.cur.c == nil && !s.enterRing() {
 		return Piece{}, false
 	}
-	if s.cur.c.evicted.Load() {
+	if s.cur.c.evicted.Load() || s.next.Load() < s.shard.expired.Load() {
 		return Piece{}, false
 	}
 	p, status := s.Next(maxBytes, maxBytes)
@@ -118,7 +118,7 @@ func beyond(b []byte, mark uint64) bool {
 // enterRing goes live if the cursor is inside the ring.
 func (s *Subscription) enterRing() bool {
 	cur, pos, into, ok := s.shard.tail.seek(s.next.Load())
-	if !ok {
+	if !ok || s.next.Load() < s.shard.expired.Load() {
 		return false
 	}
 	s.cur, s.into = cur, into > 0
@@ -156,7 +156,7 @@ func (s *Subscription) Advance(p Piece) {
 	}
 	s.dropLarge()
 	s.checkLag()
-	if s.queue.OnFull == Block {
+	if s.queue.Load().OnFull == Block {
 		s.shard.blockers.signal()
 	}
 }
@@ -169,7 +169,7 @@ func (s *Subscription) idle(mark uint64) Status {
 	s.state.Store(uint32(Waiting))
 	if s.over { // it got everything after all
 		s.over = false
-		if s.queue.OnFull == Block {
+		if s.queue.Load().OnFull == Block {
 			s.shard.blockers.add(s)
 		}
 	}

@@ -20,6 +20,9 @@ const (
 // when there is none.
 func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	if s.shard.log == nil { // the ring was all there was
+		if st, over := s.checkEnd(); over { // the record has just expired
+			return st, true
+		}
 		if _, ok := s.shard.tail.oldest(); ok {
 			s.lose()
 		} else { // as the mark was looked at before, what is below it is hidden

@@ -55,6 +55,7 @@ type replica struct {
 	Replicated
 	oldest  atomic.Uint64
 	serving atomic.Bool // records go into the ring as well
+	mirror  bool        // the records are stored elsewhere
 	paced   bool        // publishers wait elsewhere for readers
 	flight  struct{ entries, bytes atomic.Int64 }
 
@@ -146,20 +147,6 @@ func (s *Shard) TrimBefore(oldest uint64) {
 
 // Repaired says that the log can be read again where Damaged had said it cannot.
 func (s *Shard) Repaired() { s.damaged.Store(nil) }
-
-// Configure changes the bounds of the ring and, for those who come from now on, of
-// subscriptions.
-func (s *Shard) Configure(q Queue, tailBytes int64) error {
-	next := s.cfg
-	next.Queue, next.TailBytes = q, tailBytes
-	if err := next.Validate(); err != nil {
-		return err
-	}
-	next.setDefaults()
-	s.subsQueue.Store(&next.Queue)
-	s.tail.bound(next.TailBytes)
-	return nil
-}
 
 // hand gives a publish to the proposer: at once, or behind others that wait for a
 // reader's room.

@@ -347,8 +347,8 @@ func TestConfigureReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	sub := subscribe(t, s, SubscribeOptions{ID: 1, Start: latest, Offsets: true})
-	if sub.queue.OnFull != CatchUp || sub.queue.Entries != 1 {
-		t.Errorf("a reader has %+v", sub.queue)
+	if sub.queue.Load().OnFull != CatchUp || sub.queue.Load().Entries != 1 {
+		t.Errorf("a reader has %+v", sub.queue.Load())
 	}
 	big := string(make([]byte, 20<<10))
 	for range 200 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
@@ -21,9 +22,31 @@ type retention struct {
 	mu      sync.Mutex // held during a check, so that Close waits for it
 	log     *seglog.Log
 	failed  func(error)
+	bySize  bool // the size limit removes records
 	failing bool
 	timer   *time.Timer
 	stopped bool
+
+	tailAge atomic.Int64 // Config.MaxAge
+	// onAppend is set while the next append must schedule a check of the size limit.
+	onAppend atomic.Bool
+}
+
+// schedule sets the time of the next check. The caller holds mu.
+func (r *retention) schedule(wait time.Duration, check func()) {
+	if r.timer == nil {
+		r.timer = time.AfterFunc(wait, check)
+	} else {
+		r.timer.Reset(wait)
+	}
+}
+
+// appended schedules a check, so that a shard that goes quiet ends up within its size limit.
+// It does not wait for a check in progress.
+func (r *retention) appended() {
+	if r.onAppend.Load() && r.onAppend.Swap(false) {
+		r.timer.Reset(minRetentionWait) // set before onAppend, and never replaced
+	}
 }
 
 // Retain sets the limits of an unreplicated shard and enforces them until Close. log is the
@@ -36,7 +59,8 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 	if r.stopped {
 		return
 	}
-	r.log, r.failed = log, failed
+	r.log, r.failed, r.bySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
+	r.onAppend.Store(false)
 	log.SetRetention(limits)
 	capacity := int64(0)
 	if limits.KeepAll {
@@ -47,11 +71,7 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 		return
 	}
 	_, _, _ = log.AdvanceOldest(s.Mark()) // the check repeats it and reports errors
-	if r.timer == nil {
-		r.timer = time.AfterFunc(0, s.checkRetention)
-	} else {
-		r.timer.Reset(0)
-	}
+	r.schedule(0, s.checkRetention)
 }
 
 func (s *Shard) checkRetention() {
@@ -61,6 +81,7 @@ func (s *Shard) checkRetention() {
 	if r.stopped {
 		return
 	}
+	checked := r.log.Next()
 	wait, again, err := r.log.AdvanceOldest(s.Mark())
 	if err != nil && !again { // closed or corrupt
 		return
@@ -80,12 +101,17 @@ func (s *Shard) checkRetention() {
 	if again {
 		r.timer.Reset(min(max(wait, minRetentionWait), maxRetentionWait))
 	}
+	r.onAppend.Store(r.bySize && (!again || wait > minRetentionWait))
+	if r.log.Next() != checked {
+		r.appended()
+	}
 }
 
 func (r *retention) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stopped = true
+	r.onAppend.Store(false)
 	if r.timer != nil {
 		r.timer.Stop()
 	}
@@ -95,7 +121,11 @@ func (r *retention) stop() {
 // chunks. Subscriptions that still need them end with EndTooOld. It is for the age limit
 // only: the ring may outlast the log's size limit. Calls must not overlap.
 func (s *Shard) ExpireTail(offset uint64) {
-	if offset = min(offset, s.Oldest(), s.Mark()); offset > s.expired.Load() {
+	s.expireBefore(min(offset, s.Oldest(), s.Mark()))
+}
+
+func (s *Shard) expireBefore(offset uint64) {
+	if offset > s.expired.Load() {
 		s.expired.Store(offset)
 		s.tail.evictBefore(offset)
 	}

@@ -45,7 +45,7 @@ func (s *Shard) room(c *writeGroup, maxBytes int64) int64 {
 // kept is what the shard holds, in flight or committed.
 func (s *Shard) kept() int64 {
 	if s.log == nil {
-		return int64(s.staging.at.bytes) // nothing has left the ring
+		return int64(s.staging.at.bytes - s.tail.removed.Load())
 	}
 	return s.log.Stats().Bytes
 }

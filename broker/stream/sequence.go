@@ -137,6 +137,7 @@ func (s *Shard) appendToLog(records []seglog.Record) error {
 		return err
 	}
 	s.producers.keep()
+	s.retention.appended()
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,8 +16,6 @@ type Shard struct {
 	log Log      // nil: memory
 	rep *replica // nil: not replicated
 
-	subsQueue atomic.Pointer[Queue] // the bounds of subscriptions to come
-
 	mark    atomic.Uint64              // committed: readers stop here
 	failed  atomic.Pointer[Error]      // the log is poisoned
 	damaged atomic.Pointer[corruption] // the last place where the log could not be read
@@ -27,7 +24,7 @@ type Shard struct {
 	queue queue
 
 	retention retention
-	maxBytes  atomic.Int64  // Config.MaxBytes, until Retain changes it
+	maxBytes  atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
 	expired   atomic.Uint64 // records below it are not delivered, even from the tail ring
 	// appendMu keeps retention from rolling a segment, and so from storing the producer
 	// state, while that state lags behind the log.
@@ -47,9 +44,10 @@ type Shard struct {
 	dropped  atomic.Uint64 // records that readers were not sent, those of before included
 
 	subs struct {
-		mu   sync.Mutex
-		byID map[uint64]*Subscription
-		end  EndReason // non-zero: no new ones
+		mu    sync.Mutex
+		byID  map[uint64]*Subscription
+		queue Queue     // the current Config.Queue
+		end   EndReason // non-zero: no new ones
 		// leads says that a replica takes new ones.
 		leads bool
 	}
@@ -76,20 +74,15 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 			return nil, err
 		}
 		s.log, s.next = log, log.Next()
-	} else if cfg.Queue.OnFull == CatchUp {
-		return nil, errors.New("stream: OnFull CatchUp needs a log: a memory stream has none")
-	}
-	if s.log == nil && cfg.Queue.OnFull == Block {
-		q := cfg.Queue
-		q.Bytes = min(q.Bytes, cfg.TailBytes)
-		s.subsQueue.Store(&q)
-		s.tail.keep = s.blockers.oldest
-	}
-	if s.log == nil && cfg.MaxBytes > 0 {
-		s.tail.keep = func() position { return position{} } // all of it
 	}
 	s.staging.end = s.next
 	s.mark.Store(s.next)
+	if s.log == nil {
+		s.tail.timed = true
+		if err := s.Reconfigure(cfg); err != nil {
+			return nil, err
+		}
+	}
 	return s, nil
 }
 
@@ -100,7 +93,7 @@ func newShard(cfg Config) *Shard {
 	s.blockers.subs = make(map[*Subscription]time.Time)
 	s.blockers.moved = make(chan struct{}, 1)
 	s.subs.byID = make(map[uint64]*Subscription)
-	s.subsQueue.Store(&s.cfg.Queue)
+	s.subs.queue = cfg.Queue
 	return s
 }
 
@@ -148,7 +141,7 @@ func (s *Shard) Oldest() uint64 {
 		return s.log.Oldest()
 	}
 	if o, ok := s.tail.oldest(); ok {
-		return o
+		return max(o, s.expired.Load())
 	}
 	return s.cfg.First
 }

@@ -40,7 +40,7 @@ func (s *Shard) stage(c *writeGroup, i int, now int64, ring bool) (after int) {
 	var k *chunk
 	var b []byte
 	if ring {
-		k, b = s.tail.room(s.next, size, s.staging)
+		k, b = s.tail.room(s.next, size, s.staging, now)
 	} else {
 		b = c.room(size)
 	}

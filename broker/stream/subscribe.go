@@ -28,10 +28,7 @@ type SubscribeOptions struct {
 // Subscribe registers a reader. The live position is taken before any history is
 // read, so nothing falls between the two.
 func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
-	sub := &Subscription{shard: s, opts: o, queue: *s.subsQueue.Load(), since: s.cfg.Now()}
-	if o.QueueEntries > 0 {
-		sub.queue.Entries = o.QueueEntries
-	}
+	sub := &Subscription{shard: s, opts: o, since: s.cfg.Now()}
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	if s.subs.end != 0 {
@@ -40,6 +37,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if s.rep != nil && !s.subs.leads {
 		return nil, notLeading()
 	}
+	sub.setQueue(s.subs.queue)
 	sub.until.Store(math.MaxUint64)
 	mark := s.mark.Load()
 	live := max(mark, o.Live)
@@ -54,9 +52,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	sub.next.Store(start)
 	s.subs.byID[o.ID] = sub
 	sub.bindReader()
-	if start == mark && mark == live && sub.queue.OnFull != CatchUp {
+	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
 		at := s.tail.position() // not before mark, but perhaps behind a commit under way
-		if s.tail.keep != nil {
+		if s.log == nil && sub.queue.Load().OnFull == Block {
 			if _, exact, _, ok := s.tail.seek(start); ok { // what it needs must be kept from now on
 				at = exact
 			}

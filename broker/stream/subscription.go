@@ -35,7 +35,7 @@ func (s State) String() string {
 type Subscription struct {
 	shard *Shard
 	opts  SubscribeOptions
-	queue Queue
+	queue atomic.Pointer[Queue]
 	start uint64
 	live  uint64
 	since time.Time
@@ -129,7 +129,7 @@ func (s *Subscription) Info() SubscriptionInfo {
 	next := s.next.Load()
 	i := SubscriptionInfo{
 		ID: s.opts.ID, Stream: s.shard.cfg.Name, Shard: s.shard.cfg.Shard, Conn: s.opts.Conn, Principal: s.opts.Principal,
-		State: s.doing(), OnFull: s.queue.OnFull, Next: next, Live: s.live, Mark: mark,
+		State: s.doing(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.live, Mark: mark,
 		LagRecords: mark - min(next, mark), Delivered: s.delivered.Load(), Dropped: s.dropped.Load(), Since: s.since,
 	}
 	if s.placed.Load() {

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 	"sort"
 	"sync"
@@ -12,6 +13,9 @@ import (
 
 const (
 	firstChunk = 16 << 10
+	// smallChunk is the smallest first chunk of a ring with capacity for many, so that a shard
+	// with few records costs little memory.
+	smallChunk = 512
 	// largestChunk bounds what one stalled reader can pin: the chunk that it is writing.
 	largestChunk = 256 << 10
 )
@@ -35,6 +39,8 @@ type chunk struct {
 	next    atomic.Pointer[chunk] // set after visible is final; cut when evicted
 	evicted atomic.Bool           // set before next is cut
 
+	arrivals []arrival // of a timed ring; guarded by tail.mu
+
 	staged int // bytes written; owner only
 }
 
@@ -43,12 +49,14 @@ type chunk struct {
 // they hold a chunk. Readers that want another shape convert their piece: a copy
 // costs a hundredth of what sending it costs, a second ring costs its memory.
 type tail struct {
-	limit int64
-	keep  func() position // batches from there on are not evicted; nil: all may be
+	timed   bool          // chunks record their arrivals; constant once the shard is open
+	removed atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
 
-	mu     sync.RWMutex // guards chunks and held
-	chunks []*chunk     // oldest first, never empty once the first batch is staged
-	held   int64        // capacity of chunks
+	mu     sync.RWMutex // guards the following four fields
+	limit  int64
+	keep   func() position // batches from there on are not evicted; nil: all may be
+	chunks []*chunk        // oldest first, never empty once the first batch is staged
+	held   int64           // capacity of chunks
 
 	counts struct{ entries, bytes atomic.Uint64 } // committed
 }
@@ -60,7 +68,7 @@ func (t *tail) position() position {
 
 // room gives n writable bytes for the frame whose first record is at base, in the
 // newest chunk if it continues there and fits, else in a new one.
-func (t *tail) room(base uint64, n int, s staging) (*chunk, []byte) {
+func (t *tail) room(base uint64, n int, s staging, micros int64) (*chunk, []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var last *chunk
@@ -71,11 +79,16 @@ func (t *tail) room(base uint64, n int, s staging) (*chunk, []byte) {
 		size := firstChunk
 		if last != nil {
 			size = min(2*len(last.buf), largestChunk)
+		} else if t.limit >= 4*largestChunk {
+			size = min(max(1<<bits.Len(uint(n)), smallChunk), firstChunk)
 		}
 		fresh := &chunk{from: s.end, base: base, at: s.at, buf: make([]byte, max(size, n))}
 		t.chunks = append(t.chunks, fresh)
 		t.held += int64(len(fresh.buf))
 		last = fresh
+	}
+	if t.timed {
+		last.noteArrival(s.end, micros)
 	}
 	b := last.buf[last.staged : last.staged : last.staged+n]
 	last.staged += n
@@ -127,18 +140,18 @@ func (t *tail) link(c *chunk) {
 			break
 		}
 	}
-	t.evict(t.limit, c)
+	t.evict(t.limit, c, t.keep)
 }
 
 // evict takes the oldest chunks out until the rest is within limit, but none from upTo
 // on, or whose successor is not readable yet. The caller holds mu.
-func (t *tail) evict(limit int64, upTo *chunk) {
+func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 	if t.held <= limit {
 		return
 	}
 	keep := position{math.MaxUint64, math.MaxUint64}
-	if t.keep != nil {
-		keep = t.keep()
+	if needed != nil {
+		keep = needed()
 	}
 	n := 0
 	for t.held > limit && n < len(t.chunks)-1 && t.chunks[n] != upTo {
@@ -153,32 +166,36 @@ func (t *tail) evict(limit int64, upTo *chunk) {
 	}
 	if n > 0 {
 		t.chunks = append(t.chunks[:0:0], t.chunks[n:]...)
+		t.removed.Store(max(t.removed.Load(), t.chunks[0].at.bytes))
 	}
 }
 
-// bound changes how much the ring may hold; what is above it goes with the next chunk.
-func (t *tail) bound(limit int64) {
+// configure replaces limit and keep, and evicts accordingly.
+func (t *tail) configure(limit int64, keep func() position) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.limit = limit
+	t.limit, t.keep = limit, keep
+	t.evict(limit, nil, keep)
 }
 
 // trim takes out what is beyond limit, now.
 func (t *tail) trim(limit int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.evict(limit, nil)
+	t.evict(limit, nil, t.keep)
 }
 
 // evictBefore removes the chunks that lie entirely below offset, except the newest.
 func (t *tail) evictBefore(offset uint64) {
+	_, at, _, _ := t.seek(offset)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	limit := t.held
 	for i := 1; i < len(t.chunks) && t.chunks[i].from <= offset; i++ {
 		limit -= int64(len(t.chunks[i-1].buf))
 	}
-	t.evict(limit, nil)
+	t.evict(limit, nil, nil)
+	t.removed.Store(max(t.removed.Load(), at.bytes))
 }
 
 // clear empties the ring. Who stages in a chunk of it begins another.

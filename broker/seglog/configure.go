@@ -1,0 +1,41 @@
+package seglog
+
+import (
+	"cmp"
+	"errors"
+	"time"
+)
+
+// syncPolicy holds the current Config.Fsync and Config.FsyncEvery.
+type syncPolicy struct {
+	mode  Fsync
+	every time.Duration
+}
+
+// Configure applies Fsync, FsyncEvery and SegmentBytes of cfg to the open log, starting with
+// the next append. It ignores the other fields; SetRetention changes the limits. A log cannot
+// enter or leave FsyncManual mode. Calls must not overlap with each other or SetRetention.
+func (l *Log) Configure(cfg Config) error {
+	cfg.Dir = l.cfg.Dir
+	if err := cfg.Validate(); err != nil {
+		return err
+	}
+	if (cfg.Fsync == FsyncManual) != (l.cfg.Fsync == FsyncManual) {
+		return errors.New("seglog: configure: an open log cannot enter or leave FsyncManual mode")
+	}
+	l.maxSegmentBytes.Store(cmp.Or(cfg.SegmentBytes, defaultSegmentBytes))
+	l.resizeSegments()
+	policy := syncPolicy{cfg.Fsync, cmp.Or(cfg.FsyncEvery, defaultFsyncEvery)}
+	if *l.policy.Swap(&policy) != policy {
+		l.flusher.wake()
+	}
+	return nil
+}
+
+// resizeSegments derives the size of new segments from the current settings.
+func (l *Log) resizeSegments() {
+	size := segmentBytesFor(l.maxSegmentBytes.Load(), l.retention().MaxBytes)
+	if l.segmentBytes.Swap(size) > size {
+		l.discardPrepared()
+	}
+}

@@ -1,0 +1,72 @@
+package seglog
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// workerLinger is the minimum lifetime of the flusher's goroutine, so that a busy log does not
+// start one for every append.
+const workerLinger = 250 * time.Millisecond
+
+// worker runs a loop on a goroutine that exists only while there is work, because stacks
+// would be most of an idle log's memory. The loop receives from signal, and returns when
+// retire reports true or the log is stopping.
+type worker struct {
+	signal  chan struct{} // capacity 1
+	running atomic.Bool   // written under mu
+
+	mu   sync.Mutex
+	loop func() // nil before enable and after stop
+	wg   sync.WaitGroup
+}
+
+// enable lets wake start loop.
+func (w *worker) enable(loop func()) {
+	w.mu.Lock()
+	w.loop = loop
+	w.mu.Unlock()
+	if len(w.signal) > 0 {
+		w.wake()
+	}
+}
+
+// notify signals the loop without starting it.
+func (w *worker) notify() {
+	select {
+	case w.signal <- struct{}{}:
+	default:
+	}
+}
+
+// wake makes the loop run at least once more. It does not block.
+func (w *worker) wake() {
+	w.notify()
+	if w.running.Load() {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.loop != nil && !w.running.Swap(true) {
+		w.wg.Go(w.loop)
+	}
+}
+
+// retire reports whether the loop must return, which is the case unless a signal is pending.
+func (w *worker) retire() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.running.Store(false) // first, so that a concurrent wake is either seen below or starts the loop
+	pending := len(w.signal) > 0
+	w.running.Store(pending)
+	return !pending
+}
+
+// stop waits for the loop to return and prevents further starts.
+func (w *worker) stop() {
+	w.mu.Lock()
+	w.loop = nil
+	w.mu.Unlock()
+	w.wg.Wait()
+}

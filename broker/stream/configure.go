@@ -1,0 +1,67 @@
+package stream
+
+import (
+	"errors"
+	"time"
+)
+
+var errCatchUpInMemory = errors.New("stream: OnFull CatchUp needs a log: a memory stream has none")
+
+// Reconfigure applies Queue, TailBytes, MaxBytes and MaxAge of cfg to the open shard and its
+// subscriptions. It ignores the other fields, which are not settings of a stream. After an
+// error nothing has changed.
+func (s *Shard) Reconfigure(cfg Config) error {
+	if err := cfg.Validate(); err != nil {
+		return err
+	}
+	cfg.setDefaults()
+	var keep func() position
+	if s.log == nil {
+		switch cfg.Queue.OnFull {
+		case CatchUp:
+			return errCatchUpInMemory
+		case Block:
+			cfg.Queue.Bytes = min(cfg.Queue.Bytes, cfg.TailBytes)
+			keep = s.blockers.oldest
+		case DropNew:
+		}
+		if cfg.MaxBytes > 0 {
+			keep = func() position { return position{} } // everything
+		}
+	}
+	s.subs.mu.Lock()
+	s.subs.queue = cfg.Queue
+	for _, sub := range s.subs.byID {
+		sub.setQueue(cfg.Queue)
+	}
+	s.tail.configure(cfg.TailBytes, keep)
+	s.maxBytes.Store(cfg.MaxBytes)
+	s.subs.mu.Unlock()
+	s.blockers.signal()
+	if s.tail.timed {
+		s.retainTail(cfg.MaxAge)
+	}
+	return nil
+}
+
+// Configure is Reconfigure for the subscriber queue and the size of the tail ring alone.
+func (s *Shard) Configure(q Queue, tailBytes int64) error {
+	return s.Reconfigure(Config{Queue: q, TailBytes: tailBytes, MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailAge.Load())})
+}
+
+// setQueue applies the shard's queue settings. The caller holds subs.mu.
+func (s *Subscription) setQueue(q Queue) {
+	if s.opts.QueueEntries > 0 {
+		q.Entries = s.opts.QueueEntries
+	}
+	if old := s.queue.Swap(&q); old == nil || old.OnFull == q.OnFull {
+		return
+	}
+	s.shard.blockers.remove(s)
+	switch {
+	case q.OnFull == CatchUp: // after another change, the limit applies once it has caught up
+		s.armed.Store(false)
+	case s.armed.Load() && s.stopped.Load() == 0:
+		s.shard.blockers.add(s)
+	}
+}

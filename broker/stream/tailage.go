@@ -1,0 +1,60 @@
+package stream
+
+import "time"
+
+// arrival records that a chunk's records from offset up to the next arrival were staged
+// within one second.
+type arrival struct {
+	offset uint64
+	second int64 // Unix time
+}
+
+// noteArrival dates the records from offset on. The caller holds tail.mu.
+func (c *chunk) noteArrival(offset uint64, micros int64) {
+	second := micros / 1e6
+	if n := len(c.arrivals); n == 0 || c.arrivals[n-1].second != second {
+		c.arrivals = append(c.arrivals, arrival{offset, second})
+	}
+}
+
+// firstAfter returns the first offset in the ring that may have arrived after cutoff, and how
+// much later at most. ok is false if there is none.
+func (t *tail) firstAfter(cutoff time.Time) (offset uint64, later time.Duration, ok bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, c := range t.chunks {
+		for _, a := range c.arrivals {
+			if a.second >= cutoff.Unix() {
+				return a.offset, time.Unix(a.second+1, 0).Sub(cutoff), true
+			}
+		}
+	}
+	return 0, 0, false
+}
+
+// retainTail sets the age limit of a shard without a local log and enforces it until Close.
+func (s *Shard) retainTail(maxAge time.Duration) {
+	if s.retention.tailAge.Swap(int64(maxAge)) != int64(maxAge) {
+		s.checkTailAge()
+	}
+}
+
+func (s *Shard) checkTailAge() {
+	r := &s.retention
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maxAge := time.Duration(r.tailAge.Load())
+	if r.stopped || maxAge == 0 {
+		return
+	}
+	mark := s.Mark() // before the scan, which then sees every record below it
+	offset, wait, ok := s.tail.firstAfter(s.cfg.Now().Add(-maxAge))
+	if !ok {
+		offset, wait = mark, maxAge
+	}
+	// Records that the size limit evicted follow the queue policy instead.
+	if oldest, ok := s.tail.oldest(); ok && offset > oldest {
+		s.expireBefore(min(offset, mark))
+	}
+	r.schedule(min(max(wait, minRetentionWait), maxRetentionWait), s.checkTailAge)
+}
