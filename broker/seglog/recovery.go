@@ -19,7 +19,7 @@ type Recovery struct {
 	// is told.
 	Corruption *CorruptionError
 	// ReadOnly is why Append refuses for now; nil: it doesn't. It is Corruption, or
-	// wraps ErrDiskFull, ErrReadOnly or ErrPoisoned.
+	// wraps ErrDiskFull, ErrReadOnly, ErrNoDescriptors or ErrPoisoned.
 	ReadOnly error
 }
 

@@ -43,7 +43,7 @@ func (s segments) Reader(from uint64) Reader {
 // nobody knows what the failed write left on the disk.
 func appendError(err error) *Error {
 	switch {
-	case errors.Is(err, seglog.ErrDiskFull), errors.Is(err, seglog.ErrReadOnly):
+	case errors.Is(err, seglog.ErrDiskFull), errors.Is(err, seglog.ErrReadOnly), errors.Is(err, seglog.ErrNoDescriptors):
 		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the log is temporarily unwritable", Err: err}
 	case errors.Is(err, seglog.ErrPoisoned):
 		return commitError(err)

@@ -170,3 +170,20 @@ func IsFull(err error) bool {
 
 // IsReadOnly says whether an operation failed because the file system takes no writes.
 func IsReadOnly(err error) bool { return errors.Is(err, syscall.EROFS) }
+
+// IsOutOfDescriptors reports whether an operation failed because the process or the system has
+// too many open files. Such an operation changed nothing.
+func IsOutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+// PunchHole frees the disk space of a range of f, which then reads as zeros. The file keeps its
+// size. The error matches errors.ErrUnsupported if f or its file system cannot do that.
+func PunchHole(f File, offset, length int64) error {
+	if p, ok := f.(interface {
+		PunchHole(offset, length int64) error
+	}); ok {
+		return p.PunchHole(offset, length)
+	}
+	return errors.ErrUnsupported
+}

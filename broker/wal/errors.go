@@ -14,6 +14,9 @@ var (
 	// ErrReadOnly says that the file system refuses writes for now: nothing of the
 	// append was kept, and the same append may succeed once it is writable again.
 	ErrReadOnly = errors.New("wal: file system is read-only")
+	// ErrNoDescriptors reports that a file could not be opened because too many are open.
+	// Nothing was appended, and the same append may succeed later.
+	ErrNoDescriptors = errors.New("wal: out of file descriptors")
 	// ErrPoisoned says that a write or flush failed in a way that leaves unknown what
 	// is on disk. It lasts until the log is opened again; the outcome of appends that
 	// were told of it is unknown.
@@ -47,6 +50,8 @@ func classify(op string, err error) (final bool, typed error) {
 	switch {
 	case vfs.IsFull(err):
 		return false, fmt.Errorf("%w: %s: %w", ErrDiskFull, op, err)
+	case vfs.IsOutOfDescriptors(err):
+		return false, fmt.Errorf("%w: %s: %w", ErrNoDescriptors, op, err)
 	case vfs.IsReadOnly(err):
 		return false, fmt.Errorf("%w: %s: %w", ErrReadOnly, op, err)
 	}

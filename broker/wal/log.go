@@ -229,4 +229,6 @@ func wake(c chan struct{}) {
 }
 
 // retryable says that the same may succeed later.
-func retryable(err error) bool { return errors.Is(err, ErrDiskFull) || errors.Is(err, ErrReadOnly) }
+func retryable(err error) bool {
+	return errors.Is(err, ErrDiskFull) || errors.Is(err, ErrReadOnly) || errors.Is(err, ErrNoDescriptors)
+}

@@ -30,6 +30,8 @@ var level = map[string]int{
 	"broker/peer/pki":      1,
 	"broker/peer/faultnet": 1,
 
+	"broker/internal/filecache": 1,
+
 	"broker/wal":     2,
 	"broker/seglog":  2,
 	"broker/catalog": 2,

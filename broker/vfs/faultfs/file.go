@@ -81,6 +81,15 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 }
 
 func (f *file) Truncate(size int64) error {
+	return f.reshape(func() { f.node.truncate(size) })
+}
+
+// PunchHole implements vfs.PunchHole. Faults and counts treat it as OpTruncate.
+func (f *file) PunchHole(offset, length int64) error {
+	return f.reshape(func() { f.node.punch(offset, offset+length) })
+}
+
+func (f *file) reshape(change func()) error {
 	fault, err := f.enter(OpTruncate)
 	defer f.fs.mu.Unlock()
 	switch {
@@ -93,7 +102,7 @@ func (f *file) Truncate(size int64) error {
 	case f.fs.readOnly:
 		return pathErr(OpTruncate, f.name, syscall.EROFS)
 	}
-	f.node.truncate(size)
+	change()
 	return nil
 }
 

@@ -286,6 +286,13 @@ func (f *FS) SyncDir(name string) error {
 	return nil
 }
 
+// Used returns the space that counts against SetSpace.
+func (f *FS) Used() int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.used()
+}
+
 // used is what all files together hold.
 func (f *FS) used() int64 {
 	seen := map[*node]bool{}
@@ -295,7 +302,7 @@ func (f *FS) used() int64 {
 			return 0
 		}
 		seen[n] = true
-		total := int64(len(n.data))
+		total := int64(len(n.data) - len(n.holes)*sectorLen)
 		for _, child := range n.names {
 			total += walk(child)
 		}

@@ -14,6 +14,8 @@ type node struct {
 	disk  []byte             // what is on the platter
 	dirty map[int64]struct{} // sectors of data that a flush has to copy
 
+	holes map[int64]struct{} // sectors of data that use no space
+
 	failures int // flushes that failed
 
 	// A directory.

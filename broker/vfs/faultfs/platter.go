@@ -25,6 +25,7 @@ func resize(b []byte, n int) []byte {
 func (n *node) touch(from, to int64) {
 	for s := from / sectorLen; s*sectorLen < to; s++ {
 		n.dirty[s] = struct{}{}
+		delete(n.holes, s)
 	}
 }
 
@@ -43,6 +44,20 @@ func (n *node) truncate(size int64) {
 	// What the platter holds there stays until a flush says that it is gone, also if
 	// the file grows again before that.
 	n.touch(min(size, was), max(size, was))
+}
+
+func (n *node) punch(from, to int64) {
+	if to = min(to, int64(len(n.data))); from >= to {
+		return
+	}
+	clear(n.data[from:to])
+	n.touch(from, to)
+	if n.holes == nil {
+		n.holes = map[int64]struct{}{}
+	}
+	for s := (from + sectorLen - 1) / sectorLen; s < to/sectorLen; s++ {
+		n.holes[s] = struct{}{}
+	}
 }
 
 // settle copies one sector to the platter, as far as it lies below its size.

@@ -1,0 +1,139 @@
+package filecache
+
+import (
+	"container/list"
+	"io/fs"
+	"syscall"
+	"time"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+const (
+	sweepInterval = 2 * time.Second
+	// A file is closed after this many sweeps without use. Closing a dirty file costs a sync,
+	// which a slow publisher should not cause with every record.
+	cleanSweeps = 2
+	dirtySweeps = 15
+
+	// While every descriptor is in the middle of an operation, the next caller polls.
+	busyPoll    = time.Millisecond
+	busyTimeout = 10 * time.Second
+)
+
+// acquire reserves a descriptor and calls open, which uses it. If the process has none left,
+// other files give up theirs. On success the caller must call release.
+func (c *FS) acquire(name string, open func() error) error {
+	victim, ok := c.reserve()
+	if !ok {
+		return &fs.PathError{Op: "open", Path: name, Err: syscall.EMFILE}
+	}
+	if victim != nil {
+		victim.evict()
+	}
+	err := open()
+	for tries := 0; vfs.IsOutOfDescriptors(err) && tries < c.limit; tries++ {
+		if victim = c.pick(); victim == nil {
+			break
+		}
+		victim.evict()
+		c.release()
+		err = open()
+	}
+	if err != nil {
+		c.release()
+	}
+	return err
+}
+
+// reserve takes a free reservation, or returns a locked file whose reservation the caller
+// inherits by evicting it. ok is false after busyTimeout.
+func (c *FS) reserve() (victim *file, ok bool) {
+	deadline := time.Now().Add(busyTimeout)
+	c.queue.Lock()
+	defer c.queue.Unlock()
+	for !c.reserveFree() {
+		if victim = c.pick(); victim != nil {
+			break
+		}
+		if time.Now().After(deadline) {
+			return nil, false
+		}
+		time.Sleep(busyPoll)
+	}
+	return victim, true
+}
+
+func (c *FS) reserveFree() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.inUse == c.limit {
+		return false
+	}
+	c.inUse++
+	return true
+}
+
+func (c *FS) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.inUse--
+}
+
+// pick selects a file to evict by the second-chance algorithm and returns it locked. It
+// returns nil if all files are busy.
+func (c *FS) pick() *file {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.open.Len()
+	for i := range 2 * n {
+		f := fileAt(c.open.Front())
+		c.open.MoveToBack(f.element)
+		if recent := f.idle.CompareAndSwap(0, 1); (!recent || i >= n) && f.mu.TryLock() {
+			return f
+		}
+	}
+	return nil
+}
+
+func fileAt(e *list.Element) *file {
+	return e.Value.(*file) //nolint:errcheck // the list holds nothing else
+}
+
+// closeIdle is one sweep.
+func (c *FS) closeIdle() {
+	var idle []*file
+	c.mu.Lock()
+	for e := c.open.Front(); e != nil; e = e.Next() {
+		f := fileAt(e)
+		if n := f.idle.Add(1); n >= dirtySweeps || n >= cleanSweeps && !f.dirty() {
+			idle = append(idle, f)
+		}
+	}
+	c.mu.Unlock()
+	for _, f := range idle {
+		if f.idle.Load() < cleanSweeps || !f.mu.TryLock() {
+			continue
+		}
+		if f.handle == nil {
+			f.mu.Unlock()
+			continue
+		}
+		f.evict()
+		c.release()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sweep = nil
+	c.scheduleSweep()
+}
+
+// scheduleSweep keeps the timer running exactly while descriptors are open. The caller holds mu.
+func (c *FS) scheduleSweep() {
+	switch {
+	case c.sweep == nil && c.open.Len() > 0:
+		c.sweep = time.AfterFunc(sweepInterval, c.closeIdle)
+	case c.sweep != nil && c.open.Len() == 0 && c.sweep.Stop():
+		c.sweep = nil
+	}
+}

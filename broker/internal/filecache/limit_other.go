@@ -1,0 +1,5 @@
+//go:build !unix
+
+package filecache
+
+func processLimit() int { return assumedLimit }
