@@ -21,6 +21,8 @@ type command struct {
 	tool tool
 	args []string
 	one  bool // GOMAXPROCS=1 for the load as well
+	// maxFiles limits the file descriptors of each process. If 0, the limit is inherited.
+	maxFiles int
 }
 
 // group is run together.
@@ -103,6 +105,7 @@ type settings struct {
 	dir      string        // where durable data goes
 	idle     int           // subscriptions of the idle cell
 	many     int           // subscriptions of the stalled tenth
+	streams  int           // of the many-streams cells
 }
 
 func (s settings) felix(args ...string) command {
@@ -155,6 +158,7 @@ func newPlan(s settings) *plan {
 	s.quorum(p)
 	s.failover(p)
 	s.idleCluster(p)
+	s.manyStreams(p)
 	return p
 }
 

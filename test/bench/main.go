@@ -34,13 +34,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f.StringVar(&s.dir, "dir", "", "data directory for Felix and the reference programs (default: the temporary directory)")
 	f.IntVar(&s.idle, "idle", 10000, "number of subscriptions in the idle case")
 	f.IntVar(&s.many, "many", 1000, "number of subscriptions in the case where 10% stall")
+	f.IntVar(&s.streams, "streams", 10000, "number of streams in the many-streams cases, which are compared with a tenth as many")
 	only := f.String("only", "", "run only groups whose name matches this regular expression")
 	list := f.Bool("list", false, "print the commands without running them")
 	product := f.String("felix", "bin/felix", "path of the felix binary")
 	limit := f.String("quiclimit", os.Getenv("QUICLIMIT"), "reference program (also QUICLIMIT); if empty, its comparisons are skipped")
 	peer := f.String("natsbench", os.Getenv("NATSBENCH"), "reference program (also NATSBENCH); if empty, its comparisons are skipped")
 	rawName := f.String("raw", "", "write a JSON line for each run to this file")
-	timeout := f.Duration("timeout", 3*time.Minute, "time limit for one run")
+	timeout := f.Duration("timeout", 15*time.Minute, "time limit for one run")
 	strict := f.Bool("strict", false, "fail if a Felix run fails or a result is outside its threshold")
 	if err := f.Parse(args); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -81,7 +82,11 @@ func (r *runner) rounds(ctx context.Context, groups []group, n int) ([]result, e
 func (r *runner) run(ctx context.Context, c command) result {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, r.paths[c.tool], c.args...)
+	program, args := r.paths[c.tool], c.args
+	if c.maxFiles > 0 {
+		program, args = "sh", append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(c.maxFiles), program}, args...)
+	}
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.WaitDelay = 5 * time.Second
 	if c.one {
 		cmd.Env = append(os.Environ(), "GOMAXPROCS=1")

@@ -211,6 +211,7 @@ func (u *usage) add(o *usage) {
 	u.Heap += o.Heap
 	u.Stacks += o.Stacks
 	u.Mallocs += o.Mallocs
+	u.Descriptors += o.Descriptors
 	u.GCs += o.GCs
 	u.Goroutines += o.Goroutines
 }

@@ -12,13 +12,14 @@ type idleClusterReport struct {
 	Streams int     `json:"streams"`
 	Create  float64 `json:"create_s"` // one stream after the other, through one broker
 	// CPU is in percent of one core, over Seconds.
-	CPU        float64 `json:"cpu_percent"`
-	Seconds    float64 `json:"seconds"`
-	Syncs      float64 `json:"syncs"`
-	RSS        int64   `json:"rss_bytes"`
-	Heap       uint64  `json:"heap_bytes"`
-	Goroutines int     `json:"goroutines"`
-	Switches   float64 `json:"switches_per_s"`
+	CPU         float64 `json:"cpu_percent"`
+	Seconds     float64 `json:"seconds"`
+	Syncs       float64 `json:"syncs"`
+	RSS         int64   `json:"rss_bytes"`
+	Heap        uint64  `json:"heap_bytes"`
+	Goroutines  int     `json:"goroutines"`
+	Descriptors int     `json:"descriptors"`
+	Switches    float64 `json:"switches_per_s"`
 
 	Brokers []memberReport `json:"brokers,omitempty"`
 }
@@ -74,7 +75,7 @@ func (s *session) rest(ctx context.Context) (*idleClusterReport, error) {
 	s.say.done()
 	seconds := time.Since(start).Seconds()
 	out := &idleClusterReport{
-		Streams: len(s.streams), CPU: (end.CPU - begin.CPU) / seconds * 100, Seconds: seconds,
+		Streams: len(s.streams), CPU: (end.CPU - begin.CPU) / seconds * 100, Seconds: seconds, Descriptors: end.Descriptors,
 		RSS: end.RSS, Heap: end.Heap, Goroutines: end.Goroutines, Switches: float64(end.Switches-begin.Switches) / seconds,
 	}
 	if c, ok := s.target.(*cluster); ok {

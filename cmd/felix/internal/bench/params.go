@@ -15,6 +15,7 @@ const (
 	scenarioLatency = "latency"
 	scenarioSlow    = "slow"
 	scenarioIdle    = "idle"
+	scenarioStreams = "streams"
 
 	scenarioIdleCluster = "idle-cluster"
 )
@@ -94,7 +95,7 @@ func (p *params) subscriptions() int { return p.Fanout * p.Streams }
 
 // leastFanout is 0 where nobody needs to read.
 func (p *params) leastFanout() int {
-	if p.Scenario == scenarioIdleCluster {
+	if p.Scenario == scenarioIdleCluster || p.Scenario == scenarioStreams {
 		return 0
 	}
 	return 1

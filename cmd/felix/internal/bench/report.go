@@ -66,6 +66,7 @@ type report struct {
 
 	Cluster     *clusterReport     `json:"cluster,omitempty"`
 	IdleCluster *idleClusterReport `json:"idle_cluster,omitempty"`
+	Streams     *streamsReport     `json:"streams,omitempty"`
 
 	Params  params  `json:"params"`
 	Machine machine `json:"machine"`

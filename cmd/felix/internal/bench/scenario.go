@@ -37,6 +37,8 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 		r, err = b.slow(ctx)
 	case scenarioIdleCluster:
 		r, err = b.idleCluster(ctx)
+	case scenarioStreams:
+		r, err = b.manyStreams(ctx)
 	case scenarioIdle:
 		r, err = b.idle(ctx)
 	default:
@@ -57,7 +59,7 @@ func (b *bench) with(ctx context.Context, f func(target) (*report, error)) (*rep
 	r, err := f(t)
 	if r != nil {
 		r.GSO, r.GRO = t.trains(ctx)
-		if c, ok := t.(*cluster); ok && r.IdleCluster == nil {
+		if c, ok := t.(*cluster); ok && r.IdleCluster == nil && r.Streams == nil {
 			r.Cluster = c.report(ctx, r)
 		}
 	}

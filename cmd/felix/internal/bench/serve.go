@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,9 @@ import (
 // shutdownLimit is how long the broker of a bench may take to finish: its readers
 // are gone by then.
 const shutdownLimit = 5 * time.Second
+
+// maxStreams allows the largest --streams and the stream of development mode.
+const maxStreams = maxPublishers + 1
 
 // brokerOptions are the flags of the hidden command, which the other commands pass
 // on.
@@ -104,6 +108,7 @@ func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*
 	}
 	cfg.Dev, cfg.DataDir = true, dir
 	cfg.Listen, cfg.Admin.Listen = "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Limits.MaxStreams = cmp.Or(cfg.Limits.MaxStreams, maxStreams)
 	cfg.Log = onlyErrors(log)
 	b, err := broker.Start(ctx, cfg)
 	if err != nil {
@@ -122,6 +127,7 @@ func (o *brokerOptions) startMember(ctx context.Context, log io.Writer) (*broker
 	if err != nil {
 		return nil, nil, err
 	}
+	cfg.Limits.MaxStreams = cmp.Or(cfg.Limits.MaxStreams, maxStreams)
 	cfg.Log = onlyErrors(log)
 	b, err := broker.Start(ctx, cfg)
 	return b, &reach{}, err

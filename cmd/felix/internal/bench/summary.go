@@ -15,6 +15,8 @@ func (r *report) writeSummary(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s\n", r.Scenario, p.describe())
 	if i := r.IdleCluster; i != nil {
 		i.summarize(line)
+	} else if r.Streams != nil {
+		r.Streams.summarize(line)
 	} else if i := r.Idle; i != nil {
 		line("broker", "%d subscriptions: RSS %s -> %s, %.1f KiB and %.2f goroutines each",
 			i.Subscriptions, mib(i.Before), mib(i.After), i.Each/1024, i.Goroutines)
@@ -76,7 +78,7 @@ func (p *params) describe() string {
 		s += fmt.Sprintf(", %d streams", p.Streams)
 	}
 	switch p.Scenario {
-	case scenarioIdleCluster:
+	case scenarioIdleCluster, scenarioStreams:
 	case scenarioPublish:
 		s += fmt.Sprintf(", %d publishers with %d in flight", p.Publishers, p.Inflight)
 	case scenarioLatency:

@@ -12,15 +12,16 @@ import (
 
 // usage is what a process has used and what it holds.
 type usage struct {
-	CPU        float64 `json:"cpu_s"`
-	Switches   int64   `json:"switches"` // context switches, of both kinds
-	RSS        int64   `json:"rss_bytes"`
-	PeakRSS    int64   `json:"rss_peak_bytes"`
-	Heap       uint64  `json:"heap_bytes"`
-	Stacks     uint64  `json:"stack_bytes"`
-	Mallocs    uint64  `json:"mallocs"`
-	GCs        uint32  `json:"gcs"`
-	Goroutines int     `json:"goroutines"`
+	CPU         float64 `json:"cpu_s"`
+	Switches    int64   `json:"switches"` // context switches, of both kinds
+	RSS         int64   `json:"rss_bytes"`
+	PeakRSS     int64   `json:"rss_peak_bytes"`
+	Heap        uint64  `json:"heap_bytes"`
+	Stacks      uint64  `json:"stack_bytes"`
+	Mallocs     uint64  `json:"mallocs"`
+	GCs         uint32  `json:"gcs"`
+	Goroutines  int     `json:"goroutines"`
+	Descriptors int     `json:"descriptors"`
 }
 
 // ownUsage looks at this process. It stops the world for a moment.
@@ -29,11 +30,17 @@ func ownUsage() usage {
 	runtime.ReadMemStats(&m)
 	u := usage{
 		Heap: m.HeapInuse, Stacks: m.StackInuse, Mallocs: m.Mallocs, GCs: m.NumGC,
-		Goroutines: runtime.NumGoroutine(),
+		Goroutines: runtime.NumGoroutine(), Descriptors: descriptors("self"),
 	}
 	u.CPU, u.Switches = ownCPU()
 	u.RSS, u.PeakRSS = memory("self")
 	return u
+}
+
+// descriptors returns the number of files that a process has open, or 0 without /proc.
+func descriptors(pid string) int {
+	open, _ := os.ReadDir("/proc/" + pid + "/fd")
+	return len(open)
 }
 
 // memory reads a process's resident set from /proc, now and at its peak. Where
@@ -81,6 +88,7 @@ func otherUsage(pid int) (usage, error) {
 		return usage{}, fmt.Errorf("bench: read the resource usage of process %d: %w", pid, err)
 	}
 	u.RSS, u.PeakRSS = memory(name)
+	u.Descriptors = descriptors(name)
 	return u, nil
 }
 
