@@ -1,5 +1,5 @@
-# Builds one image for brokers (/felix) and the operator (/felix-operator). It contains two static binaries and an
-# empty /data, has no shell or CA roots, and runs as a non-root user.
+# Builds one image for brokers (/felix) and the operator (/felix-operator). It contains two static binaries, public CA
+# roots and an empty /data, has no shell, and runs as a non-root user.
 #
 #   make image
 #   docker run --read-only -v felix-data:/data -v /etc/felix:/etc/felix:ro -p 5000:5000/udp -p 127.0.0.1:5001:5001 \
@@ -23,6 +23,8 @@ RUN --mount=type=cache,target=/go/pkg/mod \
     mkdir /out/data
 
 FROM scratch
+# For PostgreSQL servers, OIDC issuers and upstream brokers with public certificates.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/felix /out/felix-operator /
 # A new volume inherits this directory's owner, which makes it writable by the user below.
 COPY --from=build --chown=65532:65532 /out/data /data

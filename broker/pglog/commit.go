@@ -63,7 +63,9 @@ func (l *Log) write(waiting context.Context, do func(context.Context, *pgxpool.C
 		return fmt.Errorf("%w: %w", errUnreached, err)
 	}
 	defer c.Release()
-	return do(ctx, c)
+	err = do(ctx, c)
+	l.db.wrote(p, err)
+	return err
 }
 
 // publish appends batches, of which some may have been written before.

@@ -27,7 +27,7 @@ type Config struct {
 
 	Metrics *metrics.Postgres // nil: nothing is counted
 	Log     *slog.Logger      // nil: none
-	// Jitter is randomness in [0,1); nil: math/rand.
+	// Jitter returns a number in [0,1) that spreads polls. Defaults to math/rand.
 	Jitter func() float64
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -19,6 +20,7 @@ type database struct {
 	lastError atomic.Pointer[lastError] // why nothing can be done with it; nil: it can
 	rotated   atomic.Pointer[lastError] // why a new text of the file is not used; nil: it is
 	deaf      atomic.Pointer[lastError] // why there is no listener; nil: there is one
+	readOnly  atomic.Pointer[lastError] // set from a publish to a read-only server until the server is writable
 	looked    atomic.Bool
 
 	mu   sync.Mutex // guards logs
@@ -51,7 +53,7 @@ func newDatabase(cfg Config, file string) *database {
 // run looks after the database until ctx is over: at each poll interval, sooner while it
 // is in trouble, and when it is kicked.
 func (d *database) run(ctx context.Context) {
-	r := rest{upTo: d.cfg.PollInterval, jitter: d.cfg.Jitter}
+	r := newBackoff(d.cfg.PollInterval)
 	for {
 		err := d.look(ctx)
 		if ctx.Err() != nil {
@@ -62,9 +64,9 @@ func (d *database) run(ctx context.Context) {
 		wait := jittered(d.cfg.PollInterval, d.cfg.Jitter)
 		if err != nil {
 			d.cfg.Metrics.Errors.Inc()
-			wait = r.again()
+			wait = r.NextBackOff()
 		} else {
-			r.reset()
+			r.Reset()
 		}
 		if sleep(ctx, wait, d.kick) {
 			return
@@ -91,9 +93,9 @@ func (d *database) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout+d.cfg.StatementTimeout)
 	defer cancel()
 	have := d.pool.Load()
-	dsn, err := ReadDSN(d.file)
-	if err == nil && (have == nil || dsn != have.dsn) {
-		err = d.change(ctx, have, dsn)
+	src, err := readSource(d.file)
+	if err == nil && (have == nil || src != have.source) {
+		err = d.change(ctx, have, src)
 	}
 	have = d.pool.Load()
 	if have == nil {
@@ -101,12 +103,15 @@ func (d *database) look(ctx context.Context) error {
 	}
 	// What the file says now may not work; what it said before may.
 	d.remember(&d.rotated, err, "failed to reload the DSN file, using the previous connection string", "DSN file is usable again")
-	return have.check(ctx)
+	if err := have.check(ctx); err != nil {
+		return err
+	}
+	return d.checkWritable(ctx, have)
 }
 
 // change goes over to another text of the file, if that works.
-func (d *database) change(ctx context.Context, have *pool, dsn string) error {
-	next, err := d.cfg.newPool(dsn)
+func (d *database) change(ctx context.Context, have *pool, src source) error {
+	next, err := d.cfg.newPool(src)
 	if err != nil {
 		return err
 	}
@@ -179,10 +184,14 @@ func (d *database) note() string {
 	if t := d.rotated.Load(); t != nil {
 		return "the updated DSN file is unusable, using the previous connection string: " + t.err.Error()
 	}
-	if t := d.deaf.Load(); t != nil {
-		return "database notifications are unavailable, polling every " + d.cfg.PollInterval.String() + ": " + t.err.Error()
+	var notes []string
+	if d.readOnly.Load() != nil {
+		notes = append(notes, "the database is read-only, publishes are rejected until its address leads to a primary")
 	}
-	return ""
+	if t := d.deaf.Load(); t != nil {
+		notes = append(notes, "database notifications are unavailable, polling every "+d.cfg.PollInterval.String()+": "+t.err.Error())
+	}
+	return strings.Join(notes, "; ")
 }
 
 func (d *database) close() {

@@ -2,6 +2,7 @@ package pglog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -44,6 +45,10 @@ func ReadDSN(path string) (string, error) {
 func parse(dsn string) (*pgxpool.Config, error) {
 	cfg, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
+		// pgx's own message quotes the connection string. The cause of a TLS error names at most a file.
+		if cause := errors.Unwrap(err); cause != nil && strings.HasSuffix(err.Error(), "failed to configure TLS ("+cause.Error()+")") {
+			return nil, fmt.Errorf("pglog: TLS settings of the connection string (sslmode, sslrootcert, sslcert, sslkey): %w", cause)
+		}
 		return nil, ErrDSN
 	}
 	if cfg.ConnConfig.RuntimeParams["application_name"] == "" {

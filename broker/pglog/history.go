@@ -111,7 +111,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 func (r *reader) page(at, limit uint64) (*page, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), historyWait)
 	defer cancel()
-	wait := rest{upTo: time.Second, jitter: r.l.db.cfg.Jitter}
+	wait := newBackoff(time.Second)
 	for {
 		got, err := r.l.db.pages.get(r.l, at, limit, func(from, below uint64) (*page, error) { return r.l.pageOf(ctx, from, below) })
 		if err == nil {
@@ -120,7 +120,7 @@ func (r *reader) page(at, limit uint64) (*page, error) {
 		if r.l.over() { // nobody waits for it any more
 			return nil, seglog.ErrClosed
 		}
-		if over := sleep(r.wanted, wait.again(), r.l.tailed); over || ctx.Err() != nil {
+		if over := sleep(r.wanted, wait.NextBackOff(), r.l.tailed); over || ctx.Err() != nil {
 			return nil, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/jackc/pgx/v5"
 )
 
@@ -18,19 +19,19 @@ const (
 )
 
 // listen passes hints on until ctx is over. When it cannot, streams are read at the poll
-// interval, and it tries again with longer and longer rests.
+// interval, and it tries again with exponential backoff.
 func (d *database) listen(ctx context.Context) {
-	r := rest{upTo: listenRest, jitter: d.cfg.Jitter}
+	r := newBackoff(maxListenBackoff)
 	d.deaf.Store(&lastError{errNotYet})
 	for {
 		p := d.pool.Load()
 		if p == nil {
-			if sleep(ctx, firstRest, d.ear) {
+			if sleep(ctx, firstBackoff, d.ear) {
 				return
 			}
 			continue
 		}
-		err := d.hear(ctx, p, &r)
+		err := d.hear(ctx, p, r)
 		if ctx.Err() != nil {
 			return
 		}
@@ -38,7 +39,7 @@ func (d *database) listen(ctx context.Context) {
 			continue
 		}
 		d.remember(&d.deaf, err, "database notifications are unavailable, falling back to polling", "")
-		if sleep(ctx, r.again(), d.ear) {
+		if sleep(ctx, r.NextBackOff(), d.ear) {
 			return
 		}
 	}
@@ -48,7 +49,7 @@ func (d *database) listen(ctx context.Context) {
 var errOther = errors.New("pglog: the DSN file has changed")
 
 // hear holds one connection, as long as it lasts.
-func (d *database) hear(ctx context.Context, p *pool, r *rest) error {
+func (d *database) hear(ctx context.Context, p *pool, r backoff.BackOff) error {
 	cfg := p.Config().ConnConfig
 	dialing, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -66,7 +67,7 @@ func (d *database) hear(ctx context.Context, p *pool, r *rest) error {
 	}
 	d.cfg.Metrics.Listeners.Inc()
 	defer d.cfg.Metrics.Listeners.Dec()
-	r.reset()
+	r.Reset()
 	d.remember(&d.deaf, nil, "", "listening for database notifications")
 	d.wakeAll() // what came before nobody has heard
 	hearing, end := context.WithCancelCause(ctx)

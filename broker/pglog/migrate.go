@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // migrationLock is the advisory lock under which the schema is changed: two who migrate at
@@ -15,12 +16,40 @@ const migrationLock = 0x464C5831
 // Migrated is what Migrate found and did.
 type Migrated struct{ From, To int }
 
-// Migrate brings the schema of a database to SchemaVersion, all of it or nothing. One that
-// is newer is a *SchemaError. dsn is a connection string, not a file.
+// MigrateOptions changes what a migration does. The zero value is usable.
+type MigrateOptions struct {
+	// Isolate revokes the privileges of the server-wide roles felix_append, felix_read and felix_owner in this database,
+	// which leaves the database's own roles. The migration fails if a connected user would lose access.
+	Isolate bool
+	// Notice, if set, receives messages for the user after the migration has committed.
+	Notice func(message string)
+}
+
+// Migrate upgrades a database's schema to LatestSchemaVersion in one transaction. It returns a *SchemaError if the
+// schema is newer. dsn is a connection string, not a file.
 func Migrate(ctx context.Context, dsn string) (Migrated, error) {
-	cfg, err := parse(dsn)
+	return MigrateOptions{}.migrate(ctx, source{dsn: dsn})
+}
+
+// MigrateFile is like Migrate for a DSN file and the CA file next to it.
+func (o MigrateOptions) MigrateFile(ctx context.Context, path string) (Migrated, error) {
+	src, err := readSource(path)
 	if err != nil {
 		return Migrated{}, err
+	}
+	return o.migrate(ctx, src)
+}
+
+func (o MigrateOptions) migrate(ctx context.Context, src source) (Migrated, error) {
+	cfg, err := src.config()
+	if err != nil {
+		return Migrated{}, err
+	}
+	var notices []string
+	cfg.ConnConfig.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
+		if n.Code == stateNotice && o.Notice != nil {
+			notices = append(notices, strings.ToLower(n.SeverityUnlocalized)+": "+n.Message)
+		}
 	}
 	c, err := pgx.ConnectConfig(ctx, cfg.ConnConfig)
 	if err != nil {
@@ -36,26 +65,22 @@ func Migrate(ctx context.Context, dsn string) (Migrated, error) {
 		if err != nil {
 			return err
 		}
-		if from > SchemaVersion {
-			return &SchemaError{Have: from, Serves: serves, Want: SchemaVersion}
+		if from > LatestSchemaVersion {
+			return &SchemaError{Have: from, Serves: serves, Want: LatestSchemaVersion}
 		}
-		done = Migrated{From: from, To: SchemaVersion}
-		for i := range migrations {
-			if migrations[i].version <= from {
-				continue
-			}
-			text, err := migrations[i].sql()
-			if err != nil {
-				return err
-			}
-			if _, err := tx.Conn().PgConn().Exec(ctx, text).ReadAll(); err != nil {
-				return fmt.Errorf("migration %d: %w", migrations[i].version, err)
-			}
+		done = Migrated{From: from, To: LatestSchemaVersion}
+		text, err := o.statements(from)
+		if err != nil {
+			return err
 		}
-		return nil
+		_, err = tx.Conn().PgConn().Exec(ctx, text).ReadAll()
+		return err
 	})
 	if err != nil {
 		return Migrated{}, fmt.Errorf("pglog: migrate: %w", err)
+	}
+	for _, n := range notices {
+		o.Notice(n)
 	}
 	return done, nil
 }
@@ -69,10 +94,22 @@ func versionInside(ctx context.Context, tx pgx.Tx) (version, serves int, err err
 	return versionOf(ctx, tx)
 }
 
-// Script is what Migrate does to a database of a version, for who applies it himself.
-func Script(from int) (string, error) {
+// Script returns the SQL that Migrate runs on a database whose schema has the given version.
+func Script(from int) (string, error) { return MigrateOptions{}.Script(from) }
+
+// Script returns the SQL that MigrateFile runs on a database whose schema has the given version.
+func (o MigrateOptions) Script(from int) (string, error) {
+	text, err := o.statements(from)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("-- Felix in PostgreSQL: from version %d of the schema to %d.\nBEGIN;\nSELECT pg_catalog.pg_advisory_xact_lock(%d);\n\n%s\nCOMMIT;\n",
+		from, LatestSchemaVersion, int64(migrationLock), text), nil
+}
+
+func (o MigrateOptions) statements(from int) (string, error) {
 	var b strings.Builder
-	fmt.Fprintf(&b, "-- Felix in PostgreSQL: from version %d of the schema to %d.\nBEGIN;\nSELECT pg_catalog.pg_advisory_xact_lock(%d);\n\n", from, SchemaVersion, int64(migrationLock))
+	fmt.Fprintf(&b, "SET LOCAL search_path = pg_catalog, pg_temp;\nSET LOCAL felix.isolate = %t;\n\n", o.Isolate)
 	for i := range migrations {
 		if migrations[i].version <= from {
 			continue
@@ -84,6 +121,6 @@ func Script(from int) (string, error) {
 		b.WriteString(text)
 		b.WriteByte('\n')
 	}
-	b.WriteString("COMMIT;\n")
+	b.WriteString(rolesSQL)
 	return b.String(), nil
 }

@@ -12,6 +12,7 @@ func (l *Log) open(ctx context.Context, p *pool) error {
 	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
 	defer cancel()
 	_, err := p.Exec(ctx, "SELECT felix.open_stream($1, $2)", l.cfg.Stream, int64(l.cfg.First))
+	p.resetIfReadOnly(err)
 	if err != nil && !mayNot(err) { // who may not looks whether it is done
 		return err
 	}

@@ -18,6 +18,7 @@ const (
 	StateTooLarge = "UF001" // a record that no frame carries
 	StateNoStream = "UF002"
 
+	stateNotice    = "UF100" // a migration's message for the user
 	stateForbidden = "42501"
 	stateReadOnly  = "25006"
 	stateCancelled = "57014" // a statement took too long
@@ -52,7 +53,9 @@ func refused(err error) *stream.Error {
 		out.Code, out.Message = wire.CodeOverloaded, "timed out behind publishes to other streams that are locked by long transactions; nothing was written"
 	case untouched(err):
 		out.Code, out.Message = wire.CodeShardUnavailable, "the database is unavailable; nothing was written"
-	case state == stateForbidden, state == stateReadOnly:
+	case state == stateReadOnly:
+		out.Message = "the database is read-only, as during a failover; nothing was written"
+	case state == stateForbidden:
 		out.Code, out.Retry, out.RetryAfter = wire.CodeStorage, wire.RetryFatal, 0
 		out.Message = "the database does not allow this broker to write; nothing was written"
 	case state == StateTooLarge:

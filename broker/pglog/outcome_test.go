@@ -21,7 +21,7 @@ func TestRefused(t *testing.T) {
 		code  wire.Code
 	}{
 		{pg("42501"), wire.RetryFatal, wire.CodeStorage},
-		{pg("25006"), wire.RetryFatal, wire.CodeStorage},
+		{pg("25006"), wire.RetryAfter, wire.CodeStorage},
 		{pg("UF001"), wire.RetryFatal, wire.CodeInvalidRequest},
 		{pg("UF002"), wire.RetryAfter, wire.CodeStorage},
 		{pg("57014"), wire.RetryAfter, wire.CodeOverloaded},

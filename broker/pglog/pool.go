@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"golang.org/x/time/rate"
 )
 
 // connectTimeout bounds the making of one connection.
@@ -15,7 +16,8 @@ const connectTimeout = 10 * time.Second
 type pool struct {
 	*pgxpool.Pool
 
-	dsn string
+	source source
+	resets rate.Sometimes
 	// What may wait for long in the database leaves some connections to the tailers and to
 	// who looks after it: pages of history, publishes to streams that transactions hold, and
 	// retention are each in a share.
@@ -45,8 +47,8 @@ func (c *Config) shares() (history, writes, upkeep int) {
 }
 
 // newPool connects to nobody yet.
-func (c *Config) newPool(dsn string) (*pool, error) {
-	cfg, err := parse(dsn)
+func (c *Config) newPool(src source) (*pool, error) {
+	cfg, err := src.config()
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +65,10 @@ func (c *Config) newPool(dsn string) (*pool, error) {
 		return nil, fmt.Errorf("pglog: connections: %w", err)
 	}
 	history, writes, upkeep := c.shares()
-	return &pool{Pool: p, dsn: dsn, history: make(share, history), writes: make(share, writes), upkeep: make(share, upkeep)}, nil
+	return &pool{
+		Pool: p, source: src, resets: rate.Sometimes{Interval: resetEvery},
+		history: make(share, history), writes: make(share, writes), upkeep: make(share, upkeep),
+	}, nil
 }
 
 // check asks the database whether it is there and whether its schema is ours.

@@ -82,5 +82,6 @@ func (l *Log) trim(ctx context.Context, p *pool) (n int64, err error) {
 		maxAge = &l.cfg.MaxAge
 	}
 	err = p.QueryRow(ctx, "SELECT felix.trim_stream($1, $2, $3, $4)", l.cfg.Stream, maxBytes, maxAge, retainRows).Scan(&n)
+	p.resetIfReadOnly(err)
 	return n, err
 }

@@ -12,8 +12,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// SchemaVersion is the version of the schema that this release is made for.
-const SchemaVersion = 1
+const (
+	// SchemaVersion is the oldest schema version that this release's brokers can use.
+	SchemaVersion = 1
+	// LatestSchemaVersion is the version that Migrate installs.
+	LatestSchemaVersion = 2
+)
 
 // migration brings the schema from the version before to its own.
 type migration struct {
@@ -25,10 +29,14 @@ type migration struct {
 
 var migrations = []migration{
 	{version: 1, serves: 1, file: "migrations/0001_streams.sql"},
+	{version: 2, serves: 1, file: "migrations/0002_json.sql"},
 }
 
 //go:embed migrations/*.sql
 var files embed.FS
+
+//go:embed access/roles.sql
+var rolesSQL string
 
 // sql is the text of the migration and the note that it was applied.
 func (m *migration) sql() (string, error) {

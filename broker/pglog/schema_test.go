@@ -14,8 +14,8 @@ func TestMigrations(t *testing.T) {
 			t.Errorf("%+v", migrations[i])
 		}
 	}
-	if len(migrations) != SchemaVersion {
-		t.Errorf("%d migrations to version %d", len(migrations), SchemaVersion)
+	if len(migrations) != LatestSchemaVersion {
+		t.Errorf("%d migrations to version %d", len(migrations), LatestSchemaVersion)
 	}
 	text, err := Script(0)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // when it is woken, and at the poll interval.
 func (l *Log) run(ctx context.Context) {
 	every := l.db.cfg.PollInterval
-	r := rest{upTo: every, jitter: l.db.cfg.Jitter}
+	r := newBackoff(every)
 	for ctx.Err() == nil {
 		err := l.step(ctx)
 		if ctx.Err() != nil {
@@ -22,9 +22,9 @@ func (l *Log) run(ctx context.Context) {
 		l.remember(err)
 		wait := jittered(every, l.db.cfg.Jitter)
 		if err != nil {
-			wait = r.again()
+			wait = r.NextBackOff()
 		} else {
-			r.reset()
+			r.Reset()
 		}
 		if sleep(ctx, wait, l.kick) {
 			return

@@ -1,5 +1,5 @@
 # A stream stored in PostgreSQL. Applications can publish to it within their own transactions (docs/guides/postgres.md).
-# First install the schema with `felix postgres migrate`. Then create and label a Secret with the connection string:
+# First install the schema with `felix postgres migrate --isolate`. Then create and label a Secret with the connection string:
 #
 #   kubectl create secret generic shop-db --from-literal=uri='postgres://felix:PASSWORD@postgres.db.svc:5432/shop?sslmode=verify-full'
 #   kubectl label secret shop-db felix.dev/postgres=true

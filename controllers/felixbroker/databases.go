@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
@@ -20,6 +21,12 @@ import (
 
 // leftoverInterval is how often brokers are asked whether they still use a connection string that no FelixStream names.
 const leftoverInterval = time.Minute
+
+// A database's CA is copied next to its connection string, where brokers look for it.
+const (
+	databaseCAKey    = "ca.crt"
+	databaseCASuffix = "." + databaseCAKey
+)
 
 // databases has the brokers' Secret hold the connection strings of the FelixStreams that are in databases. It is written
 // here, and not by the controller of streams, so that it has one writer.
@@ -75,6 +82,13 @@ func (r *Reconciler) sources(ctx context.Context, b *v1alpha1.FelixBroker) (map[
 			return nil, err
 		}
 		out[key], _, _ = desired.DSN(s, secret)
+		switch caKey := key + databaseCASuffix; {
+		case len(caKey) > validation.DNS1123SubdomainMaxLength: // not a valid Secret key
+		case out[key] == nil:
+			out[caKey] = nil
+		case len(secret.Data[databaseCAKey]) > 0:
+			out[caKey] = secret.Data[databaseCAKey]
+		}
 	}
 	return out, nil
 }
@@ -102,6 +116,9 @@ func (r *Reconciler) inUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster
 		s := &streams[i].Spec
 		if key, err := admin.FlatDSNFile(s.Tenant, s.Database.DSNFile); err == nil {
 			used[key] = true
+			if _, named := sources[key]; !named {
+				used[key+databaseCASuffix] = true
+			}
 		}
 	}
 	return func(key string) bool { return used[key] }

@@ -182,3 +182,16 @@ func (l lagging) Get(ctx context.Context, key client.ObjectKey, o client.Object,
 	}
 	return l.Client.Get(ctx, key, o, opts...)
 }
+
+func TestDatabaseCAIsCopied(t *testing.T) {
+	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b.ready()
+	secret := uri("ns", "shop", "postgres://1", "true")
+	secret.Data["ca.crt"] = []byte("PEM")
+	b.do(b.api.Create(t.Context(), secret))
+	b.do(b.api.Create(t.Context(), storedStream("orders", "shop")))
+	want := map[string]string{"ns.shop_uri": "postgres://1", "ns.shop_uri.ca.crt": "PEM"}
+	b.wantCopies("a Secret with a CA", want)
+	b.do(b.api.Delete(t.Context(), secret))
+	b.wantCopies("after the Secret's deletion", want)
+}

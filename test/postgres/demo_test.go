@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"felix.dev/felix/broker"
 )
 
 // The command line: migrate, the script, and the demonstration over a database that was named and over its own. It
@@ -24,7 +26,13 @@ func TestCommandLine(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	d := newDatabaseOf(t, shared, false)
+	b := startBroker(t)
+	create := []string{"stream", "create", "unusable", "--durability", "Postgres", "--dsn-file", d.file, "--context", broker.DevContext(b.dir)}
+	run("warning: the stream is not usable yet", felix, create...)
+	b.stop()
 	run("migrated the schema from version 0 to", felix, "postgres", "migrate", "--dsn-file", d.file)
+	run("see --isolate", felix, "postgres", "migrate", "--dsn-file", d.file)
+	run("already", felix, "postgres", "migrate", "--isolate", "--dsn-file", d.file)
 	run("already", felix, "postgres", "migrate", "--dsn-file", d.file)
 	run("CREATE FUNCTION felix.append(", felix, "postgres", "migrate", "--print")
 	for _, args := range [][]string{{"--dsn-file", d.file}, nil} {

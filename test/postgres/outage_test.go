@@ -238,7 +238,7 @@ func TestReadOnlyReplica(t *testing.T) {
 	wants(t, sub, 1, "b")
 	_, err := b.publish("never")
 	var refused *client.Error
-	if !errors.As(err, &refused) || errors.Is(err, client.ErrOutcomeUnknown) || errors.Is(err, client.ErrRetryable) {
+	if !errors.As(err, &refused) || errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, client.ErrRetryable) {
 		t.Errorf("published: %v", err)
 	}
 	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "LISTEN") })

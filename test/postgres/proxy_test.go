@@ -12,7 +12,7 @@ import (
 // proxy stands between a broker and its database, and can keep answers.
 type proxy struct {
 	l    net.Listener
-	to   string
+	to   atomic.Pointer[string] // target of new connections
 	wait sync.WaitGroup
 
 	mu    sync.Mutex
@@ -28,7 +28,8 @@ func startProxy(t *testing.T, to string) *proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proxy{l: l, to: to}
+	p := &proxy{l: l}
+	p.to.Store(&to)
 	p.wait.Go(p.run)
 	t.Cleanup(func() {
 		_ = l.Close()
@@ -44,7 +45,7 @@ func (p *proxy) run() {
 		if err != nil {
 			return
 		}
-		s, err := net.Dial("tcp", p.to)
+		s, err := net.Dial("tcp", *p.to.Load())
 		if err != nil {
 			_ = c.Close()
 			continue

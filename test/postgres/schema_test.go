@@ -31,7 +31,7 @@ func TestMigrateAtOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if diff := cmp.Diff(map[pglog.Migrated]int{{From: 0, To: pglog.SchemaVersion}: 1, {From: pglog.SchemaVersion, To: pglog.SchemaVersion}: 3}, did); diff != "" {
+	if diff := cmp.Diff(map[pglog.Migrated]int{{From: 0, To: pglog.LatestSchemaVersion}: 1, {From: pglog.LatestSchemaVersion, To: pglog.LatestSchemaVersion}: 3}, did); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -46,7 +46,7 @@ func TestScript(t *testing.T) {
 	if _, err := d.connect().PgConn().Exec(bounded(t), text).ReadAll(); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := pglog.Migrate(bounded(t), d.dsn()); err != nil || m.From != pglog.SchemaVersion {
+	if m, err := pglog.Migrate(bounded(t), d.dsn()); err != nil || m.From != pglog.LatestSchemaVersion {
 		t.Error(m, err)
 	}
 }

@@ -22,21 +22,26 @@ func (a *app) postgresMigrate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "migrate",
 		Short: "Install or upgrade the felix schema",
-		Long: `Install or upgrade the felix schema: its tables, its functions and the roles felix_append, felix_read and felix_owner.
+		Long: `Install or upgrade the felix schema: its tables, its functions and the roles felix_append_DATABASE,
+felix_read_DATABASE and felix_owner_DATABASE. Without --isolate, the server-wide roles felix_append, felix_read and
+felix_owner can use the database too.
+
 The migration runs in one transaction under a lock, so concurrent runs are safe. A newer schema is left unchanged.
 
 The connecting role owns the objects that are created, so use a dedicated role instead of an application's role. To
 review the SQL or apply it yourself, use --print.`,
-		Example: `  felix postgres migrate --dsn-file ./dsn
+		Example: `  felix postgres migrate --isolate --dsn-file ./dsn
   felix postgres migrate --print | psql "$URL"`,
 		Args: args(cobra.NoArgs),
 	}
 	file := cmd.Flags().String("dsn-file", "", "file with the connection string")
 	show := cmd.Flags().Bool("print", false, "print the SQL script instead of running it")
 	from := cmd.Flags().Int("from", 0, "current schema version of the database, for --print")
+	options := pglog.MigrateOptions{Notice: func(message string) { _, _ = fmt.Fprintln(a.env.Stderr, message) }}
+	cmd.Flags().BoolVar(&options.Isolate, "isolate", false, "revoke the privileges of the server-wide Felix roles in this database")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *show {
-			text, err := pglog.Script(*from)
+			text, err := options.Script(*from)
 			if err != nil {
 				return err
 			}
@@ -46,11 +51,7 @@ review the SQL or apply it yourself, use --print.`,
 		if *file == "" {
 			return usagef("either --dsn-file or --print is required")
 		}
-		dsn, err := pglog.ReadDSN(*file)
-		if err != nil {
-			return err
-		}
-		did, err := pglog.Migrate(cmd.Context(), dsn)
+		did, err := options.MigrateFile(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}

@@ -60,6 +60,9 @@ with --durability:
 			if err != nil {
 				return fmt.Errorf("create %s: %w", showStream(name.Namespace, name.Stream), err)
 			}
+			if st.Spec.Database.DSNFile != "" && len(st.Shards) > 0 && st.Shards[0].Error != "" {
+				_, _ = fmt.Fprintf(a.env.Stderr, "warning: the stream is not usable yet: %q\n", problemOf(&st.Shards[0]))
+			}
 			if output.value != "table" {
 				return printAs(a.env.Stdout, output.value, st, nil)
 			}

@@ -1,0 +1,43 @@
+package pglog
+
+import (
+	"context"
+	"time"
+)
+
+// resetEvery limits reconnects to a server that stays read-only.
+const resetEvery = 500 * time.Millisecond
+
+// resetIfReadOnly replaces the pool's connections if a write failed on a read-only server. During a failover the
+// primary's address can lead to a standby, and connections opened then would stay there.
+func (p *pool) resetIfReadOnly(err error) bool {
+	if stateOf(err) != stateReadOnly {
+		return false
+	}
+	p.resets.Do(p.Reset)
+	return true
+}
+
+// wrote records whether a publish found the database read-only.
+func (d *database) wrote(p *pool, err error) {
+	if err == nil || p.resetIfReadOnly(err) {
+		d.remember(&d.readOnly, err, "database is read-only, reconnecting", "database accepts writes again")
+	}
+}
+
+// checkWritable keeps reconnecting after a rejected publish until the address leads to a primary.
+func (d *database) checkWritable(ctx context.Context, p *pool) error {
+	if d.readOnly.Load() == nil {
+		return nil
+	}
+	var readOnly bool
+	if err := p.QueryRow(ctx, "SELECT pg_catalog.current_setting('transaction_read_only')::boolean").Scan(&readOnly); err != nil {
+		return err
+	}
+	if readOnly {
+		p.resets.Do(p.Reset)
+	} else {
+		d.wrote(p, nil)
+	}
+	return nil
+}

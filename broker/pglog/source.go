@@ -1,0 +1,63 @@
+package pglog
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+const (
+	// caSuffix turns the name of a DSN file into the name of its optional CA bundle.
+	caSuffix   = ".ca.crt"
+	maxCABytes = 1 << 20
+)
+
+// source is the content of a DSN file and of its CA bundle. A change of either replaces the pool.
+type source struct{ dsn, ca string }
+
+func readSource(path string) (source, error) {
+	dsn, err := ReadDSN(path)
+	if err != nil {
+		return source{}, err
+	}
+	path += caSuffix
+	switch info, err := os.Stat(path); {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENAMETOOLONG):
+		return source{dsn: dsn}, nil
+	case err == nil && (!info.Mode().IsRegular() || info.Size() > maxCABytes):
+		return source{}, fmt.Errorf("pglog: CA file %s: must be a regular file of at most 1 MiB", path)
+	}
+	ca, err := os.ReadFile(path)
+	if err != nil {
+		return source{}, fmt.Errorf("pglog: CA file: %w", err)
+	}
+	return source{dsn: dsn, ca: string(ca)}, nil
+}
+
+// config parses the connection string. The CA bundle applies if sslmode verifies the server and sslrootcert is unset.
+func (s source) config() (*pgxpool.Config, error) {
+	cfg, err := parse(s.dsn)
+	if err != nil || s.ca == "" {
+		return cfg, err
+	}
+	hosts := []*tls.Config{cfg.ConnConfig.TLSConfig}
+	for _, f := range cfg.ConnConfig.Fallbacks {
+		hosts = append(hosts, f.TLSConfig)
+	}
+	for _, c := range hosts {
+		if c == nil || c.RootCAs != nil || c.InsecureSkipVerify && c.VerifyPeerCertificate == nil && c.VerifyConnection == nil {
+			continue
+		}
+		c.RootCAs = x509.NewCertPool()
+		if !c.RootCAs.AppendCertsFromPEM([]byte(s.ca)) {
+			return nil, errors.New("pglog: the database's ca.crt contains no PEM certificate")
+		}
+	}
+	return cfg, nil
+}
