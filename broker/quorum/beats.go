@@ -177,6 +177,8 @@ func (b *beats) answered(sent time.Time, body []byte, err error) {
 			continue
 		case a.flags&flagAbsent != 0:
 			a.err = errAbsent
+		case a.flags&flagUnverified != 0:
+			a.err = errUnverified
 		case a.flags&flagLater != 0:
 			a.err = errTimeout
 		}

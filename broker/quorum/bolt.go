@@ -7,11 +7,14 @@ import (
 	"hash/fnv"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+
+	"felix.dev/felix/broker/vfs"
 )
 
 // boltValues keeps values in a bolt file, the one of raft-boltdb. Nothing else is in
@@ -22,9 +25,36 @@ var errPanic = errors.New("bolt panicked")
 
 // openBolt opens or makes the file.
 func openBolt(path string) (StateStore, error) {
-	if err := sound(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := sound(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = createBolt(path)
+	}
+	if err != nil {
 		return nil, err
 	}
+	return openBoltFile(path)
+}
+
+// createBolt initializes the file under a temporary name, so a crash leaves no partial file.
+func createBolt(path string) error {
+	temp := path + vfs.TempSuffix
+	if err := os.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	store, err := openBoltFile(temp)
+	if err != nil {
+		return err
+	}
+	if err := store.Close(); err != nil {
+		return err
+	}
+	if err := os.Rename(temp, path); err != nil {
+		return err
+	}
+	return vfs.OS.SyncDir(filepath.Dir(path))
+}
+
+func openBoltFile(path string) (StateStore, error) {
 	var b boltValues
 	err := guarded(func() (err error) {
 		b.store, err = raftboltdb.New(raftboltdb.Options{

@@ -54,6 +54,9 @@ func (g *Group) end(ctx context.Context) {
 	close(g.ended)
 	g.runMu.Unlock()
 	g.running.Wait()
+	if err := g.commits.close(); err != nil {
+		g.slg.Warn("cannot store the commit index", "err", err)
+	}
 	if err := g.stable.store.Close(); err != nil {
 		g.slg.Warn("cannot close the state store", "err", err)
 	}

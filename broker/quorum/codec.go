@@ -58,11 +58,12 @@ func appendBytes(b, p []byte) []byte {
 
 // Bits of flags.
 const (
-	flagSuccess   = 1 << 0
-	flagNoBackoff = 1 << 1
-	flagTransfer  = 1 << 2
-	flagAbsent    = 1 << 3 // the group is not open there
-	flagLater     = 1 << 4 // not answered in time
+	flagSuccess    = 1 << 0
+	flagNoBackoff  = 1 << 1
+	flagTransfer   = 1 << 2
+	flagAbsent     = 1 << 3 // the group is not open there
+	flagLater      = 1 << 4 // not answered in time
+	flagUnverified = 1 << 5 // the leader must present its history
 )
 
 func bit(on bool, value uint64) uint64 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"felix.dev/felix/broker/peer"
@@ -13,6 +14,9 @@ import (
 
 // MaxEntryBytes bounds the data of one entry. The largest publish has room in one.
 const MaxEntryBytes = 17 << 20
+
+// QuarantineName is the default name of the directory for diverged replicas.
+const QuarantineName = "diverged"
 
 // Timings are those of all groups of a node. Zero values are the defaults in brackets.
 type Timings struct {
@@ -30,6 +34,9 @@ type NodeConfig struct {
 	FS   vfs.FS          // for all files but bolt's, which are the system's; nil: vfs.OS
 	WAL  *wal.Log        // holds the groups' entries; its owner closes it after the node
 	Peer *peer.Transport // NewNode handles KindRaft on it, so it comes before Serve; its owner closes it after the node
+
+	// QuarantineDir receives the data of diverged replicas. Defaults to "diverged" next to Dir.
+	QuarantineDir string
 
 	Timings Timings
 	// AppendTimeout is how long storage, or the machine, may take before the group counts as stuck [2 s].
@@ -102,6 +109,7 @@ func (t *Timings) setDefaults() {
 
 func (c *NodeConfig) setDefaults() {
 	c.Timings.setDefaults()
+	def(&c.QuarantineDir, filepath.Join(filepath.Dir(c.Dir), QuarantineName))
 	def(&c.AppendTimeout, 2*time.Second)
 	def(&c.ProposeTimeout, 10*time.Second)
 	def(&c.SnapshotBytes, 32<<20)

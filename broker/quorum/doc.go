@@ -28,6 +28,9 @@
 //   - A group whose log, stable store or state machine hangs or fails is muted: it responds
 //     to requests but sends none, so the other servers elect a leader. State.Stuck reports
 //     the cause. The group recovers automatically unless the write-ahead log is poisoned.
+//   - A replica follows or votes for a server only if that server's history includes the
+//     replica's committed entries. A replica that conflicts with a majority withdraws, and the
+//     next Open quarantines its data. See docs/internals/divergence.md.
 //   - A learner never starts an election. A voter starts one only after winning a pre-vote
 //     or on its leader's request.
 //   - Open returns a *DamagedError for corrupt state and changes nothing. raft panics if it

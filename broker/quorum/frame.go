@@ -22,6 +22,8 @@ const (
 	framePreVote    frameKind = 'W'
 	frameInstall    frameKind = 'I'
 	frameTimeoutNow frameKind = 'T'
+	frameHistory    frameKind = 'L' // a leader presents its history
+	frameDiverged   frameKind = 'D' // a majority shares the history that the follower rejected
 	frameOK         frameKind = 'o' // the answer to the frame with this id
 	frameError      frameKind = 'e' // likewise: a message for people
 	frameProgress   frameKind = 'p' // likewise: not done yet
@@ -53,6 +55,8 @@ const (
 type wire struct {
 	conn net.Conn
 	r    *bufio.Reader
+
+	checksHistory bool // the acceptor confirmed historyProtocol; set when dialing
 
 	mu sync.Mutex
 	w  *bufio.Writer

@@ -36,6 +36,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return errDropped
 	}
 	stop := f.g.watch.begin(watchMachine)
+	f.g.commits.advance(l.Index, l.Term)
 	result := f.machine.Apply(l.Index, l.Term, data)
 	stop(nil)
 	f.applied.Store(l.Index)
@@ -121,7 +122,7 @@ func (z frozen) Persist(sink raft.SnapshotSink) error {
 		return err
 	}
 	if own, ok := sink.(*snapSink); ok {
-		own.own = true
+		own.own, own.history = true, own.s.history()
 	}
 	_, err = sink.Write(manifest)
 	return err

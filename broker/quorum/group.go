@@ -29,6 +29,12 @@ type Group struct {
 	asked     *proposals
 	leader    *leadership
 	announcer *announcer
+	commits   *commitFile
+
+	session   uint64 // random for each Open; tags the terms that this server leads
+	admission admission
+	diverged  atomic.Bool // the replica awaits quarantine
+	rebuildTo uint64      // see divergenceRecord
 
 	passed   atomic.Uint64 // entries up to here are not the machine's, beyond what it has applied
 	snapping atomic.Bool   // a snapshot is being taken
@@ -66,6 +72,14 @@ type State struct {
 	Voter       bool      // this server, in the newest configuration
 	Restoring   bool      // a snapshot is being installed
 	Stuck       error     // a *StuckError; nil: not stuck
+	// Unverified means that no leader or election has confirmed the replica's history since
+	// it was opened or rejected a leader. Its data must not be served.
+	Unverified bool
+	// Diverged means that the history conflicts with the majority's. Close the group and open
+	// it with a new Machine to quarantine and rebuild the replica.
+	Diverged bool
+	// Rebuilding means that the replica was quarantined and has not caught up yet.
+	Rebuilding bool
 }
 
 // ID is the group's.
@@ -95,6 +109,8 @@ func (g *Group) State() State {
 	if h := g.inbox.heartbeat.Load(); h != nil && h.term > s.Term {
 		s.Term, s.Leading, s.Leader, s.LeaderKnown, s.LastContact = h.term, false, h.conn.from, true, h.received
 	}
+	s.Diverged, s.Rebuilding = g.diverged.Load(), s.Last < g.rebuildTo
+	s.Unverified = s.Diverged || !leads && !s.LeaderKnown && (commit == 0 || g.admission.rejected.Load())
 	return s
 }
 
@@ -155,7 +171,7 @@ func (g *Group) run(f func()) bool {
 	return true
 }
 
-func (g *Group) muted() bool { return g.watch.muted() }
+func (g *Group) muted() bool { return g.diverged.Load() || g.watch.muted() }
 
 func (g *Group) proposed(took time.Duration, err error) {
 	if m := g.n.cfg.Metrics.Proposed; m != nil {
@@ -166,6 +182,7 @@ func (g *Group) proposed(took time.Duration, err error) {
 // installing and installed bracket the install of a leader's snapshot.
 func (g *Group) installing(i *install) {
 	g.fsm.from.Store(&i.from)
+	g.snaps.sender.Store(g.admission.followed)
 	g.slg.Info("installing a snapshot", "from", i.from.String(), "index", i.index)
 }
 

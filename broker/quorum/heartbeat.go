@@ -38,6 +38,10 @@ func (n *Node) heartbeats(c *inbound, f frame) {
 			answer = appendUints(answer, id, term, 0, 0, flagAbsent)
 			continue
 		}
+		if !g.admitted(c, term) {
+			answer = appendUints(answer, id, term, 0, 0, flagUnverified|flagLater)
+			continue
+		}
 		current := g.raft.CurrentTerm()
 		if term >= current {
 			g.inbox.putHeartbeat(&heartbeat{conn: c, term: term, received: now})

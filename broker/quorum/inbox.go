@@ -168,13 +168,25 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+		if err := b.g.admitWrite(r.c, a.Term); err != nil {
+			return nil, err
+		}
+		// raft would also commit local entries beyond those that this request has matched.
+		a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
 		answer, err := b.ask(raft.RPC{Command: a}, nil)
 		if said, ok := answer.(*raft.AppendEntriesResponse); ok {
+			if said.Success {
+				b.g.bindToLeader(a.Term, a.LeaderCommitIndex)
+			}
 			return encodeAppended(said), err
 		}
 		return nil, orUnexpected(err)
 	case frameVote, framePreVote:
-		v, err := decodeVote(r.f.body, r.c.name)
+		body, admitted, err := b.g.admitCandidate(r.c, r.f.body)
+		if !admitted { // term 0: neither server adopts the other's term
+			return encodeSaid(0, false), err
+		}
+		v, err := decodeVote(body, r.c.name)
 		if err != nil {
 			return nil, err
 		}
@@ -192,6 +204,8 @@ func (b *inbox) handle(r request) ([]byte, error) {
 			return encodeSaid(said.Term, said.Granted), err
 		}
 		return nil, orUnexpected(err)
+	case frameDiverged:
+		return nil, b.g.onDiverged(r.c.from, r.f.body)
 	case frameTimeoutNow:
 		if !b.g.mayLead() { // raft itself would stand for election whoever it is
 			return nil, ErrNotVoter
@@ -255,6 +269,9 @@ func (b *inbox) handleInstall(r request) {
 	}
 	term, done := r.install.term, true
 	i, manifest, err := decodeInstall(r.f.body, r.c.name)
+	if err == nil {
+		err = b.g.admitWrite(r.c, i.Term)
+	}
 	if err == nil && (i.LastLogIndex > b.g.raft.AppliedIndex() || i.Term < b.g.raft.CurrentTerm()) {
 		began := time.Now()
 		b.g.installing(r.install)

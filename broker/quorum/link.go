@@ -64,7 +64,7 @@ func parseTarget(s string) (kind connKind, to, from string, err error) {
 func (n *Node) dialPeer(to Server, kind connKind) (*wire, error) {
 	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
 	defer cancel()
-	conn, err := n.dialer.Dial(ctx, to.Node, peer.KindRaft, target(kind, to, n.cfg.Self))
+	conn, err := n.dialer.Dial(ctx, to.Node, peer.KindRaft, target(kind, to, n.cfg.Self)+offerHistory(n.process))
 	if err != nil {
 		return nil, fmt.Errorf("%w: dial %s: %w", errConnection, to, err)
 	}
@@ -84,6 +84,7 @@ func (n *Node) dialPeer(to Server, kind connKind) (*wire, error) {
 		c.close()
 		return nil, fmt.Errorf("%w: dial %s: %w", errConnection, to, err)
 	}
+	c.checksHistory = hello.id == historyProtocol
 	return c, nil
 }
 

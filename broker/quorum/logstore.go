@@ -48,9 +48,10 @@ type logStore struct {
 // mark is an entry without its data. Term 0 is one that raft believes in and that is
 // not there any more: no other entry is taken for it, and raft writes what belongs there.
 type mark struct {
-	term uint64
-	size uint32
-	typ  raft.LogType
+	term   uint64
+	termID uint64 // set on the first entry of a tagged term
+	size   uint32
+	typ    raft.LogType
 }
 
 var (
@@ -77,7 +78,7 @@ func openLog(g *Group, store entries, baseIndex, baseTerm uint64) (*logStore, er
 		if err != nil {
 			return nil, g.damaged("the write-ahead log", fmt.Sprintf("entry %d of %d to %d", i, first, last), err)
 		}
-		s.push(mark{term: e.Term, size: uint32(len(e.Data)), typ: raft.LogType(e.Type)})
+		s.push(markOf(e.Term, raft.LogType(e.Type), e.Data))
 	}
 	return s, nil
 }
@@ -173,6 +174,9 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if s.isClosed() {
 		return ErrClosed
 	}
+	if err := s.g.tagTerm(logs[0]); err != nil {
+		return err
+	}
 	began := time.Now()
 	stop := s.g.watch.begin(watchLog)
 	size, err := s.write(logs)
@@ -208,7 +212,7 @@ func (s *logStore) write(logs []*raft.Log) (size int, err error) {
 		s.cut(from)
 	}
 	for _, l := range logs {
-		s.push(mark{term: l.Term, size: uint32(len(l.Data)), typ: l.Type})
+		s.push(markOf(l.Term, l.Type, l.Data))
 	}
 	return size, nil
 }

@@ -51,7 +51,7 @@ func (g *Group) voter() bool {
 }
 
 // mayLead tells whether this server may be made leader.
-func (g *Group) mayLead() bool { return g.voter() && !g.muted() && !g.log.torn() }
+func (g *Group) mayLead() bool { return g.voter() && !g.muted() && !g.log.torn() && !g.rebuilding() }
 
 // CaughtUp says, on the leader, whether a member has all but the last few entries,
 // and how many it lacks.
@@ -71,7 +71,7 @@ func (g *Group) CaughtUp(s Server) (caughtUp bool, lag uint64) {
 		lag = last - f.match
 	}
 	recent := time.Since(f.contact) < 4*g.n.cfg.Timings.Commit+appendTimeout
-	return recent && lag <= caughtUpEntries, lag
+	return recent && !f.diverged && lag <= caughtUpEntries, lag
 }
 
 // AddLearner adds a member that has no say. On the leader; so are all changes of

@@ -31,6 +31,10 @@ type Node struct {
 	cancel context.CancelFunc
 	heard  heard
 
+	process     uint64                       // random; distinguishes this Node from other runs of the same server
+	quarantined atomic.Pointer[[]Divergence] // written under scanning
+	scanning    sync.Mutex
+
 	running sync.WaitGroup // goroutines of run
 	serving sync.WaitGroup // connections that others opened
 
@@ -51,6 +55,8 @@ type GroupConfig struct {
 	// OnLeader is told of each change, in order, by one goroutine (nil: nobody is). It
 	// must return soon. Use Group.Ready before serving.
 	OnLeader func(Leadership)
+	// OnDiverged, if not nil, is called once when State.Diverged becomes true. It must not block.
+	OnDiverged func()
 }
 
 // maxGroup bounds the ids of groups.
@@ -78,7 +84,7 @@ func NewNode(cfg NodeConfig) (*Node, error) {
 func newNode(cfg NodeConfig, d dialer, entriesOf func(string) (entries, error)) *Node {
 	cfg.setDefaults()
 	n := &Node{
-		cfg: cfg, self: cfg.Self.String(), dialer: d, entriesOf: entriesOf, began: time.Now(),
+		cfg: cfg, self: cfg.Self.String(), dialer: d, entriesOf: entriesOf, began: time.Now(), process: randomID(),
 		heard:  heard{open: map[heardOn]*inbound{}, lost: map[Server]time.Time{}},
 		groups: map[uint32]*Group{}, links: map[Server]*link{}, conns: map[net.Conn]struct{}{},
 	}
@@ -93,7 +99,11 @@ func (n *Node) start() error {
 	if err := n.finishRemovals(); err != nil {
 		return err
 	}
+	if err := n.scanQuarantine(); err != nil {
+		n.cfg.Log.Warn("cannot list quarantined replicas", "err", err)
+	}
 	n.run(n.tick)
+	n.run(n.recheckLoop)
 	return nil
 }
 
@@ -142,6 +152,7 @@ func (n *Node) tick() {
 		for _, g := range n.list() {
 			g.watch.check(now)
 			g.checkLeaderContact(now)
+			g.commits.flushSoon(now)
 			g.asked.giveUp(now.Add(-n.cfg.ProposeTimeout))
 			entries, bytes := g.log.grown()
 			if entries >= n.cfg.SnapshotEntries || bytes >= n.cfg.SnapshotBytes {

@@ -65,7 +65,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 		}
 	}
 	g := &Group{
-		n: n, id: id, cfg: cfg, slg: n.cfg.Log.With("group", id),
+		n: n, id: id, cfg: cfg, slg: n.cfg.Log.With("group", id), session: randomID(),
 		members: make(chan struct{}, 1), closing: make(chan struct{}), ended: make(chan struct{}), closed: make(chan struct{}),
 	}
 	g.watch = &watch{g: g}
@@ -74,6 +74,9 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 	g.announcer = newAnnouncer(g)
 	g.trans = newTransport(g)
 	g.inbox = newInbox(g)
+	if err := g.quarantine(); err != nil {
+		return nil, fmt.Errorf("quorum: group %d: quarantine diverged replica: %w", id, err)
+	}
 	manifest, err := g.openStores()
 	if err != nil {
 		return nil, err
@@ -121,10 +124,14 @@ func (g *Group) openStores() (manifest []byte, err error) {
 	if g.log, err = openLog(g, store, base, baseTerm); err != nil {
 		return nil, err
 	}
-	if g.stable, err = g.openState(filepath.Join(dir, stableFile), base > 0 || store.Last() > 0); err != nil {
+	if g.stable, err = g.openState(filepath.Join(dir, stableFile), base > 0 || store.Last() > 0 || g.rebuildTo > 0); err != nil {
 		return nil, err
 	}
-	g.snaps = &snapStore{g: g, fs: fsys, dir: dir, taken: g.log.snapshotAt, newest: newest}
+	g.snaps = &snapStore{g: g, fs: fsys, dir: dir, taken: g.log.snapshotAt}
+	if newest != nil {
+		g.snaps.newest, g.snaps.terms = newest.SnapshotMeta, newest.terms
+	}
+	g.commits = openCommitFile(g)
 	if m := g.n.cfg.Metrics.Stored; m != nil {
 		g.log.stored = func(n, bytes int, took time.Duration, err error) { m(g.id, n, bytes, took, err) }
 	}
@@ -136,7 +143,11 @@ func (g *Group) openStores() (manifest []byte, err error) {
 // openState opens the state store. It must be there if anything else is: without it
 // this server may have forgotten whom it voted for.
 func (g *Group) openState(path string, other bool) (*stableStore, error) {
-	_, err := g.n.cfg.FS.Stat(path)
+	info, err := g.n.cfg.FS.Stat(path)
+	if err == nil && info.Size() == 0 && !other { // earlier releases did not create the file atomically
+		err = g.n.cfg.FS.Remove(path)
+	}
+	created := err != nil || info.Size() == 0 && !other
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && other:
 		return nil, g.damaged(path, "the file is missing", nil)
@@ -144,6 +155,9 @@ func (g *Group) openState(path string, other bool) (*stableStore, error) {
 		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
 	store, err := g.n.cfg.State(path)
+	if err != nil && created { // for example on a full disk
+		return nil, fmt.Errorf("quorum: group %d: create %s: %w", g.id, path, err)
+	}
 	if err != nil {
 		return nil, g.damaged(path, "state store", err)
 	}

@@ -19,6 +19,10 @@ type follower struct {
 	match   uint64
 	told    uint64 // the commit that was sent to it last
 	contact time.Time
+
+	session   uint64    // the follower's Group.session; 0 before a history check
+	confirmed time.Time // start of the last confirmDivergence
+	diverged  bool
 }
 
 // matched says that a follower has the entries up to one.

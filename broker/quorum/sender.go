@@ -145,6 +145,8 @@ func (l *peerSender) read(c *wire) {
 			k.done(f, nil)
 		case string(f.body) == errAbsent.Error():
 			k.done(frame{}, errAbsent)
+		case string(f.body) == errUnverified.Error():
+			k.done(frame{}, errUnverified)
 		default:
 			k.done(frame{}, fmt.Errorf("quorum: %s returned an error: %s", l.link.to, f.body))
 		}

@@ -15,6 +15,8 @@ type inbound struct {
 	from Server
 	name []byte      // of from, as raft's messages carry it
 	over atomic.Bool // it has ended: nobody waits for answers
+
+	process uint64 // see Node.process; 0 if the server does not support history checks
 }
 
 // serve reads one connection until it ends. It is the peer transport's handler.
@@ -34,7 +36,7 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 
 	kind, to, instance, err := parseTarget(target)
 	from := Server{Node: node, Instance: instance}
-	c := &inbound{wire: newWire(conn), from: from, name: []byte(from.String())}
+	c := &inbound{wire: newWire(conn), from: from, name: []byte(from.String()), process: offeredHistory(target)}
 	defer c.over.Store(true)
 	var refusal []byte
 	switch {
@@ -43,7 +45,7 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 	case to != n.cfg.Self.Instance:
 		refusal = []byte(fmt.Sprintf("this is %s, not instance %s", n.cfg.Self, to))
 	}
-	if err := c.write(frameHello, 0, 0, refusal); err != nil || refusal != nil {
+	if err := c.write(frameHello, 0, bit(c.process != 0, historyProtocol), refusal); err != nil || refusal != nil {
 		return
 	}
 	n.heard.opened(from, kind, c)
@@ -57,6 +59,8 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 			n.heartbeats(c, f)
 		} else if g := n.Group(f.group); g == nil {
 			c.refuse(f, errAbsent)
+		} else if f.kind == frameHistory {
+			g.onHistory(c, f)
 		} else if err := g.inbox.put(c, f); err != nil {
 			c.refuse(f, err)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"felix.dev/felix/broker/internal/lineage"
 	"felix.dev/felix/broker/vfs"
 )
 
@@ -34,6 +35,8 @@ type snapHead struct {
 	Term          uint64       `json:"term"`
 	Configuration uint64       `json:"configuration_index"`
 	Servers       []snapMember `json:"servers"`
+	// Terms is the history up to Index. Earlier releases omit and ignore it.
+	Terms []lineage.Term `json:"terms,omitempty"`
 }
 
 type snapMember struct {
@@ -106,9 +109,16 @@ func decodeSnap(b []byte) (snapHead, []byte, error) {
 	return h, body[n:], nil
 }
 
+// storedSnapshot is the metadata of a snapshot file.
+type storedSnapshot struct {
+	*raft.SnapshotMeta
+
+	terms []lineage.Term
+}
+
 // readSnaps finds the newest snapshot of a directory and removes what a crash left
 // beside it. A damaged one is an error: entries before it are gone.
-func readSnaps(fsys vfs.FS, dir string) (newest *raft.SnapshotMeta, manifest []byte, path string, err error) {
+func readSnaps(fsys vfs.FS, dir string) (newest *storedSnapshot, manifest []byte, path string, err error) {
 	list, err := fsys.ReadDir(dir)
 	if err != nil {
 		return nil, nil, dir, err
@@ -139,5 +149,6 @@ func readSnaps(fsys vfs.FS, dir string) (newest *raft.SnapshotMeta, manifest []b
 	for _, old := range names[:len(names)-1] {
 		_ = fsys.Remove(filepath.Join(dir, old)) // it is tried again at the next snapshot
 	}
-	return h.meta(int64(len(manifest))), manifest, path, nil
+	terms := lineage.History{Terms: h.Terms, Last: h.Index}.Prefix(h.Index, h.Term)
+	return &storedSnapshot{h.meta(int64(len(manifest))), terms}, manifest, path, nil
 }

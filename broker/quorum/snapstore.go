@@ -7,9 +7,11 @@ import (
 	"io"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
+	"felix.dev/felix/broker/internal/lineage"
 	"felix.dev/felix/broker/vfs"
 )
 
@@ -23,10 +25,14 @@ type snapStore struct {
 	// taken is told of each new newest one.
 	taken func(index, term uint64)
 
+	// sender is the history of the leader whose snapshot is being installed, nil if unknown.
+	sender atomic.Pointer[lineage.History]
+
 	publishing sync.Mutex // one publish at a time; disk I/O; before mu
 
 	mu       sync.Mutex
 	newest   *raft.SnapshotMeta // nil: none
+	terms    []lineage.Term     // history up to newest
 	arriving *arriving          // nil: none
 }
 
@@ -85,10 +91,11 @@ func (s *snapStore) Create(_ raft.SnapshotVersion, index, term uint64, configura
 
 // snapSink collects a manifest.
 type snapSink struct {
-	s    *snapStore
-	meta *raft.SnapshotMeta
-	buf  bytes.Buffer
-	own  bool // it is of this server's machine, which has all of it
+	s       *snapStore
+	meta    *raft.SnapshotMeta
+	buf     bytes.Buffer
+	own     bool            // it is of this server's machine, which has all of it
+	history lineage.History // of this server, if own
 }
 
 var errManifest = fmt.Errorf("quorum: manifest exceeds %d bytes", maxManifestBytes)
@@ -111,7 +118,7 @@ func (k *snapSink) Cancel() error { return nil }
 func (k *snapSink) Close() error {
 	k.meta.Size = int64(k.buf.Len())
 	if k.own {
-		return k.s.publish(k.meta, k.buf.Bytes())
+		return k.s.publish(k.meta, k.buf.Bytes(), &k.history)
 	}
 	k.s.mu.Lock()
 	defer k.s.mu.Unlock()
@@ -127,7 +134,7 @@ func (s *snapStore) restored() error {
 	if a == nil {
 		return errors.New("quorum: no snapshot is being installed")
 	}
-	if err := s.publish(a.meta, a.manifest); err != nil {
+	if err := s.publish(a.meta, a.manifest, s.sender.Load()); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -150,7 +157,7 @@ func (s *snapStore) coming() (uint64, []byte) {
 // installed: raft, which is told so, and the log would go back to it.
 var errOvertaken = errors.New("quorum: a newer snapshot exists")
 
-func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte) error {
+func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte, history *lineage.History) error {
 	s.publishing.Lock()
 	defer s.publishing.Unlock()
 	s.mu.Lock()
@@ -159,7 +166,11 @@ func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte) error {
 	if overtaken {
 		return fmt.Errorf("%w: group %d, up to entry %d", errOvertaken, s.g.id, m.Index)
 	}
-	b, err := encodeSnap(headOf(m), manifest)
+	head := headOf(m)
+	if history != nil {
+		head.Terms = history.Prefix(m.Index, m.Term)
+	}
+	b, err := encodeSnap(head, manifest)
 	if err != nil {
 		return fmt.Errorf("quorum: group %d: snapshot: %w", s.g.id, err)
 	}
@@ -168,7 +179,7 @@ func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte) error {
 	}
 	s.mu.Lock()
 	before := s.newest
-	s.newest = m
+	s.newest, s.terms = m, head.Terms
 	s.mu.Unlock()
 	if before != nil && before.ID != m.ID {
 		_ = s.fs.Remove(filepath.Join(s.dir, before.ID)) // Open removes what is left

@@ -93,16 +93,20 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		return err
 	}
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 {
-		a := l.beats.send(t.g.id, args.Term, t, t.g.closing)
-		if a.err == nil {
+		var a beatAnswer
+		err := t.verified(l, args.Term, func() error {
+			a = l.beats.send(t.g.id, args.Term, t, t.g.closing)
+			return a.err
+		})
+		if err == nil {
 			*resp = raft.AppendEntriesResponse{
 				RPCHeader: header(l.name), Term: a.term, LastLog: a.last,
 				Success: a.flags&flagSuccess != 0, NoRetryBackoff: a.flags&flagNoBackoff != 0,
 			}
 		}
-		return a.err
+		return err
 	}
-	return t.insist(id, args.Term, func() error {
+	return t.insist(l, id, args.Term, func() error {
 		sent, err := t.sendEntries(l, id, args)
 		if err != nil {
 			return err
@@ -114,10 +118,10 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 // insist repeats a request until the follower answers it, whatever it says, for as long
 // as this server leads and the follower belongs: raft itself waits longer after each
 // failure, up to ten seconds, also when the follower has been back for nine.
-func (t *transport) insist(id raft.ServerID, term uint64, ask func() error) error {
+func (t *transport) insist(l *link, id raft.ServerID, term uint64, ask func() error) error {
 	for {
-		err := ask()
-		if err == nil || !absent(err) || !t.leads(term) || !t.belongs(id) {
+		err := t.verified(l, term, ask)
+		if err == nil || !absent(err) && !errors.Is(err, errUnverified) || !t.leads(term) || !t.belongs(id) {
 			return err
 		}
 		timer := time.NewTimer(retryAfter)
@@ -241,11 +245,14 @@ func (t *transport) RequestPreVote(_ raft.ServerID, addr raft.ServerAddress, arg
 }
 
 func (t *transport) askVote(kind frameKind, addr raft.ServerAddress, body []byte) (term uint64, yes bool, from []byte, err error) {
-	if t.g.log.torn() {
+	if t.g.log.torn() || t.g.rebuilding() {
 		return 0, false, nil, errMuted
 	}
 	l, err := t.link(addr)
 	if err != nil {
+		return 0, false, nil, err
+	}
+	if body, err = t.withHistory(l, body); err != nil {
 		return 0, false, nil, err
 	}
 	f, err := l.senders[connControl].ask(2*t.g.n.cfg.Timings.Election, kind, t.g.id, body)

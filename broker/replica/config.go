@@ -35,6 +35,9 @@ type Config struct {
 	OpenLog func(o Opening) (Log, error)
 	// RemoveLog removes the data of a shard whose log is closed; none there is no error.
 	RemoveLog func(key ShardKey) error
+	// QuarantineLogs durably moves the closed logs of a diverged replica into dir. It skips
+	// missing logs. If it is nil, a diverged replica stays closed.
+	QuarantineLogs func(dir string, keys []ShardKey) error
 	// Shard is the configuration of the shard of a spec. Of one that is configured anew the
 	// bounds of the ring and of readers are taken.
 	Shard func(o Opening) (stream.Config, error)

@@ -82,7 +82,7 @@ func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 	f.mu.RLock()
 	g := f.groups[q.group]
 	f.mu.RUnlock()
-	if g == nil {
+	if g == nil || !g.verified() {
 		return (&page{status: statusNoGroup}).append(out), frames
 	}
 	applied := g.appliedUpTo() // before it is looked for: one that is missing was dropped by then

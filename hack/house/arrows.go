@@ -20,6 +20,8 @@ var level = map[string]int{
 	"broker/udp":     0,
 	"broker/bufpool": 0,
 
+	"broker/internal/lineage": 0,
+
 	"internal/buildinfo": 0,
 	"internal/freeport":  0,
 	"internal/transport": 0,

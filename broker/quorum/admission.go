@@ -1,0 +1,136 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/internal/lineage"
+)
+
+// historyProtocol is the version of history checks. A dialer offers it in the connection's
+// target, and the acceptor confirms it in the ID of its hello. Earlier releases ignore both.
+const historyProtocol = 1
+
+// maxAdmitted limits the leaders whose history a replica remembers.
+const maxAdmitted = 8
+
+// errUnverified is part of the peer protocol: brokers match its text.
+var errUnverified = errors.New("quorum: the leader's history is not verified")
+
+// offerHistory returns the suffix of a target that offers history checks.
+func offerHistory(process uint64) string { return fmt.Sprintf(" h%d:%x", historyProtocol, process) }
+
+// offeredHistory returns the dialer's process ID, or 0 if it does not offer history checks.
+func offeredHistory(target string) uint64 {
+	for field := range strings.FieldsSeq(target) {
+		if text, ok := strings.CutPrefix(field, fmt.Sprintf("h%d:", historyProtocol)); ok {
+			if process, err := strconv.ParseUint(text, 16, 64); err == nil {
+				return process
+			}
+		}
+	}
+	return 0
+}
+
+// admission keeps a leader's requests from raft until its history has been accepted.
+type admission struct {
+	mu      sync.Mutex
+	leaders map[leaderTerm]*lineage.History
+
+	rejected atomic.Bool      // the most recently presented history was rejected
+	followed *lineage.History // of the last leader passed to raft; used only by the inbox's loop
+}
+
+// leaderTerm identifies a leader by its process, because a restored server can repeat a term.
+type leaderTerm struct{ process, term uint64 }
+
+func (a *admission) get(l leaderTerm) *lineage.History {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.leaders[l]
+}
+
+// set records an accepted history, or a rejection if h is nil.
+func (a *admission) set(l leaderTerm, h *lineage.History) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.leaders == nil || a.leaders[l] == nil && len(a.leaders) >= maxAdmitted {
+		a.leaders = map[leaderTerm]*lineage.History{} // an active leader presents its history again
+	}
+	a.leaders[l] = h
+	a.rejected.Store(h == nil)
+}
+
+// onHistory responds to a leader's history. It does not wait for the disk.
+func (g *Group) onHistory(c *inbound, f frame) {
+	d := decoder{b: f.body}
+	from := leaderTerm{c.process, d.uint()}
+	theirs, err := lineage.Decode(d.b)
+	if err != nil {
+		c.refuse(f, errFrame)
+		return
+	}
+	ours := g.history()
+	accepted := &theirs
+	if g.diverged.Load() || !ours.Accepts(theirs) {
+		accepted = nil
+	}
+	g.admission.set(from, accepted)
+	c.answer(f, frameOK, appendUints(nil, bit(accepted != nil, flagSuccess), g.session, ours.Commit))
+}
+
+// admitted reports whether the leader of a term has presented an acceptable history.
+// Leaders of earlier releases cannot present one and are trusted.
+func (g *Group) admitted(c *inbound, term uint64) bool {
+	return !g.diverged.Load() && (c.process == 0 || g.admission.get(leaderTerm{c.process, term}) != nil)
+}
+
+// admitWrite returns errUnverified unless a leader may change the log. It compares the
+// histories again when the leader changes, because another one may have written in between.
+func (g *Group) admitWrite(c *inbound, term uint64) error {
+	from := leaderTerm{c.process, term}
+	h := g.admission.get(from)
+	switch {
+	case g.diverged.Load(), h == nil && c.process != 0:
+		return errUnverified
+	case h != nil && h != g.admission.followed && !g.history().Accepts(*h):
+		g.admission.set(from, nil)
+		return errUnverified
+	}
+	g.admission.followed = h
+	return nil
+}
+
+// admitCandidate removes the candidate's history from a vote request, and reports whether
+// raft may consider the request.
+func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool, err error) {
+	if c.process == 0 {
+		return body, !g.diverged.Load(), nil
+	}
+	d := decoder{b: body}
+	request = d.bytes()
+	theirs, err := lineage.Decode(d.b)
+	if err != nil {
+		return nil, false, errFrame
+	}
+	ours := g.history()
+	if lineage.Forked(ours, theirs) {
+		g.slg.Warn("rejecting a candidate with a conflicting history; a majority of replicas must agree on one history", "candidate", c.from.String())
+	}
+	return request, !g.diverged.Load() && ours.Accepts(theirs), nil
+}
+
+// bindToLeader syncs the first commit of a leader's term before the follower acknowledges
+// further entries. A majority then rejects other histories even after a power failure.
+func (g *Group) bindToLeader(term, commit uint64) {
+	if term <= g.commits.syncedTerm.Load() {
+		return
+	}
+	if m, ok := g.log.at(commit); ok && m.term == term {
+		g.commits.advance(commit, term)
+	}
+}

@@ -1,0 +1,158 @@
+package quorum
+
+import (
+	"encoding/binary"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+const (
+	commitName  = "commit"
+	commitMagic = "FLXQCM01"
+	// These intervals limit how far the file lags after a process crash and a power failure.
+	commitWriteEvery = 10 * time.Millisecond
+	commitSyncEvery  = 5 * time.Second
+)
+
+// commitFile persists a lower bound of the commit index, which raft forgets at a restart. It
+// distinguishes applied entries from an uncommitted tail. A stale or missing value is safe
+// for Raft and only weakens divergence detection, so a failed write does not stop the group.
+type commitFile struct {
+	g *Group
+
+	index      atomic.Uint64 // highest known commit; written under mu
+	written    atomic.Uint64 // index in the file; written under mu
+	synced     atomic.Uint64 // index on stable storage
+	syncedTerm atomic.Uint64 // latest term whose first commit was synced
+	flushing   atomic.Bool   // a background flush is running
+	lastSync   time.Time     // used only by the node's ticker
+
+	mu        sync.Mutex
+	term      uint64   // of index
+	file      vfs.File // nil before the first write
+	lastWrite time.Time
+}
+
+func encodeCommit(index, term uint64) []byte {
+	return seal(commitName, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(commitMagic), index), term))
+}
+
+// decodeCommit returns zeros for a torn file or an unknown version.
+func decodeCommit(b []byte) (index, term uint64) {
+	v, ok := unseal(commitName, b)
+	if !ok || len(v) != len(commitMagic)+16 || string(v[:len(commitMagic)]) != commitMagic {
+		return 0, 0
+	}
+	v = v[len(commitMagic):]
+	return binary.BigEndian.Uint64(v), binary.BigEndian.Uint64(v[8:])
+}
+
+func openCommitFile(g *Group) *commitFile {
+	c := &commitFile{g: g}
+	b, _ := vfs.ReadFile(g.n.cfg.FS, c.path()) // unreadable counts as missing
+	index, term := decodeCommit(b)
+	if m, ok := g.log.at(index); ok && m.term == term {
+		c.term = term
+		c.index.Store(index)
+		c.written.Store(index)
+	}
+	return c
+}
+
+func (c *commitFile) path() string { return filepath.Join(c.g.n.groupDir(c.g.id), commitName) }
+
+// advance records that a stored entry is committed. The first commit of each term is synced
+// before advance returns: it binds this replica to the leader's history.
+func (c *commitFile) advance(index, term uint64) {
+	c.mu.Lock()
+	if index > c.index.Load() {
+		c.index.Store(index)
+		c.term = term
+	}
+	first := term == c.term && term > c.syncedTerm.Load()
+	due := time.Since(c.lastWrite) >= commitWriteEvery
+	c.mu.Unlock()
+	switch {
+	case first:
+		if err := c.flush(true); err != nil {
+			c.g.slg.Warn("cannot store the commit index; retrying in the background", "err", err)
+		}
+		c.syncedTerm.Store(term)
+	case due:
+		_ = c.flush(false) // the ticker retries
+	}
+}
+
+func (c *commitFile) flush(durable bool) error {
+	file, index, err := c.write()
+	if err != nil || !durable {
+		return err
+	}
+	if err := file.Datasync(); err != nil {
+		return err
+	}
+	if c.synced.Load() == 0 {
+		if err := c.g.n.cfg.FS.SyncDir(filepath.Dir(c.path())); err != nil {
+			return err
+		}
+	}
+	c.synced.Store(index)
+	return nil
+}
+
+// write overwrites the file in place, which needs no free space.
+func (c *commitFile) write() (vfs.File, uint64, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastWrite = time.Now()
+	if c.file == nil {
+		file, err := c.g.n.cfg.FS.OpenFile(c.path(), os.O_RDWR|os.O_CREATE, 0o600)
+		if err != nil {
+			return nil, 0, err
+		}
+		c.file = file
+	}
+	index := c.index.Load()
+	if index != c.written.Load() {
+		if _, err := c.file.WriteAt(encodeCommit(index, c.term), 0); err != nil {
+			return nil, 0, err
+		}
+		c.written.Store(index)
+	}
+	return c.file, index, nil
+}
+
+// flushSoon is called by the node's ticker. It does nothing for an idle group.
+func (c *commitFile) flushSoon(now time.Time) {
+	index := c.index.Load()
+	durable := index != c.synced.Load() && now.Sub(c.lastSync) >= commitSyncEvery
+	if !durable && index == c.written.Load() || !c.flushing.CompareAndSwap(false, true) {
+		return
+	}
+	if durable {
+		c.lastSync = now
+	}
+	c.g.run(func() {
+		defer c.flushing.Store(false)
+		if err := c.flush(durable); err != nil {
+			c.g.slg.Debug("cannot store the commit index", "err", err)
+		}
+	})
+}
+
+// close is called after the group's goroutines have stopped.
+func (c *commitFile) close() (err error) {
+	if c.index.Load() != c.synced.Load() {
+		err = c.flush(true)
+	}
+	if c.file != nil {
+		err = errors.Join(err, c.file.Close())
+	}
+	return err
+}

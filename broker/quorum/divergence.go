@@ -1,0 +1,102 @@
+package quorum
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/vfs"
+)
+
+const (
+	divergenceName    = "diverged.json"
+	divergenceVersion = 1
+)
+
+var errOtherLeader = errors.New("quorum: the replica follows a leader with a different history")
+
+// Divergence describes a replica whose history conflicted with the majority's.
+type Divergence struct {
+	Group    uint32    `json:"group"`
+	Detected time.Time `json:"detected"`
+	Leader   string    `json:"leader"` // node that led the majority
+	Commit   uint64    `json:"commit"` // commit index of the diverged replica
+}
+
+// Name returns the name of the replica's directory in NodeConfig.QuarantineDir.
+func (d Divergence) Name() string {
+	return fmt.Sprintf("g%d-%s", d.Group, d.Detected.UTC().Format("20060102T150405.000Z"))
+}
+
+// divergenceRecord is the durable decision to quarantine a replica, and its progress.
+type divergenceRecord struct {
+	Divergence
+
+	Version   int    `json:"version"`
+	RebuildTo uint64 `json:"rebuild_to"` // the replica may not lead with a shorter log
+	Saved     bool   `json:"saved"`      // the quarantine directory is complete
+	Cleared   bool   `json:"cleared"`    // the replica's log and snapshot are deleted
+}
+
+func readDivergence(fsys vfs.FS, dir string) (r divergenceRecord, err error) {
+	path := filepath.Join(dir, divergenceName)
+	b, err := vfs.ReadFile(fsys, path)
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(b, &r); err != nil {
+		return r, fmt.Errorf("%s: %w", path, err)
+	}
+	if r.Version != divergenceVersion {
+		return r, fmt.Errorf("%s has format version %d, but this release supports %d", path, r.Version, divergenceVersion)
+	}
+	return r, nil
+}
+
+func (r *divergenceRecord) write(fsys vfs.FS, dir string) error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, divergenceName), b, 0o600)
+}
+
+// onDiverged handles a leader's confirmation that a majority shares the history that this
+// replica rejected. The replica withdraws from the group until it is opened again.
+func (g *Group) onDiverged(from Server, body []byte) error {
+	d := decoder{b: body}
+	session, commit := d.uint(), d.uint()
+	theirs, err := lineage.Decode(d.b)
+	if err != nil {
+		return errFrame
+	}
+	ours := g.history()
+	ours.Commit = min(ours.Commit, commit) // the confirmation does not cover later commits
+	if g.diverged.Load() || session != g.session || ours.Accepts(theirs) {
+		return nil
+	}
+	// A rollback across membership changes can leave two majorities. Neither may erase the other.
+	if _, leader := g.raft.LeaderWithID(); leader != "" {
+		return errOtherLeader
+	}
+	r := divergenceRecord{
+		Divergence: Divergence{Group: g.id, Detected: time.Now().UTC(), Leader: from.Node, Commit: ours.Commit},
+		Version:    divergenceVersion, RebuildTo: theirs.Commit,
+	}
+	if err := r.write(g.n.cfg.FS, g.n.groupDir(g.id)); err != nil {
+		return fmt.Errorf("quorum: group %d: record divergence: %w", g.id, err)
+	}
+	g.diverged.Store(true)
+	g.slg.Error("replica diverged from the majority, probably after a volume rollback; quarantining and rebuilding it",
+		"leader", from.Node, "commit", ours.Commit, "leader_commit", theirs.Commit)
+	if g.cfg.OnDiverged != nil {
+		g.cfg.OnDiverged()
+	}
+	return nil
+}
+
+// rebuilding reports whether the replica was quarantined and has not caught up yet.
+func (g *Group) rebuilding() bool { return g.raft.LastIndex() < g.rebuildTo }

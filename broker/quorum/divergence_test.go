@@ -1,0 +1,328 @@
+package quorum
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/testkit"
+)
+
+// volumes are the disks of three servers at a backup, and after the entry "lost" was applied.
+type volumes struct{ backup, latest []*faultfs.FS }
+
+func (c *cluster) images() (disks []*faultfs.FS) {
+	for _, h := range c.hosts {
+		disks = append(disks, h.disk.CrashImage(faultfs.Keep, 1))
+	}
+	return disks
+}
+
+func noTrailingLog(cfg *NodeConfig) { cfg.TrailingBytes = 1 }
+
+func (c *cluster) compact(hosts ...*host) {
+	for _, h := range hosts {
+		testkit.Eventually(c.t, "a snapshot", func() bool { return h.group.Snapshot(c.t.Context()) == nil })
+	}
+}
+
+// recordVolumes copies the disks of running servers, as a process crash would leave them.
+func recordVolumes(t *testing.T, elections int, compact bool) (v volumes) {
+	c := newCluster(t, 3, noTrailingLog)
+	c.put("before")
+	c.settled()
+	v.backup = c.images()
+	for range elections {
+		testkit.Eventually(t, "a leadership transfer", func() bool { return c.put("lost").group.Transfer(t.Context(), Server{}) == nil })
+	}
+	c.put("lost")
+	c.settled()
+	if compact {
+		c.compact(c.hosts...)
+	}
+	for _, h := range c.hosts {
+		testkit.Eventually(t, "the commit file", func() bool { return h.group.commits.written.Load() == h.group.commits.index.Load() })
+	}
+	v.latest = c.images()
+	for _, h := range c.hosts {
+		h.stop()
+	}
+	return v
+}
+
+// restore returns a stopped cluster. Bit i of rolledBack selects the backup for server i.
+func (v volumes) restore(t *testing.T, rolledBack int) *cluster {
+	c := prepare(t, 3, noTrailingLog)
+	for i, h := range c.hosts {
+		disk := v.latest[i]
+		if rolledBack&(1<<i) != 0 {
+			disk = v.backup[i]
+		}
+		h.disk = disk.CrashImage(faultfs.Keep, 1)
+	}
+	return c
+}
+
+// awaitEntry waits until a server has applied an entry, and reopens its group if it has diverged.
+func (h *host) awaitEntry(text string) {
+	testkit.Eventually(h.c.t, h.name+" to apply "+text, func() bool {
+		if h.group.State().Diverged {
+			if err := h.group.Close(h.c.t.Context()); err != nil {
+				h.c.t.Fatal(err)
+			}
+			h.join(nil)
+		}
+		return h.machine.texts()[text] > 0
+	})
+}
+
+func TestRollbackLeavesOneHistory(t *testing.T) {
+	t.Parallel()
+	kinds := []struct {
+		name    string
+		compact bool
+		volumes
+	}{
+		{"same term", false, recordVolumes(t, 0, false)},
+		{"higher term", false, recordVolumes(t, 3, false)},
+		{"compacted", true, recordVolumes(t, 3, true)},
+	}
+	var cases errgroup.Group // the cases mostly wait for elections
+	cases.SetLimit(12)
+	for rolledBack := range 1 << 3 {
+		for i, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+			for k := range testkit.Cases(1, len(kinds)) {
+				kind := kinds[(rolledBack+i+k)%len(kinds)]
+				cases.Go(func() error {
+					t.Run(fmt.Sprintf("%03b %v %s", rolledBack, order, kind.name), func(t *testing.T) {
+						checkRollback(t, kind.restore(t, rolledBack), rolledBack, order, kind.compact)
+					})
+					return nil
+				})
+			}
+		}
+	}
+	_ = cases.Wait()
+}
+
+func checkRollback(t *testing.T, c *cluster, rolledBack int, order [3]int, compact bool) {
+	first, second, last := c.hosts[order[0]], c.hosts[order[1]], c.hosts[order[2]]
+	first.restart()
+	second.restart()
+	c.put("two servers")
+	if compact {
+		c.settled(first, second)
+		c.compact(first, second)
+	}
+	last.restart()
+	c.put("three servers")
+	last.awaitEntry("three servers")
+	c.settled()
+	majority := 1<<order[0] | 1<<order[1]
+	lost := rolledBack&majority == majority
+	for i, h := range c.hosts {
+		got := h.machine.texts()
+		if got["before"] == 0 || got["two servers"] == 0 || got["three servers"] == 0 || (got["lost"] == 0) != lost {
+			t.Errorf("%s applied %v", h.name, got)
+		}
+		if list, want := h.node.Quarantined(), lost && rolledBack&(1<<i) == 0; (len(list) == 1) != want {
+			t.Errorf("%s quarantined %v, want a quarantine: %v", h.name, list, want)
+		}
+		if terms := h.group.history().Terms; len(terms) == 0 || terms[0].Start != 1 {
+			t.Errorf("%s has an incomplete history: %v", h.name, terms)
+		}
+	}
+}
+
+// The follower loses power just after an acknowledgement, and then meets only the server
+// that was not rolled back, which has the higher term and the longer log.
+func TestDivergedCandidateGetsNoVote(t *testing.T) {
+	t.Parallel()
+	c := recordVolumes(t, 4, false).restore(t, 0b011)
+	stale := c.hosts[2]
+	c.hosts[0].restart()
+	c.hosts[1].restart()
+	leader := c.put("acknowledged")
+	follower := c.others(leader, stale)[0]
+	image := follower.disk.CrashImage(faultfs.Drop, 1)
+	follower.kill()
+	leader.kill()
+	follower.disk = image
+	follower.restart()
+	stale.restart()
+
+	s := stale.group.State()
+	var granted bool
+	testkit.Eventually(t, "a response to the vote request", func() bool {
+		var err error
+		_, granted, _, err = stale.group.trans.askVote(frameVote, follower.group.trans.LocalAddr(), encodeVote(s.Term+100, s.Last, s.Term+99, true))
+		return err == nil
+	})
+	if now := follower.group.State(); granted || now.Term >= s.Term+100 || now.Diverged || !stale.group.State().Unverified {
+		t.Fatalf("vote granted: %v\n%s", granted, c)
+	}
+	leader.restart()
+	for _, h := range c.hosts {
+		h.awaitEntry("acknowledged")
+	}
+}
+
+// commandRecorder is a state machine that records what it is asked to quarantine.
+type commandRecorder struct {
+	Machine
+
+	commands []string
+}
+
+func (r *commandRecorder) Quarantine(_ string, _ []byte, commands iter.Seq2[[]byte, error]) error {
+	for data, err := range commands {
+		if err != nil {
+			return err
+		}
+		r.commands = append(r.commands, string(data))
+	}
+	return nil
+}
+
+func TestQuarantineResumesAfterCrash(t *testing.T) {
+	t.Parallel()
+	c := recordVolumes(t, 0, false).restore(t, 0b011)
+	h := c.hosts[2]
+	c.hosts[0].restart()
+	c.hosts[1].restart()
+	c.put("after")
+	h.restart()
+	testkit.Eventually(t, "divergence", func() bool { return h.group.State().Diverged && c.leader().group.Diverged(h.self()) })
+	before := h.group.State()
+	for _, h := range c.hosts {
+		h.stop()
+	}
+	diverged := h.disk
+	for step, interrupted := 0, true; interrupted; step++ {
+		h.disk = diverged.CrashImage(faultfs.Drop, 1)
+		h.start()
+		h.disk.Inject(faultfs.Fault{Op: faultfs.OpRename, Skip: step, Times: -1, Name: func(name string) bool { return !strings.HasPrefix(name, "/data/wal") }})
+		m := &commandRecorder{Machine: c.world.machine(h.self())}
+		_, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: m})
+		interrupted = err != nil
+		image := h.disk.CrashImage(faultfs.Drop, 1)
+		h.stop()
+		h.disk = image
+		h.start()
+		g, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: m})
+		if err != nil {
+			t.Fatalf("step %d: %v", step, err)
+		}
+		s, list := g.State(), h.node.Quarantined()
+		if s.Last != 0 || s.Term != before.Term || !s.Rebuilding || len(list) != 1 || !slices.Contains(m.commands, "lost") {
+			t.Fatalf("step %d: state %+v, quarantined %v with commands %q", step, s, list, m.commands)
+		}
+		log, _, err := wal.Open(wal.Config{FS: h.disk, Dir: filepath.Join("/data/diverged", list[0].Name(), "wal")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if saved, err := log.Entries(logKey(1)); err != nil || saved.First() != 1 || saved.Last() != before.Last {
+			t.Errorf("step %d: the saved log is incomplete: %v", step, err)
+		}
+		if err := errors.Join(log.Close(), h.node.DeleteQuarantined()); err != nil || len(h.node.Quarantined()) != 0 {
+			t.Errorf("step %d: delete: %v, remaining %v", step, err, h.node.Quarantined())
+		}
+		h.stop()
+	}
+}
+
+func TestRebuildingSoleVoterDoesNotCommit(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, nil)
+	h := c.put("before")
+	before := h.group.State()
+	h.stop()
+	r := divergenceRecord{Version: divergenceVersion, RebuildTo: before.Last + 1, Saved: true, Cleared: true}
+	if err := r.write(h.disk, "/data/quorum/g1"); err != nil {
+		t.Fatal(err)
+	}
+	h.restart()
+	testkit.Eventually(t, "two elections", func() bool { s := h.group.State(); return s.Term >= before.Term+2 || s.Commit > 0 })
+	if s := h.group.State(); s.Commit > 0 || s.Last != before.Last {
+		t.Errorf("state %+v", s)
+	}
+}
+
+func TestPeriodicCheckFindsDivergence(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, noTrailingLog)
+	h := c.others(c.put("before"))[0]
+	c.settled()
+	c.compact(h)
+	h.group.snaps.mu.Lock()
+	h.group.snaps.terms[len(h.group.snaps.terms)-1].ID += 2
+	h.group.snaps.mu.Unlock()
+	c.leader().group.recheck()
+	testkit.Eventually(t, "divergence", func() bool { return h.group.State().Diverged })
+}
+
+func TestAdvanceTerm(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, nil)
+	if err := c.put("before").group.AdvanceTerm(t.Context(), 50); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "a leader after term 50", func() bool { return c.leader().group.State().Term > 50 })
+}
+
+func TestEmptyStableFile(t *testing.T) {
+	for _, otherState := range []bool{false, true} {
+		path := filepath.Join(t.TempDir(), stableFile)
+		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.WriteFile(path+".tmp", []byte("torn"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		s, err := testGroup().openState(path, otherState)
+		if err == nil {
+			err = errors.Join(s.store.Close(), sound(path))
+		}
+		if _, damaged := errors.AsType[*DamagedError](err); damaged != otherState || !otherState && err != nil {
+			t.Errorf("other state %v: %v", otherState, err)
+		}
+	}
+}
+
+func TestHistoryFormatsVersion1(t *testing.T) {
+	if got := hex.EncodeToString(encodeCommit(7, 3)[4:]); got != "464c5851434d3031"+"0000000000000007"+"0000000000000003" {
+		t.Errorf("commit file: %s", got)
+	}
+	got, err := readDivergence(testNode().cfg.FS, "testdata")
+	want := divergenceRecord{Divergence{3, time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), "n1", 40}, 1, 25, true, false}
+	if err != nil || got != want || got.Name() != "g3-20260102T030405.000Z" {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	head := goldenHead()
+	head.Terms = []lineage.Term{{Number: 2, Start: 1, ID: 9}}
+	if b, err := encodeSnap(head, nil); err != nil || !strings.Contains(string(b), `"terms":[{"term":2,"start":1,"id":"9"}]`) {
+		t.Errorf("snapshot %q, %v", b, err)
+	}
+}
+
+func FuzzHistoryFields(f *testing.F) {
+	f.Add(encodeCommit(7, 3))
+	f.Add([]byte("1 0 a b" + offerHistory(77)))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if index, term := decodeCommit(b); index != 0 && !slices.Equal(encodeCommit(index, term), b) {
+			t.Errorf("commit %d, term %d encodes differently", index, term)
+		}
+		if process := offeredHistory(string(b)); offeredHistory(offerHistory(process)) != process {
+			t.Errorf("process %d encodes differently", process)
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package quorum
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/broker/internal/lineage"
+)
+
+// termIDBytes is the size of the ID that a leader stores in the first entry of its term.
+const termIDBytes = 8
+
+var errRebuilding = errors.New("quorum: this replica cannot lead until it is rebuilt")
+
+// randomID returns a non-zero value that no restored copy of this server can repeat.
+func randomID() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return binary.BigEndian.Uint64(b[:]) | 1
+}
+
+// tagTerm adds this leader's ID to the entry that starts its term. raft sets AppendedAt
+// only on entries that it creates locally.
+func (g *Group) tagTerm(first *raft.Log) error {
+	if first.Type != raft.LogNoop || first.AppendedAt.IsZero() {
+		return nil
+	}
+	// A partly rebuilt log may end at an old configuration in which this server is the only voter.
+	if first.Index <= g.rebuildTo {
+		return errRebuilding
+	}
+	first.Data = binary.BigEndian.AppendUint64(nil, g.session)
+	return nil
+}
+
+func markOf(term uint64, typ raft.LogType, data []byte) mark {
+	m := mark{term: term, size: uint32(len(data)), typ: typ}
+	if typ == raft.LogNoop && len(data) == termIDBytes {
+		m.termID = binary.BigEndian.Uint64(data)
+	}
+	return m
+}
+
+// History returns this replica's encoded history, for comparison with other replicas.
+func (g *Group) History() []byte { return g.history().Append(nil) }
+
+// history summarizes the snapshot and the log from memory.
+func (g *Group) history() lineage.History {
+	commit := max(g.commits.index.Load(), g.raft.CommitIndex()) // first: the entries up to it no longer change
+	h := g.snaps.history()
+	h.Commit = min(max(h.Commit, commit), h.Last)
+	return h
+}
+
+// leaderHistory returns the history that this server writes as the leader of a term.
+func (g *Group) leaderHistory(term uint64) lineage.History {
+	h := g.history()
+	if t, _ := h.At(h.Last); t.Number < term { // heartbeats start before the first entry is stored
+		h.Terms = append(h.Terms, lineage.Term{Number: term, Start: h.Last + 1, ID: g.session})
+	}
+	h.Last = math.MaxUint64
+	return h
+}
+
+// history returns the terms of the newest snapshot and of the entries after it.
+func (s *snapStore) history() lineage.History {
+	s.mu.Lock() // compaction cannot pass the snapshot meanwhile
+	defer s.mu.Unlock()
+	h := lineage.History{Terms: slices.Clone(s.terms)}
+	var term uint64
+	if s.newest != nil {
+		h.Commit, h.Last, term = s.newest.Index, s.newest.Index, s.newest.Term
+	}
+	s.g.log.extend(&h, term)
+	h.Terms = lineage.Recent(h.Terms)
+	return h
+}
+
+// extend adds the entries after h.Last, an entry of the given term, to h.
+func (s *logStore) extend(h *lineage.History, term uint64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if h.Last+1 < s.first || h.Last >= s.last() {
+		return
+	}
+	for _, m := range s.marks[h.Last+1-s.first:] {
+		if m.term == 0 || m.term < term { // truncated, or left over from before a snapshot install
+			return
+		}
+		h.Last++
+		if m.term > term {
+			term = m.term
+			h.Terms = append(h.Terms, lineage.Term{Number: term, Start: h.Last, ID: m.termID})
+		}
+	}
+}

@@ -1,0 +1,153 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// recheckEvery is the interval at which a leader presents its history to every follower again.
+	recheckEvery = 30 * time.Second
+	// confirmEvery limits how often a leader commits a barrier for a follower that rejects it.
+	confirmEvery = time.Second
+)
+
+// verified runs a leader's request. If the follower requires the leader's history, it
+// presents the history and repeats the request.
+func (t *transport) verified(l *link, term uint64, request func() error) error {
+	err := request()
+	if errors.Is(err, errUnverified) {
+		if err = t.presentHistory(l, term); err == nil {
+			err = request()
+		}
+	}
+	return err
+}
+
+// presentHistory returns errUnverified if the follower rejects this leader's history.
+func (t *transport) presentHistory(l *link, term uint64) error {
+	g := t.g
+	history := g.leaderHistory(term).Append(nil)
+	if !t.leads(term) { // otherwise the history may include a successor's entries
+		return ErrNotLeader
+	}
+	f, err := l.senders[connControl].ask(g.n.cfg.Timings.beatTimeout(), frameHistory, g.id, appendUints(nil, term), history)
+	if err != nil {
+		return err
+	}
+	d := decoder{b: f.body}
+	flags, session, commit := d.uint(), d.uint(), d.uint()
+	if err := d.end(); err != nil {
+		return err
+	}
+	accepted, confirm := flags&flagSuccess != 0, false
+	t.progress.change(raft.ServerID(l.name), term, func(f *follower) {
+		if f.session != session { // it restarted, possibly with a shorter log
+			*f = follower{term: term, session: session}
+		}
+		if confirm = !accepted && time.Since(f.confirmed) >= confirmEvery; confirm {
+			f.confirmed = time.Now()
+		}
+	})
+	if accepted {
+		return nil
+	}
+	if confirm {
+		g.run(func() {
+			if err := t.confirmDivergence(l, term, session, commit); err != nil {
+				g.slg.Warn("a replica rejects this leader's history", "replica", l.to.String(), "err", err)
+			}
+		})
+	}
+	return errUnverified
+}
+
+// confirmDivergence commits a barrier after a follower's rejection, which a deposed leader
+// cannot do. Success proves that a majority shares this history, so the follower has diverged.
+func (t *transport) confirmDivergence(l *link, term, session, commit uint64) error {
+	g := t.g
+	ctx, cancel := context.WithTimeout(g.n.ctx, g.n.cfg.ProposeTimeout)
+	defer cancel()
+	if err := g.Ready(ctx); err != nil {
+		return err
+	}
+	history := g.leaderHistory(term).Append(nil)
+	if !t.leads(term) {
+		return ErrNotLeader
+	}
+	t.progress.change(raft.ServerID(l.name), term, func(f *follower) { f.diverged = f.diverged || f.session == session })
+	_, err := l.senders[connControl].ask(g.n.cfg.Timings.beatTimeout(), frameDiverged, g.id, appendUints(nil, session, commit), history)
+	return err
+}
+
+// Diverged reports, on the leader, whether a member's history conflicts with the majority's.
+func (g *Group) Diverged(s Server) bool {
+	f, ok := g.trans.progress.at(raft.ServerID(s.String()), g.raft.CurrentTerm())
+	return ok && f.diverged
+}
+
+// recheckLoop repeats history checks, and notices quarantined replicas that a user has deleted.
+func (n *Node) recheckLoop() {
+	ticker := time.NewTicker(recheckEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-n.ctx.Done():
+			return
+		}
+		for _, g := range n.list() {
+			g.recheck()
+		}
+		if len(n.Quarantined()) > 0 {
+			_ = n.scanQuarantine() // the previous list stays until a scan succeeds
+		}
+	}
+}
+
+// recheck presents this leader's history to its followers in the background.
+func (g *Group) recheck() {
+	term := g.raft.CurrentTerm()
+	if !g.trans.leads(term) {
+		return
+	}
+	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
+		if f, ok := g.trans.progress.at(s.ID, term); !ok || f.session == 0 {
+			continue // this server, an unreachable follower or an earlier release
+		}
+		if l, err := g.trans.link(s.Address); err == nil {
+			g.run(func() { _ = g.trans.presentHistory(l, term) }) // it handles a rejection itself
+		}
+	}
+}
+
+// withHistory adds this candidate's history to a vote request if the voter supports it.
+func (t *transport) withHistory(l *link, request []byte) ([]byte, error) {
+	c, err := l.senders[connControl].connection(2 * t.g.n.cfg.Timings.Election)
+	if err != nil || !c.checksHistory {
+		return request, err
+	}
+	return t.g.history().Append(appendBytes(nil, request)), nil
+}
+
+// AdvanceTerm makes this server a follower in the given term, unless its term is higher.
+// A group that was rolled back uses it to pass a term that is recorded elsewhere.
+func (g *Group) AdvanceTerm(ctx context.Context, term uint64) error {
+	done := make(chan raft.RPCResponse, 1)
+	rpc := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header(nil), Term: term}, RespChan: done}
+	for incoming := g.trans.incoming; ; {
+		select {
+		case incoming <- rpc:
+			incoming = nil
+		case r := <-done:
+			return r.Error
+		case <-g.closing:
+			return ErrClosed
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

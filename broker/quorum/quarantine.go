@@ -1,0 +1,211 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/wal"
+)
+
+// Quarantiner must be implemented by a Machine that has storage of its own.
+type Quarantiner interface {
+	// Quarantine durably moves into dir all data that a diverged replica's manifest (nil if
+	// there is none) and commands may have created. It is called before Recover, and again
+	// after an error or a crash.
+	Quarantine(dir string, manifest []byte, commands iter.Seq2[[]byte, error]) error
+}
+
+// quarantine empties a replica that has diverged, after saving its data. It resumes after a
+// crash. The term and vote are retained, so the server keeps its identity and membership.
+func (g *Group) quarantine() error {
+	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
+	r, err := readDivergence(fsys, dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	g.rebuildTo = r.RebuildTo
+	if err != nil || r.Cleared {
+		return err
+	}
+	store, err := g.n.entriesOf(logKey(g.id))
+	if err != nil {
+		return err
+	}
+	to := filepath.Join(g.n.cfg.QuarantineDir, r.Name())
+	if !r.Saved {
+		if err := g.saveReplica(store, to); err != nil {
+			return err
+		}
+		r.Saved = true
+		for _, dir := range []string{to, dir} {
+			if err := r.write(fsys, dir); err != nil {
+				return err
+			}
+		}
+	}
+	if err := g.clearReplica(store); err != nil {
+		return err
+	}
+	r.Cleared = true
+	if err := r.write(fsys, dir); err != nil {
+		return err
+	}
+	g.slg.Warn("quarantined a diverged replica", "directory", to)
+	return g.n.scanQuarantine()
+}
+
+// saveReplica gives the directory the layout of a data directory that has only this group.
+func (g *Group) saveReplica(store entries, to string) error {
+	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
+	state := filepath.Join(to, "raft", filepath.Base(dir))
+	if err := vfs.MkdirAllSync(fsys, state, 0o700); err != nil {
+		return err
+	}
+	_, manifest, _, err := readSnaps(fsys, dir)
+	if err != nil {
+		return err
+	}
+	files, err := fsys.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if f.Name() != stableFile && !describesLog(f.Name()) {
+			continue
+		}
+		b, err := vfs.ReadFile(fsys, filepath.Join(dir, f.Name()))
+		if err != nil {
+			return err
+		}
+		if err := vfs.WriteFileAtomic(fsys, filepath.Join(state, f.Name()), b, 0o600); err != nil {
+			return err
+		}
+	}
+	if err := g.copyEntries(store, filepath.Join(to, "wal")); err != nil {
+		return err
+	}
+	if q, ok := g.cfg.Machine.(Quarantiner); ok {
+		return q.Quarantine(to, manifest, commandsIn(store))
+	}
+	return nil
+}
+
+// describesLog reports whether a file of a group is valid only with the group's entries.
+func describesLog(name string) bool { return name == commitName || strings.HasSuffix(name, snapSuffix) }
+
+func commandsIn(store entries) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		for i := max(store.First(), 1); i <= store.Last(); i++ {
+			e, err := store.Get(i)
+			if (err != nil || raft.LogType(e.Type) == raft.LogCommand) && !yield(e.Data, err) {
+				return
+			}
+		}
+	}
+}
+
+// copyEntries copies the group's entries out of the shared write-ahead log into a new one.
+func (g *Group) copyEntries(store entries, dir string) (err error) {
+	log, _, err := wal.Open(wal.Config{FS: g.n.cfg.FS, Dir: dir, CacheBytes: -1})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	copied, err := log.Entries(logKey(g.id))
+	if err != nil {
+		return err
+	}
+	for next := max(store.First(), copied.Last()+1); next <= store.Last(); {
+		var batch []wal.Entry
+		for size := 0; size < requestBytes && next <= store.Last(); next++ {
+			e, err := store.Get(next)
+			if err != nil {
+				return err
+			}
+			batch, size = append(batch, e), size+len(e.Data)+markBytes
+		}
+		if err := copied.Append(batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *Group) clearReplica(store entries) error {
+	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
+	if err := store.Forget(); err != nil {
+		return err
+	}
+	files, err := fsys.ReadDir(dir)
+	for _, f := range files {
+		if describesLog(f.Name()) {
+			err = errors.Join(err, fsys.Remove(filepath.Join(dir, f.Name())))
+		}
+	}
+	return errors.Join(err, fsys.SyncDir(dir))
+}
+
+// Quarantined returns the diverged replicas whose data this server retains. It does not
+// access the disk.
+func (n *Node) Quarantined() []Divergence {
+	if list := n.quarantined.Load(); list != nil {
+		return slices.Clone(*list)
+	}
+	return nil
+}
+
+// scanQuarantine refreshes the result of Quarantined. It ignores files that it did not create.
+func (n *Node) scanQuarantine() error {
+	n.scanning.Lock()
+	defer n.scanning.Unlock()
+	dirs, err := n.cfg.FS.ReadDir(n.cfg.QuarantineDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("quorum: list quarantined replicas: %w", err)
+	}
+	var list []Divergence
+	for _, dir := range dirs {
+		if r, err := readDivergence(n.cfg.FS, filepath.Join(n.cfg.QuarantineDir, dir.Name())); err == nil && r.Name() == dir.Name() {
+			list = append(list, r.Divergence)
+		}
+	}
+	n.quarantined.Store(&list)
+	return nil
+}
+
+// DeleteQuarantined permanently deletes the data of the replicas that Quarantined returns.
+func (n *Node) DeleteQuarantined() error {
+	var errs []error
+	for _, d := range n.Quarantined() {
+		if err := removeTree(n.cfg.FS, filepath.Join(n.cfg.QuarantineDir, d.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			errs = append(errs, fmt.Errorf("quorum: delete quarantined replica: %w", err))
+		}
+	}
+	return errors.Join(append(errs, n.scanQuarantine())...)
+}
+
+// removeTree deletes in reverse name order, so an interrupted deletion leaves diverged.json.
+func removeTree(fsys vfs.FS, dir string) error {
+	files, err := fsys.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, f := range slices.Backward(files) {
+		if path := filepath.Join(dir, f.Name()); f.IsDir() {
+			err = removeTree(fsys, path)
+		} else {
+			err = fsys.Remove(path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return fsys.Remove(dir)
+}

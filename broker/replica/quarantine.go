@@ -1,0 +1,44 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+
+	"felix.dev/felix/broker/quorum"
+)
+
+var _ quorum.Quarantiner = (*Group)(nil)
+
+// Quarantine implements quorum.Quarantiner. It includes shards that exist only in the
+// abandoned history: a later shard with the same key must not find their records.
+func (g *Group) Quarantine(dir string, snapshot []byte, commands iter.Seq2[[]byte, error]) error {
+	if g.cfg.QuarantineLogs == nil {
+		return errors.New("replica: config: QuarantineLogs is required to rebuild a diverged replica")
+	}
+	var keys []ShardKey
+	if snapshot != nil {
+		m, err := parseManifest(g.cfg.Group, snapshot)
+		if err != nil {
+			return err
+		}
+		for i := range m.shards {
+			keys = append(keys, m.shards[i].Key)
+		}
+	}
+	for data, err := range commands {
+		if err != nil {
+			return fmt.Errorf("replica: group %d: list shards: %w", g.cfg.Group, err)
+		}
+		if len(data) < entryHeader || data[0] != entryVersion || data[1] != kindOpen {
+			continue
+		}
+		if c, err := readChange(kindOpen, data[entryHeader:]); err == nil { // otherwise it was never applied
+			keys = append(keys, c.Key)
+		}
+	}
+	return g.cfg.QuarantineLogs(dir, keys)
+}
+
+// verified reports whether the replica is known to share its group's history.
+func (g *Group) verified() bool { return g.started.Load() && !g.State().Unverified }
