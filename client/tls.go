@@ -8,8 +8,9 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"sync"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // alpn is the name of the protocol in the TLS handshake.
@@ -68,7 +69,7 @@ func (t *trust) config(serverName string) *tls.Config {
 // refresh reads the CA file. Sessions of before are not resumed with other certificates: that would be trust in those
 // that are gone. The lock is held.
 func (t *trust) refresh() error {
-	pem, err := os.ReadFile(t.file)
+	pem, err := usertext.ReadFile(t.file)
 	if err != nil {
 		return fmt.Errorf("felix: read CA file: %w", err)
 	}

@@ -3,10 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"os"
 	"strings"
 	"sync"
 	"time"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // fileTokenAge is how long a token from a file is used before the file is read again.
@@ -32,7 +33,7 @@ func newTokens(cfg *Config) *tokens {
 	case cfg.TokenFile != "":
 		t.file = true
 		t.source = func(context.Context) (string, error) {
-			b, err := os.ReadFile(cfg.TokenFile)
+			b, err := usertext.ReadFile(cfg.TokenFile)
 			return strings.TrimSpace(string(b)), err
 		}
 	default:

@@ -3,6 +3,8 @@ package admin
 import (
 	"fmt"
 	"time"
+
+	"felix.dev/felix/internal/parse"
 )
 
 // Duration is a time.Duration that is text in JSON: "1h30m".
@@ -11,11 +13,11 @@ type Duration time.Duration
 // MarshalText writes the form of time.Duration.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
-// UnmarshalText reads the form of time.ParseDuration.
+// UnmarshalText accepts the syntax of time.ParseDuration, and also days and weeks: "7d".
 func (d *Duration) UnmarshalText(b []byte) error {
-	v, err := time.ParseDuration(string(b))
+	v, err := parse.Duration(string(b))
 	if err != nil {
-		return fmt.Errorf("duration %q: want a form like 1h30m", b)
+		return fmt.Errorf("duration %q: %w", b, err)
 	}
 	*d = Duration(v)
 	return nil

@@ -79,6 +79,9 @@ var level = map[string]int{
 	"cmd/kubectl-felix":  10,
 }
 
+// inputPackages read user input. They depend on no layer, so every layer may import them.
+var inputPackages = []string{"internal/flagparse", "internal/parse", "internal/usertext", "internal/yamlfile"}
+
 // only narrows a package further than its level does: it may import only these Felix packages.
 var only = map[string][]string{
 	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/transport"},
@@ -216,6 +219,9 @@ func forbidden(home, imported string, standard map[string]bool) string {
 			return ""
 		}
 		return fmt.Sprintf("%s may import only the external modules %v", home, allowed)
+	}
+	if slices.Contains(inputPackages, target) {
+		return ""
 	}
 	targetHome, placed := homeOf(target)
 	switch allowed, narrow := only[home]; {

@@ -30,6 +30,9 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 			if err := a.change(ctx, "drain "+node, func(ctx context.Context, id string) error { return q.DrainBroker(ctx, node, id) }); err != nil {
 				return err
 			}
+			if wait.noWait && output.value != "table" {
+				return printAs(a.env.Stdout, output.value, map[string]any{"node": node, "draining": true}, nil)
+			}
 			if wait.noWait {
 				_, err := fmt.Fprintf(a.env.Stdout, "draining %s\n", node)
 				return err

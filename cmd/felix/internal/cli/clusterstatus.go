@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 func (a *app) clusterStatus() *cobra.Command {
@@ -53,7 +54,7 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	}
 	fmt.Fprintf(w, "cluster %s, metadata leader %s, reported by %s\n", st.Cluster, leader, st.Asked)
 	if st.Problem != "" {
-		fmt.Fprintln(w, style.Bad(st.Problem))
+		fmt.Fprintln(w, style.Bad(usertext.Escape(st.Problem)))
 	}
 	fmt.Fprintln(w)
 	tables := []*term.Table{brokerTable(st, style), groupTable(st, style)}
@@ -79,7 +80,8 @@ func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 		if why == "" {
 			why = strings.Join(b.Because, "; ")
 		}
-		t.Row(b.Node, brokerState(b, style), b.Zone, b.Leads, b.Replicas, b.Shards, yesNo(b.Voter), goodYes(style, b.InSync), goodYes(style, b.CanStop),
+		t.Row(b.Node, term.Painted(brokerState(b, style)), b.Zone, b.Leads, b.Replicas, b.Shards, yesNo(b.Voter),
+			term.Painted(goodYes(style, b.InSync)), term.Painted(goodYes(style, b.CanStop)),
 			b.Client, b.Peer, b.Version, why)
 	}
 	return t
@@ -138,7 +140,7 @@ func groupTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 		if g.Next != "" {
 			states = append([]string{g.Next}, states...)
 		}
-		t.Row(g.Group, leader, g.Term, strings.Join(members, " "), behind, strings.Join(states, "; "))
+		t.Row(g.Group, term.Painted(leader), g.Term, term.Painted(strings.Join(members, " ")), behind, strings.Join(states, "; "))
 	}
 	return t
 }
@@ -146,7 +148,7 @@ func groupTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 func moveTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 	t := term.NewTable("MOVING", ">SHARD", "FROM", "TO", "?PROBLEM")
 	for _, m := range st.Moves {
-		t.Row(m.String(), m.Shard, m.From, m.To, style.Bad(m.Problem))
+		t.Row(m.String(), m.Shard, m.From, m.To, term.Painted(style.Bad(usertext.Escape(m.Problem))))
 	}
 	return t
 }

@@ -120,7 +120,7 @@ func (a *app) introduceCluster(c *devcluster.Cluster, style term.Style) {
 		{fmt.Sprintf("kill -9 %d", c.Brokers[0].Pid()), "simulate a crash of broker " + c.Brokers[0].Name},
 		{program + " demo failover", "measure a failover"},
 	} {
-		try.Row("  "+row[0], style.Dim(row[1]))
+		try.Row("  "+row[0], term.Painted(style.Dim(row[1])))
 	}
 	fmt.Fprintf(a.env.Stdout, "%s\n%s\n", try, style.Dim("the brokers run until Ctrl-C"))
 }

@@ -21,6 +21,7 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/bench"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/usertext"
 )
 
 // Exit statuses, as documented in docs/reference/scripting.md.
@@ -59,7 +60,7 @@ func report(w io.Writer, cmd *cobra.Command, err error) int {
 	case errors.As(err, &missing):
 		fmt.Fprintf(w, "felix: %s\n", oneLine(err))
 		return exitUsage
-	case errors.As(err, &usage), errors.As(err, &load):
+	case errors.As(err, &usage), errors.As(err, &load), errors.Is(err, settings.ErrTwoTokens):
 		fmt.Fprintf(w, "felix: %s; see '%s --help'\n", oneLine(err), cmd.CommandPath())
 		return exitUsage
 	}
@@ -110,13 +111,13 @@ func oneLine(err error) string {
 		}
 		lines[i] = doubled.ReplaceAllString(line, "$1")
 	}
-	return strings.Join(lines, "; ")
+	return usertext.Escape(strings.Join(lines, "; "))
 }
 
 var (
 	// packages stand before the messages of their errors.
-	packages = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench): `)
-	// noise is how a YAML file is read.
+	packages = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench|yaml): `)
+	// noise is the prefix of a YAML library error.
 	noise = regexp.MustCompile(`error (?:unmarshaling JSON: while decoding JSON|converting YAML to JSON): (?:json: |yaml: )?`)
 	// doubled is an address of a list of one that is a list of one.
 	doubled = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/usertext"
 )
 
 // input is where the records of a publish come from: arguments, files, or standard input.
@@ -18,15 +19,23 @@ type input struct {
 	files     []string // "-" is standard input
 	stdin     io.Reader
 	whole     bool   // a file is one record, not one a line
+	exact     bool   // keep a byte order mark, carriage returns and trailing empty lines
 	key       []byte // of all records, if keyed
 	keyed     bool
 	separator string // a record's own key stands before the first one; "": no
 }
 
+// inputRecord is a record and its position in the input, for error messages.
+type inputRecord struct {
+	client.Message
+
+	where string
+}
+
 // each gives every record to take, which may keep it, until there are no more or take refuses.
-func (in *input) each(take func(client.Message) error) error {
-	for _, arg := range in.args {
-		if err := in.give([]byte(arg), "argument", take); err != nil {
+func (in *input) each(take func(inputRecord) error) error {
+	for i, arg := range in.args {
+		if err := in.give([]byte(arg), fmt.Sprintf("record argument %d", i+1), take); err != nil {
 			return err
 		}
 	}
@@ -42,7 +51,7 @@ func (in *input) each(take func(client.Message) error) error {
 	return nil
 }
 
-func (in *input) file(name string, take func(client.Message) error) error {
+func (in *input) file(name string, take func(inputRecord) error) error {
 	if name == "-" {
 		return in.read(in.stdin, "standard input", take)
 	}
@@ -54,7 +63,7 @@ func (in *input) file(name string, take func(client.Message) error) error {
 	return in.read(f, name, take)
 }
 
-func (in *input) read(r io.Reader, name string, take func(client.Message) error) error {
+func (in *input) read(r io.Reader, name string, take func(inputRecord) error) error {
 	if in.whole {
 		data, err := io.ReadAll(io.LimitReader(r, wire.MaxRecord+1))
 		if err != nil {
@@ -62,14 +71,35 @@ func (in *input) read(r io.Reader, name string, take func(client.Message) error)
 		}
 		return in.give(data, name, take)
 	}
+	return in.readLines(r, name, take)
+}
+
+func (in *input) readLines(r io.Reader, name string, take func(inputRecord) error) error {
 	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, 0, 64<<10), wire.MaxRecord+2)
-	lines.Split(scanLines)
-	n := 0
+	lines.Buffer(make([]byte, 0, 64<<10), wire.MaxRecord+len(usertext.BOM+"\r\n"))
+	if in.exact {
+		lines.Split(scanLines)
+	}
+	n, taken := 0, 0
 	for lines.Scan() {
-		n++
-		if err := in.give(bytes.Clone(lines.Bytes()), fmt.Sprintf("%s, line %d", name, n), take); err != nil {
-			return err
+		line := lines.Bytes()
+		if n++; n == 1 && !in.exact {
+			if encoding := usertext.WideEncoding(line); encoding != "" {
+				return fmt.Errorf("%s: the encoding is %s; save it as UTF-8, or pass --exact to publish its bytes", name, encoding)
+			}
+			line = bytes.TrimPrefix(line, []byte(usertext.BOM))
+		}
+		if len(line) == 0 && !in.exact {
+			continue // a record only if a non-empty line follows
+		}
+		for taken < n {
+			payload := []byte{}
+			if taken++; taken == n {
+				payload = bytes.Clone(line)
+			}
+			if err := in.give(payload, fmt.Sprintf("%s, line %d", name, taken), take); err != nil {
+				return err
+			}
 		}
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
@@ -81,7 +111,7 @@ func (in *input) read(r io.Reader, name string, take func(client.Message) error)
 	return nil
 }
 
-func (in *input) give(payload []byte, where string, take func(client.Message) error) error {
+func (in *input) give(payload []byte, where string, take func(inputRecord) error) error {
 	m := client.Message{Key: in.key, Keyed: in.keyed, Payload: payload}
 	if in.separator != "" {
 		key, rest, found := bytes.Cut(payload, []byte(in.separator))
@@ -93,7 +123,7 @@ func (in *input) give(payload []byte, where string, take func(client.Message) er
 	if len(m.Payload) > wire.MaxRecord {
 		return fmt.Errorf("%s: record exceeds the limit of %d bytes", where, wire.MaxRecord)
 	}
-	return take(m)
+	return take(inputRecord{m, where})
 }
 
 // scanLines cuts at line feeds only: a carriage return is part of the record.

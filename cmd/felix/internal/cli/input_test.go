@@ -36,7 +36,10 @@ func TestInput(t *testing.T) {
 		{name: "arguments", in: input{args: []string{"x", ""}}, want: plain("x", "")},
 		{name: "standard input", in: input{stdin: strings.NewReader("1\n2\n")}, want: plain("1", "2")},
 		{name: "empty input", in: input{stdin: strings.NewReader("")}},
-		{name: "lines of files", in: input{files: []string{one, two}}, want: plain("a", "b\r", "", "last", "k=v=w")},
+		{name: "lines of files", in: input{files: []string{one, two}}, want: plain("a", "b", "", "last", "k=v=w")},
+		{name: "saved on Windows", in: input{stdin: strings.NewReader("\ufeffa\r\nb\r\n\r\n\r\n")}, want: plain("a", "b")},
+		{name: "exact bytes", in: input{stdin: strings.NewReader("\ufeffa\r\n\n"), exact: true}, want: plain("\ufeffa\r", "")},
+		{name: "UTF-16", in: input{stdin: strings.NewReader("\xff\xfea\x00\n\x00")}, err: "UTF-16LE"},
 		{name: "a file and standard input", in: input{files: []string{two, "-"}, stdin: strings.NewReader("x")}, want: plain("k=v=w", "x")},
 		{name: "whole files", in: input{files: []string{one}, whole: true}, want: plain("a\nb\r\n\nlast")},
 		{
@@ -58,8 +61,8 @@ func TestInput(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var got []client.Message
-			err := c.in.each(func(m client.Message) error {
-				got = append(got, m)
+			err := c.in.each(func(m inputRecord) error {
+				got = append(got, m.Message)
 				return nil
 			})
 			if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
@@ -73,7 +76,7 @@ func TestInput(t *testing.T) {
 
 	stop := errors.New("enough")
 	in := input{args: []string{"x", "y"}}
-	if err := in.each(func(client.Message) error { return stop }); !errors.Is(err, stop) {
+	if err := in.each(func(inputRecord) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("got %v, want what take said", err)
 	}
 }

@@ -158,7 +158,7 @@ func (a *app) printInspected(logs []inspected, segments bool) error {
 	// The folders stand last: they are long, and the numbers before them then fit a narrow terminal.
 	t := term.NewTable("VERDICT", ">OLDEST", ">NEXT", ">BATCHES", ">SIZE", ">SEGMENTS", "LOG")
 	for _, l := range logs {
-		t.Row(paintVerdict(style, l.Verdict), l.OldestOffset, l.NextOffset, l.Batches, term.Bytes(uint64(l.Bytes)), len(l.Segments), l.Dir)
+		t.Row(term.Painted(paintVerdict(style, l.Verdict)), l.OldestOffset, l.NextOffset, l.Batches, term.Bytes(uint64(l.Bytes)), len(l.Segments), l.Dir)
 	}
 	if err := t.Write(a.env.Stdout); err != nil {
 		return err

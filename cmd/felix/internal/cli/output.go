@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/parse"
 )
 
 // choice is a flag with a fixed set of values.
@@ -27,15 +27,10 @@ func (c *choice) String() string { return c.value }
 // Type is what stands for the value in a usage text.
 func (c *choice) Type() string { return strings.Join(c.allowed, "|") }
 
-// Set takes one of the allowed values, in any case.
-func (c *choice) Set(s string) error {
-	for _, a := range c.allowed {
-		if strings.EqualFold(a, s) {
-			c.value = a
-			return nil
-		}
-	}
-	return fmt.Errorf("expected one of %s", strings.Join(c.allowed, ", "))
+// Set implements pflag.Value.
+func (c *choice) Set(s string) (err error) {
+	c.value, err = parse.Enum(s, c.allowed...)
+	return err
 }
 
 // register adds the flag and its completion to a command.

@@ -44,6 +44,7 @@ type jsonRecord struct {
 	Offset  *uint64 `json:"offset,omitempty"`
 	Shard   uint32  `json:"shard"`
 	Gap     uint64  `json:"gap,omitempty"`
+	Skipped uint64  `json:"skipped,omitempty"`
 	Payload *string `json:"payload,omitempty"`
 	Base64  []byte  `json:"payload_base64,omitempty"`
 }
@@ -51,7 +52,7 @@ type jsonRecord struct {
 type jsonPrinter struct{}
 
 func (jsonPrinter) print(w *bufio.Writer, shard uint32, e client.Event) error {
-	r := jsonRecord{Shard: shard, Gap: e.Gap}
+	r := jsonRecord{Shard: shard, Gap: e.Gap, Skipped: e.Skipped}
 	if e.HasOffset {
 		r.Offset = &e.Offset
 	}

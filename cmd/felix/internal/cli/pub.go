@@ -28,7 +28,10 @@ func (a *app) pubCommand() *cobra.Command {
 		Long: `Publish records to a stream. STREAM is NAME or NAMESPACE/NAME.
 
 Without RECORD arguments or --file, each line of standard input is one record. The command waits for the broker to
-acknowledge every record, unless you pass --unacked. It stops at the first failure.`,
+acknowledge every record, unless you pass --unacked. It stops at the first failure and names its line.
+
+Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the input are ignored, unless you pass
+--exact or --whole.`,
 		Example: `  felix pub orders hello world                        # two records
   printf 'one\ntwo\n' | felix pub orders              # one record per line
   felix pub shop/orders --file orders.jsonl --idempotent
@@ -42,6 +45,7 @@ acknowledge every record, unless you pass --unacked. It stops at the first failu
 	f := cmd.Flags()
 	f.StringArrayVarP(&o.files, "file", "f", nil, "file to read records from, or - for standard input; may be repeated")
 	f.BoolVar(&o.whole, "whole", false, "publish each file as a single record")
+	f.BoolVar(&o.exact, "exact", false, "split at LF only and keep all other bytes and all empty lines")
 	f.Float64Var(&o.rate, "rate", 0, "maximum records per second (default no limit)")
 	f.StringVar(&key, "key", "", "routing key for all records")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
@@ -77,6 +81,9 @@ func (o *pubOptions) validate() error {
 	case o.rate < 0, o.publisher.Linger < 0, o.publisher.MaxBatchRecords < 0:
 		return usagef("--rate, --linger and --batch cannot be negative")
 	}
+	if err := o.publisher.Validate(); err != nil {
+		return usagef("--batch or --linger: %w", err)
+	}
 	return nil
 }
 
@@ -89,6 +96,11 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 		return err
 	}
 	defer func() { _ = c.Close() }() // everything that matters has been answered
+	if o.publisher.Unacked {         // no publish would report a missing stream
+		if _, err := c.Shards(ctx, stream); err != nil && !errors.As(err, new(*client.UnsupportedError)) {
+			return err
+		}
+	}
 	p, err := c.NewPublisher(stream, o.publisher)
 	if err != nil {
 		return err
@@ -116,7 +128,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	}
 	switch {
 	case t.failed > 0:
-		return fmt.Errorf("publish to %s: %s, first error: %w", stream, term.Plural(t.failed, "record")+" not acknowledged", t.first)
+		return fmt.Errorf("publish to %s: %w", stream, t.failure())
 	case errors.Is(err, context.Canceled) && typed:
 		return nil // Ctrl-C is how many people end what they type
 	case errors.Is(err, context.Canceled):

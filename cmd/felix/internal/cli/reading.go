@@ -135,8 +135,12 @@ func (r *reading) outcome(ctx context.Context, err error) error {
 	case errors.Is(cause, errIdle):
 		r.ended = fmt.Sprintf("no record received for %s", term.Duration(r.opts.timeout))
 	case asked:
+		r.ended = "interrupted"
 	default:
 		return err
+	}
+	if r.opts.toEnd && err != nil && !errors.Is(err, errEnough) {
+		return fmt.Errorf("did not reach the end of the stream: %s", r.ended)
 	}
 	return nil
 }
@@ -205,7 +209,8 @@ func (r *reading) take(s *client.Subscription, shard uint32, events []client.Eve
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.idle != nil {
-		r.idle.Reset(r.opts.timeout)
+		r.idle.Stop() // a blocked standard output is not an idle stream
+		defer r.idle.Reset(r.opts.timeout)
 	}
 	printed := 0
 	for _, e := range events {

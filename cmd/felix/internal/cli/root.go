@@ -1,16 +1,14 @@
 package cli
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"felix.dev/felix/cmd/felix/internal/bench"
 	"felix.dev/felix/cmd/felix/internal/settings"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/flagparse"
 )
 
 // app is what the commands of one command line share.
@@ -75,29 +73,8 @@ the offset to resume from.`,
 			c.Short = "Generate a shell completion script"
 		}
 	}
+	flagparse.Apply(root)
 	return root
-}
-
-// flagError says what a flag takes in words of the command line instead of the language that it is written in.
-func flagError(err error) error {
-	var invalid *pflag.InvalidValueError
-	if !errors.As(err, &invalid) {
-		return err
-	}
-	want := ""
-	switch t := invalid.GetFlag().Value.Type(); {
-	case t == "duration":
-		want = "a duration with a unit, such as 500ms, 30s or 24h"
-	case strings.HasPrefix(t, "int"):
-		want = "an integer"
-	case strings.HasPrefix(t, "uint"):
-		want = "a non-negative integer"
-	case strings.HasPrefix(t, "float"):
-		want = "a number"
-	default:
-		return err
-	}
-	return fmt.Errorf("--%s %q: expected %s", invalid.GetFlag().Name, invalid.GetValue(), want)
 }
 
 // group makes a command that only holds others.

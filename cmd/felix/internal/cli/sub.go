@@ -3,12 +3,14 @@ package cli
 import (
 	"context"
 	"errors"
+	"math"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/parse"
 )
 
 type subOptions struct {
@@ -74,17 +76,23 @@ Output formats:
 		if o.timeout < 0 || o.shard < -1 {
 			return usagef("--timeout and --shard cannot be negative")
 		}
+		if int64(o.shard) > math.MaxUint32 {
+			return usagef("--shard %d is out of range", o.shard)
+		}
 		return a.sub(cmd.Context(), stream, o)
 	}
 	return cmd
 }
 
 func parseStart(s string) (client.Start, error) {
-	switch s {
+	switch name, _ := parse.Enum(s, "latest", "earliest"); name { // any other text must be an offset
 	case "latest":
 		return client.Latest(), nil
 	case "earliest":
 		return client.Earliest(), nil
+	}
+	if n, err := parse.Int(s); err == nil && n >= 0 {
+		return client.At(uint64(n)), nil
 	}
 	offset, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {

@@ -131,7 +131,8 @@ func readerTable(list admin.SubscriptionList, style term.Style) *term.Table {
 		if s.LagRecords > 0 && s.LagEntries == 0 {
 			batches, bytes = "-", "-"
 		}
-		t.Row(showStream(s.Namespace, s.Stream), s.Shard, s.ID, paintState(style, s.State), s.LagRecords, dropped, s.Principal, s.Remote,
+		t.Row(showStream(s.Namespace, s.Stream), s.Shard, s.ID, term.Painted(paintState(style, s.State)), s.LagRecords,
+			term.Painted(dropped), s.Principal, s.Remote,
 			batches, bytes, s.NextOffset, s.Delivered, s.OnFull, age(s.Since))
 	}
 	return t

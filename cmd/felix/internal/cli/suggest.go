@@ -24,7 +24,7 @@ func (a *app) suggest(w io.Writer, style term.Style, contextFile string) {
 		{a.program() + " subs --watch" + context, "watch subscriber lag"},
 		{a.program() + " demo slow-consumer", "see how a stalled subscriber is handled"},
 	} {
-		t.Row("  "+c[0], style.Dim(c[1]))
+		t.Row("  "+c[0], term.Painted(style.Dim(c[1])))
 	}
 	fmt.Fprintf(w, "%s\n", t)
 }

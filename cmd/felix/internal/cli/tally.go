@@ -18,12 +18,15 @@ type tally struct {
 	pending  chan sent
 	refused  chan struct{} // closed with the first failure
 	done     chan struct{}
+	largest  int // payload size; used only by feed
 
 	// Written by the goroutine, read after wait.
 	acked      int
 	bytes      uint64 // of those
 	failed     int
 	first      error // of the failures
+	firstAt    string
+	ackedLater int // acknowledged records that follow the first failure
 	offsets    bool
 	low, high  uint64
 	lastAnswer time.Time
@@ -34,6 +37,7 @@ type sent struct {
 	*client.Pending
 
 	bytes int
+	where string
 }
 
 func newTally(progress *term.Progress) *tally {
@@ -54,10 +58,10 @@ func (t *tally) feed(ctx context.Context, p *client.Publisher, o *pubOptions) er
 	defer close(t.pending)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	messages := make(chan client.Message, 64)
+	messages := make(chan inputRecord, 64)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- o.each(func(m client.Message) error {
+		ended <- o.each(func(m inputRecord) error {
 			select {
 			case messages <- m:
 				return nil
@@ -78,17 +82,36 @@ func (t *tally) feed(ctx context.Context, p *client.Publisher, o *pubOptions) er
 			if err := pace.wait(ctx); err != nil {
 				return err
 			}
-			pending, err := p.Publish(ctx, m)
-			if err != nil {
+			if err := t.publish(ctx, p, m); err != nil {
 				return err
 			}
-			t.pending <- sent{pending, len(m.Payload)}
 		case <-t.refused:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+}
+
+// publish sends one record. The broker's record size limit is unknown here, so a record larger than all before it is
+// sent alone and awaited. A rejection then affects no earlier record, and no later record has been sent.
+func (t *tally) publish(ctx context.Context, p *client.Publisher, m inputRecord) error {
+	alone := len(m.Payload) > t.largest
+	if alone {
+		t.largest = len(m.Payload)
+		if err := p.Flush(ctx); err != nil {
+			return err
+		}
+	}
+	pending, err := p.Publish(ctx, m.Message)
+	if err != nil {
+		return fmt.Errorf("%s: %w", m.where, err)
+	}
+	t.pending <- sent{pending, len(m.Payload), m.where}
+	if alone {
+		return p.Flush(ctx)
+	}
+	return nil
 }
 
 func (t *tally) collect() {
@@ -99,12 +122,15 @@ func (t *tally) collect() {
 		t.lastAnswer = time.Now()
 		if err != nil {
 			if t.failed++; t.failed == 1 {
-				t.first = err
+				t.first, t.firstAt = err, p.where
 				close(t.refused)
 			}
 			continue
 		}
 		t.acked++
+		if t.failed > 0 {
+			t.ackedLater++
+		}
 		t.bytes += uint64(p.bytes)
 		t.progress.Add(1)
 		if !receipt.HasOffset {
@@ -119,6 +145,15 @@ func (t *tally) collect() {
 
 // wait returns when every record has its answer.
 func (t *tally) wait() { <-t.done }
+
+// failure describes the records that were not acknowledged.
+func (t *tally) failure() error {
+	later := ""
+	if t.ackedLater > 0 {
+		later = fmt.Sprintf(" (%s stored)", term.Plural(t.ackedLater, "later record"))
+	}
+	return fmt.Errorf("%s not acknowledged, starting at %s%s: %w", term.Plural(t.failed, "record"), t.firstAt, later, t.first)
+}
 
 func (t *tally) summary(stream client.Stream, o *pubOptions) string {
 	took := max(t.lastAnswer.Sub(t.begin), 0)

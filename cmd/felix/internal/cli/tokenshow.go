@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 // shownToken is a token as `felix token show` prints it.
@@ -89,10 +89,13 @@ func (a *app) tokenToShow(args []string) (string, error) {
 		return s.Token.Value, nil
 	case args[0] == "-":
 		text, err := io.ReadAll(io.LimitReader(a.env.Stdin, auth.MaxTokenBytes))
+		if err == nil {
+			text, err = usertext.Decode(text)
+		}
 		return strings.TrimSpace(string(text)), err
 	}
 	if name, ok := strings.CutPrefix(args[0], "@"); ok {
-		text, err := os.ReadFile(name)
+		text, err := usertext.ReadFile(name)
 		if err != nil {
 			return "", fmt.Errorf("token: %w", err)
 		}
@@ -124,7 +127,7 @@ func readToken(token string) (shownToken, error) {
 
 // checkToken asks the same code that a broker asks.
 func checkToken(cmd *cobra.Command, tenant, token, file string) error {
-	text, err := os.ReadFile(file)
+	text, err := usertext.ReadFile(file)
 	if err != nil {
 		return fmt.Errorf("public keys: %w", err)
 	}

@@ -98,24 +98,25 @@ func failoverTable(r FailoverResult, paint Paint) string {
 		return paint.Bad(fmt.Sprint(n))
 	}
 	t := term.NewTable("records acknowledged", fmt.Sprint(r.Acknowledged))
+	row := func(label, value string) { t.Row(label, term.Painted(value)) }
 	for _, c := range r.Readers {
 		moved := ""
 		if c.Moves > 0 {
 			moved = paint.Dim("  (resumed " + term.Plural(c.Moves, "time") + ")")
 		}
-		t.Row("delivered, "+c.Name, fmt.Sprint(c.Delivered)+moved)
+		row("delivered, "+c.Name, fmt.Sprint(c.Delivered)+moved)
 	}
-	t.Row("lost", count(r.Lost))
-	t.Row("duplicated", count(r.Repeated))
+	row("lost", count(r.Lost))
+	row("duplicated", count(r.Repeated))
 	for _, k := range r.Kills {
-		t.Row("time without acks, "+k.Node+" killed", fmt.Sprintf("%s  %s", term.Duration(time.Duration(k.NextAck)),
+		row("time without acks, "+k.Node+" killed", fmt.Sprintf("%s  %s", term.Duration(time.Duration(k.NextAck)),
 			paint.Dim(fmt.Sprintf("(%d in flight; new leader %s)", k.InFlight, k.Leader))))
 	}
-	t.Row("longest publisher pause", term.Duration(time.Duration(r.LongestPause)))
+	row("longest publisher pause", term.Duration(time.Duration(r.LongestPause)))
 	if broken := len(r.Broken()); broken > 0 {
-		t.Row("checks passed", paint.Bad(fmt.Sprintf("NO: %d of %d failed", broken, len(r.Claims))))
+		row("checks passed", paint.Bad(fmt.Sprintf("NO: %d of %d failed", broken, len(r.Claims))))
 	} else {
-		t.Row("checks passed", paint.Good(fmt.Sprintf("yes, all %d", len(r.Claims))))
+		row("checks passed", paint.Good(fmt.Sprintf("yes, all %d", len(r.Claims))))
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d brokers, one Quorum stream, two publishers and two subscribers.\nThe leader was killed %s.\n\n%s",

@@ -25,7 +25,7 @@ func resultTable(results []Result, paint Paint) string {
 	row := func(label string, cell func(r *Result) string) {
 		cells := []any{label}
 		for i := range results {
-			cells = append(cells, cell(&results[i]))
+			cells = append(cells, term.Painted(cell(&results[i])))
 		}
 		t.Row(cells...)
 	}

@@ -8,11 +8,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/usertext"
 )
 
 // Client makes the configuration of a client. It fails with a *MissingError if something needed is not set.
@@ -78,7 +78,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 	}
 	client := &admin.Client{BaseURL: base, Token: s.Token.Value, HTTP: &http.Client{Transport: transport}}
 	if s.TokenFile != "" {
-		client.TokenSource = func() (string, error) { return readToken(s.TokenFile) }
+		client.TokenSource = func() (string, error) { return usertext.ReadValue(s.TokenFile) }
 	}
 	if len(urls) > 1 {
 		if client.HTTP.Transport, err = newAnyBroker(transport, urls); err != nil {
@@ -90,7 +90,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 
 // adminTLS reads the certificates that the admin is trusted by.
 func (s *Settings) adminTLS() (*tls.Config, error) {
-	pem, err := os.ReadFile(s.CAFile.Value)
+	pem, err := usertext.ReadFile(s.CAFile.Value)
 	if err != nil {
 		return nil, fmt.Errorf("read CA file: %w", err)
 	}

@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sigs.k8s.io/yaml"
+	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/yamlfile"
 )
 
 // ContextFile is a file that says how to reach a broker. Every field may be missing.
@@ -26,12 +28,12 @@ type ContextFile struct {
 // ReadContextFile reads a context file strictly: a field that is not known is an error, because a mistyped one
 // would otherwise be a setting that silently does nothing.
 func ReadContextFile(path string) (ContextFile, error) {
-	data, err := os.ReadFile(path)
+	data, err := usertext.ReadFile(path)
 	if err != nil {
 		return ContextFile{}, fmt.Errorf("context file: %w", err)
 	}
 	var c ContextFile
-	if err := yaml.UnmarshalStrict(data, &c); err != nil {
+	if err := yamlfile.Decode(data, &c, expandPaths); err != nil {
 		return ContextFile{}, fmt.Errorf("context file %s: %w", path, err)
 	}
 	if name, ok := strings.CutPrefix(c.Token, "@"); ok && !filepath.IsAbs(name) {
@@ -41,6 +43,17 @@ func ReadContextFile(path string) (ContextFile, error) {
 		c.CAFile = filepath.Join(filepath.Dir(path), c.CAFile)
 	}
 	return c, nil
+}
+
+func expandPaths(field, text string) (string, error) {
+	if name, ok := strings.CutPrefix(text, "@"); ok && field == "token" {
+		name, err := parse.Path(name)
+		return "@" + name, err
+	}
+	if strings.HasSuffix(field, "_file") {
+		return parse.Path(text)
+	}
+	return text, nil
 }
 
 // findContextFile returns the first candidate that exists, or "" if none does. What exists and cannot be looked at

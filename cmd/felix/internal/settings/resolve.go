@@ -3,9 +3,13 @@ package settings
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
+
+	"felix.dev/felix/internal/usertext"
 )
+
+// ErrTwoTokens reports conflicting flags.
+var ErrTwoTokens = errors.New("--token and --token-file are mutually exclusive")
 
 // Value is a setting and where it came from: "--addr", "FELIX_ADDR", the path of the context file, or "" if it is
 // not set.
@@ -44,9 +48,10 @@ func (e *MissingError) Error() string {
 
 // Resolve looks for every setting. That some are not set is no error here: not every command needs all.
 func Resolve(f Flags, src Sources) (*Settings, error) {
+	getenv := func(name string) string { return strings.TrimSpace(src.Getenv(name)) } // an env file may have CRLF
 	path := f.Context
 	if path == "" {
-		path = src.Getenv(EnvContext)
+		path = getenv(EnvContext)
 	}
 	var looked []string
 	if path == "" {
@@ -65,8 +70,8 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		switch {
 		case value != "":
 			return Value{value, flag}
-		case env != "" && src.Getenv(env) != "":
-			return Value{src.Getenv(env), env}
+		case env != "" && getenv(env) != "":
+			return Value{getenv(env), env}
 		case inFile != "":
 			return Value{inFile, path}
 		}
@@ -75,7 +80,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	token := f.Token
 	if f.TokenFile != "" {
 		if token != "" {
-			return nil, errors.New("--token and --token-file are mutually exclusive")
+			return nil, ErrTwoTokens
 		}
 		token = "@" + f.TokenFile
 	}
@@ -89,22 +94,17 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		Context:    path,
 		looked:     looked,
 	}
-	if name := src.Getenv(EnvTokenFile); name != "" && (s.Token.From == "" || s.Token.From == path) {
+	if name := getenv(EnvTokenFile); name != "" && (s.Token.From == "" || s.Token.From == path) {
 		s.Token = Value{"@" + name, EnvTokenFile}
 	}
 	if name, ok := strings.CutPrefix(s.Token.Value, "@"); ok {
 		s.TokenFile = name
 		var err error
-		if s.Token.Value, err = readToken(name); err != nil {
+		if s.Token.Value, err = usertext.ReadValue(name); err != nil {
 			return nil, fmt.Errorf("read the token from %s: %w", s.Token.From, err)
 		}
 	}
 	return s, nil
-}
-
-func readToken(name string) (string, error) {
-	data, err := os.ReadFile(name)
-	return strings.TrimSpace(string(data)), err
 }
 
 // missing reports the first of the given settings that is not set.

@@ -1,11 +1,14 @@
 package term
 
 import (
+	"fmt"
 	"io"
 	"slices"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // Table is rows of text under a header, in columns without lines around them.
@@ -30,7 +33,7 @@ func NewTable(columns ...string) *Table {
 			c = c[1:]
 			t.rare = append(t.rare, i)
 		}
-		t.header = append(t.header, c)
+		t.header = append(t.header, usertext.Escape(c))
 	}
 	return t
 }
@@ -40,8 +43,22 @@ func (t *Table) empty(column int) bool {
 	return !slices.ContainsFunc(t.rows, func(r table.Row) bool { return column < len(r) && r[column] != "" })
 }
 
-// Row adds a row.
-func (t *Table) Row(cells ...any) { t.rows = append(t.rows, cells) }
+// Painted is a table cell that contains a Style's escape sequences. Any untrusted text in it must already be escaped.
+type Painted string
+
+// Row adds a row. It escapes control characters in every cell that is not [Painted].
+func (t *Table) Row(cells ...any) {
+	row := make(table.Row, len(cells))
+	for i, cell := range cells {
+		row[i] = cell // numbers keep their type, which aligns them
+		if painted, ok := cell.(Painted); ok {
+			row[i] = string(painted)
+		} else if plain := fmt.Sprint(cell); usertext.Escape(plain) != plain {
+			row[i] = usertext.Escape(plain)
+		}
+	}
+	t.rows = append(t.rows, row)
+}
 
 // Len is the number of rows.
 func (t *Table) Len() int { return len(t.rows) }

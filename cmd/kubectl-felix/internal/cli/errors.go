@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
+	"felix.dev/felix/internal/usertext"
 )
 
 // Exit statuses; doc.go says what they mean.
@@ -81,7 +82,7 @@ func halfDone(err error, format string, args ...any) error {
 }
 
 func oneLine(err error) string {
-	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
+	return usertext.Escape(strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; "))
 }
 
 // remedyOf says how somebody comes to a permission that is missing; empty: it is none.

@@ -11,6 +11,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
+	"felix.dev/felix/internal/flagparse"
 )
 
 // app is what the verbs of one command line share.
@@ -78,6 +79,7 @@ See docs/reference/kubectl.md for the RBAC permissions that each command needs.`
 	in("change", a.restartCommand(), a.drainCommand(), a.transferCommand(), a.pauseCommand(), a.resumeCommand(), a.hibernateCommand(), a.wakeCommand())
 	in("trouble", a.recoverCommand(), a.reportCommand())
 	addCompletion(root)
+	flagparse.Apply(root)
 	return root
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/cli-runtime/pkg/printers"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // table is rows of text under a header, in kubectl's columns.
@@ -22,7 +24,7 @@ func columns(header ...string) *table { return &table{header: header} }
 func (t *table) row(cells ...any) {
 	row := make([]string, len(cells))
 	for i, c := range cells {
-		if row[i] = fmt.Sprint(c); row[i] == "" {
+		if row[i] = usertext.Escape(fmt.Sprint(c)); row[i] == "" {
 			row[i] = "-"
 		}
 	}

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker"
+)
+
+// run runs a command to completion and checks its exit status.
+func (h *house) run(t *testing.T, status int, stdin string, args ...string) *command {
+	t.Helper()
+	c := h.start(t.Context(), strings.NewReader(stdin), nil, args...)
+	c.wait(t, status)
+	return c
+}
+
+func TestLimitBoundaries(t *testing.T) {
+	h := newHouse(t, func(c *broker.Config) { c.Limits.MaxRecordBytes, c.Limits.MaxBatchBytes = 1000, 2008 })
+	x := func(n int) string { return strings.Repeat("x", n) }
+	for _, c := range []struct {
+		name, command, at, beyond string
+		status                    int
+	}{
+		{"record", "pub demo %s", x(1000), x(1001), 1},
+		{"batch", "pub demo --linger 1m " + x(1000) + " " + x(1000) + " %s", x(1000), x(996) + " y", 1},
+		{"key", "pub demo r --key %s", x(65535), x(65536), 1},
+		{"records per batch", "pub demo r --batch %s", "1048576", "1048577", 2},
+		{"linger", "pub demo r --linger %s", "1min", "61s", 2},
+		{"stream name", "stream create %s", x(128), x(129), 1},
+		{"namespace", "stream create %s/s", x(128), x(129), 1},
+		{"shards", "stream create wide --durability memory --shards %s", "256", "257", 1},
+		{"shard index", "sub wide --to-end --shard %s", "255", "256", 1},
+		{"smallest tail", "stream create small --tail-bytes %s", "64Ki", "65535", 1},
+		{"largest tail", "stream create large --tail-bytes %s", "16Gi", "17179869185", 1},
+		{"retention age", "stream create brief --retain-age %s", "1s", "999ms", 1},
+		{"lag in batches", "stream create deep --queue-entries %s", "1048576", "1048577", 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			refused := h.run(t, c.status, "", strings.Fields(fmt.Sprintf(c.command, c.beyond))...)
+			if strings.Contains(refused.err.String(), "try again") {
+				t.Errorf("advises a retry: %s", refused.err.String())
+			}
+			h.run(t, 0, "", strings.Fields(fmt.Sprintf(c.command, c.at))...)
+		})
+	}
+}
+
+func TestStreamCountBoundary(t *testing.T) {
+	h := newHouse(t, func(c *broker.Config) { c.Limits.MaxStreams = 2 })
+	h.run(t, 0, "", "stream", "create", "second")
+	h.run(t, 1, "", "stream", "create", "third")
+}
+
+func TestSubscriptionCountBoundary(t *testing.T) {
+	h := newHouse(t, func(c *broker.Config) { c.Limits.Subscriptions = 2 })
+	h.run(t, 0, "", "stream", "update", "demo", "--shards", "2")
+	h.run(t, 0, "", "sub", "demo", "--to-end")
+	h.run(t, 0, "", "stream", "update", "demo", "--shards", "3")
+	h.run(t, 1, "", "sub", "demo", "--to-end")
+}
+
+func TestPubStopsAtOversizedLine(t *testing.T) {
+	for _, mode := range []string{"--idempotent=false", "--idempotent"} {
+		h := newHouse(t, func(c *broker.Config) { c.Limits.MaxRecordBytes = 100 })
+		before := strings.Repeat("before\n", 10)
+		pub := h.run(t, 1, before+strings.Repeat("x", 101)+strings.Repeat("\nafter", 100), "pub", "demo", mode)
+		if !strings.Contains(pub.err.String(), "line 11") {
+			t.Errorf("%s: the error does not name the line: %s", mode, pub.err.String())
+		}
+		if got := h.run(t, 0, "", "sub", "demo", "--from", "Earliest", "--to-end").out.String(); got != before {
+			t.Errorf("%s: stored %q, want %q", mode, got, before)
+		}
+	}
+}

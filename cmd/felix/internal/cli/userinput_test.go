@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/usertext"
+)
+
+func TestFlagsAcceptCommonSpellings(t *testing.T) {
+	created := newHouse(t, nil).run(t, 0, "", strings.Fields(
+		"stream create s --retain-age 7d --retain-bytes 1Gi --on-full catch-up --queue-entries 010 -o JSON")...)
+	for _, want := range []string{`"168h0m0s"`, "1073741824", `"CatchUp"`, `"entries": 10`} {
+		if !strings.Contains(created.out.String(), want) {
+			t.Errorf("%s is missing from %s", want, created.out.String())
+		}
+	}
+}
+
+func TestCredentialFilesSavedOnWindows(t *testing.T) {
+	h := newHouse(t, nil)
+	resave := func(path string) string {
+		text := usertext.BOM + strings.ReplaceAll(string(testkit.ReadFile(t, path))+"\n\n", "\n", "\r\n")
+		testkit.Must(t, os.WriteFile(path+".txt", []byte(text), 0o600))
+		return path + ".txt"
+	}
+	flags := []string{
+		"--context", resave(broker.DevContext(h.dir)), "--ca-file", resave(h.CAFile()),
+		"--token-file", resave(filepath.Join(h.dir, "dev", "token")),
+	}
+	h.run(t, 0, "", append([]string{"pub", "demo", "x"}, flags...)...)
+	h.run(t, 0, "", append([]string{"stream", "list"}, flags...)...)
+}
+
+func TestTokenSubjectIsEscaped(t *testing.T) {
+	h := newHouse(t, nil)
+	const subject = "a\x1b[2J\nb"
+	token := strings.TrimSpace(h.run(t, 0, "", "token", "mint", "--key", filepath.Join(h.dir, "dev", "key.pem"),
+		"--tenant", "dev", "--subject", subject).out.String())
+	sub := h.start(t.Context(), nil, nil, "sub", "demo", "-n", "1", "--token", token)
+	testkit.Eventually(t, "the subscriber", func() bool { return h.readers(t) == 1 })
+	for _, out := range []string{
+		h.run(t, 0, "", "subs").out.String(), h.run(t, 0, "", "token", "show", token).out.String(),
+		h.run(t, 1, "", "pub", "demo", "--file", subject).err.String(),
+	} {
+		if strings.Contains(out, "\x1b") || strings.Contains(out, "\nb") || !strings.Contains(out, `a\x1b[2J`) {
+			t.Errorf("not escaped: %q", out)
+		}
+	}
+	h.run(t, 0, "", "pub", "demo", "x")
+	sub.wait(t, 0)
+}
+
+func TestUnackedPubReportsMissingStream(t *testing.T) {
+	newHouse(t, nil).run(t, 1, "", "pub", "missing", "x", "--unacked")
+}
+
+func TestIncompleteToEndFails(t *testing.T) {
+	r := &reading{opts: &subOptions{toEnd: true, quiet: true}}
+	for cause, err := range map[error]error{errIdle: context.Canceled, context.Canceled: context.Canceled, io.EOF: io.EOF} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		cancel(cause)
+		if r.outcome(ctx, err) == nil {
+			t.Errorf("%v: reported success", cause)
+		}
+	}
+}
+
+func TestJSONSeparatesSkippedOffsetsFromLoss(t *testing.T) {
+	var out strings.Builder
+	w := bufio.NewWriter(&out)
+	testkit.Must(t, jsonPrinter{}.print(w, 0, client.Event{Gap: 2, Skipped: 1}))
+	testkit.Must(t, w.Flush())
+	if !strings.Contains(out.String(), `"gap":2,"skipped":1`) {
+		t.Errorf("got %s", out.String())
+	}
+}

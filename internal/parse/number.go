@@ -1,0 +1,55 @@
+package parse
+
+import (
+	"errors"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+var (
+	errInteger = errors.New("expected an integer such as 1000")
+	errSize    = errors.New("expected a size such as 65536, 64KiB or 1.5GiB")
+
+	leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*([0-9])`)
+	sizeSuffix   = regexp.MustCompile(`\s*(?:([kmgt])(ib|i|b)?|b)$`)
+)
+
+// Int parses an integer such as 1000, 1_000, 1e3 or 0x3e8. A leading zero does not select octal.
+func Int(text string) (int64, error) {
+	text = leadingZeros.ReplaceAllString(strings.TrimSpace(text), "$1$2")
+	if n, err := strconv.ParseInt(text, 0, 64); err == nil {
+		return n, nil
+	}
+	const exact = 1 << 53 // float64 represents every smaller integer
+	f, err := strconv.ParseFloat(text, 64)
+	if err != nil || f != math.Trunc(f) || math.Abs(f) >= exact {
+		return 0, errInteger
+	}
+	return int64(f), nil
+}
+
+// Size parses a number of bytes. KB, MB, GB and TB are powers of 1000. K, Ki, KiB and the corresponding larger units
+// are powers of 1024. Units are case-insensitive.
+func Size(text string) (int64, error) {
+	if n, err := Int(text); err == nil && n >= 0 {
+		return n, nil
+	}
+	number, factor := strings.ToLower(strings.TrimSpace(text)), 1.0
+	if m := sizeSuffix.FindStringSubmatch(number); m != nil {
+		number = strings.TrimSuffix(number, m[0])
+		base := 1024.0
+		if m[2] == "b" {
+			base = 1000
+		}
+		factor = math.Pow(base, float64(strings.Index(" kmgt", m[1])))
+	}
+	f, err := strconv.ParseFloat(number, 64)
+	f *= factor
+	// Less than a byte must not become 0, which means no limit.
+	if inRange := f == 0 || f >= 1 && f < math.MaxInt64; err != nil || !inRange {
+		return 0, errSize
+	}
+	return int64(f), nil
+}

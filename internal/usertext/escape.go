@@ -1,0 +1,21 @@
+package usertext
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Escape replaces the characters that control a terminal or reorder its text with Go escape sequences. Invalid
+// UTF-8 becomes U+FFFD.
+func Escape(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
+			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}

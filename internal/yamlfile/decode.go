@@ -1,0 +1,149 @@
+package yamlfile
+
+import (
+	"cmp"
+	"encoding"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"felix.dev/felix/internal/parse"
+)
+
+// Normalizer returns the value to store in a string field. The field is a path such as "tls.client_auth".
+type Normalizer func(field, text string) (string, error)
+
+// Decode stores the settings in data in the struct that out points to. An integer field with "bytes" in its name
+// accepts size units.
+func Decode(data []byte, out any, normalize Normalizer) error {
+	root, err := document(data)
+	if root == nil {
+		return err
+	}
+	return decoder{normalize}.value(root, reflect.ValueOf(out).Elem(), "")
+}
+
+type decoder struct{ normalize Normalizer }
+
+func errorAt(n *yaml.Node, field string, err error) error {
+	return fmt.Errorf("line %d: %s: %w", n.Line, cmp.Or(field, "top level"), err)
+}
+
+func (d decoder) value(n *yaml.Node, v reflect.Value, field string) error {
+	n = cmp.Or(n.Alias, n)
+	_, isText := v.Addr().Interface().(encoding.TextUnmarshaler)
+	switch kind := v.Kind(); {
+	case n.ShortTag() == "!!null":
+		return nil
+	case isText:
+	case kind == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return d.value(n, v.Elem(), field)
+	case kind == reflect.Struct, kind == reflect.Map:
+		return d.mapping(n, v, field)
+	case kind == reflect.Slice:
+		return d.list(n, v, field)
+	}
+	if n.Kind != yaml.ScalarNode {
+		return errorAt(n, field, errors.New("expected a single value"))
+	}
+	if err := d.scalar(n, v, field); err != nil {
+		return errorAt(n, field, err)
+	}
+	return nil
+}
+
+func (d decoder) list(n *yaml.Node, v reflect.Value, field string) error {
+	if n.Kind != yaml.SequenceNode {
+		return errorAt(n, field, errors.New("expected a list such as [a, b]"))
+	}
+	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
+	var errs []error
+	for i, item := range n.Content {
+		errs = append(errs, d.value(item, v.Index(i), field))
+	}
+	return errors.Join(errs...)
+}
+
+func (d decoder) mapping(n *yaml.Node, v reflect.Value, field string) error {
+	var entries map[string]yaml.Node // the library resolves merge keys
+	if n.Decode(&entries) != nil {
+		return errorAt(n, field, errors.New(`expected "name: value" pairs`))
+	}
+	if v.Kind() == reflect.Map {
+		v.Set(reflect.MakeMap(v.Type()))
+	}
+	var errs []error
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		entry := entries[key]
+		if v.Kind() == reflect.Map {
+			element := reflect.New(v.Type().Elem()).Elem()
+			errs = append(errs, d.value(&entry, element, field+"."+key))
+			v.SetMapIndex(reflect.ValueOf(key).Convert(v.Type().Key()), element)
+		} else if target, ok := structField(v, key); ok {
+			errs = append(errs, d.value(&entry, target, strings.TrimPrefix(field+"."+strings.ToLower(key), ".")))
+		} else {
+			errs = append(errs, errorAt(keyNode(n, key), field, fmt.Errorf("unknown field %q", key)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// keyNode returns the node of a key, or the mapping itself if the key was merged into it.
+func keyNode(mapping *yaml.Node, key string) *yaml.Node {
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		if pair[0].Value == key {
+			return pair[0]
+		}
+	}
+	return mapping
+}
+
+// structField finds a field by its JSON name, ignoring case as encoding/json does.
+func structField(v reflect.Value, key string) (reflect.Value, bool) {
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" && strings.EqualFold(name, key) {
+			return v.FieldByIndex(f.Index), true
+		}
+	}
+	return reflect.Value{}, false
+}
+
+func (d decoder) scalar(n *yaml.Node, v reflect.Value, field string) error {
+	if u, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
+		return u.UnmarshalText([]byte(n.Value))
+	}
+	switch {
+	case v.Kind() == reflect.String:
+		text, err := d.normalize(field, n.Value)
+		v.SetString(text)
+		return err
+	case v.Kind() == reflect.Bool:
+		text := strings.ToLower(n.Value)
+		v.SetBool(slices.Contains([]string{"true", "yes", "y", "on"}, text))
+		if !v.Bool() && !slices.Contains([]string{"false", "no", "n", "off"}, text) {
+			return errors.New("expected true or false")
+		}
+		return nil
+	case v.CanInt():
+		return setInt(v, field, n.Value)
+	}
+	return n.Decode(v.Addr().Interface())
+}
+
+func setInt(v reflect.Value, field, text string) error {
+	n, err := parse.Int(text)
+	if err != nil && strings.Contains(field[strings.LastIndex(field, ".")+1:], "bytes") {
+		n, err = parse.Size(text)
+	}
+	if err == nil && v.OverflowInt(n) {
+		return errors.New("the number is too large")
+	}
+	v.SetInt(n)
+	return err
+}

@@ -1,0 +1,75 @@
+package yamlfile
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+type settings struct {
+	Name   string            `json:"name"`
+	On     bool              `json:"on"`
+	Count  int32             `json:"count"`
+	Bytes  int64             `json:"tail_bytes"`
+	List   []string          `json:"list"`
+	Keys   map[string]string `json:"keys"`
+	Inner  *settings         `json:"inner"`
+	Hidden string            `json:"-"`
+}
+
+func decode(text string) (s settings, err error) {
+	err = Decode([]byte(text), &s, func(_, text string) (string, error) { return text, nil })
+	return s, err
+}
+
+func TestDecodeFollowsFieldTypes(t *testing.T) {
+	for text, want := range map[string]settings{
+		"":                                           {},
+		"inner:\nname: no\non: yes":                  {Name: "no", On: true},
+		"---\r\nName: 1.10\r\n---\r\n# end\r\n":      {Name: "1.10"},
+		"count: 1e3\ntail_bytes: 64MiB":              {Count: 1000, Bytes: 64 << 20},
+		"keys: {no: a, 007: b}\ninner: {}":           {Keys: map[string]string{"no": "a", "007": "b"}, Inner: &settings{}},
+		"inner: &i {name: &n x}\n<<: *i\nlist: [*n]": {Name: "x", List: []string{"x"}, Inner: &settings{Name: "x"}},
+	} {
+		got, err := decode(text)
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("%q: %v (-want +got)\n%s", text, err, diff)
+		}
+	}
+}
+
+func TestErrorsNameLineAndField(t *testing.T) {
+	for text, want := range map[string]string{
+		"name: a\n---\ncount: 1":     "line 2: settings continue in a second",
+		"inner:\n  other:\n    a: b": `line 2: inner: unknown field "other"`,
+		"inner:\n  tail_bytes: much": "line 2: inner.tail_bytes: expected a size such as",
+		"count: 1k":                  "line 1: count: expected an integer",
+		"count: 3000000000":          "too large",
+		"on: maybe":                  "expected true or false",
+		"list: a":                    "expected a list",
+		"name: [a]":                  "expected a single value",
+		"text":                       `expected "name: value"`,
+		"name: a\nname: b":           "line 2",
+		"\nname: caf\xe9":            "line 2: the encoding is not UTF-8",
+		"inner: &i {inner: *i}":      "contains itself",
+		`"-": a`:                     "unknown field",
+	} {
+		if _, err := decode(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(`{"count": 3, "inner": {"tail_bytes": 4}}`)
+	f.Add("inner: &i {list: [a]}\n<<: *i")
+	f.Fuzz(func(t *testing.T, text string) {
+		got, err := decode(text)
+		var fields map[string]int32
+		if err == nil && json.Unmarshal([]byte(text), &fields) == nil && fields["count"] != 0 && got.Count != fields["count"] {
+			t.Errorf("count is %d, but %d as JSON", got.Count, fields["count"])
+		}
+	})
+}

@@ -1,0 +1,40 @@
+package yamlfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// document returns the root of the only non-empty document in data, or nil if there is none.
+func document(data []byte) (root *yaml.Node, err error) {
+	for i, line := range bytes.Split(data, []byte("\n")) {
+		if !utf8.Valid(line) {
+			return nil, fmt.Errorf("line %d: the encoding is not UTF-8 (probably Windows-1252 or Latin-1); save the file as UTF-8", i+1)
+		}
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	for {
+		var doc yaml.Node
+		if err = decoder.Decode(&doc); errors.Is(err, io.EOF) {
+			return root, nil
+		}
+		var value any
+		if err == nil {
+			err = doc.Decode(&value) // rejects duplicate keys and recursive aliases
+		}
+		switch {
+		case err != nil:
+			return nil, err
+		case value == nil:
+		case root != nil:
+			return nil, fmt.Errorf("line %d: settings continue in a second YAML document; remove the --- line", doc.Line)
+		default:
+			root = doc.Content[0]
+		}
+	}
+}
