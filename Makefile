@@ -100,6 +100,7 @@ test-install: ## Install from a release archive and with go install, outside the
 
 .PHONY: test-chaos
 test-chaos: ## Kill, pause and partition brokers under load (CHAOS_SHORT=1; CHAOS_FOR=20m adds seeds)
+	hack/need.sh postgres
 	RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} hack/test.sh -tags chaos $(if $(CHAOS_SHORT),-short) -count=1 -timeout $${CHAOS_TIMEOUT:-120m} ./test/chaos/...
 
 .PHONY: test-postgres

@@ -40,6 +40,8 @@ type cluster struct {
 	dir       string
 	members   []member
 	token, ca string
+	relay     member // if set, the clients of a liveStream connect to it
+	dsnFile   string // for Postgres streams
 }
 
 // small makes rolls, trims, reads from logs and lag notices frequent.

@@ -221,19 +221,22 @@ func TestNetworkSeeds(t *testing.T) {
 	trySeeds(t, func(t *testing.T, rng *rand.Rand) {
 		c, nw := newInproc(t, 3, rng.Uint64())
 		w := gather(c, rng)
+		ops := newAdministrator(w, rng, "Quorum", "Durable")
 		w.underWay()
 		for range 4 + rng.IntN(4) {
-			what, heal := misfortune(c, nw, rng)
-			w.logf("%s", what)
-			w.letRun(rng, 0, 4*time.Second)
-			if rng.IntN(4) == 0 { // two at once
-				what, also := misfortune(c, nw, rng)
-				w.logf("and %s", what)
-				w.letRun(rng, 0, 2*time.Second)
-				also()
-			}
-			heal()
-			nw.HealAll()
+			ops.around(func() {
+				what, heal := misfortune(c, nw, rng)
+				w.logf("%s", what)
+				w.letRun(rng, 0, 4*time.Second)
+				if rng.IntN(4) == 0 { // two at once
+					what, also := misfortune(c, nw, rng)
+					w.logf("and %s", what)
+					w.letRun(rng, 0, 2*time.Second)
+					also()
+				}
+				heal()
+				nw.HealAll()
+			})
 			if rng.IntN(3) > 0 {
 				w.underWay()
 			}
@@ -245,6 +248,7 @@ func TestNetworkSeeds(t *testing.T) {
 		c.startAll()
 		c.untilInSync()
 		w.underWay()
+		ops.finish()
 		w.finish()
 	})
 }
@@ -255,7 +259,7 @@ func misfortune(c *cluster, nw network, rng *rand.Rand) (what string, heal func(
 	i := rng.IntN(len(c.members))
 	one, other := c.members[i], c.members[(i+1+rng.IntN(len(c.members)-1))%len(c.members)]
 	p, nothing := c.inproc(one), func() {}
-	switch rng.IntN(11) {
+	switch rng.IntN(12) {
 	case 0:
 		nw.Isolate(one.node())
 		return "isolate " + one.node(), func() { nw.Rejoin(one.node()) }
@@ -289,6 +293,15 @@ func misfortune(c *cluster, nw network, rng *rand.Rand) (what string, heal func(
 	case 9:
 		p.disk.fill()
 		return "the disk of " + one.node() + " is full", p.disk.heal
+	case 10:
+		for _, m := range c.members {
+			c.inproc(m).disk.fill()
+		}
+		return "every disk is full", func() {
+			for _, m := range c.members {
+				c.inproc(m).disk.heal()
+			}
+		}
 	default:
 		p.killMember()
 		return "kill " + one.node(), one.startMember

@@ -75,9 +75,10 @@ func TestProcessSeeds(t *testing.T) {
 	trySeeds(t, func(t *testing.T, rng *rand.Rand) {
 		c := newProcesses(t, 3)
 		w := gather(c, rng)
+		ops := newAdministrator(w, rng, "Quorum") // a wiped volume would lose a Durable shard
 		w.underWay()
 		for range 4 + rng.IntN(4) {
-			disturb(w, rng)
+			ops.around(func() { disturb(w, rng) })
 			w.letRun(rng, 0, time.Second)
 			if rng.IntN(3) > 0 { // else the next misfortune comes at once
 				c.startAll()
@@ -90,6 +91,7 @@ func TestProcessSeeds(t *testing.T) {
 		}
 		c.startAll()
 		w.underWay()
+		ops.finish()
 		w.finish()
 	})
 }
