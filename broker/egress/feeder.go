@@ -143,6 +143,10 @@ func (f *feeder) notify(m wire.Message) {
 
 // finish closes the stream in the way that tells its client what to do next.
 func (f *feeder) finish(e stream.End) stream.End {
+	if m := f.sub.StopError(e.Reason); m != nil {
+		f.notify(m)
+		return e
+	}
 	switch e.Reason {
 	case stream.EndLagged:
 		f.notify(&wire.SubscriptionLagged{SubscriptionID: f.sub.ID(), ResumeFrom: e.Next})

@@ -16,6 +16,8 @@ type pin struct {
 	shards  uint32 // 0 selects the stream's current count
 	routing wire.Routing
 
+	width *wire.PublishWidth // the last publish_width, or nil
+
 	watched stream.Name
 	changed chan struct{} // capacity 1; signals a change of the watched stream
 	unwatch func()        // nil if no stream is watched
@@ -38,6 +40,29 @@ func shardsMismatch() *stream.Error {
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: wire.ReasonShardsMismatch,
 		Message: "the stream has fewer shards than the batch was built for, or different routing",
 	}
+}
+
+// publishWidth serves publish_width, which has no response.
+func (s *session) publishWidth(m *wire.PublishWidth) error {
+	if len(m.TenantID)+len(m.Namespace)+len(m.Stream) > keepName {
+		m = nil // no stream has such a name
+	}
+	s.pin.width = m
+	return nil
+}
+
+// pinnedShards returns the shard count that maps a batch's key, or 0 for the stream's current count.
+//
+// A client that sends publish_width puts one key in a batch, so only its idempotent batches depend on the count.
+func (s *session) pinnedShards(st *stream.Stream, keyed, idempotent bool) (uint32, *stream.Error) {
+	p := &s.pin
+	if w := p.width; w != nil && idempotent && w.Stream == st.Name.Stream && w.Namespace == st.Name.Namespace {
+		p = &pin{shards: w.Shards, routing: w.Routing}
+	}
+	if p.shards != 0 && keyed && !p.fits(st) {
+		return 0, shardsMismatch()
+	}
+	return p.shards, nil
 }
 
 // pinShards serves pin_shards. It has no response: the publishes that follow report a missing stream or permission.

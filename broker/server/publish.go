@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"sync"
@@ -142,14 +143,10 @@ func (s *session) place(p *publishing, tenant, namespace, name, key []byte, keye
 		return nil, refusal
 	}
 	places := r.stream.Places()
-	shards := uint32(len(places))
-	if s.pin.shards != 0 {
-		if keyed && !s.pin.fits(r.stream) {
-			return nil, shardsMismatch()
-		}
-		shards, p.pub.PinnedShards = s.pin.shards, s.pin.shards
+	if p.pub.PinnedShards, refusal = s.pinnedShards(r.stream, keyed, p.pub.HasProducer); refusal != nil {
+		return nil, refusal
 	}
-	i := wire.ShardOf(key, keyed, shards, r.stream.Routing)
+	i := wire.ShardOf(key, keyed, cmp.Or(p.pub.PinnedShards, uint32(len(places))), r.stream.Routing)
 	room := r.room(s.conn, i)
 	for _, b := range [...]struct {
 		budget *budget

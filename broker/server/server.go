@@ -17,7 +17,7 @@ import (
 const serverFeatures = wire.ClusterFeatures | wire.IdempotentFeatures
 
 // serverFeaturesHi is the second feature word. A client receives only the bits that it offered.
-const serverFeaturesHi = wire.FeatureHiStreamDeleted | wire.FeatureHiResharding
+const serverFeaturesHi = wire.FeatureHiStreamDeleted | wire.FeatureHiPublishWidth | wire.FeatureHiResharding
 
 const (
 	closeShutdown    = 0
@@ -60,6 +60,7 @@ type Server struct {
 
 	draining     atomic.Bool
 	cachedGrants cachedGrants
+	fixed        fixedSubscriptions
 
 	mu    sync.Mutex
 	conns map[*connection]struct{}

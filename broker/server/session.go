@@ -179,6 +179,8 @@ func (s *session) messageFrame(h wire.Header) error {
 		return s.publishBatchJSON(m)
 	case *wire.PublishIdempotent:
 		return s.publishIdempotent(m)
+	case *wire.PublishWidth:
+		return s.publishWidth(m)
 	case *wire.PinShards:
 		return s.pinShards(m)
 	}

@@ -30,7 +30,12 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 		s.refuseRequest(refusal)
 		return nil
 	}
-	place, refusal := s.subscribedPlace(m, name)
+	st, err := s.srv.cfg.Directory.Stream(name)
+	if err != nil {
+		s.refuseRequest(asRefusal(err))
+		return nil
+	}
+	place, refusal := subscribedPlace(m, st)
 	if refusal != nil {
 		s.refuseRequest(refusal)
 		return nil
@@ -47,7 +52,7 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 	}
 	options := s.subscribeOptions(m)
 	var sub *stream.Subscription
-	err := s.prepare(place, &options)
+	err = s.prepare(place, &options)
 	if err == nil {
 		sub, err = shard.Subscribe(options)
 	}
@@ -64,6 +69,7 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 		return nil
 	}
 	s.srv.m.Subscriptions.Started.Inc()
+	unwatch := s.endOnAddedShards(st, sub)
 	s.answer(s.subscribed(sub))
 	s.conn.tasks.Add(1)
 	s.srv.streamsOpen.Add(1)
@@ -71,6 +77,7 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 	cachedGrant := s.newCachedGrant(auth.StreamSubscribe, name, allowed, func() { sub.Stop(stream.EndForbidden) })
 	s.srv.cfg.Egress.Start(engine, sub, out, func(end stream.End) {
 		conn.srv.cachedGrants.release(cachedGrant)
+		unwatch()
 		conn.subscriptionOver(sub, end)
 	})
 	return nil
@@ -92,11 +99,7 @@ func (s *session) prepare(place stream.Place, o *stream.SubscribeOptions) error 
 	return nil
 }
 
-func (s *session) subscribedPlace(m *wire.Subscribe, name stream.Name) (stream.Place, *stream.Error) {
-	st, err := s.srv.cfg.Directory.Stream(name)
-	if err != nil {
-		return nil, asRefusal(err)
-	}
+func subscribedPlace(m *wire.Subscribe, st *stream.Stream) (stream.Place, *stream.Error) {
 	var i uint32
 	if m.Shard != nil {
 		i = *m.Shard
@@ -175,6 +178,9 @@ func (c *connection) subscriptionOver(sub *stream.Subscription, end stream.End) 
 	reason := c.endReason(end)
 	c.srv.m.Subscriptions.Ended.With(reason).Inc()
 	level, text := endLine(reason)
+	if end.Reason == stream.EndShardsAdded {
+		text = "subscription ended: shards were added and the client cannot follow them"
+	}
 	i := sub.Info()
 	attrs := []slog.Attr{
 		slog.Uint64("subscription", i.ID), slog.String("stream", i.Stream.String()), slog.Uint64("shard", uint64(i.Shard)),
@@ -232,7 +238,7 @@ func (c *connection) endReason(end stream.End) metrics.EndReason {
 		return metrics.EndDeleted
 	case stream.EndShutdown:
 		return metrics.EndShutdown
-	case stream.EndRemoved:
+	case stream.EndRemoved, stream.EndShardsAdded:
 		return metrics.EndAdmin
 	case stream.EndSlow:
 		return metrics.EndSlow

@@ -1,6 +1,9 @@
 package stream
 
-import "felix.dev/felix/broker/seglog"
+import (
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+)
 
 // EndReason says why a subscription is over.
 type EndReason uint8
@@ -31,10 +34,12 @@ const (
 	EndDeposed
 	// EndForbidden lost the permission to read: it ends at once, like EndRemoved.
 	EndForbidden
+	// EndShardsAdded means that the stream gained shards that the client would not read.
+	EndShardsAdded
 )
 
 func (r EndReason) String() string {
-	return [...]string{"none", "cancelled", "lagged", "too_old", "corrupt", "deleted", "shutdown", "removed", "slow", "failed", "moved", "deposed", "forbidden"}[min(r, EndForbidden)]
+	return [...]string{"none", "cancelled", "lagged", "too_old", "corrupt", "deleted", "shutdown", "removed", "slow", "failed", "moved", "deposed", "forbidden", "shards_added"}[min(r, EndShardsAdded)]
 }
 
 // End is why and where a subscription ended; Next is the first offset that did not
@@ -54,8 +59,20 @@ type Moved struct {
 
 // Stop asks the feeder to end. With EndDeleted, EndShutdown and EndMoved it first delivers
 // what is committed. The first reason wins.
-func (s *Subscription) Stop(reason EndReason) {
+func (s *Subscription) Stop(reason EndReason) { s.StopWithError(reason, nil) }
+
+// StopError returns the error to send to a subscriber that ended for reason, or nil if there is none.
+func (s *Subscription) StopError(reason EndReason) *wire.ErrorMsg {
+	if EndReason(s.stopped.Load()) != reason {
+		return nil
+	}
+	return s.lastFrame.Load()
+}
+
+// StopWithError is Stop with an error that the subscriber receives as its last frame.
+func (s *Subscription) StopWithError(reason EndReason, m *wire.ErrorMsg) {
 	s.stopOnce.Do(func() {
+		s.lastFrame.Store(m)
 		s.stopped.Store(uint32(reason))
 		s.endReader(reason)
 		if f := s.onStop.Load(); f != nil {

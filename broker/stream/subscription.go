@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // State is what a subscription is doing.
@@ -51,11 +53,12 @@ type Subscription struct {
 	state     atomic.Uint32 // Waiting, Live or Behind
 	handed    atomic.Int64  // when the piece under way was handed out, ns since the epoch; 0: none is
 
-	stopOnce sync.Once
-	stopped  atomic.Uint32 // EndReason
-	onStop   atomic.Pointer[func(EndReason)]
-	until    atomic.Uint64 // what lies there or beyond is not delivered any more
-	moved    atomic.Pointer[Moved]
+	stopOnce  sync.Once
+	stopped   atomic.Uint32 // EndReason
+	onStop    atomic.Pointer[func(EndReason)]
+	until     atomic.Uint64 // what lies there or beyond is not delivered any more
+	moved     atomic.Pointer[Moved]
+	lastFrame atomic.Pointer[wire.ErrorMsg]
 	// wanted ends when nobody wants what a reader of history waits for; only of a mirror.
 	wanted   context.Context
 	unwanted context.CancelFunc

@@ -50,6 +50,7 @@ type FeaturesHi uint32
 const (
 	FeatureHiInspect       FeaturesHi = 0x1
 	FeatureHiStreamDeleted FeaturesHi = 0x2
+	FeatureHiPublishWidth  FeaturesHi = 0x4
 	FeatureHiExplicitShard FeaturesHi = 0x8
 	// FeatureHiResharding enables PinShards and ShardsChanged. It is an extension of this broker, so it uses a bit far
 	// from those that the protocol assigns.

@@ -61,6 +61,7 @@ var messageKinds = kindsOf(
 	func() Message { return new(PublishOK) },
 	func() Message { return new(PublishError) },
 	func() Message { return new(PinShards) },
+	func() Message { return new(PublishWidth) },
 	func() Message { return new(ShardsChanged) },
 	func() Message { return new(ProducerInit) },
 	func() Message { return new(ProducerInitOK) },

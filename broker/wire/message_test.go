@@ -23,6 +23,7 @@ var messages = map[string]Message{
 	},
 	"ok":             &OK{},
 	"stream_deleted": &StreamDeleted{SubscriptionID: bigID},
+	"publish_width":  &PublishWidth{TenantID: "t1", Namespace: "n", Stream: "s", Shards: 2},
 	"pin_shards":     &PinShards{TenantID: "t1", Namespace: "n", Stream: "s", Shards: 2, Routing: RoutingJump},
 	"shards_changed": &ShardsChanged{Shards: 4, Routing: RoutingJump},
 	"auth_ok": &AuthOK{

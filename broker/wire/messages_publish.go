@@ -73,6 +73,13 @@ type PinShards struct {
 // MessageType is "pin_shards".
 func (*PinShards) MessageType() string { return "pin_shards" }
 
+// PublishWidth declares the shard count and routing by which a client numbers its following idempotent batches for one
+// stream. It requires FeatureHiPublishWidth.
+type PublishWidth PinShards
+
+// MessageType is "publish_width".
+func (*PublishWidth) MessageType() string { return "publish_width" }
+
 // ShardsChanged reports the current shards of the stream that the last PinShards named.
 type ShardsChanged struct {
 	Shards  uint32  `json:"shards"`

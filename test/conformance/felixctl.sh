@@ -57,3 +57,20 @@ done
 felixctl sub orders --from earliest --count "${#records[@]}" >"$dir/received" || fail "sub failed"
 printf '%s\n' "${records[@]}" | cmp - "$dir/received" || fail "sub printed different records than were published"
 echo "felixctl $version: published and received ${#records[@]} records"
+
+# Idempotent producers continue across added shards. Several keys make sure that one of them moves.
+cli() { FELIX_CONTEXT=$context "$felix" "$@"; }
+cli stream create growing --shards 2 >/dev/null
+producers=()
+for key in a b c d; do
+	felixctl pub growing "$key" --key "$key" --idempotent --count 3000 >/dev/null &
+	producers+=($!)
+done
+cli sub growing --from earliest --count 100 --timeout 60s --quiet >/dev/null
+cli stream update growing --shards 7 >/dev/null
+for producer in "${producers[@]}"; do
+	wait "$producer" || fail "an idempotent producer failed when shards were added"
+done
+counts=$(cli sub growing --from earliest --to-end --quiet | sort | uniq -c | xargs)
+[ "$counts" = "3000 a 3000 b 3000 c 3000 d" ] || fail "stored $counts, want 3000 of each"
+echo "felixctl $version: stored every record once while shards were added"

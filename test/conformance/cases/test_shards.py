@@ -95,6 +95,14 @@ class Shards(BrokerCase):
         got = self.sharded(client, stream, len(KEYS), "earliest", resume=self.positions)
         self.assertEqual(got, {n: [b"2" + k for k in KEYS if modulo(k, 4) == n] for n in range(4)})
 
+    def test_added_shards_are_reported(self):
+        client, stream = self.client(), self.stream(shards=2)
+        with client.subscribe_sharded(self.tenant, NAMESPACE, stream, start="latest") as merged:
+            self.broker.cli("stream", "update", stream, "--shards", "4")
+            lost = merged.next_event(timeout=20)
+        self.assertIsInstance(lost, felix.ShardLost)
+        self.assertIn("shards were added", lost.error)
+
     def test_stream_shards(self):
         client = self.client()
         for n in (1, 4, 16):
