@@ -83,6 +83,7 @@ var commands = readers(
 	reads[BeginMove],
 	reads[FinishMove],
 	reads[CancelMove],
+	reads[RecoverCluster],
 )
 
 func reads[C Command](raw json.RawMessage) (Command, error) {

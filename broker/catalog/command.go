@@ -5,7 +5,7 @@ import "time"
 // Kind names a command in its encoded form.
 type Kind string
 
-// Command is one change of the State. The types in this file are all there are.
+// Command is one change of the State. Only this package implements it.
 // A command carries everything that its outcome depends on beside the state:
 // nothing random, no clock and no configuration is read when it is applied, so
 // that all brokers come to the same state.

@@ -16,6 +16,7 @@ func (c *Cluster) onHello(context.Context, string, json.RawMessage) (any, error)
 	cluster := c.cfg.Book.Cluster()
 	return helloAnswer{
 		Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Cluster: cluster, Founds: c.cfg.Found && cluster == "",
+		AwaitsRecovery: c.awaitsRecovery(),
 	}, nil
 }
 
@@ -64,6 +65,8 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinAnswer, error
 	self := serverOf(req.Broker)
 	have, known := st.Broker(self.Node)
 	switch {
+	case c.cfg.Book.Recovering() && self != c.cfg.Self:
+		return joinAnswer{}, later(CodeBusy, "broker %s is still recovering the cluster", c.cfg.Self.Node)
 	case req.Protocol != protocol:
 		return joinAnswer{}, refuse(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocol)
 	case req.Cluster != "" && req.Cluster != st.Cluster():

@@ -18,8 +18,12 @@ import (
 // belongs to.
 const BookName = "cluster.json"
 
-// bookVersion is the version of that file's format.
-const bookVersion = 1
+// Versions of that file's format. Version 2 is written only while the broker is recovering or
+// fenced, because an earlier release would ignore either and must not start.
+const (
+	bookVersion         = 1
+	bookVersionRecovery = 2
+)
 
 // Book is what a broker remembers of its cluster from one start to the next: which
 // one it is, and where the others were. It is there before the catalog is, so that
@@ -47,6 +51,10 @@ type page struct {
 	// it has had the catalog, so that its part of the metadata group is there.
 	Founding bool `json:"founding,omitempty"`
 	Settled  bool `json:"settled,omitempty"`
+	// Recovering is set from the start to the end of a forced recovery from this broker.
+	Recovering bool `json:"recovering,omitempty"`
+	// SupersededBy is the id of a cluster that was recovered without this broker.
+	SupersededBy string `json:"superseded_by,omitempty"`
 	// Since is of the broker's last start.
 	Since   int64               `json:"since,omitempty"`
 	Brokers map[string]position `json:"brokers,omitempty"` // by node
@@ -84,9 +92,9 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	switch err := json.Unmarshal(data, &p); {
 	case err != nil:
 		return nil, refuse(CodeDamaged, "%s is corrupt (%v): restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path, err)
-	case p.Version > bookVersion:
+	case p.Version > bookVersionRecovery:
 		return nil, refuse(CodeVersion, "%s has format version %d, but this release supports up to %d: upgrade the broker",
-			b.path, p.Version, bookVersion)
+			b.path, p.Version, bookVersionRecovery)
 	case p.Cluster == "" || p.Node == "" || p.Instance == "":
 		return nil, refuse(CodeDamaged, "%s has no cluster id: restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path)
 	}
@@ -145,10 +153,19 @@ func (b *Book) begin(now int64) (int64, error) {
 
 // enter writes down that the broker belongs to a cluster. It does so once.
 func (b *Book) enter(cluster string, self quorum.Server, founding bool) error {
+	return b.update(func(p *page) { p.Cluster, p.Node, p.Instance, p.Founding = cluster, self.Node, self.Instance, founding })
+}
+
+// update changes the file atomically.
+func (b *Book) update(change func(*page)) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	next := b.written()
-	next.Cluster, next.Node, next.Instance, next.Founding = cluster, self.Node, self.Instance, founding
+	change(&next)
+	next.Version = bookVersion
+	if next.Recovering || next.SupersededBy != "" {
+		next.Version = bookVersionRecovery
+	}
 	return b.write(next)
 }
 

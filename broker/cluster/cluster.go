@@ -73,6 +73,10 @@ func New(cfg Config) (*Cluster, error) {
 	c.placementController = newPlacementController(c)
 	c.moves = newMoves(c)
 	c.table.Store(&map[uint32]leaderReport{})
+	if err := c.beginRecovery(); err != nil {
+		c.cancel()
+		return nil, err
+	}
 	c.answerCalls()
 	return c, nil
 }
@@ -88,7 +92,6 @@ func (c *Cluster) Start(ctx context.Context) error {
 	defer cancel(nil)
 	stop := context.AfterFunc(c.ctx, func() { cancel(c.Err()) })
 	defer stop()
-	c.around.start()
 	c.wg.Go(func() { c.pushCommits(c.ctx) })
 	if err := c.enter(ctx); err != nil {
 		if why := c.Err(); why != nil {

@@ -36,6 +36,12 @@ type Config struct {
 	Import *catalog.State
 	// Settings are those of a cluster that is founded.
 	Settings catalog.Settings
+	// Recover requests a forced recovery; see FinishRecovery. While it is set, a broker without
+	// data never bootstraps a cluster.
+	Recover *Recovery
+	// ResumeOffset returns an offset above all that a shard may have assigned since it was last
+	// seen at highest. A forced recovery and the deletion of a stream with a lost shard require it.
+	ResumeOffset func(highest uint64) uint64
 
 	// Peer and Node carry what is said and the groups. Required. The book's Cluster
 	// and Resolve are those of Peer. Both are the caller's to close, after the
@@ -123,6 +129,7 @@ func (c *Config) Validate() error {
 
 func (c *Config) setDefaults() {
 	c.Broker.NodeID, c.Broker.Instance = c.Self.Node, c.Self.Instance
+	c.Found = c.Found && c.Recover == nil
 	c.Timings = c.Timings.withDefaults()
 	if c.Now == nil {
 		c.Now = time.Now

@@ -24,6 +24,8 @@
 //     in the meantime.
 //   - Membership does not expire. A broker that is down retains its assignments until it is
 //     drained or removed.
+//   - A forced recovery changes the cluster id before it touches any Raft state, and admits
+//     no broker until it has finished. Old members stop when they see the new id.
 //   - A command is applied once, even if it is proposed several times.
 //
 // # Concurrency

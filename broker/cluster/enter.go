@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -19,12 +21,22 @@ const sayAfter = 10 * time.Second
 // enter makes this broker part of its cluster and returns once it has the catalog.
 func (c *Cluster) enter(ctx context.Context) error {
 	book := c.cfg.Book
+	if err := c.checkFence(ctx); err != nil {
+		return err
+	}
+	c.around.start()
 	c.wg.Go(c.followCatalog)
 	switch cluster, founding := book.Cluster(), book.founding(); {
 	case founding:
 		return c.found(ctx, cluster)
 	case cluster != "":
-		return c.rejoin(ctx)
+		// Old members could form a majority among themselves, so look for a recovered cluster
+		// before serving.
+		var survey sync.WaitGroup
+		survey.Go(func() { c.surveyPeers(ctx) })
+		err := c.rejoin(ctx)
+		survey.Wait()
+		return cmp.Or(c.Err(), err)
 	}
 	if c.cfg.Found {
 		others, err := c.askToFound(ctx)
@@ -54,6 +66,11 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 		return refuse(CodeDamaged, "this broker was in cluster %s, but its metadata group state is missing: "+
 			"restore the data directory from a backup, or delete the whole directory to rejoin as a new instance", c.cfg.Book.Cluster())
 	}
+	if c.cfg.Book.Recovering() {
+		if err := c.recoverCatalog(ctx); err != nil {
+			return err
+		}
+	}
 	index, err := c.register(ctx)
 	if err != nil {
 		return err
@@ -81,7 +98,7 @@ func (c *Cluster) arrive(ctx context.Context, index uint64) error {
 }
 
 func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
-	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.metadataLed}
+	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.metadataLed, ForceSoleVoter: c.cfg.Book.Recovering()}
 	if bootstrap {
 		cfg.Bootstrap = []quorum.Server{c.cfg.Self}
 	}

@@ -29,6 +29,8 @@ type helloAnswer struct {
 	Instance string `json:"instance"`
 	Cluster  string `json:"cluster,omitempty"` // empty: none yet
 	Founds   bool   `json:"founds,omitempty"`  // it is about to found one
+	// AwaitsRecovery is set by a member that stays out of Raft because another broker is to recover the cluster.
+	AwaitsRecovery bool `json:"awaits_recovery,omitempty"`
 }
 
 // joinRequest asks the metadata leader to register a broker. Whoever gets it

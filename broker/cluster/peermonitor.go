@@ -124,6 +124,7 @@ func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
 			if errors.Is(incoming(err), ErrRemoved) {
 				n.c.placementController.doubts()
 			}
+			n.c.fenceIfSuperseded(err)
 			n.miss(node, err)
 			timer.Reset(jittered(min(t.Retry*time.Duration(failures), t.Exchange)))
 		}

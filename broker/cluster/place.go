@@ -28,6 +28,9 @@ func (s *placementController) place(ctx context.Context) (more bool, err error) 
 	if is == s.placed {
 		return false, nil
 	}
+	if err := c.endLostShards(ctx, st); err != nil {
+		return true, err
+	}
 	plan := placement.Plan(placement.View{State: st, Down: down})
 	var targets []catalog.GroupTarget
 	for _, t := range plan.Targets {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -79,6 +80,16 @@ func allKnow(st *catalog.State, lastReports map[string]lastReport, self string, 
 		return later(CodeBusy, "broker %s runs an earlier release that does not support this change: upgrade all brokers first", b.NodeID)
 	}
 	return nil
+}
+
+// AllSupport reports whether every registered broker is known to support a catalog command
+// version. A broker that has not reported since this one started counts as not supporting it.
+func (c *Cluster) AllSupport(commandVersion int) bool {
+	reports := c.around.lastReports()
+	return c.known.Load() && commandVersion <= catalog.Knows() && !slices.ContainsFunc(c.State().Brokers(), func(b catalog.Broker) bool {
+		r := reports[b.NodeID].report
+		return b.NodeID != c.cfg.Self.Node && (r.Instance != b.Instance || max(1, r.Commands) < commandVersion)
+	})
 }
 
 // await waits until an entry that is in the log is applied here, too.

@@ -172,3 +172,23 @@ func TestBrokersOfAnEarlierRelease(t *testing.T) {
 		t.Error("who was not heard of is waited for")
 	}
 }
+
+func TestAllSupportRequiresAReportFromEveryBroker(t *testing.T) {
+	c := newTestCluster(t).house("a").must(founds).cluster
+	version := catalog.Knows()
+	if !c.AllSupport(version) || c.AllSupport(version+1) {
+		t.Error("a cluster of one must support exactly the versions of its broker")
+	}
+	if err := told(c.Propose(t.Context(), catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: c.cfg.Broker.Peer}})); err != nil {
+		t.Fatal(err)
+	}
+	for _, reported := range []int{version - 1, version} {
+		if c.AllSupport(version) {
+			t.Errorf("supported before b reported version %d", reported)
+		}
+		c.around.hear(&report{Node: "b", Instance: "1", Commands: reported})
+	}
+	if !c.AllSupport(version) {
+		t.Error("not supported after every broker reported the version")
+	}
+}

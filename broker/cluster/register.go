@@ -72,7 +72,9 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, troubles []st
 	for _, addr := range c.cfg.Join {
 		c.greet(ctx, addr)
 		err = try(addr, func(ctx context.Context, a *joinAnswer) error {
-			return foreignSeed(addr, incoming(c.cfg.Peer.CallAddr(ctx, addr, methodJoin, req, a)))
+			err := c.cfg.Peer.CallAddr(ctx, addr, methodJoin, req, a)
+			c.fenceIfSuperseded(err)
+			return foreignSeed(addr, incoming(err))
 		})
 		switch {
 		case errors.Is(err, ErrForeign):

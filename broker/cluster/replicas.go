@@ -210,6 +210,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	if len(g.Members) == 0 && slices.Equal(g.Target, []string{c.cfg.Self.Node}) {
 		cfg.Bootstrap = []quorum.Server{c.cfg.Self}
 	}
+	cfg.ForceSoleVoter = c.cfg.Book.Recovering()
 	group, err := c.cfg.Node.Open(ctx, g.ID, cfg)
 	if err != nil {
 		if damaged, ok := errors.AsType[*quorum.DamagedError](err); ok {

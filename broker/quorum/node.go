@@ -52,6 +52,9 @@ type GroupConfig struct {
 	// server holds nothing of the group; all of them may be given the same list. A server
 	// that joins a group that exists is given none: the leader adds it.
 	Bootstrap []Server
+	// ForceSoleVoter makes this server the only member without the consent of a majority. Entries
+	// that it lacks are lost. The caller must ensure that the other members never reach it again.
+	ForceSoleVoter bool
 	// OnLeader is told of each change, in order, by one goroutine (nil: nobody is). It
 	// must return soon. Use Group.Ready before serving.
 	OnLeader func(Leadership)

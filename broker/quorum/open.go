@@ -191,6 +191,9 @@ func (g *Group) startRaft() (err error) {
 	if err := g.bootstrap(); err != nil {
 		return fmt.Errorf("quorum: group %d: bootstrap: %w", g.id, err)
 	}
+	if err := g.forceSoleVoter(); err != nil {
+		return fmt.Errorf("quorum: group %d: force a sole voter: %w", g.id, err)
+	}
 	if g.raft, err = raft.NewRaft(c, g.fsm, g.log, g.stable, g.snaps, g.trans); err != nil {
 		return fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}

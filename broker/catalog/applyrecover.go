@@ -1,0 +1,96 @@
+package catalog
+
+import (
+	"fmt"
+	"slices"
+)
+
+// recoveryMargin is added to an offset that is already at or above RecoverCluster.Resume.
+const recoveryMargin = 1 << 40
+
+// RecoverCluster continues a cluster that lost its majority, under a new id and with one broker.
+//
+// The survivor's catalog may lack the latest changes, so every offset that the catalog assigns
+// later is at least Resume: those of Memory shards, added shards and new streams. The caller must
+// skip the offsets of the existing Durable and Quorum shards.
+type RecoverCluster struct {
+	Cluster  string `json:"cluster"`  // the new id
+	Survivor string `json:"survivor"` // node id
+	Resume   uint64 `json:"resume"`
+}
+
+func (RecoverCluster) kind() Kind { return "recover_cluster" }
+
+func (c RecoverCluster) apply(t *transition) error {
+	known, err := t.knownBroker(c.Survivor)
+	switch {
+	case t.old.cluster == c.Cluster:
+		return nil
+	case err != nil:
+		return err
+	case c.Cluster == "" || len(c.Cluster) > maxText:
+		return fmt.Errorf("catalog: recover cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxText)
+	}
+	t.next.cluster = c.Cluster
+	for _, b := range t.old.Brokers() {
+		if b.NodeID != c.Survivor {
+			t.forgetInstance(b.NodeID, b.Instance)
+			t.removeBroker(b.NodeID)
+		}
+	}
+	survivor := *known
+	survivor.Draining = false
+	t.setBroker(survivor)
+	for id := range t.old.groups {
+		t.setGroup(Group{ID: id, Target: []string{c.Survivor}})
+	}
+	for e := range t.old.All() {
+		if !e.Deleting {
+			t.setEntry(c.recovered(*e, &survivor))
+			continue
+		}
+		ends := e.StartOffsets() // the lost brokers will never report theirs
+		for _, reported := range e.Ends {
+			ends[reported.Shard] = max(ends[reported.Shard], reported.End)
+		}
+		t.writeTombstone(e, ends)
+	}
+	var raised fifo[tombstone]
+	for _, g := range t.next.tombstones.list() {
+		raised = raised.push(g.name.key(), tombstone{name: g.name, floors: c.raiseAll(g.floors), floor: c.raise(g.floor)})
+	}
+	t.next.tombstones, t.next.floor = raised, c.raise(t.next.floor)
+	return nil
+}
+
+// recovered cancels the moves of a stream and assigns its Memory shards to the survivor. A
+// Durable shard of another broker keeps its owner, so that it is reported as lost.
+func (c RecoverCluster) recovered(e Entry, survivor *Broker) *Entry {
+	unused := e.floors[min(len(e.floors), len(e.FirstOffsets)):]
+	e.floors, e.floor = slices.Concat(e.FirstOffsets, c.raiseAll(unused)), c.raise(e.floor)
+	e.Reserved, e.Places = c.raiseAll(e.Reserved), slices.Clone(e.Places)
+	for i, p := range e.Places {
+		switch {
+		case e.Spec.Durability == Memory:
+			e.Places[i] = ShardPlace{Owner: survivor.NodeID, Instance: survivor.Instance, Epoch: p.Epoch + 1}
+		case p.Moving != "":
+			e.Places[i] = ShardPlace{Owner: p.Owner, Instance: p.Instance, Epoch: p.Epoch + 1}
+		}
+	}
+	return &e
+}
+
+func (c RecoverCluster) raise(offset uint64) uint64 {
+	if offset < c.Resume {
+		return c.Resume
+	}
+	return saturated(offset, recoveryMargin)
+}
+
+func (c RecoverCluster) raiseAll(offsets []uint64) []uint64 {
+	out := slices.Clone(offsets)
+	for i := range out {
+		out[i] = c.raise(out[i])
+	}
+	return out
+}

@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/peer"
+)
+
+// surveyPeers contacts every known peer address once. It returns the other brokers that are
+// running as members of this cluster, and fences this broker if it finds a recovered cluster.
+func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
+	addrs := slices.Clone(c.cfg.Join)
+	for _, p := range c.cfg.Book.written().Brokers {
+		addrs = append(addrs, p.Peer)
+	}
+	slices.Sort(addrs)
+	addrs = slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return addr == c.cfg.Broker.Peer })
+	running = make([]string, len(addrs))
+	var asked sync.WaitGroup
+	for i, addr := range addrs {
+		asked.Go(func() {
+			a, err := c.hello(ctx, addr)
+			c.fenceIfSuperseded(err)
+			if err == nil && a.Cluster == c.cfg.Book.Cluster() && a.Instance != c.cfg.Self.Instance && !a.AwaitsRecovery {
+				running[i] = a.Node
+			}
+		})
+	}
+	asked.Wait()
+	slices.Sort(running)
+	return slices.DeleteFunc(slices.Compact(running), func(node string) bool { return node == "" })
+}
+
+// fenceIfSuperseded stops this broker if err is a refusal by a cluster that was recovered without
+// it. The fence is stored, so that old members cannot form a majority while that cluster is down.
+func (c *Cluster) fenceIfSuperseded(err error) {
+	refused, ok := errors.AsType[*peer.RefusedError](err)
+	if !ok || refused.Reason != peer.RefusedCluster || !supersedes(refused.Cluster, c.cfg.Book.Cluster()) {
+		return
+	}
+	if err := c.cfg.Book.update(func(p *page) { p.SupersededBy = refused.Cluster }); err != nil {
+		c.cfg.Log.Error("failed to record that this broker is fenced", "error", err)
+	}
+	c.fail(c.fencedError(refused.Cluster))
+}
+
+func (c *Cluster) fencedError(successor string) error {
+	return refuse(CodeRemoved, "broker %s is fenced: its cluster was recovered without this data directory and is now %s. "+
+		"Save any records you need with 'felix export', then start the broker with an empty data directory", c.cfg.Self, successor)
+}
+
+// awaitsRecovery reports whether this broker's cluster is to be recovered from another broker.
+func (c *Cluster) awaitsRecovery() bool {
+	r := c.cfg.Recover
+	return r != nil && r.Cluster == c.cfg.Book.Cluster() && r.Survivor != c.cfg.Self.Node
+}
+
+// checkFence returns an error if this broker must not open its Raft groups. A broker that awaits
+// a recovery is fenced only once the recovery has begun, so naming the wrong survivor loses nothing.
+func (c *Cluster) checkFence(ctx context.Context) error {
+	if successor := c.cfg.Book.written().SupersededBy; successor != "" {
+		return c.fencedError(successor)
+	}
+	for logged := (time.Time{}); c.awaitsRecovery(); {
+		if time.Since(logged) > sayAfter {
+			logged = time.Now()
+			c.cfg.Log.Warn("waiting for the forced recovery of the cluster", "survivor", c.cfg.Recover.Survivor)
+		}
+		c.surveyPeers(ctx)
+		if err := c.pause(ctx); err != nil {
+			return fmt.Errorf("wait for broker %s to recover the cluster: %w", c.cfg.Recover.Survivor, err)
+		}
+	}
+	return c.Err()
+}

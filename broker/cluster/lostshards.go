@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+// endLostShards lets deletions finish that would otherwise wait forever for the final offset of
+// a shard whose volume is no longer in the cluster.
+func (c *Cluster) endLostShards(ctx context.Context, st *catalog.State) error {
+	if c.cfg.ResumeOffset == nil {
+		return nil
+	}
+	for e := range st.Unsettled() {
+		cmd := catalog.ReportEnds{Name: e.Spec.Name, Incarnation: e.Incarnation}
+		for i, start := range e.StartOffsets() {
+			p, shard := e.Places[i], uint32(i)
+			owner, _ := st.Broker(p.Owner)
+			reported := slices.ContainsFunc(e.Ends, func(end catalog.ShardEnd) bool { return end.Shard == shard })
+			if e.Deleting && p.Owner != "" && owner.Instance != p.Instance && !reported {
+				cmd.Ends = append(cmd.Ends, catalog.ShardEnd{Shard: shard, End: c.cfg.ResumeOffset(start)})
+			}
+		}
+		if len(cmd.Ends) == 0 {
+			continue
+		}
+		if err := c.settled(ctx, cmd); err != nil {
+			return fmt.Errorf("delete the lost shards of stream %s: %w", e.Spec.Name, err)
+		}
+	}
+	return nil
+}

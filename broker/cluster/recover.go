@@ -1,0 +1,89 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+// Recovery requests the forced recovery of a cluster from one broker. Every broker can be given
+// the same value. A recovery changes the cluster's id, so the request takes effect only once.
+type Recovery struct {
+	Cluster  string // id of the cluster that lost its majority
+	Survivor string // node id
+}
+
+// Recovering reports whether a forced recovery of this broker has begun and not finished.
+func (b *Book) Recovering() bool { return b.written().Recovering }
+
+// beginRecovery commits the survivor to a requested recovery with one atomic write. From then on
+// every start resumes the recovery, with or without the request. It runs before the peer
+// transport serves, so no connection from an old member predates the new cluster id.
+func (c *Cluster) beginRecovery() error {
+	r, stored := c.cfg.Recover, c.cfg.Book.written()
+	switch {
+	case r == nil || r.Survivor != c.cfg.Self.Node || stored.Recovering || supersedes(stored.Cluster, r.Cluster):
+		return nil
+	case stored.Cluster == "": // the survivor's volume was replaced, or the wrong broker was named
+		c.cfg.Log.Warn("this broker is named as the survivor of a forced recovery but has no data; it can only join a running cluster")
+		return nil
+	case stored.Cluster != r.Cluster:
+		return refuse(CodeForeign, "cannot recover cluster %q: the data directory belongs to cluster %s", r.Cluster, stored.Cluster)
+	case !stored.Settled:
+		return refuse(CodeRefused, "cannot recover from broker %s: it never received the catalog; choose another survivor", r.Survivor)
+	}
+	running := c.surveyPeers(c.ctx)
+	if c.cfg.Book.written().SupersededBy != "" {
+		return nil // Start reports the fence
+	}
+	if len(running) > 0 {
+		return refuse(CodeRefused, "cannot recover from broker %s while other members are running (%s): "+
+			"start it normally if they form a majority with it, or stop them first. Nothing was changed", r.Survivor, strings.Join(running, ", "))
+	}
+	if err := c.Err(); err != nil {
+		return err
+	}
+	id := successorID(stored.Cluster)
+	c.cfg.Log.Warn("starting a forced recovery; changes that this broker did not receive are lost", "from", stored.Cluster, "cluster", id)
+	return c.cfg.Book.update(func(p *page) { p.Cluster, p.Recovering = id, true })
+}
+
+// recoverCatalog makes the survivor the only broker in the catalog.
+func (c *Cluster) recoverCatalog(ctx context.Context) error {
+	if c.cfg.ResumeOffset == nil {
+		return errors.New("a forced recovery requires Config.ResumeOffset")
+	}
+	r, err := c.insist(ctx, catalog.RecoverCluster{Cluster: c.cfg.Book.Cluster(), Survivor: c.cfg.Self.Node, Resume: c.cfg.ResumeOffset(0)})
+	if err := cmp.Or(err, r.Err); err != nil {
+		return fmt.Errorf("recover the catalog: %w", err)
+	}
+	return nil
+}
+
+// FinishRecovery completes a forced recovery after Start, and does nothing if none is in
+// progress. It waits until this broker has taken over every group and calls skipOffsets, which
+// must move every shard past the offsets that may have been lost. Other brokers can join only
+// afterwards, and the caller must not accept publishes before.
+func (c *Cluster) FinishRecovery(ctx context.Context, skipOffsets func(context.Context) error) error {
+	if !c.cfg.Book.Recovering() {
+		return nil
+	}
+	for slices.ContainsFunc(c.State().Groups(), func(g catalog.Group) bool { return len(g.Members) == 0 }) {
+		if err := cmp.Or(c.pause(ctx), c.Err()); err != nil {
+			return fmt.Errorf("cluster: forced recovery: take over the groups: %w", err)
+		}
+	}
+	if err := skipOffsets(ctx); err != nil {
+		return fmt.Errorf("cluster: forced recovery: %w", err)
+	}
+	if err := c.cfg.Book.update(func(p *page) { p.Recovering = false }); err != nil {
+		return err
+	}
+	c.cfg.Log.Warn("finished the forced recovery; data is not replicated until other brokers join", "cluster", c.cfg.Book.Cluster())
+	return nil
+}
