@@ -117,6 +117,10 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	a, asked, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
 		a, asked, err = s.client.attach(ctx, s.target, Earliest(), asked)
+		if err == nil && a.hasOffsets && a.start < s.Position() { // a restore lost the position but kept older records
+			a.leave()
+			a, asked, err = s.client.attach(ctx, s.target, At(cursor.Available), asked)
+		}
 	}
 	if err != nil {
 		s.loss.last, s.loss.addr = err, s.client.instead(asked, err)

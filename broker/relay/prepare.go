@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -32,7 +33,8 @@ func (k *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared,
 		}
 		return k.ask(ctx, client.Earliest())
 	case wire.StartOffset:
-		if start.Offset <= end && k.mirror.Holds(start.Offset) {
+		// Only the upstream knows whether a distant offset lies in the gap of a restore.
+		if start.Offset <= end && end-start.Offset < seglog.MinGap && k.mirror.Holds(start.Offset) {
 			return stream.Prepared{Offset: start.Offset, Live: end}, nil
 		}
 		return k.ask(ctx, client.At(start.Offset))

@@ -63,25 +63,30 @@ func (g *Group) change(ctx context.Context, what string, c change) (end uint64, 
 	if err != nil {
 		return 0, fmt.Errorf("replica: %s shard: %w", what, err)
 	}
+	return g.commitChange(ctx, what, c.Key, data)
+}
+
+// commitChange proposes an entry about one shard and waits for its result.
+func (g *Group) commitChange(ctx context.Context, what string, key ShardKey, data []byte) (end uint64, err error) {
 	if !g.started.Load() {
-		return 0, changeError(what, c.Key, stream.ErrNotLeader)
+		return 0, changeError(what, key, stream.ErrNotLeader)
 	}
 	p := g.Propose(data)
 	select {
 	case <-p.Done():
 	case <-ctx.Done():
-		return 0, changeError(what, c.Key, errors.Join(context.Cause(ctx), stream.ErrOutcomeUnknown))
+		return 0, changeError(what, key, errors.Join(context.Cause(ctx), stream.ErrOutcomeUnknown))
 	}
 	got, err := p.Result()
 	if err != nil {
-		return 0, changeError(what, c.Key, err)
+		return 0, changeError(what, key, err)
 	}
 	out, ok := got.(changed)
 	switch {
 	case !ok:
-		return 0, changeError(what, c.Key, ErrClosed)
+		return 0, changeError(what, key, ErrClosed)
 	case out.err != nil:
-		return 0, changeError(what, c.Key, out.err)
+		return 0, changeError(what, key, out.err)
 	}
 	return out.end, nil
 }

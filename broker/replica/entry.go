@@ -20,6 +20,7 @@ const (
 	kindSeal      = 4
 	kindDrop      = 5
 	kindTrim      = 6
+	kindImport    = 9
 
 	entryHeader = 2
 	batchHeader = entryHeader + 8 + 4

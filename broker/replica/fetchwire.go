@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/logpage"
 )
 
 // What brokers say to each other to fetch records, big-endian. Both sides are of one
@@ -83,29 +84,10 @@ func (p *page) append(b []byte) []byte {
 	at := len(b)
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0)
 	body := len(b)
-	for i := range p.records {
-		b = appendFetched(b, &p.records[i])
-	}
+	b = logpage.Append(b, p.records...)
 	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-body))
 	binary.BigEndian.PutUint32(b[at+4:], crc32.Checksum(b[body:], castagnoli))
 	return b
-}
-
-func appendFetched(b []byte, r *seglog.Record) []byte {
-	flags := byte(0)
-	if r.HasProducer {
-		flags = flagProducer
-	}
-	b = append(b, byte(r.Kind), flags)
-	b = binary.BigEndian.AppendUint32(b, r.Count)
-	b = binary.BigEndian.AppendUint64(b, r.Base)
-	b = binary.BigEndian.AppendUint64(b, uint64(r.TimeMicros))
-	b = binary.BigEndian.AppendUint32(b, uint32(len(r.Frame)))
-	if r.HasProducer {
-		b = binary.BigEndian.AppendUint64(b, r.Producer)
-		b = binary.BigEndian.AppendUint64(b, r.Sequence)
-	}
-	return append(b, r.Frame...)
 }
 
 // readPage reads a response; the records lie in buf, or in what is returned in its place.

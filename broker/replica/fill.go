@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/broker/wire"
 )
 
 const (
@@ -186,20 +185,12 @@ func (f *filling) reset(base uint64) error {
 
 // append writes the records that the log does not have.
 func (f *filling) append(records []seglog.Record) error {
-	have := f.s.log.Next()
-	for len(records) > 0 && records[0].Base+uint64(records[0].Count) <= have {
-		records = records[1:]
+	records, err := seglog.RecordsFrom(records, f.s.log.Next())
+	if err != nil {
+		return fmt.Errorf("%w: %w", errFetchProtocol, err)
 	}
 	if len(records) == 0 {
 		return nil
-	}
-	if r := &records[0]; r.Base < have {
-		rest, err := wire.AppendFrom(nil, r.Frame, have)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errFetchProtocol, err)
-		}
-		r.Count -= uint32(have - r.Base)
-		r.Base, r.Frame, r.HasProducer = have, rest, false
 	}
 	n := 0
 	for _, r := range records {

@@ -33,7 +33,7 @@ func (l *Log) Append(recs []Record) error {
 		if err := checkRecord(r, next); err != nil {
 			return err
 		}
-		next += uint64(r.Count)
+		next = r.Next()
 		size += recordHeaderLen + int64(len(r.Frame))
 		if r.HasProducer {
 			size += producerLen
@@ -66,6 +66,7 @@ func (l *Log) Append(recs []Record) error {
 	at := pos
 	for i := range recs {
 		at = w.seg.noteRecord(&recs[i], at, l.cfg.IndexEvery)
+		l.noteGap(&recs[i])
 	}
 	w.seg.end.Store(at)
 	l.next.Store(next)
@@ -98,7 +99,7 @@ func (s *segment) noteRecord(r *Record, pos int64, every int) (end int64) {
 		s.idx.entries = append(s.idx.entries, indexEntry{offset: r.Base, pos: pos})
 		s.idxMu.Unlock()
 	}
-	s.idx.extend(r.Base+uint64(r.Count), r.TimeMicros, end)
+	s.idx.extend(r.Next(), r.TimeMicros, end)
 	return end
 }
 

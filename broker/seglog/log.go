@@ -47,6 +47,7 @@ type Log struct {
 	idle   []*segment // closed segments whose files are kept open, oldest use first; guarded by listMu
 
 	sealed atomic.Pointer[sealedBytes] // of the list as it was at the last look
+	gaps   atomic.Pointer[Gaps]
 
 	next    atomic.Uint64 // first offset not written
 	synced  atomic.Uint64 // first offset that the segments are not known to have on disk
@@ -135,6 +136,9 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	l.journaled = l.onJournal
 	l.segs.Store(new([]*segment))
 	rec, err := l.recover()
+	if err == nil {
+		err = l.findGaps()
+	}
 	if err != nil {
 		for _, s := range *l.segs.Load() {
 			s.retire(false)
@@ -263,6 +267,7 @@ type Stats struct {
 	TrimmedSegments       uint64
 	DamagedReads          uint64
 	Err                   error // as Log.Err
+	Gaps                  *Gaps
 }
 
 // Stats returns a snapshot; its values may be from slightly different moments.
@@ -279,6 +284,7 @@ func (l *Log) Stats() Stats {
 		TrimmedSegments: l.trimmed.Load(),
 		DamagedReads:    l.damaged.Load(),
 		Err:             l.Err(),
+		Gaps:            l.gaps.Load(),
 	}
 }
 

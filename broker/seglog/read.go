@@ -257,7 +257,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			if w > 0 {
 				return 0, false, nil
 			}
-			page.Skipped++
+			page.Skipped += h.next() - c.next
 			page.First = h.next()
 		case w > 0 && w+len(body) > maxBytes:
 			return 0, false, nil

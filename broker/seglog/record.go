@@ -19,18 +19,45 @@ const (
 	// KindGenerationStart opens a generation. It takes one offset, is never part of
 	// a Page, and its body is the owner's business.
 	KindGenerationStart Kind = 2
+	// KindGap skips offsets whose records may have been lost. See GapRecord.
+	KindGap Kind = 3
 )
 
 // Record is one append: a batch of events, or a hidden record.
 type Record struct {
 	Kind        Kind
 	Base        uint64 // offset of its first event
-	Count       uint32 // offsets that it takes, at least 1
+	Count       uint32 // offsets that it takes, at least 1; a gap counts in millions, so use Next
 	TimeMicros  int64  // when it was appended, microseconds since the Unix epoch
 	HasProducer bool
 	Producer    uint64
 	Sequence    uint64
 	Frame       []byte
+}
+
+// Next returns the offset after the record.
+func (r *Record) Next() uint64 { return nextOffset(r.Kind, r.Base, r.Count) }
+
+// Validate reports why a log that ends at r.Base would reject the record.
+func (r *Record) Validate() error { return checkRecord(r, r.Base) }
+
+// RecordsFrom drops what lies below offset from contiguous records. If offset is inside a batch,
+// it replaces that element of records with the rest of the batch.
+func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
+	for len(records) > 0 && records[0].Next() <= offset {
+		records = records[1:]
+	}
+	if len(records) == 0 || records[0].Base >= offset || records[0].Kind != KindEvents {
+		return records, nil
+	}
+	r := &records[0]
+	rest, err := wire.AppendFrom(nil, r.Frame, offset)
+	if err != nil {
+		return nil, fmt.Errorf("slice the record at %d from offset %d: %w", r.Base, offset, err)
+	}
+	r.Count -= uint32(offset - r.Base)
+	r.Base, r.Frame, r.HasProducer = offset, rest, false
+	return records, nil
 }
 
 // The header of a record in a segment, big-endian. docs/internals/formats/seglog.md has the
@@ -91,7 +118,7 @@ func (h *recordHeader) headerLen() int {
 }
 
 func (h *recordHeader) size() int    { return h.headerLen() + h.bodyLen }
-func (h *recordHeader) next() uint64 { return h.base + uint64(h.count) }
+func (h *recordHeader) next() uint64 { return nextOffset(h.kind, h.base, h.count) }
 
 func (h *recordHeader) record(body []byte) Record {
 	return Record{
@@ -139,7 +166,7 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	if bodyLen > maxBodyLen || h.count == 0 || h.base > math.MaxUint64-uint64(h.count) || h.stable > h.base {
 		return recordHeader{}, errBadHeader
 	}
-	if kind != KindEvents && (kind != KindGenerationStart || h.count != 1) {
+	if kind != KindEvents && (kind != KindGenerationStart || h.count != 1) && (kind != KindGap || !validGap(h.base, h.count)) {
 		return recordHeader{}, errBadHeader
 	}
 	h.bodyLen = int(bodyLen)
@@ -187,6 +214,10 @@ func checkRecord(r *Record, want uint64) error {
 	case KindGenerationStart:
 		if r.Count != 1 {
 			return fmt.Errorf("seglog: append: a generation-start record must span one offset, got %d", r.Count)
+		}
+	case KindGap:
+		if !validGap(r.Base, r.Count) {
+			return fmt.Errorf("seglog: append: invalid gap from offset %d to %d", r.Base, r.Next())
 		}
 	case KindEvents:
 		info, err := wire.PeekOffsetFrame(r.Frame)

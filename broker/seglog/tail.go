@@ -121,7 +121,7 @@ func searchBeyond(f vfs.File, from, size int64, seed uint32, next uint64) (evide
 // headerAt is the quick test of searchBeyond: most positions fail before any
 // checksum is computed.
 func headerAt(b []byte, seed uint32, next uint64) (recordHeader, bool) {
-	if kind := Kind(b[16]); kind > KindGenerationStart || b[17]&^flagProducer != 0 || b[18]|b[19] != 0 {
+	if kind := Kind(b[16]); kind > KindGap || b[17]&^flagProducer != 0 || b[18]|b[19] != 0 {
 		return recordHeader{}, false
 	}
 	if binary.BigEndian.Uint64(b[20:]) < next {

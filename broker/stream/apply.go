@@ -107,20 +107,12 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, batches []Batch, result
 // appendNew writes those records that the log does not hold yet: after a restart the
 // replicas' log is read again from a place before the end of the shard's own.
 func (s *Shard) appendNew(records []seglog.Record) error {
-	have := s.log.Next()
-	for len(records) > 0 && records[0].Base+uint64(records[0].Count) <= have {
-		records = records[1:]
+	records, err := seglog.RecordsFrom(records, s.log.Next())
+	if err != nil {
+		return fmt.Errorf("stream: %s shard %d: %w", s.cfg.Name, s.cfg.Shard, err)
 	}
 	if len(records) == 0 {
 		return nil
-	}
-	if r := &records[0]; r.Base < have { // it was written together with less
-		rest, err := wire.AppendFrom(nil, r.Frame, have)
-		if err != nil {
-			return fmt.Errorf("stream: %s shard %d: slice the record at %d from offset %d: %w", s.cfg.Name, s.cfg.Shard, r.Base, have, err)
-		}
-		r.Count -= uint32(have - r.Base)
-		r.Base, r.Frame, r.HasProducer = have, rest, false
 	}
 	return s.log.Append(records)
 }

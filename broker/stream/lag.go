@@ -119,8 +119,9 @@ func (s *Subscription) owed(entries, bytes int) bool {
 func (s *Subscription) lose() {
 	next := s.next.Load()
 	mark := s.readable()
-	s.dropped.Add(mark - next)
-	s.shard.dropped.Add(mark - next)
+	missed := s.shard.Between(next, mark)
+	s.dropped.Add(missed)
+	s.shard.dropped.Add(missed)
 	if s.Lagged() {
 		s.hand(State(s.state.Load())) // the notice is a write as well, and may take as long
 		s.ended(EndLagged, nil)

@@ -76,6 +76,9 @@ func (s *Shard) resolve(w wire.Start, mark uint64) (uint64, error) {
 		if w.Offset > mark {
 			return 0, &CursorError{InFuture, w.Offset, mark}
 		}
+		if end, lost := s.gaps().End(w.Offset); lost {
+			return 0, &CursorError{TooOld, w.Offset, end}
+		}
 		return w.Offset, nil
 	default:
 		return mark, nil

@@ -133,7 +133,7 @@ func (s *Subscription) Info() SubscriptionInfo {
 	i := SubscriptionInfo{
 		ID: s.opts.ID, Stream: s.shard.cfg.Name, Shard: s.shard.cfg.Shard, Conn: s.opts.Conn, Principal: s.opts.Principal,
 		State: s.doing(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.live, Mark: mark,
-		LagRecords: mark - min(next, mark), Delivered: s.delivered.Load(), Dropped: s.dropped.Load(), Since: s.since,
+		LagRecords: s.shard.Between(next, mark), Delivered: s.delivered.Load(), Dropped: s.dropped.Load(), Since: s.since,
 	}
 	if s.placed.Load() {
 		lag := s.shard.tail.position().minus(s.position())

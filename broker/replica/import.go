@@ -1,0 +1,83 @@
+package replica
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/logpage"
+)
+
+// Import appends to a shard on all replicas and returns its new end. Only the leader accepts it.
+// The caller must ensure that every broker supports import entries.
+func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (next uint64, err error) {
+	data, err := encodeImport(key, in)
+	if err == nil { // an entry that cannot be decoded would stop every replica
+		_, _, err = readImport(data[entryHeader:])
+	}
+	if err != nil {
+		return 0, fmt.Errorf("replica: import into shard %s: %w", key, err)
+	}
+	return g.commitChange(ctx, "import into", key, data)
+}
+
+// Records reads a shard's local log, as seglog.Log.Records does.
+func (g *Group) Records(key ShardKey, from uint64, maxBytes int) ([]seglog.Record, error) {
+	s := g.find(key)
+	if s == nil {
+		return nil, ErrNoShard
+	}
+	records, _, err := s.log.Records(from, maxBytes, nil)
+	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
+		s.damaged(err)
+	}
+	return records, err
+}
+
+func (g *Group) applyImport(index uint64, body []byte) any {
+	key, in, err := readImport(body)
+	if err != nil {
+		return g.unreadable(index, err)
+	}
+	s := g.find(key)
+	if s == nil {
+		return changed{err: ErrNoShard}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var result stream.Result
+	if !g.insist(func() (err error) {
+		if result, err = s.ApplyImport(in); err != nil {
+			return s.recover(err)
+		}
+		return nil
+	}, "shard", key) {
+		return nil
+	}
+	return changed{end: result.Offset, err: result.Err}
+}
+
+func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {
+	b, err := (&change{kindImport, Opening{Key: key}}).encode()
+	if err != nil {
+		return nil, err
+	}
+	b = binary.BigEndian.AppendUint64(b, in.SkipTo)
+	b = binary.BigEndian.AppendUint64(b, uint64(in.TimeMicros))
+	return logpage.Append(b, in.Records...), nil
+}
+
+func readImport(b []byte) (key ShardKey, in stream.Import, err error) {
+	r := reader{b: b}
+	key, in.SkipTo, in.TimeMicros = r.key(), r.u64(), int64(r.u64())
+	if r.short {
+		return key, in, r.end("an import")
+	}
+	if in.Records, err = logpage.Parse(r.b); err != nil {
+		return key, in, fmt.Errorf("%w: %w", errBadEntry, err)
+	}
+	return key, in, nil
+}

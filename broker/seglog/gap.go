@@ -1,0 +1,127 @@
+package seglog
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"time"
+)
+
+const (
+	// gapUnit is the unit of a gap record's Count. A gap ends at a multiple of it.
+	gapUnit = 1_000_000
+	// MinGap is the least number of offsets in a gap.
+	MinGap = 10 * gapUnit
+	// MinGapEnd is the lowest offset at which a gap ends. A log that ends below it has no gaps.
+	MinGapEnd = 1_000_000_000 * gapUnit
+	// fastShardGap is the gap of a shard whose offsets have overtaken the clock.
+	fastShardGap = 1_000_000 * gapUnit
+)
+
+// ResumeOffset returns the offset at which a shard continues after it lost an unknown number of
+// records beyond highest. The offset follows the clock, one per microsecond, so a second recovery
+// from the same copy also skips the offsets assigned after the first. It stays below 2^53, which
+// every JSON parser represents exactly.
+func ResumeOffset(now time.Time, highest uint64) uint64 {
+	clock := uint64(max(now.UnixMicro(), MinGapEnd))
+	if highest > clock+2*MinGap {
+		highest += fastShardGap
+	}
+	return (max(clock, highest)/gapUnit+1)*gapUnit + MinGap
+}
+
+// GapRecord returns a record that skips from base to an offset returned by ResumeOffset, or
+// further if that is less than MinGap away.
+func GapRecord(base, to uint64, timeMicros int64) Record {
+	units := (max(to, base+MinGap, MinGapEnd)-1)/gapUnit + 1 - base/gapUnit
+	return Record{Kind: KindGap, Base: base, Count: uint32(min(units, math.MaxUint32)), TimeMicros: timeMicros}
+}
+
+func nextOffset(kind Kind, base uint64, count uint32) uint64 {
+	if kind == KindGap {
+		return (base/gapUnit + uint64(count)) * gapUnit
+	}
+	return base + uint64(count)
+}
+
+func validGap(base uint64, count uint32) bool {
+	end := nextOffset(KindGap, base, count)
+	return end > base && end-base >= MinGap && end >= MinGapEnd
+}
+
+// Gaps is an immutable list of the offset ranges that a log's gap records skip. Nil is empty.
+type Gaps struct{ ranges []gapRange }
+
+type gapRange struct{ from, to uint64 }
+
+// End returns the end of the gap that contains offset. The first offset of a gap is excluded: it
+// is the position of a subscriber that has read every earlier record.
+func (g *Gaps) End(offset uint64) (end uint64, ok bool) {
+	for _, r := range g.all() {
+		if r.from < offset && offset < r.to {
+			return r.to, true
+		}
+	}
+	return 0, false
+}
+
+// Within returns the number of offsets in [from, to) that lie in a gap.
+func (g *Gaps) Within(from, to uint64) (n uint64) {
+	for _, r := range g.all() {
+		if lo, hi := max(from, r.from), min(to, r.to); lo < hi {
+			n += hi - lo
+		}
+	}
+	return n
+}
+
+func (g *Gaps) all() []gapRange {
+	if g == nil {
+		return nil
+	}
+	return g.ranges
+}
+
+// noteGap adds r to the log's gaps if it is a gap record. Only the appender calls it.
+func (l *Log) noteGap(r *Record) {
+	if r.Kind != KindGap {
+		return
+	}
+	earlier := slices.DeleteFunc(slices.Clone(l.gaps.Load().all()), func(g gapRange) bool {
+		return g.to > r.Base // appended before a Reset
+	})
+	l.gaps.Store(&Gaps{append(earlier, gapRange{r.Base, r.Next()})})
+}
+
+// findGaps locates the gaps of a recovered log by reading one record in every MinGap offsets.
+func (l *Log) findGaps() error {
+	if l.Next() < MinGapEnd {
+		return nil
+	}
+	for at := l.Oldest(); at < l.Next(); {
+		records, _, err := l.Records(at, 1, nil)
+		if _, corrupt := errors.AsType[*CorruptionError](err); err != nil && !corrupt {
+			return err
+		}
+		switch {
+		case len(records) == 0:
+			at = l.segmentAfter(at) // subscribers are told of the corruption when they read there
+		case records[0].Kind == KindGap:
+			l.noteGap(&records[0])
+			at = records[0].Next()
+		default:
+			at += min(MinGap, l.Next()-at)
+		}
+	}
+	return nil
+}
+
+// segmentAfter returns the base of the first segment beyond offset, or the end of the log.
+func (l *Log) segmentAfter(offset uint64) uint64 {
+	for _, s := range *l.segs.Load() {
+		if s.base > offset {
+			return s.base
+		}
+	}
+	return l.Next()
+}

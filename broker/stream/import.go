@@ -1,0 +1,156 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/seglog"
+)
+
+// ErrImportOffset reports imported records that do not continue the shard.
+var ErrImportOffset = errors.New("stream: the imported records do not continue the log")
+
+// Import is a write that dictates its offsets and times, as a restore does. It is idempotent.
+type Import struct {
+	// Records are valid and contiguous. Those that the shard already has are ignored. They bypass
+	// the tail ring, so the shard must not have served publishes yet.
+	Records []seglog.Record
+	// SkipTo, a seglog.ResumeOffset, adds a gap after the records if the shard ends below it.
+	SkipTo uint64
+	// TimeMicros is the time of the gap record.
+	TimeMicros int64
+}
+
+// from returns the records to append to a shard that ends at next.
+func (in Import) from(next uint64) ([]seglog.Record, error) {
+	records, err := seglog.RecordsFrom(slices.Clone(in.Records), next)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrImportOffset, err)
+	}
+	if len(records) > 0 {
+		if records[0].Base != next {
+			return nil, fmt.Errorf("%w: they begin at offset %d, but the log ends at %d", ErrImportOffset, records[0].Base, next)
+		}
+		next = records[len(records)-1].Next()
+	}
+	if next < in.SkipTo {
+		records = append(records, seglog.GapRecord(next, in.SkipTo, in.TimeMicros))
+	}
+	return records, nil
+}
+
+// ApplyImport is Apply for an import. The result is the same on every replica, and its offset is
+// the new end of the shard. After an error the call must be repeated.
+func (s *Shard) ApplyImport(in Import) (Result, error) {
+	if s.rep.sealed {
+		return Result{Err: closedError(EndDeleted)}, nil
+	}
+	records, rejected := in.from(s.next)
+	if len(records) == 0 {
+		return Result{Offset: s.next, Err: rejected}, nil
+	}
+	if err := s.appendNew(slices.Clone(records)); err != nil {
+		return Result{}, err
+	}
+	s.imported(records)
+	s.mark.Store(s.next)
+	s.watchers.wake()
+	return Result{Offset: s.next}, nil
+}
+
+// Import appends to a Durable shard and returns its new end once that is committed.
+func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) {
+	if s.log == nil || s.rep != nil {
+		return 0, errors.New("stream: only a Durable shard accepts a direct import")
+	}
+	if err := s.becomeSequencer(ctx); err != nil {
+		return 0, err
+	}
+	done := make(chan Result, 1)
+	s.appendImport(in, func(r Result) { done <- r })
+	s.begin() // takes the publishes that arrived meanwhile and releases the role
+	select {
+	case r := <-done:
+		return r.Offset, r.Err
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+}
+
+// becomeSequencer waits until no write is in flight and takes the sequencer's role.
+func (s *Shard) becomeSequencer(ctx context.Context) error {
+	q := &s.queue
+	stop := context.AfterFunc(ctx, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.idle.Broadcast()
+	})
+	defer stop()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for {
+		switch {
+		case q.closed != nil:
+			return q.closed
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case !q.running && len(q.inflight) == 0:
+			q.running = true
+			return nil
+		}
+		q.idle.Wait()
+	}
+}
+
+func (s *Shard) appendImport(in Import, done func(Result)) {
+	if err := s.refusing(); err != nil {
+		done(Result{Err: err})
+		return
+	}
+	records, err := in.from(s.next)
+	if len(records) == 0 {
+		done(Result{Offset: s.next, Err: err})
+		return
+	}
+	c := newWriteGroup()
+	c.end = records[len(records)-1].Next()
+	c.publishes = append(c.publishes, &Publish{offset: c.end, Done: done})
+	s.queue.mu.Lock()
+	s.queue.inflight = append(s.queue.inflight, c)
+	s.queue.mu.Unlock()
+
+	s.appendMu.Lock()
+	if err = s.log.Append(records); err == nil {
+		s.imported(records)
+	}
+	s.appendMu.Unlock()
+	if err != nil && s.queue.remove(c) { // a poisoned log may have failed the write group already
+		c.fail(appendError(err))
+	}
+}
+
+// imported advances the sequencer's state past records that are now in the log.
+func (s *Shard) imported(records []seglog.Record) {
+	for _, r := range records {
+		s.recovered(r)
+		s.next = r.Next()
+		if r.Kind == seglog.KindEvents {
+			s.staging.end = s.next // the ring must not report these offsets as skipped
+		}
+	}
+}
+
+// gaps returns the offset ranges that restores and recoveries skipped.
+func (s *Shard) gaps() *seglog.Gaps {
+	if s.log == nil || s.Mark() < seglog.MinGapEnd {
+		return nil
+	}
+	return s.log.Stats().Gaps
+}
+
+// Between returns the number of offsets in [from, to), excluding gaps.
+func (s *Shard) Between(from, to uint64) uint64 {
+	return to - min(from, to) - s.gaps().Within(from, to)
+}
