@@ -54,6 +54,8 @@ type ClusterStatus struct {
 	Groups []ClusterGroup `json:"groups"`
 	// Shard migrations in progress.
 	Moves []ClusterMove `json:"moves,omitempty"`
+	// Replicas that diverged from the majority. Each is listed until its quarantined data is deleted.
+	Diverged []DivergedReplica `json:"diverged,omitempty"`
 }
 
 // ClusterBroker is the state of one cluster member.

@@ -48,6 +48,7 @@ func (s *Server) clusterRoutes(mux router) {
 	post := func(do func(r *http.Request, req *ClusterRequest) error) http.Handler {
 		return s.methods(map[string]handler{http.MethodPost: s.authenticated(s.changeCluster(do))})
 	}
+	s.consistencyRoutes(mux)
 	c := s.cfg.Cluster
 	mux.Handle("/v1/cluster", s.methods(map[string]handler{
 		http.MethodGet: s.authenticated(s.clusterStatus), http.MethodPatch: s.authenticated(s.setCluster),

@@ -77,6 +77,7 @@ func (a *apiType) UnmarshalJSON(b []byte) error {
 // bodyTypes are the types of whole request and response bodies.
 var bodyTypes = []reflect.Type{
 	reflect.TypeFor[Check](), reflect.TypeFor[Readiness](), reflect.TypeFor[Error](),
+	reflect.TypeFor[VerifyRequest](), reflect.TypeFor[Verification](),
 	reflect.TypeFor[CreateRequest](), reflect.TypeFor[StreamChange](), reflect.TypeFor[DeleteRequest](),
 	reflect.TypeFor[Stream](), reflect.TypeFor[StreamList](), reflect.TypeFor[SubscriptionList](),
 	reflect.TypeFor[ClusterRequest](), reflect.TypeFor[SetClusterRequest](), reflect.TypeFor[ClusterStatus](),

@@ -56,6 +56,9 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 		r.say("")
 		return whenChanged
 	}
+	if c.yieldToCatalogTerm(ctx, r, st.Term) {
+		return jittered(c.cfg.Timings.Retry)
+	}
 	v, err := c.viewOf(r, st)
 	if err != nil {
 		r.say(err.Error())

@@ -62,7 +62,7 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 	if err := c.openMetadata(ctx, false); err != nil {
 		return err
 	}
-	if last := c.meta.Load().State().Last; last == 0 && c.cfg.Book.settled() {
+	if st := c.meta.Load().State(); st.Last == 0 && !st.Rebuilding && c.cfg.Book.settled() {
 		return refuse(CodeDamaged, "this broker was in cluster %s, but its metadata group state is missing: "+
 			"restore the data directory from a backup, or delete the whole directory to rejoin as a new instance", c.cfg.Book.Cluster())
 	}
@@ -85,6 +85,9 @@ func (c *Cluster) arrive(ctx context.Context, index uint64) error {
 	for {
 		at, more := c.machine.progress()
 		if at >= index {
+			if err := c.awaitVerifiedCatalog(ctx); err != nil {
+				return err
+			}
 			return c.cfg.Book.settle()
 		}
 		select {
@@ -98,7 +101,7 @@ func (c *Cluster) arrive(ctx context.Context, index uint64) error {
 }
 
 func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
-	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.metadataLed, ForceSoleVoter: c.cfg.Book.Recovering()}
+	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.metadataLed, OnDiverged: c.metadataDiverged, ForceSoleVoter: c.cfg.Book.Recovering()}
 	if bootstrap {
 		cfg.Bootstrap = []quorum.Server{c.cfg.Self}
 	}

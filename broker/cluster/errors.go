@@ -40,6 +40,8 @@ const (
 	CodeVersion Code = "version"
 	// CodeDamaged: what this broker remembers of its cluster is damaged or gone.
 	CodeDamaged Code = "damaged"
+	// CodeDiverged means that this broker's catalog conflicts with the majority's. The next start rebuilds it.
+	CodeDiverged Code = "diverged"
 )
 
 // Error is an error of the cluster. It travels between brokers as it is.
@@ -71,6 +73,7 @@ var (
 	ErrTaken          = &Error{Code: CodeTaken}
 	ErrNotFound       = &Error{Code: CodeNotFound}
 	ErrRefused        = &Error{Code: CodeRefused}
+	ErrDiverged       = &Error{Code: CodeDiverged}
 	ErrClosed         = &Error{Code: CodeClosed}
 )
 

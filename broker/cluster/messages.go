@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/quorum"
 )
 
 // protocol is the version of what brokers say to each other here. A broker joins
@@ -63,6 +64,8 @@ type report struct {
 	Groups   []groupReport               `json:"groups,omitempty"`
 	Moves    []moveReport                `json:"moves,omitempty"`
 	Facts    json.RawMessage             `json:"facts,omitempty"` // of Config.Facts
+
+	Quarantined []quorum.Divergence `json:"quarantined,omitempty"`
 }
 
 // groupReport is about a replica of a group.
@@ -86,6 +89,7 @@ type memberReport struct {
 	Voter    bool   `json:"voter,omitempty"`
 	CaughtUp bool   `json:"caught_up,omitempty"`
 	Lag      uint64 `json:"lag,omitempty"` // entries
+	Diverged bool   `json:"diverged,omitempty"`
 }
 
 // moveReport is about a shard that is on its way to the broker.

@@ -172,6 +172,7 @@ func (r *replicas) match(ctx context.Context) error {
 		if g.ID == catalog.MetadataGroup {
 			continue
 		}
+		errs = append(errs, r.closeDiverged(ctx, g.ID))
 		have := (*r.open.Load())[g.ID]
 		switch holds := holdsGroup(&g, r.c.cfg.Self); {
 		case holds && have == nil:
@@ -201,7 +202,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	if err != nil {
 		return fmt.Errorf("cluster: create state machine of group %d: %w", g.ID, err)
 	}
-	cfg := quorum.GroupConfig{Machine: m, OnLeader: func(l quorum.Leadership) {
+	cfg := quorum.GroupConfig{Machine: m, OnDiverged: r.wake.now, OnLeader: func(l quorum.Leadership) {
 		if onLeader != nil {
 			onLeader(l)
 		}

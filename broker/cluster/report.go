@@ -12,7 +12,7 @@ import (
 func (c *Cluster) report() report {
 	out := report{
 		Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Peer: c.cfg.Broker.Peer, Since: c.since, Commands: catalog.Knows(),
-		Heard: c.cfg.Book.tell(), Moves: c.moves.report(),
+		Heard: c.cfg.Book.tell(), Moves: c.moves.report(), Quarantined: c.cfg.Node.Quarantined(),
 	}
 	if c.cfg.Facts != nil {
 		out.Facts = c.cfg.Facts()
@@ -59,7 +59,7 @@ func memberReports(g *quorum.Group, self quorum.Server) []memberReport {
 		if !caught {
 			caught, lag = g.CaughtUp(m.Server)
 		}
-		out[i] = memberReport{Node: m.Node, Instance: m.Instance, Voter: m.Voter, CaughtUp: caught, Lag: lag}
+		out[i] = memberReport{Node: m.Node, Instance: m.Instance, Voter: m.Voter, CaughtUp: caught, Lag: lag, Diverged: g.Diverged(m.Server)}
 	}
 	return out
 }

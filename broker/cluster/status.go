@@ -20,6 +20,7 @@ type Status struct {
 	Brokers  []BrokerStatus // by node id
 	Groups   []GroupStatus  // by id; 0 is the metadata group
 	Moves    []MoveStatus   // shards on their way to another owner
+	Diverged []DivergedReplica
 }
 
 // BrokerStatus is one broker.

@@ -34,6 +34,7 @@ func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(
 		assess(&s.Brokers[i], s.Groups)
 	}
 	s.countShards(st, lastReports)
+	s.Diverged = divergedReplicas(s.Brokers, lastReports)
 	return s
 }
 
@@ -61,6 +62,9 @@ func groupStatus(
 		if led != nil {
 			i := slices.IndexFunc(led.Members, func(r memberReport) bool { return r.Node == m.Node && r.Instance == m.Instance })
 			ms.CaughtUp, ms.Lag = led.Members[i].CaughtUp, led.Members[i].Lag
+			if led.Members[i].Diverged {
+				ms.State = "diverged from the majority"
+			}
 		}
 		if own := ownLastReport(lastReports, m, g.ID); own != nil {
 			ms.Applied = own.Applied

@@ -304,6 +304,50 @@ paths:
         '204':
           description: The change was accepted.
         default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/brokers/{node}/quarantine:
+    parameters:
+      - name: node
+        in: path
+        required: true
+        description: Node id of a broker.
+        schema: {type: string}
+        example: broker-2
+    delete:
+      operationId: deleteQuarantined
+      summary: Delete a broker's quarantined replicas
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The data was deleted, or there was none.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/groups/{group}/verify:
+    parameters:
+      - name: group
+        in: path
+        required: true
+        description: Group number.
+        schema: {type: integer, format: uint32}
+        example: 1
+    post:
+      operationId: verifyGroup
+      summary: Compare a group's replicas
+      description: Each request works for about 2 seconds. Repeat it with the returned cursor until there is none.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/VerifyRequest'}
+            example: {}
+      responses:
+        '200':
+          description: The result for the part that was compared.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Verification'}
+        default: {$ref: '#/components/responses/Error'}
   /v1/cluster/groups/{group}/move:
     parameters:
       - name: group
@@ -758,6 +802,58 @@ components:
           description: Shard migrations in progress.
           type: array
           items: {$ref: '#/components/schemas/ClusterMove'}
+        diverged:
+          description: Replicas that diverged from the majority. Each is listed until its quarantined data is deleted.
+          type: array
+          items: {$ref: '#/components/schemas/DivergedReplica'}
+    DivergedReplica:
+      description: A replica whose history conflicted with the majority's.
+      type: object
+      properties:
+        node:
+          description: Node id.
+          type: string
+        group:
+          description: Group number.
+          type: integer
+          format: uint32
+        directory:
+          description: Location of the quarantined data in the broker's data directory. Unset until it is quarantined.
+          type: string
+        detected:
+          description: Time of detection. Unset until the replica is quarantined.
+          type: string
+          format: date-time
+    VerifyRequest:
+      description: A request to compare a group's replicas.
+      type: object
+      properties:
+        cursor:
+          description: Cursor of the previous response. Unset in the first request.
+          type: string
+    Verification:
+      description: The result of comparing part of a group's replicas.
+      type: object
+      properties:
+        group:
+          description: Group number.
+          type: integer
+          format: uint32
+        records:
+          description: Number of records that are equal on the compared replicas.
+          type: integer
+          format: uint64
+        differences:
+          description: Differences between replicas.
+          type: array
+          items: {type: string}
+        skipped:
+          description: Replicas or shards that could not be compared, with the reason.
+          type: array
+          items: {type: string}
+        cursor:
+          description: Position for the next request. Unset when the group is complete.
+          type: string
     ClusterBroker:
       description: The state of one cluster member.
       type: object

@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"time"
+
+	"felix.dev/felix/broker/quorum"
+)
+
+// verifiedPoll is how often a starting broker checks whether its catalog has been verified.
+const verifiedPoll = 20 * time.Millisecond
+
+// DivergedReplica is a replica whose history conflicted with the majority's.
+type DivergedReplica struct {
+	Node      string
+	Group     uint32
+	Directory string    // relative to the data directory; empty until the replica is quarantined
+	Detected  time.Time // zero until the replica is quarantined
+}
+
+// metadataDiverged stops the broker, because all of its state derives from the wrong catalog.
+func (c *Cluster) metadataDiverged() {
+	c.finish(refuse(CodeDiverged, "the catalog of broker %s diverged from the majority's: restart the broker to quarantine and rebuild it", c.cfg.Self.Node))
+}
+
+// awaitVerifiedCatalog waits until the metadata replica is known to share the majority's
+// history. The index of a catalog recovered from a snapshot does not prove that.
+func (c *Cluster) awaitVerifiedCatalog(ctx context.Context) error {
+	poll := time.NewTicker(verifiedPoll)
+	defer poll.Stop()
+	for c.meta.Load().State().Unverified {
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the metadata leader to verify the catalog: %w", context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
+// closeDiverged closes a replica that has diverged. Opening it again quarantines its data.
+func (r *replicas) closeDiverged(ctx context.Context, id uint32) error {
+	if have := (*r.open.Load())[id]; have != nil && have.group.State().Diverged {
+		return r.shut(ctx, have)
+	}
+	return nil
+}
+
+// yieldToCatalogTerm makes a leader step down if the catalog has a later term for its group,
+// and reports whether it has. If the group was rolled back and the catalog was not, the
+// catalog would otherwise reject this leader's reports and route clients to a former leader.
+func (c *Cluster) yieldToCatalogTerm(ctx context.Context, r *replica, term uint64) bool {
+	g, ok := c.State().Group(r.id)
+	if !ok || g.Term <= term {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
+	defer cancel()
+	if err := r.group.AdvanceTerm(ctx, g.Term); err != nil {
+		r.say(fmt.Sprintf("advancing to term %d: %v", g.Term, err))
+	}
+	return true
+}
+
+// divergedReplicas lists the conflicts that leaders report and the quarantines that brokers report.
+func divergedReplicas(brokers []BrokerStatus, lastReports map[string]lastReport) (list []DivergedReplica) {
+	for i := range brokers {
+		b := &brokers[i]
+		r := lastReports[b.NodeID].report
+		for _, d := range r.Quarantined {
+			list = append(list, DivergedReplica{Node: b.NodeID, Group: d.Group, Directory: path.Join(quorum.QuarantineName, d.Name()), Detected: d.Detected})
+		}
+		for _, g := range r.Groups {
+			for _, m := range g.Members {
+				if m.Diverged && b.Up {
+					list = append(list, DivergedReplica{Node: m.Node, Group: g.Group})
+				}
+			}
+		}
+	}
+	return list
+}
