@@ -109,6 +109,9 @@ func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors)))}
 	for i := range g.floors {
 		g.floors[i] = e.firstOffset(i) // a floor never sinks
+		if e.isRestored() {            // its first offsets are below the tombstone that it replaced
+			g.floors[i] = max(g.floors[i], e.floor)
+		}
 		if i < len(ends) {
 			g.floors[i] = max(g.floors[i], saturated(ends[i], 1))
 		}

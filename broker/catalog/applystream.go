@@ -20,7 +20,7 @@ func (c CreateStream) apply(t *transition) error {
 		switch {
 		case have.Deleting:
 			return fmt.Errorf("catalog: create stream %s: %w", spec.Name, ErrDeleting)
-		case c.RequestID != "" && c.RequestID == have.RequestID, have.Spec == spec && have.Owner == c.Owner:
+		case c.repeats(have):
 			t.answer(have)
 			return nil
 		}
@@ -44,6 +44,11 @@ func (c CreateStream) apply(t *transition) error {
 		Spec: spec, Incarnation: c.Incarnation, CreatedAt: t.at, RequestID: c.RequestID, Owner: c.Owner, Places: places,
 		floors: g.floors, floor: g.floor,
 	}).withShards(spec.Shards)
+	if c.Origin != nil {
+		if e, err = c.Origin.restored(*e, g); err != nil {
+			return &InvalidError{Name: spec.Name, Err: err}
+		}
+	}
 	t.reserveBlocks(e, 0)
 	t.setEntry(e)
 	t.answer(e)
@@ -131,7 +136,11 @@ func (c UpdateStream) apply(t *transition) error {
 	if err := owner.Validate(); err != nil {
 		return &InvalidError{Name: c.Name, Err: err}
 	}
-	if want == have.Spec && owner == have.Owner {
+	if have.Restore.Pending && want.Shards != have.Spec.Shards {
+		return &InvalidError{Name: c.Name, Err: errRestorePending}
+	}
+	pending := have.Restore.Pending && !c.Change.FinishRestore
+	if want == have.Spec && owner == have.Owner && pending == have.Restore.Pending {
 		t.answer(have)
 		return nil
 	}
@@ -147,7 +156,7 @@ func (c UpdateStream) apply(t *transition) error {
 		}
 		t.reserveBlocks(&e, int(have.Spec.Shards))
 	}
-	e.Spec, e.Owner = want, owner
+	e.Spec, e.Owner, e.Restore.Pending = want, owner, pending
 	t.setEntry(&e)
 	t.answer(&e)
 	return nil

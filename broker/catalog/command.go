@@ -48,6 +48,8 @@ type CreateStream struct {
 	Owner       Owner      `json:"owner,omitzero"` // version 2, if it is not zero
 	// Places are who has the shards: Group or Owner of each. Only in a cluster.
 	Places []ShardPlace `json:"places,omitempty"`
+	// Origin is set to restore the stream from a backup. It requires version 5.
+	Origin *Origin `json:"origin,omitempty"`
 }
 
 // UpdateStream changes a stream's settings.

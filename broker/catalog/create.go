@@ -29,13 +29,19 @@ func (c *Catalog) Create(spec StreamSpec, requestID string) (e Entry, created bo
 
 // CreateFor is Create of a stream that belongs to somebody.
 func (c *Catalog) CreateFor(owner Owner, spec StreamSpec, requestID string) (e Entry, created bool, err error) {
+	return c.CreateFrom(CreateStream{Spec: spec, RequestID: requestID, Owner: owner})
+}
+
+// CreateFrom is Create with all the options of the command. It generates the incarnation.
+func (c *Catalog) CreateFrom(cmd CreateStream) (e Entry, created bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	incarnation, err := NewIncarnation(c.cfg.Random)
 	if err != nil {
 		return Entry{}, false, err
 	}
-	r, err := c.change(CreateStream{Spec: spec, Incarnation: incarnation, RequestID: requestID, Owner: owner})
+	cmd.Incarnation = incarnation
+	r, err := c.change(cmd)
 	if err != nil {
 		return Entry{}, false, err
 	}

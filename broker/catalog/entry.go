@@ -29,6 +29,8 @@ type Entry struct {
 	// whose ends are known, ordered by shard.
 	Deleting bool
 	Ends     []ShardEnd
+	// Restore is set if the stream was created from a backup.
+	Restore Restore
 
 	// floors are where shards beyond FirstOffsets would start: those that an
 	// earlier incarnation had, then floor for all others.

@@ -69,6 +69,8 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 // covered by its checksum.
 func versionOf(s *State, cluster bool) int {
 	switch {
+	case s.any((*Entry).isRestored): // also keeps earlier releases away from gap records
+		return 6
 	case s.anyRejects():
 		return 5
 	case s.anyInDatabase():

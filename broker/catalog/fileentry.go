@@ -56,6 +56,8 @@ type fileStream struct {
 	Places   []ShardPlace `json:"places,omitempty"` // version 2, like what follows
 	Deleting bool         `json:"deleting,omitempty"`
 	Ends     []ShardEnd   `json:"ends,omitempty"`
+
+	Restore Restore `json:"restore,omitzero"` // version 6
 }
 
 type fileTombstone struct {
@@ -91,7 +93,7 @@ func toFile(e *Entry) fileStream {
 		fileName: spec.fileName, fileSettings: spec.fileSettings,
 		Incarnation: e.Incarnation, Created: e.CreatedAt, RequestID: e.RequestID, Owner: e.Owner,
 		Floors: e.floors, Floor: e.floor, Reserved: e.Reserved,
-		Places: e.Places, Deleting: e.Deleting, Ends: e.Ends,
+		Places: e.Places, Deleting: e.Deleting, Ends: e.Ends, Restore: e.Restore,
 	}
 }
 
@@ -114,7 +116,7 @@ func fromFile(f fileStream) (*Entry, error) {
 		}
 	}
 	e := &Entry{
-		Spec: spec, Incarnation: f.Incarnation, CreatedAt: f.Created, RequestID: f.RequestID, Owner: f.Owner,
+		Spec: spec, Incarnation: f.Incarnation, CreatedAt: f.Created, RequestID: f.RequestID, Owner: f.Owner, Restore: f.Restore,
 		Reserved: f.Reserved, Places: f.Places, Deleting: f.Deleting, Ends: f.Ends, floors: f.Floors, floor: f.Floor,
 	}
 	return e.withShards(f.Shards), nil

@@ -12,6 +12,8 @@ type Change struct {
 	// If it is not that stream, it is left as it is (ErrConflict), unless it is the
 	// Owner's already that it is to get.
 	If Condition `json:"if,omitzero"`
+	// FinishRestore clears Restore.Pending. It requires command version 5.
+	FinishRestore bool `json:"finish_restore,omitempty"`
 }
 
 // gives says that a stream is the owner's already that it is to get: a change that is

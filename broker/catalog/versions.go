@@ -7,17 +7,19 @@ import "slices"
 
 // latestVersion is the highest version of any command that this release knows, and
 // latestVersions of those of which there is more than one.
-const latestVersion = 4
+const latestVersion = 5
 
 var latestVersions = map[Kind]int{
-	FoundCluster{}.kind(): 2, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 4,
-	CreateStream{}.kind(): 4, UpdateStream{}.kind(): 4, SealStream{}.kind(): 2,
+	FoundCluster{}.kind(): 2, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 5,
+	CreateStream{}.kind(): 5, UpdateStream{}.kind(): 5, SealStream{}.kind(): 2,
 }
 
 // CommandVersion is the version that a command is written in. One above 1 is not to be
 // proposed before all brokers of the cluster know it: see Knows.
 func CommandVersion(cmd Command) int {
 	switch {
+	case restores(cmd):
+		return 5
 	case rejects(cmd):
 		return 4
 	case inDatabase(cmd):

@@ -35,7 +35,7 @@ func (in Import) from(next uint64) ([]seglog.Record, error) {
 		}
 		next = records[len(records)-1].Next()
 	}
-	if next < in.SkipTo {
+	for ; next < in.SkipTo; next = records[len(records)-1].Next() { // one record skips up to 2^32 million offsets
 		records = append(records, seglog.GapRecord(next, in.SkipTo, in.TimeMicros))
 	}
 	return records, nil

@@ -1,0 +1,87 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+)
+
+const (
+	maxRestoreSource = 512
+	// restoreReach is more offsets than a restored stream will assign. A tombstone further ahead,
+	// as a shard with an unknown end leaves, need not be skipped.
+	restoreReach = 1 << 56
+)
+
+// Restore records that a stream was created from a backup. It is zero for other streams.
+type Restore struct {
+	// Source identifies the restored data, which makes the creation idempotent.
+	Source string `json:"source"`
+	// Pending is set while records are being imported. The stream rejects clients meanwhile.
+	Pending bool `json:"pending,omitempty"`
+	// ResumeOffset is above every offset that the original stream may have assigned.
+	ResumeOffset uint64 `json:"resume_offset,omitempty"`
+}
+
+// Origin makes CreateStream begin a restore.
+type Origin struct {
+	Source       string `json:"source"`
+	ResumeOffset uint64 `json:"resume_offset"`
+	// FirstOffsets has one element per shard of a Durable or Quorum stream. It overrides a
+	// tombstone, because the offsets get their original records back.
+	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
+}
+
+var errRestorePending = errors.New("the shard count cannot change until the restore is complete")
+
+// repeats reports whether the command asks for the stream that exists.
+func (c CreateStream) repeats(have *Entry) bool {
+	if c.Origin != nil {
+		return c.Origin.Source != "" && c.Origin.Source == have.Restore.Source
+	}
+	return c.RequestID != "" && c.RequestID == have.RequestID || have.Spec == c.Spec.Normalized() && have.Owner == c.Owner
+}
+
+// restored returns a new entry with the offsets of its origin. g is the name's tombstone.
+func (o *Origin) restored(e Entry, g tombstone) (*Entry, error) {
+	hasLog := e.Spec.Durability == Durable || e.Spec.Durability == Quorum
+	switch {
+	case o.Source == "" || len(o.Source) > maxRestoreSource:
+		return nil, fmt.Errorf("the source of a restore must have 1 to %d bytes", maxRestoreSource)
+	case hasLog && len(o.FirstOffsets) != int(e.Spec.Shards), !hasLog && len(o.FirstOffsets) != 0:
+		return nil, fmt.Errorf("got %d first offsets for a %s stream with %d shards", len(o.FirstOffsets), e.Spec.Durability, e.Spec.Shards)
+	case o.ResumeOffset > math.MaxInt64, hasLog && slices.Max(o.FirstOffsets) >= o.ResumeOffset:
+		return nil, errors.New("the offsets of the restore are out of range")
+	}
+	e.Restore = Restore{Source: o.Source, Pending: hasLog}
+	if e.Spec.Durability == Postgres { // the database assigns offsets
+		return &e, nil
+	}
+	e.floors, e.floor = o.FirstOffsets, max(o.ResumeOffset, g.highest())
+	e.Restore.ResumeOffset = e.floor
+	if hasLog {
+		e.Restore.ResumeOffset = o.ResumeOffset
+		for _, floor := range append(slices.Clone(g.floors), g.floor) {
+			if floor < o.ResumeOffset+restoreReach {
+				e.Restore.ResumeOffset = max(e.Restore.ResumeOffset, floor)
+			}
+		}
+	}
+	return e.withShards(e.Spec.Shards), nil
+}
+
+func (e *Entry) isRestored() bool { return e.Restore != Restore{} }
+
+// restores reports whether a command uses the restore fields of version 5.
+func restores(cmd Command) bool {
+	switch c := cmd.(type) {
+	case ImportStreams:
+		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.isRestored() })
+	case CreateStream:
+		return c.Origin != nil
+	case UpdateStream:
+		return c.Change.FinishRestore
+	}
+	return false
+}
