@@ -3,16 +3,21 @@ package broker
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/nodeinfo"
+	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/wal"
 )
 
-// openHealth comes before everything that may take long: whoever watches the process sees
-// that it lives while it reads what is on disk.
+// openHealth runs before the slow steps, so that liveness probes pass during recovery.
 func (b *Broker) openHealth(ctx context.Context) (err error) {
 	if b.cfg.Health.Listen == "" {
 		return nil
@@ -22,8 +27,7 @@ func (b *Broker) openHealth(ctx context.Context) (err error) {
 	return err
 }
 
-// openAdmin comes before the broker serves: one that waits for its cluster can be asked
-// why.
+// openAdmin runs before the broker joins its cluster, so that it can report why it is waiting.
 func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	b.opened.Store(true)
 	if b.cfg.Admin.Disabled {
@@ -35,17 +39,11 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	api := adminAPI{b.streams, b.changes}
+	api := b.api
 	cfg := admin.Config{
-		Streams: api, Subscriptions: api,
+		Streams: api, Subscriptions: api, Cluster: b.mode.clusterAPI(),
 		Authorizer: admin.TokenAuthorizer{Verifier: b.tokens(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
 		Gatherer:   b.cfg.Registry, Readiness: b.readiness, Log: b.log,
-	}
-	switch {
-	case b.member != nil:
-		cfg.Cluster = clusterAPI{b.member.cluster}
-	case b.relayed != nil:
-		cfg.Cluster = relayAPI{b}
 	}
 	if cfg.TLS, err = b.adminTLS(); err != nil {
 		return err
@@ -54,8 +52,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	return err
 }
 
-// adminTLS is how the admin is served; nil: by plain HTTP. Certificates of clients are
-// held against the file as it is at their handshake.
+// adminTLS returns nil for plain HTTP. Each handshake verifies the client against the current CA file.
 func (b *Broker) adminTLS() (*tls.Config, error) {
 	if !b.cfg.Admin.TLS {
 		return nil, nil //nolint:nilnil // documented: plain HTTP
@@ -70,7 +67,7 @@ func (b *Broker) adminTLS() (*tls.Config, error) {
 		return nil, err
 	}
 	out.ClientAuth = tls.VerifyClientCertIfGiven
-	out.SessionTicketsDisabled = true // a session of before would outlive a CA that is not trusted any more
+	out.SessionTicketsDisabled = true // a resumed session would outlive a removed CA
 	base := out.Clone()
 	out.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		now := base.Clone()
@@ -98,4 +95,47 @@ func (b *Broker) serveHTTP(ctx context.Context, what, addr string, cfg *admin.Co
 		}
 	})
 	return ln, stop, nil
+}
+
+// readiness returns the checks of /readyz.
+func (b *Broker) readiness(context.Context) []admin.Check {
+	serving := admin.Check{Name: "serving", Ready: b.serving.Load()}
+	if !b.opened.Load() {
+		serving.Message = "starting: recovering data from disk"
+		return []admin.Check{serving}
+	}
+	if !serving.Ready {
+		serving.Message = "starting or shutting down"
+	}
+	checks := []admin.Check{serving, adminapi.StreamsCheck(b.streams), b.certificateCheck(time.Now()), b.keysCheck()}
+	if c, used := adminapi.DatabasesCheck(b.databases); used {
+		checks = append(checks, c)
+	}
+	return append(checks, b.mode.checks()...)
+}
+
+func (b *Broker) metricsState() metrics.State {
+	server, egress := b.server.Stats(), b.engine.Stats()
+	st := metrics.State{
+		Ready: b.serving.Load(), Connections: server.Connections, StreamsOpen: server.Streams, IngressBytes: server.IngressBytes,
+		Egress: metrics.EgressTotals{
+			Bytes: egress.Bytes, Records: egress.Records, Writes: egress.Writes, Wakeups: egress.Wakeups,
+		},
+		CertificateExpiry: b.cert.NotAfter(),
+	}
+	if b.wal != nil {
+		w := b.wal.Stats()
+		st.WAL = metrics.WALState{Bytes: w.Bytes, Commits: w.Commits, Appends: w.Appends, Poisoned: errors.Is(w.Err, wal.ErrPoisoned)}
+	}
+	return st
+}
+
+// probe returns the sampled part of the broker's node information.
+func (b *Broker) probe() admin.BrokerFacts {
+	out := admin.BrokerFacts{Ready: b.serving.Load(), Certificates: b.certificates()}
+	if m := b.member; m != nil {
+		out.Ready = out.Ready && m.check().Ready
+		out.Disk = nodeinfo.Disk(b.cfg.DataDir, m.cluster, b.streams, b.wal)
+	}
+	return out
 }

@@ -12,6 +12,12 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/backend/local"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/nodeinfo"
+	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
@@ -24,24 +30,25 @@ type Broker struct {
 	log     *slog.Logger
 	metrics *metrics.Metrics
 
-	lock       *dirLock // nil: no data directory
+	lock       *datadir.Lock // nil: no data directory
 	keys       keys
 	verifier   *auth.Verifier
 	kubernetes *kubernetesAuth // nil: Kubernetes is not asked
 	cert       *server.CertificateFiles
 	caFile     string
 	devKey     *auth.SigningKey // nil: not in development mode
-	streams    *directory
-	changes    changes
-	alone      *streams // nil in a cluster
-	member     *member  // nil outside of one
-	relayed    *relayed // nil: no relay
+	mode       mode
+	member     *member    // the mode, if the broker is in a cluster
+	relay      *relayMode // the mode, if the broker is a relay
+	env        *backend.Env
+	streams    *registry.Registry
+	api        adminapi.Streams
 	wal        *wal.Log // nil: no data directory
-	journals   *journals
+	journals   *local.Journals
 	databases  *pglog.Databases
 	engine     *egress.Engine
 	server     *server.Server
-	nodeInfo   *nodeInfo
+	nodeInfo   *nodeinfo.Collector
 
 	admin, health         net.Listener // nil: none
 	stopAdmin, stopHealth context.CancelFunc
@@ -90,7 +97,7 @@ func (b *Broker) Admin() interface {
 	admin.Streams
 	admin.Subscriptions
 } {
-	return adminAPI{b.streams, b.changes}
+	return b.api
 }
 
 // fail notes why the broker cannot go on.
@@ -137,4 +144,55 @@ func Run(ctx context.Context, cfg Config) error {
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(b.cfg.ShutdownTimeout))
 	defer cancel()
 	return errors.Join(err, b.Shutdown(stop))
+}
+
+// ErrLocked reports that another broker is using the data directory.
+var ErrLocked = datadir.ErrLocked
+
+// Shutdown stops the broker in the order given in the package comment. ctx limits the wait
+// for publishes and subscribers; everything is closed regardless. A second call waits for
+// the first and returns the same error.
+func (b *Broker) Shutdown(ctx context.Context) error {
+	b.once.Do(func() {
+		b.shutdown = b.stop(ctx)
+		close(b.down)
+		if b.nodeInfo != nil {
+			b.nodeInfo.Stop()
+		}
+		b.tasks.Wait()
+		if b.lock != nil {
+			b.shutdown = errors.Join(b.shutdown, b.lock.Release())
+		}
+	})
+	return b.shutdown
+}
+
+// stop also handles a broker that started only partially.
+func (b *Broker) stop(ctx context.Context) error {
+	var errs []error
+	b.serving.Store(false)
+	if b.server != nil {
+		errs = append(errs, b.server.Drain(ctx))
+	}
+	if b.streams != nil {
+		errs = append(errs, b.streams.Drain(ctx))
+	}
+	errs = append(errs, b.mode.drain(ctx))
+	if b.server != nil {
+		b.server.Close(ctx)
+	}
+	if b.engine != nil {
+		b.engine.Close()
+	}
+	if b.streams != nil {
+		errs = append(errs, b.streams.Close())
+	}
+	errs = append(errs, b.mode.close(ctx))
+	if b.wal != nil {
+		errs = append(errs, b.wal.Close())
+	}
+	b.stopAdmin()
+	b.stopHealth()
+	b.closeKubernetes()
+	return errors.Join(errs...)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -25,7 +26,7 @@ func TestDevelopmentMode(t *testing.T) {
 		t.Errorf("ca_file %q does not move with the data directory", r.dev.CAFile)
 	}
 	for _, name := range []string{"token", "context.yaml", "key.pem"} {
-		info, err := os.Stat(filepath.Join(dir, devName, name))
+		info, err := os.Stat(filepath.Join(dir, datadir.DevDir, name))
 		if err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
@@ -146,7 +147,7 @@ func TestBrokerWithoutStorage(t *testing.T) {
 	}
 	b, err := Start(t.Context(), Config{
 		Listen: "127.0.0.1:0", Admin: Admin{Disabled: true}, Auth: Auth{Keys: map[string]string{devTenant: jwks}},
-		TLS: TLS{CertFile: filepath.Join(first.dir, tlsName, "tls.crt"), KeyFile: filepath.Join(first.dir, tlsName, "tls.key")},
+		TLS: TLS{CertFile: filepath.Join(first.dir, datadir.TLSDir, "tls.crt"), KeyFile: filepath.Join(first.dir, datadir.TLSDir, "tls.key")},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/server"
 )
 
@@ -17,7 +19,7 @@ const certificateSoon = 21 * 24 * time.Hour
 func (b *Broker) openCertificate(context.Context) error {
 	files := b.cfg.TLS
 	if files.CertFile == "" {
-		made, err := server.EnsureSelfSigned(b.cfg.path(tlsName), b.certificateHosts(), time.Now())
+		made, err := server.EnsureSelfSigned(b.cfg.path(datadir.TLSDir), b.certificateHosts(), time.Now())
 		if err != nil {
 			return err
 		}
@@ -78,4 +80,24 @@ func (b *Broker) certificateCheck(now time.Time) admin.Check {
 		c.Message = fmt.Sprintf("expires at %s: replace the certificate files, which are reloaded automatically", at.UTC().Format(time.RFC3339))
 	}
 	return c
+}
+
+// certificates describes the certificates in use.
+func (b *Broker) certificates() []admin.Certificate {
+	served := admin.Certificate{Name: "server"}
+	if c, err := b.cert.Certificate(nil); err == nil && c.Leaf != nil {
+		served.Serial, served.NotAfter = pki.Serial(c.Leaf), c.Leaf.NotAfter
+	}
+	out := []admin.Certificate{served}
+	if m := b.member; m != nil {
+		peer := admin.Certificate{Name: "peer", Trusts: m.files.Trusts()}
+		if c, err := m.files.Certificate(); err == nil && c.Leaf != nil {
+			peer.Serial, peer.NotAfter = pki.Serial(c.Leaf), c.Leaf.NotAfter
+		}
+		out = append(out, peer)
+	}
+	if b.adminCAs != nil {
+		out = append(out, admin.Certificate{Name: "admin", Trusts: b.adminCAs.Serials()})
+	}
+	return out
 }

@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
@@ -303,4 +304,77 @@ func (c *Config) shardConfig() stream.Config {
 
 func (c *Config) path(elem ...string) string {
 	return filepath.Join(append([]string{c.DataDir}, elem...)...)
+}
+
+// Admin configures the admin API server.
+type Admin struct {
+	// Listen is its TCP address (":5001"; in development mode "127.0.0.1:5001").
+	Listen string `json:"listen,omitempty"`
+	// TLS serves HTTPS with the broker's certificate (false).
+	TLS bool `json:"tls,omitempty"`
+	// ClientCAFile has the certificates that sign those of clients that may do everything:
+	// a client that presents one with the URI admin.OperatorURI needs no token. Requires TLS (none).
+	ClientCAFile string `json:"client_ca_file,omitempty"`
+	// Disabled leaves it out (false).
+	Disabled bool `json:"disabled,omitempty"`
+}
+
+// Health configures an unauthenticated plain HTTP port for probes and scrapes. It opens before recovery.
+type Health struct {
+	// Listen is its TCP address (none).
+	Listen string `json:"listen,omitempty"`
+}
+
+func (a *Admin) validate() error {
+	if a.ClientCAFile != "" && (!a.TLS || a.Disabled) {
+		return errors.New("broker: admin.client_ca_file requires admin.tls")
+	}
+	return nil
+}
+
+func (c *Config) validateAddresses() error {
+	var errs []error
+	for _, of := range []struct{ name, addr string }{
+		{"listen", c.Listen}, {"admin: listen", c.Admin.Listen}, {"health: listen", cmp.Or(c.Health.Listen, ":0")},
+	} {
+		if _, _, err := net.SplitHostPort(of.addr); err != nil {
+			errs = append(errs, fmt.Errorf("broker: %s: %w", of.name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Postgres configures streams stored in PostgreSQL.
+type Postgres struct {
+	// Dir has a directory for each tenant, with the DSN files that streams of the tenant may name,
+	// and no others. Empty: a stream names any file by its absolute path, so that any user who may
+	// create streams can use every database that this broker has a file for.
+	Dir string `json:"dir,omitempty"`
+	// Flat has Dir hold the files of all tenants beside each other, as a Kubernetes Secret
+	// does: TENANT.NAME, with the tenant's dots doubled (false).
+	Flat bool `json:"flat,omitempty"`
+	// Connections bounds those to one database, beside one that listens (8);
+	// at least 4.
+	Connections int `json:"connections,omitempty"`
+	// StatementTimeout bounds what the broker asks of a database (10s).
+	StatementTimeout Duration `json:"statement_timeout,omitzero"`
+	// NoListen has streams read at the poll interval only (false).
+	NoListen bool `json:"no_listen,omitempty"`
+}
+
+func (p *Postgres) validate() error {
+	var errs []error
+	if p.Connections != 0 && (p.Connections < pglog.MinConns || p.Connections > 1000) {
+		errs = append(errs, fmt.Errorf("broker: postgres: %d connections: must be between %d and 1000", p.Connections, pglog.MinConns))
+	}
+	if p.StatementTimeout < 0 {
+		errs = append(errs, errors.New("broker: postgres: statement_timeout is negative"))
+	}
+	if p.Dir != "" && !filepath.IsAbs(p.Dir) {
+		errs = append(errs, fmt.Errorf("broker: postgres: dir %q: must be an absolute path", p.Dir))
+	}
+	if p.Flat && p.Dir == "" {
+		errs = append(errs, errors.New("broker: postgres.flat requires postgres.dir"))
+	}
+	return errors.Join(errs...)
 }

@@ -94,3 +94,11 @@ func TestClientAuthOfConfig(t *testing.T) {
 		}
 	}
 }
+
+func TestValidatePostgres(t *testing.T) {
+	for _, p := range []Postgres{{Connections: -1}, {Connections: 3}, {StatementTimeout: -1}, {Dir: "here"}, {Flat: true}} {
+		if p.validate() == nil {
+			t.Errorf("%+v", p)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,10 +9,9 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/client"
 )
-
-func slogOf(l *logLines) *slog.Logger { return slog.New(l) }
 
 // damaged is a stopped broker with streams "good" and "bad" of 100 records each.
 func damaged(t *testing.T, damage func(bad, good string)) *running {
@@ -29,7 +27,7 @@ func damaged(t *testing.T, damage func(bad, good string)) *running {
 	_ = c.Close()
 	r.stop()
 	of := func(st *admin.Stream) string {
-		return filepath.Join(dir, streamsName, devTenant, "default", st.Spec.Stream, st.Incarnation, "0")
+		return filepath.Join(dir, datadir.StreamsDir, devTenant, "default", st.Spec.Stream, st.Incarnation, "0")
 	}
 	damage(of(&bad), of(&good))
 	return run(t, dir)
@@ -128,7 +126,7 @@ func TestDamagedCatalog(t *testing.T) {
 			r.publish(c, devStream, 0, 10)
 			_ = c.Close()
 			r.stop()
-			path := filepath.Join(dir, catalogName)
+			path := filepath.Join(dir, datadir.CatalogFile)
 			saved, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/vfs"
 )
 
@@ -63,7 +64,7 @@ func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 	if err != nil {
 		return err
 	}
-	dir := b.cfg.path(devName)
+	dir := b.cfg.path(datadir.DevDir)
 	c := devContext{Addr: reachable(b.Addr()), Tenant: devTenant, Token: token, CAFile: caFile}
 	if a := b.AdminAddr(); a != nil {
 		c.Admin = reachable(a)
@@ -90,10 +91,10 @@ func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 // makeDevStream makes the stream that the first examples use.
 func (b *Broker) makeDevStream(ctx context.Context) error {
 	name := catalog.Name{Tenant: devTenant, Namespace: catalog.DefaultNamespace, Stream: devStream}
-	if _, err := b.streams.lookup(name); err == nil {
+	if b.streams.Get(name) != nil {
 		return nil // whatever has become of it since
 	}
-	_, _, err := b.changes.create(ctx, catalog.Owner{}, catalog.StreamSpec{Name: name, Durability: catalog.Durable}, "development mode")
+	_, _, err := b.streams.Create(ctx, catalog.Owner{}, catalog.StreamSpec{Name: name, Durability: catalog.Durable}, "development mode")
 	return err
 }
 
@@ -111,4 +112,15 @@ func reachable(a net.Addr) string {
 
 // DevContext is where a broker in development mode leaves the file that the command
 // line reads.
-func DevContext(dataDir string) string { return filepath.Join(dataDir, devName, "context.yaml") }
+func DevContext(dataDir string) string { return filepath.Join(dataDir, datadir.DevDir, "context.yaml") }
+
+// openDev creates the demo stream and the credentials of development mode.
+func (b *Broker) openDev(ctx context.Context) error {
+	if !b.cfg.Dev {
+		return nil
+	}
+	if err := b.makeDevStream(ctx); err != nil {
+		return err
+	}
+	return b.writeDev(*b.devKey, b.caFile)
+}

@@ -74,7 +74,7 @@ func TestRestartWithAFullDisk(t *testing.T) {
 	}()
 	publish(20)
 	full := func() bool {
-		st, err := clusterAPI{a.broker.member.cluster}.ClusterStatus(ctx)
+		st, err := a.broker.mode.clusterAPI().ClusterStatus(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}

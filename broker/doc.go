@@ -4,37 +4,10 @@
 // Subpackages serve requests (server, admin), order records (stream) and store them
 // (seglog). None of them imports this package.
 //
-// A standalone broker stores its catalog in a file. A cluster member opens, closes, leads
-// and deletes shards according to the replicated catalog. A relay has no catalog and serves
-// the streams of its upstream.
-//
-// # Data directory
-//
-//	<data>/lock                  held by the running broker
-//	<data>/catalog.json          stream catalog of a standalone broker
-//	<data>/wal/                  write-ahead log shared by all shards and Raft groups
-//	<data>/instance              identity of this directory; without it the broker is a new instance
-//	<data>/cluster.json          cluster id and last known peer addresses
-//	<data>/removed/<instance>/   quarantined data of a broker that was removed and rejoined
-//	<data>/raft/<group>/         Raft terms, votes and snapshots
-//	<data>/quic-reset.key        stateless reset key, so that clients detect a restart immediately
-//	<data>/tls/                  self-signed certificate
-//	<data>/dev/                  key, token and context file for development mode
-//	<data>/streams/<tenant>/<namespace>/<stream>/<incarnation>/<shard>/   shard log
-//
-// The write-ahead log can hold acknowledged records that are not yet durable in the shard
-// logs.
-//
-// # Invariants
-//
-//   - Only one broker at a time uses a data directory.
-//   - A stream's directory is removed only after the catalog has a tombstone for the
-//     stream, and only if it contains a deletion marker. Other data unknown to the catalog
-//     is reported and left in place.
-//   - A memory shard assigns only offsets that the catalog has reserved for it.
-//   - Requests for a stream that cannot be served fail with the cause. Other streams are
-//     unaffected.
-//   - If Start fails, it releases everything that it acquired before returning.
+// The configuration selects one of three modes: standalone broker, cluster member or relay.
+// A mode supplies a metadata store and backends to the reconciler in internal/registry, which
+// implements the stream lifecycle for all three. docs/internals/architecture.md describes the
+// packages, and internal/datadir the data directory.
 //
 // # Shutdown
 //

@@ -7,9 +7,10 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/server"
 )
 
-// Effective is the configuration with what is not set as it will be used.
+// Effective returns the configuration with all defaults filled in.
 func (c Config) Effective() Config {
 	c.setDefaults()
 
@@ -42,4 +43,17 @@ func (c Config) Effective() Config {
 	db := pglog.Config{MaxConns: c.Postgres.Connections, StatementTimeout: time.Duration(c.Postgres.StatementTimeout)}.WithDefaults()
 	c.Postgres.Connections, c.Postgres.StatementTimeout = db.MaxConns, Duration(db.StatementTimeout)
 	return c
+}
+
+func (c *Config) serverConfig() *server.Config {
+	l := &c.Limits
+	return &server.Config{
+		Addr: c.Listen, RequireALPN: c.RequireALPN, NodeID: c.NodeID, Advertise: c.Advertise, Cluster: c.Cluster != nil || c.Relay.pooled(), Log: c.Log,
+		MaxConnections: l.Connections, MaxConnectionsPerAddress: l.ConnectionsPerAddress,
+		MaxStreams: l.StreamsPerConnection, MaxSubscriptions: l.Subscriptions,
+		AuthTimeout: time.Duration(l.AuthTimeout), IdleTimeout: time.Duration(l.IdleTimeout),
+		IngressBytes: l.IngressBytes, ConnectionIngressBytes: l.ConnectionIngressBytes, ShardIngressBytes: l.ShardIngressBytes,
+		PublishIngressWait: time.Duration(l.PublishIngressWait),
+		MaxRecordBytes:     l.MaxRecordBytes, MaxBatchBytes: l.MaxBatchBytes,
+	}
 }

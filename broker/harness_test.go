@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
 )
@@ -85,7 +86,7 @@ func (r *running) client() *client.Client {
 	r.t.Helper()
 	c, err := client.Dial(r.ctx(), patient(client.Config{
 		Addrs: []string{r.dev.Addr}, Tenant: r.dev.Tenant, Token: r.dev.Token,
-		CAFile: filepath.Join(r.dir, devName, r.dev.CAFile),
+		CAFile: filepath.Join(r.dir, datadir.DevDir, r.dev.CAFile),
 	}))
 	if err != nil {
 		r.t.Fatal(err)

@@ -9,49 +9,58 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/backend/local"
+	"felix.dev/felix/broker/internal/backend/raft"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/metadata"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/internal/transfer"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/wire"
 )
 
-const (
-	instanceName = "instance"
-	walName      = "wal"
-	raftName     = "raft"
-)
+var errQuarantine = errors.New("at its next start this broker quarantines its old data and joins as a new instance")
 
-// member is a broker's part in its cluster: what it would not have alone.
+// member is the mode of a broker in a cluster.
 type member struct {
-	self    quorum.Server
-	log     *slog.Logger
-	peers   *peer.Transport
-	files   *pki.Files // by which brokers recognise each other
-	node    *quorum.Node
-	cluster *cluster.Cluster
-	forward *route.Forwarder
-	groups  *groups
-	streams *clusterStreams
-	where   *locations
-	ready   caughtUp
+	b         *Broker
+	self      quorum.Server
+	files     *pki.Files
+	peers     *peer.Transport
+	node      *quorum.Node
+	cluster   *cluster.Cluster
+	forward   *route.Forwarder
+	replicas  *raft.Backend
+	transfers *transfer.Service
+
+	caughtUp atomic.Bool        // has been in sync since it started
+	stop     context.CancelFunc // nil before start
+	tasks    sync.WaitGroup
 }
 
-// openMember makes everything that the broker needs to be one of its cluster.
-func (b *Broker) openMember(ctx context.Context) error {
-	cfg := b.cfg.Cluster
-	instance, err := instanceOf(b.cfg.path(instanceName))
+func (m *member) open(ctx context.Context) error {
+	b, cfg := m.b, m.b.cfg.Cluster
+	instance, err := datadir.Instance(b.cfg.path(datadir.InstanceFile))
 	if err != nil {
 		return err
 	}
-	m := &member{self: quorum.Server{Node: b.cfg.NodeID, Instance: instance}, log: b.log}
-	b.member = m
-	alone, err := b.aloneBefore()
+	m.self = quorum.Server{Node: b.cfg.NodeID, Instance: instance}
+	imported, err := b.standaloneCatalog()
 	if err != nil {
 		return err
 	}
@@ -59,12 +68,12 @@ func (b *Broker) openMember(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.listen(ctx, b, book); err != nil {
+	if err := m.listen(ctx, book); err != nil {
 		return err
 	}
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
-		Self: m.self, Dir: b.cfg.path(raftName), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Log: b.log,
-		Metrics: quorumHooks(&b.metrics.Quorum),
+		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Log: b.log,
+		Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
 		Timings: quorum.Timings{
 			Heartbeat: time.Duration(cfg.Heartbeat), Election: time.Duration(cfg.Election), Lease: time.Duration(cfg.Lease),
 		},
@@ -72,65 +81,34 @@ func (b *Broker) openMember(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.assemble(b); err != nil {
+	store := &metadata.Raft{}
+	m.openBackends(store, imported)
+	if err := m.openForwarding(); err != nil {
 		return err
 	}
 	settings := cfg.settings()
 	settings.MaxStreams = b.cfg.Limits.MaxStreams
 	m.cluster, err = cluster.New(cluster.Config{
-		Self: m.self, Book: book, Found: cfg.founds(m.self.Node), Join: cfg.Join, Import: alone,
+		Self: m.self, Book: book, Found: cfg.founds(m.self.Node), Join: cfg.Join, Import: imported,
 		Broker: catalog.Broker{
 			Peer: b.advertisedPeer(), Client: b.cfg.Advertise, Admin: b.advertisedAdmin(), Zone: cfg.Zone, Version: b.cfg.Version,
 		},
 		Settings: settings,
-		Peer:     m.peers, Node: m.node, NewMachine: m.groups.machine, Started: m.groups.started, Stopped: m.groups.stopped,
-		MoveShard: m.streams.takeShard, Served: m.streams.caughtUp, Facts: b.nodeInfo.encoded, Log: b.log,
+		Peer:     m.peers, Node: m.node, NewMachine: m.replicas.NewMachine, Started: m.replicas.Started, Stopped: m.replicas.Stopped,
+		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, Log: b.log,
 	})
 	if err != nil {
 		return err
 	}
-	m.where.leader, m.streams.cluster = m.cluster.Leader, m.cluster
-	b.streams, b.changes = m.streams.directory, m.streams
+	store.Cluster = m.cluster
+	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
+	b.api.Peers.Register(b.streams)
 	return nil
 }
 
-// joinCluster returns when the broker knows the cluster's catalog and serves what is in
-// it, however long that takes.
-func (b *Broker) joinCluster(ctx context.Context) error {
-	m := b.member
-	if m != nil || b.relayed != nil {
-		b.nodeInfo.begin()
-	}
-	if m == nil {
-		return nil
-	}
-	m.peers.Serve()
-	if err := m.cluster.Start(ctx); err != nil {
-		if b.cfg.Cluster.Rejoin && errors.Is(err, cluster.ErrRemoved) {
-			err = errors.Join(err, cmp.Or(markRemoved(b.cfg.DataDir), errQuarantine))
-		}
-		return err
-	}
-	m.streams.begin()
-	if err := b.metrics.CollectCluster(m.state); err != nil {
-		return err
-	}
-	b.tasks.Go(func() {
-		select {
-		case <-m.cluster.Done():
-			if err := m.cluster.Err(); err != nil && b.serving.Load() {
-				b.fail(err)
-			}
-		case <-b.down:
-		}
-	})
-	return nil
-}
-
-// listen opens the listener for the other brokers. It serves later: who connects
-// until then waits.
-func (m *member) listen(ctx context.Context, b *Broker, book *cluster.Book) error {
-	cfg := b.cfg.Cluster
+// listen opens the peer listener. Connections wait until start.
+func (m *member) listen(ctx context.Context, book *cluster.Book) error {
+	b, cfg := m.b, m.b.cfg.Cluster
 	var err error
 	m.files, err = pki.Open(pki.Paths{CA: cfg.CAFile, Cert: cfg.CertFile, Key: cfg.KeyFile}, b.log)
 	if err != nil {
@@ -143,113 +121,129 @@ func (m *member) listen(ctx context.Context, b *Broker, book *cluster.Book) erro
 	return err
 }
 
-// assemble makes what the groups and the routes of publishes consist of.
-func (m *member) assemble(b *Broker) error {
-	o := b.opener()
-	fetches := replica.NewFetches()
-	m.groups = &groups{
-		opener: o, log: b.log, fetches: fetches, peers: m.holders, placed: m.placed,
-		dial: func(ctx context.Context, node string) (net.Conn, error) {
-			return m.peers.Dial(ctx, node, peer.KindFetch, "")
-		},
-	}
-	m.groups.byID.Store(&map[uint32]*replica.Group{})
-	m.where = newLocations(m.self, m.groups)
-	m.groups.moved = m.where.moved
-	var err error
-	m.forward, err = route.NewForwarder(route.Config{
-		Self: m.self.Node, Table: m.where, Metrics: b.metrics, Log: b.log,
-		Dial: func(ctx context.Context, node string) (net.Conn, error) {
-			return m.peers.Dial(ctx, node, peer.KindForward, "")
-		},
+func (m *member) dialer(kind peer.Kind) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, node string) (net.Conn, error) { return m.peers.Dial(ctx, node, kind, "") }
+}
+
+func (m *member) openBackends(store *metadata.Raft, imported *catalog.State) {
+	b, fetches := m.b, replica.NewFetches()
+	m.peers.Handle(peer.KindFetch, func(ctx context.Context, c *peer.Conn) { fetches.Serve(ctx, c) })
+	m.replicas = raft.New(raft.Config{Env: b.env, Node: m.self.Node, Store: store, Fetches: fetches, Dial: m.dialer(peer.KindFetch)})
+	owned := local.New(local.Config{
+		Env: b.env, Journals: b.journals, ReserveOffsets: store.ReserveOffsets, Standalone: imported,
+		Node: m.self.Node, Instance: m.self.Instance, Tombstoned: m.tombstoned,
 	})
-	if err != nil {
-		return err
-	}
-	receiver, err := route.NewReceiver(route.ReceiverConfig{Table: m.where, Log: b.log})
+	backends := b.backends(owned)
+	backends[catalog.Quorum] = m.replicas
+	b.openRegistry(registry.Config{Store: store, Backends: backends, Cluster: m, Brokers: m.brokers})
+	m.transfers = &transfer.Service{Env: b.env, Peers: m.peers, Local: owned, Journals: b.journals, Sync: b.streams.Sync}
+	m.transfers.Register()
+}
+
+func (m *member) openForwarding() error {
+	b := m.b
+	receiver, err := route.NewReceiver(route.ReceiverConfig{Table: b.streams, Log: b.log})
 	if err != nil {
 		return err
 	}
 	m.peers.Handle(peer.KindForward, func(ctx context.Context, c *peer.Conn) { receiver.Serve(ctx, c) })
-	m.peers.Handle(peer.KindFetch, func(ctx context.Context, c *peer.Conn) { fetches.Serve(ctx, c) })
-	m.streams = newClusterStreams(m, o, b.log)
-	m.groups.changed = m.streams.wake
-	o.reserve = m.streams.reserve
-	return nil
+	m.forward, err = route.NewForwarder(route.Config{Self: m.self.Node, Table: b.streams, Dial: m.dialer(peer.KindForward), Metrics: b.metrics, Log: b.log})
+	return err
 }
 
-// holders are the other nodes that may hold the records of a group.
-func (m *member) holders(group uint32) (nodes []string) {
-	g, _ := m.cluster.State().Group(group)
-	for _, member := range g.Members {
-		if member.Node != m.self.Node {
-			nodes = append(nodes, member.Node)
+// start joins the cluster and serves its catalog, however long that takes.
+func (m *member) start(ctx context.Context) error {
+	b := m.b
+	b.nodeInfo.Start()
+	m.peers.Serve()
+	if err := m.cluster.Start(ctx); err != nil {
+		if b.cfg.Cluster.Rejoin && errors.Is(err, cluster.ErrRemoved) {
+			err = errors.Join(err, cmp.Or(datadir.MarkRemoved(b.cfg.DataDir), errQuarantine))
 		}
+		return err
 	}
-	return nodes
+	if err := datadir.SweepTombstoned(b.cfg.FS, b.cfg.DataDir, m.tombstoned); err != nil {
+		b.log.Warn("failed to remove data of a deleted stream; retrying at the next start", slog.Any("error", err))
+	}
+	if err := b.streams.Start(ctx); err != nil {
+		return err
+	}
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	m.stop = stop
+	m.tasks.Go(func() { m.replicas.Run(running, b.streams.Requeue) })
+	m.tasks.Go(func() { m.watch(running) })
+	return b.metrics.CollectCluster(adminapi.Cluster{Cluster: m.cluster}.Metrics)
 }
 
-// placed are the shards that the catalog gives a group.
-func (m *member) placed(group uint32) (keys []route.Key) {
-	entries := m.cluster.State().List()
-	for i := range entries {
-		for shard, p := range entries[i].Places {
-			if p.Group == group {
-				keys = append(keys, keyOf(&entries[i], shard))
+// watch passes leader changes to the routing table and fatal cluster errors to the broker.
+func (m *member) watch(ctx context.Context) {
+	for {
+		changed := m.cluster.LeadersChanged()
+		m.b.env.Routes.Notify()
+		select {
+		case <-changed:
+		case <-m.cluster.Done():
+			if err := m.cluster.Err(); err != nil {
+				m.b.fail(err)
 			}
+			return
+		case <-ctx.Done():
+			return
 		}
 	}
-	return keys
 }
 
-// aloneBefore is what a broker that was alone until now brings to the cluster that it
-// founds; nil: nothing.
-func (b *Broker) aloneBefore() (*catalog.State, error) {
-	switch _, err := os.Stat(b.cfg.path(catalogName)); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil //nolint:nilnil // documented: nothing
-	case err != nil:
-		return nil, fmt.Errorf("broker: catalog: %w", err)
-	}
-	c, err := catalog.Open(catalog.Config{Path: b.cfg.path(catalogName), MaxStreams: b.cfg.Limits.MaxStreams, MustExist: true})
-	if err != nil {
-		return nil, err
-	}
-	return c.State(), nil
+// tombstoned reports whether an incarnation's directory may be removed. Raft groups remove their own logs.
+func (m *member) tombstoned(incarnation string) bool {
+	return m.cluster.State().Buried(incarnation) && !m.replicas.HasLogs(incarnation)
 }
 
-// advertisedPeer is where the other brokers reach this one; a port that the system
-// chose is known only now.
-func (b *Broker) advertisedPeer() string {
-	cfg := b.cfg.Cluster
-	if cfg.Advertise != "" {
-		return cfg.Advertise
-	}
-	return reachable(b.member.peers.Addr())
+// Forwarder implements registry.Cluster.
+func (m *member) Forwarder() *route.Forwarder { return m.forward }
+
+// Propagate implements registry.Cluster.
+func (m *member) Propagate(ctx context.Context) { m.cluster.Spread(ctx) }
+
+// ClientAddr implements registry.Cluster.
+func (m *member) ClientAddr(node string) string {
+	broker, _ := m.cluster.State().Broker(node)
+	return broker.Client
 }
 
-// advertisedAdmin is where the admin of this broker is reached; empty: nowhere.
-func (b *Broker) advertisedAdmin() string {
-	_, port, err := net.SplitHostPort(b.cfg.Admin.Listen)
-	host, _, herr := net.SplitHostPort(b.cfg.Advertise)
-	if b.cfg.Admin.Disabled || err != nil || herr != nil || port == "0" {
-		return ""
+// brokers returns the brokers that have a client address.
+func (m *member) brokers() []wire.Broker {
+	var out []wire.Broker
+	for _, b := range m.cluster.State().Brokers() {
+		if b.Client != "" {
+			out = append(out, wire.Broker{NodeID: b.NodeID, Addr: b.Client})
+		}
 	}
-	return net.JoinHostPort(host, port)
+	return slices.Clip(out)
 }
 
-// PeerAddr is where the other brokers connect; nil outside of a cluster.
-func (b *Broker) PeerAddr() net.Addr {
-	if b.member == nil || b.member.peers == nil {
-		return nil
+func (*member) configureServer(*server.Config) {}
+
+func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m.cluster} }
+
+func (m *member) checks() []admin.Check { return []admin.Check{m.check()} }
+
+// check holds back a rolling restart until the group leaders report this broker in sync. The
+// broker then stays ready, so that one impaired group does not take the others out of service.
+func (m *member) check() admin.Check {
+	c := admin.Check{Name: "cluster", Ready: true}
+	lacks := m.cluster.Lacks()
+	if len(lacks) == 0 {
+		m.caughtUp.Store(true)
 	}
-	return b.member.peers.Addr()
+	c.Ready = m.caughtUp.Load()
+	c.Message = strings.Join(lacks, "; ")
+	return c
 }
 
-// beginShutdown ends the part that comes before the broker's connections are closed.
-func (m *member) beginShutdown(ctx context.Context) error {
-	if m.streams != nil && m.streams.stop != nil { // else it never came to know the catalog
-		m.streams.beginShutdown(ctx)
+func (m *member) drain(ctx context.Context) error {
+	if m.stop != nil {
+		m.stop()
+		m.tasks.Wait()
 	}
 	var errs []error
 	if m.cluster != nil {
@@ -261,12 +255,8 @@ func (m *member) beginShutdown(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// finishShutdown ends the rest, once nobody reads any more.
-func (m *member) finishShutdown(ctx context.Context) error {
+func (m *member) close(ctx context.Context) error {
 	var errs []error
-	if m.streams != nil {
-		errs = append(errs, m.streams.finishShutdown())
-	}
 	if m.node != nil {
 		errs = append(errs, m.node.Close(ctx))
 	}
@@ -274,4 +264,46 @@ func (m *member) finishShutdown(ctx context.Context) error {
 		errs = append(errs, m.peers.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// standaloneCatalog returns the catalog that a formerly standalone broker imports into the cluster it bootstraps, or nil.
+func (b *Broker) standaloneCatalog() (*catalog.State, error) {
+	switch _, err := os.Stat(b.cfg.path(datadir.CatalogFile)); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil //nolint:nilnil // documented
+	case err != nil:
+		return nil, fmt.Errorf("broker: catalog: %w", err)
+	}
+	c, err := catalog.Open(catalog.Config{Path: b.cfg.path(datadir.CatalogFile), MaxStreams: b.cfg.Limits.MaxStreams, MustExist: true, Log: b.log})
+	if err != nil {
+		return nil, err
+	}
+	return c.State(), nil
+}
+
+// advertisedPeer returns the address at which other brokers reach this one.
+func (b *Broker) advertisedPeer() string {
+	cfg := b.cfg.Cluster
+	if cfg.Advertise != "" {
+		return cfg.Advertise
+	}
+	return reachable(b.member.peers.Addr())
+}
+
+// advertisedAdmin returns the address of the admin API, or "" if it is unknown.
+func (b *Broker) advertisedAdmin() string {
+	_, port, err := net.SplitHostPort(b.cfg.Admin.Listen)
+	host, _, herr := net.SplitHostPort(b.cfg.Advertise)
+	if b.cfg.Admin.Disabled || err != nil || herr != nil || port == "0" {
+		return ""
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// PeerAddr returns the address of the peer listener, or nil outside a cluster.
+func (b *Broker) PeerAddr() net.Addr {
+	if b.member == nil || b.member.peers == nil {
+		return nil
+	}
+	return b.member.peers.Addr()
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -62,7 +63,7 @@ func TestDrainedBrokerHoldsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "nothing is on the drained broker", func() bool { return c.holds(a, "b") == "" })
-	logs := filepath.Join(b.cfg.DataDir, streamsName, "*", "*", "s-Quorum", "*", "*", "*.log")
+	logs := filepath.Join(b.cfg.DataDir, datadir.StreamsDir, "*", "*", "s-Quorum", "*", "*", "*.log")
 	testkit.Eventually(t, "nothing of the groups is on the drained broker's disk", func() bool {
 		left, err := filepath.Glob(logs)
 		return err == nil && len(left) == 0

@@ -25,11 +25,11 @@ func TestNodeInfo(t *testing.T) {
 	}).start()
 	ctx, cancel := context.WithTimeout(t.Context(), testWait)
 	defer cancel()
-	api := clusterAPI{a.broker.member.cluster}
+	api := a.broker.mode.clusterAPI()
 	var of map[string]*admin.BrokerFacts
 	testkit.Eventually(t, "both say what they are on, and are ready", func() bool {
 		for _, m := range []*memberBroker{a, b} {
-			m.broker.nodeInfo.look() // as happens every few seconds
+			m.broker.nodeInfo.Sample() // as happens every few seconds
 		}
 		st, err := api.ClusterStatus(ctx)
 		if err != nil {
@@ -73,12 +73,12 @@ func TestNodeInfo(t *testing.T) {
 func TestLoad(t *testing.T) {
 	r := run(t, t.TempDir())
 	c := r.client()
-	before := r.broker.nodeInfo.load()
+	before := r.broker.nodeInfo.Report().Load
 	r.publish(c, "demo", 0, 100)
 	r.read(c, "demo", client.Earliest(), 0, 100)
-	r.broker.nodeInfo.lookAtQueues()
-	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.nodeInfo.load().EgressBytes > before.EgressBytes })
-	after := r.broker.nodeInfo.load()
+	r.broker.nodeInfo.Sample()
+	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.nodeInfo.Report().Load.EgressBytes > before.EgressBytes })
+	after := r.broker.nodeInfo.Report().Load
 	if got := after.IngressBytes - before.IngressBytes; got != 190 { // ten of one digit, ninety of two
 		t.Errorf("%d bytes published, want 190", got)
 	}
@@ -87,17 +87,6 @@ func TestLoad(t *testing.T) {
 	}
 	if after.QueueFill < 0 || after.QueueFill > 1 {
 		t.Errorf("queues are %v full", after.QueueFill)
-	}
-}
-
-func TestNodeInfoFromAnotherRelease(t *testing.T) {
-	for _, data := range []string{"", "null-and-void", `{"started":7}`, `[]`} {
-		if got := decodeNodeInfo([]byte(data)); got != nil {
-			t.Errorf("%q: got %+v", data, got)
-		}
-	}
-	if got := decodeNodeInfo([]byte(`{"ready":true,"later":{"x":1}}`)); got == nil || !got.Ready {
-		t.Errorf("got %+v", got)
 	}
 }
 

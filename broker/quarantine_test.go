@@ -3,69 +3,15 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/internal/testkit"
 )
-
-// What is quarantined is all that makes a broker this one, and nothing else; a crash
-// anywhere in between only means that the next start goes on.
-func TestQuarantine(t *testing.T) {
-	names := append([]string{"lock", tlsName, "other"}, ofMembership...)
-	for crash := -1; crash < len(ofMembership); crash++ {
-		t.Run(fmt.Sprint("crash ", crash), func(t *testing.T) {
-			dir := t.TempDir()
-			put := func(name, text string) {
-				t.Helper()
-				name = filepath.Join(dir, name)
-				if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			for _, name := range names {
-				put(filepath.Join(name, "file"), name)
-			}
-			put(instanceName, "0123456789abcdef\n")
-			put(filepath.Join(removedName, "of-before", "file"), "x")
-			if err := markRemoved(dir); err != nil {
-				t.Fatal(err)
-			}
-			for i := range crash + 1 { // moved by a start that did not come to its end
-				to := filepath.Join(dir, removedName, "0123456789abcdef")
-				if err := errors.Join(os.MkdirAll(to, 0o700), os.Rename(filepath.Join(dir, ofMembership[i]), filepath.Join(to, ofMembership[i]))); err != nil {
-					t.Fatal(err)
-				}
-			}
-			for range 2 { // the second time there is nothing to do
-				if err := quarantine(dir, slog.New(slog.DiscardHandler)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			for _, name := range append([]string{instanceName}, ofMembership...) {
-				if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, os.ErrNotExist) {
-					t.Errorf("%s is still there: %v", name, err)
-				}
-				if _, err := os.Lstat(filepath.Join(dir, removedName, "0123456789abcdef", name)); err != nil {
-					t.Errorf("%s is not set aside: %v", name, err)
-				}
-			}
-			for _, name := range []string{"lock", tlsName, "other"} {
-				if _, err := os.Lstat(filepath.Join(dir, name, "file")); err != nil {
-					t.Errorf("%s: %v", name, err)
-				}
-			}
-			if _, err := os.Lstat(filepath.Join(dir, removedName, "of-before")); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("what was set aside before: %v", err)
-			}
-		})
-	}
-}
 
 // A cluster that grows, shrinks and grows again, with the volume of the last time: the
 // broker joins as a new one, with what the others have agreed on since, and nothing of
@@ -112,7 +58,7 @@ func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 	if !a.broker.member.cluster.State().WasRemoved("z", instance) {
 		t.Error("the old instance might come back")
 	}
-	if _, err := os.Stat(filepath.Join(z.cfg.DataDir, removedName, instance, cluster.BookName)); err != nil {
+	if _, err := os.Stat(filepath.Join(z.cfg.DataDir, datadir.QuarantineDir, instance, cluster.BookName)); err != nil {
 		t.Errorf("what it had is not set aside: %v", err)
 	}
 	publish(20)

@@ -233,7 +233,7 @@ func TestRelayForgetsWhatNobodyUses(t *testing.T) {
 	through := relay.client()
 	r.publish(through, "s", 0, 10)
 	r.read(through, "s", client.Earliest(), 0, 10)
-	testkit.Eventually(t, "nothing is left upstream", func() bool { return core.readers("s") == 0 && len(relay.broker.streams.all()) == 0 })
+	testkit.Eventually(t, "nothing is left upstream", func() bool { return core.readers("s") == 0 && len(relay.broker.streams.List()) == 0 })
 	r.publish(through, "s", 10, 10)
 	r.read(through, "s", client.At(7), 7, 13)
 	if err := ctx.Err(); err != nil {

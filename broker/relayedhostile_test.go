@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"felix.dev/felix/broker/admin"
+	relaybackend "felix.dev/felix/broker/internal/backend/relay"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -47,7 +48,7 @@ func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if open := relay.broker.streams.all(); len(open) != 1 {
+	if open := relay.broker.streams.List(); len(open) != 1 {
 		t.Errorf("%d streams are open", len(open))
 	}
 }
@@ -82,7 +83,7 @@ func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 			}
 			through := relays[0].client()
 			testkit.Eventually(t, "the loop is seen in time", func() bool { // where a relay is slow to begin, by the next one who asks
-				ctx, cancel := context.WithTimeout(ctx, relayOpenWait) // what asking itself would take
+				ctx, cancel := context.WithTimeout(ctx, relaybackend.OpenTimeout) // what asking itself would take
 				defer cancel()
 				_, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true})
 				return reasonOf(err) == "relay_loop"
@@ -268,8 +269,8 @@ func TestRelayBoundsItsRings(t *testing.T) {
 		subs = append(subs, sub)
 	}
 	held := func() (sum int64) {
-		for _, v := range relay.broker.streams.all() {
-			for _, k := range v.here() {
+		for _, v := range relay.broker.streams.List() {
+			for _, k := range v.LocalShards() {
 				sum += k.RingBytes()
 			}
 		}

@@ -5,14 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
@@ -128,7 +125,7 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 	relays[0].stop()
 	testkit.Eventually(t, "the readers read on after a relay has gone", func() bool { return w.least() > 200 })
 	for _, b := range core {
-		if k := b.broker.streams.all()[0].shard(0); k != nil && k.Leads() {
+		if k := b.broker.streams.List()[0].Status(0).Shard; k != nil && k.Leads() {
 			b.stop()
 			break
 		}
@@ -297,7 +294,7 @@ func TestRelayWithoutUpstream(t *testing.T) {
 	if got, err := through.Shards(ctx, streamOf("s")); err != nil || got.Count != 1 {
 		t.Errorf("what is open is not known any more: %+v, %v", got, err)
 	}
-	testkit.Eventually(t, "/readyz says so", func() bool { return strings.Contains(relay.broker.relayed.check().Message, "upstream") })
+	testkit.Eventually(t, "/readyz says so", func() bool { return strings.Contains(relay.broker.relay.upstream.Check().Message, "upstream") })
 	core.start()
 	testkit.Eventually(t, "publishes are taken again", func() bool {
 		_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("5")})
@@ -334,25 +331,5 @@ func TestRelayConfig(t *testing.T) {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)
 		}
-	}
-}
-
-func TestRelayPool(t *testing.T) {
-	cfg := &Config{NodeID: "r-0", Advertise: "r-0.pool.ns.svc:5000", Relay: &Relay{}}
-	p := newRelayPool(cfg)
-	defer p.close()
-	p.learn(srvAddrs([]*net.SRV{
-		{Target: "r-1.pool.ns.svc.cluster.local.", Port: 5000}, {Target: "r-0.pool.ns.svc.cluster.local.", Port: 5000},
-	}))
-	var addrs []string
-	for _, b := range p.brokers() {
-		addrs = append(addrs, b.NodeID+" "+b.Addr)
-	}
-	want := []string{"r-0 r-0.pool.ns.svc:5000", "r-1.pool.ns.svc.cluster.local:5000 r-1.pool.ns.svc.cluster.local:5000"}
-	if diff := cmp.Diff(want, addrs); diff != "" {
-		t.Error(diff)
-	}
-	if to := p.others(); len(to) != 1 || to[0].Addr != "r-1.pool.ns.svc.cluster.local:5000" {
-		t.Errorf("others: %+v", to)
 	}
 }

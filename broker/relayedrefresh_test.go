@@ -26,10 +26,11 @@ func TestRelayNoticesChangesOfAStream(t *testing.T) {
 		if _, err := core.broker.Admin().UpdateStream(ctx, named("s"), what); err != nil {
 			t.Fatal(err)
 		}
-		relay.broker.relayed.mu.Lock()
-		s := relay.broker.relayed.opened[stream.Name{Tenant: devTenant, Namespace: "default", Stream: "s"}]
-		relay.broker.relayed.mu.Unlock()
-		if s != nil {
+		name := named("s").CatalogName()
+		if relay.broker.streams.Get(name) == nil {
+			return
+		}
+		if s, err := relay.broker.relay.upstream.Relay.Open(ctx, stream.Name(name)); err == nil {
 			s.Refresh()
 		}
 	}

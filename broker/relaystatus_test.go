@@ -18,10 +18,10 @@ func TestARelayShowsItself(t *testing.T) {
 	at, through := core.client(), relay.client()
 	r.publish(at, "s", 0, 20)
 	r.read(through, "s", client.Earliest(), 0, 20)
-	api := relayAPI{relay.broker}
+	api := relay.broker.mode.clusterAPI()
 	var self admin.ClusterBroker
 	testkit.Eventually(t, "it is ready, and has delivered", func() bool {
-		relay.broker.nodeInfo.look() // as happens every few seconds
+		relay.broker.nodeInfo.Sample() // as happens every few seconds
 		st, err := api.ClusterStatus(ctx)
 		if err != nil || len(st.Brokers) != 1 || st.Cluster != "" || len(st.Groups) != 0 {
 			t.Fatalf("got %+v, %v", st, err)

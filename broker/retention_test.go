@@ -6,17 +6,18 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
 
-func (r *running) firstShard(name string) *openShard {
+func (r *running) firstShard(name string) *backend.Shard {
 	r.t.Helper()
-	v, err := r.broker.streams.lookup(named(name).CatalogName())
-	if err != nil {
-		r.t.Fatal(err)
+	v := r.broker.streams.Get(named(name).CatalogName())
+	if v == nil {
+		r.t.Fatalf("no stream %s", name)
 	}
-	return v.shard(0)
+	return v.Status(0).Shard
 }
 
 func TestRetentionHidesExpiredRecordsAtStart(t *testing.T) {
@@ -48,7 +49,7 @@ func TestRetentionChangeAppliesInPlace(t *testing.T) {
 	}{
 		"smaller":      {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 512 << 10}}, 14},
 		"below-active": {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 128 << 10}}, 21},
-		"wider":        {admin.StreamChange{Shards: new(uint32(4))}, 0},
+		"wider":        {admin.StreamChange{Shards: new(uint32(4))}, 14},
 	} {
 		r.create(admin.StreamSpec{Name: named(name), Retention: admin.Retention{MaxBytes: 2 << 20}})
 		const total = 27

@@ -11,19 +11,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"sigs.k8s.io/yaml"
 
-	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/backend/local"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/loglimit"
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/broker/wire"
 )
 
-// Start makes a broker and serves until Shutdown. ctx is for starting only. When it
-// fails everything that was begun is undone.
+// Start starts a broker, which serves until Shutdown. ctx applies only to the start-up. If
+// Start fails, it releases everything that it acquired.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b, err := start(ctx, cfg)
-	// Metrics are registered once: with a registry of the caller's it is for him to start
-	// the broker again.
+	// Metrics can be registered only once, so a caller that supplies the registry must restart the broker itself.
 	if errors.Is(err, errQuarantine) && cfg.Registry == nil {
 		return start(ctx, cfg)
 	}
@@ -35,16 +41,16 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	cfg.Log = slog.New(newLogLimit(cfg.Log.Handler()))
+	cfg.Log = loglimit.New(cfg.Log)
 	if cfg.Log.Enabled(ctx, slog.LevelDebug) {
 		text, err := yaml.Marshal(cfg.Effective())
 		cfg.Log.Debug("effective configuration", slog.String("config", string(text)), slog.Any("error", err))
 	}
 	b := &Broker{cfg: cfg, log: cfg.Log, down: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
-	b.nodeInfo = newNodeInfo(b)
+	b.chooseMode()
 	for _, step := range []func(context.Context) error{
-		b.openData, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases, b.openStreams, b.openAdmin, b.joinCluster,
-		b.openServer, b.openDev,
+		b.openData, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
+		b.openEnv, b.mode.open, b.openAdmin, b.mode.start, b.openServer, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
 			undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
@@ -54,7 +60,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	b.serving.Store(true)
 	b.log.Info("broker is serving", slog.String("addr", b.Addr().String()), slog.String("node", cfg.NodeID),
-		slog.String("version", cfg.Version), slog.Int("streams", len(b.streams.all())))
+		slog.String("version", cfg.Version), slog.Int("streams", len(b.streams.List())))
 	return b, nil
 }
 
@@ -62,10 +68,10 @@ func (b *Broker) openData(context.Context) (err error) {
 	if b.cfg.DataDir == "" {
 		return nil
 	}
-	if b.lock, err = lockDir(b.cfg.DataDir); err != nil {
+	if b.lock, err = datadir.Acquire(b.cfg.DataDir); err != nil {
 		return err
 	}
-	return quarantine(b.cfg.DataDir, b.log)
+	return datadir.Quarantine(b.cfg.DataDir, b.log)
 }
 
 func (b *Broker) openMetrics(context.Context) (err error) {
@@ -84,61 +90,45 @@ func (b *Broker) openMetrics(context.Context) (err error) {
 	return nil
 }
 
-func (b *Broker) openAuth(context.Context) error {
-	source := &b.keys
-	if len(b.cfg.Auth.Keys) > 0 {
-		var err error
-		source.files, err = auth.NewFileKeys(auth.FileKeysConfig{Paths: b.cfg.Auth.Keys, OnProblem: b.keyProblem})
-		if err != nil {
-			return err
-		}
+// openWAL opens the write-ahead log, which lets one flush serve all shards and Raft groups.
+func (b *Broker) openWAL(context.Context) error {
+	if b.cfg.DataDir == "" || b.cfg.Relay != nil {
+		return nil
 	}
-	if b.cfg.Dev {
-		key, err := devKey(b.cfg.path(devName))
-		if err != nil {
-			return err
+	l, recovery, err := wal.Open(wal.Config{FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), Pressure: b.relieve, Synced: b.walSynced, Log: b.log})
+	if err != nil {
+		if _, damaged := errors.AsType[*wal.CorruptionError](err); damaged {
+			err = fmt.Errorf("%w; the write-ahead log may hold the only copy of recently acknowledged records: to start without them, move the directory %s elsewhere", err, b.cfg.path(datadir.WALDir))
 		}
-		b.devKey = &key
-		if source.dev, err = auth.NewKeySet(key.Public()); err != nil {
-			return err
-		}
+		return fmt.Errorf("broker: %w", err)
 	}
-	var err error
-	if b.verifier, err = auth.NewVerifier(auth.Config{Keys: b.keys}); err != nil {
-		return err
-	}
-	return b.openKubernetes()
+	b.wal, b.journals = l, local.NewJournals(l, b.cfg.DataDir, b.log)
+	b.log.Debug("write-ahead log is open", slog.Int("journals", len(recovery.Journals)), slog.Int("groups", len(recovery.Entries)))
+	return nil
 }
 
-func (b *Broker) openStreams(ctx context.Context) error {
-	switch {
-	case b.cfg.Cluster != nil:
-		return b.openMember(ctx)
-	case b.cfg.Relay != nil:
-		return b.openRelay()
+func (b *Broker) walSynced(took time.Duration, _ error) {
+	b.metrics.Log.WALSync.Observe(took.Seconds())
+}
+
+// relieve receives the keys whose records prevent the write-ahead log from removing its oldest file.
+func (b *Broker) relieve(keys []string) {
+	if !b.serving.Load() { // the log repeats the request later
+		return
 	}
-	cfg := catalog.Config{InMemory: b.cfg.DataDir == "", MaxStreams: b.cfg.Limits.MaxStreams}
-	if !cfg.InMemory {
-		cfg.Path = b.cfg.path(catalogName)
-		var err error
-		// Data without a catalog is not an empty broker.
-		if cfg.MustExist, err = hasStreams(b.cfg.DataDir); err != nil {
-			return err
-		}
+	b.journals.Relieve(keys)
+	if m := b.member; m != nil && m.node != nil {
+		m.node.Pressure(keys)
 	}
-	c, err := catalog.Open(cfg)
-	if err != nil {
-		return err
-	}
-	if !cfg.InMemory {
-		if err := sweep(b.cfg.FS, b.cfg.DataDir, c.List(), b.log); err != nil {
-			return err
-		}
-	}
-	o := b.opener()
-	o.reserve = c.Reserve
-	b.alone = openStreams(o, c, b.log)
-	b.streams, b.changes = b.alone.directory, b.alone
+}
+
+// openDatabases creates the connection pools' registry. It does not connect.
+func (b *Broker) openDatabases(context.Context) error {
+	c := &b.cfg.Postgres
+	b.databases = pglog.New(pglog.Config{
+		PollInterval: time.Duration(b.cfg.Streams.PollInterval), StatementTimeout: time.Duration(c.StatementTimeout),
+		MaxConns: c.Connections, NoListen: c.NoListen, Metrics: &b.metrics.Postgres, Log: b.log,
+	})
 	return nil
 }
 
@@ -149,24 +139,21 @@ func (b *Broker) openServer(ctx context.Context) error {
 	}
 	cfg := b.cfg.serverConfig()
 	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.cert.Certificate, b.tokens(b.verifier), b.streams, b.engine
-	if b.relayed != nil {
-		cfg.Directory, cfg.RelayID = b.relayed, b.relayed.self
-		cfg.Refresh = b.relayed.relay.Refresh
-	}
-	cfg.Describe, cfg.Watch = b.describe, b.streams.watchers.watch
+	cfg.Describe, cfg.Watch = b.describe, b.streams.Watch
+	b.mode.configureServer(cfg)
 	if err := b.openClientAuth(cfg); err != nil {
 		return err
 	}
 	cfg.Metrics = b.metrics
 	if b.cfg.DataDir != "" {
-		if cfg.StatelessResetKey, err = resetKey(b.cfg.path(resetName)); err != nil {
+		if cfg.StatelessResetKey, err = datadir.ResetKey(b.cfg.path(datadir.ResetKeyFile)); err != nil {
 			return err
 		}
 	}
 	if b.server, err = server.Start(ctx, *cfg); err != nil {
 		return err
 	}
-	b.nodeInfo.server.Store(b.server)
+	b.nodeInfo.SetServer(b.server, b.engine)
 	b.tasks.Go(func() {
 		select {
 		case <-b.server.Failed():
@@ -174,16 +161,22 @@ func (b *Broker) openServer(ctx context.Context) error {
 		case <-b.down:
 		}
 	})
-	return b.metrics.Collect(source{b}, metrics.CollectorConfig{})
+	return b.metrics.Collect(adminapi.Metrics{Registry: b.streams, Broker: b.metricsState}, metrics.CollectorConfig{})
 }
 
-// openDev is development mode: the stream of the first examples, and how to use it all.
-func (b *Broker) openDev(ctx context.Context) error {
-	if !b.cfg.Dev {
-		return nil
+// describe returns what a relay needs to serve a stream as this broker does.
+func (b *Broker) describe(name stream.Name, _ []string) (server.Description, error) {
+	st, err := b.streams.Stream(name)
+	if err != nil {
+		return server.Description{}, err
 	}
-	if err := b.makeDevStream(ctx); err != nil {
-		return err
+	out := server.Description{Shards: uint32(len(st.Places())), Routing: st.Routing}
+	if s := b.streams.Get(catalog.Name(name)); s != nil {
+		spec := &s.Entry.Spec
+		out.Details = wire.StreamDetails{
+			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
+		}
+		out.Details.ObjectNamespace, out.Details.Object, err = b.streamObject(context.Background(), name.Tenant, name.Namespace, name.Stream)
 	}
-	return b.writeDev(*b.devKey, b.caFile)
+	return out, err
 }

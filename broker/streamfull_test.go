@@ -167,8 +167,8 @@ func TestAFullStreamOfACluster(t *testing.T) {
 	leader := -1
 	testkit.Eventually(t, "somebody leads", func() bool {
 		leader = slices.IndexFunc(brokers, func(b *memberBroker) bool {
-			v, err := b.broker.streams.lookup(named("Quorum").CatalogName())
-			return err == nil && v.shard(0) != nil && v.shard(0).Leads()
+			v := b.broker.streams.Get(named("Quorum").CatalogName())
+			return v != nil && v.Status(0).Shard != nil && v.Status(0).Shard.Leads()
 		})
 		return leader >= 0
 	})

@@ -4,12 +4,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -41,7 +39,7 @@ func TestDeletedAndRecreated(t *testing.T) {
 			old := r.create(admin.StreamSpec{Name: named("s"), Durability: durability})
 			c := r.client()
 			r.publish(c, "s", 0, 50)
-			dir := filepath.Join(r.dir, streamsName, devTenant, "default", "s", old.Incarnation)
+			dir := filepath.Join(r.dir, datadir.StreamsDir, devTenant, "default", "s", old.Incarnation)
 			sub, err := c.Subscribe(r.ctx(), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
 			if err != nil {
 				t.Fatal(err)
@@ -128,7 +126,7 @@ func TestUpdateStream(t *testing.T) {
 		t.Errorf("%+v, %v", shards, err)
 	}
 
-	// Other settings open the stream anew; readers resume where they were.
+	// Settings apply to the running subscription.
 	st, err = r.admin().UpdateStream(r.ctx(), named("s"), admin.StreamChange{Queue: &admin.Queue{Entries: 7, OnFull: "CatchUp"}})
 	if err != nil || st.Spec.Queue.Entries != 7 || st.Shards[0].NextOffset != 6 {
 		t.Fatalf("%+v, %v", st, err)
@@ -153,9 +151,11 @@ func TestUpdateStream(t *testing.T) {
 		t.Error("shards were taken away")
 	}
 	r.create(admin.StreamSpec{Name: named("m"), Durability: "Memory"})
-	if _, err := r.admin().UpdateStream(r.ctx(), named("m"), admin.StreamChange{TailBytes: new(int64(1 << 20))}); err == nil {
-		t.Error("a memory stream would have lost its records")
+	r.publish(c, "m", 0, 5)
+	if _, err := r.admin().UpdateStream(r.ctx(), named("m"), admin.StreamChange{TailBytes: new(int64(1 << 20))}); err != nil {
+		t.Fatal(err)
 	}
+	r.read(c, "m", client.Earliest(), 0, 5)
 	if st, err := r.admin().UpdateStream(r.ctx(), named("m"), admin.StreamChange{Shards: new(uint32(2))}); err != nil || len(st.Shards) != 2 {
 		t.Errorf("more shards in memory: %+v, %v", st, err)
 	}
@@ -166,47 +166,11 @@ func TestRefusedSpecs(t *testing.T) {
 	for _, spec := range []admin.StreamSpec{
 		{Name: named("bad/name")},
 		{Name: named("s"), Durability: "Quorum"},
-		{Name: named("s"), Durability: "Memory", Retention: admin.Retention{MaxBytes: 1 << 20, MaxAge: Duration(3600e9)}},
+		{Name: named("s"), Durability: "Memory", Retention: admin.Retention{MaxAge: Duration(3600e9)}},
 		{Name: named("s"), Durability: "Memory", Queue: admin.Queue{OnFull: "CatchUp"}},
 	} {
 		if _, _, err := r.admin().CreateStream(r.ctx(), spec, ""); !errors.Is(err, &admin.Error{Code: admin.CodeInvalidRequest}) {
 			t.Errorf("%+v: %v", spec, err)
 		}
-	}
-}
-
-// What the catalog does not know is left alone, unless it was deleted on purpose.
-func TestSweep(t *testing.T) {
-	dir := t.TempDir()
-	known := catalog.Entry{
-		Spec:        catalog.StreamSpec{Name: catalog.Name{Tenant: "t", Namespace: "n", Stream: "s"}, Shards: 1},
-		Incarnation: strings.Repeat("a", 32),
-	}
-	orphan, deleted := known, known
-	orphan.Incarnation, deleted.Incarnation = strings.Repeat("b", 32), strings.Repeat("c", 32)
-	for _, e := range []*catalog.Entry{&known, &orphan, &deleted} {
-		if err := os.MkdirAll(shardDir(dir, e, 0), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, e := range []*catalog.Entry{&known, &deleted} { // one deletion did not come to the catalog
-		if err := os.WriteFile(filepath.Join(incarnationDir(dir, e), deletedName), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	lines := newLogLines()
-	if err := sweep(vfs.OS, dir, []catalog.Entry{known}, slogOf(lines)); err != nil {
-		t.Fatal(err)
-	}
-	for path, want := range map[string]bool{
-		shardDir(dir, &known, 0): true, filepath.Join(incarnationDir(dir, &known), deletedName): false,
-		shardDir(dir, &orphan, 0): true, incarnationDir(dir, &deleted): false,
-	} {
-		if _, err := os.Stat(path); (err == nil) != want {
-			t.Errorf("%s: %v", path, err)
-		}
-	}
-	if len(lines.all()) != 1 || !strings.Contains(lines.all()[0], orphan.Incarnation) {
-		t.Errorf("logged %q", lines.all())
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
@@ -56,27 +57,27 @@ func TestShardTransferIsPersistent(t *testing.T) {
 		})
 	}
 	propose(catalog.BeginMove{MoveShard: move})
-	k := keyOf(e, 0)
+	k := backend.Key(e, 0)
 	m := owner.broker.member
-	if err := m.streams.handOver(ctx, m.where.ownedShard(k), to.node); err != nil {
+	if err := m.transfers.Fence(ctx, k, to.node); err != nil {
 		t.Fatal(err)
 	}
 	owner.stop()
 	owner.start()
-	testkit.Eventually(t, "the shard is open again", func() bool { return owner.broker.member.where.ownedShard(k) != nil })
+	testkit.Eventually(t, "the shard is open again", func() bool { return owner.broker.member.transfers.Local.Shard(k) != nil })
 	if entry(owner).Places[0].Moving == to.node { // the cluster may have called it off meanwhile
-		if at := owner.broker.member.where.Lookup(k); at.Local != nil {
+		if at := owner.broker.streams.Lookup(k); at.Local != nil {
 			t.Errorf("it serves a shard that it has handed over: %+v", at)
 		}
-		o := owner.broker.member.where.ownedShard(k)
-		if o.Mark() != 1 || o.segments.Next() != 1 {
-			t.Errorf("what is to be copied ends at %d, %d", o.Mark(), o.segments.Next())
+		o := owner.broker.member.transfers.Local.Shard(k)
+		if o.Mark() != 1 || o.Segments.Next() != 1 {
+			t.Errorf("what is to be copied ends at %d, %d", o.Mark(), o.Segments.Next())
 		}
 	} else {
 		t.Log("the move was called off")
 	}
 	propose(catalog.CancelMove{MoveShard: move})
-	testkit.Eventually(t, "it is served again", func() bool { return owner.broker.member.where.Lookup(k).Local != nil })
+	testkit.Eventually(t, "it is served again", func() bool { return owner.broker.streams.Lookup(k).Local != nil })
 	if got, err := owner.client().Publish(ctx, streamOf("s"), client.Message{Payload: []byte("two")}); err != nil || got.Offset != 1 {
 		t.Errorf("publish: %+v, %v", got, err)
 	}
@@ -105,7 +106,7 @@ func TestMovedOntoWhatWasLeft(t *testing.T) {
 	if e.Places[0].Owner == to.node {
 		owner, to = to, owner
 	}
-	cfg, err := to.broker.member.streams.opener.logConfig(e, 0)
+	cfg, err := to.broker.env.LogConfig(e, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,8 +129,8 @@ func TestMovedOntoWhatWasLeft(t *testing.T) {
 	if r, err := owner.broker.member.cluster.Propose(ctx, catalog.BeginMove{MoveShard: move}); err != nil || r.Err != nil {
 		t.Fatal(err, r.Err)
 	}
-	k := keyOf(e, 0)
-	testkit.Eventually(t, "the shard is served where it was moved to", func() bool { return to.broker.member.where.Lookup(k).Local != nil })
+	k := backend.Key(e, 0)
+	testkit.Eventually(t, "the shard is served where it was moved to", func() bool { return to.broker.streams.Lookup(k).Local != nil })
 	sub, err := to.client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
 	if err != nil {
 		t.Fatal(err)

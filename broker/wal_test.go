@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/client"
 )
@@ -32,7 +33,7 @@ func TestDataWithoutWriteAheadLog(t *testing.T) {
 		}
 		_ = c.Close()
 		r.stop()
-		path := filepath.Join(dir, walName)
+		path := filepath.Join(dir, datadir.WALDir)
 		w, recovery, err := wal.Open(wal.Config{Dir: path})
 		if err != nil {
 			t.Fatal(err)
@@ -62,7 +63,7 @@ func TestDamagedWriteAheadLog(t *testing.T) {
 	dir := t.TempDir()
 	r := run(t, dir)
 	r.stop()
-	path := filepath.Join(dir, walName, "00000000000000000001.wal")
+	path := filepath.Join(dir, datadir.WALDir, "00000000000000000001.wal")
 	flip(t, path, 10)
 	cfg := r.broker.cfg
 	cfg.Registry = nil // that one is the first broker's

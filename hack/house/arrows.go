@@ -56,9 +56,23 @@ var level = map[string]int{
 	"broker/server": 5,
 	"broker/admin":  5,
 
-	"broker": 6,
+	"broker/internal/notify":           0,
+	"broker/internal/loglimit":         0,
+	"broker/internal/datadir":          5,
+	"broker/internal/backend":          6,
+	"broker/internal/metadata":         7,
+	"broker/internal/backend/local":    8,
+	"broker/internal/backend/postgres": 8,
+	"broker/internal/backend/raft":     8,
+	"broker/internal/backend/relay":    8,
+	"broker/internal/registry":         8,
+	"broker/internal/nodeinfo":         9,
+	"broker/internal/transfer":         9,
+	"broker/internal/adminapi":         10,
 
-	"cmd/felix": 7,
+	"broker": 11,
+
+	"cmd/felix": 12,
 
 	// The operator knows brokers as anybody does who has their certificates: by their admin API.
 	"api/v1alpha1": 0,

@@ -1,0 +1,205 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/kubeauth"
+	"felix.dev/felix/broker/stream"
+)
+
+// Kubernetes believes the tokens of a Kubernetes cluster's ServiceAccounts, and has its
+// API server say what they may do.
+type Kubernetes struct {
+	// Audience is what tokens must be for. Required. The operator gives
+	// felix.dev/NAMESPACE/NAME.
+	Audience string `json:"audience,omitempty"`
+	// Broker is the FelixBroker, NAMESPACE/NAME, that permissions on the cluster of
+	// brokers are looked up on (what an audience of the operator's form names).
+	Broker string `json:"broker,omitempty"`
+	// APIServer is the URL of the API server, CAFile has the certificates that it is
+	// trusted by, and TokenFile is the broker's own token there (those of the pod).
+	APIServer string `json:"api_server,omitempty"`
+	CAFile    string `json:"ca_file,omitempty"`
+	TokenFile string `json:"token_file,omitempty"`
+	// AllowTTL and DenyTTL are how long an answer is used (60 s, 10 s), Timeout how long
+	// one is waited for (2 s).
+	AllowTTL Duration `json:"allow_ttl,omitzero"`
+	DenyTTL  Duration `json:"deny_ttl,omitzero"`
+	Timeout  Duration `json:"timeout,omitzero"`
+}
+
+// validate reports every problem at once; nil is fine.
+func (k *Kubernetes) validate() error {
+	if k == nil {
+		return nil
+	}
+	var errs []error
+	fail := func(text string) { errs = append(errs, errors.New("broker: auth: kubernetes: "+text)) }
+	if k.Audience == "" {
+		fail("audience is required: without it any token of the cluster would be accepted")
+	}
+	if _, _, ok := kubeauth.CutObject(k.Broker); k.Broker != "" && !ok {
+		fail(fmt.Sprintf("broker %q: must be NAMESPACE/NAME", k.Broker))
+	}
+	if k.APIServer == "" && (k.CAFile != "" || k.TokenFile != "") {
+		fail("ca_file and token_file require api_server")
+	}
+	if k.AllowTTL < 0 || k.DenyTTL < 0 || k.Timeout < 0 {
+		fail("allow_ttl, deny_ttl and timeout must not be negative")
+	}
+	return errors.Join(errs...)
+}
+
+// withDefaults is a copy with what is not set filled in; nil of nil.
+func (k *Kubernetes) withDefaults() *Kubernetes {
+	if k == nil {
+		return nil
+	}
+	own := *k
+	if namespace, name, ok := kubeauth.BrokerOf(k.Audience); ok && k.Broker == "" {
+		own.Broker = namespace + "/" + name
+	}
+	own.AllowTTL = cmp.Or(k.AllowTTL, Duration(kubeauth.DefaultAllowFor))
+	own.DenyTTL = cmp.Or(k.DenyTTL, Duration(kubeauth.DefaultDenyFor))
+	own.Timeout = cmp.Or(k.Timeout, Duration(kubeauth.DefaultTimeout))
+	return &own
+}
+
+// kubernetesAuth is what Kubernetes is asked with.
+type kubernetesAuth struct {
+	api           *kubeauth.API
+	authenticator *kubeauth.Authenticator
+}
+
+func (b *Broker) openKubernetes() error {
+	k := b.cfg.Auth.Kubernetes
+	if k == nil {
+		return nil
+	}
+	api, err := kubeauth.Connect(kubeauth.Server{
+		URL: k.APIServer, CAFile: k.CAFile, TokenFile: k.TokenFile, DialTimeout: time.Duration(k.Timeout),
+		UserAgent: "felix/" + cmp.Or(b.cfg.Version, "unknown"),
+	})
+	if err != nil {
+		return fmt.Errorf("broker: auth: kubernetes: %w", err)
+	}
+	namespace, name, _ := kubeauth.CutObject(k.Broker)
+	a, err := kubeauth.New(kubeauth.Config{
+		Reviews: api, Audience: k.Audience, Object: b.streamObject, BrokerNamespace: namespace, Broker: name,
+		AllowFor: time.Duration(k.AllowTTL), DenyFor: time.Duration(k.DenyTTL), Timeout: time.Duration(k.Timeout),
+		Now: b.cfg.Now, Metrics: &b.metrics.Kubernetes, Log: b.log,
+	})
+	if err != nil {
+		return fmt.Errorf("broker: auth: kubernetes: %w", err)
+	}
+	b.kubernetes = &kubernetesAuth{api, a}
+	return nil
+}
+
+func (b *Broker) closeKubernetes() {
+	if b.kubernetes != nil {
+		b.kubernetes.authenticator.Close()
+		b.kubernetes.api.Close()
+	}
+}
+
+// tokens checks tokens of all kinds: signed ones with v.
+func (b *Broker) tokens(v *auth.Verifier) auth.TokenVerifier {
+	if b.kubernetes == nil {
+		return v
+	}
+	return auth.ByIssuer{Signed: v, Others: b.kubernetes.authenticator}
+}
+
+// streamObject names the FelixStream that permissions on a stream are looked up on: the
+// one that owns it. A stream that nobody owns, or that there is none of yet, has the
+// permissions of the object of its name in the namespace of its tenant. A relay knows of
+// no owners, and has upstream say.
+func (b *Broker) streamObject(ctx context.Context, tenant, namespace, name string) (objectNamespace, object string, err error) {
+	if b.relay != nil {
+		return b.relay.upstream.Relay.Object(ctx, stream.Name{Tenant: tenant, Namespace: namespace, Stream: name})
+	}
+	v := b.streams.Get(catalog.Name{Tenant: tenant, Namespace: namespace, Stream: name})
+	if v != nil && v.Entry.Owner.Name != "" {
+		return v.Entry.Owner.Namespace, v.Entry.Owner.Name, nil
+	}
+	return tenant, name, nil
+}
+
+// keys combines the key files with the key of development mode.
+type keys struct {
+	files *auth.FileKeys // nil: none
+	dev   *auth.KeySet   // nil: not in development mode
+}
+
+// KeySet implements auth.KeySource.
+func (k keys) KeySet(tenant string) (*auth.KeySet, error) {
+	switch {
+	case k.dev != nil && tenant == devTenant:
+		return k.dev, nil
+	case k.files != nil:
+		return k.files.KeySet(tenant)
+	}
+	return nil, auth.ErrUnknownTenant
+}
+
+func (b *Broker) keyProblem(tenant string, err error) {
+	if err != nil {
+		b.log.Error("failed to reload key file, using the last valid keys", slog.String("tenant", tenant), slog.Any("error", err))
+		return
+	}
+	b.log.Info("key file is valid again", slog.String("tenant", tenant))
+}
+
+func (b *Broker) openAuth(context.Context) error {
+	source := &b.keys
+	if len(b.cfg.Auth.Keys) > 0 {
+		var err error
+		source.files, err = auth.NewFileKeys(auth.FileKeysConfig{Paths: b.cfg.Auth.Keys, OnProblem: b.keyProblem})
+		if err != nil {
+			return err
+		}
+	}
+	if b.cfg.Dev {
+		key, err := devKey(b.cfg.path(datadir.DevDir))
+		if err != nil {
+			return err
+		}
+		b.devKey = &key
+		if source.dev, err = auth.NewKeySet(key.Public()); err != nil {
+			return err
+		}
+	}
+	var err error
+	if b.verifier, err = auth.NewVerifier(auth.Config{Keys: b.keys}); err != nil {
+		return err
+	}
+	return b.openKubernetes()
+}
+
+// keysCheck lists unusable key files. Their last valid keys stay in force until a restart.
+func (b *Broker) keysCheck() admin.Check {
+	c := admin.Check{Name: "keys", Ready: true}
+	if b.keys.files == nil {
+		return c
+	}
+	problems := b.keys.files.Problems()
+	texts := make([]string, 0, len(problems))
+	for _, tenant := range slices.Sorted(maps.Keys(problems)) {
+		texts = append(texts, fmt.Sprintf("%v; using the last valid keys until the broker restarts: repair the file", problems[tenant]))
+	}
+	c.Message = strings.Join(texts, "; ")
+	return c
+}

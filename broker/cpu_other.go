@@ -1,8 +1,0 @@
-//go:build !linux && !darwin && !freebsd
-
-package broker
-
-import "time"
-
-// cpuTime is not known here.
-func cpuTime() time.Duration { return 0 }

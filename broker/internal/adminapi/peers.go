@@ -1,0 +1,143 @@
+package adminapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/route"
+)
+
+const (
+	methodStatus = "shards.show"
+	// maxShardsPerCall limits a response, which takes about 300 bytes per shard.
+	maxShardsPerCall = 4096
+	statusTimeout    = 2 * time.Second
+)
+
+// Peers exchanges shard status with other brokers. Only the broker that serves a shard knows its offsets and subscribers.
+type Peers struct {
+	Node      string
+	Transport *peer.Transport
+	Cluster   *cluster.Cluster
+}
+
+type shardStatus struct {
+	Incarnation string `json:"incarnation"`
+	admin.Shard
+}
+
+// Register reports the shards that this broker serves to its peers.
+func (s *Peers) Register(streams *registry.Registry) {
+	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
+		var keys []route.Key
+		if err := json.Unmarshal(body, &keys); err != nil {
+			return nil, fmt.Errorf("broker: decode shard status request: %w", err)
+		}
+		out := make([]shardStatus, 0, len(keys))
+		for _, key := range keys {
+			if st := streams.Status(key); st.Route.Local != nil || st.Problem != nil {
+				shard := admin.Shard{Shard: key.Shard}
+				describeShard(&shard, &st)
+				out = append(out, shardStatus{key.Incarnation, shard})
+			}
+		}
+		return out, nil
+	})
+}
+
+// complete fills in the status of shards that other brokers serve.
+func (s *Peers) complete(ctx context.Context, streams []admin.Stream) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	defer s.addReplicas(streams)
+	at := make(map[route.Key]*admin.Shard)
+	byNode := make(map[string][]route.Key)
+	for i := range streams {
+		for j := range streams[i].Shards {
+			k := &streams[i].Shards[j]
+			node := k.Leader
+			if k.Group == 0 {
+				node = k.Owner
+			}
+			if node == "" || node == s.Node || k.Error != "" {
+				continue
+			}
+			key := route.Key{Incarnation: streams[i].Incarnation, Shard: k.Shard}
+			at[key] = k
+			byNode[node] = append(byNode[node], key)
+		}
+	}
+	var wg sync.WaitGroup
+	for node, keys := range byNode {
+		wg.Go(func() { s.query(ctx, node, keys, at) }) // the goroutines write disjoint shards
+	}
+	wg.Wait()
+}
+
+// query fetches the status of shards from one broker.
+func (s *Peers) query(ctx context.Context, node string, keys []route.Key, at map[route.Key]*admin.Shard) {
+	for len(keys) > 0 {
+		page := keys[:min(len(keys), maxShardsPerCall)]
+		keys = keys[len(page):]
+		var response []shardStatus
+		err := s.Transport.Call(ctx, node, methodStatus, page, &response)
+		known := make(map[route.Key]*shardStatus, len(response))
+		for i := range response {
+			known[route.Key{Incarnation: response[i].Incarnation, Shard: response[i].Shard.Shard}] = &response[i]
+		}
+		for _, key := range page {
+			k := at[key]
+			if got := known[key]; got != nil {
+				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
+				k.Subscriptions, k.Error, k.Detail = got.Subscriptions, got.Error, got.Detail
+				continue
+			}
+			k.Error = fmt.Sprintf("shard status is unknown: its broker %s did not report it", node)
+			if err != nil {
+				k.Detail = err.Error()
+			}
+		}
+	}
+}
+
+// addReplicas fills in each shard's replicas and in-sync replicas from the last status reports.
+func (s *Peers) addReplicas(streams []admin.Stream) {
+	st := s.Cluster.LastStatus()
+	up := make(map[string]bool, len(st.Brokers))
+	for i := range st.Brokers {
+		up[st.Brokers[i].NodeID] = st.Brokers[i].Up
+	}
+	type holders struct{ all, inSync []string }
+	groups := make(map[uint32]holders, len(st.Groups))
+	for i := range st.Groups {
+		var h holders
+		for _, m := range st.Groups[i].Members {
+			h.all = append(h.all, m.Node)
+			if m.Voter && m.Up && m.CaughtUp && m.State == "" {
+				h.inSync = append(h.inSync, m.Node)
+			}
+		}
+		groups[st.Groups[i].ID] = h
+	}
+	for i := range streams {
+		for j := range streams[i].Shards {
+			k := &streams[i].Shards[j]
+			switch {
+			case k.Group != 0:
+				k.Replicas, k.InSync = groups[k.Group].all, groups[k.Group].inSync
+			case k.Owner != "":
+				k.Replicas = []string{k.Owner}
+				if up[k.Owner] && k.Error == "" {
+					k.InSync = k.Replicas
+				}
+			}
+		}
+	}
+}

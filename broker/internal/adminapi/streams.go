@@ -1,0 +1,127 @@
+package adminapi
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/metadata"
+	"felix.dev/felix/broker/internal/registry"
+)
+
+// Streams implements admin.Streams and admin.Subscriptions.
+type Streams struct {
+	Registry *registry.Registry
+	// Peers is nil outside a cluster.
+	Peers *Peers
+}
+
+func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {
+	if s := a.Registry.Get(name); s != nil {
+		return s, nil
+	}
+	return nil, metadata.NotFound(name)
+}
+
+func (a Streams) complete(ctx context.Context, streams []admin.Stream) {
+	if a.Peers != nil {
+		a.Peers.complete(ctx, streams)
+	}
+}
+
+// Stream returns one stream.
+func (a Streams) Stream(ctx context.Context, name admin.Name) (admin.Stream, error) {
+	v, err := a.lookup(name.CatalogName())
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	out := []admin.Stream{streamView(v)}
+	a.complete(ctx, out)
+	return out[0], nil
+}
+
+// Streams returns all streams.
+func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
+	all := a.Registry.List()
+	out := make([]admin.Stream, 0, len(all))
+	for _, v := range all {
+		out = append(out, streamView(v))
+	}
+	a.complete(ctx, out)
+	return out, nil
+}
+
+// CreateStream creates a stream.
+func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (admin.Stream, bool, error) {
+	s, err := spec.CatalogSpec()
+	if err != nil {
+		return admin.Stream{}, false, err
+	}
+	v, created, err := a.Registry.Create(ctx, spec.Owner.CatalogOwner(), s, requestID)
+	if err != nil {
+		return admin.Stream{}, false, adminError(err)
+	}
+	return streamView(v), created, nil
+}
+
+// UpdateStream changes a stream.
+func (a Streams) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
+	v, err := a.Registry.Update(ctx, name.CatalogName(), change.CatalogChange())
+	if err != nil {
+		return admin.Stream{}, adminError(err)
+	}
+	return streamView(v), nil
+}
+
+// DeleteStream removes a stream and its records.
+func (a Streams) DeleteStream(ctx context.Context, name admin.Name) error {
+	return a.DeleteStreamIf(ctx, name, admin.StreamCondition{})
+}
+
+// DeleteStreamIf removes a stream and its records if the precondition holds.
+func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
+	return adminError(a.Registry.Delete(ctx, name.CatalogName(), only.CatalogCondition()))
+}
+
+func streamView(s *registry.Stream) admin.Stream {
+	e := s.Entry
+	out := admin.Stream{Spec: admin.SpecOf(e.Spec), Incarnation: e.Incarnation, CreatedAt: e.CreatedAt, Shards: make([]admin.Shard, e.Spec.Shards)}
+	out.Spec.Owner = admin.Owner(e.Owner)
+	for i := range out.Shards {
+		k, st := &out.Shards[i], s.Status(i)
+		k.Shard = uint32(i)
+		if i < len(e.Places) {
+			k.SetPlace(e.Places[i])
+			k.Leader = st.Leader
+		}
+		describeShard(k, &st)
+		if st.Shard == nil && k.Error == "" && s.Rejection != nil {
+			k.Error = s.Rejection.Message
+		}
+	}
+	return out
+}
+
+// describeShard fills in the state of a shard's local copy.
+func describeShard(k *admin.Shard, st *backend.Status) {
+	if s := st.Shard; s != nil {
+		info := s.Info()
+		k.OldestOffset, k.NextOffset = info.Oldest, info.Mark
+		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
+		if s.Remote != nil {
+			k.LogBytes, k.Note = s.Remote.Bytes(), s.Remote.Note()
+		}
+	}
+	if p := problemOf(st); p != nil {
+		k.Error, k.Detail = p.Advice(), p.Err.Error()
+	}
+}
+
+func problemOf(st *backend.Status) *backend.Problem {
+	if st.Shard == nil {
+		return st.Problem
+	}
+	info := st.Shard.Info()
+	return st.Shard.Problem(&info)
+}

@@ -1,0 +1,73 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/stream"
+)
+
+// Subscriptions returns the subscriptions of a stream, or of all streams if the name is zero.
+func (a Streams) Subscriptions(_ context.Context, of admin.Name) ([]admin.Subscription, error) {
+	var all []*registry.Stream
+	if of == (admin.Name{}) {
+		all = a.Registry.List()
+	} else {
+		v, err := a.lookup(of.CatalogName())
+		if err != nil {
+			return nil, err
+		}
+		all = []*registry.Stream{v}
+	}
+	var out []admin.Subscription
+	for _, v := range all {
+		for _, k := range v.LocalShards() {
+			for _, i := range k.Subscriptions() {
+				out = append(out, subscriptionView(&i))
+			}
+		}
+	}
+	return out, nil
+}
+
+// Subscription returns one subscription.
+func (a Streams) Subscription(ctx context.Context, id uint64) (admin.Subscription, error) {
+	all, err := a.Subscriptions(ctx, admin.Name{})
+	if err != nil {
+		return admin.Subscription{}, err
+	}
+	for i := range all {
+		if all[i].ID == id {
+			return all[i], nil
+		}
+	}
+	return admin.Subscription{}, noSubscription(id)
+}
+
+// EndSubscription ends a subscription. Its client may resubscribe.
+func (a Streams) EndSubscription(_ context.Context, id uint64) error {
+	for _, v := range a.Registry.List() {
+		for _, k := range v.LocalShards() {
+			if k.End(id) {
+				return nil
+			}
+		}
+	}
+	return noSubscription(id)
+}
+
+func noSubscription(id uint64) error {
+	return &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: fmt.Sprintf("there is no subscription %d", id)}
+}
+
+func subscriptionView(i *stream.SubscriptionInfo) admin.Subscription {
+	return admin.Subscription{
+		ID:    i.ID,
+		Name:  admin.Name{Tenant: i.Stream.Tenant, Namespace: i.Stream.Namespace, Stream: i.Stream.Stream},
+		Shard: i.Shard, Remote: i.Conn, Principal: i.Principal, State: i.State.String(), OnFull: i.OnFull.String(),
+		NextOffset: i.Next, LagRecords: i.LagRecords, LagEntries: i.LagEntries, LagBytes: i.LagBytes,
+		Delivered: i.Delivered, Dropped: i.Dropped, Since: i.Since,
+	}
+}

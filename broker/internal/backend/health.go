@@ -1,0 +1,179 @@
+package backend
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+)
+
+// Health counts a shard's disk operations, logs when writes fail and recover, and remembers
+// the current problem. It is safe for concurrent use.
+type Health struct {
+	// Log is labelled with the stream and shard.
+	Log *slog.Logger
+
+	m       *metrics.Metrics
+	failure atomic.Pointer[writeFailure] // set while the last write failed without effect
+
+	mu      sync.Mutex
+	corrupt *Problem // the first corruption found
+}
+
+type writeFailure struct {
+	since time.Time
+	err   error
+}
+
+// WriteSucceeded clears a write failure.
+func (h *Health) WriteSucceeded() {
+	if h.failure.Load() == nil {
+		return
+	}
+	if r := h.failure.Swap(nil); r != nil {
+		h.Log.Info("log is writable again", slog.Duration("after", time.Since(r.since).Truncate(time.Millisecond)))
+	}
+}
+
+// WriteFailed records a write that failed without effect.
+func (h *Health) WriteFailed(err error) {
+	r := h.failure.Load()
+	if r != nil && writeErrorKind(r.err) == writeErrorKind(err) {
+		return
+	}
+	next := &writeFailure{since: time.Now(), err: err}
+	if h.failure.CompareAndSwap(r, next) {
+		p := writeProblem(next.since, err)
+		h.Log.Warn("log is not writable, publishes are rejected", slog.String("do", p.Remedy), slog.Any("error", err))
+	}
+}
+
+// WriteError returns the error of the last write, or nil if it succeeded.
+func (h *Health) WriteError() error {
+	if f := h.failure.Load(); f != nil {
+		return f.err
+	}
+	return nil
+}
+
+func (h *Health) foundCorruption(err error, closed bool) {
+	h.m.Log.Errors.With(metrics.LogCorruption).Inc()
+	h.mu.Lock()
+	first := h.corrupt == nil
+	if first {
+		h.corrupt = corruptionProblem(err, closed)
+	}
+	h.mu.Unlock()
+	if first {
+		h.Log.Error("acknowledged records are corrupt", slog.Any("error", err))
+	}
+}
+
+// Repaired clears recorded corruption.
+func (h *Health) Repaired() {
+	h.mu.Lock()
+	h.corrupt = nil
+	h.mu.Unlock()
+}
+
+func (h *Health) problem() *Problem {
+	if r := h.failure.Load(); r != nil {
+		return writeProblem(r.since, r.err)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.corrupt
+}
+
+// OpenLog opens a segment log and records the outcome of its recovery. A corrupt log opens for reading.
+func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
+	cfg.Synced = func(took time.Duration, _ error) { h.m.Log.Sync.Observe(took.Seconds()) }
+	cfg.Trimmed = func(segments int) { h.m.Log.Trimmed.Add(float64(segments)) }
+	if committed := cfg.Committed; committed != nil {
+		cfg.Committed = func(next uint64, err error) {
+			if err != nil {
+				h.m.Log.Errors.With(metrics.LogPoisoned).Inc()
+			}
+			committed(next, err)
+		}
+	}
+	l, recovery, err := seglog.Open(cfg)
+	switch {
+	case err != nil:
+		return nil, err
+	case recovery.Corruption != nil:
+		h.foundCorruption(recovery.Corruption, true)
+	case recovery.ReadOnly != nil: // the next append retries
+		h.WriteFailed(recovery.ReadOnly)
+	}
+	return l, nil
+}
+
+// Monitor returns l with its appends and reads reported to h. closed, if set, runs after Close.
+func (h *Health) Monitor(l *seglog.Log, closed func()) stream.Log {
+	return monitoredLog{Log: stream.Segments(l), health: h, closed: closed}
+}
+
+type monitoredLog struct {
+	stream.Log
+	health *Health
+	closed func()
+}
+
+// Close implements stream.Log.
+func (w monitoredLog) Close() error {
+	if w.closed != nil {
+		defer w.closed()
+	}
+	return w.Log.Close()
+}
+
+// Append implements stream.Log.
+func (w monitoredLog) Append(records []seglog.Record) error {
+	err := w.Log.Append(records)
+	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
+	switch {
+	case err == nil:
+		w.health.m.Log.Appends.Inc()
+		w.health.WriteSucceeded()
+	case corrupt, errors.Is(err, seglog.ErrPoisoned), errors.Is(err, seglog.ErrClosed): // reported elsewhere
+	default:
+		w.health.m.Log.Errors.With(metrics.LogErrorKind(writeErrorKind(err))).Inc()
+		w.health.WriteFailed(err)
+	}
+	return err
+}
+
+// Reader implements stream.Log.
+func (w monitoredLog) Reader(from uint64) stream.Reader {
+	return monitoredReader{w.Log.Reader(from), w.health}
+}
+
+type monitoredReader struct {
+	stream.Reader
+	health *Health
+}
+
+// Read implements stream.Reader.
+func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
+	page, err := r.Reader.Read(limit, maxBytes, buf)
+	if err == nil {
+		r.health.m.Egress.LogReads.Inc()
+		return page, nil
+	}
+	_, tooOld := errors.AsType[*seglog.TooOldError](err)
+	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
+	switch {
+	case tooOld, errors.Is(err, seglog.ErrClosed): // not a log failure
+	case corrupt:
+		r.health.foundCorruption(err, false)
+	default:
+		r.health.m.Log.Errors.With(metrics.LogRead).Inc()
+	}
+	return page, err
+}

@@ -1,0 +1,104 @@
+package local
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/stream"
+)
+
+// Config configures a Backend.
+type Config struct {
+	*backend.Env
+
+	// Journals is nil without a data directory.
+	Journals *Journals
+	// ReserveOffsets durably reserves a memory shard's offsets below upTo and returns the reserved limit.
+	ReserveOffsets func(name catalog.Name, shard uint32, upTo uint64) (uint64, error)
+	// Standalone is the standalone catalog found at start-up, if any. Its memory shards may have assigned offsets.
+	Standalone *catalog.State
+
+	// Node and Instance identify a cluster member. They are empty on a standalone broker.
+	Node, Instance string
+	// Tombstoned confirms, in a cluster, that an incarnation's data may be removed.
+	Tombstoned func(incarnation string) bool
+}
+
+// Backend implements backend.Backend.
+type Backend struct {
+	cfg     Config
+	streams sync.Map // incarnation to *localStream
+}
+
+// New returns a Backend.
+func New(cfg Config) *Backend { return &Backend{cfg: cfg} }
+
+// Validate implements backend.Backend.
+func (b *Backend) Validate(spec *catalog.StreamSpec) error {
+	if spec.Durability == catalog.Durable && b.cfg.DataDir == "" {
+		return errors.New("a durable stream needs a broker with a data directory")
+	}
+	return nil
+}
+
+// Open implements backend.Backend.
+func (b *Backend) Open(e *catalog.Entry) backend.Stream {
+	s := &localStream{Backend: b}
+	s.view.Store(&view{entry: e})
+	b.streams.Store(e.Incarnation, s)
+	return s
+}
+
+func (b *Backend) stream(incarnation string) *localStream {
+	v, _ := b.streams.Load(incarnation)
+	s, _ := v.(*localStream)
+	return s
+}
+
+// Shard returns a shard that this broker owns and has open, or nil.
+func (b *Backend) Shard(key route.Key) *Shard {
+	if s := b.stream(key.Incarnation); s != nil {
+		if slots := s.view.Load().slots; int(key.Shard) < len(slots) {
+			return slots[key.Shard].shard.Load()
+		}
+	}
+	return nil
+}
+
+// Fence durably stops writes to a shard that is moving to another broker. Its log stays readable.
+func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
+	s := b.stream(key.Incarnation)
+	if s == nil {
+		return fmt.Errorf("broker: incarnation %s: %w", key.Incarnation, catalog.ErrNotFound)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e, k := s.view.Load().entry, b.Shard(key)
+	if k == nil || e.Places[key.Shard].Moving != to {
+		return fmt.Errorf("broker: shard %d of %s is not being moved to %s", key.Shard, e.Spec.Name, to)
+	}
+	k.fenced.Store(true)
+	b.cfg.Routes.Notify()
+	if err := k.Close(ctx, stream.EndShutdown); err != nil {
+		return err
+	}
+	// An earlier call may have timed out in Close. A poisoned log acknowledges nothing more.
+	if k.Written() > k.Mark() && k.Info().Err == nil {
+		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name)
+	}
+	return datadir.MarkTransferred(datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), k.Epoch, to)
+}
+
+// assignment returns a shard's assignment and whether this broker owns the shard.
+func (b *Backend) assignment(e *catalog.Entry, shard int) (p catalog.ShardPlace, owned bool) {
+	if e.Places != nil {
+		p = e.Places[shard]
+	}
+	return p, p.Owner == b.cfg.Node && p.Instance == b.cfg.Instance
+}

@@ -1,0 +1,159 @@
+package local
+
+import (
+	"errors"
+	"log/slog"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wal"
+)
+
+// checkpointConcurrency is low because checkpoints compete with publishes for the disk.
+const checkpointConcurrency = 2
+
+// Journals manages the durable shards' parts of the write-ahead log. An acknowledged record
+// stays in its journal until the shard's own log is flushed.
+type Journals struct {
+	wal     *wal.Log
+	dataDir string
+	log     *slog.Logger
+
+	carrying sync.Mutex // serializes moving, dropping and attaching journals
+
+	mu   sync.Mutex
+	uses map[string]*journalUse // by key
+}
+
+// journalUse attaches a journal to an open log.
+type journalUse struct {
+	*wal.Journal
+
+	of  *Journals
+	key string
+	log *seglog.Log // nil while it is being opened; guarded by Journals.mu
+}
+
+// NewJournals returns the journals in w.
+func NewJournals(w *wal.Log, dataDir string, log *slog.Logger) *Journals {
+	return &Journals{wal: w, dataDir: dataDir, log: log, uses: make(map[string]*journalUse)}
+}
+
+const journalPrefix = "shard/"
+
+func journalKey(e *catalog.Entry, shard int) string {
+	return journalPrefix + e.Incarnation + "/" + strconv.Itoa(shard)
+}
+
+// use attaches a shard's journal until end is called.
+func (j *Journals) use(e *catalog.Entry, shard int) (*journalUse, error) {
+	u := &journalUse{of: j, key: journalKey(e, shard)}
+	j.carrying.Lock()
+	defer j.carrying.Unlock()
+	var err error
+	if u.Journal, err = j.wal.Journal(u.key); err != nil {
+		return nil, err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.uses[u.key] = u
+	return u, nil
+}
+
+// opened makes the log available for checkpoints.
+func (u *journalUse) opened(l *seglog.Log) {
+	u.of.mu.Lock()
+	defer u.of.mu.Unlock()
+	u.log = l
+}
+
+// end detaches the journal.
+func (u *journalUse) end() {
+	u.of.mu.Lock()
+	defer u.of.mu.Unlock()
+	if u.of.uses[u.key] == u {
+		delete(u.of.uses, u.key)
+	}
+}
+
+// user returns the log attached to a journal, or busy if the log is being opened.
+func (j *Journals) user(key string) (l *seglog.Log, busy bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	u := j.uses[key]
+	if u == nil {
+		return nil, false
+	}
+	return u.log, u.log == nil
+}
+
+// Forget discards the journal of a closed shard whose records are about to be replaced.
+func (j *Journals) Forget(e *catalog.Entry, shard int) error {
+	own, err := j.wal.Journal(journalKey(e, shard))
+	if err == nil {
+		own.Forget()
+	}
+	return err
+}
+
+// Relieve flushes the logs that prevent the write-ahead log from removing its oldest file.
+func (j *Journals) Relieve(keys []string) {
+	var g errgroup.Group
+	g.SetLimit(checkpointConcurrency)
+	for _, key := range keys {
+		if !strings.HasPrefix(key, journalPrefix) {
+			continue
+		}
+		g.Go(func() error {
+			if err := j.relieveOne(key); err != nil && !errors.Is(err, seglog.ErrClosed) && !errors.Is(err, wal.ErrClosed) {
+				j.log.Warn("failed to release a shard's records from the write-ahead log", slog.String("journal", key), slog.Any("error", err))
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // errors are logged above
+}
+
+func (j *Journals) relieveOne(key string) error {
+	l, _ := j.user(key)
+	if l != nil {
+		err := l.Checkpoint()
+		if err == nil || errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrDiskFull) || errors.Is(err, seglog.ErrReadOnly) {
+			return err
+		}
+	}
+	// The log is corrupt or closed, so the records must stay in the write-ahead log.
+	j.carrying.Lock()
+	defer j.carrying.Unlock()
+	if now, busy := j.user(key); busy || now != l {
+		return nil // a newly opened log takes the records
+	}
+	own, err := j.wal.Journal(key)
+	if err != nil {
+		return err
+	}
+	if l == nil {
+		gone, err := j.deleted(key)
+		if err != nil {
+			return err
+		}
+		if gone {
+			own.Forget()
+			return nil
+		}
+	}
+	return own.Carry()
+}
+
+// deleted reports whether the directory of a journal's stream has been removed.
+func (j *Journals) deleted(key string) (bool, error) {
+	incarnation, _, _ := strings.Cut(strings.TrimPrefix(key, journalPrefix), "/")
+	dirs, err := datadir.FindStream(j.dataDir, incarnation)
+	return err == nil && len(dirs) == 0, err
+}

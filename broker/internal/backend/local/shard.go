@@ -1,0 +1,152 @@
+package local
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+)
+
+// Shard is an open shard that this broker owns.
+type Shard struct {
+	backend.Shard
+
+	// Segments is nil for a memory shard.
+	Segments *seglog.Log
+	// Epoch is the owner epoch in which the shard was opened.
+	Epoch uint64
+
+	spec   catalog.StreamSpec // in effect
+	fenced atomic.Bool        // rejects writes because it is being moved, deleted or closed
+}
+
+// openShard opens shard i. reopen means that this process has opened it before.
+func (b *Backend) openShard(e *catalog.Entry, i int, reopen bool) (*Shard, error) {
+	p, _ := b.assignment(e, i)
+	k := &Shard{Epoch: p.Epoch, spec: e.Spec}
+	k.Health = b.cfg.NewHealth(e, i)
+	var err error
+	if e.Spec.Durability == catalog.Memory {
+		err = b.openMemory(k, e, i, reopen)
+	} else {
+		err = b.openDurable(k, e, i)
+	}
+	if err != nil {
+		return nil, err
+	}
+	k.OpenedAt = k.Mark()
+	return k, nil
+}
+
+func (b *Backend) openMemory(k *Shard, e *catalog.Entry, i int, reopen bool) error {
+	used, err := b.servedBefore(e, i)
+	if err != nil {
+		return err
+	}
+	cfg := b.cfg.ShardConfig(&e.Spec, i)
+	cfg.First = e.FirstOffsets[i]
+	if used || reopen { // any reserved offset may have been assigned
+		cfg.First = e.StartOffsets()[i]
+	}
+	name := e.Spec.Name
+	cfg.Reserve = func(upTo uint64) (uint64, error) {
+		limit, err := b.cfg.ReserveOffsets(name, uint32(i), upTo)
+		if err != nil {
+			k.Health.WriteFailed(err)
+		} else {
+			k.Health.WriteSucceeded()
+		}
+		return limit, err
+	}
+	k.Shard.Shard, err = stream.Open(cfg, nil)
+	return err
+}
+
+// servedBefore reports whether another process may have served a memory shard.
+func (b *Backend) servedBefore(e *catalog.Entry, i int) (bool, error) {
+	if b.cfg.Standalone != nil {
+		if old := b.cfg.Standalone.ByIncarnation(e.Incarnation); old != nil && i < int(old.Spec.Shards) {
+			return true, nil
+		}
+	}
+	if e.Places == nil {
+		return false, nil
+	}
+	first, err := datadir.MarkServed(datadir.ShardDir(b.cfg.DataDir, e, i))
+	return !first || e.Places[i].Epoch != 1, err
+}
+
+func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
+	logCfg, err := b.cfg.LogConfig(e, i)
+	if err != nil {
+		return err
+	}
+	transferred := false
+	if e.Places != nil {
+		if transferred, err = datadir.WasTransferred(logCfg.Dir, &e.Places[i]); err != nil {
+			return err
+		}
+	}
+	cfg := b.cfg.ShardConfig(&e.Spec, i)
+	cfg.Expire = func() {
+		if err := k.Segments.Expire(); err != nil {
+			k.Health.Log.Debug("failed to remove expired records", slog.Any("error", err))
+		}
+	}
+	k.Shard.Shard, err = stream.Open(cfg, func(h stream.Hooks) (stream.Log, error) {
+		journal, err := b.cfg.Journals.use(e, i)
+		if err != nil {
+			return nil, err
+		}
+		logCfg.Journal, logCfg.Committed, logCfg.OnRecover = journal, h.Committed, h.OnRecover
+		logCfg.RestoreState, logCfg.SnapshotState = h.RestoreState, h.SnapshotState
+		if k.Segments, err = k.Health.OpenLog(logCfg); err != nil {
+			journal.end()
+			return nil, err
+		}
+		journal.opened(k.Segments)
+		return k.Health.Monitor(k.Segments, journal.end), nil
+	})
+	if err != nil {
+		return err
+	}
+	k.retain(&e.Spec)
+	if transferred { // the log stays open, because the destination may fetch again
+		k.fenced.Store(true)
+		return k.Close(context.Background(), stream.EndShutdown)
+	}
+	return nil
+}
+
+// applySettings changes the settings of an open shard.
+func (b *Backend) applySettings(k *Shard, e *catalog.Entry, i int) error {
+	if k.spec == e.Spec {
+		return nil
+	}
+	if err := k.Reconfigure(b.cfg.ShardConfig(&e.Spec, i)); err != nil {
+		return err
+	}
+	if k.Segments != nil {
+		k.retain(&e.Spec)
+		cfg, err := b.cfg.LogConfig(e, i)
+		if err != nil {
+			return err
+		}
+		if err := k.Segments.Configure(cfg); err != nil {
+			return err
+		}
+	}
+	k.spec = e.Spec
+	return nil
+}
+
+func (k *Shard) retain(spec *catalog.StreamSpec) {
+	k.Retain(k.Segments, backend.ShardRetention(spec), func(err error) {
+		k.Health.Log.Warn("failed to apply retention; retrying periodically", slog.Any("error", err))
+	})
+}

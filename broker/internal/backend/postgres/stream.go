@@ -1,0 +1,110 @@
+package postgres
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/stream"
+)
+
+// databaseStream implements backend.Stream.
+type databaseStream struct {
+	*Backend
+
+	shard   atomic.Pointer[shard]
+	problem atomic.Pointer[backend.Problem] // why shard is nil
+	spec    catalog.StreamSpec              // in effect
+	sealed  bool
+}
+
+// Configure implements backend.Stream.
+func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error {
+	var counts backend.Counts
+	if d := s.shard.Load(); d != nil {
+		if e.Deleting || !s.sealed && s.spec == e.Spec {
+			return nil
+		}
+		s.shard.Store(nil)
+		s.Env.Routes.Notify()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backend.OperationTimeout)
+		defer cancel()
+		if err := d.release(ctx, stream.EndShutdown); err != nil {
+			s.Env.Log.Warn("failed to close shard", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
+		}
+		if k := d.open.Load(); k != nil {
+			counts = k.Counts()
+		}
+	}
+	d, err := s.connect(e, counts)
+	if err != nil {
+		if s.problem.CompareAndSwap(nil, databaseProblem(err, time.Now())) {
+			s.Env.Log.Error("shard cannot be served", slog.String("stream", e.Spec.Name.String()), slog.Int("shard", 0), slog.Any("error", err))
+		}
+		return backend.NotReady("the stream's database cannot be opened", err)
+	}
+	s.spec, s.sealed = e.Spec, false
+	s.shard.Store(d)
+	return nil
+}
+
+// Status implements backend.Stream.
+func (s *databaseStream) Status(int) backend.Status {
+	notReady := route.State{Reason: stream.ReasonNotReady}
+	d := s.shard.Load()
+	if d == nil {
+		return backend.Status{Problem: s.problem.Load(), Route: notReady}
+	}
+	if k := d.open.Load(); k != nil {
+		return backend.Status{Shard: k, Handle: d, Route: route.State{Local: k.Shard}}
+	}
+	return backend.Status{Problem: d.Problem(), Handle: d, Route: notReady}
+}
+
+// Seal implements backend.Stream. In a cluster, any broker may report the final offset.
+func (s *databaseStream) Seal(ctx context.Context, e *catalog.Entry) ([]catalog.ShardEnd, error) {
+	d := s.shard.Load()
+	switch {
+	case d == nil && e.Places != nil: // another broker can query the database
+		return nil, nil
+	case d == nil:
+		return []catalog.ShardEnd{{End: backend.UnknownEnd(e, 0)}}, nil
+	}
+	s.sealed = true
+	drain, cancelDrain := context.WithTimeout(ctx, backend.OperationTimeout)
+	defer cancelDrain()
+	if err := d.drain(drain, stream.EndDeleted); err != nil {
+		s.Env.Log.Warn("failed to close shard before deletion", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
+	}
+	query, cancel := context.WithTimeout(context.WithoutCancel(ctx), backend.OperationTimeout)
+	defer cancel()
+	return []catalog.ShardEnd{{End: d.EndAt(query)}}, nil
+}
+
+// Delete implements backend.Stream. The records stay in the database.
+func (s *databaseStream) Delete(ctx context.Context) error {
+	if d := s.shard.Load(); d != nil {
+		return d.release(ctx, stream.EndDeleted)
+	}
+	return nil
+}
+
+// Drain implements backend.Stream.
+func (s *databaseStream) Drain(ctx context.Context) error {
+	if d := s.shard.Load(); d != nil {
+		return d.drain(ctx, stream.EndShutdown)
+	}
+	return nil
+}
+
+// Close implements backend.Stream.
+func (s *databaseStream) Close() error {
+	if d := s.shard.Load(); d != nil {
+		return d.Close()
+	}
+	return nil
+}

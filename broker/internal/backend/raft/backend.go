@@ -1,0 +1,178 @@
+package raft
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/metadata"
+	"felix.dev/felix/broker/internal/notify"
+	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/broker/replica"
+	"felix.dev/felix/broker/stream"
+)
+
+// Config configures a Backend.
+type Config struct {
+	*backend.Env
+
+	Node  string
+	Store *metadata.Raft
+	// Fetches serves this broker's replicas to other brokers, and Dial connects to theirs.
+	Fetches *replica.Fetches
+	Dial    func(ctx context.Context, node string) (net.Conn, error)
+}
+
+// Backend implements backend.Backend and hosts this broker's replicas.
+type Backend struct {
+	cfg    Config
+	groups [catalog.MaxGroups + 1]atomic.Pointer[group]
+	logs   sync.Map      // replica.ShardKey to *logState
+	work   notify.Signal // wakes Run
+
+	mu      sync.Mutex
+	open    map[string]bool             // incarnations between Open and Delete
+	orphans map[replica.ShardKey]uint32 // shards without an open stream, and their groups
+}
+
+// group is the local replica of a Raft group.
+type group struct {
+	*replica.Group
+
+	resynced atomic.Bool               // its streams were requeued since leadership last changed
+	timedOut atomic.Pointer[time.Time] // when a proposal last timed out
+}
+
+// New returns a Backend.
+func New(cfg Config) *Backend {
+	return &Backend{cfg: cfg, open: make(map[string]bool), orphans: make(map[replica.ShardKey]uint32)}
+}
+
+// Validate implements backend.Backend. A cluster member can serve every valid Quorum spec.
+func (b *Backend) Validate(*catalog.StreamSpec) error { return nil }
+
+// Open implements backend.Backend.
+func (b *Backend) Open(e *catalog.Entry) backend.Stream {
+	s := &quorumStream{Backend: b}
+	s.entry.Store(e)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.open[e.Incarnation] = true
+	return s
+}
+
+// leading returns a group if this broker serves as its leader, or nil.
+func (b *Backend) leading(id uint32) *group {
+	if g := b.groups[id].Load(); g != nil && g.Serving() {
+		return g
+	}
+	return nil
+}
+
+// NewMachine implements cluster.Config.NewMachine.
+func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership), error) {
+	if id > catalog.MaxGroups {
+		return nil, nil, fmt.Errorf("broker: group %d exceeds the limit of %d groups", id, catalog.MaxGroups)
+	}
+	g := &group{}
+	var err error
+	g.Group, err = replica.New(replica.Config{
+		Group: id, OpenLog: b.openLog, Shard: b.shardConfig, Settings: settingsOf, RemoveLog: b.removeLog,
+		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect,
+		Changed: func() { b.groupChanged(g) },
+		Metrics: replicaMetrics(&b.cfg.Metrics.Replica), Log: b.cfg.Log,
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	b.groups[id].Store(g)
+	b.cfg.Fetches.Add(g.Group)
+	return g.Group, func(l quorum.Leadership) {
+		g.OnLeader(l)
+		g.resynced.Store(false)
+		b.work.Notify()
+	}, nil
+}
+
+func (b *Backend) groupChanged(g *group) {
+	b.cfg.Routes.Notify()
+	if !g.Serving() {
+		g.resynced.Store(false)
+	} else if !g.resynced.Load() {
+		b.work.Notify()
+	}
+}
+
+// Started implements cluster.Config.Started.
+func (b *Backend) Started(id uint32, q *quorum.Group) {
+	if g := b.groups[id].Load(); g != nil {
+		g.Start(q)
+	}
+	b.cfg.Routes.Notify()
+}
+
+// Stopped implements cluster.Config.Stopped. It removes the replica's logs if this broker has left the group.
+func (b *Backend) Stopped(ctx context.Context, id uint32, removed bool) error {
+	if g := b.groups[id].Swap(nil); g != nil {
+		b.cfg.Fetches.Remove(g.Group)
+		shards := g.Shards()
+		err := g.Close(ctx)
+		for i := range shards {
+			b.logs.Delete(shards[i].Key)
+		}
+		b.cfg.Routes.Notify()
+		if err != nil {
+			return err
+		}
+	}
+	if !removed {
+		return nil
+	}
+	// An earlier process may have closed the replica, so the catalog supplies the list of shards.
+	for e, shard := range b.assigned(id) {
+		if err := b.removeShardDir(datadir.ShardDir(b.cfg.DataDir, e, shard)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// assigned yields the shards that the catalog assigns to a group. It scans all streams.
+func (b *Backend) assigned(id uint32) iter.Seq2[*catalog.Entry, int] {
+	return func(yield func(*catalog.Entry, int) bool) {
+		for e := range b.cfg.Store.State().All() {
+			for shard, p := range e.Places {
+				if p.Group == id && !yield(e, shard) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// peers returns the other members of a group.
+func (b *Backend) peers(group uint32) (nodes []string) {
+	g, _ := b.cfg.Store.State().Group(group)
+	for _, member := range g.Members {
+		if member.Node != b.cfg.Node {
+			nodes = append(nodes, member.Node)
+		}
+	}
+	return nodes
+}
+
+// redirect returns where subscribers find a new leader, or nil if it has no client address.
+func (b *Backend) redirect(node string, term uint64) *stream.Moved {
+	leader, _ := b.cfg.Store.State().Broker(node)
+	if leader.Client == "" {
+		return nil
+	}
+	return &stream.Moved{NodeID: node, Addr: leader.Client, Generation: term}
+}

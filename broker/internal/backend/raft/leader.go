@@ -1,0 +1,110 @@
+package raft
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/replica"
+	"felix.dev/felix/broker/stream"
+)
+
+const (
+	retryInterval = time.Second
+	// proposalConcurrency limits concurrent proposals, which share Raft round trips.
+	proposalConcurrency = 32
+)
+
+// Run performs the work that follows leadership changes and deletions, until ctx ends.
+// requeue schedules a reconcile of a stream.
+func (b *Backend) Run(ctx context.Context, requeue func(catalog.Name)) {
+	for ctx.Err() == nil {
+		work := b.work.Next()
+		for id := range uint32(len(b.groups)) {
+			if g := b.leading(id); g != nil && !g.resynced.Swap(true) {
+				b.resync(id, g, requeue)
+			}
+		}
+		var retry <-chan time.Time
+		if b.dropOrphans(ctx) {
+			retry = time.After(retryInterval)
+		}
+		select {
+		case <-ctx.Done():
+		case <-work:
+		case <-retry:
+		}
+	}
+}
+
+func (b *Backend) resync(id uint32, g *group, requeue func(catalog.Name)) {
+	for e := range b.assigned(id) {
+		requeue(e.Spec.Name)
+	}
+	shards := g.Shards()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range shards {
+		if key := shards[i].Key; !b.open[key.Incarnation] {
+			b.orphans[key] = id
+		}
+	}
+}
+
+// dropOrphans drops the orphans that have a tombstone, and reports whether to check again.
+// An orphan without a tombstone is retained, because this broker's catalog may be behind.
+func (b *Backend) dropOrphans(ctx context.Context) (again bool) {
+	b.mu.Lock()
+	maps.DeleteFunc(b.orphans, func(key replica.ShardKey, id uint32) bool { return b.open[key.Incarnation] || b.leading(id) == nil })
+	orphans := maps.Clone(b.orphans)
+	b.mu.Unlock()
+
+	var drops errgroup.Group
+	drops.SetLimit(proposalConcurrency)
+	for key, id := range orphans {
+		g := b.leading(id)
+		if g == nil || !b.cfg.Store.State().Buried(key.Incarnation) {
+			continue
+		}
+		drops.Go(func() error {
+			err := g.propose(ctx, func(ctx context.Context) error { return g.Drop(ctx, key) })
+			if err == nil {
+				b.mu.Lock()
+				delete(b.orphans, key)
+				b.mu.Unlock()
+			}
+			return err
+		})
+	}
+	b.logFailure(ctx, drops.Wait())
+	return len(orphans) > 0
+}
+
+var errGroupStalled = errors.New("broker: a recent proposal to the group timed out")
+
+// propose runs do with a deadline. It fails immediately for a short time after a timeout, so
+// that a stalled group does not occupy all of the reconciler's workers.
+func (g *group) propose(ctx context.Context, do func(context.Context) error) error {
+	if at := g.timedOut.Load(); at != nil && time.Since(*at) < retryInterval {
+		return errGroupStalled
+	}
+	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+	defer cancel()
+	err := do(ctx)
+	if err != nil && ctx.Err() != nil {
+		g.timedOut.Store(new(time.Now()))
+	}
+	return err
+}
+
+func (b *Backend) logFailure(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, stream.ErrNotLeader) && !errors.Is(err, errGroupStalled) {
+		b.cfg.Log.Warn("failed to reconcile the group's shards with the catalog; retrying", slog.Any("error", err))
+	}
+}

@@ -1,0 +1,140 @@
+package raft
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/replica"
+	"felix.dev/felix/broker/stream"
+)
+
+// quorumStream implements backend.Stream.
+type quorumStream struct {
+	*Backend
+
+	entry atomic.Pointer[catalog.Entry]
+}
+
+func shardKey(e *catalog.Entry, shard int) replica.ShardKey {
+	return replica.ShardKey(backend.Key(e, shard))
+}
+
+// eachLed calls f concurrently for the shards that this broker leads, except those whose final offset is known.
+func (s *quorumStream) eachLed(ctx context.Context, e *catalog.Entry, f func(g *group, shard int) error) error {
+	var calls errgroup.Group
+	calls.SetLimit(proposalConcurrency)
+	for shard, p := range e.Places {
+		if g := s.leading(p.Group); g != nil && !backend.EndReported(e, shard) {
+			calls.Go(func() error { return f(g, shard) })
+		}
+	}
+	err := calls.Wait()
+	s.logFailure(ctx, err)
+	return err
+}
+
+// Configure implements backend.Stream. It opens missing shards even during a deletion: an
+// earlier proposal to open one may still commit, so only a sealed shard has a final offset.
+func (s *quorumStream) Configure(ctx context.Context, e *catalog.Entry) error {
+	s.entry.Store(e)
+	spec, err := json.Marshal(shardSpec{e.Spec})
+	if err != nil {
+		return fmt.Errorf("broker: stream %s: %w", e.Spec.Name, err)
+	}
+	// A stale catalog may list a deleted stream. Reopening its shards would reuse offsets.
+	syncCatalog := sync.OnceValue(func() error {
+		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+		defer cancel()
+		return s.cfg.Store.Cluster.Sync(ctx)
+	})
+	return s.eachLed(ctx, e, func(g *group, shard int) error {
+		key := shardKey(e, shard)
+		current, exists := g.Spec(key)
+		if exists && (e.Deleting || bytes.Equal(current, spec)) {
+			return nil
+		}
+		return g.propose(ctx, func(ctx context.Context) error {
+			if exists {
+				return g.Configure(ctx, key, spec)
+			}
+			if err := syncCatalog(); err != nil {
+				return fmt.Errorf("broker: sync catalog before opening shards: %w", err)
+			}
+			if now := s.cfg.Store.State().ByIncarnation(e.Incarnation); now == nil || now.Deleting != e.Deleting {
+				return nil // another reconcile follows
+			}
+			return g.OpenShard(ctx, replica.Opening{Key: key, First: e.FirstOffsets[shard], Spec: spec})
+		})
+	})
+}
+
+// Status implements backend.Stream.
+func (s *quorumStream) Status(shard int) (st backend.Status) {
+	e := s.entry.Load()
+	if shard >= len(e.Places) {
+		st.Route.Reason = stream.ReasonNotReady
+		return st
+	}
+	id := e.Places[shard].Group
+	g := s.groups[id].Load()
+	if g != nil {
+		st.Shard = s.replicaOf(g, shardKey(e, shard))
+	}
+	var known bool
+	st.Leader, st.Route.Generation, known = s.cfg.Store.Cluster.Leader(id)
+	switch serving := g != nil && g.Serving(); {
+	case serving && st.Shard != nil && st.Shard.Leads():
+		st.Route.Local = st.Shard.Shard
+	case serving || !known || st.Leader == s.cfg.Node:
+		st.Route.Reason = stream.ReasonNotReady
+	default:
+		st.Route.Node = st.Leader
+	}
+	return st
+}
+
+// Seal implements backend.Stream.
+func (s *quorumStream) Seal(ctx context.Context, e *catalog.Entry) (ends []catalog.ShardEnd, err error) {
+	sealed := make(chan catalog.ShardEnd, len(e.Places))
+	err = s.eachLed(ctx, e, func(g *group, shard int) error {
+		return g.propose(ctx, func(ctx context.Context) error {
+			end, err := g.Seal(ctx, shardKey(e, shard))
+			if err == nil {
+				sealed <- catalog.ShardEnd{Shard: uint32(shard), End: end}
+			}
+			return err
+		})
+	})
+	close(sealed)
+	for end := range sealed {
+		ends = append(ends, end)
+	}
+	return ends, err
+}
+
+// Delete implements backend.Stream. Run drops the shards.
+func (s *quorumStream) Delete(context.Context) error {
+	e := s.entry.Load()
+	s.mu.Lock()
+	delete(s.open, e.Incarnation)
+	for shard, p := range e.Places {
+		s.orphans[shardKey(e, shard)] = p.Group
+	}
+	s.mu.Unlock()
+	s.work.Notify()
+	return nil
+}
+
+// Drain implements backend.Stream. The shards keep serving until their groups have transferred leadership.
+func (s *quorumStream) Drain(context.Context) error { return nil }
+
+// Close implements backend.Stream. The logs close with their groups, in Stopped.
+func (s *quorumStream) Close() error { return nil }

@@ -1,0 +1,109 @@
+package backend
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/notify"
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs"
+)
+
+// Env holds the broker-wide settings from which shard and log configurations are derived.
+type Env struct {
+	DataDir string // empty if the broker has no storage
+	FS      vfs.FS // holds the logs
+
+	// Defaults for streams that do not override them.
+	Shard        stream.Config
+	SegmentBytes int64
+	Fsync        catalog.Fsync
+
+	// Routes is notified when the Route of a shard may have changed.
+	Routes  *notify.Signal
+	Now     func() time.Time // defaults to time.Now
+	Metrics *metrics.Metrics
+	Log     *slog.Logger
+}
+
+// NewHealth returns the health tracker for a shard.
+func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
+	return &Health{Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), m: env.Metrics}
+}
+
+// ShardConfig combines a stream's settings with the defaults.
+func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
+	cfg := env.Shard
+	cfg.Name, cfg.Shard, cfg.Now = stream.Name(spec.Name), uint32(shard), env.Now
+	cfg.TailBytes = cmp.Or(spec.TailBytes, cfg.TailBytes)
+	cfg.Queue.Entries = cmp.Or(spec.Queue.Entries, cfg.Queue.Entries)
+	cfg.Queue.Bytes = cmp.Or(spec.Queue.Bytes, cfg.Queue.Bytes)
+	if spec.Queue.OnFull != "" {
+		cfg.Queue.OnFull, _ = stream.ParseOnFull(string(spec.Queue.OnFull)) // validated by the catalog
+	}
+	if spec.Durability == catalog.Memory { // the tail ring is its only storage
+		cfg.MaxAge = spec.Retention.MaxAge
+		if cfg.Queue.OnFull == stream.CatchUp {
+			cfg.Queue.OnFull = stream.DropNew
+		}
+		if spec.TailBytes == 0 && spec.Retention.MaxBytes > 0 {
+			cfg.TailBytes = PerShard(spec.Retention.MaxBytes, spec.Shards)
+		}
+	}
+	if spec.Retention.OnFull == catalog.RejectNew {
+		cfg.MaxBytes = PerShard(spec.Retention.MaxBytes, spec.Shards)
+	}
+	return cfg
+}
+
+// LogConfig returns the configuration of a shard's log.
+func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
+	spec := &e.Spec
+	cfg := seglog.Config{
+		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
+		First: e.FirstOffsets[i], Now: env.Now, Log: env.Log,
+	}
+	limits := ShardRetention(spec)
+	cfg.MaxBytes, cfg.MaxAge, cfg.KeepAll = limits.MaxBytes, limits.MaxAge, limits.KeepAll
+	mode, every := env.Fsync.Mode, env.Fsync.Every
+	if spec.Fsync.Mode != "" {
+		mode, every = spec.Fsync.Mode, cmp.Or(spec.Fsync.Every, every)
+	}
+	if mode == catalog.FsyncInterval {
+		cfg.Fsync, cfg.FsyncEvery = seglog.FsyncInterval, every
+	}
+	b, err := hex.DecodeString(e.Incarnation)
+	if err != nil || len(b) != len(cfg.Incarnation) {
+		return cfg, fmt.Errorf("broker: incarnation %q of stream %s is not 32 hexadecimal digits", e.Incarnation, spec.Name)
+	}
+	copy(cfg.Incarnation[:], b)
+	return cfg, nil
+}
+
+// CopyConfig is LogConfig for records ordered elsewhere. The log syncs and trims only on
+// request. Call SetRetention after opening it, which determines the segment size.
+func (env *Env) CopyConfig(e *catalog.Entry, i int) (seglog.Config, error) {
+	cfg, err := env.LogConfig(e, i)
+	cfg.Fsync, cfg.FsyncEvery, cfg.MaxBytes, cfg.MaxAge = seglog.FsyncManual, 0, 0, 0
+	return cfg, err
+}
+
+// ShardRetention returns one shard's share of a stream's retention limits.
+func ShardRetention(spec *catalog.StreamSpec) seglog.Retention {
+	r := seglog.Retention{MaxAge: spec.Retention.MaxAge}
+	if spec.Retention.MaxBytes > 0 {
+		r.MaxBytes = PerShard(spec.Retention.MaxBytes, spec.Shards)
+		r.KeepAll = spec.Retention.OnFull == catalog.RejectNew
+	}
+	return r
+}
+
+// PerShard returns one shard's share of a stream's byte limit.
+func PerShard(total int64, shards uint32) int64 { return max(1, total/int64(shards)) }

@@ -1,0 +1,71 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+)
+
+const subscriberPoll = 5 * time.Millisecond
+
+// Shard is a shard that is open on this broker.
+type Shard struct {
+	*stream.Shard
+
+	// Health tracks the shard's disk I/O. It is nil if the shard does none.
+	Health *Health
+	// Remote is the database that stores the records, if any.
+	Remote Remote
+	// OpenedAt is the committed mark when the shard was opened.
+	OpenedAt uint64
+	// Skipped, if set, counts the offsets since OpenedAt that hold no record.
+	Skipped func() uint64
+	// Earlier holds the counts from before the shard was reopened, so that metrics never decrease.
+	Earlier Counts
+}
+
+// Remote describes storage outside the broker.
+type Remote interface {
+	Bytes() int64
+	Note() string
+	Problem() *Problem
+}
+
+// Counts are the records committed to a shard, and those dropped for slow subscribers.
+type Counts struct{ Records, Dropped uint64 }
+
+// Counts returns the totals since the broker started.
+func (s *Shard) Counts() Counts {
+	info := s.Info()
+	records := info.Mark - min(s.OpenedAt, info.Mark)
+	if s.Skipped != nil {
+		records -= min(s.Skipped(), records)
+	}
+	return Counts{Records: s.Earlier.Records + records, Dropped: s.Earlier.Dropped + info.Dropped}
+}
+
+// Problem returns what needs an operator's attention, or nil. info is the result of Info.
+func (s *Shard) Problem(info *stream.ShardInfo) *Problem {
+	switch {
+	case info.Err != nil:
+		return poisonedProblem(info.Err)
+	case s.Remote != nil:
+		return s.Remote.Problem()
+	case s.Health != nil:
+		return s.Health.problem()
+	}
+	return nil
+}
+
+// Release closes the shard, waits until its subscribers have left or ctx ends, and closes its log.
+func (s *Shard) Release(ctx context.Context, reason stream.EndReason) error {
+	err := s.Close(ctx, reason)
+	tick := time.NewTicker(subscriberPoll)
+	defer tick.Stop()
+	for s.Info().Subscriptions > 0 && ctx.Err() == nil {
+		<-tick.C
+	}
+	return errors.Join(err, s.CloseLog())
+}

@@ -1,0 +1,6 @@
+//go:build !linux && !darwin && !freebsd
+
+package datadir
+
+// Usage returns zeros on this platform.
+func Usage(string) (total, free int64, err error) { return 0, 0, nil }

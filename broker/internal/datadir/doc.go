@@ -1,0 +1,21 @@
+// Package datadir manages a broker's data directory: its layout, lock, identity, marker
+// files and quarantine.
+//
+//	lock                  held by the running broker
+//	catalog.json          stream catalog of a standalone broker
+//	wal/                  write-ahead log shared by all shards and Raft groups
+//	instance              identity of this directory; without it the broker is a new instance
+//	cluster.json          cluster id and last known peer addresses
+//	removed/<instance>/   quarantined data of a broker that was removed and rejoined
+//	raft/<group>/         Raft terms, votes and snapshots
+//	quic-reset.key        stateless reset key, so that clients detect a restart immediately
+//	tls/                  self-signed certificate
+//	dev/                  key, token and context file for development mode
+//	streams/<tenant>/<namespace>/<stream>/<incarnation>/<shard>/   shard log
+//
+// The write-ahead log can hold acknowledged records that are not yet durable in the shard
+// logs.
+//
+// A stream's directory is removed only after the catalog has a tombstone for the stream.
+// Other data unknown to the catalog is reported and left in place.
+package datadir

@@ -1,0 +1,58 @@
+package datadir
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+const instanceBytes = 8
+
+// Instance reads or creates the identity of a data directory. A broker that lost its data
+// gets a new identity, so it cannot vote on behalf of the lost logs.
+func Instance(path string) (string, error) {
+	b, err := vfs.ReadFile(vfs.OS, path)
+	if err == nil {
+		id := strings.TrimSpace(string(b))
+		if raw, err := hex.DecodeString(id); err != nil || len(raw) != instanceBytes {
+			return "", fmt.Errorf("broker: %s is corrupt: contains %q, expected %d hexadecimal digits", path, id, 2*instanceBytes)
+		}
+		return id, nil
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("broker: instance: %w", err)
+	}
+	raw := make([]byte, instanceBytes)
+	_, _ = rand.Read(raw) // documented never to fail
+	id := hex.EncodeToString(raw)
+	if err := vfs.WriteFileAtomic(vfs.OS, path, []byte(id+"\n"), 0o640); err != nil {
+		return "", fmt.Errorf("broker: instance: %w", err)
+	}
+	return id, nil
+}
+
+// ResetKey reads or creates the QUIC stateless reset key. With the same key after a restart,
+// clients learn immediately that their connections are gone.
+func ResetKey(path string) (*quic.StatelessResetKey, error) {
+	var key quic.StatelessResetKey
+	b, err := vfs.ReadFile(vfs.OS, path)
+	switch {
+	case err == nil && len(b) == len(key):
+		copy(key[:], b)
+		return &key, nil
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("broker: reset key: %w", err)
+	}
+	_, _ = rand.Read(key[:]) // documented never to fail
+	if err := vfs.WriteFileAtomic(vfs.OS, path, key[:], 0o600); err != nil {
+		return nil, fmt.Errorf("broker: reset key: %w", err)
+	}
+	return &key, nil
+}

@@ -1,0 +1,106 @@
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/vfs"
+)
+
+const (
+	// DeletedMarker, in a stream's directory on a standalone broker, permits removing the
+	// directory once the catalog no longer lists the stream.
+	DeletedMarker = "DELETED"
+	// servedMarker records that this broker has served a memory shard.
+	servedMarker = "SERVED"
+	// transferMarkerFile records that a durable shard was transferred. The destination may
+	// become the owner at any moment, so the shard rejects writes, even after a restart, until
+	// the catalog completes or cancels the move.
+	transferMarkerFile = "HANDED"
+)
+
+// MarkDeleted writes the deletion marker into a stream's directory.
+func MarkDeleted(dir string) error {
+	if err := vfs.MkdirAllSync(vfs.OS, dir, dirPerm); err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, DeletedMarker), nil, 0o640)
+}
+
+// UnmarkDeleted removes the deletion marker, if there is one.
+func UnmarkDeleted(dir string) error { return removeIfExists(filepath.Join(dir, DeletedMarker)) }
+
+// MarkServed records that a memory shard is served from dir, and reports whether this is the first time.
+func MarkServed(dir string) (bool, error) {
+	path := filepath.Join(dir, servedMarker)
+	_, err := vfs.OS.Stat(path)
+	if err == nil {
+		return false, nil
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return false, fmt.Errorf("broker: memory shard: %w", err)
+	}
+	if err := vfs.MkdirAllSync(vfs.OS, dir, dirPerm); err != nil {
+		return false, fmt.Errorf("broker: memory shard: %w", err)
+	}
+	if err := vfs.WriteFileAtomic(vfs.OS, path, nil, 0o640); err != nil {
+		return false, fmt.Errorf("broker: memory shard: %w", err)
+	}
+	return true, nil
+}
+
+// transferMarker records the broker that a shard was transferred to and the owner epoch of
+// the transfer.
+type transferMarker struct {
+	Epoch uint64 `json:"epoch"`
+	To    string `json:"to"`
+}
+
+// MarkTransferred records that the shard in dir was transferred to another broker during an owner epoch.
+func MarkTransferred(dir string, epoch uint64, to string) error {
+	b, err := json.Marshal(transferMarker{Epoch: epoch, To: to})
+	if err == nil {
+		err = vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, transferMarkerFile), b, 0o640)
+	}
+	if err != nil {
+		return fmt.Errorf("broker: shard transfer marker: %w", err)
+	}
+	return nil
+}
+
+// WasTransferred reports whether the shard was transferred in the move that p describes. It
+// removes the marker of any other move.
+func WasTransferred(dir string, p *catalog.ShardPlace) (bool, error) {
+	path := filepath.Join(dir, transferMarkerFile)
+	b, err := vfs.ReadFile(vfs.OS, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	var h transferMarker
+	if err == nil {
+		err = json.Unmarshal(b, &h)
+	}
+	if err != nil {
+		return false, fmt.Errorf("broker: shard transfer marker: %w", err)
+	}
+	if h.Epoch == p.Epoch && h.To == p.Moving {
+		return true, nil
+	}
+	return false, RemoveTransferMarker(dir)
+}
+
+// RemoveTransferMarker removes the transfer marker, if there is one.
+func RemoveTransferMarker(dir string) error {
+	return removeIfExists(filepath.Join(dir, transferMarkerFile))
+}
+
+func removeIfExists(path string) error {
+	if err := vfs.OS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("broker: data directory: %w", err)
+	}
+	return nil
+}

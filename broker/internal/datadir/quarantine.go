@@ -1,0 +1,92 @@
+package datadir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/vfs"
+)
+
+// A removed broker rejoins its cluster as a new instance, because its logs no longer match
+// those of the other brokers. Its data is quarantined, not deleted: a forced removal may have
+// abandoned shards that exist nowhere else.
+
+// removedMarker replaces the instance file once the data is due for quarantine.
+const removedMarker = "instance.removed"
+
+// instanceData lists the entries that belong to an instance. The others belong to the host.
+var instanceData = []string{StreamsDir, RaftDir, WALDir, CatalogFile, cluster.BookName}
+
+// MarkRemoved irrevocably schedules the data for quarantine. It needs no free space.
+func MarkRemoved(dir string) error {
+	if err := vfs.OS.Rename(filepath.Join(dir, InstanceFile), filepath.Join(dir, removedMarker)); err != nil {
+		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
+	}
+	return syncDir(dir)
+}
+
+// Quarantine performs or resumes a scheduled quarantine. It deletes earlier quarantined
+// instances, which would otherwise fill the disk.
+func Quarantine(dir string, log *slog.Logger) error {
+	mark := filepath.Join(dir, removedMarker)
+	text, err := vfs.ReadFile(vfs.OS, mark)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	id := cmp.Or(strings.Trim(filepath.Base(strings.TrimSpace(string(text))), "."), "unknown")
+	if err == nil {
+		err = moveToQuarantine(dir, id)
+	}
+	if err != nil {
+		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
+	}
+	log.Warn("this broker was removed from its cluster and is joining as a new instance; its old data is quarantined and can be deleted",
+		slog.String("instance", id), slog.String("directory", filepath.Join(dir, QuarantineDir, id)))
+	return nil
+}
+
+func moveToQuarantine(dir, id string) error {
+	all := filepath.Join(dir, QuarantineDir)
+	before, err := vfs.OS.ReadDir(all)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range before {
+		if e.Name() != id {
+			if err := os.RemoveAll(filepath.Join(all, e.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	to := filepath.Join(all, id)
+	if err := vfs.MkdirAllSync(vfs.OS, to, dirPerm); err != nil {
+		return err
+	}
+	for _, name := range instanceData {
+		err := vfs.OS.Rename(filepath.Join(dir, name), filepath.Join(to, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // never created, or already moved
+			return err
+		}
+	}
+	if err := errors.Join(syncDir(to), syncDir(dir)); err != nil {
+		return err
+	}
+	if err := vfs.OS.Rename(filepath.Join(dir, removedMarker), filepath.Join(to, InstanceFile)); err != nil {
+		return err
+	}
+	return errors.Join(syncDir(to), syncDir(dir))
+}
+
+func syncDir(dir string) error {
+	if err := vfs.OS.SyncDir(dir); err != nil {
+		return fmt.Errorf("broker: sync %s: %w", dir, err)
+	}
+	return nil
+}

@@ -1,0 +1,64 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+// Quarantine moves exactly the instance's data, and resumes after a crash at any step.
+func TestQuarantine(t *testing.T) {
+	names := append([]string{"lock", TLSDir, "other"}, instanceData...)
+	for crash := -1; crash < len(instanceData); crash++ {
+		t.Run(fmt.Sprint("crash ", crash), func(t *testing.T) {
+			dir := t.TempDir()
+			put := func(name, text string) {
+				t.Helper()
+				name = filepath.Join(dir, name)
+				if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, name := range names {
+				put(filepath.Join(name, "file"), name)
+			}
+			put(InstanceFile, "0123456789abcdef\n")
+			put(filepath.Join(QuarantineDir, "of-before", "file"), "x")
+			if err := MarkRemoved(dir); err != nil {
+				t.Fatal(err)
+			}
+			for i := range crash + 1 { // moved by a start that did not come to its end
+				to := filepath.Join(dir, QuarantineDir, "0123456789abcdef")
+				if err := errors.Join(os.MkdirAll(to, 0o700), vfs.OS.Rename(filepath.Join(dir, instanceData[i]), filepath.Join(to, instanceData[i]))); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for range 2 { // the second time there is nothing to do
+				if err := Quarantine(dir, slog.New(slog.DiscardHandler)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, name := range append([]string{InstanceFile}, instanceData...) {
+				if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, os.ErrNotExist) {
+					t.Errorf("%s is still there: %v", name, err)
+				}
+				if _, err := os.Lstat(filepath.Join(dir, QuarantineDir, "0123456789abcdef", name)); err != nil {
+					t.Errorf("%s is not quarantined: %v", name, err)
+				}
+			}
+			for _, name := range []string{"lock", TLSDir, "other"} {
+				if _, err := os.Lstat(filepath.Join(dir, name, "file")); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			}
+			if _, err := os.Lstat(filepath.Join(dir, QuarantineDir, "of-before")); !errors.Is(err, os.ErrNotExist) {
+				t.Errorf("what was quarantined before: %v", err)
+			}
+		})
+	}
+}

@@ -1,0 +1,84 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"strconv"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
+)
+
+// Sweep completes a standalone broker's interrupted deletions before its streams are opened.
+// Unmarked data that the catalog does not list is only reported, because the catalog may be wrong.
+func Sweep(logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logger) error {
+	known := make(map[string]bool, len(entries))
+	for i := range entries {
+		known[StreamDir(dataDir, &entries[i])] = true
+	}
+	dirs, err := StreamDirs(dataDir)
+	if err != nil {
+		return err
+	}
+	for _, dir := range dirs {
+		_, err := vfs.OS.Stat(filepath.Join(dir, DeletedMarker))
+		marked := err == nil
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("broker: data directory: %w", err)
+		}
+		switch {
+		case known[dir] && marked: // the deletion did not reach the catalog
+			if err := vfs.OS.Remove(filepath.Join(dir, DeletedMarker)); err != nil {
+				return fmt.Errorf("broker: data directory: %w", err)
+			}
+		case known[dir]:
+		case marked:
+			if err := RemoveStream(logs, dir); err != nil {
+				log.Warn("failed to remove data of a deleted stream", slog.String("dir", dir), slog.Any("error", err))
+			}
+		default:
+			log.Warn("ignoring data that belongs to no stream in the catalog", slog.String("dir", dir))
+		}
+	}
+	return nil
+}
+
+// SweepTombstoned removes the directories of the incarnations that a cluster has deleted.
+func SweepTombstoned(logs vfs.FS, dataDir string, deleted func(incarnation string) bool) error {
+	dirs, err := StreamDirs(dataDir)
+	for _, dir := range dirs {
+		if deleted(filepath.Base(dir)) {
+			err = errors.Join(err, RemoveStream(logs, dir))
+		}
+	}
+	return err
+}
+
+// RemoveStream removes the directory of a deleted stream, the deletion marker last. It needs
+// no free space. Unrelated files are left in place and cause an error.
+func RemoveStream(logs vfs.FS, dir string) error {
+	entries, err := logs.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("broker: remove data: %w", err)
+	}
+	for _, e := range entries {
+		if _, err := strconv.ParseUint(e.Name(), 10, 32); err != nil || !e.IsDir() {
+			continue
+		}
+		shard := filepath.Join(dir, e.Name())
+		if err := errors.Join(RemoveTransferMarker(shard), removeIfExists(filepath.Join(shard, servedMarker))); err != nil {
+			return err
+		}
+		if err := seglog.Remove(logs, shard); err != nil {
+			return err
+		}
+	}
+	if err := UnmarkDeleted(dir); err != nil {
+		return err
+	}
+	return removeIfExists(dir)
+}

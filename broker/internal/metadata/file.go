@@ -1,0 +1,191 @@
+package metadata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
+)
+
+// File is the Store of a standalone broker.
+type File struct {
+	Feed
+
+	catalog *catalog.Catalog
+	dataDir string
+
+	mu        sync.Mutex // serializes changes
+	deletions map[catalog.Name]*deletion
+}
+
+// deletion is a deletion that waits for the stream's final offsets.
+type deletion struct {
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// OpenFile opens the catalog in dataDir, or a catalog in memory if dataDir is empty.
+func OpenFile(dataDir string, maxStreams int, log *slog.Logger) (*File, error) {
+	cfg := catalog.Config{InMemory: dataDir == "", MaxStreams: maxStreams, Log: log}
+	if !cfg.InMemory {
+		cfg.Path = filepath.Join(dataDir, datadir.CatalogFile)
+		var err error
+		if cfg.MustExist, err = datadir.HasStreams(dataDir); err != nil {
+			return nil, err
+		}
+	}
+	c, err := catalog.Open(cfg)
+	if err != nil {
+		return nil, err
+	}
+	f := &File{catalog: c, dataDir: dataDir, deletions: make(map[catalog.Name]*deletion)}
+	for e := range c.State().All() {
+		f.Add(e.Spec.Name)
+	}
+	return f, nil
+}
+
+// State returns the stored catalog.
+func (f *File) State() *catalog.State { return f.catalog.State() }
+
+// Lookup implements Store.
+func (f *File) Lookup(name catalog.Name) *catalog.Entry {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	e := f.State().Lookup(name)
+	if e == nil || f.deletions[name] == nil {
+		return e
+	}
+	deleting := *e
+	deleting.Deleting = true
+	return &deleting
+}
+
+// change runs apply under mu, after any deletion of the stream has finished.
+func (f *File) change(ctx context.Context, name catalog.Name, apply func() error) error {
+	f.mu.Lock()
+	for d := f.deletions[name]; d != nil; d = f.deletions[name] {
+		f.mu.Unlock()
+		if err := d.wait(ctx); err != nil {
+			return err
+		}
+		f.mu.Lock()
+	}
+	defer f.mu.Unlock()
+	if err := apply(); err != nil {
+		return err
+	}
+	f.Add(name)
+	return nil
+}
+
+func (d *deletion) wait(ctx context.Context) error {
+	select {
+	case <-d.done:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("broker: wait for stream deletion: %w", context.Cause(ctx))
+	}
+}
+
+// Create implements Store.
+func (f *File) Create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (*catalog.Entry, bool, error) {
+	var e catalog.Entry
+	var created bool
+	err := f.change(ctx, spec.Name, func() (err error) {
+		e, created, err = f.catalog.CreateFor(owner, spec, requestID)
+		return err
+	})
+	return &e, created, err
+}
+
+// Update implements Store.
+func (f *File) Update(ctx context.Context, name catalog.Name, change catalog.Change) (*catalog.Entry, error) {
+	var e catalog.Entry
+	err := f.change(ctx, name, func() (err error) {
+		current := f.State().Lookup(name)
+		if current == nil {
+			return NotFound(name)
+		}
+		if err := checkChange(&current.Spec, change); err != nil {
+			return err
+		}
+		e, err = f.catalog.Update(name, change)
+		return err
+	})
+	return &e, err
+}
+
+// Delete implements Store.
+func (f *File) Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
+	d := &deletion{done: make(chan struct{})}
+	err := f.change(ctx, name, func() error {
+		e := f.State().Lookup(name)
+		if e == nil {
+			return NotFound(name)
+		}
+		if err := only.Holds(e); err != nil {
+			return fmt.Errorf("broker: delete stream %s: %w", name, err)
+		}
+		f.deletions[name] = d
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := d.wait(ctx); err != nil {
+		return err
+	}
+	return d.err
+}
+
+// ReportEnds implements Store. ends must list every shard in order. A failure cancels the deletion.
+func (f *File) ReportEnds(_ context.Context, e *catalog.Entry, ends []catalog.ShardEnd) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	name := e.Spec.Name
+	d := f.deletions[name]
+	if d == nil {
+		return fmt.Errorf("broker: stream %s is not being deleted", name)
+	}
+	d.err = f.writeTombstone(e, ends)
+	delete(f.deletions, name)
+	f.Add(name)
+	close(d.done)
+	return d.err
+}
+
+// writeTombstone writes the deletion marker before the tombstone, so that a crash leaves no
+// unmarked data without an entry.
+func (f *File) writeTombstone(e *catalog.Entry, ends []catalog.ShardEnd) error {
+	dir, onDisk := datadir.StreamDir(f.dataDir, e), e.Spec.Durability == catalog.Durable
+	if onDisk {
+		if err := datadir.MarkDeleted(dir); err != nil {
+			return fmt.Errorf("broker: delete stream %s: %w", e.Spec.Name, err)
+		}
+	}
+	offsets := make([]uint64, len(ends))
+	for i, end := range ends {
+		offsets[i] = end.End
+	}
+	_, err := f.catalog.Delete(e.Spec.Name, offsets)
+	if err != nil && onDisk {
+		err = errors.Join(err, datadir.UnmarkDeleted(dir))
+	}
+	return err
+}
+
+// ReserveOffsets ensures that a memory shard's offsets below upTo are never reused, and returns the reserved limit.
+func (f *File) ReserveOffsets(name catalog.Name, shard uint32, upTo uint64) (uint64, error) {
+	return f.catalog.Reserve(name, shard, upTo)
+}
+
+// NotFound returns the error for a stream that does not exist.
+func NotFound(name catalog.Name) error {
+	return fmt.Errorf("broker: stream %s: %w", name, catalog.ErrNotFound)
+}

@@ -1,0 +1,127 @@
+package nodeinfo
+
+import (
+	"encoding/json"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/server"
+)
+
+const sampleInterval = 5 * time.Second
+
+// Collector builds a broker's reports. It is safe for concurrent use.
+type Collector struct {
+	streams *registry.Registry
+	metrics *metrics.Metrics
+	probe   func() admin.BrokerFacts
+	started time.Time
+
+	clients    atomic.Pointer[clients] // nil until the broker accepts clients
+	last       atomic.Pointer[sample]
+	stop, done chan struct{} // nil before Start
+}
+
+type clients struct {
+	server *server.Server
+	egress *egress.Engine
+}
+
+type sample struct {
+	info      admin.BrokerFacts
+	queueFill float64
+}
+
+// New returns a Collector. probe returns readiness, disk and certificates, and may block.
+func New(streams *registry.Registry, m *metrics.Metrics, probe func() admin.BrokerFacts) *Collector {
+	c := &Collector{streams: streams, metrics: m, probe: probe, started: time.Now()}
+	c.last.Store(&sample{})
+	return c
+}
+
+// SetServer adds client connections and load to the reports.
+func (c *Collector) SetServer(s *server.Server, e *egress.Engine) { c.clients.Store(&clients{s, e}) }
+
+// Start samples periodically until Stop.
+func (c *Collector) Start() {
+	c.stop, c.done = make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(c.done)
+		tick := time.NewTicker(sampleInterval)
+		defer tick.Stop()
+		for {
+			c.Sample()
+			select {
+			case <-tick.C:
+			case <-c.stop:
+				return
+			}
+		}
+	}()
+}
+
+// Stop ends the sampling. It abandons a sample that a hung disk blocks for a second.
+func (c *Collector) Stop() {
+	if c.stop == nil {
+		return
+	}
+	close(c.stop)
+	select {
+	case <-c.done:
+	case <-time.After(time.Second):
+	}
+}
+
+// Sample refreshes the sampled values.
+func (c *Collector) Sample() {
+	fill, subscribers := 0.0, 0
+	for s := range c.streams.All() {
+		for _, k := range s.LocalShards() {
+			sum, n := k.QueueFill()
+			fill, subscribers = fill+sum, subscribers+n
+		}
+	}
+	c.last.Store(&sample{info: c.probe(), queueFill: fill / float64(max(subscribers, 1))})
+}
+
+// Report returns the last sample with current counters.
+func (c *Collector) Report() admin.BrokerFacts {
+	last := c.last.Load()
+	out := last.info
+	out.Started = c.started
+	if k := c.clients.Load(); k != nil {
+		n := k.server.Network()
+		out.Clients = k.server.Stats().Connections
+		out.UDP = admin.UDPBuffers{Wanted: n.WantedBuffer, Receive: n.ReadBuffer, Send: n.WriteBuffer}
+		out.Load = &admin.Load{
+			At: time.Now().UTC(), IngressBytes: c.metrics.Publish.Bytes.Total(), EgressBytes: k.egress.Stats().Bytes,
+			CPUSeconds: cpuTime().Seconds(), QueueFill: last.queueFill,
+		}
+	}
+	return out
+}
+
+// Encode returns the report in the form that peers exchange.
+func (c *Collector) Encode() json.RawMessage {
+	data, err := json.Marshal(c.Report())
+	if err != nil {
+		return nil
+	}
+	return data
+}
+
+// Decode parses the result of Encode. It returns nil for an empty or incompatible report.
+func Decode(data json.RawMessage) *admin.BrokerFacts {
+	if len(data) == 0 {
+		return nil
+	}
+	var out admin.BrokerFacts
+	if json.Unmarshal(data, &out) != nil {
+		return nil
+	}
+	return &out
+}

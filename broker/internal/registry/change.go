@@ -1,0 +1,105 @@
+package registry
+
+import (
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+// A stored change takes effect eventually. These limit how long its caller waits for that.
+const (
+	clusterWait  = 10 * time.Second
+	databaseWait = 5 * time.Second
+)
+
+// change runs an administrative operation, which a shutdown cancels and waits for.
+func (r *Registry) change(ctx context.Context, do func(context.Context) error) error {
+	r.changing.RLock()
+	defer r.changing.RUnlock()
+	if r.ctx.Err() != nil {
+		return ErrClosed
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := context.AfterFunc(r.ctx, func() { cancel(ErrClosed) })
+	defer stop()
+	return do(ctx)
+}
+
+// Create creates a stream and waits until it is usable. Repeating a request succeeds with created false.
+func (r *Registry) Create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (s *Stream, created bool, err error) {
+	spec = spec.Normalized()
+	if err := spec.Validate(); err != nil {
+		return nil, false, err
+	}
+	if b := r.cfg.Backends[spec.Durability]; b != nil { // otherwise the store rejects the durability
+		if err := b.Validate(&spec); err != nil {
+			return nil, false, &catalog.InvalidError{Name: spec.Name, Err: err}
+		}
+	}
+	err = r.change(ctx, func(ctx context.Context) (err error) {
+		var e *catalog.Entry
+		if e, created, err = r.cfg.Store.Create(ctx, owner, spec, requestID); err == nil {
+			s, err = r.await(ctx, e)
+		}
+		return err
+	})
+	return s, created, err
+}
+
+// Update changes a stream and waits until the change is in effect.
+func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog.Change) (s *Stream, err error) {
+	err = r.change(ctx, func(ctx context.Context) error {
+		e, err := r.cfg.Store.Update(ctx, name, change)
+		if err == nil {
+			s, err = r.await(ctx, e)
+		}
+		return err
+	})
+	return s, err
+}
+
+// Delete deletes a stream. Its data is removed once its subscribers have finished.
+func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
+	return r.change(ctx, func(ctx context.Context) error {
+		err := r.cfg.Store.Delete(ctx, name, only)
+		if r.Get(name) != nil && (err == nil || r.cfg.Cluster == nil) {
+			_ = r.Reconcile(ctx, name) // removes the stream, or serves it again; a failure is retried
+		}
+		return err
+	})
+}
+
+// await waits for a stored change to take effect. Outside a cluster it returns the error of
+// the reconcile. In a cluster, a committed change succeeds even if this broker is behind.
+func (r *Registry) await(ctx context.Context, e *catalog.Entry) (*Stream, error) {
+	name, limit := e.Spec.Name, clusterWait
+	if r.cfg.Cluster == nil {
+		if err := r.Reconcile(ctx, name); err != nil {
+			return nil, err
+		}
+		limit = databaseWait
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if r.cfg.Cluster != nil {
+		_ = r.Reconcile(ctx, name) // a failure is retried
+		defer r.cfg.Cluster.Propagate(ctx)
+	}
+	for {
+		changed := r.Changed()
+		s := r.Get(name)
+		if s == nil || s.Entry.Incarnation != e.Incarnation {
+			return &Stream{Entry: e}, nil
+		} // already deleted, or the broker is still joining
+		if s.routable() {
+			return s, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return s, nil
+		}
+	}
+}

@@ -1,0 +1,11 @@
+// Package registry reconciles the streams that a broker serves with its metadata store, and
+// is the table in which requests look them up. Standalone brokers, cluster members and relays
+// differ only in their store and backends.
+//
+// A reconcile handles one stream name. It reads the desired entry, has the backend match it,
+// and publishes an immutable [Stream]. Changed names pass through a work queue, which runs
+// different names concurrently, never runs one name twice at a time, and retries failures.
+// An idle stream has no goroutine or timer, and lookups take no lock.
+//
+// Requests for a stream that cannot be served fail with the cause. Other streams are unaffected.
+package registry

@@ -1,0 +1,167 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/metadata"
+	"felix.dev/felix/broker/internal/notify"
+	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/wire"
+)
+
+// closeConcurrency limits how many streams flush their logs at a time during shutdown.
+const closeConcurrency = 8
+
+// ErrClosed rejects changes during shutdown.
+var ErrClosed = errors.New("broker: shutting down, changes are rejected")
+
+// Config configures a Registry.
+type Config struct {
+	Store metadata.Store
+	// Backends must cover every durability that Store accepts.
+	Backends map[catalog.Durability]backend.Backend
+	// Cluster is nil outside a cluster.
+	Cluster Cluster
+	// Brokers, if set, returns the brokers that clients can connect to.
+	Brokers func() []wire.Broker
+	// Routes is the signal that the backends notify.
+	Routes *notify.Signal
+	Log    *slog.Logger
+}
+
+// Cluster connects a registry to the other brokers.
+type Cluster interface {
+	// Forwarder routes publishes to the broker that serves their shard.
+	Forwarder() *route.Forwarder
+	// ClientAddr returns a broker's address for clients, or "".
+	ClientAddr(node string) string
+	// Propagate waits until the reachable brokers serve this broker's catalog, or ctx ends.
+	Propagate(ctx context.Context)
+}
+
+// Registry holds the streams that a broker serves. It is safe for concurrent use.
+type Registry struct {
+	cfg   Config
+	queue *queue
+
+	byName        sync.Map // catalog.Name to *Stream
+	byIncarnation sync.Map // string to *Stream, in a cluster
+	generation    atomic.Uint64
+	watchers      streamWatchers
+
+	feed     sync.Mutex      // held from reading the store's changes until they are queued
+	started  chan struct{}   // closed by Start
+	changing sync.RWMutex    // read-locked during Create, Update and Delete, so that Drain can wait for them
+	ctx      context.Context // the registry's lifetime
+	stop     context.CancelFunc
+	tasks    sync.WaitGroup
+}
+
+// New returns an empty Registry.
+func New(cfg Config) *Registry {
+	r := &Registry{cfg: cfg, started: make(chan struct{})}
+	r.ctx, r.stop = context.WithCancel(context.Background())
+	r.queue = newQueue(r.reconcile)
+	return r
+}
+
+// Start reconciles every stream once, then follows the store until Drain. A stream that
+// cannot be opened is not an error.
+func (r *Registry) Start(ctx context.Context) error {
+	close(r.started)
+	r.tasks.Go(func() {
+		for {
+			select {
+			case <-r.queueChanges():
+				r.cfg.Routes.Notify() // a broker's address may have changed
+			case <-r.ctx.Done():
+				return
+			}
+		}
+	})
+	return r.Sync(ctx)
+}
+
+// awaitStart prevents reconciles against the incomplete catalog of a broker that is still joining.
+func (r *Registry) awaitStart(ctx context.Context) error {
+	select {
+	case <-r.started:
+		return nil
+	case <-r.ctx.Done():
+		return ErrClosed
+	case <-ctx.Done():
+		return fmt.Errorf("broker: wait for start-up: %w", context.Cause(ctx))
+	}
+}
+
+func (r *Registry) queueChanges() (next <-chan struct{}) {
+	r.feed.Lock()
+	defer r.feed.Unlock()
+	names, next := r.cfg.Store.Changes()
+	for _, name := range names {
+		r.queue.add(name)
+	}
+	return next
+}
+
+// Sync waits until every change now in the store has been reconciled once, successfully or not.
+func (r *Registry) Sync(ctx context.Context) error {
+	if err := r.awaitStart(ctx); err != nil {
+		return err
+	}
+	r.queueChanges()
+	for _, t := range r.queue.outstanding() {
+		if err := t.wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Requeue schedules a reconcile of a stream. It must not be called before Start.
+func (r *Registry) Requeue(name catalog.Name) { r.queue.add(name) }
+
+// Reconcile reconciles a stream and returns the result.
+func (r *Registry) Reconcile(ctx context.Context, name catalog.Name) error {
+	if err := r.awaitStart(ctx); err != nil {
+		return err
+	}
+	t := r.queue.add(name)
+	if err := t.wait(ctx); err != nil {
+		return err
+	}
+	return t.err
+}
+
+// Drain stops reconciling and drains all streams.
+func (r *Registry) Drain(ctx context.Context) error {
+	r.stop()
+	r.changing.Lock()
+	r.queue.close()
+	r.changing.Unlock()
+	var g errgroup.Group
+	for s := range r.All() {
+		g.Go(func() error { return s.backend.Drain(ctx) })
+	}
+	return g.Wait()
+}
+
+// Close flushes and closes all logs. Call it after Drain, once the subscribers are gone.
+func (r *Registry) Close() error {
+	r.tasks.Wait()
+	var g errgroup.Group
+	g.SetLimit(closeConcurrency)
+	for s := range r.All() {
+		g.Go(s.backend.Close)
+	}
+	return g.Wait()
+}

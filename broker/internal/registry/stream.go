@@ -1,0 +1,92 @@
+package registry
+
+import (
+	"errors"
+	"iter"
+	"slices"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/stream"
+)
+
+// Stream is a stream as this broker serves it. It is immutable: a reconcile replaces it.
+type Stream struct {
+	Entry *catalog.Entry
+	// Rejection is the error that clients receive, or nil if the stream is served.
+	Rejection *stream.Error
+
+	backend backend.Stream   // nil if the stream has not been reconciled yet
+	serving *stream.Stream   // nil if Rejection is set
+	problem *backend.Problem // makes the whole stream unavailable
+}
+
+// Status describes a shard.
+func (s *Stream) Status(shard int) backend.Status {
+	if s.backend == nil || s.problem != nil {
+		return backend.Status{Problem: s.problem}
+	}
+	return s.backend.Status(shard)
+}
+
+// LocalShards yields the shards that are open on this broker, by number.
+func (s *Stream) LocalShards() iter.Seq2[int, *backend.Shard] {
+	return func(yield func(int, *backend.Shard) bool) {
+		for i := range int(s.Entry.Spec.Shards) {
+			if k := s.Status(i).Shard; k != nil && !yield(i, k) {
+				return
+			}
+		}
+	}
+}
+
+// routable reports whether some broker is known to serve each shard.
+func (s *Stream) routable() bool {
+	for i := range int(s.Entry.Spec.Shards) {
+		if at := s.Status(i).Route; at.Local == nil && at.Node == "" {
+			return false
+		}
+	}
+	return true
+}
+
+// serve sets the shard handles. If they are unchanged, client sessions see no change.
+func (s *Stream) serve(handles []stream.Place) {
+	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) {
+		spec := &s.Entry.Spec
+		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
+	}
+}
+
+// serveDirectly serves the backend's own handles. If one is missing, the stream is rejected with configureErr.
+func (s *Stream) serveDirectly(configureErr error) {
+	handles := make([]stream.Place, s.Entry.Spec.Shards)
+	for i := range handles {
+		handles[i] = s.backend.Status(i).Handle
+	}
+	missing := slices.Index(handles, nil)
+	switch {
+	case missing < 0:
+		s.serve(handles)
+	case s.serving != nil && missing >= len(s.serving.Places()): // only added shards failed
+		s.serve(handles[:len(s.serving.Places())])
+	default:
+		s.serving, s.problem = nil, s.backend.Status(missing).Problem
+		if !errors.As(configureErr, &s.Rejection) {
+			s.Rejection = backend.NotReady("the stream cannot be opened", configureErr)
+		}
+	}
+}
+
+func durabilityOf(d catalog.Durability) stream.Durability {
+	switch d {
+	case catalog.Memory:
+		return stream.Memory
+	case catalog.Quorum:
+		return stream.Quorum
+	case catalog.Postgres:
+		return stream.Postgres
+	default:
+		return stream.Durable
+	}
+}

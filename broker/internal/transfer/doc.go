@@ -1,0 +1,4 @@
+// Package transfer moves a Durable shard between brokers. The destination copies the log
+// while the owner serves it, has the owner fence the shard, and copies the remainder. The
+// catalog then makes the destination the owner in the next epoch.
+package transfer

@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/backend/local"
+	"felix.dev/felix/broker/internal/backend/postgres"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/metadata"
+	"felix.dev/felix/broker/internal/nodeinfo"
+	"felix.dev/felix/broker/internal/notify"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/server"
+)
+
+// mode is the wiring that differs between a standalone broker, a cluster member and a relay.
+type mode interface {
+	// open creates the metadata store, the backends and the registry.
+	open(ctx context.Context) error
+	// start runs once the admin API is up. It returns when the broker can serve clients.
+	start(ctx context.Context) error
+	configureServer(cfg *server.Config)
+	clusterAPI() admin.Cluster
+	checks() []admin.Check
+	// drain runs before client connections close, and close afterwards. Both run even if open failed.
+	drain(ctx context.Context) error
+	close(ctx context.Context) error
+}
+
+func (b *Broker) chooseMode() {
+	switch {
+	case b.cfg.Cluster != nil:
+		b.member = &member{b: b}
+		b.mode = b.member
+	case b.cfg.Relay != nil:
+		b.relay = &relayMode{b: b}
+		b.mode = b.relay
+	default:
+		b.mode = standalone{b}
+	}
+}
+
+// openEnv collects the settings that all backends share.
+func (b *Broker) openEnv(context.Context) error {
+	defaults := &b.cfg.Streams
+	b.env = &backend.Env{
+		DataDir: b.cfg.DataDir, FS: b.cfg.FS, Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
+		Fsync:  catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
+		Routes: &notify.Signal{}, Now: b.cfg.Now, Metrics: b.metrics, Log: b.log,
+	}
+	return nil
+}
+
+// backends returns the backends that need no cluster.
+func (b *Broker) backends(owned *local.Backend) map[catalog.Durability]backend.Backend {
+	return map[catalog.Durability]backend.Backend{
+		catalog.Memory:   owned,
+		catalog.Durable:  owned,
+		catalog.Postgres: &postgres.Backend{Env: b.env, Databases: b.databases, Dir: b.cfg.Postgres.Dir, Flat: b.cfg.Postgres.Flat},
+	}
+}
+
+func (b *Broker) openRegistry(cfg registry.Config) {
+	cfg.Routes, cfg.Log = b.env.Routes, b.log
+	b.streams = registry.New(cfg)
+	b.api.Registry = b.streams
+	b.nodeInfo = nodeinfo.New(b.streams, b.metrics, b.probe)
+}
+
+// standalone is the mode of a broker that stores its catalog in a file.
+type standalone struct{ b *Broker }
+
+func (s standalone) open(ctx context.Context) error {
+	b := s.b
+	store, err := metadata.OpenFile(b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.log)
+	if err != nil {
+		return err
+	}
+	if b.cfg.DataDir != "" {
+		if err := datadir.Sweep(b.cfg.FS, b.cfg.DataDir, store.State().List(), b.log); err != nil {
+			return err
+		}
+	}
+	owned := local.New(local.Config{Env: b.env, Journals: b.journals, ReserveOffsets: store.ReserveOffsets, Standalone: store.State()})
+	b.openRegistry(registry.Config{Store: store, Backends: b.backends(owned)})
+	return b.streams.Start(ctx)
+}
+
+func (standalone) start(context.Context) error    { return nil }
+func (standalone) configureServer(*server.Config) {}
+func (standalone) clusterAPI() admin.Cluster      { return nil }
+func (standalone) checks() []admin.Check          { return nil }
+func (standalone) drain(context.Context) error    { return nil }
+func (standalone) close(context.Context) error    { return nil }

@@ -1,0 +1,107 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/backend"
+	relaybackend "felix.dev/felix/broker/internal/backend/relay"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/relay"
+	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+)
+
+// relayMode is the mode of a broker that serves the streams of an upstream.
+type relayMode struct {
+	b        *Broker
+	id       string // unique among relays, to detect loops
+	upstream *relaybackend.Upstream
+	pool     *relaybackend.Pool // nil if open failed
+}
+
+func (r *relayMode) open(ctx context.Context) (err error) {
+	b, cfg := r.b, r.b.cfg.Relay
+	r.id = b.cfg.NodeID + "." + rand.Text()[:8]
+	shard := b.cfg.shardConfig()
+	shard.Now = b.cfg.Now
+	r.upstream, err = relaybackend.New(relay.Config{
+		Client: func(tenant string) (client.Config, error) { return cfg.Upstream.client(tenant, &b.cfg) },
+		Self:   r.id, Shard: shard,
+		IdleTimeout: time.Duration(cfg.IdleTimeout), HistoryReaders: cfg.HistoryReaders, Backfill: cfg.Backfill, RingBytes: cfg.RingBytes,
+		MaxStreams: b.cfg.Limits.MaxStreams, Metrics: b.metrics, Log: b.log,
+	}, r.reconcile)
+	if err != nil {
+		return err
+	}
+	r.pool = relaybackend.NewPool(wire.Broker{NodeID: b.cfg.NodeID, Addr: b.cfg.Advertise}, cfg.Pool, cfg.PoolSRV, b.log)
+	b.openRegistry(registry.Config{
+		Store: r.upstream, Backends: map[catalog.Durability]backend.Backend{catalog.Memory: r.upstream}, Brokers: r.pool.Brokers,
+	})
+	return b.streams.Start(ctx)
+}
+
+func (r *relayMode) reconcile(name catalog.Name) {
+	ctx, cancel := context.WithTimeout(context.Background(), backend.OperationTimeout)
+	defer cancel()
+	_ = r.b.streams.Reconcile(ctx, name) // a failure is retried
+}
+
+func (r *relayMode) start(context.Context) error {
+	r.b.nodeInfo.Start()
+	return nil
+}
+
+func (r *relayMode) configureServer(cfg *server.Config) {
+	cfg.Directory, cfg.RelayID = relayDirectory{r.b.streams, r.upstream}, r.id
+	cfg.Describe, cfg.Refresh = r.upstream.Describe, r.upstream.Relay.Refresh
+}
+
+func (r *relayMode) clusterAPI() admin.Cluster {
+	cfg := &r.b.cfg
+	return adminapi.Relay{Node: cfg.NodeID, Client: cfg.Advertise, Version: cfg.Version, Info: r.b.nodeInfo, Upstream: r.upstream.Check}
+}
+
+func (r *relayMode) checks() []admin.Check { return []admin.Check{r.upstream.Check()} }
+
+func (r *relayMode) drain(ctx context.Context) error {
+	if r.pool != nil {
+		r.upstream.Relay.Drain(ctx, r.pool.Others())
+	}
+	return nil
+}
+
+func (r *relayMode) close(context.Context) error {
+	if r.pool != nil {
+		r.upstream.Relay.Close()
+		r.pool.Close()
+	}
+	return nil
+}
+
+// relayDirectory opens streams upstream on first use.
+type relayDirectory struct {
+	*registry.Registry
+
+	upstream *relaybackend.Upstream
+}
+
+// Stream implements server.Directory.
+func (d relayDirectory) Stream(name stream.Name) (*stream.Stream, error) {
+	if s, err := d.Registry.Stream(name); err == nil {
+		return s, nil
+	}
+	if err := d.upstream.Request(name); err != nil {
+		return nil, err
+	}
+	if s, err := d.Registry.Stream(name); err == nil {
+		return s, nil
+	}
+	return nil, backend.NotReady("the relay is reopening the stream", nil)
+}
