@@ -3,10 +3,8 @@ package broker
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -151,31 +149,4 @@ func (r *running) expect(sub *client.Subscription, first, n int) {
 			r.t.Fatalf("record %d: got offset %d, %q", i, e.Offset, e.Payload)
 		}
 	}
-}
-
-// logLines keeps what was logged.
-type logLines struct {
-	slog.Handler
-
-	mu    sync.Mutex
-	lines []string
-}
-
-func newLogLines() *logLines { return &logLines{Handler: slog.DiscardHandler} }
-
-func (l *logLines) Enabled(context.Context, slog.Level) bool { return true }
-
-func (l *logLines) Handle(_ context.Context, r slog.Record) error {
-	line := r.Level.String() + " " + r.Message
-	r.Attrs(func(a slog.Attr) bool { line += fmt.Sprintf(" %s=%v", a.Key, a.Value); return true })
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.lines = append(l.lines, line)
-	return nil
-}
-
-func (l *logLines) all() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return append([]string(nil), l.lines...)
 }
