@@ -65,6 +65,7 @@ func recordVolumes(t *testing.T, elections int, compact bool) (v volumes) {
 // restore returns a stopped cluster. Bit i of rolledBack selects the backup for server i.
 func (v volumes) restore(t *testing.T, rolledBack int) *cluster {
 	c := prepare(t, 3, noTrailingLog)
+	c.mayDiverge = true
 	for i, h := range c.hosts {
 		disk := v.latest[i]
 		if rolledBack&(1<<i) != 0 {
@@ -142,6 +143,51 @@ func checkRollback(t *testing.T, c *cluster, rolledBack int, order [3]int, compa
 		}
 		if terms := h.group.history().Terms; len(terms) == 0 || terms[0].Start != 1 {
 			t.Errorf("%s has an incomplete history: %v", h.name, terms)
+		}
+	}
+}
+
+// Either history may win when all servers start together.
+func TestRollbackWithSimultaneousStart(t *testing.T) {
+	t.Parallel()
+	v := recordVolumes(t, 2, false)
+	for _, rolledBack := range []int{0b011, 0b101, 0b110} {
+		c := v.restore(t, rolledBack)
+		for _, h := range c.hosts {
+			h.restart()
+		}
+		c.put("after")
+		for _, h := range c.hosts {
+			h.awaitEntry("after")
+		}
+		c.settled()
+	}
+}
+
+// The old leader keeps running, partitioned, while both followers are rolled back.
+func TestRunningLeaderDiverges(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, nil)
+	c.put("before")
+	c.settled()
+	backup := c.images()
+	old := c.put("lost")
+	c.settled()
+	c.nw.Isolate(old.name)
+	for _, h := range c.others(old) {
+		h.kill()
+		h.disk = backup[slices.Index(c.hosts, h)]
+	}
+	c.world = newWorld(t)
+	for _, h := range c.others(old) {
+		h.restart()
+	}
+	c.put("after", c.others(old)...)
+	c.nw.Rejoin(old.name)
+	for _, h := range c.hosts {
+		h.awaitEntry("after")
+		if list := h.node.Quarantined(); h.machine.texts()["lost"] > 0 || (len(list) > 0) != (h == old) {
+			t.Errorf("%s applied %v and quarantined %v", h.name, h.machine.texts(), list)
 		}
 	}
 }
@@ -263,6 +309,7 @@ func TestRebuildingSoleVoterDoesNotCommit(t *testing.T) {
 func TestPeriodicCheckFindsDivergence(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, noTrailingLog)
+	c.mayDiverge = true
 	h := c.others(c.put("before"))[0]
 	c.settled()
 	c.compact(h)

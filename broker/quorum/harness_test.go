@@ -42,6 +42,8 @@ type cluster struct {
 	tune   func(*NodeConfig)
 	first  []Server // the group's
 	direct bool     // no faults, and no cost of them
+
+	mayDiverge bool
 }
 
 // host is one broker.
@@ -196,6 +198,9 @@ func (h *host) kill() {
 func (h *host) end(within time.Duration) {
 	if h.node == nil {
 		return
+	}
+	if h.group != nil && h.group.State().Diverged && !h.c.mayDiverge {
+		h.c.t.Errorf("%s reports divergence without a rollback", h.name)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
