@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/egress"
@@ -158,20 +157,6 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
-}
-
-// ReadConfig reads a YAML file. A field that is not known is an error: it would be
-// a setting that silently does nothing.
-func ReadConfig(path string) (Config, error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return Config{}, fmt.Errorf("broker: configuration: %w", err)
-	}
-	var c Config
-	if err := yaml.UnmarshalStrict(b, &c); err != nil {
-		return Config{}, fmt.Errorf("broker: configuration %s: %w", path, err)
-	}
-	return c, nil
 }
 
 func (c *Config) setDefaults() {

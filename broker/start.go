@@ -41,6 +41,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
+	cfg.keepJoinedName()
 	cfg.Log = loglimit.New(cfg.Log)
 	if cfg.Log.Enabled(ctx, slog.LevelDebug) {
 		text, err := yaml.Marshal(cfg.Effective())

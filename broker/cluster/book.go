@@ -110,6 +110,9 @@ func (b *Book) Cluster() string {
 	return b.page.Cluster
 }
 
+// Node returns the name under which the broker joined its cluster, or "" if it has not joined.
+func (b *Book) Node() string { return b.written().Node }
+
 // Resolve says where a node's peers reach it. It is for peer.Config.
 func (b *Book) Resolve(node string) (addr string, ok bool) {
 	b.mu.Lock()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // CertificateFiles is a certificate and its key in files, taken anew when they
@@ -44,7 +46,7 @@ func (c *CertificateFiles) Certificate(*tls.ClientHelloInfo) (*tls.Certificate, 
 func (c *CertificateFiles) NotAfter() time.Time { return c.pair.get().Leaf.NotAfter }
 
 func (c *CertificateFiles) read() (*tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
+	pair, err := usertext.ReadKeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("%s with key %s: %w", c.certFile, c.keyFile, err)
 	}

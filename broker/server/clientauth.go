@@ -5,10 +5,10 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
-	"os"
 	"time"
 
 	"felix.dev/felix/broker/peer/pki"
+	"felix.dev/felix/internal/usertext"
 )
 
 // ClientAuth says whether clients present a certificate. It is for who may connect:
@@ -61,7 +61,7 @@ func LoadClientCAs(file string, now func() time.Time, log *slog.Logger) (*Client
 	c := &ClientCAs{}
 	c.pool.files, c.pool.now = []string{file}, now
 	c.pool.read = func() (caBundle, error) {
-		b, err := os.ReadFile(file)
+		b, err := usertext.ReadFile(file)
 		if err != nil {
 			return caBundle{}, err
 		}

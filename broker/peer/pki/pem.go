@@ -12,6 +12,8 @@ import (
 	"math/big"
 	"os"
 	"slices"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // maxFile bounds what is read of a file: some hundred certificates.
@@ -30,7 +32,7 @@ func readFile(name string) ([]byte, error) {
 	if info.Size() > maxFile {
 		return nil, fmt.Errorf("%s: certificate file is too large (%d bytes)", name, info.Size())
 	}
-	return os.ReadFile(name)
+	return usertext.ReadFile(name)
 }
 
 // parsePool reads the certificates of CAs, at least one.

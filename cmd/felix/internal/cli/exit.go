@@ -105,7 +105,7 @@ func describe(err error) string {
 func oneLine(err error) string {
 	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
 	for i, line := range lines {
-		line = noise.ReplaceAllString(strings.TrimSpace(line), "")
+		line = strings.TrimSpace(line)
 		for again := packages.ReplaceAllString(line, "$1"); again != line; again = packages.ReplaceAllString(line, "$1") {
 			line = again
 		}
@@ -117,8 +117,6 @@ func oneLine(err error) string {
 var (
 	// packages stand before the messages of their errors.
 	packages = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench|yaml): `)
-	// noise is the prefix of a YAML library error.
-	noise = regexp.MustCompile(`error (?:unmarshaling JSON: while decoding JSON|converting YAML to JSON): (?:json: |yaml: )?`)
 	// doubled is an address of a list of one that is a list of one.
 	doubled = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
 )

@@ -88,7 +88,7 @@ func TestReport(t *testing.T) {
 			want: "felix: describe orders: not_found: stream dev/default/orders: no such stream\n",
 		},
 		{
-			name: "a YAML file", err: errors.New(`broker: configuration f.yaml: error unmarshaling JSON: while decoding JSON: json: unknown field "lisen"`), status: 1,
+			name: "a YAML file", err: errors.New(`broker: configuration f.yaml: yaml: unknown field "lisen"`), status: 1,
 			want: "felix: configuration f.yaml: unknown field \"lisen\"\n",
 		},
 		{

@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"regexp"
+
+	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/yamlfile"
+)
+
+// ReadConfig reads a YAML file. It accepts the spellings of docs/reference/configuration.md and rejects unknown fields.
+func ReadConfig(path string) (Config, error) {
+	b, err := usertext.ReadFile(path)
+	if err != nil {
+		return Config{}, fmt.Errorf("broker: configuration: %w", err)
+	}
+	var c Config
+	if err := yamlfile.Decode(b, &c, normalizeSetting); err != nil {
+		return Config{}, fmt.Errorf("broker: configuration %s: %w", path, err)
+	}
+	return c, nil
+}
+
+var (
+	enumSettings = map[string][]string{
+		"tls.client_auth":    {"None", "Optional", "Required"},
+		"streams.on_full":    {"DropNew", "Block", "CatchUp"},
+		"streams.fsync":      {"Always", "Interval"},
+		"egress.lane_policy": {"Auto", "SubscriberIDHash", "ConnectionIDHash", "RoundRobinPin"},
+	}
+	pathSetting = regexp.MustCompile(`[._](file|dir)$|^(auth\.keys|relay\.upstream\.tokens)\.`)
+)
+
+func normalizeSetting(field, text string) (string, error) {
+	if allowed := enumSettings[field]; allowed != nil && text != "" {
+		return parse.Enum(text, allowed...)
+	}
+	if !pathSetting.MatchString(field) {
+		return text, nil
+	}
+	if former := yamlfile.Coerced(text); field == "data_dir" && !exists(text) && exists(former+"/lock") {
+		return former, nil
+	}
+	return parse.Path(text)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// keepJoinedName restores the name under which a member joined when "node_id: no" was read as "false".
+func (c *Config) keepJoinedName() {
+	former := yamlfile.Coerced(c.NodeID)
+	if c.Cluster == nil || former == c.NodeID {
+		return
+	}
+	if book, err := cluster.OpenBook(c.FS, c.DataDir); err == nil && book.Node() == former {
+		c.Log.Warn("node_id differs from the name in the data directory, which stays in use",
+			slog.String("node_id", c.NodeID), slog.String("name", former))
+		c.NodeID = former
+	}
+}

@@ -1,0 +1,19 @@
+package yamlfile
+
+import "sigs.k8s.io/yaml"
+
+// Coerced returns the string that YAML 1.1 typing makes of unquoted text, such as "false" for "no" and "7" for "007".
+// Release bd82a1b read strings this way, so stored data may carry such names.
+func Coerced(text string) string {
+	var typed struct{ V any }
+	var coerced struct{ V string }
+	doc := []byte("V: " + text)
+	if yaml.Unmarshal(doc, &typed) != nil || yaml.Unmarshal(doc, &coerced) != nil {
+		return text
+	}
+	switch typed.V.(type) {
+	case bool, float64:
+		return coerced.V
+	}
+	return text
+}
