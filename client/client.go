@@ -6,9 +6,6 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/quic-go/quic-go"
-
-	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -17,12 +14,10 @@ type Client struct {
 	cfg    Config // with defaults
 	log    *slog.Logger
 	trust  *trust
-	quic   *quic.Config
 	tokens *tokens
 
-	socket    *udp.Conn
-	transport *quic.Transport
-	pool      *pool
+	dialer *dialer
+	pool   *pool
 	// life is the client's own lifetime: it ends with Close. It is no caller's context.
 	life    context.Context
 	die     context.CancelFunc
@@ -38,10 +33,6 @@ type Client struct {
 	closed     bool
 }
 
-// uniMargin is how many event streams a broker may have open beyond the subscriptions: those that were given up and
-// are not yet closed on both sides.
-const uniMargin = 64
-
 // Dial connects and authenticates, trying the addresses in order. It returns a *ConnectError if no broker is
 // reachable, or an *Error if a broker rejects the token.
 func Dial(ctx context.Context, cfg Config) (*Client, error) {
@@ -53,17 +44,12 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The wildcard socket is dual-stack, or IPv4 on a host without IPv6.
-	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: cfg.Log})
+	dialer, err := newDialer(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}
-	if !report.GSO {
-		cfg.Log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
-	}
 	c := &Client{
-		cfg: cfg, log: cfg.Log, trust: trust, quic: newQUIC(&cfg), tokens: newTokens(&cfg),
-		socket: socket, transport: &quic.Transport{Conn: socket},
+		cfg: cfg, log: cfg.Log, trust: trust, dialer: dialer, tokens: newTokens(&cfg),
 		routes: newRoutes(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
 	}
 	c.life, c.die = context.WithCancel(context.Background())
@@ -73,33 +59,6 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
-}
-
-// connectionWindow is the receive window with which no number of stalled readers can hold up another one. Bytes that
-// were received and not read count against the connection, so it must have room for all streams at once. And it must
-// keep a quarter beside that: quic-go grants new credit only when a quarter of the window was read, and without that
-// room the stalled streams could use up the window before the others have read so much.
-func connectionWindow(cfg *Config) uint64 {
-	streams := uint64(cfg.MaxSubscriptionsPerConn+1) * cfg.StreamWindow
-	return (streams*4 + 2) / 3
-}
-
-// newQUIC fixes the receive windows: initial and maximum are the same.
-func newQUIC(cfg *Config) *quic.Config {
-	connWindow := connectionWindow(cfg)
-	return &quic.Config{
-		InitialPacketSize:              udp.InitialPacketSize,
-		Versions:                       []quic.Version{quic.Version1},
-		HandshakeIdleTimeout:           cfg.DialTimeout,
-		MaxIdleTimeout:                 cfg.IdleTimeout,
-		KeepAlivePeriod:                cfg.KeepAlive,
-		InitialStreamReceiveWindow:     cfg.StreamWindow,
-		MaxStreamReceiveWindow:         cfg.StreamWindow,
-		InitialConnectionReceiveWindow: connWindow,
-		MaxConnectionReceiveWindow:     connWindow,
-		MaxIncomingStreams:             -1,
-		MaxIncomingUniStreams:          int64(cfg.MaxSubscriptionsPerConn) + uniMargin,
-	}
 }
 
 // Close closes all subscriptions, publishers and connections, and waits for the client's goroutines. Unacknowledged
@@ -125,7 +84,7 @@ func (c *Client) Close() error {
 	c.die()
 	c.pool.close()
 	c.running.Wait()
-	return errors.Join(append(errs, c.transport.Close(), c.socket.Close())...)
+	return errors.Join(append(errs, c.dialer.close())...)
 }
 
 // adopt and forget keep the list of what Close has to end. adopt returns false if it is too late.
@@ -172,6 +131,8 @@ type Info struct {
 	GSO bool
 	// Subscriptions counts the subscriptions that use the connection.
 	Subscriptions int
+	// Transport is TransportQUIC or TransportTCP.
+	Transport Transport
 }
 
 // Connections returns the open connections.
@@ -183,6 +144,7 @@ func (c *Client) Connections() []Info {
 	for _, cn := range p.conns {
 		infos = append(infos, Info{
 			Addr: cn.addr, Flags: cn.flags, Features: cn.features, GSO: cn.link.State().GSO, Subscriptions: cn.subs,
+			Transport: transportOf(cn.link),
 		})
 	}
 	return infos

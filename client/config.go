@@ -32,6 +32,8 @@ type Config struct {
 	// Addrs lists the bootstrap brokers as "host:port", in dial order. A host is a DNS name, an IPv4 address or an IPv6
 	// address in brackets. The client discovers the other brokers from the cluster's topology.
 	Addrs []string
+	// Transport selects QUIC, TCP, or QUIC with a fallback to TCP. Defaults to TransportQUIC.
+	Transport Transport
 
 	// Tenant is the tenant that the token was issued for.
 	Tenant string
@@ -74,8 +76,9 @@ type Config struct {
 	// KeepAlive is the interval between keep-alives on an idle connection. It must not exceed half of IdleTimeout.
 	// Defaults to 1.3s.
 	KeepAlive time.Duration
-	// IdleTimeout closes a connection that has received no packets for this long. It also applies on the broker's side.
-	// If only the broker's packets get through, detection takes up to 2.5 times as long. Defaults to 4s.
+	// IdleTimeout closes a connection that has received no packets for this long. Over QUIC it also applies on the
+	// broker's side, and detection takes up to 2.5 times as long if only the broker's packets get through.
+	// Defaults to 4s.
 	IdleTimeout time.Duration
 
 	// SilenceTimeout closes a connection whose broker has not acknowledged any packet for this long, or for eight round
@@ -97,6 +100,7 @@ func (c *Config) Validate() error {
 			errs = append(errs, err)
 		}
 	}
+	errs = append(errs, c.Transport.Validate())
 	if c.Tenant == "" {
 		errs = append(errs, errors.New("no tenant is set"))
 	}
@@ -140,6 +144,7 @@ func (c *Config) Validate() error {
 // withDefaults fills the zero fields that have a default.
 func (c *Config) withDefaults() Config {
 	f := *c
+	setDefault(&f.Transport, TransportQUIC)
 	setDefault(&f.StreamWindow, DefaultStreamWindow)
 	setDefault(&f.MaxSubscriptionsPerConn, DefaultMaxSubscriptionsPerConn)
 	setDefault(&f.DialTimeout, DefaultDialTimeout)

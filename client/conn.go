@@ -6,9 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quic-go/quic-go"
+
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/tcpmux"
 )
 
 // conn is one connection to one broker.
@@ -39,16 +42,12 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
 		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
 	defer cancel()
-	to, err := udpAddr(ip)
-	if err != nil {
-		return nil, err
-	}
-	q, err := c.transport.Dial(ctx, to, c.trust.config(serverName(c.cfg.ServerName, addr, learned)), c.quic)
+	link, err := c.dialer.dial(ctx, ip, c.trust.config(serverName(c.cfg.ServerName, addr, learned)))
 	if err != nil {
 		return nil, causeOf(ctx, err)
 	}
 	c.tokens.renew()
-	cn := &conn{client: c, addr: addr, link: transport.QUIC{Conn: q}, events: newMatcher()}
+	cn := &conn{client: c, addr: addr, link: link, events: newMatcher()}
 	st, ok, err := cn.authenticated(ctx)
 	if err != nil {
 		cn.close("authentication failed")
@@ -87,10 +86,6 @@ func (cn *conn) close(reason string) {
 // watch ends the connection when everything on it would wait for ever and a new one may do better: when its path no
 // longer carries what is sent though the broker is heard, and when the broker has fallen silent and another one is known.
 func (cn *conn) watch() {
-	q, ok := cn.link.(transport.QUIC)
-	if !ok {
-		return
-	}
 	var path udp.PathWatch
 	var silence silenceWatch
 	var looked time.Time
@@ -101,11 +96,17 @@ func (cn *conn) watch() {
 		case <-cn.link.Context().Done():
 			return
 		case now := <-tick.C:
-			stats := q.ConnectionStats()
-			if now.Sub(looked) >= udp.PathWatchInterval {
-				looked = now
-				if path.Dead(now, stats) {
-					cn.close("network path to the broker lost")
+			var stats quic.ConnectionStats
+			switch link := cn.link.(type) {
+			case *tcpmux.Conn:
+				stats = link.Probe()
+			case transport.QUIC:
+				stats = link.ConnectionStats()
+				if now.Sub(looked) >= udp.PathWatchInterval {
+					looked = now
+					if path.Dead(now, stats) {
+						cn.close("network path to the broker lost")
+					}
 				}
 			}
 			if silence.dead(now, stats, cn.client.cfg.SilenceTimeout) && !cn.client.pool.alone(cn.addr) {

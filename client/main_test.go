@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -23,6 +24,7 @@ var demoKey = fakebroker.ShardKey{Namespace: "default", Stream: "demo"}
 // startBroker starts a fake broker that ends with the test.
 func startBroker(t testing.TB, cfg fakebroker.Config) *fakebroker.Broker {
 	t.Helper()
+	cfg.TCP = cfg.TCP || Transport(testkit.Transport()) == TransportTCP
 	b, err := fakebroker.Start(cfg)
 	if err != nil {
 		t.Fatalf("start broker: %v", err)
@@ -33,7 +35,7 @@ func startBroker(t testing.TB, cfg fakebroker.Config) *fakebroker.Broker {
 
 // configFor is a client configuration for brokers that share an identity.
 func configFor(brokers ...*fakebroker.Broker) Config {
-	cfg := Config{Tenant: "t1", Token: fakebroker.Token, RootCAs: brokers[0].Identity().Roots}
+	cfg := Config{Tenant: "t1", Token: fakebroker.Token, RootCAs: brokers[0].Identity().Roots, Transport: Transport(testkit.Transport())}
 	for _, b := range brokers {
 		cfg.Addrs = append(cfg.Addrs, b.Addr())
 	}

@@ -205,7 +205,8 @@ func (p *pool) connect(ctx context.Context, addrs []string) (*conn, error) {
 // attend serves a connection until it ends.
 func (p *pool) attend(cn *conn) {
 	c := p.client
-	c.log.Debug("connected", "broker", cn.addr, "remote", cn.link.RemoteAddr().String(), "gso", cn.link.State().GSO)
+	c.log.Debug("connected", "broker", cn.addr, "remote", cn.link.RemoteAddr().String(),
+		"transport", transportOf(cn.link), "gso", cn.link.State().GSO)
 	if cn.features.Has(wire.FeatureTopology) {
 		c.running.Go(func() { c.followTopology(cn) })
 	}

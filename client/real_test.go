@@ -67,7 +67,8 @@ func startReal(t *testing.T, dir, listen string) *devBroker {
 
 func (d *devBroker) config() client.Config {
 	return client.Config{
-		Addrs: []string{d.Addr}, Tenant: d.Tenant, Token: d.Token,
+		Transport: client.Transport(testkit.Transport()),
+		Addrs:     []string{d.Addr}, Tenant: d.Tenant, Token: d.Token,
 		CAFile: filepath.Join(filepath.Dir(broker.DevContext(d.dir)), d.CAFile),
 	}
 }

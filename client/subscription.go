@@ -13,7 +13,7 @@ import (
 // Subscription reads one shard of a stream in order. Next, NextBatch and NextFrames return an error if called
 // concurrently. The other methods are safe for concurrent use.
 //
-// Read-ahead is limited to one buffer plus the QUIC receive window. A stalled subscription does not block others on
+// Read-ahead is limited to one buffer plus the stream's receive window. A stalled subscription does not block others on
 // the same connection.
 type Subscription struct {
 	client *Client

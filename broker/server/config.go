@@ -50,7 +50,7 @@ type Description struct {
 // Config configures a Server. Zero values are the defaults in brackets; a limit
 // cannot be switched off.
 type Config struct {
-	// Addr is the UDP address to listen on (":5000").
+	// Addr is the UDP and TCP address to listen on (":5000").
 	Addr string
 	// Certificate chooses the server's certificate at each handshake. Required.
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
@@ -67,6 +67,8 @@ type Config struct {
 	StatelessResetKey *quic.StatelessResetKey
 	// DisableGRO receives datagrams one by one (false).
 	DisableGRO bool
+	// DisableTCP serves QUIC only (false).
+	DisableTCP bool
 
 	// Auth, Directory and Egress are what the server serves with. Required. The
 	// server does not close Egress.

@@ -10,6 +10,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/internal/transport/tcpmux"
 )
 
 // verifyHandshakes is how many handshakes may be under way before an address has
@@ -22,19 +23,24 @@ var (
 )
 
 // connLimiter counts connections from their first packet until they close. A connection
-// over the limit receives CONNECTION_REFUSED before any handshake work is done.
+// over the limit is refused before any handshake work is done.
 type connLimiter struct {
 	max, perAddr int
+	maxTCP       int // leaves a quarter of the file descriptors for logs and peers
 	rejected     metrics.Counters[metrics.RejectReason]
 
 	mu          sync.Mutex
 	total       int // connections, handshakes included
 	established int // of those, how many completed their handshake
+	tcp         int // of total, how many use TCP
 	byAddr      map[netip.Addr]int
 }
 
 func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason]) *connLimiter {
-	return &connLimiter{max: maximum, perAddr: perAddr, rejected: rejected, byAddr: make(map[netip.Addr]int)}
+	return &connLimiter{
+		max: maximum, perAddr: perAddr, maxTCP: tcpmux.OpenFileLimit() / 4 * 3,
+		rejected: rejected, byAddr: make(map[netip.Addr]int),
+	}
 }
 
 type connSlotKey struct{}
@@ -42,13 +48,18 @@ type connSlotKey struct{}
 // connSlot is one connection's slot. connLimiter.mu guards its established field.
 type connSlot struct {
 	addr        netip.Addr
+	tcp         bool
 	established bool
 }
 
-// connContext is quic.Transport's ConnContext. The place is given back when the
-// connection's context ends, however far its handshake came.
+// connContext is quic.Transport's ConnContext.
 func (g *connLimiter) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
-	p := &connSlot{addr: addrOf(info.RemoteAddr)}
+	return g.admit(ctx, info.RemoteAddr)
+}
+
+// admit takes a connection slot and releases it when ctx ends, even during the handshake.
+func (g *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Context, error) {
+	p := &connSlot{addr: addrOf(remote), tcp: remote.Network() == "tcp"}
 	if err := g.enter(p); err != nil {
 		return nil, err
 	}
@@ -67,7 +78,7 @@ func (g *connLimiter) enter(p *connSlot) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case g.total >= g.max:
+	case g.total >= g.max, p.tcp && g.tcp >= g.maxTCP:
 		g.rejected.With(metrics.RejectConnections).Inc()
 		return errConnections
 	case g.byAddr[p.addr] >= g.perAddr:
@@ -75,6 +86,9 @@ func (g *connLimiter) enter(p *connSlot) error {
 		return errAddress
 	}
 	g.total++
+	if p.tcp {
+		g.tcp++
+	}
 	g.byAddr[p.addr]++
 	return nil
 }
@@ -97,6 +111,9 @@ func (g *connLimiter) leave(p *connSlot) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.total--
+	if p.tcp {
+		g.tcp--
+	}
 	if p.established {
 		g.established--
 	} else {
@@ -123,7 +140,7 @@ func (g *connLimiter) connections() int {
 // addrOf is the address without its port. IPv6 clients are told apart by their
 // /64, which is what one of them has.
 func addrOf(a net.Addr) netip.Addr {
-	u, ok := a.(*net.UDPAddr)
+	u, ok := a.(interface{ AddrPort() netip.AddrPort })
 	if !ok {
 		return netip.Addr{}
 	}

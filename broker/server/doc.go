@@ -1,5 +1,5 @@
-// Package server implements the broker's QUIC endpoint: the listener, its connections, and
-// a session for each stream that a client opens.
+// Package server implements the broker's client endpoint: the QUIC and TCP listeners, their
+// connections, and a session for each stream that a client opens.
 //
 // The server stores no records or catalog. It looks up shards in a [Directory], verifies
 // tokens with an [Authenticator] and delivers subscriptions through package egress.
@@ -19,7 +19,7 @@
 //     even if it is rejected.
 //   - A flag, code or field is sent only if the client offered support for it on that
 //     stream.
-//   - A response is passed to QUIC before its stream is closed.
+//   - A response is passed to the transport before its stream is closed.
 //   - A subscription's hello is the first frame on its event stream, and "subscribed" is
 //     written before its first event.
 //   - An external authorizer is called on subscribe, on a session's first publish to a

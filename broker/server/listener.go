@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/tcpmux"
 )
 
 // ALPN is the protocol name of the client listener.
@@ -66,11 +67,12 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 	}
 }
 
-// socket is the UDP socket and the QUIC endpoint on it.
+// socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener.
 type socket struct {
 	conn      *udp.Conn
 	transport *quic.Transport
-	listener  transport.Listener
+	tcp       *tcpmux.Listener // nil if only QUIC is served
+	listeners []transport.Listener
 	network   Network
 }
 
@@ -85,7 +87,7 @@ var quietLibrary = sync.OnceFunc(func() {
 })
 
 func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *metrics.Metrics) (*socket, error) {
-	conn, report, err := udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
+	conn, report, tcp, err := bind(ctx, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -108,6 +110,10 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 		GSO: report.GSO, GRO: report.GRO,
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
 	}}
+	if tcp != nil {
+		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg), tcpConfig(cfg, w), g.admit)
+		s.listeners = append(s.listeners, s.tcp)
+	}
 	s.transport = &quic.Transport{
 		Conn:                conn,
 		StatelessResetKey:   cfg.StatelessResetKey,
@@ -119,11 +125,22 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 		s.close()
 		return nil, fmt.Errorf("server: listen on %s: %w", cfg.Addr, err)
 	}
-	s.listener = transport.QUICListener{Listener: listener}
+	s.listeners = append(s.listeners, transport.QUICListener{Listener: listener})
 	return s, nil
 }
 
+func (s *socket) stopAccepting() {
+	for _, l := range s.listeners {
+		_ = l.Close() // fails only if it is already closed
+	}
+}
+
+// close releases the sockets. The caller has closed the accepted connections.
 func (s *socket) close() {
+	if s.tcp != nil {
+		_ = s.tcp.Close() // fails only if it is already closed
+		s.tcp.Wait()
+	}
 	_ = s.transport.Close() // its only error is that of the socket, which is closed next
 	_ = s.conn.Close()      // nothing is written any more
 }

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
 )
 
 // serverFeatures are what every broker serves: a client may meet one of a cluster next.
@@ -70,9 +71,10 @@ type Server struct {
 	endLife context.CancelFunc // called by Close
 	once    sync.Once
 
-	failed  chan struct{} // closed when no more connections are accepted, unasked
-	failure error         // why; set before failed is closed
-	network Network
+	failed   chan struct{} // closed when no more connections are accepted, unasked
+	failure  error         // why; set before failed is closed
+	failOnce sync.Once
+	network  Network
 }
 
 // Start opens the socket and serves until Close. ctx is for opening only.
@@ -103,7 +105,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s.network = s.socket.network
-	s.tasks.Go(s.accept)
+	for _, l := range s.socket.listeners {
+		s.tasks.Go(func() { s.accept(l) })
+	}
 	s.tasks.Go(s.watchPaths)
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.endLife = end
@@ -120,7 +124,7 @@ func (s *Server) flags() wire.Flags {
 }
 
 // Addr is the address that clients connect to.
-func (s *Server) Addr() net.Addr { return s.socket.listener.Addr() }
+func (s *Server) Addr() net.Addr { return s.socket.conn.LocalAddr() }
 
 // Network is what the kernel granted the socket.
 type Network struct {
@@ -146,13 +150,15 @@ func (s *Server) Err() error {
 	}
 }
 
-func (s *Server) accept() {
+func (s *Server) accept(l transport.Listener) {
 	for {
-		link, err := s.socket.listener.Accept()
+		link, err := l.Accept()
 		if err != nil {
 			if !s.draining.Load() {
-				s.failure = fmt.Errorf("server: stopped accepting connections: %w", err)
-				close(s.failed)
+				s.failOnce.Do(func() {
+					s.failure = fmt.Errorf("server: stopped accepting connections: %w", err)
+					close(s.failed)
+				})
 			}
 			return
 		}
@@ -177,7 +183,7 @@ func (s *Server) accept() {
 // Stats are what the server holds now.
 type Stats struct {
 	Connections  int
-	Streams      int   // QUIC streams, in either direction
+	Streams      int   // transport streams, in either direction
 	IngressBytes int64 // of publishes not committed yet
 }
 
@@ -197,7 +203,7 @@ func (s *Server) Stats() Stats {
 // shards are closed.
 func (s *Server) Drain(ctx context.Context) error {
 	if !s.draining.Swap(true) {
-		_ = s.socket.listener.Close() // it has no error
+		s.socket.stopAccepting()
 	}
 	if !poll(ctx, s.ingress.idle) {
 		return fmt.Errorf("server: %d publishes left unacknowledged: %w", s.owed.Load(), context.Cause(ctx))
@@ -232,7 +238,7 @@ func poll(ctx context.Context, done func() bool) bool {
 func (s *Server) Close(ctx context.Context) {
 	s.once.Do(func() {
 		s.draining.Store(true)
-		_ = s.socket.listener.Close() // it has no error
+		s.socket.stopAccepting()
 		conns := s.open()
 		readers, cancel := context.WithTimeout(ctx, readersEnd)
 		s.awaitSubscriptions(readers, conns)

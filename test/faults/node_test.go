@@ -163,7 +163,8 @@ func (n *node) dial(change ...func(*client.Config)) *client.Client {
 
 func (n *node) clientConfig() client.Config {
 	return client.Config{
-		Addrs: []string{n.addr}, Tenant: tenant, Token: n.id.token, CAFile: n.id.cert,
+		Transport: client.Transport(testkit.Transport()),
+		Addrs:     []string{n.addr}, Tenant: tenant, Token: n.id.token, CAFile: n.id.cert,
 		// A machine that is busy with other tests is no fault.
 		DialTimeout: testWait / 4, RequestTimeout: testWait / 2, PublishTimeout: testWait, IdleTimeout: 30 * time.Second,
 	}
@@ -179,9 +180,9 @@ func byDefault(c *client.Config) {
 	c.DialTimeout, c.RequestTimeout, c.PublishTimeout, c.IdleTimeout = 0, 0, 0, 0
 }
 
-// via sends a client through a proxy.
+// via sends a client through a proxy, which carries only UDP.
 func via(p *proxy) func(*client.Config) {
-	return func(c *client.Config) { c.Addrs = []string{p.addr()} }
+	return func(c *client.Config) { c.Addrs, c.Transport = []string{p.addr()}, client.TransportQUIC }
 }
 
 // http is the admin port.

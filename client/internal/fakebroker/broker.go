@@ -11,14 +11,13 @@ import (
 	"errors"
 	"math/big"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/quic-go/quic-go"
-
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/freeport"
+	"felix.dev/felix/internal/transport"
 )
 
 // Token is the only one that is accepted, unless Hooks.Auth says otherwise.
@@ -44,6 +43,8 @@ type Hooks struct {
 type Config struct {
 	// Addr to listen on; empty: a free port of 127.0.0.1.
 	Addr string
+	// TCP serves TCP instead of QUIC.
+	TCP bool
 	// Shards of every stream; 0: 1. Routing of the keys.
 	Shards  uint32
 	Routing wire.Routing
@@ -97,14 +98,12 @@ func (i *Identity) PEM() []byte {
 
 // Broker is a running fake broker.
 type Broker struct {
-	cfg       Config
-	socket    *net.UDPConn
-	transport *quic.Transport
-	listener  *quic.Listener
-	stop      context.CancelFunc
-	ctx       context.Context
-	running   sync.WaitGroup
-	nextSub   atomic.Uint64
+	cfg      Config
+	endpoint *endpoint
+	stop     context.CancelFunc
+	ctx      context.Context
+	running  sync.WaitGroup
+	nextSub  atomic.Uint64
 
 	// Counters for tests.
 	Conns   atomic.Int64 // accepted
@@ -112,8 +111,8 @@ type Broker struct {
 	Batches atomic.Int64 // publish frames
 
 	mu    sync.Mutex
-	conns map[*quic.Conn]struct{} // guarded by mu
-	subs  map[*Sub]struct{}       // guarded by mu
+	conns map[transport.Conn]struct{} // guarded by mu
+	subs  map[*Sub]struct{}           // guarded by mu
 }
 
 // Start starts a broker.
@@ -137,59 +136,21 @@ func Start(cfg Config) (*Broker, error) {
 		}
 		cfg.Identity = identity
 	}
-	socket, err := listen(cfg.Addr)
+	endpoint, err := listen(&cfg)
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{
-		cfg: cfg, socket: socket, transport: &quic.Transport{Conn: socket},
-		conns: map[*quic.Conn]struct{}{}, subs: map[*Sub]struct{}{},
-	}
+	b := &Broker{cfg: cfg, endpoint: endpoint, conns: map[transport.Conn]struct{}{}, subs: map[*Sub]struct{}{}}
 	b.ctx, b.stop = context.WithCancel(context.Background())
-	b.listener, err = b.transport.Listen(
-		&tls.Config{
-			MinVersion: tls.VersionTLS13, NextProtos: []string{"felix/1"},
-			Certificates: []tls.Certificate{cfg.Identity.cert},
-		},
-		&quic.Config{
-			MaxIdleTimeout: 10 * time.Second, MaxIncomingStreams: 2000, MaxIncomingUniStreams: 16,
-			InitialStreamReceiveWindow: 16 << 20, MaxStreamReceiveWindow: 16 << 20,
-			InitialConnectionReceiveWindow: 32 << 20, MaxConnectionReceiveWindow: 32 << 20,
-		})
-	if err != nil {
-		return nil, errors.Join(err, socket.Close())
-	}
 	b.running.Go(b.accept)
 	return b, nil
 }
 
-// listen opens the socket. Without an address it reserves a port, so that the broker can restart on it.
-func listen(addr string) (*net.UDPConn, error) {
-	if addr != "" {
-		a, err := net.ResolveUDPAddr("udp4", addr)
-		if err != nil {
-			return nil, err
-		}
-		return net.ListenUDP("udp4", a)
-	}
-	reserved, err := freeport.Reserve()
-	if err != nil {
-		return nil, err
-	}
-	return net.ListenUDP("udp4", net.UDPAddrFromAddrPort(reserved))
-}
-
 // Addr is where the broker listens.
-func (b *Broker) Addr() string { return b.socket.LocalAddr().String() }
+func (b *Broker) Addr() string { return b.endpoint.Addr().String() }
 
 // Port is the port that the broker listens on.
-func (b *Broker) Port() int {
-	addr, ok := b.socket.LocalAddr().(*net.UDPAddr)
-	if !ok {
-		return 0
-	}
-	return addr.Port
-}
+func (b *Broker) Port() int { return int(netip.MustParseAddrPort(b.Addr()).Port()) }
 
 // Identity is what the broker presents.
 func (b *Broker) Identity() *Identity { return b.cfg.Identity }
@@ -205,7 +166,7 @@ func (b *Broker) Close() error {
 		_ = c.CloseWithError(0, "shutting down") // it is closed either way
 	}
 	b.mu.Unlock()
-	err := errors.Join(b.listener.Close(), b.transport.Close(), b.socket.Close())
+	err := errors.Join(b.endpoint.Close(), b.endpoint.release())
 	b.cfg.Store.wake()
 	b.running.Wait()
 	return err
@@ -213,7 +174,7 @@ func (b *Broker) Close() error {
 
 // Kill stops the broker without a word to anybody, as a crash does.
 func (b *Broker) Kill() {
-	_ = b.socket.Close() // nothing can be sent from now on
+	b.endpoint.cut() // nothing can be sent from now on
 	_ = b.Close()
 }
 
@@ -230,7 +191,7 @@ func (b *Broker) Subs() []*Sub {
 
 func (b *Broker) accept() {
 	for {
-		c, err := b.listener.Accept(b.ctx)
+		c, err := b.endpoint.Accept()
 		if err != nil {
 			return
 		}
@@ -240,6 +201,7 @@ func (b *Broker) accept() {
 		b.mu.Unlock()
 		b.running.Go(func() {
 			b.serve(c)
+			_ = c.CloseWithError(0, "shutting down") // in case it was accepted during Close
 			b.mu.Lock()
 			delete(b.conns, c)
 			b.mu.Unlock()
@@ -247,7 +209,7 @@ func (b *Broker) accept() {
 	}
 }
 
-func (b *Broker) serve(c *quic.Conn) {
+func (b *Broker) serve(c transport.Conn) {
 	var streams sync.WaitGroup
 	defer streams.Wait()
 	for {

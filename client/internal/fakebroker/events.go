@@ -1,9 +1,8 @@
 package fakebroker
 
 import (
-	"github.com/quic-go/quic-go"
-
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
 )
 
 // Sub is a live subscription.
@@ -17,7 +16,7 @@ type Sub struct {
 	Answered chan struct{}
 
 	b      *Broker
-	stream *quic.SendStream
+	stream transport.SendStream
 }
 
 func (ss *session) subscribe(m *wire.Subscribe) {
@@ -57,12 +56,12 @@ func (ss *session) subscribe(m *wire.Subscribe) {
 	close(sub.Answered)
 }
 
-func (s *Sub) serve(c *quic.Conn) {
+func (s *Sub) serve(c transport.Conn) {
 	hello := true
 	if hook := s.b.cfg.Hooks.Order; hook != nil {
 		hello = hook(s)
 	}
-	stream, err := c.OpenUniStreamSync(s.b.ctx)
+	stream, err := c.OpenUniStream(s.b.ctx)
 	if err != nil {
 		return
 	}

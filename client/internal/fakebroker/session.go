@@ -5,17 +5,16 @@ import (
 	"io"
 	"sync"
 
-	"github.com/quic-go/quic-go"
-
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/broker/wire/frameio"
+	"felix.dev/felix/internal/transport"
 )
 
 // session serves one client-opened stream.
 type session struct {
 	b       *Broker
-	conn    *quic.Conn
-	s       *quic.Stream
+	conn    transport.Conn
+	s       transport.Stream
 	streams *sync.WaitGroup // of the connection
 
 	mu sync.Mutex // guards writing to s

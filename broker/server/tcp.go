@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"syscall"
+
+	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/internal/transport/tcpmux"
+)
+
+// portAttempts limits the search for an ephemeral port that is free for both UDP and TCP.
+const portAttempts = 16
+
+// bind opens the UDP socket, and a TCP socket with the same address. The listener is nil if TCP is disabled or its port
+// is unavailable: a configuration written for QUIC alone must still start.
+func bind(ctx context.Context, cfg *Config) (*udp.Conn, udp.Report, net.Listener, error) {
+	_, port, _ := net.SplitHostPort(cfg.Addr) // udp.Listen reports a malformed address
+	for attempt := 1; ; attempt++ {
+		conn, report, err := udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
+		if err != nil || cfg.DisableTCP {
+			return conn, report, nil, err
+		}
+		addr := conn.LocalAddr().String()
+		tcp, err := (&net.ListenConfig{KeepAlive: -1}).Listen(ctx, "tcp", addr)
+		switch {
+		case err == nil:
+			cfg.Log.Info("TCP socket open", slog.String("addr", addr))
+		case port == "0" && errors.Is(err, syscall.EADDRINUSE) && attempt < portAttempts:
+			_ = conn.Close() // nothing was written
+			continue
+		default:
+			cfg.Log.Warn("the client port is unavailable for TCP; serving QUIC only", slog.Any("error", err))
+		}
+		return conn, report, tcp, nil
+	}
+}
+
+func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
+	return &tcpmux.Config{
+		StreamWindow:        min(initialStreamWindow, cfg.StreamWindow),
+		MaxStreamWindow:     cfg.StreamWindow,
+		ConnWindow:          min(initialConnectionWindow, cfg.ConnectionWindow),
+		MaxConnWindow:       cfg.ConnectionWindow,
+		AllowWindowIncrease: w.allow,
+		MaxStreams:          int64(cfg.MaxStreams),
+		MaxUniStreams:       int64(cfg.MaxUniStreams),
+		KeepAlive:           cfg.IdleTimeout / 3,
+		IdleTimeout:         cfg.IdleTimeout,
+		Heartbeat:           cfg.IdleTimeout / 4,
+	}
+}

@@ -1,0 +1,174 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/tcpmux"
+)
+
+// Transport selects the network protocol of a client's connections. Delivery guarantees do not depend on it.
+type Transport string
+
+const (
+	// TransportQUIC uses QUIC over UDP. It is the default.
+	TransportQUIC Transport = "quic"
+	// TransportTCP uses TLS 1.3 over TCP, on the same port number.
+	TransportTCP Transport = "tcp"
+	// TransportAuto dials QUIC, and also TCP if QUIC fails or has not connected after 250ms. Each connection uses the
+	// first handshake that completes.
+	TransportAuto Transport = "auto"
+)
+
+const (
+	fallbackDelay = 250 * time.Millisecond
+	// uniMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
+	// not yet closed on both sides.
+	uniMargin = 64
+)
+
+// Validate returns an error unless t is empty or one of the Transport constants.
+func (t Transport) Validate() error {
+	switch t {
+	case "", TransportQUIC, TransportTCP, TransportAuto:
+		return nil
+	}
+	return fmt.Errorf("unknown transport %q: use auto, quic or tcp", string(t))
+}
+
+func transportOf(link transport.Conn) Transport {
+	if _, ok := link.(*tcpmux.Conn); ok {
+		return TransportTCP
+	}
+	return TransportQUIC
+}
+
+// dialer opens connections over the configured transport.
+type dialer struct {
+	transport Transport
+	quic      *quic.Config
+	tcp       *tcpmux.Config
+	endpoint  *quic.Transport // nil with TransportTCP
+	tcpConns  sync.WaitGroup
+}
+
+func newDialer(ctx context.Context, cfg *Config) (*dialer, error) {
+	d := &dialer{transport: cfg.Transport, quic: newQUIC(cfg), tcp: newTCP(cfg)}
+	if d.transport == TransportTCP {
+		return d, nil
+	}
+	// The wildcard socket is dual-stack, or IPv4 on a host without IPv6.
+	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: cfg.Log})
+	switch {
+	case err != nil && d.transport == TransportAuto:
+		cfg.Log.Warn("failed to open a UDP socket; using TCP", "error", err)
+		d.transport = TransportTCP
+		return d, nil
+	case err != nil:
+		return nil, err
+	case !report.GSO:
+		cfg.Log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
+	}
+	d.endpoint = &quic.Transport{Conn: socket}
+	return d, nil
+}
+
+// dial connects to a resolved address.
+func (d *dialer) dial(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
+	over := func(ctx context.Context, name string) (transport.Conn, error) {
+		if Transport(name) == TransportTCP {
+			return d.dialTCP(ctx, addr, conf)
+		}
+		return d.dialQUIC(ctx, addr, conf)
+	}
+	if d.transport != TransportAuto {
+		return over(ctx, string(d.transport))
+	}
+	link, err := raceDial(ctx, []string{string(TransportQUIC), string(TransportTCP)}, fallbackDelay, over,
+		isA[*tls.CertificateVerificationError],
+		func(late transport.Conn) { _ = late.CloseWithError(0, "another transport was faster") })
+	if both, ok := errors.AsType[*ConnectError](err); ok {
+		return nil, errors.Join(both.Errs...)
+	}
+	return link, err
+}
+
+func (d *dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
+	to, err := udpAddr(addr)
+	if err != nil {
+		return nil, err
+	}
+	c, err := d.endpoint.Dial(ctx, to, conf, d.quic)
+	if err != nil {
+		return nil, err
+	}
+	return transport.QUIC{Conn: c}, nil
+}
+
+func (d *dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
+	if d.transport == TransportAuto {
+		conf = conf.Clone()
+		conf.ClientSessionCache = nil // it holds one session per server name, which QUIC uses
+	}
+	c, err := tcpmux.Dial(ctx, addr, conf, d.tcp)
+	if err != nil {
+		return nil, err
+	}
+	d.tcpConns.Go(func() { <-c.Done() })
+	return c, nil
+}
+
+// close releases the sockets. The caller has closed all connections.
+func (d *dialer) close() error {
+	d.tcpConns.Wait()
+	if d.endpoint == nil {
+		return nil
+	}
+	return errors.Join(d.endpoint.Close(), d.endpoint.Conn.Close())
+}
+
+func newTCP(cfg *Config) *tcpmux.Config {
+	return &tcpmux.Config{
+		StreamWindow:  int64(cfg.StreamWindow),
+		ConnWindow:    int64(connectionWindow(cfg)),
+		MaxUniStreams: int64(cfg.MaxSubscriptionsPerConn) + uniMargin,
+		KeepAlive:     cfg.KeepAlive,
+		IdleTimeout:   cfg.IdleTimeout,
+		Heartbeat:     min(cfg.KeepAlive, cfg.SilenceTimeout/3),
+	}
+}
+
+// connectionWindow is the receive window with which no number of stalled readers can hold up another one. Bytes that
+// were received and not read count against the connection, so it must have room for all streams at once. And it must
+// keep a quarter beside that: quic-go grants new credit only when a quarter of the window was read, and without that
+// room the stalled streams could use up the window before the others have read so much.
+func connectionWindow(cfg *Config) uint64 {
+	streams := uint64(cfg.MaxSubscriptionsPerConn+1) * cfg.StreamWindow
+	return (streams*4 + 2) / 3
+}
+
+// newQUIC fixes the receive windows: initial and maximum are the same.
+func newQUIC(cfg *Config) *quic.Config {
+	connWindow := connectionWindow(cfg)
+	return &quic.Config{
+		InitialPacketSize:              udp.InitialPacketSize,
+		Versions:                       []quic.Version{quic.Version1},
+		HandshakeIdleTimeout:           cfg.DialTimeout,
+		MaxIdleTimeout:                 cfg.IdleTimeout,
+		KeepAlivePeriod:                cfg.KeepAlive,
+		InitialStreamReceiveWindow:     cfg.StreamWindow,
+		MaxStreamReceiveWindow:         cfg.StreamWindow,
+		InitialConnectionReceiveWindow: connWindow,
+		MaxConnectionReceiveWindow:     connWindow,
+		MaxIncomingStreams:             -1,
+		MaxIncomingUniStreams:          int64(cfg.MaxSubscriptionsPerConn) + uniMargin,
+	}
+}

@@ -1,0 +1,176 @@
+package tcpmux
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/internal/transport"
+)
+
+// Conn is a multiplexed connection. It implements transport.Conn.
+type Conn struct {
+	cfg    *Config
+	peer   settings
+	side   uint32
+	socket *socket
+	secure io.ReadWriter // TLS over socket
+	rtt    time.Duration // estimated once, while connecting
+
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	done     chan struct{} // closed when the socket is closed and the goroutines have ended
+	flushers sync.WaitGroup
+	pings    atomic.Uint64
+
+	// turn holds a token while no stream is sending. Channel waiters are served in order, so streams share a congested
+	// connection round-robin.
+	turn signal
+	// sendMu keeps frames in order from the time that they leave the queue. It is acquired before mu.
+	sendMu sync.Mutex
+
+	mu         sync.Mutex // also guards the streams' state
+	err        error
+	streams    map[uint32]*stream
+	nextID     [idStep]uint32 // by the two low bits
+	kinds      [2]streamKind
+	queue      []byte // encoded frames that precede the next write
+	flushing   bool   // a goroutine is about to send queue
+	sendCredit int64
+	window     window
+	idle       *time.Timer
+}
+
+func newConn(ctx context.Context, raw net.Conn, side uint32, cfg *Config) *Conn {
+	c := &Conn{
+		cfg: cfg, side: side, socket: newSocket(raw), done: make(chan struct{}), turn: newSignal(),
+		streams: map[uint32]*stream{}, nextID: [idStep]uint32{0, 1, 2, 3}, window: newWindow(cfg.ConnWindow),
+	}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	c.turn.notify()
+	return c
+}
+
+// start begins to serve the connection. It calls closed once the socket is closed.
+func (c *Conn) start(peer settings, closed func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.peer, c.sendCredit = peer, peer.connWindow
+	for kind, limit := range c.cfg.settings().streams {
+		c.kinds[kind] = streamKind{credit: peer.streams[kind], peerCredit: limit, openable: newSignal(), acceptable: newSignal()}
+	}
+	c.idle = time.AfterFunc(c.cfg.KeepAlive, c.checkIdle)
+	go func() {
+		c.fail(c.readFrames(), nil)
+		c.socket.shutdown()
+		c.flushers.Wait()
+		closed()
+		close(c.done)
+	}()
+}
+
+// fail ends the connection and its streams, and queues a last frame. It reports whether the connection was open.
+func (c *Conn) fail(err error, lastFrame []byte) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		return false
+	}
+	c.err = err
+	c.queue = append(c.queue, lastFrame...)
+	c.cancel(err)
+	c.idle.Stop()
+	for _, s := range c.streams {
+		s.endSend(err)
+		s.abortReceive(err)
+	}
+	clear(c.streams)
+	return true
+}
+
+// CloseWithError implements transport.Conn. It does not block; Done reports when the socket is closed.
+func (c *Conn) CloseWithError(code quic.ApplicationErrorCode, reason string) error {
+	reason = reason[:min(len(reason), maxReason)]
+	frame := append(header{frameClose, uint32(code), uint32(len(reason))}.append(nil), reason...)
+	if c.fail(&quic.ApplicationError{ErrorCode: code, ErrorMessage: reason}, frame) {
+		c.flush()
+		c.socket.expire(linger)
+	}
+	return nil
+}
+
+// Done is closed when the connection has released its socket and goroutines.
+func (c *Conn) Done() <-chan struct{} { return c.done }
+
+// Context implements transport.Conn.
+func (c *Conn) Context() context.Context { return c.ctx }
+
+// RemoteAddr implements transport.Conn.
+func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
+
+// BytesSent implements transport.Conn.
+func (c *Conn) BytesSent() uint64 { return c.socket.bytesSent.Load() }
+
+// State implements transport.Conn.
+func (c *Conn) State() transport.State {
+	var state transport.State
+	if t, ok := c.secure.(*tls.Conn); ok {
+		state.TLS = t.ConnectionState()
+	}
+	return state
+}
+
+// enqueue adds a control frame to the queue. The caller holds mu.
+func (c *Conn) enqueue(typ frameType, id, value uint32) {
+	if c.err == nil {
+		c.queue = header{typ, id, value}.append(c.queue)
+	}
+}
+
+// unlockAndFlush releases mu and sends the queued frames.
+func (c *Conn) unlockAndFlush() {
+	queued := len(c.queue) > 0
+	c.mu.Unlock()
+	if queued {
+		c.flush()
+	}
+}
+
+func (c *Conn) flush() {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	c.mu.Lock()
+	queued := c.queue
+	c.queue, c.flushing = nil, false
+	c.mu.Unlock()
+	c.transmit(queued, 0, nil)
+}
+
+// transmit encrypts the queued frames and a DATA frame, if data is not empty, and sends them in one system call. The
+// caller holds sendMu.
+func (c *Conn) transmit(queued []byte, id uint32, data []byte) {
+	c.socket.corked.Store(true)
+	c.encrypt(queued)
+	if len(data) > 0 {
+		// Only the first TLS record is copied, to join it with the header.
+		record := records.get()
+		header{frameData, id, uint32(len(data))}.append(record[:0])
+		n := copy(record[headerLen:], data)
+		c.encrypt(record[:headerLen+n])
+		records.Put(record)
+		c.encrypt(data[n:])
+	}
+	c.socket.uncork()
+}
+
+func (c *Conn) encrypt(p []byte) {
+	if len(p) > 0 {
+		_, _ = c.secure.Write(p) // a failure of the socket or of TLS also ends the read loop, which reports it
+	}
+}

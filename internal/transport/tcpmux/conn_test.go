@@ -1,0 +1,107 @@
+package tcpmux
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestIdleTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		responsive, _ := pipePair(t, testConfig())
+		frozen, _ := rawPeer(t, testConfig())
+		time.Sleep(time.Hour)
+		testkit.Must(t, responsive.Context().Err())
+		if err := closeReason(frozen); !errors.As(err, new(*quic.IdleTimeoutError)) {
+			t.Errorf("got %v, want an idle timeout", err)
+		}
+	})
+}
+
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p[:min(len(p), 100)])
+	time.Sleep(time.Duration(n) * 100 * time.Millisecond)
+	return n, err
+}
+
+func TestSlowLinkIsNotIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := net.Pipe()
+		w, r := streamPair(t, plain(t, a, clientSide, testConfig()), plain(t, slowConn{b}, serverSide, testConfig()))
+		transfer(t, w, r, 2*testWindow)
+	})
+}
+
+func TestUnreadSocketHoldsOneWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := rawPeer(t, testConfig())
+		total := 0
+		for range 2 * batchStreams {
+			s, err := c.OpenUniStream(t.Context())
+			testkit.Must(t, err)
+			total += fill(t, s)
+			wantError(t, s.TryWriteAll([]byte{1}), quic.ErrWouldBlock)
+		}
+		if total != testWindow {
+			t.Errorf("accepted %d bytes, want %d", total, testWindow)
+		}
+	})
+}
+
+func TestBacklogLimitClosesConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := rawPeer(t, testConfig())
+		for range 3 {
+			c.encrypt(make([]byte, maxBacklog))
+		}
+		if err := closeReason(c); !strings.Contains(err.Error(), errBacklog.Error()) {
+			t.Errorf("got %v, want %v", err, errBacklog)
+		}
+	})
+}
+
+func TestStreamIDExhaustionClosesConnection(t *testing.T) {
+	c, _ := pipePair(t, testConfig())
+	c.nextID[0] = maxID + 1
+	_, err := c.OpenStream(t.Context())
+	wantError(t, err, &quic.ApplicationError{})
+}
+
+func TestListenerRequiresTLS13AndALPN(t *testing.T) {
+	l, base := listen(t, testConfig())
+	silent, err := net.Dial("tcp", l.Addr().String()) // must not delay other handshakes or Close
+	testkit.Must(t, err)
+	defer silent.Close()
+	for _, tc := range []struct {
+		version uint16
+		protos  []string
+		ok      bool
+	}{
+		{tls.VersionTLS13, []string{ALPN}, true},
+		{tls.VersionTLS12, []string{ALPN}, false},
+		{tls.VersionTLS13, []string{"h2"}, false},
+		{tls.VersionTLS13, nil, false},
+	} {
+		conf := base.Clone()
+		conf.MaxVersion, conf.NextProtos = tc.version, tc.protos
+		c, err := tls.Dial("tcp", l.Addr().String(), conf)
+		if err == nil {
+			_, err = io.ReadFull(c, make([]byte, settingsLen))
+			_ = c.Close()
+		}
+		if (err == nil) != tc.ok {
+			t.Errorf("%+v: got error %v", tc, err)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package tcpmux
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+)
+
+// Dial connects to addr. ctx limits only the dial and the handshake.
+func Dial(ctx context.Context, addr string, tlsConf *tls.Config, cfg *Config) (*Conn, error) {
+	began := time.Now()
+	raw, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	c := newConn(context.WithoutCancel(ctx), raw, clientSide, cfg)
+	c.rtt = time.Since(began)
+	peer, err := c.handshake(ctx, tls.Client(c.socket, withProtocol(tlsConf)))
+	if err != nil {
+		return nil, err
+	}
+	c.start(peer, func() {})
+	return c, nil
+}
+
+// withProtocol returns a copy of base with the settings that this transport requires. They also apply to the result of
+// GetConfigForClient.
+func withProtocol(base *tls.Config) *tls.Config {
+	conf := base.Clone()
+	conf.MinVersion, conf.NextProtos = tls.VersionTLS13, []string{ALPN}
+	conf.DynamicRecordSizingDisabled = true
+	if forClient := base.GetConfigForClient; forClient != nil {
+		conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			chosen, err := forClient(hello)
+			if chosen != nil {
+				chosen = withProtocol(chosen)
+			}
+			return chosen, err
+		}
+	}
+	return conf
+}
+
+// handshake returns the peer's settings. It closes the connection if it fails.
+func (c *Conn) handshake(ctx context.Context, secure *tls.Conn) (settings, error) {
+	c.secure = secure
+	stop := context.AfterFunc(ctx, func() { c.socket.expire(0) })
+	peer, err := exchangeSettings(ctx, secure, c.cfg.settings())
+	if !stop() {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		if errors.Is(err, io.EOF) {
+			err = errRefused
+		}
+		c.cancel(err)
+		c.socket.shutdown()
+		return settings{}, fmt.Errorf("TLS handshake over TCP: %w", err)
+	}
+	return peer, nil
+}
+
+var errRefused = errors.New("the peer closed the connection; it may be shutting down or at its connection limit")
+
+func exchangeSettings(ctx context.Context, secure *tls.Conn, own settings) (settings, error) {
+	if err := secure.HandshakeContext(ctx); err != nil {
+		return settings{}, err
+	}
+	if secure.ConnectionState().NegotiatedProtocol != ALPN {
+		return settings{}, fmt.Errorf("the peer does not support the protocol %s", ALPN)
+	}
+	var buf [settingsLen]byte
+	if _, err := secure.Write(own.append(buf[:0])); err != nil {
+		return settings{}, err
+	}
+	if _, err := io.ReadFull(secure, buf[:]); err != nil {
+		return settings{}, err
+	}
+	return parseSettings(&buf)
+}

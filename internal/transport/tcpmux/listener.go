@@ -1,0 +1,114 @@
+package tcpmux
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"felix.dev/felix/internal/transport"
+)
+
+const (
+	handshakeTimeout = 5 * time.Second
+	// acceptRetry is the pause after a failed accept, which usually means that file descriptors have run out.
+	acceptRetry = 50 * time.Millisecond
+)
+
+// AdmitFunc accepts or rejects a connection before its handshake. ctx ends when the socket is closed. The returned
+// context, which must be derived from ctx, becomes the parent of the connection's.
+type AdmitFunc func(ctx context.Context, remote net.Addr) (context.Context, error)
+
+// Listener implements transport.Listener. Handshakes run concurrently.
+type Listener struct {
+	inner net.Listener
+	tls   *tls.Config
+	cfg   *Config
+	admit AdmitFunc
+
+	ctx   context.Context // ends with Close
+	stop  context.CancelFunc
+	ready chan *Conn
+	tasks sync.WaitGroup // the accept loop, handshakes and connections
+}
+
+// NewListener serves inner and takes ownership of it. If admit is nil, all connections are admitted.
+func NewListener(inner net.Listener, tlsConf *tls.Config, cfg *Config, admit AdmitFunc) *Listener {
+	l := &Listener{inner: inner, tls: withProtocol(tlsConf), cfg: cfg, admit: admit, ready: make(chan *Conn)}
+	l.ctx, l.stop = context.WithCancel(context.Background())
+	l.tasks.Go(l.run)
+	return l
+}
+
+func (l *Listener) run() {
+	defer l.stop()
+	for {
+		switch raw, err := l.inner.Accept(); {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil:
+			time.Sleep(acceptRetry)
+		default:
+			l.screen(raw)
+		}
+	}
+}
+
+// screen runs on the accept loop, so that rejected sockets do not accumulate.
+func (l *Listener) screen(raw net.Conn) {
+	ctx, release := context.WithCancel(context.Background())
+	if l.admit != nil {
+		var err error
+		if ctx, err = l.admit(ctx, raw.RemoteAddr()); err != nil {
+			_ = raw.Close() // nothing was written
+			release()
+			return
+		}
+	}
+	l.tasks.Go(func() { l.establish(newConn(ctx, raw, serverSide, l.cfg), release) })
+}
+
+func (l *Listener) establish(c *Conn, release func()) {
+	ctx, cancel := context.WithTimeout(l.ctx, handshakeTimeout)
+	defer cancel()
+	peer, err := c.handshake(ctx, tls.Server(c.socket, l.tls))
+	if err != nil {
+		release()
+		return
+	}
+	c.rtt = c.socket.age()
+	l.tasks.Add(1)
+	c.start(peer, func() {
+		release()
+		l.tasks.Done()
+	})
+	select {
+	case l.ready <- c:
+	case <-l.ctx.Done():
+		_ = c.CloseWithError(0, "listener closed") // never fails
+	}
+}
+
+// Accept implements transport.Listener.
+func (l *Listener) Accept() (transport.Conn, error) {
+	select {
+	case c := <-l.ready:
+		return c, nil
+	case <-l.ctx.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// Addr implements transport.Listener.
+func (l *Listener) Addr() net.Addr { return l.inner.Addr() }
+
+// Close implements transport.Listener. It aborts the handshakes in progress.
+func (l *Listener) Close() error {
+	l.stop()
+	return l.inner.Close()
+}
+
+// Wait blocks until the listener and all of its connections are closed.
+func (l *Listener) Wait() { l.tasks.Wait() }

@@ -1,0 +1,171 @@
+package tcpmux
+
+import (
+	"cmp"
+	"io"
+	"net"
+
+	"github.com/quic-go/quic-go"
+)
+
+// lostError reports a connection that ended without a CLOSE frame. It does not wrap its cause: callers would mistake
+// io.EOF for a stream's FIN, and a timeout for a stream's deadline.
+type lostError struct{ cause error }
+
+func (e *lostError) Error() string { return "TCP connection lost: " + e.cause.Error() }
+
+// Is matches net.ErrClosed, like quic-go's connection errors.
+func (e *lostError) Is(target error) bool { return target == net.ErrClosed }
+
+func (c *Conn) lost(err error) error { return &lostError{cmp.Or(c.socket.writeError(), err)} }
+
+// readFrames dispatches frames until the socket fails or the peer closes. After a local close it discards them.
+func (c *Conn) readFrames() error {
+	var buf [headerLen]byte
+	for {
+		_, err := io.ReadFull(c.secure, buf[:])
+		if err != nil {
+			return c.lost(err)
+		}
+		switch h := parseHeader(&buf); h.typ {
+		case frameData:
+			err = c.readData(h)
+		case frameClose:
+			err = c.readClose(h)
+		case framePing:
+			c.sendLiveness(framePong)
+		case framePong:
+		default:
+			err = c.handleControl(h)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (c *Conn) readData(h header) error {
+	if h.value == 0 || h.value > maxData {
+		return violation("DATA frame of %d bytes", h.value)
+	}
+	record := records.get()
+	defer records.Put(record)
+	for left := int(h.value); left > 0; {
+		n, err := io.ReadAtLeast(c.secure, record[:min(left, recordBytes)], 1)
+		if err != nil {
+			return c.lost(err)
+		}
+		left -= n
+		if err := c.deliver(h.id, record[:n]); err != nil {
+			return err
+		}
+		if c.socket.since(&c.socket.lastWrite) >= c.peer.heartbeat() {
+			c.sendLiveness(framePong)
+		}
+	}
+	return nil
+}
+
+func (c *Conn) deliver(id uint32, p []byte) error {
+	c.mu.Lock()
+	defer c.unlockAndFlush()
+	if c.err != nil {
+		return nil //nolint:nilerr // the read loop continues until the peer closes
+	}
+	n := int64(len(p))
+	switch s := c.streams[id]; {
+	case !c.wasOpened(id) || !c.receivesOn(id):
+		return violation("DATA frame on invalid stream %d", id)
+	case !c.window.receive(n):
+		return violation("DATA frame exceeds the connection's credit")
+	case s == nil || s.readErr != nil: // sent before the peer received STOP
+		c.window.unread -= n
+	case !s.window.receive(n):
+		return violation("DATA frame exceeds the credit of stream %d", id)
+	default:
+		s.buffer.write(p)
+		s.readable.notify()
+	}
+	c.updateWindow(0)
+	return nil
+}
+
+func (c *Conn) wasOpened(id uint32) bool { return id < c.nextID[id%idStep] }
+
+func (c *Conn) readClose(h header) error {
+	if h.value > maxReason {
+		return violation("CLOSE reason of %d bytes", h.value)
+	}
+	reason := make([]byte, h.value)
+	if _, err := io.ReadFull(c.secure, reason); err != nil {
+		return c.lost(err)
+	}
+	return &quic.ApplicationError{Remote: true, ErrorCode: quic.ApplicationErrorCode(h.id), ErrorMessage: string(reason)}
+}
+
+func (c *Conn) handleControl(h header) error {
+	c.mu.Lock()
+	defer c.unlockAndFlush()
+	if c.err != nil {
+		return nil //nolint:nilerr // the read loop continues until the peer closes
+	}
+	switch h.typ {
+	case frameOpen:
+		return c.handleOpen(h.id)
+	case frameConnCredit:
+		return addCredit(&c.sendCredit, h.value, c.socket.drained) // the stream that has the turn waits there
+	case frameOpenCredit:
+		if h.id > uni {
+			return violation("unknown stream kind %d", h.id)
+		}
+		return addCredit(&c.kinds[h.id].credit, h.value, c.kinds[h.id].openable)
+	case frameFin, frameReset:
+		return c.handleStreamControl(h, c.receivesOn(h.id))
+	case frameStop, frameStreamCredit:
+		return c.handleStreamControl(h, c.sendsOn(h.id))
+	default:
+		return violation("unknown frame type %d", h.typ)
+	}
+}
+
+func (c *Conn) handleOpen(id uint32) error {
+	k := &c.kinds[kindOf(id)]
+	if initiatorOf(id) == c.side || id != c.nextID[id%idStep] || id > maxID {
+		return violation("stream %d opened out of order", id)
+	}
+	if k.peerCredit <= 0 {
+		return violation("stream %d exceeds the stream limit", id)
+	}
+	k.peerCredit--
+	k.incoming = append(k.incoming, c.newStream(id))
+	k.acceptable.notify()
+	return nil
+}
+
+func (c *Conn) handleStreamControl(h header, validDirection bool) error {
+	switch s := c.streams[h.id]; {
+	case !validDirection || !c.wasOpened(h.id):
+		return violation("frame type %d on invalid stream %d", h.typ, h.id)
+	case s == nil: // retired while the frame was in flight
+	case h.typ == frameFin:
+		s.endReceive(io.EOF)
+	case h.typ == frameReset:
+		s.abortReceive(s.resetError(quic.StreamErrorCode(h.value), true))
+	case h.typ == frameStop:
+		s.reset(quic.StreamErrorCode(h.value), true)
+	default:
+		return addCredit(&s.sendCredit, h.value, s.writable)
+	}
+	return nil
+}
+
+// addCredit wakes the waiter only if it had no credit: a stream that is waiting for the turn would lose its position.
+func addCredit(balance *int64, n uint32, waiter signal) error {
+	if *balance == 0 {
+		waiter.notify()
+	}
+	if *balance += int64(n); *balance > maxCredit {
+		return violation("credit exceeds %d", int64(maxCredit))
+	}
+	return nil
+}

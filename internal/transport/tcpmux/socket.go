@@ -1,0 +1,152 @@
+package tcpmux
+
+import (
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxBacklog limits the bytes that wait for the kernel. Data uses at most maxData of it, so only a peer that
+	// provokes control frames without reading them reaches the limit.
+	maxBacklog = 1 << 20
+	// linger is how long a closing connection waits for the peer to close. Closing a socket while the peer still sends
+	// resets it, which discards unsent data and the reason for closing.
+	linger = 250 * time.Millisecond
+)
+
+var errBacklog = errors.New("the peer does not read control frames")
+
+// socket is the net.Conn under TLS. Its Write never blocks, because crypto/tls cannot resume an interrupted write. Bytes
+// that the kernel does not accept form a backlog, which a temporary goroutine sends.
+type socket struct {
+	net.Conn
+	direct  directWriter
+	drained signal // notified when congested becomes false
+	opened  time.Time
+
+	congested           atomic.Bool // there is a backlog, or a write failed; changed under mu
+	corked              atomic.Bool // Write collects TLS records for one system call
+	bytesSent, reads    atomic.Uint64
+	lastRead, lastWrite atomic.Int64 // age of the socket at that time
+	draining            sync.WaitGroup
+
+	mu  sync.Mutex
+	out *[]byte // nil if empty
+	err error
+}
+
+func newSocket(conn net.Conn) *socket {
+	s := &socket{Conn: conn, drained: newSignal(), opened: time.Now()}
+	s.direct.init(conn)
+	return s
+}
+
+func (s *socket) age() time.Duration { return time.Since(s.opened) }
+
+func (s *socket) since(event *atomic.Int64) time.Duration {
+	return s.age() - time.Duration(event.Load())
+}
+
+func (s *socket) Read(p []byte) (int, error) {
+	n, err := s.Conn.Read(p)
+	if n > 0 {
+		s.reads.Add(1)
+		s.lastRead.Store(int64(s.age()))
+	}
+	return n, err
+}
+
+func (s *socket) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.out != nil && len(*s.out)+len(p) > maxBacklog {
+		s.fail(errBacklog)
+	}
+	if s.err != nil {
+		return 0, s.err
+	}
+	if s.out == nil {
+		s.out = sendBuffers.get()
+		*s.out = (*s.out)[:0]
+	}
+	*s.out = append(*s.out, p...)
+	if !s.corked.Load() {
+		s.flush()
+	}
+	return len(p), nil
+}
+
+func (s *socket) uncork() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.corked.Store(false)
+	s.flush()
+}
+
+// flush passes out to the kernel, or the remainder to a goroutine. The caller holds mu.
+func (s *socket) flush() {
+	if s.out == nil || s.congested.Load() {
+		return
+	}
+	buf := s.out
+	s.out = nil
+	s.lastWrite.Store(int64(s.age()))
+	n := s.direct.write(*buf)
+	s.bytesSent.Add(uint64(n))
+	if n == len(*buf) {
+		sendBuffers.Put(buf)
+		return
+	}
+	s.congested.Store(true)
+	s.draining.Go(func() { s.drain(buf, n) })
+}
+
+// drain sends buf from offset on, and then any bytes written in the meantime.
+func (s *socket) drain(buf *[]byte, offset int) {
+	for buf != nil {
+		n, err := s.Conn.Write((*buf)[offset:])
+		s.bytesSent.Add(uint64(n))
+		sendBuffers.Put(buf)
+		s.mu.Lock()
+		if err != nil {
+			s.fail(err)
+		}
+		buf, offset, s.out = s.out, 0, nil
+		s.congested.Store(buf != nil || s.err != nil)
+		s.mu.Unlock()
+	}
+	s.drained.notify()
+}
+
+// fail stops writing. The read loop closes the connection, because the peer's reason may still be unread. The caller
+// holds mu.
+func (s *socket) fail(err error) {
+	if s.err == nil {
+		s.err, s.out = err, nil
+		s.congested.Store(true)
+		s.expire(linger)
+	}
+}
+
+// expire makes reads and writes fail after d.
+func (s *socket) expire(d time.Duration) {
+	_ = s.SetDeadline(time.Now().Add(d)) // fails only on a closed socket
+}
+
+func (s *socket) writeError() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err
+}
+
+// shutdown closes the socket and waits for its goroutine.
+func (s *socket) shutdown() {
+	s.mu.Lock()
+	s.fail(net.ErrClosed)
+	s.mu.Unlock()
+	_ = s.Close() // the connection's error is already known
+	s.draining.Wait()
+}

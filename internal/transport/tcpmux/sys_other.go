@@ -1,0 +1,17 @@
+//go:build !linux && !darwin
+
+package tcpmux
+
+import (
+	"math"
+	"net"
+)
+
+// directWriter accepts nothing on this platform, so the socket's goroutine performs every write.
+type directWriter struct{}
+
+func (*directWriter) init(net.Conn)    {}
+func (*directWriter) write([]byte) int { return 0 }
+
+// OpenFileLimit returns math.MaxInt32, because the limit is unknown on this platform.
+func OpenFileLimit() int { return math.MaxInt32 }

@@ -1,0 +1,77 @@
+package tcpmux
+
+import (
+	"math"
+	"time"
+)
+
+// slowGrant is the time since the last grant after which a stream's reader counts as slow.
+const slowGrant = 100 * time.Millisecond
+
+// window is the receiver's flow-control state for a stream or a connection. credit + unread <= size.
+type window struct {
+	size   int64
+	credit int64 // bytes that the peer may still send
+	unread int64 // bytes that have arrived and are still buffered
+}
+
+func newWindow(size int64) window { return window{size: size, credit: size} }
+
+// receive accounts for n bytes and reports whether the peer had credit for them.
+func (w *window) receive(n int64) bool {
+	if n > w.credit {
+		return false
+	}
+	w.credit -= n
+	w.unread += n
+	return true
+}
+
+// ungranted returns the free space that the peer has no credit for.
+func (w *window) ungranted() int64 { return w.size - w.unread - w.credit }
+
+// grant returns the credit to send to the peer.
+func (w *window) grant() uint32 {
+	n := min(w.ungranted(), math.MaxUint32)
+	w.credit += n
+	return uint32(n)
+}
+
+// updateWindow grants connection credit once the peer has used half of the free space, however little the stalled
+// streams leave. It first grows the window if unread data or streamWindow exceeds half of it. The caller holds mu.
+func (c *Conn) updateWindow(streamWindow int64) {
+	w := &c.window
+	delta := min(w.size, min(c.cfg.MaxConnWindow, maxCredit)-w.size)
+	if delta > 0 && max(w.unread, streamWindow) > w.size/2 && c.err == nil {
+		if allow := c.cfg.AllowWindowIncrease; allow == nil || allow(c, uint64(delta)) {
+			w.size += delta
+		}
+	}
+	if w.ungranted() > w.credit {
+		c.enqueue(frameConnCredit, 0, w.grant())
+	}
+}
+
+// consumed returns the credit for n bytes that were read or discarded. The stream's window doubles if the application
+// read half of it within two round trips, because the window then limits throughput. The caller holds mu.
+func (s *stream) consumed(n int64) {
+	c, w := s.conn, &s.window
+	w.unread -= n
+	c.window.unread -= n
+	if s.creditDue() {
+		now := c.socket.age()
+		if now-s.granted < 2*c.rtt {
+			w.size = max(w.size, min(2*w.size, c.cfg.MaxStreamWindow, c.window.size))
+		}
+		s.granted = now
+		c.enqueue(frameStreamCredit, s.id, w.grant())
+	}
+	c.updateWindow(w.size)
+}
+
+// creditDue reports whether to grant stream credit. A fast reader grants half a window at a time, to save system calls.
+// A slow reader grants a quarter, as in quic-go, so that a write deadline tolerates the same rate on both transports.
+func (s *stream) creditDue() bool {
+	quarters := 4 * s.window.ungranted() / s.window.size
+	return s.readErr == nil && (quarters >= 2 || quarters == 1 && s.conn.socket.age()-s.granted >= slowGrant)
+}
