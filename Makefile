@@ -81,6 +81,10 @@ test: ## Run the unit and integration tests, most with the race detector
 test-short: ## Run the quick tests without the race detector
 	RACE=0 hack/test.sh -short -timeout 5m $(PACKAGES)
 
+.PHONY: test-tcp
+test-tcp: ## Run the client and fault suites over TCP (FELIX_TEST_TRANSPORT=tcp also applies to test-chaos)
+	FELIX_TEST_TRANSPORT=tcp hack/test.sh -short -parallel 4 -count=1 -timeout 9m ./client ./test/faults
+
 .PHONY: test-race
 test-race: ## Run the tests three times in random order, to find flaky ones
 	hack/test.sh -count=3 -shuffle=on -timeout 30m $(PACKAGES)

@@ -91,7 +91,7 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	cfg.Log.Info("UDP socket open", slog.String("addr", conn.LocalAddr().String()),
+	cfg.Log.Info("UDP socket open", slog.String("addr", conn.LocalAddr().String()), slog.Bool("tcp", tcp != nil),
 		slog.Bool("gso", report.GSO), slog.Bool("gro", report.GRO),
 		slog.Int("readBufferBytes", report.ReadBuffer), slog.Int("writeBufferBytes", report.WriteBuffer),
 		slog.Int("wantedBufferBytes", report.Wanted))

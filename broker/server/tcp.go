@@ -27,7 +27,6 @@ func bind(ctx context.Context, cfg *Config) (*udp.Conn, udp.Report, net.Listener
 		tcp, err := (&net.ListenConfig{KeepAlive: -1}).Listen(ctx, "tcp", addr)
 		switch {
 		case err == nil:
-			cfg.Log.Info("TCP socket open", slog.String("addr", addr))
 		case port == "0" && errors.Is(err, syscall.EADDRINUSE) && attempt < portAttempts:
 			_ = conn.Close() // nothing was written
 			continue

@@ -237,7 +237,7 @@ func (c *cluster) dial(first member, change ...func(*client.Config)) *client.Cli
 	var last any
 	c.until("a client is connected", func() bool {
 		var err error
-		if cl, err = client.Dial(c.t.Context(), cfg); err != nil && !errors.Is(err, client.ErrRetryable) {
+		if cl, err = dialClient(c.t.Context(), cfg); err != nil && !errors.Is(err, client.ErrRetryable) {
 			c.t.Fatal(err)
 		}
 		last = err

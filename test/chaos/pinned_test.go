@@ -49,7 +49,7 @@ func (w *crowd) pinned(stream string, m member) *pinned {
 
 // publish publishes one record with a client of its own.
 func (p *pinned) publish(ctx context.Context, stream string, m member, id history.ID) {
-	cl, err := client.Dial(ctx, p.config(m))
+	cl, err := dialClient(ctx, p.config(m))
 	if err != nil {
 		return
 	}
@@ -70,7 +70,7 @@ func (p *pinned) publish(ctx context.Context, stream string, m member, id histor
 
 // read reads for a moment what the broker gives as committed. That it gives nothing is no fault.
 func (p *pinned) read(ctx context.Context, shard history.Shard, m member, round int) {
-	cl, err := client.Dial(ctx, p.config(m))
+	cl, err := dialClient(ctx, p.config(m))
 	if err != nil {
 		return
 	}

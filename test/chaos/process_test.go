@@ -297,9 +297,9 @@ func (p *process) dial(change ...func(*client.Config)) *client.Client {
 	}
 	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
 	defer cancel()
-	c, err := client.Dial(ctx, cfg)
+	c, err := dialClient(ctx, cfg)
 	for isConnectError(err) && ctx.Err() == nil { // this process may have been held up itself for as long as idle
-		c, err = client.Dial(ctx, cfg)
+		c, err = dialClient(ctx, cfg)
 	}
 	if err != nil {
 		p.t.Fatal(err)

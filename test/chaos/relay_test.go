@@ -93,7 +93,7 @@ func TestRelaysAndTheirLeaderKilled(t *testing.T) {
 		for k := range relays {
 			cfg.Addrs = append(cfg.Addrs, relays[(i+k)%len(relays)].addr)
 		}
-		cl, err := client.Dial(ctx, cfg)
+		cl, err := dialClient(ctx, cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

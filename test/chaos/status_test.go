@@ -79,7 +79,7 @@ func (c *cluster) leader(stream string, shard uint32, except ...member) member {
 func (c *cluster) ownerAt(m member, stream string, shard uint32) (string, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Second)
 	defer cancel()
-	cl, err := client.Dial(ctx, client.Config{Addrs: []string{m.clientAddr()}, Tenant: tenant, Token: c.token, CAFile: c.ca, DialTimeout: time.Second})
+	cl, err := dialClient(ctx, client.Config{Addrs: []string{m.clientAddr()}, Tenant: tenant, Token: c.token, CAFile: c.ca, DialTimeout: time.Second})
 	if err != nil {
 		return "", err
 	}

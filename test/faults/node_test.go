@@ -103,8 +103,8 @@ func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
 
 // comesBack is for a broker that is restarted: its addresses are its own until then.
 func comesBack(t testing.TB) func(*broker.Config) {
-	addr := testkit.FreeAddr(t)
-	return func(c *broker.Config) { c.Listen, c.Admin.Listen = addr, addr }
+	addr, adminAddr := testkit.FreeAddr(t), testkit.FreeAddr(t)
+	return func(c *broker.Config) { c.Listen, c.Admin.Listen = addr, adminAddr }
 }
 
 // startNode starts a broker in this process.

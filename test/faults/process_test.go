@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"runtime"
 	"runtime/debug"
 	"testing"
 	"time"
@@ -41,6 +42,7 @@ func runBroker(config string) int {
 		return 1
 	}
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); { // each line asks for what is garbage to go
+		runtime.GC() // sync.Pool keeps its contents for one more collection
 		debug.FreeOSMemory()
 		fmt.Println()
 	}

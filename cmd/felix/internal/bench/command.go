@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
@@ -75,6 +76,7 @@ func scenarioCommand(name, short string, def params) *cobra.Command {
 	}
 	o.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		o.Transport = client.Transport(o.external.Transport)
 		if err := o.Validate(); err != nil {
 			return &UsageError{err}
 		}
@@ -147,6 +149,11 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 	// Only flags, and no variable or context file that happens to be there, may name
 	// a broker to put a load on.
 	if f := cmd.Flags(); f.Changed("addr") || f.Changed("context") {
+		s, err := settings.Resolve(o.external.Flags, settings.SystemSources())
+		if err != nil {
+			return err
+		}
+		b.p.Transport = client.Transport(s.Transport.Value)
 		b.start = func(context.Context) (target, error) { return o.external.target(settings.SystemSources()) }
 	} else {
 		command, err := brokerArgs(cmd, &o.broker)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"felix.dev/felix/client"
 )
 
 // Scenarios.
@@ -71,6 +73,8 @@ type params struct {
 	Baseline   bool    `json:"baseline"`
 	Procs      int     `json:"procs"` // GOMAXPROCS of the broker; 0: default
 	Seed       uint64  `json:"seed"`
+
+	Transport client.Transport `json:"transport,omitempty"` // empty means QUIC
 }
 
 // Defaults of the broker and the client library that a run has to know.
@@ -119,6 +123,9 @@ func (p *params) queueEntries() int {
 func (p *params) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	if err := p.Transport.Validate(); err != nil {
+		fail("--transport: %w", err)
+	}
 	if p.Size < headerLen || p.Size > maxSize {
 		fail("--size %d: expected %d to %d, including a %d-byte header", p.Size, headerLen, maxSize, headerLen)
 	}

@@ -52,7 +52,9 @@ func newSession(ctx context.Context, p *params, t target, say *progress) (*sessi
 
 // dial opens another connection to the broker.
 func (s *session) dial(ctx context.Context) (*client.Client, error) {
-	c, err := client.Dial(ctx, s.target.client())
+	cfg := s.target.client()
+	cfg.Transport = s.p.Transport
+	c, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}

@@ -74,6 +74,9 @@ func (p *params) describe() string {
 	if p.Durability == durabilityQuorum {
 		s += fmt.Sprintf(" (%d brokers, through the %s)", p.Brokers, p.Through)
 	}
+	if p.Transport != "" {
+		s += ", transport " + string(p.Transport)
+	}
 	if p.Streams > 1 {
 		s += fmt.Sprintf(", %d streams", p.Streams)
 	}

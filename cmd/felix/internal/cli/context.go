@@ -47,6 +47,9 @@ Select a context file with --context or FELIX_CONTEXT. The default is ` + settin
 			{"token", token, s.Token.From},
 			{"ca_file", s.CAFile.Value, s.CAFile.From},
 		}
+		if s.Transport.From != "" {
+			shown = append(shown, shownSetting{"transport", s.Transport.Value, s.Transport.From})
+		}
 		return printAs(a.env.Stdout, output.value, shown, func() *term.Table {
 			t := term.NewTable("SETTING", "VALUE", "FROM")
 			for _, v := range shown {

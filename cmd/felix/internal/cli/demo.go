@@ -32,7 +32,7 @@ Records persist in the data directory and are replayed on the next run.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&cfg.DataDir, "data", "./data", "broker data directory")
-	f.StringVar(&cfg.Listen, "listen", "", "UDP address for clients (default 127.0.0.1:5000, or a free port)")
+	f.StringVar(&cfg.Listen, "listen", "", "UDP and TCP address for clients (default 127.0.0.1:5000, or a free port)")
 	f.StringVar(&cfg.Admin, "admin", "", "TCP address of the admin API (default 127.0.0.1:5001, or a free port)")
 	f.DurationVar(&cfg.For, "for", 0, "stop after this duration (default until Ctrl-C)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

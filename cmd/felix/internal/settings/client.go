@@ -31,6 +31,7 @@ func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 	}
 	cfg := client.Config{
 		Addrs:      addrs,
+		Transport:  client.Transport(s.Transport.Value),
 		Tenant:     s.Tenant.Value,
 		Token:      s.Token.Value,
 		CAFile:     s.CAFile.Value,

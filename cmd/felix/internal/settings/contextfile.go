@@ -14,7 +14,7 @@ import (
 
 // ContextFile is a file that says how to reach a broker. Every field may be missing.
 type ContextFile struct {
-	// Addr is the address of the QUIC listener, "host:port"; of a cluster's brokers several, separated by commas.
+	// Addr is the address of the client port, "host:port"; of a cluster's brokers several, separated by commas.
 	Addr string `json:"addr,omitempty"`
 	// Admin is the address of the HTTP admin, "host:port" or a URL; several as with Addr.
 	Admin string `json:"admin,omitempty"`
@@ -23,6 +23,8 @@ type ContextFile struct {
 	Token  string `json:"token,omitempty"`
 	// CAFile holds the certificates to trust. A relative path starts at the context file's folder.
 	CAFile string `json:"ca_file,omitempty"`
+	// Transport is "quic", "tcp" or "auto".
+	Transport string `json:"transport,omitempty"`
 }
 
 // ReadContextFile reads a context file strictly: a field that is not known is an error, because a mistyped one

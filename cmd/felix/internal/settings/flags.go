@@ -15,6 +15,7 @@ const (
 	EnvToken     = "FELIX_TOKEN"
 	EnvTokenFile = "FELIX_TOKEN_FILE"
 	EnvCAFile    = "FELIX_CA_FILE"
+	EnvTransport = "FELIX_TRANSPORT"
 	EnvContext   = "FELIX_CONTEXT"
 )
 
@@ -30,6 +31,7 @@ type Flags struct {
 	TokenFile  string
 	CAFile     string
 	ServerName string
+	Transport  string
 	Context    string
 }
 
@@ -45,8 +47,9 @@ func (f *Flags) Register(set *pflag.FlagSet) {
 	set.StringVar(&f.TokenFile, "token-file", "", "file with the token, equivalent to --token @FILE (env "+EnvTokenFile+")")
 	set.StringVar(&f.CAFile, "ca-file", "", "PEM file with trusted CA certificates, reloaded on change (env "+EnvCAFile+")")
 	set.StringVar(&f.ServerName, "server-name", "", "override the name used to verify the broker's certificate")
+	set.StringVar(&f.Transport, "transport", "", "transport for records: quic, tcp, or auto to fall back from QUIC to TCP (env "+EnvTransport+"; default quic)")
 	set.StringVar(&f.Context, "context", "", "context file with default connection settings (env "+EnvContext+"; default "+DevContext+", then felix/context.yaml in your user configuration directory)")
-	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "server-name", "context"} {
+	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "server-name", "transport", "context"} {
 		_ = set.SetAnnotation(name, Annotation, []string{"true"}) // fails only for a flag that does not exist
 	}
 }

@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"strings"
 
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/usertext"
 )
 
 // ErrTwoTokens reports conflicting flags.
 var ErrTwoTokens = errors.New("--token and --token-file are mutually exclusive")
+
+// ErrInvalid reports a setting with an unsupported value.
+var ErrInvalid = errors.New("invalid value")
 
 // Value is a setting and where it came from: "--addr", "FELIX_ADDR", the path of the context file, or "" if it is
 // not set.
@@ -21,6 +25,7 @@ type Value struct {
 // Settings is how to reach a broker. Addr holds one or more addresses, separated by commas.
 type Settings struct {
 	Addr, AdminAddr, Tenant, Token, CAFile Value
+	Transport                              Value
 	ServerName                             string
 	// TokenFile is the file that the token was read from and is renewed in, "" if it is from none.
 	TokenFile string
@@ -90,9 +95,13 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		Tenant:     pick("--tenant", f.Tenant, EnvTenant, file.Tenant),
 		Token:      pick("--token", token, EnvToken, file.Token),
 		CAFile:     pick("--ca-file", f.CAFile, EnvCAFile, file.CAFile),
+		Transport:  pick("--transport", f.Transport, EnvTransport, file.Transport),
 		ServerName: f.ServerName,
 		Context:    path,
 		looked:     looked,
+	}
+	if err := client.Transport(s.Transport.Value).Validate(); err != nil {
+		return nil, fmt.Errorf("%w in %s: %w", ErrInvalid, s.Transport.From, err)
 	}
 	if name := getenv(EnvTokenFile); name != "" && (s.Token.From == "" || s.Token.From == path) {
 		s.Token = Value{"@" + name, EnvTokenFile}
