@@ -62,6 +62,10 @@ type Config struct {
 	MaxAge   time.Duration // retention: remove segments whose newest record is older; 0: no bound
 	KeepAll  bool          // MaxBytes removes nothing: who appends sees to it that there is room, see Expire
 
+	// MayPunch reports whether retention may free the start of a segment by punching a hole,
+	// which makes it a version 2 segment. Nil: never; space is freed in whole segments.
+	MayPunch func() bool
+
 	// RestoreState is called by Open, before any OnRecover, with the newest state
 	// that is intact. If it returns an error an older one is tried.
 	RestoreState func(state []byte) error

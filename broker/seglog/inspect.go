@@ -69,7 +69,7 @@ func (in *inspector) segments() error {
 		}
 		return nil
 	}
-	in.rep.Oldest = bases[0]
+	in.rep.Oldest = max(in.rep.Oldest, bases[0])
 	for i := range in.rep.Segments {
 		row := &in.rep.Segments[i]
 		in.rep.Records += row.Records
@@ -136,14 +136,19 @@ func (in *inspector) segment(i int, base uint64) error {
 		in.problem(&Problem{Segment: base, Offset: base, Reason: fmt.Sprintf("the segment belongs to another log: incarnation %x, expected %x", h.incarnation, in.rep.Incarnation)}, &row)
 		return nil
 	}
+	if h.start.pos > size {
+		in.problem(&Problem{Segment: base, Offset: h.start.offset, Pos: size, Reason: reasonEndsInHole}, &row)
+		return nil
+	}
+	in.rep.Oldest = max(in.rep.Oldest, h.start.offset)
 	last := i == len(in.ls.segments)-1
-	sc := newScanner(f, size, seedOf(h.incarnation, base), segmentHeaderLen, base)
+	sc := newScanner(f, size, seedOf(h.incarnation, base), h.first().pos, h.first().offset)
 	defer sc.close()
 	scanErr := row.count(sc)
 	if asScanEnd(scanErr) != nil {
 		return fmt.Errorf("seglog: inspect %s: %w", path, scanErr)
 	}
-	row.Next, row.Bytes = sc.next, sc.pos
+	row.Next, row.Bytes = sc.next, sc.pos-h.first().pos+segmentHeaderLen
 	if _, err := readState(in.fs, in.rep.Dir, base, h.incarnation); err == nil {
 		row.StateOK = true
 	}

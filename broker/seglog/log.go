@@ -98,7 +98,10 @@ type Log struct {
 	ownerLimits atomic.Pointer[Retention] // FsyncManual: enforced by the owner, never by Trim
 	expired     atomic.Uint64             // see Expired
 	earlyRoll   atomic.Int64              // when RollTrimmed last rolled, in Unix microseconds
-	head        headRecord                // guarded by trimMu
+	// ageLowered is set from a reduction of the age limit until its space has been freed.
+	ageLowered  atomic.Bool
+	rollBlocked atomic.Bool // retention's last roll failed on a full disk
+	head        headRecord  // guarded by trimMu
 
 	syncs     atomic.Uint64
 	syncNanos atomic.Int64
@@ -301,13 +304,13 @@ func (l *Log) size() int64 {
 	if len(*segs) == 0 {
 		return 0
 	}
-	last := (*segs)[len(*segs)-1].end.Load()
+	last := (*segs)[len(*segs)-1].size()
 	if known := l.sealed.Load(); known != nil && known.of == segs {
 		return known.bytes + last
 	}
 	sealed := &sealedBytes{of: segs}
 	for _, s := range (*segs)[:len(*segs)-1] {
-		sealed.bytes += s.end.Load()
+		sealed.bytes += s.size()
 	}
 	l.sealed.Store(sealed)
 	return sealed.bytes + last

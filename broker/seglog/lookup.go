@@ -15,13 +15,15 @@ func (l *Log) lookup(s *segment, f vfs.File, offset uint64) (indexEntry, error) 
 	s.idxMu.Lock()
 	defer s.idxMu.Unlock()
 	if err := l.loadIndex(s, f); err != nil {
+		if s.isRemoved() {
+			err = &TooOldError{Requested: offset, Oldest: l.Oldest()}
+		}
 		return indexEntry{}, err
 	}
-	e := s.idx.lookup(offset)
-	if e.pos == segmentHeaderLen {
-		e.offset = s.base
+	if offset < s.first().offset {
+		return indexEntry{}, &TooOldError{Requested: offset, Oldest: l.Oldest()}
 	}
-	return e, nil
+	return s.seek(offset), nil
 }
 
 // loadIndex reads a closed segment's index, or rebuilds it; with idxMu held. A
@@ -42,6 +44,9 @@ func (l *Log) loadIndex(s *segment, f vfs.File) error {
 			_ = l.writeIndex(s, x) // it can be rebuilt again
 		}
 	}
+	if x.next == following.base && s.end.Swap(x.end) != x.end { // a crash left preallocated space
+		l.sealed.Store(nil)
+	}
 	s.idx = x
 	s.newest.Store(x.newest)
 	return nil
@@ -57,8 +62,9 @@ func readIndex(fsys vfs.FS, path string, base uint64, incarnation [16]byte) (*in
 
 // buildIndex scans a segment up to its end or the first damage.
 func buildIndex(f vfs.File, s *segment, every int) (*index, error) {
-	x := &index{end: segmentHeaderLen, next: s.base}
-	sc := newScanner(f, s.end.Load(), s.seed, segmentHeaderLen, s.base)
+	first := s.first()
+	x := &index{end: first.pos, next: first.offset}
+	sc := newScanner(f, s.end.Load(), s.seed, first.pos, first.offset)
 	defer sc.close()
 	for {
 		pos := sc.pos

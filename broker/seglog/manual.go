@@ -53,7 +53,7 @@ func (l *Log) Checkpoint() error {
 // once, and segments that lie below it and were flushed are removed, but for what is
 // needed to rebuild the owner's state. The active segment is rolled first, under the
 // conditions of RollTrimmed. It is for logs in FsyncManual mode. After Open Oldest is where
-// the oldest segment begins: call it again.
+// the stored records begin: call it again.
 func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	if l.cfg.Fsync != FsyncManual {
 		return 0, errNotManual

@@ -143,7 +143,12 @@ func (c *Cursor) readOn(limit uint64, maxBytes int, buf *[]byte, page *Page) (st
 		}
 		c.seg, c.pos, c.at = s, e.pos, e.offset
 	}
-	return c.readSegment(f, limit, maxBytes, buf, page)
+	stop, err = c.readSegment(f, limit, maxBytes, buf, page)
+	if err != nil && s.discarded(c.pos) {
+		c.seg = nil
+		return false, nil
+	}
+	return stop, err
 }
 
 // readSegment fills the page from the cursor's segment. The file's bytes are read

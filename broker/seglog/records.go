@@ -64,6 +64,9 @@ func (l *Log) recordsOf(s *segment, from uint64, maxBytes int, buf []byte) (out 
 			if len(out) > 0 {
 				break // who reads on meets it again
 			}
+			if s.discarded(sc.pos) {
+				return nil, buf, true, nil
+			}
 			if asScanEnd(err) != nil {
 				return nil, buf, false, l.wrap("read "+s.path, err)
 			}

@@ -113,6 +113,12 @@ func (l *Log) checkHeader(s *segment) (size int64, err error) {
 	if err == nil && h.incarnation != l.cfg.Incarnation {
 		err = fmt.Errorf("%w: incarnation of %s is %x, not %x", ErrFormat, s.path, h.incarnation, l.cfg.Incarnation)
 	}
+	if err == nil && h.start.pos > size {
+		err = &CorruptionError{Segment: s.base, Offset: h.start.offset, Pos: size, Reason: reasonEndsInHole}
+	}
+	if err == nil && h.start.pos != 0 {
+		s.start.Store(&h.start)
+	}
 	return size, err
 }
 
@@ -120,12 +126,15 @@ func (l *Log) checkHeader(s *segment) (size int64, err error) {
 // and finds the end of the last one.
 func (l *Log) recoverSegments(segs []*segment, floor uint64, rec *Recovery) error {
 	last := segs[len(segs)-1]
-	l.oldest.Store(segs[0].base)
+	l.oldest.Store(segs[0].first().offset)
 	from, err := l.restoreState(segs, rec)
 	if err != nil {
 		return err
 	}
 	l.stateFrom.Store(rec.StateFrom)
+	if l.cfg.RestoreState != nil && rec.StateFrom < l.Oldest() {
+		rec.StateLost = true // punched on a full disk, before a newer state could be stored
+	}
 	for i, s := range segs[:len(segs)-1] {
 		err := l.checkSealed(s, i >= from, i == len(segs)-2, rec)
 		if bad, ok := errors.AsType[*CorruptionError](err); ok {
@@ -178,7 +187,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	}
 	defer func() { _ = f.Close() }() // only read
 	size := s.end.Load()
-	sc := newScanner(f, size, s.seed, segmentHeaderLen, s.base)
+	sc := newScanner(f, size, s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
 	x, stable, scanErr := l.scan(sc, true, rec)
 	if asScanEnd(scanErr) != nil {
@@ -206,7 +215,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 		return nil
 	}
 	rec.Cut = end.cut
-	stable = max(floor, stable, more.stable, s.base)
+	stable = max(floor, stable, more.stable, s.first().offset)
 	r := &repair{seg: s, cut: rec.Cut != nil, stable: stable, rewrite: sc.pos, stale: more.top > more.next}
 	if stable < sc.next {
 		if r.rewrite, err = findOffset(f, s, stable); err != nil {
@@ -225,10 +234,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 
 // findOffset returns the position of the record that holds an offset.
 func findOffset(f vfs.File, s *segment, offset uint64) (int64, error) {
-	e := s.idx.lookup(offset)
-	if e.pos == segmentHeaderLen {
-		e.offset = s.base
-	}
+	e := s.seek(offset)
 	sc := newScanner(f, s.end.Load(), s.seed, e.pos, e.offset)
 	defer sc.close()
 	for {

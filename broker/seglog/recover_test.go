@@ -442,10 +442,10 @@ func TestOpenRefusesForeignSegments(t *testing.T) {
 	b := d.read(path)
 	newer := bytes.Clone(b)
 	h := encodeSegmentHeader(segmentHeader{incarnation: testIncarnation})
-	h[9]++ // version
+	h[9] = 3 // version
 	copy(newer, reseal(h))
 	d.write(path, newer)
-	if _, _, err := Open(d.config()); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), "version 2") {
+	if _, _, err := Open(d.config()); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), "version 3") {
 		t.Errorf("a newer version: %v", err)
 	}
 	for name, change := range map[string]func([]byte) []byte{

@@ -24,6 +24,10 @@ func (r *Retention) trimBytes() int64 {
 // SetRetention replaces the limits and the segment size derived from them. It removes
 // nothing. In FsyncManual mode the owner enforces the limits, with TrimPoint and TrimTo.
 func (l *Log) SetRetention(r Retention) {
+	initial := l.cfg.Fsync == FsyncManual && l.ownerLimits.Load() == nil
+	if old := l.retention().MaxAge; !initial && r.MaxAge > 0 && (old == 0 || r.MaxAge < old) {
+		l.ageLowered.Store(true)
+	}
 	if l.cfg.Fsync == FsyncManual {
 		l.ownerLimits.Store(&r)
 	} else {
@@ -76,23 +80,35 @@ const earlyRollInterval = time.Minute
 
 // RollTrimmed starts a new segment if Trim needs that to remove the records below Oldest:
 // they are in the active segment, or no later state snapshot exists, as in a copied log.
-// A segment with retained records is rolled at most once a minute, and only if the size
-// limit would then remove nothing more. Like Append, it may call SnapshotState.
+// Unless the limits were lowered, a segment with retained records is rolled at most once a
+// minute, and only if the size limit would then remove nothing more. Like Append, it may call
+// SnapshotState.
 func (l *Log) RollTrimmed() error { return l.rollBefore(l.Oldest()) }
 
 func (l *Log) rollBefore(offset uint64) error {
 	limits, now := l.retention(), l.cfg.Now()
-	rolled, err := l.closeActive(func(*writer) bool {
+	needed := func(w *writer) bool {
 		switch {
 		case l.Next() <= offset:
 			return true
-		case l.stateFrom.Load() >= offset,
-			l.cfg.Fsync == FsyncManual && limits.MaxAge == 0,
-			now.Sub(time.UnixMicro(l.earlyRoll.Load())).Abs() < earlyRollInterval:
+		case l.stateFrom.Load() >= offset:
+			return false
+		case oversized(w.seg, limits.trimBytes()):
+			return true
+		case l.cfg.Fsync == FsyncManual && limits.MaxAge == 0,
+			!l.ageLowered.Load() && now.Sub(time.UnixMicro(l.earlyRoll.Load())).Abs() < earlyRollInterval:
 			return false
 		}
 		return limits.trimBytes() == 0 || l.bytesFrom(offset)+segmentHeaderLen <= limits.trimBytes()
-	})
+	}
+	w := l.active.Load()
+	if w == nil || !needed(w) {
+		l.rollBlocked.Store(false)
+		return nil
+	}
+	_ = l.Sync() // shortens the roll's own sync, which blocks appends; a failure poisons the log
+	rolled, err := l.closeActive(needed)
+	l.rollBlocked.Store(errors.Is(err, ErrDiskFull))
 	if rolled && err == nil {
 		l.earlyRoll.Store(now.UnixMicro())
 	}
@@ -105,7 +121,7 @@ func (l *Log) bytesFrom(offset uint64) (total int64) {
 		if s.base <= offset {
 			total = 0
 		}
-		total += s.end.Load()
+		total += s.size()
 	}
 	return total
 }

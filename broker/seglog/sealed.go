@@ -18,6 +18,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 		x, err := readIndex(l.fs, l.path(s.base, indexSuffix), s.base, l.cfg.Incarnation)
 		if err == nil && x.next == following && x.end <= s.end.Load() {
 			s.newest.Store(x.newest)
+			s.end.Store(x.end)
 			return nil
 		}
 		if err != nil && !needEnd {
@@ -29,7 +30,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 		return l.wrap("open segment", err)
 	}
 	defer func() { _ = f.Close() }() // only read
-	sc := newScanner(f, s.end.Load(), s.seed, segmentHeaderLen, s.base)
+	sc := newScanner(f, s.end.Load(), s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
 	x, _, err := l.scan(sc, deliver, rec)
 	if asScanEnd(err) != nil {
@@ -37,6 +38,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 	}
 	if sc.next == following {
 		s.newest.Store(x.newest)
+		s.end.Store(x.end)
 		return nil
 	}
 	reason := fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", sc.next, following)

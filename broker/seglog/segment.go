@@ -36,6 +36,10 @@ type segment struct {
 	// before this process began it is the file's size: zeros may come before it.
 	// The appender stores it after the bytes are written.
 	end atomic.Int64
+	// start is the first record after a hole, or nil. It is stored under idxMu before the
+	// hole is punched, and only advances.
+	start   atomic.Pointer[indexEntry]
+	punched int64 // the start position whose hole this process has punched; guarded by trimMu
 	// following is set once, when the segment is closed: it then holds exactly the
 	// offsets below following.base, all flushed.
 	following atomic.Pointer[segment]
@@ -57,6 +61,28 @@ type segment struct {
 }
 
 const noTime = math.MinInt64
+
+// first returns the location of the segment's first record.
+func (s *segment) first() indexEntry {
+	if e := s.start.Load(); e != nil {
+		return *e
+	}
+	return indexEntry{offset: s.base, pos: segmentHeaderLen}
+}
+
+// size returns the bytes of the header and the records.
+func (s *segment) size() int64 { return s.end.Load() - s.first().pos + segmentHeaderLen }
+
+// seek returns a record at or before offset, or the first. The index is loaded and locked.
+func (s *segment) seek(offset uint64) indexEntry {
+	if e := s.idx.lookup(offset); e.pos > s.first().pos {
+		return e
+	}
+	return s.first()
+}
+
+// discarded reports whether retention has removed the bytes at pos, which explains a failed read.
+func (s *segment) discarded(pos int64) bool { return pos < s.first().pos || s.isRemoved() }
 
 // writer is the appender's and flusher's side of the active segment. Its handle is
 // flushed by the flusher alone: the kernel reports a failed write-back once per

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,11 +20,13 @@ import (
 //	16  u64      base offset
 //	24  16 bytes incarnation
 //	40  i64      created, microseconds since the Unix epoch
-//	48  12 bytes zero
+//	48  u64      offset of the first record    } version 2, which has a hole
+//	56  u32      position of the first record  } before that record; else zero
 //	60  u32      CRC-32C of bytes 0 to 60
 const (
 	segmentHeaderLen = 64
 	formatVersion    = 1
+	punchedVersion   = 2 // of a segment header only
 	segmentMagic     = "FELIXSEG"
 )
 
@@ -31,6 +34,12 @@ type segmentHeader struct {
 	base        uint64
 	incarnation [16]byte
 	created     int64
+	start       indexEntry // the first record of a punched segment; zero otherwise
+}
+
+// first returns the location of the segment's first record.
+func (h *segmentHeader) first() indexEntry {
+	return cmp.Or(h.start, indexEntry{offset: h.base, pos: segmentHeaderLen})
 }
 
 func encodeSegmentHeader(h segmentHeader) []byte {
@@ -41,6 +50,11 @@ func encodeSegmentHeader(h segmentHeader) []byte {
 	binary.BigEndian.PutUint64(b[16:], h.base)
 	copy(b[24:], h.incarnation[:])
 	binary.BigEndian.PutUint64(b[40:], uint64(h.created))
+	if h.start.pos != 0 {
+		binary.BigEndian.PutUint16(b[8:], punchedVersion)
+		binary.BigEndian.PutUint64(b[48:], h.start.offset)
+		binary.BigEndian.PutUint32(b[56:], uint32(h.start.pos))
+	}
 	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
 	return b
 }
@@ -58,8 +72,9 @@ func parseSegmentHeader(b []byte) (segmentHeader, error) {
 	if crc32.Checksum(b[:60], castagnoli) != binary.BigEndian.Uint32(b[60:]) {
 		return segmentHeader{}, errHeaderCRC
 	}
-	if v := binary.BigEndian.Uint16(b[8:]); v != formatVersion {
-		return segmentHeader{}, fmt.Errorf("%w: version %d, this release supports version %d", ErrFormat, v, formatVersion)
+	v := binary.BigEndian.Uint16(b[8:])
+	if v != formatVersion && v != punchedVersion {
+		return segmentHeader{}, fmt.Errorf("%w: version %d, this release supports versions up to %d", ErrFormat, v, punchedVersion)
 	}
 	if binary.BigEndian.Uint32(b[12:]) != segmentHeaderLen {
 		return segmentHeader{}, errBadHeader
@@ -69,6 +84,12 @@ func parseSegmentHeader(b []byte) (segmentHeader, error) {
 		created: int64(binary.BigEndian.Uint64(b[40:])),
 	}
 	copy(h.incarnation[:], b[24:40])
+	if v == punchedVersion {
+		h.start = indexEntry{offset: binary.BigEndian.Uint64(b[48:]), pos: int64(binary.BigEndian.Uint32(b[56:]))}
+		if h.start.offset <= h.base || h.start.pos <= segmentHeaderLen {
+			return segmentHeader{}, errBadHeader
+		}
+	}
 	return h, nil
 }
 

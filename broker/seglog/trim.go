@@ -11,7 +11,7 @@ import (
 // to rebuild the owner's state. The log does so by
 // itself when a segment is closed and, with MaxAge, from time to time. Readers that
 // are inside a segment finish their read. After an error the rest is tried again by
-// the next call.
+// the next call. With Config.MayPunch it can also free the start of a segment.
 func (l *Log) Trim() (removed int, err error) {
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
@@ -19,12 +19,15 @@ func (l *Log) Trim() (removed int, err error) {
 		return 0, err // closed, or damaged: then everything stays as it is
 	}
 	point, pointErr := l.retentionPoint(l.limits.Load().trimBytes(), l.maxAge(), false)
+	if point <= min(l.synced.Load(), l.stateFrom.Load()) {
+		raise(&l.oldest, point)
+	}
 	removed, err = l.removeBefore(point)
 	return removed, errors.Join(pointErr, err)
 }
 
 // removeBefore removes the segments below offset that are no longer needed, oldest first.
-// The caller holds trimMu.
+// It then frees the start of the oldest remaining one, if due. The caller holds trimMu.
 func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 	for {
 		// One that was taken out of the list before but could not be removed comes
@@ -34,7 +37,7 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 		}
 		s := (*l.segs.Load())
 		if len(s) < 2 || s[1].base > min(offset, l.synced.Load(), l.stateFrom.Load()) {
-			return removed, nil
+			return removed, l.punchOldest()
 		}
 		oldest := s[0]
 		l.takeOldest()

@@ -1,10 +1,15 @@
 package seglog
 
-import "time"
+import (
+	"cmp"
+	"math"
+	"time"
+)
 
 // TrimPoint returns the first offset that a retention of maxBytes and maxAge keeps, where
-// 0 is unlimited. It removes nothing. Both limits apply to whole closed segments, but
-// with all, age applies to each record, and an entirely expired active segment is rolled.
+// 0 is unlimited. It removes nothing. Both limits apply to whole closed segments, but size
+// applies to each record of a segment that is too large for maxBytes. With all,
+// age applies to each record, and an entirely expired active segment is rolled.
 func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	if all && maxAge > 0 { // TrimTo retries a failed roll
 		_, _ = l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, maxAge) })
@@ -22,19 +27,89 @@ func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (ui
 	if point > oldest {
 		raise(&l.expired, point)
 	}
-	return max(point, l.sizePoint(maxBytes)), err
+	bySize, sizeErr := l.sizePoint(maxBytes)
+	return max(point, bySize), cmp.Or(err, sizeErr)
 }
 
-// sizePoint returns the offset after the closed segments that exceed maxBytes, or 0.
-func (l *Log) sizePoint(maxBytes int64) (point uint64) {
-	segs, total := *l.segs.Load(), int64(0)
-	for _, s := range segs {
-		total += s.end.Load()
+// oversized reports whether s is larger than the segments of a log limited to maxBytes.
+func oversized(s *segment, maxBytes int64) bool {
+	return s.end.Load() > segmentBytesFor(math.MaxInt64, maxBytes)
+}
+
+// sizePoint returns the offset after the records that exceed maxBytes, or 0.
+func (l *Log) sizePoint(maxBytes int64) (point uint64, err error) {
+	if maxBytes == 0 || l.size() <= maxBytes {
+		return 0, nil
 	}
-	for ; maxBytes > 0 && total > maxBytes && len(segs) > 1; segs = segs[1:] {
-		point, total = segs[1].base, total-segs[0].end.Load()
+	segs, excess := *l.segs.Load(), -maxBytes
+	for i, s := range segs {
+		if i < len(segs)-1 && s.damaged == nil {
+			// Until its index is loaded, a segment's size can include preallocated space.
+			if _, err := l.newestOf(s); err != nil {
+				return 0, err
+			}
+		}
+		excess += s.size()
 	}
-	return point
+	for i := 0; excess > 0; i++ {
+		s, active := segs[i], i == len(segs)-1
+		newest := active || segs[i+1].base == l.Next()
+		if oversized(s, maxBytes) && s.damaged == nil && (newest || excess < s.size()) {
+			if active { // the roll that follows adds a header
+				excess += segmentHeaderLen
+			}
+			inside, err := l.offsetAt(s, s.first().pos+excess)
+			return max(point, inside), err
+		}
+		if active {
+			break
+		}
+		point, excess = segs[i+1].base, excess-s.size()
+	}
+	return point, nil
+}
+
+// offsetAt returns the offset of the first record of s at or after pos, but at most that of the
+// log's newest record.
+func (l *Log) offsetAt(s *segment, pos int64) (uint64, error) {
+	next := l.Next()
+	e, err := l.walk(s, func(at indexEntry) bool { return at.pos <= pos }, func(h *recordHeader, at int64) bool {
+		return at >= pos || h.next() >= next
+	})
+	return e.offset, err
+}
+
+// walk scans s from the last index entry that satisfies before. It returns the first record
+// that satisfies found, or the end of the readable records. The caller holds trimMu.
+func (l *Log) walk(s *segment, before func(indexEntry) bool, found func(h *recordHeader, pos int64) bool) (indexEntry, error) {
+	at := s.first()
+	f, ok, err := s.acquire(l.fs)
+	if !ok {
+		return at, err
+	}
+	defer s.releaseAndClose()
+	end := s.end.Load()
+	s.idxMu.Lock()
+	if err = l.loadIndex(s, f); err == nil {
+		for _, e := range s.idx.entries {
+			if e.pos > at.pos && e.pos < end && before(e) {
+				at = e
+			}
+		}
+	}
+	s.idxMu.Unlock()
+	if err != nil {
+		return at, err
+	}
+	sc := newScanner(f, end, s.seed, at.pos, at.offset)
+	defer sc.close()
+	for {
+		h, _, err := sc.record()
+		if err != nil || found(&h, at.pos) {
+			return at, asScanEnd(err)
+		}
+		at = indexEntry{offset: sc.next, pos: sc.pos}
+	}
 }
 
 // agePoint advances point past expired closed segments and, with all, expired records.
@@ -80,30 +155,13 @@ func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint
 	if from >= next || s.damaged != nil {
 		return from, nil
 	}
-	f, ok, err := s.acquire(l.fs)
-	if !ok {
-		return from, err
-	}
-	defer s.releaseAndClose()
-	e, err := l.lookup(s, f, from)
-	if err != nil {
-		return from, err
-	}
-	sc := newScanner(f, s.end.Load(), s.seed, e.pos, e.offset)
-	defer sc.close()
-	for from < next {
-		h, _, err := sc.record()
-		if err != nil { // records after corruption expire with their segment
-			return from, asScanEnd(err)
+	// Records after corruption expire with their segment.
+	e, err := l.walk(s, func(e indexEntry) bool { return e.offset <= from }, func(h *recordHeader, _ int64) bool {
+		if h.base < next && (h.next() <= from || l.aged(h.time, maxAge)) {
+			return false
 		}
-		if h.next() <= from {
-			continue
-		}
-		if !l.aged(h.time, maxAge) {
-			l.head = headRecord{known: true, offset: from, time: h.time}
-			break
-		}
-		from = h.next()
-	}
-	return from, nil
+		l.head = headRecord{known: true, offset: max(from, h.base), time: h.time}
+		return true
+	})
+	return max(from, e.offset), err
 }

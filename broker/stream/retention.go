@@ -86,12 +86,12 @@ func (s *Shard) checkRetention() {
 	if err != nil && !again { // closed or corrupt
 		return
 	}
-	s.appendMu.Lock()
-	rollErr := r.log.RollTrimmed()
-	s.appendMu.Unlock()
-	_, trimErr := r.log.Trim()
+	freeErr := s.freeSpace()
+	if errors.Is(freeErr, seglog.ErrDiskFull) { // the first attempt may have made space for the roll
+		freeErr = s.freeSpace()
+	}
 	s.ExpireTail(r.log.Expired())
-	if err = cmp.Or(err, rollErr, trimErr); err != nil {
+	if err = cmp.Or(err, freeErr); err != nil {
 		wait, again = 0, true
 		if !r.failing && !errors.Is(err, seglog.ErrClosed) {
 			r.failed(err)
@@ -105,6 +105,15 @@ func (s *Shard) checkRetention() {
 	if r.log.Next() != checked {
 		r.appended()
 	}
+}
+
+// freeSpace removes the records below the log's oldest offset. The caller holds retention.mu.
+func (s *Shard) freeSpace() error {
+	s.appendMu.Lock()
+	rollErr := s.retention.log.RollTrimmed()
+	s.appendMu.Unlock()
+	_, trimErr := s.retention.log.Trim()
+	return cmp.Or(rollErr, trimErr)
 }
 
 func (r *retention) stop() {

@@ -1,0 +1,109 @@
+package seglog
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+const (
+	// minPunch is the least space that is worth rewriting a segment's header.
+	minPunch = 32 << 10
+	// punchAlign keeps a hole to whole blocks, away from the header and retained records.
+	punchAlign = 4 << 10
+	// punchProbe is a position beyond the end of any segment.
+	punchProbe = 1 << 40
+
+	reasonEndsInHole = "the file ends before its first record"
+)
+
+// punchOldest frees the records below Oldest in the oldest segment, if removing whole segments
+// is not enough: the log exceeds its size limit, its age limit was lowered, or the disk is full.
+// It copies nothing, needs no free space and does not block appends. The caller holds trimMu.
+func (l *Log) punchOldest() error {
+	if l.active.Load() == nil || l.Err() != nil {
+		return nil //nolint:nilerr // appends report why the log is unwritable
+	}
+	allowed := l.cfg.MayPunch != nil && l.cfg.MayPunch()
+	if !allowed {
+		l.ageLowered.Store(false)
+	}
+	s := (*l.segs.Load())[0]
+	start := s.first()
+	if offset := l.punchLimit(); allowed && offset > start.offset {
+		e, err := l.walk(s, func(e indexEntry) bool { return e.offset <= offset }, func(h *recordHeader, _ int64) bool {
+			return h.next() > offset
+		})
+		if err != nil {
+			return l.wrap("retention", err)
+		}
+		if e.pos-start.pos >= minPunch && e.pos <= math.MaxUint32 {
+			start = e
+		} else {
+			l.ageLowered.Store(false)
+		}
+	}
+	// After Open this repeats the last punch, which a crash may have interrupted.
+	if start.pos == segmentHeaderLen || start.pos == s.punched {
+		return nil
+	}
+	if err := l.punch(s, start); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return l.wrap("retention", err)
+	}
+	s.punched = start.pos
+	l.ageLowered.Store(false)
+	return nil
+}
+
+// punchLimit returns the offset below which records are due to be punched, or 0.
+func (l *Log) punchLimit() uint64 {
+	offset := min(l.Oldest(), l.synced.Load())
+	switch limit := l.retention().trimBytes(); {
+	case l.rollBlocked.Load(): // the owner's state cannot be stored until space is freed
+		return offset
+	case l.ageLowered.Load(), limit > 0 && l.size() > limit:
+		return min(offset, l.stateFrom.Load())
+	}
+	return 0
+}
+
+// punch makes start the first record of s. The header lies within one sector, so a crash
+// leaves its old or its new version, and it is durable before any record is destroyed.
+func (l *Log) punch(s *segment, start indexEntry) error {
+	f, err := l.fs.OpenFile(s.path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // the header is synced, and the hole need not be
+	if err := vfs.PunchHole(f, punchProbe, punchAlign); err != nil {
+		return err
+	}
+	h, err := readSegmentHeader(f, s.base)
+	if err != nil {
+		return err
+	}
+	h.start = start
+	if _, err := f.WriteAt(encodeSegmentHeader(h), 0); err != nil {
+		return err
+	}
+	active := s.following.Load() == nil
+	if err := f.Datasync(); err != nil {
+		if active { // the flush covered records as well
+			l.poison(fmt.Errorf("%w: flush %s: %w", ErrPoisoned, s.path, err))
+		}
+		return err
+	}
+	s.idxMu.Lock()
+	s.start.Store(&start)
+	s.idxMu.Unlock()
+	l.listMu.Lock()
+	l.segs.Store(new(*l.segs.Load())) // a new list invalidates the cached size
+	l.listMu.Unlock()
+	if length := start.pos/punchAlign*punchAlign - punchAlign; length > 0 {
+		return vfs.PunchHole(f, punchAlign, length)
+	}
+	return nil
+}
