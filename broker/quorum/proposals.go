@@ -160,7 +160,7 @@ func outcome(err error) error {
 		return ErrNotLeader
 	case errors.Is(err, ErrOutcomeUnknown):
 		return err
-	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly): // and nothing was kept of it
+	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly), errors.Is(err, wal.ErrNoDescriptors): // and nothing was kept of it
 		return fmt.Errorf("%w: %w", ErrStuck, err)
 	default: // leadership was lost, the log failed, or the group closes
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)

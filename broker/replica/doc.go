@@ -33,6 +33,6 @@
 // # Concurrency
 //
 // The Raft group's goroutine calls Recover, Apply, Snapshot and Restore. A started group
-// has four goroutines, for acknowledgements, leadership, repair and retention, plus one per
-// dropped shard until its data is removed. Close waits for all of them.
+// has five goroutines, for acknowledgements, leadership, repair, retention and freeing space,
+// plus one per dropped shard until its data is removed. Close waits for all of them.
 package replica

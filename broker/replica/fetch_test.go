@@ -106,9 +106,7 @@ func TestCatchingUpBehindRetention(t *testing.T) {
 	if oldest == 0 || oldest != b.nodes[1].shard(key).Oldest() {
 		t.Fatalf("the oldest is %d and %d", oldest, b.nodes[1].shard(key).Oldest())
 	}
-	if bytes := a.shard(key).Info().LogBytes; bytes > 80<<10 {
-		t.Errorf("the log has %d bytes, 40 KiB are kept", bytes)
-	}
+	a.awaitLogBytes(t, key, 80<<10)
 	var cursor *stream.CursorError
 	if _, err := a.shard(key).Subscribe(stream.SubscribeOptions{ID: 1, Start: wire.Start{Kind: wire.StartOffset}}); !errors.As(err, &cursor) || cursor.Available != oldest {
 		t.Errorf("subscribe to what is gone: %v", err)

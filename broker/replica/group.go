@@ -35,6 +35,7 @@ type Group struct {
 
 	leadership mailbox
 	repairs    chan struct{} // wakes the repairer; capacity 1
+	trimmed    chan struct{} // wakes reclaiming; capacity 1
 
 	ctx     context.Context // ends with Interrupt or Close
 	stop    context.CancelFunc
@@ -55,7 +56,7 @@ func New(cfg Config) (*Group, error) {
 	cfg.setDefaults()
 	g := &Group{
 		cfg: cfg, byKey: make(map[ShardKey]*shard), bySlot: make(map[uint32]*shard),
-		leadership: mailbox{wake: make(chan struct{}, 1)}, repairs: make(chan struct{}, 1),
+		leadership: mailbox{wake: make(chan struct{}, 1)}, repairs: make(chan struct{}, 1), trimmed: make(chan struct{}, 1),
 	}
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.proposer = newProposer(g)
@@ -73,6 +74,7 @@ func (g *Group) start(r raft) {
 	g.tasks.Go(g.lead)
 	g.tasks.Go(g.repairing)
 	g.tasks.Go(g.trimming)
+	g.tasks.Go(g.reclaiming)
 }
 
 // Serving says whether this broker leads and has applied everything that was committed

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestRetentionExpiresQuietShard(t *testing.T) {
@@ -27,6 +29,9 @@ func TestRetentionExpiresQuietShard(t *testing.T) {
 		a.g.proposeTrims()
 		b.settle()
 		for _, k := range b.nodes {
+			if want == 2 {
+				k.awaitLogBytes(t, key, empty)
+			}
 			if i := k.shard(key).Info(); i.Oldest != uint64(want) || (i.LogBytes == empty) != (want == 2) {
 				t.Errorf("%s after %d minutes: %+v, want oldest offset %d", k.name, minutes, i, want)
 			}
@@ -66,4 +71,25 @@ func TestRetentionBySizeKeepsTailRing(t *testing.T) {
 	if _, st := lagging.Next(64<<10, 64<<10); st == stream.Ended || st == stream.Idle {
 		t.Errorf("lagging subscriber: status %v, want records", st)
 	}
+}
+
+func (k *node) awaitLogBytes(t *testing.T, key ShardKey, limit int64) {
+	t.Helper()
+	testkit.Eventually(t, "retention frees space", func() bool { return k.shard(key).Info().LogBytes <= limit })
+}
+
+func TestFreeingSpaceDoesNotBlockApply(t *testing.T) {
+	b := newFixture(t, 3, nil)
+	a := b.lead(0)
+	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 32 << 10})})
+	for range 20 {
+		a.must(key, string(make([]byte, 4<<10)))
+	}
+	entered, release := a.fs.Hold(faultfs.OpRemove, faultfs.HasSuffix(".log"))
+	defer release()
+	a.g.proposeTrims()
+	<-entered
+	a.must(key, "during the removal")
+	release()
+	a.awaitLogBytes(t, key, 32<<10)
 }

@@ -63,6 +63,9 @@ func TestAFullShard(t *testing.T) {
 	}
 	b.later.Store(int64(2 * time.Hour))
 	c.g.proposeTrims()
+	for _, k := range b.nodes {
+		k.awaitLogBytes(t, key, 1<<10)
+	}
 	if r := c.wait(c.begin(key, numbered(1, big))); r.Err != nil || r.Offset != 10 { // behind the start of its term
 		t.Errorf("with room: %+v", r)
 	}

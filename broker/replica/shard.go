@@ -28,6 +28,7 @@ type shard struct {
 	synced   atomic.Pointer[syncPoint]
 	flying   atomic.Int64 // bytes of items that hold room
 
+	trimDue    atomic.Bool // a trim entry awaits trimLog
 	trimFailed atomic.Bool // the last trimLog failed
 
 	// mu is held while the shard is applied to and while it is repaired: an entry for it

@@ -22,7 +22,7 @@ func (g *Group) trimming() {
 		case <-g.ctx.Done():
 			return
 		}
-		g.retryTrims()
+		wake(g.trimmed) // retries failed removals: a quiet shard may get no further trim entry
 		if g.Serving() {
 			g.proposeTrims()
 		}
@@ -68,11 +68,18 @@ func (g *Group) proposeTrims() {
 	}
 }
 
-// retryTrims repeats the removals that failed. A quiet shard may get no further trim entry.
-func (g *Group) retryTrims() {
-	for _, s := range g.all() {
-		if s.trimFailed.Load() && s.broken() == nil {
-			s.trimLog()
+// reclaiming frees the space of trimmed records, so that applying a trim entry needs no disk I/O.
+func (g *Group) reclaiming() {
+	for {
+		select {
+		case <-g.trimmed:
+		case <-g.ctx.Done():
+			return
+		}
+		for _, s := range g.all() {
+			if g.ctx.Err() == nil && s.broken() == nil && (s.trimDue.Swap(false) || s.trimFailed.Load()) {
+				s.trimLog()
+			}
 		}
 	}
 }
@@ -84,12 +91,13 @@ func (g *Group) applyTrims(trims []trim) {
 			continue
 		}
 		s.TrimBefore(t.oldest)
-		s.trimLog()
+		s.trimDue.Store(true)
 	}
+	wake(g.trimmed)
 }
 
 // trimLog gives up what readers cannot ask for any more. What cannot be removed now is
-// tried again by retryTrims.
+// tried again by reclaiming.
 func (s *shard) trimLog() {
 	_, err := s.log.TrimTo(min(s.Oldest(), s.log.Next()))
 	if repeated := s.trimFailed.Swap(err != nil); err != nil && !repeated && !errors.Is(err, seglog.ErrClosed) {
