@@ -116,6 +116,7 @@ func (k *shard) attach(ctx context.Context, wanted *uint64) (*client.Subscriptio
 	}
 	end := sub.LiveOffset()
 	k.learnEnd(end)
+	k.liveFrom.Store(end)
 	if mark := k.mirror.Mark(); mark > end {
 		if err := sub.Close(); err != nil {
 			return nil, err
@@ -222,5 +223,6 @@ func (k *shard) subscribe(ctx context.Context, start client.Start) (*client.Subs
 	if !sub.HasOffsets() {
 		return nil, errors.Join(&client.UnsupportedError{What: "offsets, which a relay needs"}, sub.Close())
 	}
+	k.confirm(sub.StartOffset())
 	return sub, nil
 }

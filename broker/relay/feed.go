@@ -56,6 +56,7 @@ func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 			sub, err = k.subscribe(ctx, client.At(k.mirror.Mark()))
 		}
 		k.learnEnd(sub.LiveOffset())
+		k.liveFrom.Store(sub.LiveOffset())
 	}
 }
 

@@ -31,12 +31,10 @@ func (s *Stream) openShards(c *client.Client, count uint32) error {
 	for i := uint32(len(have)); i < count; i++ {
 		k := &shard{stream: s, index: i}
 		k.use()
-		cfg := s.relay.cfg.Shard
-		cfg.Name, cfg.Shard, cfg.Queue = s.Name, i, queueOf(cfg.Queue, s.details.Load())
 		var err error
 		if k.forwarder, err = c.NewForwarder(upstreamName(s.Name)); err == nil {
 			k.forwarder.OnShardsChanged(s.shardsChanged)
-			k.mirror, err = stream.OpenMirror(cfg, stream.Mirrored{Proposer: k, History: k, Paced: true})
+			k.mirror, err = stream.OpenMirror(s.mirrorConfig(i), stream.Mirrored{Proposer: k, History: k, Paced: true})
 		}
 		if err != nil {
 			discardShards(added)

@@ -114,12 +114,12 @@ func (s *Stream) Refresh() {
 	if err != nil || s.predatesGrowth(d.Count, d.Routing, time.Now()) {
 		return
 	}
-	was := s.details.Swap(d.Details)
-	switch own := r.cfg.Shard.Queue; {
+	s.details.Store(d.Details)
+	switch err := s.reconfigure(); {
 	case int(d.Count) < have || d.Routing != s.Routing:
 		s.retire(stream.EndShutdown, "the shard count changed")
-	case queueOf(own, d.Details) != queueOf(own, was):
-		s.retire(stream.EndShutdown, "the subscriber queue settings changed")
+	case err != nil:
+		s.retire(stream.EndShutdown, "the stream's settings cannot be applied: "+err.Error())
 	case int(d.Count) > have:
 		s.grow(d.Count)
 	}

@@ -21,6 +21,9 @@ type shard struct {
 	jumped atomic.Uint64 // offsets that the mirror has passed over
 	live   atomic.Uint64 // the readable end upstream, as far as is known
 
+	liveFrom  atomic.Uint64 // earlier records were published before the feed subscribed
+	confirmed atomic.Pointer[confirmation]
+
 	backfill struct { // the feeding goroutine's
 		to   uint64 // where the readable end was when the feed began
 		left int64  // what may still be fetched below that

@@ -62,6 +62,8 @@ type StreamDetails struct {
 	OnFull       string `json:"on_full,omitempty"`
 	QueueEntries int    `json:"queue_entries,omitempty"`
 	QueueBytes   int64  `json:"queue_bytes,omitempty"`
+	// MaxAgeMillis is the age limit of the stream's retention, or 0 if it has none.
+	MaxAgeMillis int64 `json:"max_age_ms,omitempty"`
 }
 
 // MessageType is "stream_shards_view".

@@ -1,0 +1,62 @@
+package relay
+
+import (
+	"math"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+)
+
+// confirmedFor is how long an offset counts as retained after upstream accepted it.
+const confirmedFor = 5 * time.Second
+
+// maxAge returns the stream's age limit, or 0.
+func (s *Stream) maxAge() time.Duration {
+	d := s.details.Load()
+	if d == nil || d.MaxAgeMillis < 0 || d.MaxAgeMillis > math.MaxInt64/int64(time.Millisecond) {
+		return 0
+	}
+	return time.Duration(d.MaxAgeMillis) * time.Millisecond
+}
+
+// mirrorConfig combines the relay's configuration with upstream's settings for the stream.
+func (s *Stream) mirrorConfig(index uint32) stream.Config {
+	cfg := s.relay.cfg.Shard
+	cfg.Name, cfg.Shard, cfg.Queue, cfg.MaxAge = s.Name, index, queueOf(cfg.Queue, s.details.Load()), s.maxAge()
+	return cfg
+}
+
+// reconfigure applies upstream's current settings to the open shards.
+func (s *Stream) reconfigure() error {
+	s.growing.Lock()
+	defer s.growing.Unlock()
+	for _, k := range s.shards() {
+		if err := k.mirror.Reconfigure(s.mirrorConfig(k.index)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// confirmation records that upstream retained an offset at some time.
+type confirmation struct {
+	offset uint64
+	at     time.Time
+}
+
+func (c *confirmation) covers(offset uint64) bool {
+	return c != nil && c.offset <= offset && time.Since(c.at) < confirmedFor
+}
+
+// confirm notes that upstream has just accepted a subscription at offset.
+func (k *shard) confirm(offset uint64) {
+	if !k.confirmed.Load().covers(offset) {
+		k.confirmed.Store(&confirmation{offset, time.Now()})
+	}
+}
+
+// serves reports whether a subscriber can start at offset without asking upstream. The ring
+// dates records by their arrival, so it cannot tell when backfilled ones expire.
+func (k *shard) serves(offset uint64) bool {
+	return k.mirror.Holds(offset) && (k.stream.maxAge() == 0 || offset >= k.liveFrom.Load() || k.confirmed.Load().covers(offset))
+}
