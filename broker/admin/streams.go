@@ -171,10 +171,15 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 			return err
 		}
 	}
+	before, err := s.cfg.Streams.Stream(r.Context(), name)
+	if err != nil { // the update may still succeed, on a broker whose metadata lags
+		before = Stream{Shards: []Shard{{}}}
+	}
 	st, err := s.cfg.Streams.UpdateStream(r.Context(), name, change)
 	if err != nil {
 		return err
 	}
+	st.Warnings = discardWarnings(&before, &st.Spec)
 	s.cfg.Log.Info("stream changed", "stream", name.String(), "by", p.ID())
 	writeJSON(w, http.StatusOK, st)
 	return nil

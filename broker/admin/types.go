@@ -147,6 +147,8 @@ type Stream struct {
 	CreatedAt time.Time `json:"created_at"`
 	// State of each shard.
 	Shards []Shard `json:"shards"`
+	// Records that the change discards. Only in the response to an update.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Shard is the state of one shard.

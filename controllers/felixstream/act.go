@@ -3,6 +3,7 @@ package felixstream
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -29,6 +30,7 @@ func (r *Reconciler) act(ctx context.Context, s *situation, d decision, cluster 
 		changed, updateErr := cluster.UpdateStream(ctx, wireName(s.stream), d.change)
 		if err = updateErr; err == nil {
 			s.actual = &changed
+			d.event.warn(changed.Warnings)
 		}
 	case callDelete:
 		err = cluster.DeleteStreamIf(ctx, wireName(s.stream), d.only)
@@ -71,6 +73,14 @@ func failed(s *situation, d decision, v verdict) decision {
 
 // requestID names the making of a FelixStream's stream in the brokers' logs, and makes a second attempt the same one.
 func requestID(s *v1alpha1.FelixStream) string { return "felixstream/" + string(s.UID) }
+
+// warn adds the brokers' warnings to n, which may be nil.
+func (n *pendingEvent) warn(warnings []string) {
+	if n != nil && len(warnings) > 0 {
+		n.warning = true
+		n.text += fmt.Sprintf("; %.400s", strings.Join(warnings, "; ")) // an event's note is limited to 1 KiB
+	}
+}
 
 // recordEvent records n, unless n or the recorder is nil.
 func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {

@@ -601,6 +601,10 @@ components:
           description: State of each shard.
           type: [array, 'null']
           items: {$ref: '#/components/schemas/Shard'}
+        warnings:
+          description: Records that the change discards. Only in the response to an update.
+          type: array
+          items: {type: string}
     Shard:
       description: The state of one shard.
       type: object

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 func (a *app) streamCommand() *cobra.Command {
@@ -152,6 +153,9 @@ increase. The name, durability and routing are immutable.`,
 			after, err := q.UpdateStream(ctx, before.Spec.Name, s.change(before.Spec))
 			if err != nil {
 				return err
+			}
+			for _, warning := range after.Warnings {
+				_, _ = fmt.Fprintf(a.env.Stderr, "warning: %s\n", usertext.Escape(warning))
 			}
 			if output.value != "table" {
 				return printAs(a.env.Stdout, output.value, after, nil)

@@ -1,0 +1,56 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+// discardWarnings describes the stored records that a stream loses when it changes to after.
+// A shard whose size this broker does not know is assumed to be affected.
+func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
+	memory := after.Durability == string(catalog.Memory)
+	holdsMore := func(limit int64) bool {
+		return slices.ContainsFunc(before.Shards, func(s Shard) bool {
+			size, known := s.LogBytes, s.LogBytes > 0
+			if memory {
+				size, known = s.TailBytes, s.TailBytes > 0 || s.Owner == ""
+			}
+			return !known || size > limit && s.OldestOffset < s.NextOffset
+		})
+	}
+	if limit := shardLimit(after); lowered(shardLimit(&before.Spec), limit) && holdsMore(limit) {
+		warning := fmt.Sprintf("each shard now retains at most %d bytes; its oldest records beyond that are discarded", limit)
+		if after.Shards > before.Spec.Shards {
+			warning += fmt.Sprintf(" (the retention size is divided among %d shards)", after.Shards)
+		}
+		warnings = append(warnings, warning)
+	}
+	if age := after.Retention.MaxAge; lowered(before.Spec.Retention.MaxAge, age) && holdsMore(0) {
+		warnings = append(warnings, fmt.Sprintf("records older than %s are discarded", time.Duration(age)))
+	}
+	if memory && shardLimit(after) == 0 && !rejectsNew(after) && (shardLimit(&before.Spec) > 0 || rejectsNew(&before.Spec)) && holdsMore(0) {
+		warnings = append(warnings, "each shard now retains the broker's default tail size; its oldest records beyond that are discarded")
+	}
+	return warnings
+}
+
+// lowered compares two limits, where 0 is unlimited.
+func lowered[T ~int64](before, after T) bool { return after > 0 && (before == 0 || after < before) }
+
+func rejectsNew(spec *StreamSpec) bool { return spec.Retention.OnFull == string(catalog.RejectNew) }
+
+// shardLimit returns the size above which a shard discards records, or 0 if spec sets none.
+func shardLimit(spec *StreamSpec) int64 {
+	switch {
+	case rejectsNew(spec):
+		return 0
+	case spec.Durability == string(catalog.Memory) && spec.TailBytes > 0:
+		return spec.TailBytes
+	case spec.Retention.MaxBytes == 0:
+		return 0
+	}
+	return max(1, spec.Retention.MaxBytes/int64(max(spec.Shards, 1)))
+}
