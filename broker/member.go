@@ -34,6 +34,9 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
+// punchCommandVersion is the catalog command version of the first release that reads version 2 segments.
+const punchCommandVersion = 5
+
 var errQuarantine = errors.New("at its next start this broker quarantines its old data and joins as a new instance")
 
 // member is the mode of a broker in a cluster.
@@ -128,6 +131,7 @@ func (m *member) dialer(kind peer.Kind) func(context.Context, string) (net.Conn,
 func (m *member) openBackends(store *metadata.Raft, imported *catalog.State) {
 	b, fetches := m.b, replica.NewFetches()
 	m.peers.Handle(peer.KindFetch, func(ctx context.Context, c *peer.Conn) { fetches.Serve(ctx, c) })
+	b.env.MayPunch = func() bool { return m.cluster.AllSupport(punchCommandVersion) }
 	m.replicas = raft.New(raft.Config{Env: b.env, Node: m.self.Node, Store: store, Fetches: fetches, Dial: m.dialer(peer.KindFetch)})
 	owned := local.New(local.Config{
 		Env: b.env, Journals: b.journals, ReserveOffsets: store.ReserveOffsets, Standalone: imported,

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/backend/postgres"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/filecache"
 	"felix.dev/felix/broker/internal/metadata"
 	"felix.dev/felix/broker/internal/nodeinfo"
 	"felix.dev/felix/broker/internal/notify"
@@ -48,7 +49,8 @@ func (b *Broker) chooseMode() {
 func (b *Broker) openEnv(context.Context) error {
 	defaults := &b.cfg.Streams
 	b.env = &backend.Env{
-		DataDir: b.cfg.DataDir, FS: b.cfg.FS, Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
+		DataDir: b.cfg.DataDir, FS: filecache.New(b.cfg.FS, filecache.DefaultLimit()), MayPunch: func() bool { return true },
+		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:  catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
 		Routes: &notify.Signal{}, Now: b.cfg.Now, Metrics: b.metrics, Log: b.log,
 	}

@@ -47,9 +47,9 @@ func TestRetentionChangeAppliesInPlace(t *testing.T) {
 		change admin.StreamChange
 		oldest uint64
 	}{
-		"smaller":      {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 512 << 10}}, 14},
-		"below-active": {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 128 << 10}}, 21},
-		"wider":        {admin.StreamChange{Shards: new(uint32(4))}, 14},
+		"smaller":      {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 512 << 10}}, 12},
+		"below-active": {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 128 << 10}}, 24},
+		"wider":        {admin.StreamChange{Shards: new(uint32(4))}, 12},
 	} {
 		r.create(admin.StreamSpec{Name: named(name), Retention: admin.Retention{MaxBytes: 2 << 20}})
 		const total = 27
@@ -70,4 +70,29 @@ func TestRetentionChangeAppliesInPlace(t *testing.T) {
 		}
 		testkit.Eventually(t, "space is freed", func() bool { return before.Info().LogBytes <= int64(total-test.oldest)*(33<<10) })
 	}
+}
+
+func TestRetentionByAgeAppliesToMemoryStreamAndRelay(t *testing.T) {
+	t.Parallel()
+	ctx, c, core, r := relayTest(t)
+	core.create(admin.StreamSpec{
+		Name: named("m"), Durability: "Memory", Retention: admin.Retention{MaxBytes: 1 << 20, MaxAge: admin.Duration(3 * time.Second)},
+	})
+	through := c.relay("relay", []*memberBroker{core}).start().client()
+	live, err := through.Subscribe(ctx, streamOf("m"), client.SubscribeConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.publish(through, "m", 0, 1)
+	r.expect(live, 0, 1)
+	testkit.Eventually(t, "the relay stops serving the expired record", func() bool {
+		sub, err := through.Subscribe(ctx, streamOf("m"), client.SubscribeConfig{Start: client.Earliest()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = sub.Close() }()
+		return sub.StartOffset() == 1
+	})
+	r.publish(through, "m", 1, 1)
+	r.expect(live, 1, 1)
 }

@@ -63,7 +63,8 @@ type Config struct {
 	KeepAll  bool          // MaxBytes removes nothing: who appends sees to it that there is room, see Expire
 
 	// MayPunch reports whether retention may free the start of a segment by punching a hole,
-	// which makes it a version 2 segment. Nil: never; space is freed in whole segments.
+	// which makes it a version 2 segment. While it reports false, a trim that needs a hole
+	// returns an error. If it is nil, space is freed in whole segments.
 	MayPunch func() bool
 
 	// RestoreState is called by Open, before any OnRecover, with the newest state

@@ -20,6 +20,9 @@ const (
 	reasonEndsInHole = "the file ends before its first record"
 )
 
+// errPunchDeferred makes the owner retry, which it would not otherwise do for a quiet log.
+var errPunchDeferred = errors.New("seglog: retention: part of a segment cannot be freed until every broker is known to support segment version 2")
+
 // punchOldest frees the records below Oldest in the oldest segment, if removing whole segments
 // is not enough: the log exceeds its size limit, its age limit was lowered, or the disk is full.
 // It copies nothing, needs no free space and does not block appends. The caller holds trimMu.
@@ -33,17 +36,20 @@ func (l *Log) punchOldest() error {
 	}
 	s := (*l.segs.Load())[0]
 	start := s.first()
-	if offset := l.punchLimit(); allowed && offset > start.offset {
+	if offset := l.punchLimit(); l.cfg.MayPunch != nil && offset > start.offset {
 		e, err := l.walk(s, func(e indexEntry) bool { return e.offset <= offset }, func(h *recordHeader, _ int64) bool {
 			return h.next() > offset
 		})
 		if err != nil {
 			return l.wrap("retention", err)
 		}
-		if e.pos-start.pos >= minPunch && e.pos <= math.MaxUint32 {
-			start = e
-		} else {
+		switch {
+		case e.pos-start.pos < minPunch || e.pos > math.MaxUint32:
 			l.ageLowered.Store(false)
+		case !allowed:
+			return errPunchDeferred
+		default:
+			start = e
 		}
 	}
 	// After Open this repeats the last punch, which a crash may have interrupted.

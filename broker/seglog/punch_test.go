@@ -132,7 +132,7 @@ func TestLoweredSizeLimitWithoutPunching(t *testing.T) {
 			d.fs.Inject(faultfs.Fault{Op: faultfs.OpTruncate, Times: -1, Err: syscall.EOPNOTSUPP})
 		}
 		l := openOversized(t, cfg)
-		if err := enforce(l, Retention{MaxBytes: loweredLimit}); err != nil || l.Oldest() != oversizedRecords-79 {
+		if err := enforce(l, Retention{MaxBytes: loweredLimit}); (err == nil) != allowed || l.Oldest() != oversizedRecords-79 {
 			t.Errorf("oldest offset %d, %v", l.Oldest(), err)
 		}
 		if version := d.read(d.path(0, segmentSuffix))[9]; version != formatVersion {

@@ -20,6 +20,8 @@ import (
 type Env struct {
 	DataDir string // empty if the broker has no storage
 	FS      vfs.FS // holds the logs
+	// MayPunch reports whether logs may write version 2 segments.
+	MayPunch func() bool
 
 	// Defaults for streams that do not override them.
 	Shard        stream.Config
@@ -68,7 +70,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	spec := &e.Spec
 	cfg := seglog.Config{
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
-		First: e.FirstOffsets[i], Now: env.Now, Log: env.Log,
+		First: e.FirstOffsets[i], Now: env.Now, Log: env.Log, MayPunch: env.MayPunch,
 	}
 	limits := ShardRetention(spec)
 	cfg.MaxBytes, cfg.MaxAge, cfg.KeepAll = limits.MaxBytes, limits.MaxAge, limits.KeepAll

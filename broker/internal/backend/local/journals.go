@@ -124,7 +124,8 @@ func (j *Journals) relieveOne(key string) error {
 	l, _ := j.user(key)
 	if l != nil {
 		err := l.Checkpoint()
-		if err == nil || errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrDiskFull) || errors.Is(err, seglog.ErrReadOnly) {
+		if err == nil || errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrDiskFull) || errors.Is(err, seglog.ErrReadOnly) ||
+			errors.Is(err, seglog.ErrNoDescriptors) {
 			return err
 		}
 	}
