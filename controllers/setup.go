@@ -40,6 +40,10 @@ type Config struct {
 	Namespaces []string
 	// Dialer finds brokers. Nil: real ones, at the names of their pods.
 	Dialer fleet.Dialer
+	// ClusterDomain is the cluster's DNS domain. Certificates cover it in addition to cluster.local.
+	ClusterDomain string
+	// PodMonitorLabels are added to the brokers' PodMonitors.
+	PodMonitorLabels map[string]string
 	// Registry shows the metrics. Nil: that of the manager's metrics server.
 	Registry prometheus.Registerer
 }
@@ -93,7 +97,7 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 		Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Secrets: secrets, Dialer: cfg.Dialer, Forget: forget,
 		Recorder: mgr.GetEventRecorder("felix-operator"), Clock: cfg.Clock,
 		PollInterval: cfg.PollInterval, RotationHold: cfg.RotationHold, Workers: cfg.Workers,
-		OperatorNamespace: cfg.Namespace, Registry: cfg.Registry,
+		OperatorNamespace: cfg.Namespace, Registry: cfg.Registry, ClusterDomain: cfg.ClusterDomain, PodMonitorLabels: cfg.PodMonitorLabels,
 	})
 	if err != nil {
 		return err

@@ -1,6 +1,12 @@
 package v1alpha1_test
 
-import "testing"
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/internal/testkit/crdtest"
+)
 
 const brokerHeader = `
 apiVersion: felix.dev/v1alpha1
@@ -11,7 +17,7 @@ spec:
 
 // TestBrokerAdmission has an accepted and a refused example of each rule.
 func TestBrokerAdmission(t *testing.T) {
-	a := admit(t, "felixbrokers")
+	a := crdtest.Load(t, "felixbrokers")
 	seen := judge(t, a, brokerHeader, brokerExamples())
 	for message := range judge(t, a, `
 apiVersion: felix.dev/v1alpha1
@@ -20,6 +26,14 @@ metadata: {name: a-name-that-would-not-fit-into-a-host-name, namespace: shop}
 spec:
 `, []example{{name: "a long name", to: "image: felix", want: "40 characters"}}) {
 		seen[message] = true
+	}
+	for _, name := range []string{"1st", "a.b"} {
+		header := strings.Replace(brokerHeader, "name: felix", "name: "+name, 1)
+		maps.Copy(seen, judge(t, a, header, []example{{name: "name " + name, to: "image: felix", want: "must start with a letter"}}))
+		// An existing object must stay updatable, or its finalizer could not be removed.
+		if errs := a.Errors(t.Context(), a.Read(t, header+"  image: new"), a.Read(t, header+"  image: old")); len(errs) > 0 {
+			t.Errorf("update of %s: %v", name, errs)
+		}
 	}
 	checkAllRefused(t, a, seen)
 }
@@ -99,6 +113,12 @@ func brokerExamples() []example {
 		{name: "too many lanes", to: "image: felix\ndelivery: {lanes: {count: 65}}", want: "count"},
 		{name: "an unknown lane policy", to: "image: felix\ndelivery: {lanes: {shardPolicy: Random}}", want: "shardPolicy"},
 
+		{name: "upstream port out of range", to: strings.Replace(away, "5000", "65536", 1), want: "between 1 and 65535"},
+		{name: "CatchUp on relays", to: relay + "delivery: {subscriberQueue: {onFull: CatchUp}}"},
+		{name: "load balancer class", to: "image: felix\nlisteners: [{name: a, port: 5000, type: LoadBalancer, loadBalancerClass: a.b/c}]"},
+		{name: "class without load balancer", to: "image: felix\nlisteners: [{name: a, port: 5000, loadBalancerClass: a.b/c}]", want: "requires type LoadBalancer"},
+		{name: "validity in days", to: "image: felix\ntls: {duration: 90d}", want: "write 2160h"},
+		{name: "renewal in days", to: "image: felix\ntls: {renewBefore: 30d}", want: "write 720h"},
 		{name: "two listeners", to: "image: felix\nlisteners: [{name: quic, port: 5000}, {name: outside, port: 5010, type: LoadBalancer, annotations: {a: b}}]"},
 		{name: "two of one port", to: "image: felix\nlisteners: [{name: quic, port: 5000}, {name: outside, port: 5000}]", want: "ports must be unique"},
 		{name: "two of one name", to: "image: felix\nlisteners: [{name: quic, port: 5000}, {name: quic, port: 5001}]", want: "Duplicate value"},

@@ -155,6 +155,11 @@ type BrokerStatus struct {
 	// +optional
 	ReplicaCount int32 `json:"replicaCount"`
 
+	// Why the broker's volume is considered lost, for example because its node was deleted. Unset otherwise.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	VolumeLost string `json:"volumeLost,omitempty"`
+
 	// StatefulSet revision of the broker's pod.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253

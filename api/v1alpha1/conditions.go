@@ -87,6 +87,7 @@ const (
 	ReasonBrokerDown      = "BrokerDown"
 	ReasonBrokerJoining   = "BrokerJoining"
 	ReasonDiskFull        = "DiskFull"
+	ReasonShardsLost      = "ShardsLost"      // Durable shards were on a volume that has been replaced
 	ReasonAtQuorumEdge    = "AtQuorumEdge"    // one more failure would lose quorum
 	ReasonLeaderless      = "Leaderless"      // a group has no leader
 	ReasonUpstreamTrouble = "UpstreamTrouble" // relays cannot use their upstream
@@ -175,7 +176,7 @@ func Reasons() []string {
 		ReasonNameConflict, ReasonAsExpected,
 		ReasonServing, ReasonQuorumLost, ReasonNoBroker, ReasonBootstrapping, ReasonForeignCluster,
 		ReasonUnderReplicated, ReasonBrokerDown, ReasonBrokerJoining, ReasonDiskFull, ReasonAtQuorumEdge, ReasonLeaderless,
-		ReasonNotReplicated, ReasonUpstreamTrouble,
+		ReasonNotReplicated, ReasonUpstreamTrouble, ReasonShardsLost,
 		ReasonComplete, ReasonCreating, ReasonRolling, ReasonScalingUp, ReasonScalingDown, ReasonDraining,
 		ReasonHibernating, ReasonWaking, ReasonTerminating, ReasonRestoring, ReasonChangingQuorum, ReasonRebalancing,
 		ReasonBrokerNotRecovering, ReasonWaitingForSync, ReasonSupervised, ReasonOnDelete, ReasonInsufficientBrokers,

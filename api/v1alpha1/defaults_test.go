@@ -7,11 +7,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit/crdtest"
 )
 
 // TestDefaults holds the defaults in Go to those of the schema, which are the ones that count.
 func TestDefaults(t *testing.T) {
-	brokers, streams := admit(t, "felixbrokers"), admit(t, "felixstreams")
+	brokers, streams := crdtest.Load(t, "felixbrokers"), crdtest.Load(t, "felixstreams")
 	for _, spec := range []string{
 		"image: felix",
 		"image: felix\nreplicas: 0\nupstream: {brokerRef: {name: main}}",
@@ -39,12 +40,12 @@ func TestDefaults(t *testing.T) {
 }
 
 // compareDefaults reads a manifest twice: with the defaults of the schema, and with those in Go.
-func compareDefaults(t *testing.T, a *admission, text string, blank func() (any, func())) {
+func compareDefaults(t *testing.T, a *crdtest.Admission, text string, blank func() (any, func())) {
 	t.Helper()
 	want, _ := blank()
-	decode(t, a.read(t, text), want)
+	decode(t, a.Read(t, text), want)
 	got, fill := blank()
-	decode(t, parse(t, text), got)
+	decode(t, crdtest.Parse(t, text), got)
 	fill()
 	if diff := cmp.Diff(got, want); diff != "" {
 		t.Errorf("%s(-Default +schema)\n%s", text, diff)

@@ -75,8 +75,8 @@ type SubscriberQueue struct {
 
 	// Action when a subscriber exceeds capacity or maxBytes. DropNew ends the subscription with an offset to resume
 	// from, or skips to the newest record if the client does not support that. Block applies backpressure to publishers.
-	// CatchUp serves the subscriber from the log. CatchUp requires spec.storage. For a relay pool, the operator replaces
-	// Block in this field with DropNew. Defaults to DropNew. Changing it restarts the brokers.
+	// CatchUp serves the subscriber from the log. CatchUp requires spec.storage or spec.upstream. For a relay pool, the
+	// operator replaces Block in this field with DropNew. Defaults to DropNew. Changing it restarts the brokers.
 	// +optional
 	// +kubebuilder:default=DropNew
 	OnFull QueuePolicy `json:"onFull,omitempty"`

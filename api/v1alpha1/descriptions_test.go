@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
+
+	"felix.dev/felix/internal/testkit/crdtest"
 )
 
 // TestFieldDescriptions verifies that `kubectl explain` describes every field, with its default and enum values.
 func TestFieldDescriptions(t *testing.T) {
 	for _, plural := range []string{"felixbrokers", "felixstreams"} {
-		root := admit(t, plural).structural
+		root := crdtest.Load(t, plural).Structural
 		for _, name := range []string{"spec", "status"} {
 			checkDescription(t, plural+"."+name, root.Properties[name])
 		}

@@ -3,6 +3,8 @@ package v1alpha1
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // Listener is a QUIC (UDP) endpoint for clients.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.loadBalancerClass) || self.type == 'LoadBalancer'",message="loadBalancerClass requires type LoadBalancer"
 type Listener struct {
 	// Unique name of the listener. Its Service is named BROKER-LISTENER, except that a first listener of type Internal
 	// uses the Service named after the FelixBroker. Can be changed.
@@ -34,6 +36,14 @@ type Listener struct {
 	// +kubebuilder:validation:Enum=Local;Cluster
 	ExternalTrafficPolicy string `json:"externalTrafficPolicy,omitempty"`
 
+	// Load balancer implementation of the listener's Services, such as service.k8s.aws/nlb. Requires type LoadBalancer.
+	// If unset, the cluster's default is used. Kubernetes cannot change the class of a Service, so after changing it,
+	// delete the listener's Services. The operator recreates them.
+	// +optional
+	// +kubebuilder:validation:MaxLength=317
+	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$`
+	LoadBalancerClass string `json:"loadBalancerClass,omitempty"`
+
 	// Host name that each broker advertises to clients, with {pod} and {ordinal} replaced by the pod's name and ordinal.
 	// It is advertised only for the first listener, and only with type NodePort or LoadBalancer. If unset, brokers
 	// advertise their in-cluster DNS names. Changing the advertised name restarts the brokers.
@@ -59,6 +69,22 @@ const (
 	ListenerNodePort     ListenerType = "NodePort"
 	ListenerLoadBalancer ListenerType = "LoadBalancer"
 )
+
+// NetworkPolicy configures the NetworkPolicy of a FelixBroker.
+type NetworkPolicy struct {
+	// If true, the operator deletes its NetworkPolicy, so that you can use your own or none. Can be changed.
+	// +optional
+	Disabled bool `json:"disabled,omitempty"`
+
+	// Additional TCP ports to allow from any source, such as 15008 for Istio ambient mode or a sidecar's port. Can be
+	// changed.
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=16
+	// +kubebuilder:validation:items:Minimum=1
+	// +kubebuilder:validation:items:Maximum=65535
+	AdditionalPorts []int32 `json:"additionalPorts,omitempty"`
+}
 
 // TLS configures certificates and client certificate authentication.
 //
@@ -90,8 +116,8 @@ type TLS struct {
 	// +kubebuilder:default="2160h"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
-	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$`
-	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('10m')",message="tls.duration must be at least 10m"
+	// +kubebuilder:validation:XValidation:rule=`self.matches(r'^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$')`,message="tls.duration must be a duration in h, m or s; for 90 days, write 2160h"
+	// +kubebuilder:validation:XValidation:rule="self.matches('[dwy]') || duration(self) >= duration('10m')",message="tls.duration must be at least 10m"
 	Duration metav1.Duration `json:"duration,omitzero"`
 
 	// How long before expiry a certificate is renewed. Must be less than duration. Defaults to 720h (30 days). Can be
@@ -100,8 +126,8 @@ type TLS struct {
 	// +kubebuilder:default="720h"
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
-	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$`
-	// +kubebuilder:validation:XValidation:rule="duration(self) > duration('0s')",message="tls.renewBefore must be greater than 0"
+	// +kubebuilder:validation:XValidation:rule=`self.matches(r'^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$')`,message="tls.renewBefore must be a duration in h, m or s; for 30 days, write 720h"
+	// +kubebuilder:validation:XValidation:rule="self.matches('[dwy]') || duration(self) > duration('0s')",message="tls.renewBefore must be greater than 0"
 	RenewBefore metav1.Duration `json:"renewBefore,omitzero"`
 
 	// Client certificate policy (mutual TLS). None does not request a certificate. Optional verifies a certificate if

@@ -21,6 +21,7 @@ import (
 // +kubebuilder:printcolumn:name=Zones,type=integer,priority=1,JSONPath=`.status.zones`,description="Number of zones in which brokers run"
 // +kubebuilder:printcolumn:name=Reason,type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
 // +kubebuilder:validation:XValidation:rule="size(self.metadata.name) <= 40",message="metadata.name must be at most 40 characters, because pod host names are derived from it"
+// +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || self.metadata.name.matches('^[a-z][-a-z0-9]*$')",optionalOldSelf=true,message="metadata.name must start with a letter and contain no dots, because Service names are derived from it"
 type FelixBroker struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -54,7 +55,7 @@ type FelixBrokerList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.upstream) || !has(self.quorum)",message="quorum must not be set for a relay pool (upstream is set)",fieldPath=.quorum
 // +kubebuilder:validation:XValidation:rule="!has(self.upstream) || !has(self.storage)",message="storage must not be set for a relay pool (upstream is set)",fieldPath=.storage
 // +kubebuilder:validation:XValidation:rule="has(self.storage) == has(oldSelf.storage)",message="storage cannot be added or removed after creation"
-// +kubebuilder:validation:XValidation:rule="self.delivery.subscriberQueue.onFull != 'CatchUp' || has(self.storage)",message="onFull: CatchUp requires spec.storage, because it reads from the log on disk",fieldPath=.delivery.subscriberQueue.onFull
+// +kubebuilder:validation:XValidation:rule="has(self.upstream) || self.delivery.subscriberQueue.onFull != 'CatchUp' || has(self.storage)",message="onFull: CatchUp requires spec.storage, because it reads from the log on disk",fieldPath=.delivery.subscriberQueue.onFull
 // +kubebuilder:validation:XValidation:rule="quantity(string(self.delivery.subscriberQueue.maxBytes)).compareTo(quantity(string(self.delivery.egress.maxBytesPerConnection))) <= 0",message="subscriberQueue.maxBytes must be at most egress.maxBytesPerConnection",fieldPath=.delivery.subscriberQueue.maxBytes
 // +kubebuilder:validation:XValidation:rule="quantity(string(self.delivery.fanoutBatch.maxBytes)).compareTo(quantity(string(self.delivery.subscriberQueue.maxBytes))) <= 0",message="fanoutBatch.maxBytes must be at most subscriberQueue.maxBytes",fieldPath=.delivery.fanoutBatch.maxBytes
 // +kubebuilder:validation:XValidation:rule="!has(self.autoscaling) || has(self.upstream) || !has(self.autoscaling.minReplicas) || self.autoscaling.minReplicas >= (has(self.voters) ? self.voters : 3)",message="autoscaling.minReplicas must be at least voters (default 3)",fieldPath=.autoscaling.minReplicas
@@ -141,8 +142,8 @@ type FelixBrokerSpec struct {
 	TopologySpreadConstraints []corev1.TopologySpreadConstraint `json:"topologySpreadConstraints,omitempty"`
 
 	// Label whose value is a broker's zone, used to spread pods and replicas. Defaults to topology.kubernetes.io/zone.
-	// Brokers read the label from their pod. Kubernetes 1.35 and later copies only the zone and region labels from the
-	// node, so any other key sets the Supported condition to False. Changing it restarts the brokers.
+	// A broker reads the label at start-up from its pod or, if the pod lacks it, from its node. Changing it restarts the
+	// brokers.
 	// +optional
 	// +kubebuilder:validation:MaxLength=317
 	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$`
@@ -154,9 +155,19 @@ type FelixBrokerSpec struct {
 	// +optional
 	PodTemplate *PodTemplate `json:"podTemplate,omitempty"`
 
-	// Operating state. Reconcile applies the spec. Paused leaves the brokers running and only updates the status.
-	// Hibernated stops all pods and retains their volumes; records held only in memory are lost. Defaults to Reconcile.
-	// Can be changed.
+	// If true, pods specify no runAsUser, runAsGroup or fsGroup, so that the platform can assign them, as OpenShift's
+	// restricted-v2 policy does. The platform or podTemplate must then set fsGroup. If false, all three are 65532.
+	// Changing it restarts the brokers.
+	// +optional
+	AssignedUID bool `json:"assignedUID,omitempty"`
+
+	// Settings of the NetworkPolicy that restricts access to the peer and admin ports. Can be changed.
+	// +optional
+	NetworkPolicy NetworkPolicy `json:"networkPolicy,omitzero"`
+
+	// Operating state. Reconcile applies the spec. Paused leaves the brokers running and only updates the status and the
+	// PodDisruptionBudget. Hibernated stops all pods and retains their volumes; records held only in memory are lost.
+	// Defaults to Reconcile. Can be changed.
 	// +optional
 	// +kubebuilder:default=Reconcile
 	State State `json:"state,omitempty"`

@@ -52,6 +52,7 @@ type FelixStreamList struct {
 // +kubebuilder:validation:XValidation:rule="self.durability != 'Memory' || !has(self.retention.maxAge) || has(self.retention.maxBytes)",message="retention.maxAge requires retention.maxBytes with durability Memory"
 // +kubebuilder:validation:XValidation:rule="self.durability != 'Memory' || !has(self.subscriberQueue) || !has(self.subscriberQueue.onFull) || self.subscriberQueue.onFull != 'CatchUp'",message="onFull: CatchUp is not allowed with durability Memory, which has no log to read from",fieldPath=.subscriberQueue.onFull
 // +kubebuilder:validation:XValidation:rule="!has(self.retention.onFull) || self.retention.onFull != 'RejectNew' || has(self.retention.maxBytes)",message="retention.onFull: RejectNew requires retention.maxBytes",fieldPath=.retention.onFull
+// +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || self.durability != 'Postgres' || self.retention.onFull != 'RejectNew'",optionalOldSelf=true,message="retention.onFull: RejectNew is not supported with durability Postgres",fieldPath=.retention.onFull
 type FelixStreamSpec struct {
 	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
 	// +required
@@ -110,7 +111,7 @@ type FelixStreamSpec struct {
 	Retention Retention `json:"retention,omitzero"`
 
 	// Size in bytes of each shard's tail ring, the in-memory buffer of its newest records. Defaults to the FelixBroker's
-	// delivery.replayRingMaxBytes. Can be changed.
+	// delivery.replayRingMaxBytes. The operator clamps it to between 64Ki and 16Gi. Can be changed.
 	// +optional
 	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="replayRingMaxBytes must be greater than 0"
 	ReplayRingMaxBytes *resource.Quantity `json:"replayRingMaxBytes,omitempty"`
@@ -158,6 +159,7 @@ type Postgres struct {
 	// Secret key that contains the connection string. The Secret must be in the same namespace and have the label
 	// felix.dev/postgres: "true". The reference is immutable, but the Secret's contents can be changed.
 	// +required
+	// +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || size(bytes(self.name)) <= 251 && (!has(self.key) || size(bytes(self.name + self.key)) <= 254)",optionalOldSelf=true,message="postgres.secretRef is too long: the limit is 251 bytes for the name and 254 for name and key"
 	SecretRef SecretKeyReference `json:"secretRef"`
 
 	// Name of the stream in the database. Defaults to spec.streamName, or to metadata.name if that is unset. Immutable.
@@ -182,13 +184,13 @@ type Retention struct {
 	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="retention.maxBytes must be greater than 0"
 	MaxBytes *resource.Quantity `json:"maxBytes,omitempty"`
 
-	// Age after which records are deleted, as a duration such as 24h. If unset, there is no age limit. With durability
-	// Memory, it requires maxBytes. Can be changed.
+	// Age after which records are deleted, as a duration such as 168h (7 days). If unset, there is no age limit. With
+	// durability Memory, it requires maxBytes. Can be changed.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
-	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$`
-	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('1s')",message="retention.maxAge must be at least 1s"
+	// +kubebuilder:validation:XValidation:rule=`self.matches(r'^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$')`,message="retention.maxAge must be a duration in h, m or s; for 7 days, write 168h"
+	// +kubebuilder:validation:XValidation:rule="self.matches('[dwy]') || duration(self) >= duration('1s')",message="retention.maxAge must be at least 1s"
 	MaxAge *metav1.Duration `json:"maxAge,omitempty"`
 
 	// Action when a shard reaches its share of maxBytes. DropOldest deletes the oldest records. RejectNew rejects

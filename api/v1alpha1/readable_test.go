@@ -10,6 +10,7 @@ import (
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit/crdtest"
 )
 
 // TestAdmittedIsReadable: what the API server takes can be read in Go, whatever its author has in mind. One object that
@@ -41,13 +42,13 @@ subscriberQueue: {capacity: 10, maxBytes: 1Mi}
 `, func() any { return new(v1alpha1.FelixStream) }},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
-			a := admit(t, kind.plural)
+			a := crdtest.Load(t, kind.plural)
 			text := "apiVersion: felix.dev/v1alpha1\nkind: " + kind.name + "\nmetadata: {name: a, namespace: b}\nspec:" + strings.ReplaceAll(kind.spec, "\n", "\n  ")
-			whole := a.read(t, text)
-			if errs := a.errors(t.Context(), whole, nil); len(errs) > 0 {
+			whole := a.Read(t, text)
+			if errs := a.Errors(t.Context(), whole, nil); len(errs) > 0 {
 				t.Fatal(errs.ToAggregate())
 			}
-			spec := a.structural.Properties["spec"]
+			spec := a.Structural.Properties["spec"]
 			parts(&spec, whole["spec"], "spec", func(path string, set func(any)) {
 				for _, value := range hostile {
 					set(value)
@@ -56,7 +57,7 @@ subscriberQueue: {capacity: 10, maxBytes: 1Mi}
 						t.Fatal(err)
 					}
 					// Decoding comes first because it costs far less than the CEL rules.
-					if err := json.Unmarshal(bytes, kind.blank()); err != nil && len(a.errors(t.Context(), whole, nil)) == 0 {
+					if err := json.Unmarshal(bytes, kind.blank()); err != nil && len(a.Errors(t.Context(), whole, nil)) == 0 {
 						t.Errorf("%s: %v is admitted, and cannot be read: %v", path, value, err)
 					}
 				}

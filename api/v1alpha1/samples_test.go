@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit/crdtest"
 )
 
 // TestSamples: what people begin with is admitted.
 func TestSamples(t *testing.T) {
-	kinds := map[any]*admission{v1alpha1.BrokerKind: admit(t, "felixbrokers"), v1alpha1.StreamKind: admit(t, "felixstreams")}
+	kinds := map[any]*crdtest.Admission{v1alpha1.BrokerKind: crdtest.Load(t, "felixbrokers"), v1alpha1.StreamKind: crdtest.Load(t, "felixstreams")}
 	files, err := filepath.Glob("../../config/samples/felix*.yaml")
 	if err != nil || len(files) < 2 {
 		t.Fatalf("%d samples, %v", len(files), err)
@@ -22,13 +23,13 @@ func TestSamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		for document := range strings.SplitSeq(string(text), "\n---\n") {
-			kind := parse(t, document)["kind"]
+			kind := crdtest.Parse(t, document)["kind"]
 			a := kinds[kind]
 			if a == nil {
 				t.Errorf("%s: a %v is none of ours", file, kind)
 				continue
 			}
-			if errs := a.errors(t.Context(), a.read(t, document), nil); len(errs) > 0 {
+			if errs := a.Errors(t.Context(), a.Read(t, document), nil); len(errs) > 0 {
 				t.Errorf("%s: %v", file, errs.ToAggregate())
 			}
 		}

@@ -3,6 +3,8 @@ package v1alpha1_test
 import (
 	"strings"
 	"testing"
+
+	"felix.dev/felix/internal/testkit/crdtest"
 )
 
 const streamHeader = `
@@ -14,7 +16,7 @@ spec:
 
 // TestStreamAdmission has an accepted and a refused example of each rule.
 func TestStreamAdmission(t *testing.T) {
-	a := admit(t, "felixstreams")
+	a := crdtest.Load(t, "felixstreams")
 	seen := judge(t, a, streamHeader, streamExamples())
 	long := strings.Replace(streamHeader, "orders", strings.Repeat("o", 129), 1)
 	for message := range judge(t, a, long, []example{
@@ -66,6 +68,9 @@ func streamExamples() []example {
 		{name: "retention", to: least + "retention: {maxBytes: 1Gi, maxAge: 24h, onFull: RejectNew}"},
 		{name: "rejecting without a bound", to: least + "retention: {maxAge: 24h, onFull: RejectNew}", want: "RejectNew requires retention.maxBytes"},
 		{name: "retention of nothing", to: least + "retention: {maxBytes: 0}", want: "retention.maxBytes must be greater than 0"},
+		{name: "age in days", to: least + "retention: {maxAge: 7d}", want: "write 168h"},
+		{name: "RejectNew in PostgreSQL", to: least + "durability: Postgres\npostgres: {secretRef: {name: db}}\nretention: {maxBytes: 1Gi, onFull: RejectNew}", want: "not supported with durability Postgres"},
+		{name: "long Secret name", to: least + "durability: Postgres\npostgres: {secretRef: {name: " + strings.Repeat("a", 252) + "}}", want: "secretRef is too long"},
 		{name: "a short age", to: least + "retention: {maxAge: 500ms}", want: "retention.maxAge must be at least 1s"},
 		{name: "an age in memory", to: least + "durability: Memory\nretention: {maxAge: 1h, maxBytes: 1Gi}"},
 		{name: "an age in memory without a bound", to: least + "durability: Memory\nretention: {maxAge: 1h}", want: "maxAge requires retention.maxBytes"},

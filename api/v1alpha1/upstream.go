@@ -19,6 +19,7 @@ type Upstream struct {
 	// +kubebuilder:validation:MaxLength=261
 	// +kubebuilder:validation:Pattern=`^[^:/\s]+:[0-9]{1,5}$|^\[[0-9A-Fa-f:.]+\]:[0-9]{1,5}$`
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="upstream.address cannot be changed"
+	// +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || int(self.find('[0-9]+$')) >= 1 && int(self.find('[0-9]+$')) <= 65535",optionalOldSelf=true,message="the port of upstream.address must be between 1 and 65535"
 	Address string `json:"address,omitempty"`
 
 	// PEM-encoded CA certificates used to verify the upstream's certificate. Required with address and not allowed

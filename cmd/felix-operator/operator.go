@@ -73,6 +73,10 @@ func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Log
 		}
 	}
 	config := controllers.Config{PollInterval: o.pollInterval, Workers: o.workers, Namespace: namespace, Namespaces: o.namespaces}
+	config.PodMonitorLabels, config.ClusterDomain = o.monitorLabels, o.clusterDomain
+	if text, err := os.ReadFile("/etc/resolv.conf"); err == nil && config.ClusterDomain == "" {
+		config.ClusterDomain = clusterDomain(string(text))
+	}
 	if err := controllers.Setup(manager, config); err != nil {
 		return fmt.Errorf("set up controllers: %w", err)
 	}

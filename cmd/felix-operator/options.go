@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
@@ -25,6 +26,8 @@ type options struct {
 	workers         int
 	pollInterval    time.Duration
 	shutdownTimeout time.Duration
+	clusterDomain   string
+	monitorLabels   map[string]string
 	version         bool
 }
 
@@ -43,6 +46,8 @@ func (o *options) flags() *pflag.FlagSet {
 	flags.IntVar(&o.workers, "workers", 8, "maximum concurrent reconciles per controller")
 	flags.DurationVar(&o.pollInterval, "poll-interval", 5*time.Second, "interval between broker status polls")
 	flags.DurationVar(&o.shutdownTimeout, "shutdown-timeout", 20*time.Second, "time to wait for running reconciles at shutdown")
+	flags.StringVar(&o.clusterDomain, "cluster-domain", "", "DNS domain of the Kubernetes cluster, for the brokers' certificates (default from /etc/resolv.conf)")
+	flags.StringToStringVar(&o.monitorLabels, "pod-monitor-labels", nil, "labels to add to the brokers' PodMonitors, as KEY=VALUE; may be repeated")
 	flags.BoolVar(&o.version, "version", false, "print the version and exit")
 	return flags
 }
@@ -78,6 +83,12 @@ func (o *options) validate() error {
 	}
 	if err := new(slog.Level).UnmarshalText([]byte(o.logLevel)); err != nil {
 		problems = append(problems, fmt.Errorf("--log-level: must be debug, info, warn or error, got %q", o.logLevel))
+	}
+	if o.clusterDomain != "" && len(validation.IsDNS1123Subdomain(o.clusterDomain)) > 0 {
+		problems = append(problems, fmt.Errorf("--cluster-domain: %q is not a DNS name such as cluster.local", o.clusterDomain))
+	}
+	if _, err := labels.ValidatedSelectorFromSet(o.monitorLabels); err != nil {
+		problems = append(problems, fmt.Errorf("--pod-monitor-labels: %w", err))
 	}
 	if o.workers < 1 {
 		problems = append(problems, errors.New("--workers: must be at least 1"))

@@ -27,6 +27,10 @@ func TestParse(t *testing.T) {
 	}{
 		{name: "nothing", want: standard},
 		{
+			name: "PodMonitor labels", args: []string{"--pod-monitor-labels=release=kps", "--pod-monitor-labels=a.b/c="},
+			want: with(func(o *options) { o.monitorLabels = map[string]string{"release": "kps", "a.b/c": ""} }),
+		},
+		{
 			name: "namespaces", args: []string{"--namespaces=a,b", "--namespaces", "c"},
 			want: with(func(o *options) { o.namespaces = []string{"a", "b", "c"} }),
 		},

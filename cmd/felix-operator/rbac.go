@@ -20,14 +20,18 @@ package main
 // +kubebuilder:rbac:groups="",resources=services,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups=policy,resources=poddisruptionbudgets,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups=networking.k8s.io,resources=networkpolicies,verbs=get;list;watch;create;patch;delete
-// +kubebuilder:rbac:groups=monitoring.coreos.com,resources=podmonitors,verbs=get;create;patch
-// +kubebuilder:rbac:groups=cert-manager.io,resources=certificates,verbs=get;create;patch
+// +kubebuilder:rbac:groups=monitoring.coreos.com,resources=podmonitors,verbs=get;list;create;patch;delete
+// +kubebuilder:rbac:groups=cert-manager.io,resources=certificates,verbs=get;list;create;patch;delete
 //
 // What others make for it: pods are deleted to be made anew, claims grow and are given up.
 //
 // +kubebuilder:rbac:groups="",resources=pods,verbs=get;list;watch;delete
 // +kubebuilder:rbac:groups="",resources=persistentvolumeclaims,verbs=get;list;watch;patch;delete
 // +kubebuilder:rbac:groups=events.k8s.io,resources=events,verbs=create;patch
+//
+// The operator checks that a relay pool has permissions on its upstream's streams.
+//
+// +kubebuilder:rbac:groups=authorization.k8s.io,resources=localsubjectaccessreviews,verbs=create
 
 // What it may do in the cluster as a whole, whatever the namespaces: see whether a volume may grow or is lost with its
 // node, whether a namespace is going, and let the brokers of a FelixBroker ask who a client is. It may give away that one role only.
@@ -46,7 +50,7 @@ package main
 // +kubebuilder:rbac:roleName=felix-operator-lease,namespace=felix-system,groups=coordination.k8s.io,resources=leases,verbs=get;create;update;patch
 // +kubebuilder:rbac:roleName=felix-operator-lease,namespace=felix-system,groups="",resources=events,verbs=create;patch
 
-// What brokers may do: ask the API server whose token that is, and what he may do. Nothing else of the API.
+// Brokers may only authenticate and authorize clients.
 //
 // +kubebuilder:rbac:roleName=felix-broker,groups=authentication.k8s.io,resources=tokenreviews,verbs=create
 // +kubebuilder:rbac:roleName=felix-broker,groups=authorization.k8s.io,resources=subjectaccessreviews,verbs=create

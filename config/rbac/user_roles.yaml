@@ -1,5 +1,5 @@
 # These roles add FelixBroker and FelixStream permissions to the built-in view, edit and admin roles.
-# Grant the publish and subscribe verbs separately, as in config/samples/access.yaml.
+# Grant applications the publish and subscribe verbs separately, as in config/samples/access.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -25,3 +25,18 @@ rules:
   - apiGroups: [felix.dev]
     resources: [felixbrokers/scale]
     verbs: [get, update, patch]
+---
+# Kubernetes lets a namespace administrator grant only the verbs that the admin role has.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: felix-namespace-admin
+  labels:
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [felix.dev]
+    resources: [felixstreams]
+    verbs: [publish, subscribe, manage]
+  - apiGroups: [felix.dev]
+    resources: [felixbrokers]
+    verbs: [manage]

@@ -37,10 +37,12 @@ func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, 
 		"secretName":  ServerSecretName(b),
 		"duration":    tls.Duration.Duration.String(),
 		"renewBefore": tls.RenewBefore.Duration.String(),
-		"dnsNames":    items(dns),
+		"dnsNames":    items(WithClusterDomain(dns, f.ClusterDomain)),
 		"usages":      items([]string{"digital signature", "server auth"}),
 		"privateKey":  map[string]any{"algorithm": "ECDSA", "size": int64(256), "rotationPolicy": "Always"},
 		"issuerRef":   map[string]any{"name": tls.IssuerRef.Name, "kind": tls.IssuerRef.Kind, "group": tls.IssuerRef.Group},
+		// These labels let the operator adopt the Secret when the mode changes to Managed.
+		"secretTemplate": map[string]any{"labels": fields(Labels(b))},
 	}
 	if len(ips) > 0 {
 		texts := make([]string, len(ips))

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"encoding/json"
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
@@ -20,7 +21,16 @@ func ConfigMap(b *v1alpha1.FelixBroker, f Facts) (cm *corev1.ConfigMap, hash str
 	if hash, err = c.hash(); err != nil {
 		return nil, "", fmt.Errorf("desired: %s/%s: %w", b.Namespace, b.Name, err)
 	}
-	return configMap(b, ConfigMapName(b), configKey, text), hash, nil
+	cm = configMap(b, ConfigMapName(b), configKey, text)
+	if len(f.NodeZones) > 0 {
+		// A separate file: older brokers ignore it, and a change restarts no broker.
+		zones, err := json.Marshal(f.NodeZones)
+		if err != nil {
+			return nil, "", fmt.Errorf("desired: encode node zones: %w", err)
+		}
+		cm.Data[nodeZonesKey] = string(zones)
+	}
+	return cm, hash, nil
 }
 
 // CAConfigMap holds the certificates that clients trust; nil: there are none yet.

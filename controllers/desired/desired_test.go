@@ -148,7 +148,7 @@ func everything() *v1alpha1.FelixBroker {
 			Mode: v1alpha1.TLSCertManager, IssuerRef: &v1alpha1.IssuerReference{Name: "ca", Kind: "ClusterIssuer"},
 			ClientAuth: v1alpha1.ClientAuthRequired,
 		}
-		s.RackTopologyKey = regionLabel
+		s.RackTopologyKey = corev1.LabelTopologyRegion
 		s.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{
 			{MaxSkew: 1, TopologyKey: corev1.LabelHostname, WhenUnsatisfiable: corev1.DoNotSchedule},
 		}

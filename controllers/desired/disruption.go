@@ -18,7 +18,7 @@ func DisruptionBudget(b *v1alpha1.FelixBroker, f Facts) *policyv1.PodDisruptionB
 	if f.InSync {
 		unavailable = intstr.FromInt32(1)
 	}
-	return &policyv1.PodDisruptionBudget{
+	budget := &policyv1.PodDisruptionBudget{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "policy/v1", Kind: "PodDisruptionBudget"},
 		ObjectMeta: owned(b, b.Name),
 		Spec: policyv1.PodDisruptionBudgetSpec{
@@ -26,4 +26,13 @@ func DisruptionBudget(b *v1alpha1.FelixBroker, f Facts) *policyv1.PodDisruptionB
 			Selector:       &metav1.LabelSelector{MatchLabels: Selector(b)},
 		},
 	}
+	if f.UnreadyEvictable {
+		budget.Spec.UnhealthyPodEvictionPolicy = new(policyv1.AlwaysAllow)
+	}
+	if len(f.Drained) > 0 {
+		budget.Spec.Selector.MatchExpressions = []metav1.LabelSelectorRequirement{
+			{Key: LabelPodName, Operator: metav1.LabelSelectorOpNotIn, Values: f.Drained},
+		}
+	}
+	return budget
 }

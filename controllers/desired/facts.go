@@ -15,6 +15,21 @@ type Facts struct {
 	// InSync says that everything is replicated as it should be, and that nobody disrupts a pod right now. The
 	// disruption budget lets a node be emptied only then.
 	InSync bool
+	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
+	UnreadyEvictable bool
+
+	// Drained lists the pods that the disruption budget does not cover, because their brokers store nothing.
+	Drained []string
+
+	// NodeZones maps Kubernetes nodes to their zones. If it is empty, brokers use only their pod's label.
+	NodeZones map[string]string
+
+	// ClusterDomain is the cluster's DNS domain. Certificates cover it in addition to cluster.local.
+	ClusterDomain string
+
+	// PodMonitorLabels are additional labels of the PodMonitor.
+	PodMonitorLabels map[string]string
+
 	// ClaimSize is the size in the claim template of the StatefulSet that there is; nil: there is none. A claim template
 	// cannot be changed, so the old size stays in it until the planner has the StatefulSet made again.
 	ClaimSize *resource.Quantity

@@ -58,6 +58,7 @@ const (
 	serverTLSDir = "/etc/felix/tls/server"
 	peerTLSDir   = "/etc/felix/tls/peer"
 	configKey    = "felix.yaml"
+	nodeZonesKey = "node-zones.json"
 	upstreamDir  = "/etc/felix/upstream"
 	caKey        = "ca.crt"
 	tokenKey     = "token"

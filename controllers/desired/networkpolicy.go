@@ -24,6 +24,9 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 	if !b.IsRelay() {
 		rules = append(rules, ingress(corev1.ProtocolTCP, PortPeer, own))
 	}
+	for _, port := range b.Spec.NetworkPolicy.AdditionalPorts {
+		rules = append(rules, ingress(corev1.ProtocolTCP, port))
+	}
 	return &networkingv1.NetworkPolicy{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "networking.k8s.io/v1", Kind: "NetworkPolicy"},
 		ObjectMeta: owned(b, b.Name),

@@ -33,7 +33,10 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 
 	objects := []client.Object{
 		ServiceAccount(b), ClusterRoleBinding(b), cm,
-		HeadlessService(b), ClientService(b), AdminService(b), NetworkPolicy(b, f),
+		HeadlessService(b), ClientService(b), AdminService(b),
+	}
+	if !b.Spec.NetworkPolicy.Disabled {
+		objects = append(objects, NetworkPolicy(b, f))
 	}
 	if ca := CAConfigMap(b, f); ca != nil {
 		objects = append(objects, ca)

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"math/big"
 	"strconv"
 
@@ -60,6 +61,9 @@ func basePod(b *v1alpha1.FelixBroker, configHash string) corev1.PodTemplateSpec 
 			TopologySpreadConstraints: spread(b),
 		},
 	}
+	if c := pod.Spec.SecurityContext; b.Spec.AssignedUID {
+		c.RunAsUser, c.RunAsGroup, c.FSGroup = nil, nil, nil
+	}
 	if b.IsRelay() {
 		pod.Annotations[annotationSafeToEvict] = "true" // it keeps nothing, and sends its clients to the others
 	}
@@ -106,15 +110,16 @@ func container(b *v1alpha1.FelixBroker) corev1.Container {
 	return c
 }
 
+const zoneLabel = corev1.LabelTopologyZone
+
+// ZoneLabel returns the node label whose value is a broker's zone.
+func ZoneLabel(b *v1alpha1.FelixBroker) string { return cmp.Or(b.Spec.RackTopologyKey, zoneLabel) }
+
 func environment(b *v1alpha1.FelixBroker) []corev1.EnvVar {
-	zone := b.Spec.RackTopologyKey
-	if zone == "" {
-		zone = zoneLabel
-	}
 	env := []corev1.EnvVar{
 		fromField(envPodName, "metadata.name"),
 		fromField(envPodIndex, "metadata.labels['apps.kubernetes.io/pod-index']"),
-		fromField(envZone, "metadata.labels['"+zone+"']"),
+		fromField(envZone, "metadata.labels['"+ZoneLabel(b)+"']"),
 	}
 	if limit, ok := b.Spec.Resources.Limits[corev1.ResourceMemory]; ok && limit.Sign() > 0 {
 		env = append(env, corev1.EnvVar{Name: envMemLimit, Value: goMemory(limit)})
@@ -200,12 +205,8 @@ func affinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
 func spread(b *v1alpha1.FelixBroker) []corev1.TopologySpreadConstraint {
 	own := &metav1.LabelSelector{MatchLabels: Selector(b)}
 	if len(b.Spec.TopologySpreadConstraints) == 0 {
-		key := b.Spec.RackTopologyKey
-		if key == "" {
-			key = zoneLabel
-		}
 		return []corev1.TopologySpreadConstraint{{
-			MaxSkew: 1, TopologyKey: key, WhenUnsatisfiable: corev1.ScheduleAnyway, LabelSelector: own,
+			MaxSkew: 1, TopologyKey: ZoneLabel(b), WhenUnsatisfiable: corev1.ScheduleAnyway, LabelSelector: own,
 		}}
 	}
 	var out []corev1.TopologySpreadConstraint

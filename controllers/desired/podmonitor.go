@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -17,12 +18,14 @@ func PodMonitor(b *v1alpha1.FelixBroker, f Facts) *unstructured.Unstructured {
 	if !f.PodMonitorKind {
 		return nil
 	}
-	return untyped(b, PodMonitorKind, b.Name, map[string]any{
+	monitor := untyped(b, PodMonitorKind, b.Name, map[string]any{
 		"selector": map[string]any{"matchLabels": fields(Selector(b))},
 		"podMetricsEndpoints": []any{
 			map[string]any{"port": PortNameHealth, "path": "/metrics"},
 		},
 	})
+	monitor.SetLabels(labels.Merge(f.PodMonitorLabels, monitor.GetLabels()))
+	return monitor
 }
 
 // untyped is an object of a kind that the operator has no types of.

@@ -39,6 +39,12 @@ func podTemplate(b *v1alpha1.FelixBroker, configHash string) (corev1.PodTemplate
 	return out, append(problems, protect(&out.Spec, base.Spec)...)
 }
 
+// PodSpec returns the spec of the broker pods, including the accepted overrides.
+func PodSpec(b *v1alpha1.FelixBroker) corev1.PodSpec {
+	template, _ := podTemplate(b, "")
+	return template.Spec
+}
+
 // merged adds labels or annotations, but for those that the operator gives.
 func merged(field string, own, more map[string]string, problems []Problem) (map[string]string, []Problem) {
 	out := maps.Clone(own)

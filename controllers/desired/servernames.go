@@ -33,6 +33,19 @@ func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 	return n.names, n.addrs
 }
 
+// WithClusterDomain returns names plus the fully qualified form of each Service and pod name. Relays need that form,
+// because they redirect clients to the targets of SRV records.
+func WithClusterDomain(names []string, domain string) []string {
+	var n nameSet
+	n.dns(names...)
+	for _, name := range names {
+		if domain != "" && strings.HasSuffix(name, ".svc") {
+			n.dns(name + "." + domain)
+		}
+	}
+	return n.names
+}
+
 // nameSet keeps what it is told, once, in the order in which it is told.
 type nameSet struct {
 	names []string

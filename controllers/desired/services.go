@@ -102,6 +102,9 @@ func expose(s *corev1.Service, l v1alpha1.Listener) {
 		s.Spec.Type = corev1.ServiceTypeNodePort
 	case v1alpha1.ListenerLoadBalancer:
 		s.Spec.Type = corev1.ServiceTypeLoadBalancer
+		if l.LoadBalancerClass != "" {
+			s.Spec.LoadBalancerClass = new(l.LoadBalancerClass)
+		}
 	case v1alpha1.ListenerInternal:
 		return
 	}

@@ -10,12 +10,6 @@ import (
 // defaultFlushDelay is what the API server writes into each object: whoever has it has not asked for anything.
 const defaultFlushDelay = 200 * time.Microsecond
 
-// Labels of nodes that API servers copy to the pods that run on them.
-const (
-	zoneLabel   = "topology.kubernetes.io/zone"
-	regionLabel = "topology.kubernetes.io/region"
-)
-
 // unsupported returns the settings that the API accepts but the brokers do not honour.
 func unsupported(b *v1alpha1.FelixBroker) []Problem {
 	var problems []Problem
@@ -34,10 +28,6 @@ func unsupported(b *v1alpha1.FelixBroker) []Problem {
 	}
 	if size := v1alpha1.Bytes(s.Delivery.FanoutBatch.MaxBytes); size > maxBatchBytes {
 		not("delivery.fanoutBatch.maxBytes", "reduced to %d bytes so that a batch fits in one frame", maxBatchBytes)
-	}
-	if k := s.RackTopologyKey; k != "" && k != zoneLabel && k != regionLabel {
-		not("rackTopologyKey", "Kubernetes copies only the node labels %s and %s to pods; brokers have no zone unless another component adds the label %q to their pods before they start",
-			zoneLabel, regionLabel, k)
 	}
 	return problems
 }

@@ -25,7 +25,7 @@ func TestUnsupportedIsSaid(t *testing.T) {
 		"flush delay": {func(b *v1alpha1.FelixBroker) {
 			b.Spec.Delivery.FanoutBatch.FlushDelay = &metav1.Duration{Duration: time.Millisecond}
 		}, []string{"spec.delivery.fanoutBatch.flushDelay"}},
-		"rack": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = "example.com/rack" }, []string{"spec.rackTopologyKey"}},
+		"rack": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = "example.com/rack" }, nil},
 		"zone": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = zoneLabel }, nil},
 		"relays that hold up publishers": {func(b *v1alpha1.FelixBroker) {
 			elsewhere(b)

@@ -201,10 +201,10 @@ func (r *Reconciler) prune(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 	return errors.Join(problems...)
 }
 
-// pruneOptional deletes what is of kinds that other software has brought and is no longer wanted. It looks only when the
-// spec has changed: such objects are not kept in memory.
+// pruneOptional deletes what is of kinds that other software has brought and is no longer wanted. Such objects are not
+// cached, so it runs only until it has succeeded for the current spec.
 func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker, keep map[string]bool) error {
-	if b.Generation == b.Status.ObservedGeneration {
+	if b.Generation == r.pruned.of(b.UID) {
 		return nil
 	}
 	var problems []error
@@ -230,6 +230,9 @@ func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker,
 				problems = append(problems, fmt.Errorf("delete %s %s: %w", kind.Kind, object.Name, err))
 			}
 		}
+	}
+	if len(problems) == 0 {
+		r.pruned.keep(b.UID, b.Generation)
 	}
 	return errors.Join(problems...)
 }

@@ -82,7 +82,7 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
 	in := pki.Input{
-		Now: r.cfg.Clock.Now(), Leaves: map[string]pki.Data{}, Wanted: leaves(b),
+		Now: r.cfg.Clock.Now(), Leaves: map[string]pki.Data{}, Wanted: r.leaves(b),
 		Duration: b.Spec.TLS.Duration.Duration, RenewBefore: b.Spec.TLS.RenewBefore.Duration,
 		Rotate: b.Annotations[pki.RotateAnnotation], Hold: r.cfg.RotationHold, Brokers: brokers,
 	}
@@ -144,7 +144,7 @@ func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker,
 // store writes the Secrets of what the authority has signed.
 func (r *Reconciler) store(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	var problems []error
-	for _, leaf := range leaves(b) {
+	for _, leaf := range r.leaves(b) {
 		data := p.out.Leaves[leaf.Name]
 		if leaf.Name == pki.NameOperator && !bytes.Equal(data[pki.KeyBundle], p.bundle) {
 			// The operator has to trust what brokers show it, whoever made that.
@@ -170,8 +170,9 @@ func secretWith(b *v1alpha1.FelixBroker, name string, kind corev1.SecretType, da
 }
 
 // leaves are the certificates that the operator's authority is to sign.
-func leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
+func (r *Reconciler) leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 	names, addresses := desired.ServerNames(b)
+	names = desired.WithClusterDomain(names, r.cfg.ClusterDomain)
 	for _, a := range addresses {
 		names = append(names, a.String())
 	}

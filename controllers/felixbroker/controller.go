@@ -56,6 +56,10 @@ type Config struct {
 	Workers int
 	// OperatorNamespace is where the operator runs. Empty: not in the cluster.
 	OperatorNamespace string
+	// ClusterDomain is the cluster's DNS domain. Certificates cover it in addition to cluster.local.
+	ClusterDomain string
+	// PodMonitorLabels are added to the brokers' PodMonitors.
+	PodMonitorLabels map[string]string
 	// Registry shows the metrics. Nil: nobody does.
 	Registry prometheus.Registerer
 }
@@ -89,6 +93,10 @@ type Reconciler struct {
 	scalers *stateCache[scaler]
 	// leftovers are when brokers were asked last for connection strings that no FelixStream names.
 	leftovers *stateCache[time.Time]
+	zones     *stateCache[zoneTable]
+	access    *stateCache[accessCheck]
+	pruned    *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
+	formed    *stateCache[bool]  // whether the FelixBroker has been healthy
 	sent      *sent
 	kinds     *kinds
 }
@@ -116,6 +124,7 @@ func New(cfg Config) (*Reconciler, error) {
 	r := &Reconciler{
 		cfg: cfg, metrics: newInstruments(), memory: newStateCache[plan.Memory](), scalers: newStateCache[scaler](),
 		leftovers: newStateCache[time.Time](), sent: newSent(), kinds: newKinds(cfg.Client.RESTMapper()),
+		zones: newStateCache[zoneTable](), access: newStateCache[accessCheck](), pruned: newStateCache[int64](), formed: newStateCache[bool](),
 	}
 	if cfg.Registry != nil {
 		if err := r.metrics.register(cfg.Registry); err != nil {

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	logf "sigs.k8s.io/controller-runtime/pkg/log"
 
@@ -59,6 +61,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1
 	for _, c := range was {
 		before[c.Type] = c
 	}
+	starting := r.starting(b)
 	var all []pendingEvent
 	for _, c := range b.Status.Conditions {
 		old := before[c.Type]
@@ -77,12 +80,33 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1
 			}
 		}
 		kind := corev1.EventTypeNormal
-		if c.Status == metav1.ConditionFalse {
+		// The default limits of Linux are below the requested UDP buffer sizes, so KernelLimit is tuning advice.
+		expected := c.Reason == v1alpha1.ReasonKernelLimit || starting && startupReasons[c.Reason]
+		if c.Status == metav1.ConditionFalse && !expected {
 			kind = corev1.EventTypeWarning
 		}
 		all = append(all, pendingEvent{kind, c.Reason, c.Type + ": " + c.Message})
 	}
 	r.recordEvents(b, all)
+}
+
+// startupGrace is how long a new FelixBroker may be unhealthy without warnings.
+const startupGrace = 5 * time.Minute
+
+// starting reports whether a FelixBroker is new and has not been healthy yet.
+func (r *Reconciler) starting(b *v1alpha1.FelixBroker) bool {
+	if meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy) {
+		r.formed.keep(b.UID, true)
+	}
+	return !r.formed.of(b.UID) && r.cfg.Clock.Since(b.CreationTimestamp.Time) < startupGrace
+}
+
+// startupReasons are the states that a cluster passes through while its volumes are provisioned and its brokers join.
+var startupReasons = map[string]bool{
+	v1alpha1.ReasonBootstrapping: true, v1alpha1.ReasonNoBroker: true, v1alpha1.ReasonQuorumLost: true, v1alpha1.ReasonLeaderless: true,
+	v1alpha1.ReasonAtQuorumEdge: true, v1alpha1.ReasonBrokerJoining: true, v1alpha1.ReasonBrokerDown: true,
+	v1alpha1.ReasonUnderReplicated: true, v1alpha1.ReasonBrokerNotRecovering: true, v1alpha1.ReasonMetricsMissing: true,
+	v1alpha1.ReasonIssuerNotReady: true,
 }
 
 // quiet are reasons of conditions that are False on a good day.

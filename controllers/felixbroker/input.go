@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/desired"
@@ -126,37 +129,51 @@ func (r *Reconciler) lost(ctx context.Context, s *seen, c *corev1.PersistentVolu
 	case err != nil:
 		return "", err
 	}
-	host := onlyHost(&volume)
-	if host == "" {
+	hosts, selector := hostAffinity(&volume)
+	if len(hosts) == 0 {
 		return "", nil
 	}
-	there, err := r.hasHost(ctx, host)
+	there, err := r.hasNode(ctx, hosts, selector)
 	if err != nil || there {
 		return "", err
 	}
-	return "the volume is on node " + host + ", which no longer exists", nil
+	return "the volume is on node " + strings.Join(hosts, " or ") + ", which no longer exists", nil
 }
 
-// onlyHost is the machine that a volume is on, if it can be reached from one only.
-func onlyHost(volume *corev1.PersistentVolume) string {
-	if volume.Spec.NodeAffinity == nil || volume.Spec.NodeAffinity.Required == nil || len(volume.Spec.NodeAffinity.Required.NodeSelectorTerms) != 1 {
-		return ""
+// hostAffinity returns the hosts to which a volume is tied, and the part of its node affinity that names them. It returns
+// no hosts if a new node could attach the volume: a zone without nodes has not lost its disks.
+func hostAffinity(volume *corev1.PersistentVolume) (hosts []string, selector *corev1.NodeSelector) {
+	affinity := volume.Spec.NodeAffinity
+	if affinity == nil || affinity.Required == nil {
+		return nil, nil
 	}
-	for _, e := range volume.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions {
-		if e.Key == corev1.LabelHostname && e.Operator == corev1.NodeSelectorOpIn && len(e.Values) == 1 {
-			return e.Values[0]
+	unrelated := func(e corev1.NodeSelectorRequirement) bool {
+		return e.Operator != corev1.NodeSelectorOpIn || e.Key != corev1.LabelHostname && e.Key != metav1.ObjectNameField
+	}
+	selector = affinity.Required.DeepCopy()
+	for i := range selector.NodeSelectorTerms {
+		t := &selector.NodeSelectorTerms[i]
+		t.MatchExpressions, t.MatchFields = slices.DeleteFunc(t.MatchExpressions, unrelated), slices.DeleteFunc(t.MatchFields, unrelated)
+		named := slices.Concat(t.MatchExpressions, t.MatchFields)
+		if len(named) == 0 {
+			return nil, nil
 		}
+		hosts = append(hosts, named[0].Values...)
 	}
-	return ""
+	return hosts, selector
 }
 
-// hasHost says whether there is a node on a machine. Whoever may not look takes it to be there.
-func (r *Reconciler) hasHost(ctx context.Context, host string) (bool, error) {
+// hasNode reports whether a node matches selector or is named after one of hosts. If that is unknown, it returns true.
+func (r *Reconciler) hasNode(ctx context.Context, hosts []string, selector *corev1.NodeSelector) (bool, error) {
 	nodes, err := r.nodes(ctx)
 	if errors.Is(err, errNodesForbidden) {
 		return true, nil
 	}
-	return slices.ContainsFunc(nodes, func(n corev1.Node) bool { return n.Labels[corev1.LabelHostname] == host || n.Name == host }), err
+	matcher := nodeaffinity.NewLazyErrorNodeSelector(selector)
+	return slices.ContainsFunc(nodes, func(n corev1.Node) bool {
+		matches, invalid := matcher.Match(&n)
+		return matches || invalid != nil || slices.Contains(hosts, n.Name)
+	}), err
 }
 
 var errNodesForbidden = errors.New("the operator lacks permission to list nodes")

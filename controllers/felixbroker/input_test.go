@@ -34,6 +34,12 @@ func TestLostClaims(t *testing.T) {
 	unplaced := corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
 		Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
 	}}}
+	either, named, zonal := on("n2"), on("n2"), on("n2")
+	either.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0].Values = []string{"n2", "n3"}
+	zonal.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0].Key = corev1.LabelTopologyZone
+	named.Spec.NodeAffinity.Required.NodeSelectorTerms[0] = corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{
+		{Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpIn, Values: []string{"n2"}},
+	}}
 	tests := []struct {
 		name    string
 		objects []client.Object
@@ -44,6 +50,9 @@ func TestLostClaims(t *testing.T) {
 		{name: "its machine is gone", objects: []client.Object{node, on("n2")}, pod: unplaced, lost: true},
 		{name: "its machine is there", objects: []client.Object{node, on("n1")}, pod: unplaced},
 		{name: "it can be reached from anywhere", objects: []client.Object{node, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}}}, pod: unplaced},
+		{name: "both of its nodes are deleted", objects: []client.Object{node, either}, pod: unplaced, lost: true},
+		{name: "the node selected by name is deleted", objects: []client.Object{node, named}, pod: unplaced, lost: true},
+		{name: "its zone has no nodes", objects: []client.Object{node, zonal}, pod: unplaced},
 		{name: "the volume is gone", objects: []client.Object{node}, pod: unplaced, lost: true},
 		{name: "the pod has a machine", objects: []client.Object{node, on("n2")}, pod: corev1.PodStatus{Phase: corev1.PodRunning}},
 		{name: "Kubernetes says so", phase: corev1.ClaimLost, lost: true},

@@ -46,6 +46,10 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 			r.memory.forget(b.UID)
 			r.scalers.forget(b.UID)
 			r.leftovers.forget(b.UID)
+			r.zones.forget(b.UID)
+			r.access.forget(b.UID)
+			r.pruned.forget(b.UID)
+			r.formed.forget(b.UID)
 			r.sent.forget(b.UID)
 			return ctrl.Result{}, err
 		}
@@ -98,7 +102,8 @@ func (r *Reconciler) next(ctx context.Context, o *outcome) (ctrl.Result, error) 
 	return ctrl.Result{RequeueAfter: again}, nil
 }
 
-// look observes and touches nothing.
+// look reconciles a paused FelixBroker. It changes only the PodDisruptionBudget, because a stale one could allow an
+// eviction that loses quorum.
 func (r *Reconciler) look(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
 	identity, err := r.identity(ctx, b)
 	o.failed(err)
@@ -109,6 +114,10 @@ func (r *Reconciler) look(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 	}
 	o.failed(r.decide(ctx, b, o, s))
 	o.plan.Actions = nil
+	if budget := desired.DisruptionBudget(b, planFacts(&o.plan)); budget != nil {
+		_, err := r.apply(ctx, b, budget)
+		o.failed(err)
+	}
 	o.failed(r.reach(ctx, b, o))
 }
 
@@ -144,6 +153,8 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 		}
 	}
 	r.autoscale(b, o, s)
+	o.zones, err = r.nodeZones(ctx, b, s.pods)
+	o.failed(err)
 	objects, set, err := r.objects(b, o, s)
 	o.failed(err)
 	another, err := r.applyAll(ctx, b, objects)
@@ -202,15 +213,19 @@ func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *out
 	return nil
 }
 
+// planFacts returns the facts that the planner decides.
+func planFacts(p *plan.Plan) desired.Facts {
+	return desired.Facts{Replicas: p.Replicas, InSync: p.InSync, UnreadyEvictable: p.UnreadyEvictable, Drained: p.Drained}
+}
+
 // objects are all that are to be applied now, and the StatefulSet as it is to be. One that there is not yet is left to
 // the action that makes it.
 func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]client.Object, *appsv1.StatefulSet, error) {
 	now := r.cfg.Clock.Now()
-	facts := desired.Facts{
-		ClusterID: b.Status.ClusterID, Replicas: o.plan.Replicas, InSync: o.plan.InSync,
-		OperatorNamespace: r.cfg.OperatorNamespace, UpstreamPort: o.upstream,
-		PodMonitorKind: r.kinds.has(podMonitorKind, now), CertificateKind: r.kinds.has(certificateKind, now),
-	}
+	facts := planFacts(&o.plan)
+	facts.ClusterID, facts.UpstreamPort, facts.NodeZones = b.Status.ClusterID, o.upstream, o.zones
+	facts.OperatorNamespace, facts.ClusterDomain, facts.PodMonitorLabels = r.cfg.OperatorNamespace, r.cfg.ClusterDomain, r.cfg.PodMonitorLabels
+	facts.PodMonitorKind, facts.CertificateKind = r.kinds.has(podMonitorKind, now), r.kinds.has(certificateKind, now)
 	if s.cluster != nil && facts.ClusterID == "" {
 		facts.ClusterID = s.cluster.Cluster
 	}

@@ -87,6 +87,7 @@ func (r *Reconciler) findUpstream(ctx context.Context, b *v1alpha1.FelixBroker, 
 		return fmt.Errorf("read FelixBroker %s: %w", ref.Name, err)
 	case core.UID != b.UID: // not upstream of itself
 		o.upstream = desired.QUICPort(&core)
+		o.failed(r.checkUpstreamAccess(ctx, b, o))
 		return nil
 	}
 	o.plan.Actions = nil

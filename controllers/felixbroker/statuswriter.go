@@ -32,6 +32,7 @@ type outcome struct {
 	foreign      string
 	services     []corev1.Service
 	nodes        []string
+	zones        map[string]string // by node
 	failures     []error
 }
 
@@ -45,7 +46,7 @@ func (o *outcome) failed(err error) {
 // observation is the outcome in the words of the status.
 func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Observation {
 	s := status.Observation{
-		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Cluster: o.input.Cluster, Foreign: o.foreign,
+		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreign,
 		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodes,
 	}
 	if o.input.Name != "" {

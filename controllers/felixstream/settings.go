@@ -13,6 +13,9 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
+// The range of tail ring sizes that brokers accept for a stream.
+const minTailBytes, maxTailBytes = 64 << 10, 16 << 30
+
 // wireName is a FelixStream's name in the catalog.
 func wireName(s *v1alpha1.FelixStream) admin.Name {
 	n := s.WireName()
@@ -42,7 +45,7 @@ func wanted(s *v1alpha1.FelixStream) admin.StreamSpec {
 		spec.Retention.OnFull = string(v1alpha1.RetentionRejectNew)
 	}
 	if q := s.Spec.ReplayRingMaxBytes; q != nil {
-		spec.TailBytes = v1alpha1.Bytes(*q)
+		spec.TailBytes = min(max(v1alpha1.Bytes(*q), minTailBytes), maxTailBytes)
 	}
 	if q := s.Spec.SubscriberQueue; q != nil {
 		spec.Queue.OnFull = string(q.OnFull)

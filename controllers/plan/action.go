@@ -23,6 +23,10 @@ type Plan struct {
 	Look time.Duration
 	// InSync says that every broker has everything that it should and that every pod is there: one may be disrupted.
 	InSync bool
+	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
+	UnreadyEvictable bool
+	// Drained lists the pods that may be evicted although InSync is false, because a user has drained their brokers.
+	Drained []string
 	// Memory is for the next Observed.
 	Memory Memory
 }

@@ -44,7 +44,7 @@ func (v *view) replaceClaim(c *Claim, p *Pod) verdict {
 	}
 	if w, ok := v.survives(c.Ordinal); !ok {
 		w.Stopped = true
-		return blocked(w, "automatic replacement could lose data. To accept the loss, delete the PVC and its pod. Cause: ")
+		return blocked(w, "automatic replacement could lose data. Run 'kubectl felix recover' for the options. Cause: ")
 	}
 	r := verdict{busy: true}
 	if !c.Terminating {

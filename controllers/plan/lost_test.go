@@ -47,7 +47,7 @@ func TestRestore(t *testing.T) {
 		{"it has the only copy of shards", func(o *Observed) {
 			lost(o, 1)
 			brokerOf(o, "felix-1").Shards = 1
-		}, nil, v1alpha1.ReasonClaimLost, []string{"1 shards are stored only", "delete the PVC"}},
+		}, nil, v1alpha1.ReasonClaimLost, []string{"1 shards are stored only", "kubectl felix recover"}},
 		{"a shard is on its way to it", func(o *Observed) {
 			lost(o, 1)
 			o.Cluster.Moves = []admin.ClusterMove{{From: "felix-0", To: "felix-1"}}

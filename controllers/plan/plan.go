@@ -23,6 +23,7 @@ func Next(o Observed, d Desired) Plan {
 	case d.State == v1alpha1.StatePaused:
 		if o.StatefulSet != nil {
 			p.Replicas = o.StatefulSet.Replicas
+			v.allowEvictions(&p)
 		}
 		p.Waits = []Wait{stopped(v1alpha1.ReasonPaused, "reconciliation is paused")}
 	case o.StatefulSet == nil:
@@ -31,8 +32,7 @@ func Next(o Observed, d Desired) Plan {
 		p = v.decide(v.hibernate)
 	default:
 		p = v.decide(v.grow, v.undrain, v.restore, v.abandon, v.leavers, v.roll, v.quorum, v.shrink, v.balance)
-		_, unsettled := v.unsettled()
-		p.InSync = !unsettled && int(v.replicas()) == len(v.pods)
+		v.allowEvictions(&p)
 	}
 	p.Look = lookAgain(p)
 	p.Memory = v.remember(p)

@@ -90,7 +90,7 @@ func (v *view) governed() (Wait, bool) {
 	}
 	for i := range v.Cluster.Groups {
 		if g := &v.Cluster.Groups[i]; g.Group == 0 {
-			if up, voters := votersUp(g); up < voters/2+1 {
+			if up, voters := votersUp(g); voters > 0 && up < voters/2+1 {
 				return stopped(v1alpha1.ReasonQuorumLost,
 					"the metadata group has lost quorum: %d of %d voters are reachable (%s); bring the unavailable brokers back, because the operator does not force a new quorum",
 					up, voters, v.Cluster.Problem), false

@@ -98,7 +98,10 @@ func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []v1a
 		if i := slices.IndexFunc(b.Status.Brokers, func(l v1alpha1.BrokerStatus) bool { return l.Name == p.name }); i >= 0 && o.Cluster == nil {
 			s = b.Status.Brokers[i]
 		}
-		s.Phase, s.Revision = p.phase, ""
+		s.Phase, s.Revision, s.VolumeLost = p.phase, "", ""
+		if i := slices.IndexFunc(o.Claims, func(c plan.Claim) bool { return desired.PodName(b, c.Ordinal) == p.name }); i >= 0 {
+			s.VolumeLost = clip(o.Claims[i].Lost)
+		}
 		if p.pod != nil {
 			s.Revision = p.pod.Revision
 		}

@@ -99,7 +99,7 @@ func others(n int) string {
 
 func paused(b *v1alpha1.FelixBroker) verdict {
 	if b.Spec.State == v1alpha1.StatePaused {
-		return yes(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status")
+		return yes(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	}
 	return no(v1alpha1.ReasonReconciling, "reconciliation is active")
 }

@@ -18,6 +18,7 @@ type Observation struct {
 	// StatefulSet is nil when there is none.
 	StatefulSet *plan.StatefulSet
 	Pods        []plan.Pod
+	Claims      []plan.Claim
 	// Cluster is what the brokers say; nil: none of them answers, or they answer as another cluster than this one.
 	Cluster *admin.ClusterStatus
 	// Trouble is why none answers, as an error says it; empty: nobody was asked.

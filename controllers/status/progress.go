@@ -7,7 +7,7 @@ import (
 // progressing says whether something is under way. False and not Complete: something is wanted, and has stopped.
 func progressing(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if b.Spec.State == v1alpha1.StatePaused {
-		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status")
+		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	}
 	if o.Conflict != "" {
 		return no(v1alpha1.ReasonNameConflict, o.Conflict)

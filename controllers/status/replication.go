@@ -39,7 +39,7 @@ func replicationOf(c *admin.ClusterStatus) replication {
 		}
 		majority := voters/2 + 1
 		switch {
-		case up < majority:
+		case voters > 0 && up < majority: // a group without voters is still being created
 			r.lost = append(r.lost, g.Group)
 		case g.Leader == "":
 			r.leaderless = append(r.leaderless, g.Group)

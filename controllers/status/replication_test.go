@@ -33,7 +33,7 @@ func TestReplication(t *testing.T) {
 		"one, as wanted, away": {1, group(1, "", "d"), replication{lost: []uint32{1}, under: []uint32{1}, edge: []uint32{1}}},
 		"one of three":         {3, group(1, "a", "v"), replication{under: []uint32{1}, edge: []uint32{1}}},
 		"growing":              {3, group(1, "a", "vnn"), replication{under: []uint32{1}, edge: []uint32{1}}},
-		"nobody":               {3, group(1, "", ""), replication{lost: []uint32{1}, under: []uint32{1}, edge: []uint32{1}}},
+		"nobody":               {3, group(1, "", ""), replication{leaderless: []uint32{1}, under: []uint32{1}, edge: []uint32{1}}},
 		"shrinking":            {1, group(1, "a", "vvv"), replication{}},
 	} {
 		t.Run(name, func(t *testing.T) {

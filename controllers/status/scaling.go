@@ -47,7 +47,7 @@ func autoscaling(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	case autoscale.RulesOf(b).Off():
 		return no(v1alpha1.ReasonOff, "autoscaling is disabled")
 	case b.Spec.State == v1alpha1.StatePaused:
-		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status")
+		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	case b.Spec.State == v1alpha1.StateHibernated:
 		return no(v1alpha1.ReasonHibernated, "the brokers are stopped or stopping for hibernation")
 	case o.Scaling == nil:

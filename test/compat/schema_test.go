@@ -84,7 +84,9 @@ func subset(part, whole any) bool {
 // guardedRule matches a CEL rule that holds whenever one field is unset.
 var guardedRule = regexp.MustCompile(`^!has\(self\.(\w+)\) \|\|`)
 
-// addedRules lists the new CEL rules, except those that apply only when a new field is set. Messages are ignored.
+// addedRules lists the new CEL rules that can reject an update of a valid object. Messages are ignored. A rule cannot if
+// it applies only at creation or when a new field is set, adds an alternative to a released rule, or restates the
+// released pattern.
 func addedRules(before, after object) []string {
 	rules := func(schema object) (all []string) {
 		for _, v := range as[[]any](schema["x-kubernetes-validations"]) {
@@ -93,6 +95,14 @@ func addedRules(before, after object) []string {
 		return all
 	}
 	return slices.DeleteFunc(rules(after), func(rule string) bool {
+		// The conditional operator binds less tightly than ||, so it would change what the alternatives are.
+		if first, rest, ok := strings.Cut(rule, " || "); ok && !strings.Contains(rule, "?") &&
+			(first == "oldSelf.hasValue()" || slices.Contains(rules(before), rest)) {
+			return true
+		}
+		if rule == "self.matches(r'"+as[string](before["pattern"])+"')" {
+			return true
+		}
 		guard := guardedRule.FindStringSubmatch(rule)
 		return slices.Contains(rules(before), rule) || guard != nil && as[object](before["properties"])[guard[1]] == nil
 	})
@@ -115,6 +125,11 @@ func TestSchemaBreaks(t *testing.T) {
 		{"constraints added", `{}`, `{enum: [a], required: [a], pattern: a, maxLength: 1, additionalProperties: false}`, 5},
 		{"constraints removed", `{enum: [a], required: [a], pattern: a, maxLength: 1}`, `{}`, 0},
 		{"rule message changed", `{x-kubernetes-validations: [{rule: a}]}`, `{x-kubernetes-validations: [{rule: a, message: b}]}`, 0},
+		{"rule at creation", `{}`, `{x-kubernetes-validations: [{rule: "oldSelf.hasValue() || a", optionalOldSelf: true}]}`, 0},
+		{"rule at update", `{}`, `{x-kubernetes-validations: [{rule: "!oldSelf.hasValue() || a", optionalOldSelf: true}]}`, 1},
+		{"rule relaxed", `{x-kubernetes-validations: [{rule: a}]}`, `{x-kubernetes-validations: [{rule: "b || a"}]}`, 0},
+		{"rule tightened", `{x-kubernetes-validations: [{rule: a}]}`, `{x-kubernetes-validations: [{rule: "b ? c : d || a"}, {rule: "b && a"}]}`, 2},
+		{"pattern as rule", `{pattern: a}`, `{x-kubernetes-validations: [{rule: "self.matches(r'a')"}, {rule: "self.matches(r'b')"}]}`, 1},
 		{"rule on new field", `{}`, `{properties: {a: {}}, x-kubernetes-validations: [{rule: "!has(self.a) || b"}]}`, 0},
 		{"rule on old field", `{properties: {a: {}}}`, `{properties: {a: {}}, x-kubernetes-validations: [{rule: "!has(self.a) || b"}]}`, 1},
 	} {

@@ -76,12 +76,20 @@ rules:
   - patch
   - watch
 - apiGroups:
+  - authorization.k8s.io
+  resources:
+  - localsubjectaccessreviews
+  verbs:
+  - create
+- apiGroups:
   - cert-manager.io
   resources:
   - certificates
   verbs:
   - create
+  - delete
   - get
+  - list
   - patch
 - apiGroups:
   - events.k8s.io
@@ -120,7 +128,9 @@ rules:
   - podmonitors
   verbs:
   - create
+  - delete
   - get
+  - list
   - patch
 - apiGroups:
   - networking.k8s.io

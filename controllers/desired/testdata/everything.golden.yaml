@@ -334,6 +334,12 @@ spec:
     size: 256
   renewBefore: 720h0m0s
   secretName: events-server-tls
+  secretTemplate:
+    labels:
+      app.kubernetes.io/component: broker
+      app.kubernetes.io/instance: events
+      app.kubernetes.io/managed-by: felix-operator
+      app.kubernetes.io/name: felix
   usages:
   - digital signature
   - server auth

@@ -80,6 +80,12 @@ spec:
           spec:
             description: Desired state of the broker cluster or relay pool.
             properties:
+              assignedUID:
+                description: |-
+                  If true, pods specify no runAsUser, runAsGroup or fsGroup, so that the platform can assign them, as OpenShift's
+                  restricted-v2 policy does. The platform or podTemplate must then set fsGroup. If false, all three are 65532.
+                  Changing it restarts the brokers.
+                type: boolean
               autoscaling:
                 description: |-
                   Settings of the built-in autoscaler. If unset, autoscaling is disabled. Leave it unset when a
@@ -411,8 +417,8 @@ spec:
                         description: |-
                           Action when a subscriber exceeds capacity or maxBytes. DropNew ends the subscription with an offset to resume
                           from, or skips to the newest record if the client does not support that. Block applies backpressure to publishers.
-                          CatchUp serves the subscriber from the log. CatchUp requires spec.storage. For a relay pool, the operator replaces
-                          Block in this field with DropNew. Defaults to DropNew. Changing it restarts the brokers.
+                          CatchUp serves the subscriber from the log. CatchUp requires spec.storage or spec.upstream. For a relay pool, the
+                          operator replaces Block in this field with DropNew. Defaults to DropNew. Changing it restarts the brokers.
                         enum:
                         - DropNew
                         - Block
@@ -463,6 +469,14 @@ spec:
                       - Local
                       - Cluster
                       type: string
+                    loadBalancerClass:
+                      description: |-
+                        Load balancer implementation of the listener's Services, such as service.k8s.aws/nlb. Requires type LoadBalancer.
+                        If unset, the cluster's default is used. Kubernetes cannot change the class of a Service, so after changing it,
+                        delete the listener's Services. The operator recreates them.
+                      maxLength: 317
+                      pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
+                      type: string
                     name:
                       description: |-
                         Unique name of the listener. Its Service is named BROKER-LISTENER, except that a first listener of type Internal
@@ -495,6 +509,9 @@ spec:
                   - name
                   - port
                   type: object
+                  x-kubernetes-validations:
+                  - message: loadBalancerClass requires type LoadBalancer
+                    rule: '!has(self.loadBalancerClass) || self.type == ''LoadBalancer'''
                 maxItems: 8
                 minItems: 1
                 type: array
@@ -504,6 +521,27 @@ spec:
                 x-kubernetes-validations:
                 - message: listener ports must be unique
                   rule: self.all(l, self.exists_one(o, o.port == l.port))
+              networkPolicy:
+                description: Settings of the NetworkPolicy that restricts access to
+                  the peer and admin ports. Can be changed.
+                properties:
+                  additionalPorts:
+                    description: |-
+                      Additional TCP ports to allow from any source, such as 15008 for Istio ambient mode or a sidecar's port. Can be
+                      changed.
+                    items:
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-type: set
+                  disabled:
+                    description: If true, the operator deletes its NetworkPolicy,
+                      so that you can use your own or none. Can be changed.
+                    type: boolean
+                type: object
               podTemplate:
                 description: |-
                   Overrides merged into the broker pods. The operator ignores overrides of settings it depends on, such as its
@@ -556,8 +594,8 @@ spec:
               rackTopologyKey:
                 description: |-
                   Label whose value is a broker's zone, used to spread pods and replicas. Defaults to topology.kubernetes.io/zone.
-                  Brokers read the label from their pod. Kubernetes 1.35 and later copies only the zone and region labels from the
-                  node, so any other key sets the Supported condition to False. Changing it restarts the brokers.
+                  A broker reads the label at start-up from its pod or, if the pod lacks it, from its node. Changing it restarts the
+                  brokers.
                 maxLength: 317
                 pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                 type: string
@@ -635,9 +673,9 @@ spec:
               state:
                 default: Reconcile
                 description: |-
-                  Operating state. Reconcile applies the spec. Paused leaves the brokers running and only updates the status.
-                  Hibernated stops all pods and retains their volumes; records held only in memory are lost. Defaults to Reconcile.
-                  Can be changed.
+                  Operating state. Reconcile applies the spec. Paused leaves the brokers running and only updates the status and the
+                  PodDisruptionBudget. Hibernated stops all pods and retains their volumes; records held only in memory are lost.
+                  Defaults to Reconcile. Can be changed.
                 enum:
                 - Reconcile
                 - Paused
@@ -722,11 +760,13 @@ spec:
                     description: Validity period of issued certificates, excluding
                       the CA. Defaults to 2160h (90 days). Can be changed.
                     maxLength: 32
-                    pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$
                     type: string
                     x-kubernetes-validations:
+                    - message: tls.duration must be a duration in h, m or s; for 90
+                        days, write 2160h
+                      rule: self.matches(r'^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     - message: tls.duration must be at least 10m
-                      rule: duration(self) >= duration('10m')
+                      rule: self.matches('[dwy]') || duration(self) >= duration('10m')
                   issuerRef:
                     description: |-
                       The cert-manager issuer of the server certificate. Required with mode CertManager and not allowed otherwise. Can
@@ -769,11 +809,13 @@ spec:
                       How long before expiry a certificate is renewed. Must be less than duration. Defaults to 720h (30 days). Can be
                       changed.
                     maxLength: 32
-                    pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$
                     type: string
                     x-kubernetes-validations:
+                    - message: tls.renewBefore must be a duration in h, m or s; for
+                        30 days, write 720h
+                      rule: self.matches(r'^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     - message: tls.renewBefore must be greater than 0
-                      rule: duration(self) > duration('0s')
+                      rule: self.matches('[dwy]') || duration(self) > duration('0s')
                   secretName:
                     description: |-
                       Name of a Secret in the same namespace with the keys tls.crt, tls.key and ca.crt. Required with mode Secret and
@@ -1014,6 +1056,11 @@ spec:
                     x-kubernetes-validations:
                     - message: upstream.address cannot be changed
                       rule: self == oldSelf
+                    - message: the port of upstream.address must be between 1 and
+                        65535
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() || int(self.find('[0-9]+$')) >= 1 &&
+                        int(self.find('[0-9]+$')) <= 65535
                   brokerRef:
                     description: |-
                       Upstream FelixBroker in the same namespace. The relays authenticate to it with their own ServiceAccount. Set
@@ -1118,7 +1165,8 @@ spec:
             - fieldPath: .delivery.subscriberQueue.onFull
               message: 'onFull: CatchUp requires spec.storage, because it reads from
                 the log on disk'
-              rule: self.delivery.subscriberQueue.onFull != 'CatchUp' || has(self.storage)
+              rule: has(self.upstream) || self.delivery.subscriberQueue.onFull !=
+                'CatchUp' || has(self.storage)
             - fieldPath: .delivery.subscriberQueue.maxBytes
               message: subscriberQueue.maxBytes must be at most egress.maxBytesPerConnection
               rule: quantity(string(self.delivery.subscriberQueue.maxBytes)).compareTo(quantity(string(self.delivery.egress.maxBytesPerConnection)))
@@ -1186,6 +1234,11 @@ spec:
                       enum:
                       - Voter
                       - NonVoter
+                      type: string
+                    volumeLost:
+                      description: Why the broker's volume is considered lost, for
+                        example because its node was deleted. Unset otherwise.
+                      maxLength: 1024
                       type: string
                     zone:
                       description: Zone of the broker, from the label named by spec.rackTopologyKey.
@@ -1375,6 +1428,10 @@ spec:
         - message: metadata.name must be at most 40 characters, because pod host names
             are derived from it
           rule: size(self.metadata.name) <= 40
+        - message: metadata.name must start with a letter and contain no dots, because
+            Service names are derived from it
+          optionalOldSelf: true
+          rule: oldSelf.hasValue() || self.metadata.name.matches('^[a-z][-a-z0-9]*$')
     served: true
     storage: true
     subresources:

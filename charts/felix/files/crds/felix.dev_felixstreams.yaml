@@ -156,6 +156,12 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'postgres.secretRef is too long: the limit is 251 bytes
+                        for the name and 254 for name and key'
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() || size(bytes(self.name)) <= 251 &&
+                        (!has(self.key) || size(bytes(self.name + self.key)) <= 254)
                   stream:
                     description: Name of the stream in the database. Defaults to spec.streamName,
                       or to metadata.name if that is unset. Immutable.
@@ -175,7 +181,7 @@ spec:
                 - type: string
                 description: |-
                   Size in bytes of each shard's tail ring, the in-memory buffer of its newest records. Defaults to the FelixBroker's
-                  delivery.replayRingMaxBytes. Can be changed.
+                  delivery.replayRingMaxBytes. The operator clamps it to between 64Ki and 16Gi. Can be changed.
                 pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
@@ -189,14 +195,16 @@ spec:
                 properties:
                   maxAge:
                     description: |-
-                      Age after which records are deleted, as a duration such as 24h. If unset, there is no age limit. With durability
-                      Memory, it requires maxBytes. Can be changed.
+                      Age after which records are deleted, as a duration such as 168h (7 days). If unset, there is no age limit. With
+                      durability Memory, it requires maxBytes. Can be changed.
                     maxLength: 32
-                    pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$
                     type: string
                     x-kubernetes-validations:
+                    - message: retention.maxAge must be a duration in h, m or s; for
+                        7 days, write 168h
+                      rule: self.matches(r'^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$')
                     - message: retention.maxAge must be at least 1s
-                      rule: duration(self) >= duration('1s')
+                      rule: self.matches('[dwy]') || duration(self) >= duration('1s')
                   maxBytes:
                     anyOf:
                     - type: integer
@@ -324,6 +332,12 @@ spec:
               message: 'retention.onFull: RejectNew requires retention.maxBytes'
               rule: '!has(self.retention.onFull) || self.retention.onFull != ''RejectNew''
                 || has(self.retention.maxBytes)'
+            - fieldPath: .retention.onFull
+              message: 'retention.onFull: RejectNew is not supported with durability
+                Postgres'
+              optionalOldSelf: true
+              rule: oldSelf.hasValue() || self.durability != 'Postgres' || self.retention.onFull
+                != 'RejectNew'
           status:
             description: |-
               Most recently observed state of the stream. Set by the operator. Offsets and sizes are refreshed every five

@@ -1,0 +1,135 @@
+package felixbroker
+
+import (
+	"crypto/tls"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
+)
+
+func (b *bench) read(name string, into client.Object) {
+	b.Helper()
+	testkit.Must(b, b.api.Get(b.Context(), client.ObjectKey{Namespace: "ns", Name: name}, into))
+}
+
+// stop stops a broker and marks its pod unready.
+func (b *bench) stop(name string) {
+	b.Helper()
+	var pod corev1.Pod
+	b.read(name, &pod)
+	pod.Status.Conditions = nil
+	testkit.Must(b, b.api.Status().Update(b.Context(), &pod))
+	b.world.Sim(b.key).Stop(name)
+	b.world.Sim(b.key).Step()
+}
+
+func TestDisruptionBudgetIsUpdatedWhilePaused(t *testing.T) {
+	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b.ready()
+	is := b.broker()
+	is.Spec.State = v1alpha1.StatePaused
+	testkit.Must(t, b.api.Update(t.Context(), is))
+	check := func(ready int32, unready bool) {
+		t.Helper()
+		b.pass()
+		var budget policyv1.PodDisruptionBudget
+		b.read("fx", &budget)
+		if s := budget.Spec; s.MaxUnavailable.IntVal != ready || (s.UnhealthyPodEvictionPolicy != nil) != unready {
+			t.Errorf("budget %v, want maxUnavailable %d and eviction of unready pods %t", &s, ready, unready)
+		}
+	}
+	check(1, false)
+	b.stop("fx-2")
+	check(0, true)
+	b.stop("fx-1")
+	check(0, false)
+}
+
+func TestNodeZonesArePublishedWithoutRestart(t *testing.T) {
+	node := func(name, rack string) *corev1.Node {
+		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"rack": rack}}}
+	}
+	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.RackTopologyKey = "rack" }), node("n1", "a"))
+	b.ready()
+	before := b.set().Spec.Template
+	testkit.Must(t, b.api.Create(t.Context(), node("n2", "b")))
+	var pod corev1.Pod
+	b.read("fx-1", &pod)
+	pod.Spec.NodeName = "n2"
+	testkit.Must(t, b.api.Update(t.Context(), &pod))
+	b.pass()
+	var config corev1.ConfigMap
+	b.read("fx-config", &config)
+	if got := config.Data["node-zones.json"]; got != `{"n1":"a","n2":"b"}` {
+		t.Errorf("zones %s", got)
+	}
+	if diff := cmp.Diff(before, b.set().Spec.Template); diff != "" {
+		t.Errorf("the pod template changed:\n%s", diff)
+	}
+}
+
+func TestServerCertificateCoversClusterDomain(t *testing.T) {
+	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b.r.cfg.ClusterDomain = "corp.example"
+	b.pass()
+	var secret corev1.Secret
+	b.read("fx-server-tls", &secret)
+	pair, err := tls.X509KeyPair(secret.Data["tls.crt"], secret.Data["tls.key"])
+	testkit.Must(t, err)
+	for _, host := range []string{"fx-1.fx-brokers.ns.svc.corp.example", "fx.ns.svc.corp.example", "fx.ns.svc"} {
+		testkit.Must(t, pair.Leaf.VerifyHostname(host))
+	}
+}
+
+func TestNoWarningsDuringBootstrap(t *testing.T) {
+	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.CreationTimestamp = metav1.Now() }))
+	warnings := func() (all []string) {
+		b.pass()
+		for len(b.recorder.Events) > 0 {
+			if e := <-b.recorder.Events; strings.HasPrefix(e, corev1.EventTypeWarning) {
+				all = append(all, e)
+			}
+		}
+		return all
+	}
+	b.pass()
+	set := b.set()
+	set.Status.UpdateRevision = "r1"
+	testkit.Must(t, b.api.Status().Update(t.Context(), set))
+	for n := range int32(3) {
+		b.startPod(b.set(), n)
+		for range 5 {
+			if got := warnings(); len(got) > 0 {
+				t.Errorf("with %d brokers: %q", n+1, got)
+			}
+			b.world.Sim(b.key).Step()
+		}
+	}
+	b.condition(v1alpha1.ConditionHealthy, "True", v1alpha1.ReasonAsExpected)
+	b.stop("fx-2")
+	if len(warnings()) == 0 {
+		t.Error("no warning for a broker that fails after bootstrap")
+	}
+}
+
+func TestLostVolumeIsInStatus(t *testing.T) {
+	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b.ready()
+	var claim corev1.PersistentVolumeClaim
+	b.read("data-fx-1", &claim)
+	claim.Status.Phase = corev1.ClaimLost
+	testkit.Must(t, b.api.Status().Update(t.Context(), &claim))
+	b.pass()
+	if got := b.broker().Status.Brokers; got[0].VolumeLost != "" || !strings.Contains(got[1].VolumeLost, "pv-1") {
+		t.Errorf("brokers %+v", got)
+	}
+}

@@ -1,0 +1,56 @@
+package felixbroker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
+)
+
+const (
+	// zonesFor is how long a zone table is reused while it covers all pods.
+	zonesFor = 10 * time.Minute
+	// maxSpareNodes limits the nodes without a broker in a zone table. A broker that is scheduled to one of them finds its
+	// zone at once. On another node it waits for the kubelet to update the ConfigMap volume.
+	maxSpareNodes = 256
+)
+
+// zoneTable maps nodes to the value of a label. The map is not modified after it is built.
+type zoneTable struct {
+	label string
+	at    time.Time
+	zones map[string]string
+}
+
+// nodeZones returns the zone of each node that runs or may run a broker. Kubernetes copies the zone label to pods only
+// from 1.35, and brokers have no permission to read Nodes. With an error, it returns the previous table.
+func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pods []corev1.Pod) (map[string]string, error) {
+	last := r.zones.of(b.UID)
+	next := zoneTable{label: desired.ZoneLabel(b), at: r.cfg.Clock.Now(), zones: map[string]string{}}
+	current := last.label == next.label && next.at.Sub(last.at) < zonesFor
+	for i := range pods {
+		if node := pods[i].Spec.NodeName; node != "" {
+			zone, known := last.zones[node]
+			next.zones[node], current = zone, current && known
+		}
+	}
+	if current || b.IsRelay() {
+		return last.zones, nil
+	}
+	nodes, err := r.nodes(ctx)
+	if err != nil && !errors.Is(err, errNodesForbidden) {
+		return last.zones, fmt.Errorf("list nodes: %w", err)
+	}
+	for i := range nodes {
+		if _, used := next.zones[nodes[i].Name]; used || i < maxSpareNodes {
+			next.zones[nodes[i].Name] = nodes[i].Labels[next.label]
+		}
+	}
+	r.zones.keep(b.UID, next)
+	return next.zones, nil
+}
