@@ -15,8 +15,17 @@ image:
   digest: ""
   # Pull policy for the operator and the chart's Jobs: Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
-# Pull secrets for the operator and the chart's Jobs. For brokers, set them in spec.podTemplate.
+# Pull secrets for the operator, the chart's Jobs and the test broker. For other brokers, set them in spec.podTemplate.
 imagePullSecrets: []
+
+# Not used by this chart. A parent chart can name it in its dependency's condition.
+enabled: true
+
+# Omit user and group IDs from all pods, including those of brokers, so that OpenShift can assign them.
+assignedUID: false
+
+# Overrides of the pod security context of the operator, the chart's Jobs and the test broker.
+podSecurityContext: {}
 
 # Namespaces that the operator manages, each with a RoleBinding. If empty, it manages all namespaces.
 watchNamespaces: []
@@ -44,9 +53,9 @@ operator:
   podAnnotations: {}
   # Additional labels for the operator pods.
   podLabels: {}
-  # Node selector for the operator pods.
+  # Node selector for the operator, the chart's Jobs and the test broker.
   nodeSelector: {}
-  # Tolerations for the operator pods.
+  # Tolerations for the operator, the chart's Jobs and the test broker.
   tolerations: []
   # Affinity rules for the operator pods.
   affinity: {}
@@ -83,7 +92,7 @@ metrics:
     enabled: false
     # Scrape interval for the operator.
     interval: 30s
-    # Additional labels, to match your Prometheus podMonitorSelector.
+    # Labels for the operator's and the brokers' PodMonitors, to match your Prometheus podMonitorSelector.
     labels: {}
   prometheusRule:
     # Create a PrometheusRule with the Felix alerts.

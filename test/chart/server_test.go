@@ -185,7 +185,7 @@ func TestUpgradeAndUninstall(t *testing.T) {
 		r := rendered{}
 		decode(t, r, objects(t, must(t, values+extra, "template", "felix", folder, "--namespace", "upgrade")))
 		file := filepath.Join(t.TempDir(), "objects.yaml")
-		if err := os.WriteFile(file, []byte(get[*corev1.ConfigMap](t, r, "ConfigMap upgrade/felix-objects").Data["objects.yaml"]), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(get[*corev1.ConfigMap](t, r, "ConfigMap upgrade/felix-resources").Data["objects.yaml"]), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		_, err := program(t.Context(), "", os.Getenv("FELIX_OPERATOR"), "apply", "--timeout=1m", file)

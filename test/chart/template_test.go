@@ -98,7 +98,7 @@ func TestLint(t *testing.T) {
 func TestObjects(t *testing.T) {
 	common := []string{
 		"ClusterRole /felix-broker", "ClusterRole /felix-edit", "ClusterRole /felix-operator", "ClusterRole /felix-operator-cluster",
-		"ClusterRole /felix-view", "ClusterRoleBinding /felix-operator-cluster",
+		"ClusterRole /felix-view", "ClusterRole /felix-namespace-admin", "ClusterRoleBinding /felix-operator-cluster",
 		"CustomResourceDefinition /felixbrokers.felix.dev", "CustomResourceDefinition /felixstreams.felix.dev",
 		"Deployment fx/felix-operator", "Role fx/felix-operator-lease", "RoleBinding fx/felix-operator-lease",
 		"Service fx/felix-operator-metrics", "ServiceAccount fx/felix-operator",
@@ -115,7 +115,7 @@ func TestObjects(t *testing.T) {
 	}{
 		"as it is": {want: slices.Concat(common, tests("fx"), []string{"ClusterRoleBinding /felix-operator", "FelixBroker fx/felix-test"})},
 		"everything": {values: read(t, "testdata/everything.yaml"), want: slices.Concat(common, tests("shop"), []string{
-			"ConfigMap fx/felix-dashboard", "ConfigMap shop/felix-objects", "FelixBroker shop/felix", "FelixBroker shop/other",
+			"ConfigMap fx/felix-dashboard", "ConfigMap shop/felix-resources", "FelixBroker shop/felix", "FelixBroker shop/other",
 			"FelixStream shop/orders", "FelixStream shop/ticks", "Job shop/felix-objects", "PodMonitor fx/felix-operator", "PrometheusRule fx/felix",
 			"Role shop/desk-reads", "Role shop/felix-objects", "Role shop/felix-shop-publish-subscribe",
 			"RoleBinding fx/felix-operator", "RoleBinding shop/desk-reads", "RoleBinding shop/felix-objects", "RoleBinding shop/felix-operator",
@@ -235,7 +235,8 @@ func TestOperatorValues(t *testing.T) {
 	pod := d.Spec.Template
 	container := pod.Spec.Containers[0]
 	want := []string{
-		"--leader-elect", "--log-level=debug", "--log-format=text", "--workers=8", "--poll-interval=10s", "--namespaces=fx,shop", "--shutdown-timeout=10s",
+		"--leader-elect", "--log-level=debug", "--log-format=text", "--workers=8", "--poll-interval=10s", "--namespaces=fx,shop",
+		"--pod-monitor-labels=release=prometheus", "--shutdown-timeout=10s",
 	}
 	if diff := cmp.Diff(want, container.Args); diff != "" {
 		t.Errorf("arguments (-want +got):\n%s", diff)

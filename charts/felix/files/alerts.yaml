@@ -147,6 +147,17 @@ groups:
           summary: Prometheus has no metrics from the Felix operator.
           description: Check the operator pods and the PodMonitor. Without the operator, brokers keep serving, but reconciliation and certificate renewal stop.
           runbook: docs/operations/alerts.md#felixoperatorabsent
+      - alert: FelixBrokersNotScraped
+        expr: >-
+          max by (namespace, name) (felix_operator_broker_replicas{which="ready"}) > 0
+          unless count by (namespace, name) (label_replace(felix_build_info, "name", "$1", "pod", "(.+)-[0-9]+"))
+          >= max by (namespace, name) (felix_operator_broker_replicas{which="ready"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus does not scrape all ready pods of FelixBroker {{ $labels.namespace }}/{{ $labels.name }}.
+          description: Alerts that use their metrics cannot fire. Check that Prometheus selects the brokers' PodMonitor.
+          runbook: docs/operations/alerts.md#felixbrokersnotscraped
       - alert: FelixOperatorActionsFail
         expr: sum by (action) (increase(felix_operator_actions_total{result="failed"}[15m])) > 3
         for: 15m

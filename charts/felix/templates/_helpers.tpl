@@ -65,11 +65,26 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* Security contexts for the restricted Pod Security Standard. */}}
 {{- define "felix.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-seccompProfile:
-  type: RuntimeDefault
+{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- if not .Values.assignedUID -}}
+{{- $context = merge $context (dict "runAsUser" 65532 "runAsGroup" 65532) -}}
+{{- end -}}
+{{- range $key, $value := .Values.podSecurityContext -}}
+{{- $_ := set $context $key $value -}}
+{{- end -}}
+{{- toYaml $context -}}
+{{- end -}}
+
+{{/* Pod settings that the operator, the Jobs and the test broker share. */}}
+{{- define "felix.podSettings" -}}
+securityContext:
+  {{- include "felix.podSecurity" . | nindent 2 }}
+{{- range $key, $value := dict "imagePullSecrets" .Values.imagePullSecrets "nodeSelector" .Values.operator.nodeSelector "tolerations" .Values.operator.tolerations }}
+{{- with $value }}
+{{ $key }}:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{- define "felix.containerSecurity" -}}
@@ -79,9 +94,13 @@ capabilities:
   drop: [ALL]
 {{- end -}}
 
-{{/* A FelixBroker's spec from the values. The image defaults to the chart's. */}}
+{{/* A FelixBroker's spec from the values. image and assignedUID default to the chart's. */}}
 {{- define "felix.brokerSpec" -}}
-{{- merge (deepCopy (.broker.spec | default dict)) (dict "image" (include "felix.image" .root)) | toYaml -}}
+{{- $spec := merge (deepCopy (.broker.spec | default dict)) (dict "image" (include "felix.image" .root)) -}}
+{{- if and .root.Values.assignedUID (not (hasKey $spec "assignedUID")) -}}
+{{- $_ := set $spec "assignedUID" true -}}
+{{- end -}}
+{{- toYaml $spec -}}
 {{- end -}}
 
 {{/* 85% of the operator's memory limit. Empty unless the limit is in Mi or Gi. */}}

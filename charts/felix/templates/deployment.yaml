@@ -25,12 +25,7 @@ spec:
     spec:
       serviceAccountName: {{ include "felix.serviceAccount" . }}
       terminationGracePeriodSeconds: 30
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      securityContext:
-        {{- include "felix.podSecurity" . | nindent 8 }}
+      {{- include "felix.podSettings" . | nindent 6 }}
       containers:
         - name: operator
           image: {{ include "felix.image" . | quote }}
@@ -44,6 +39,9 @@ spec:
             - --poll-interval={{ .Values.operator.pollInterval }}
             {{- with .Values.watchNamespaces }}
             - --namespaces={{ join "," . }}
+            {{- end }}
+            {{- range $key, $value := .Values.metrics.podMonitor.labels }}
+            - {{ printf "--pod-monitor-labels=%s=%s" $key $value | quote }}
             {{- end }}
             {{- with .Values.operator.extraArgs }}
             {{- toYaml . | nindent 12 }}
@@ -78,14 +76,6 @@ spec:
           {{- end }}
           securityContext:
             {{- include "felix.containerSecurity" . | nindent 12 }}
-      {{- with .Values.operator.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.operator.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
       {{- with .Values.operator.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}

@@ -49,15 +49,14 @@ subjects:
     name: {{ $name }}
     namespace: {{ $namespace }}
 ---
+# Not a hook, so that Argo CD and helm diff see changes to brokers and streams.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}
+  name: {{ include "felix.fullname" . }}-resources
   namespace: {{ $namespace }}
   labels:
     {{- include "felix.labels" . | nindent 4 }}
-  annotations:
-    {{- toYaml $hook | nindent 4 }}
 data:
   objects.yaml: |
     {{- range $broker, $b := .Values.brokers }}
@@ -119,12 +118,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       restartPolicy: Never
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      securityContext:
-        {{- include "felix.podSecurity" . | nindent 8 }}
+      {{- include "felix.podSettings" . | nindent 6 }}
       containers:
         - name: apply
           image: {{ include "felix.image" . | quote }}
@@ -141,5 +135,5 @@ spec:
       volumes:
         - name: objects
           configMap:
-            name: {{ $name }}
+            name: {{ include "felix.fullname" . }}-resources
 {{- end }}

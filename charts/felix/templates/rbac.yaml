@@ -106,7 +106,7 @@ rules:
 {{- if .Values.rbac.userRoles }}
 ---
 # These roles add FelixBroker and FelixStream permissions to the built-in view, edit and admin roles.
-# Grant the publish and subscribe verbs separately.
+# Grant applications the publish and subscribe verbs separately.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -134,4 +134,20 @@ rules:
   - apiGroups: [felix.dev]
     resources: [felixbrokers/scale]
     verbs: [get, update, patch]
+---
+# Kubernetes lets a namespace administrator grant only the verbs that the admin role has.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "felix.fullname" . }}-namespace-admin
+  labels:
+    {{- include "felix.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [felix.dev]
+    resources: [felixstreams]
+    verbs: [publish, subscribe, manage]
+  - apiGroups: [felix.dev]
+    resources: [felixbrokers]
+    verbs: [manage]
 {{- end }}

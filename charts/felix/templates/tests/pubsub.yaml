@@ -71,6 +71,12 @@ spec:
   resources:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 512Mi}
+  {{- if .Values.assignedUID }}
+  assignedUID: true
+  {{- end }}
+  podTemplate:
+    spec:
+      {{- include "felix.podSettings" . | nindent 6 }}
 {{- end }}
 ---
 apiVersion: felix.dev/v1alpha1
@@ -112,12 +118,7 @@ spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
       restartPolicy: OnFailure
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      securityContext:
-        {{- include "felix.podSecurity" . | nindent 8 }}
+      {{- include "felix.podSettings" . | nindent 6 }}
       initContainers:
         - name: publish
           args: [pub, {{ $name }}, "hello 1", "hello 2", "hello 3"]
