@@ -92,3 +92,28 @@ func TestTransferLeader(t *testing.T) {
 	w.fails("no other broker is eligible to lead groups [2]", "transfer-leader", "felix-0")
 	w.fails("felix-1 cannot lead group 2 now", "transfer-leader", "2", "--to", "felix-1")
 }
+
+func TestHibernateWaitsForPods(t *testing.T) {
+	w := newWorld(t)
+	w.fails("hibernation did not finish within --timeout", "hibernate", "--wait", "--timeout", "100ms")
+	b := w.broker()
+	b.Status.Replicas = 0
+	w.put(b)
+	if out := w.ok("hibernate", "--wait"); !strings.Contains(out, "all brokers have stopped") {
+		t.Errorf("output %q", out)
+	}
+}
+
+func TestCommandsUseAutoscaledReplicaCount(t *testing.T) {
+	w := newWorld(t)
+	b := broker()
+	b.Spec.Replicas, b.Spec.Autoscaling = new(int32(5)), &v1alpha1.Autoscaling{Mode: v1alpha1.AutoscalingInternal}
+	w.put(b)
+	golden(t, "recover-whole.txt", w.ok("recover"))
+	if out := w.ok("status"); !strings.Contains(out, "3 of 3 brokers ready,") {
+		t.Errorf("status:\n%s", out)
+	}
+	b.Spec.Replicas = new(int32(1))
+	w.put(b)
+	w.fails("the operator would revert the drain", "drain", "felix-2")
+}

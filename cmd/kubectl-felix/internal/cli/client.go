@@ -146,14 +146,19 @@ func (p *clientPod) follow(ctx context.Context, w io.Writer) error {
 
 // status waits for the pod's end, and makes its status this command's.
 func (p *clientPod) status(ctx context.Context, within time.Duration, late string) error {
-	var status int32
+	var last decide.Progress
 	err := p.app.until(ctx, &waiting{within: within, late: late}, "the termination of pod "+p.pod.Name, func(ctx context.Context) (string, bool, error) {
 		now, err := p.progress(ctx)
-		status = now.Status
+		last = now
 		return "", now.Ended, err
 	})
-	if err == nil && status != 0 {
-		return &statusError{int(status)}
+	if err == nil && last.Status != 0 {
+		failed := &statusError{status: int(last.Status)}
+		if last.Forbidden {
+			failed.remedy = fmt.Sprintf("the client ran as ServiceAccount %q; select another with --account, or grant it the publish or subscribe verb on the FelixStream",
+				p.pod.Spec.ServiceAccountName)
+		}
+		return failed
 	}
 	return err
 }

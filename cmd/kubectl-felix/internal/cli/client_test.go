@@ -6,6 +6,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
+
+	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
+	"felix.dev/felix/internal/testkit"
 )
 
 // kubelet has pods run, and end with a status.
@@ -74,5 +77,24 @@ func TestAPodThatCannotStart(t *testing.T) {
 	w.fails("cannot start: ErrImagePull: no such image", "sub", "orders")
 	if changed := w.Changed(); len(changed) != 2 {
 		t.Errorf("the pod is left: %v", changed)
+	}
+}
+
+func TestForbiddenNamesAccount(t *testing.T) {
+	w := newWorld(t)
+	w.OnPod = func(p *corev1.Pod) {
+		kubelet(1)(p)
+		p.Status.ContainerStatuses[0].State.Terminated.Message = "felix: forbidden: stream.publish is not granted\n"
+	}
+	w.fails(`ServiceAccount "default"; select another with --account`, "pub", "orders", "x")
+	w.fails(`ServiceAccount "shop"`, "sub", "orders", "--account", "shop")
+}
+
+func TestClientPodUsesBrokerPlatformSettings(t *testing.T) {
+	b := broker()
+	testkit.Must(t, yaml.Unmarshal([]byte(`{assignedUID: true, podTemplate: {spec: {tolerations: [{key: a}], imagePullSecrets: [{name: b}]}}}`), &b.Spec))
+	s := decide.ClientPod(b, decide.Client{}).Spec
+	if s.SecurityContext.RunAsUser != nil || s.SecurityContext.FSGroup != nil || len(s.Tolerations) != 1 || len(s.ImagePullSecrets) != 1 {
+		t.Errorf("pod %v", &s)
 	}
 }

@@ -33,7 +33,10 @@ func (e *usageError) Unwrap() error { return e.err }
 func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
 // statusError ends the process with a status of its own. What there is to say has been said.
-type statusError struct{ status int }
+type statusError struct {
+	status int
+	remedy string // printed if it is not empty
+}
 
 func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.status) }
 
@@ -45,6 +48,9 @@ func report(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int
 	case err == nil:
 		return exitOK
 	case errors.As(err, &status):
+		if status.remedy != "" {
+			fmt.Fprintln(w, "  "+status.remedy)
+		}
 		return status.status
 	case errors.As(err, &usage):
 		fmt.Fprintf(w, "kubectl felix: %s; see '%s --help'\n", oneLine(err), cmd.CommandPath())

@@ -145,3 +145,29 @@ func TestRecreateUnseen(t *testing.T) {
 	w.Deny("list persistentvolumeclaims")
 	w.fails("missing permission to list persistentvolumeclaims", "recover", "--recreate")
 }
+
+func TestRecoverAgreesWithOperatorOnDeletedNodes(t *testing.T) {
+	w := newWorld(t)
+	w.lost(false, []int32{0, 1, 2}, nil)
+	b := w.broker()
+	for i := range b.Status.Brokers {
+		b.Status.Brokers[i].VolumeLost = "the volume is on node n, which no longer exists"
+	}
+	w.put(b)
+	if out := w.ok("recover"); !strings.Contains(out, "0 with an intact volume") || !strings.Contains(out, "node n, which no longer exists") {
+		t.Error(out)
+	}
+}
+
+func TestPendingPVCIsNotLost(t *testing.T) {
+	w := newWorld(t)
+	w.lost(false, []int32{1, 2}, nil)
+	for _, n := range []int32{1, 2} {
+		c := claim(broker(), n)
+		c.Status.Phase = corev1.ClaimPending
+		w.put(c)
+	}
+	if out := w.ok("recover"); !strings.Contains(out, "felix-1: pending") || strings.Contains(out, "lost") || strings.Contains(out, "--recreate") {
+		t.Error(out)
+	}
+}

@@ -15,7 +15,8 @@ import (
 func (a *app) pauseCommand() *cobra.Command {
 	return a.stateCommand("pause", "Pause reconciliation of a FelixBroker",
 		`Pause reconciliation of a FelixBroker (spec.state: Paused). The brokers keep serving clients. The
-operator updates the status, but does not apply changes, repair failures or renew certificates.`,
+operator updates the status and the PodDisruptionBudget, but does not apply changes, repair
+failures or renew certificates.`,
 		func(b *v1alpha1.FelixBroker) (decide.Change, error) { return decide.State(b, v1alpha1.StatePaused) })
 }
 
@@ -25,11 +26,40 @@ func (a *app) resumeCommand() *cobra.Command {
 }
 
 func (a *app) hibernateCommand() *cobra.Command {
-	return a.stateCommand("hibernate", "Stop all brokers and retain their volumes",
+	cmd := a.stateCommand("hibernate", "Stop all brokers and retain their volumes",
 		`Stop all brokers of a FelixBroker, the metadata leader last (spec.state: Hibernated). Volumes are
 retained, but the records of Memory streams are lost. Clients cannot publish or subscribe until
 you run 'kubectl felix wake'.`,
 		func(b *v1alpha1.FelixBroker) (decide.Change, error) { return decide.State(b, v1alpha1.StateHibernated) })
+	wait := cmd.Flags().Bool("wait", false, "wait until all broker pods have terminated, as a backup requires")
+	w := &waiting{}
+	cmd.Flags().DurationVar(&w.within, "timeout", 0, "maximum time for --wait; 0 means no limit")
+	cmd.PostRunE = func(cmd *cobra.Command, args []string) error {
+		if !*wait {
+			return nil
+		}
+		return a.awaitHibernation(cmd.Context(), args, w)
+	}
+	return cmd
+}
+
+// awaitHibernation waits until no broker pod exists and the operator will not create one.
+func (a *app) awaitHibernation(ctx context.Context, args []string, w *waiting) error {
+	api, b, err := a.connectTo(ctx, args)
+	if err != nil {
+		return err
+	}
+	err = a.until(ctx, w, "hibernation", func(ctx context.Context) (string, bool, error) {
+		now, err := api.Broker(ctx, b.Name)
+		if err != nil {
+			return "", false, err
+		}
+		return decide.Hibernated(now)
+	})
+	if err == nil {
+		fmt.Fprintln(a.env.Stdout, "all brokers have stopped")
+	}
+	return err
 }
 
 func (a *app) wakeCommand() *cobra.Command {

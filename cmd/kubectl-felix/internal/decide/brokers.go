@@ -67,3 +67,11 @@ func ordinal(b *v1alpha1.FelixBroker, pod string) int32 {
 	}
 	return n
 }
+
+// Replicas returns the desired number of brokers. Under Internal autoscaling, spec.replicas is only the initial count.
+func Replicas(b *v1alpha1.FelixBroker) int32 {
+	if a := b.Spec.Autoscaling; a != nil && a.Mode == v1alpha1.AutoscalingInternal && b.Status.TargetReplicas > 0 {
+		return b.Status.TargetReplicas
+	}
+	return b.Replicas()
+}

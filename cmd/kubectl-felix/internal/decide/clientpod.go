@@ -1,9 +1,10 @@
 package decide
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,14 +31,14 @@ type Client struct {
 	Within  time.Duration
 }
 
-// clientUser is the user of the image, without rights.
-const clientUser = 65532
-
 // ClientPod is a pod with the brokers' own image that publishes or reads: UDP cannot be forwarded through the API server,
 // and a shell in a broker's pod would have the brokers' keys and volumes. It is what any program's pod is: nothing but the
 // token of its ServiceAccount, of which RBAC says what it may.
 func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
-	yes, no, user, grace := true, false, int64(clientUser), int64(5)
+	yes, no, grace := true, false, int64(5)
+	// The settings that let the brokers run in this namespace also let the client run.
+	brokers := desired.PodSpec(b)
+	ids := cmp.Or(brokers.SecurityContext, &corev1.PodSecurityContext{})
 	within, expires := int64(c.Within/time.Second), int64(3600)
 	const dir = "/var/run/felix"
 	args := append([]string{c.Verb, c.Stream.Namespace + "/" + c.Stream.Stream}, c.Args...)
@@ -53,9 +54,9 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 		Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever, ServiceAccountName: c.Account, AutomountServiceAccountToken: &no,
 			ActiveDeadlineSeconds: &within, TerminationGracePeriodSeconds: &grace, EnableServiceLinks: &no,
-			ImagePullSecrets: pullSecrets(b),
+			ImagePullSecrets: brokers.ImagePullSecrets, Tolerations: brokers.Tolerations, NodeSelector: brokers.NodeSelector,
 			SecurityContext: &corev1.PodSecurityContext{
-				RunAsNonRoot: &yes, RunAsUser: &user, RunAsGroup: &user, FSGroup: &user,
+				RunAsNonRoot: ids.RunAsNonRoot, RunAsUser: ids.RunAsUser, RunAsGroup: ids.RunAsGroup, FSGroup: ids.FSGroup,
 				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			},
 			Containers: []corev1.Container{{
@@ -86,22 +87,11 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	}
 }
 
-// pullSecrets are those of the brokers' pods, which have the same image.
-func pullSecrets(b *v1alpha1.FelixBroker) []corev1.LocalObjectReference {
-	if b.Spec.PodTemplate == nil || b.Spec.PodTemplate.Spec == nil {
-		return nil
-	}
-	var s corev1.PodSpec
-	if err := json.Unmarshal(b.Spec.PodTemplate.Spec.Raw, &s); err != nil {
-		return nil // the operator says so in a condition
-	}
-	return s.ImagePullSecrets
-}
-
 // Progress is how far a client's pod has come.
 type Progress struct {
 	Running, Ended bool
 	Status         int32  // of the end
+	Forbidden      bool   // the client failed because its ServiceAccount lacks a permission
 	Waits          string // what keeps it from running, if it is anything unusual
 }
 
@@ -113,7 +103,7 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 	for _, c := range p.Status.ContainerStatuses {
 		switch s := c.State; {
 		case s.Terminated != nil && own(s.Terminated.Reason):
-			return Progress{Ended: true, Status: s.Terminated.ExitCode}, nil
+			return Progress{Ended: true, Status: s.Terminated.ExitCode, Forbidden: forbidden.MatchString(s.Terminated.Message)}, nil
 		case s.Terminated != nil:
 			return Progress{}, fmt.Errorf("pod %s was terminated: %s", p.Name, because(s.Terminated.Reason, s.Terminated.Message))
 		case s.Running != nil:
@@ -132,6 +122,10 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 	}
 	return Progress{}, nil
 }
+
+// forbidden matches the error code in a failed container's termination message, which is the end of its log. It does
+// not match upstream_forbidden, which concerns a relay's permissions.
+var forbidden = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
 
 // neverStarts are what a container waits for that does not come.
 var neverStarts = []string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError", "CreateContainerError"}

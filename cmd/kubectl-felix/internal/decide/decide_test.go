@@ -168,7 +168,7 @@ func TestGiveUp(t *testing.T) {
 func TestDrain(t *testing.T) {
 	m := &admin.ClusterBroker{Node: "node-of-felix-2"}
 	b := fb()
-	if _, err := Drain(b, m, false); err == nil || !strings.Contains(err.Error(), "felix-2 is one of the 3 brokers") {
+	if _, err := Drain(b, m, false); err == nil || !strings.Contains(err.Error(), "felix-2 is one of the 3 desired brokers") {
 		t.Errorf("one that stays: %v", err)
 	}
 	if pause, err := Drain(b, m, true); err != nil || !pause {

@@ -15,14 +15,14 @@ func Drain(b *v1alpha1.FelixBroker, m *admin.ClusterBroker, pause bool) (pauseFi
 	switch state := stateOf(b); {
 	case b.IsRelay():
 		return false, refuse("", "cannot drain %s/%s: it is a relay pool and stores no data", b.Namespace, b.Name)
-	case state == v1alpha1.StatePaused, ordinal(b, pod) >= b.Replicas():
+	case state == v1alpha1.StatePaused, ordinal(b, pod) >= Replicas(b):
 		return false, nil
 	case pause:
 		return true, nil
 	}
 	return false, refuse(
 		fmt.Sprintf("use --pause to pause reconciliation, or lower spec.replicas (kubectl scale felixbroker %s) to remove the broker with the highest ordinal", b.Name),
-		"the operator would revert the drain of %s, because %s is one of the %d brokers in spec.replicas", m.Node, pod, b.Replicas())
+		"the operator would revert the drain of %s, because %s is one of the %d desired brokers", m.Node, pod, Replicas(b))
 }
 
 // Drained says what a broker still holds.

@@ -29,9 +29,10 @@ type Standing string
 
 // Standings.
 const (
-	Up   Standing = "up"
-	Away Standing = "down" // unreachable, but its volume exists
-	Gone Standing = "lost" // unreachable, and its volume is lost
+	Up      Standing = "up"
+	Away    Standing = "down"    // unreachable, but its volume exists
+	Gone    Standing = "lost"    // unreachable, and its volume is lost
+	Pending Standing = "pending" // unreachable, and its PVC is not bound yet
 )
 
 // Place is one broker of a cluster, up or not.
@@ -46,7 +47,7 @@ type Place struct {
 func (s *Scene) Places() []Place {
 	b := s.Broker
 	var all []Place
-	for n := range b.Replicas() {
+	for n := range Replicas(b) {
 		p := Place{Pod: desired.PodName(b, n), Voter: n < b.Voters()}
 		for _, st := range b.Status.Brokers {
 			if st.Name == p.Pod && st.Role != "" {
@@ -70,18 +71,38 @@ func (s *Scene) standing(pod, claim string) (Standing, string) {
 	if !s.Broker.HasStorage() {
 		return Gone, detail + "; its in-memory data is lost"
 	}
+	lost := s.volumeLost(pod)
 	i := slices.IndexFunc(s.Claims, func(c corev1.PersistentVolumeClaim) bool { return c.Name == claim })
 	switch {
 	case i < 0:
 		return Gone, detail + "; PVC " + claim + " does not exist"
 	case s.Claims[i].Status.Phase == corev1.ClaimLost:
 		return Gone, detail + "; the volume of PVC " + claim + " no longer exists"
-	case s.Claims[i].Status.Phase == corev1.ClaimPending:
-		return Gone, detail + "; PVC " + claim + " is not bound"
+	case lost != "":
+		return Gone, detail + "; PVC " + claim + " is lost: " + lost
+	case s.Claims[i].Status.Phase == corev1.ClaimPending && (hasSource(&s.Claims[i]) || !s.replaced(pod, &s.Claims[i])):
+		return Pending, detail + "; PVC " + claim + " is not bound yet"
 	case s.replaced(pod, &s.Claims[i]):
 		return Gone, detail + "; PVC " + claim + " was recreated after the broker joined, so its original data is presumed lost"
 	}
 	return Away, fmt.Sprintf("%s; PVC %s is bound to volume %s", detail, claim, s.Claims[i].Spec.VolumeName)
+}
+
+// volumeLost returns why the operator considers a pod's volume lost, or "". Unlike most users, it can read Nodes and
+// PersistentVolumes.
+func (s *Scene) volumeLost(pod string) string {
+	for _, st := range s.Broker.Status.Brokers {
+		if st.Name == pod {
+			return st.VolumeLost
+		}
+	}
+	return ""
+}
+
+// hasSource reports whether a PVC requests an existing volume or snapshot, as during a restore.
+func hasSource(claim *corev1.PersistentVolumeClaim) bool {
+	s := &claim.Spec
+	return s.VolumeName != "" || s.DataSource != nil || s.DataSourceRef != nil || s.Selector != nil
 }
 
 // replaced says that a claim was made after its broker had joined the cluster: what it had is not in it.

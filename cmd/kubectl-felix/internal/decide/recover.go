@@ -75,17 +75,27 @@ func (s *Scene) withMajority(d *Diagnosis) {
 		}
 		d.Verdict = Degraded
 		d.Says = fmt.Sprintf("%s/%s has quorum but is degraded. Missing replicas recover automatically once their pods are running", b.Namespace, b.Name)
-		if p.Standing == Away {
+		switch {
+		case p.Standing == Pending:
+			d.Options = append(d.Options, pendingAdvice(p))
+		case s.volumeLost(p.Pod) != "":
+			d.Options = append(d.Options, fmt.Sprintf("%s: the operator replaces the lost volume unless it stores the only copy of a shard; to accept that loss, run 'kubectl felix recover %s --give-up %s'", p.Pod, b.Name, p.Pod))
+		case p.Standing == Away:
 			d.Options = append(d.Options, fmt.Sprintf("%s: bring its node or volume back online; if the volume is permanently lost, run 'kubectl felix recover %s --give-up %s'", p.Pod, b.Name, p.Pod))
-		} else {
+		default:
 			d.Options = append(d.Options, fmt.Sprintf("%s: once its pod is running, the broker rejoins empty and copies replicated data from its peers", p.Pod))
 		}
 	}
 }
 
+func pendingAdvice(p Place) string {
+	return fmt.Sprintf("%[1]s: wait for its PVC to be bound, or check 'kubectl describe pvc data-%[1]s'", p.Pod)
+}
+
 func (s *Scene) withoutMajority(d *Diagnosis) {
 	b := s.Broker
 	voters, up, away := 0, 0, 0
+	var pending []string
 	for _, p := range d.Places {
 		if !p.Voter {
 			continue
@@ -96,6 +106,8 @@ func (s *Scene) withoutMajority(d *Diagnosis) {
 			up++
 		case Away:
 			away++
+		case Pending:
+			pending = append(pending, pendingAdvice(p))
 		case Gone:
 		}
 	}
@@ -123,6 +135,11 @@ func (s *Scene) withoutMajority(d *Diagnosis) {
 			"only if these volumes are permanently lost and you have no backup, "+nothing)
 		return
 	}
+	if up+away+len(pending) >= need {
+		d.Verdict, d.Options = MajorityAway, pending
+		d.Says = fmt.Sprintf("%s/%s has no quorum: %s. Recovery depends on PVCs that are not bound yet", b.Namespace, b.Name, state)
+		return
+	}
 	d.Verdict = MajorityGone
 	d.Says = fmt.Sprintf("%s/%s has lost quorum: %s, %d with an intact volume. The cluster cannot be forced to run without quorum, "+
 		"because acknowledged records could be silently lost", b.Namespace, b.Name, state, up+away)
@@ -133,7 +150,7 @@ func (s *Scene) withoutMajority(d *Diagnosis) {
 // Raft terms and indexes that a surviving broker has already committed with different records.
 func restoreAdvice(b *v1alpha1.FelixBroker) string {
 	return fmt.Sprintf(`restore the volumes of all brokers from the same backup (docs/operations/backup-restore.md):
-      1. Stop all clients. Run 'kubectl felix hibernate %[1]s' and wait until all broker pods have terminated.
+      1. Stop all clients. Run 'kubectl felix hibernate %[1]s --wait'.
       2. Delete every PVC data-%[1]s-N, including those that survived. Snapshot them first to keep their data.
       3. Recreate the PVCs from the backup, with their original names and labels.
       4. Run 'kubectl felix wake %[1]s'.

@@ -51,7 +51,7 @@ func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, asked string) (progre
 			fresh++
 		}
 	}
-	progress = fmt.Sprintf("%d of %d brokers are restarted and ready", fresh, b.Replicas())
+	progress = fmt.Sprintf("%d of %d brokers are restarted and ready", fresh, Replicas(b))
 	if b.Status.ObservedGeneration < b.Generation {
 		return progress, false, nil
 	}
@@ -63,5 +63,5 @@ func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, asked string) (progre
 	default:
 		return progress + ": " + c.Message, false, nil
 	}
-	return progress, fresh >= int(b.Replicas()), nil
+	return progress, fresh >= int(Replicas(b)), nil
 }

@@ -3,6 +3,8 @@ package decide
 import (
 	"fmt"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"felix.dev/felix/api/v1alpha1"
 )
 
@@ -41,6 +43,21 @@ func State(b *v1alpha1.FelixBroker, want v1alpha1.State) (Change, error) {
 			"cannot hibernate %s/%s: it has no persistent volumes, so its streams and records would be lost", b.Namespace, b.Name)
 	}
 	return Change{Patch: spec(map[string]any{"state": want}), Says: text}, nil
+}
+
+// Hibernated reports whether all broker pods have terminated. status.replicas includes terminating pods.
+func Hibernated(b *v1alpha1.FelixBroker) (progress string, done bool, err error) {
+	c := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionProgressing)
+	switch {
+	case stateOf(b) != v1alpha1.StateHibernated:
+		return "", false, refuse("", "hibernation of %s/%s was cancelled: spec.state is now %s", b.Namespace, b.Name, stateOf(b))
+	case c == nil || b.Status.ObservedGeneration < b.Generation:
+		return "waiting for the operator", false, nil
+	case b.Status.Replicas > 0:
+		return fmt.Sprintf("broker pods remaining: %d", b.Status.Replicas), false, nil
+	}
+	// With these reasons, the StatefulSet may still have replicas or the operator could not count the pods.
+	return c.Message, c.Reason != v1alpha1.ReasonHibernating && c.Reason != v1alpha1.ReasonFailed, nil
 }
 
 // Leave goes back to Reconcile from a state, and from no other: resume does not wake, and wake does not resume.

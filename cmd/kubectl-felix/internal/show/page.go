@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
 )
 
 // Page draws a FelixBroker's state on one page. Wide has all conditions and groups, and more columns.
@@ -35,8 +36,8 @@ func headline(w io.Writer, s *Seen) {
 		what = "Relays"
 	}
 	fmt.Fprintf(w, "%s %s/%s: %s\n", what, b.Namespace, b.Name, verdict(b))
-	line := fmt.Sprintf("%d of %s ready", st.ReadyReplicas, count(int(b.Replicas()), "broker"))
-	if st.TargetReplicas != b.Replicas() && b.Spec.State != v1alpha1.StateHibernated {
+	line := fmt.Sprintf("%d of %s ready", st.ReadyReplicas, count(int(decide.Replicas(b)), "broker"))
+	if st.TargetReplicas != decide.Replicas(b) && b.Spec.State != v1alpha1.StateHibernated {
 		line += fmt.Sprintf(" (scaling to %d)", st.TargetReplicas)
 	}
 	if st.Version != "" {
