@@ -72,7 +72,6 @@ control_plane() {
 		--initial-cluster "$name=http://$fabric.1:2380"
 	within 180 "etcd" answers "$name" "$fabric.1" 2379 # the API server gives it 20 seconds, and ends
 	# A node that is lost is noticed within 20 seconds, and its pods are replaced 10 later: minutes would be the default.
-	# Brokers read their zone from a pod label that Kubernetes sets by default only from 1.35.
 	daemon kube-apiserver "${inside[@]}" "$bin/kube-apiserver" --etcd-servers "http://$fabric.1:2379" \
 		--bind-address "$fabric.1" --advertise-address "$fabric.1" --secure-port 6443 \
 		--tls-cert-file "$pki/server.crt" --tls-private-key-file "$pki/server.key" --client-ca-file "$pki/ca.crt" \
@@ -80,7 +79,6 @@ control_plane() {
 		--kubelet-preferred-address-types InternalIP --service-cluster-ip-range "$services" \
 		--service-account-issuer https://kubernetes.default.svc.cluster.local \
 		--service-account-key-file "$pki/accounts.pub" --service-account-signing-key-file "$pki/accounts.key" \
-		--feature-gates PodTopologyLabelsAdmission=true \
 		--authorization-mode Node,RBAC --enable-admission-plugins NodeRestriction --enable-aggregator-routing \
 		--default-not-ready-toleration-seconds 10 --default-unreachable-toleration-seconds 10 --allow-privileged
 	within 180 "the API server" kubectl get --raw /readyz

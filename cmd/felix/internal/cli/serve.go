@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/cmd/felix/internal/nodezone"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
@@ -85,6 +87,11 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 		cfg, err := a.brokerConfig(o, cmd.Flags().Changed)
 		if err != nil {
 			return err
+		}
+		if c := cfg.Cluster; c != nil && c.Zone == "" && o.config != "" {
+			if c.Zone, err = nodezone.Lookup(cmd.Context(), filepath.Dir(o.config), nodezone.TokenFile, cfg.Log); err != nil {
+				cfg.Log.Warn("starting without a zone", slog.Any("error", err))
+			}
 		}
 		return a.serve(cmd.Context(), cfg)
 	}
