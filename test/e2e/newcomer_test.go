@@ -13,11 +13,13 @@ import (
 	"testing"
 	"time"
 
+	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/newcomer"
 )
 
@@ -25,7 +27,8 @@ import (
 const newcomerNamespace = "felix-e2e-newcomer"
 
 // TestNewcomer runs the Kubernetes quick start, which includes the README's commands, on a cluster without Felix.
-// The only change is that E2E_IMAGE replaces the placeholder image.
+// E2E_IMAGE replaces the placeholder image. Between installing and uninstalling the chart, the user is only a namespace
+// administrator, and all pods run under a UID that the image does not know.
 func TestNewcomer(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
@@ -37,6 +40,7 @@ func TestNewcomer(t *testing.T) {
 	for i := range blocks {
 		blocks[i].Text = strings.ReplaceAll(blocks[i].Text, newcomer.Image, env.image)
 	}
+	restrictNewcomer(t, blocks)
 	emptyCluster(t)
 	defer func() {
 		if err := installOperator(begun); err != nil {
@@ -46,6 +50,11 @@ func TestNewcomer(t *testing.T) {
 	if err := world.makeNamespace(begun, newcomerNamespace); err != nil {
 		t.Fatal(err)
 	}
+	testkit.Must(t, world.apply(begun, &rbacv1.RoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Namespace: newcomerNamespace, Name: newcomerUser},
+		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "admin"},
+		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: newcomerUser}},
+	}))
 	s := newcomer.Shell{Dir: root, Env: newcomersEnvironment(t)}
 	ctx, cancel := context.WithTimeout(begun, 10*time.Minute)
 	defer cancel()
@@ -61,9 +70,9 @@ func TestNewcomer(t *testing.T) {
 	want := [][]string{
 		{`STATUS: deployed`, `felixbroker.felix.dev/felix created`, `felixstream.felix.dev/orders created`, `felixbroker.felix.dev/felix condition met`, `felixstream.felix.dev/orders condition met`},
 		{
-			// It can be used before all three brokers have joined.
-			`felixbroker.felix.dev/felix +True +[1-3] +3 `, `felixstream.felix.dev/orders +True +felix +Quorum +([0-9] +)?4 `,
-			`FelixBroker ` + newcomerNamespace + `/felix: ready`, `[1-3] of 3 brokers ready`, `published 3 records`,
+			`user=` + newcomerUser, `uids=54321 54321 54321`, `zones=zone-\S+ zone-\S+ zone-\S+`, `(?m)^warnings=$`,
+			`felixbroker.felix.dev/felix +True +3 +3 `, `felixstream.felix.dev/orders +True +felix +Quorum +([0-9] +)?4 `,
+			`FelixBroker ` + newcomerNamespace + `/felix: ready`, `3 of 3 brokers ready`, `published 3 records`,
 			`(?m)^one$`, `(?m)^two$`, `(?m)^three$`,
 		},
 		{`"orders" deleted`, `"felix" deleted`, `"data-felix-2" deleted`, `release "felix" uninstalled`, `"felix-system" deleted`},
@@ -80,6 +89,34 @@ func TestNewcomer(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+// newcomerUser has the built-in admin role in newcomerNamespace, and no other role.
+const newcomerUser = "newcomer"
+
+// restrictNewcomer edits the quick start to switch users and to set the IDs that OpenShift would assign. It also prints
+// the values that show whether those changes took effect.
+func restrictNewcomer(t *testing.T, blocks []newcomer.Block) {
+	t.Helper()
+	replace := func(block int, old, replacement string) {
+		if !strings.Contains(blocks[block].Text, old) {
+			t.Fatalf("block %d of the quick start lacks %q", block, old)
+		}
+		blocks[block].Text = strings.Replace(blocks[block].Text, old, replacement, 1)
+	}
+	sample := filepath.Join(t.TempDir(), "felixbroker.yaml")
+	const ids = "  assignedUID: true\n  podTemplate: {spec: {securityContext: {runAsUser: 54321, runAsGroup: 0, fsGroup: 54321}}}\n"
+	testkit.Must(t, os.WriteFile(sample, append(testkit.ReadFile(t, "../../config/samples/felixbroker.yaml"), ids...), 0o600))
+	replace(0, "config/samples/felixbroker.yaml", sample)
+	replace(0, "--set ", "--set assignedUID=true,podSecurityContext.runAsUser=54321,")
+	replace(0, "\nsed ", "\nKUBECONFIG=$KUBECONFIG.restricted\nsed ")
+	replace(2, "helm uninstall", "KUBECONFIG=${KUBECONFIG%.restricted}\nhelm uninstall")
+	blocks[1].Text += `
+echo "user=$(kubectl auth whoami -o 'jsonpath={.status.userInfo.username}')"
+echo "uids=$(kubectl get pods -l app.kubernetes.io/component=broker -o 'jsonpath={.items[*].spec.securityContext.runAsUser}')"
+echo "zones=$(kubectl get felixbroker felix -o 'jsonpath={.status.brokers[*].zone}')"
+echo "warnings=$(kubectl get events --field-selector type=Warning,involvedObject.apiVersion=felix.dev/v1alpha1 -o 'jsonpath={.items[*].message}')"
+`
 }
 
 // emptyCluster takes away what the other tests have made. Those that share a FelixBroker make another one afterwards.
@@ -113,6 +150,10 @@ func newcomersEnvironment(t *testing.T) []string {
 	if err := clientcmd.WriteToFile(*config, kubeconfig); err != nil {
 		t.Fatal(err)
 	}
+	for _, user := range config.AuthInfos {
+		user.Impersonate = newcomerUser
+	}
+	testkit.Must(t, clientcmd.WriteToFile(*config, kubeconfig+".restricted"))
 	// helm may be called anything where it is.
 	if err := os.Symlink(env.helm, filepath.Join(home, "helm")); err != nil {
 		t.Fatal(err)
