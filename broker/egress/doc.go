@@ -1,4 +1,4 @@
-// Package egress writes subscriptions to their QUIC streams.
+// Package egress writes subscriptions to their streams, on either transport.
 //
 // A feeder serves one subscription. It reads the next piece, sends it in one blocking Write
 // and advances the cursor. It has a goroutine only while there is data to send. Write in
@@ -14,7 +14,7 @@
 //
 // # Invariants
 //
-//   - A cursor advances only after the QUIC stream has accepted the bytes.
+//   - A cursor advances only after the stream has accepted the bytes.
 //   - If a deadline or an error interrupts a frame, the stream is reset and nothing follows
 //     the partial frame.
 //   - FIN ends a subscription, and RESET tells the client to resume. Only a notice (lagged,

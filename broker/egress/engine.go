@@ -17,7 +17,7 @@ import (
 // ResetLost tells a client that its subscription is lost here and may be resumed.
 const ResetLost quic.StreamErrorCode = 1
 
-// Writer is the QUIC stream that a subscription is written to; *quic.SendStream is one.
+// Writer is the transport stream that a subscription is written to.
 type Writer interface {
 	io.Writer
 	// TryWriteAll queues all of a small write without waiting, or nothing.
@@ -52,6 +52,9 @@ type Config struct {
 	// LaneBytes bounds what a lane's subscriptions have under way from the ring
 	// (64 MiB): with many subscriptions pieces get smaller, down to 4 KiB.
 	LaneBytes int64
+	// FlushDelay is the longest that the records of a busy shard wait to share a write (no delay). It must be
+	// from 1 ms to 1 s: the timers of an idle Go process cannot wait for less than a millisecond.
+	FlushDelay time.Duration
 }
 
 const (
@@ -108,6 +111,7 @@ func (c *Config) Validate() error {
 	check(c.PieceBytes == 0 || c.PieceBytes >= minPiece, "piece bytes", c.PieceBytes)
 	check(c.LargeBytes >= 0, "bytes of large frames", c.LargeBytes)
 	check(c.LaneBytes >= 0, "lane bytes", c.LaneBytes)
+	check(c.FlushDelay == 0 || c.FlushDelay >= time.Millisecond && c.FlushDelay <= time.Second, "flush delay (0s, or 1ms to 1s)", c.FlushDelay)
 	return errors.Join(errs...)
 }
 

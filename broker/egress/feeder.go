@@ -28,6 +28,7 @@ type feeder struct {
 	waiting  context.CancelFunc // ends a wait for memory; guarded by group.mu
 	granted  int                // memory for a large frame that it holds
 	deadline time.Time          // the one that is set on w
+	flushAt  time.Time          // a partial batch may wait until then; guarded by group.mu while parked
 }
 
 // run is the feeder's goroutine, from when there is something to do until it parks or
@@ -45,6 +46,9 @@ func (f *feeder) feed() (e stream.End, over bool) {
 		if ctx := f.w.Context(); ctx.Err() != nil {
 			return f.cut(stream.EndCancelled, context.Cause(ctx)), true
 		}
+		if f.batching() && f.park() {
+			return stream.End{}, false
+		}
 		piece := f.lane.pieceBytes(cfg)
 		p, status := f.sub.Next(piece, max(f.conn.pageBytes(piece), f.granted))
 		switch status {
@@ -56,6 +60,7 @@ func (f *feeder) feed() (e stream.End, over bool) {
 				return stream.End{}, false
 			}
 		case stream.Ready:
+			f.planFlush(p)
 			if err := f.write(p.Bytes); err != nil {
 				return f.explain(err), true
 			}

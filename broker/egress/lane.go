@@ -3,6 +3,7 @@ package egress
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/stream"
 )
@@ -59,8 +60,10 @@ type group struct {
 	queued  atomic.Bool  // in lane.dirty
 	last    atomic.Int64 // when feeders were last served, in ns since the epoch
 
-	mu     sync.Mutex // guards parked and each feeder's place
-	parked []*feeder
+	mu         sync.Mutex // guards the fields below and each feeder's state
+	parked     []*feeder
+	flushAt    time.Time // when flushTimer fires; zero if it is nil
+	flushTimer *time.Timer
 }
 
 func newLane() *lane {

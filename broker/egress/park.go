@@ -60,7 +60,7 @@ func (g *group) put(f *feeder) bool {
 	f.state = parked
 	g.parked = append(g.parked, f)
 	g.waiting.Store(int32(len(g.parked)))
-	if !f.sub.Changed() && f.w.Context().Err() == nil {
+	if (!f.sub.Changed() || g.deferFlush(f)) && f.w.Context().Err() == nil {
 		return true
 	}
 	f.state = running
@@ -84,7 +84,7 @@ func (g *group) serve() {
 	g.mu.Unlock()
 	woken := uint64(0)
 	for _, f := range due {
-		idle := direct && f.writeDirect()
+		idle := f.batching() || direct && f.writeDirect()
 		g.mu.Lock()
 		if !idle || !g.put(f) {
 			f.state = running
@@ -96,13 +96,14 @@ func (g *group) serve() {
 	g.lane.wakeups.Add(woken)
 }
 
-// writeDirect writes what is there for a borrowed feeder if QUIC takes it at once,
+// writeDirect writes what is there for a borrowed feeder if the transport takes it at once,
 // and says whether nothing is left to do.
 func (f *feeder) writeDirect() bool {
 	p, ok := f.sub.Direct(directBytes)
 	if !ok || f.w.TryWriteAll(p.Bytes) != nil {
 		return false
 	}
+	f.planFlush(p)
 	f.sub.Advance(p)
 	f.engine.wrote(len(p.Bytes), p.Records)
 	_, status := f.sub.Next(directBytes, directBytes)
