@@ -28,7 +28,7 @@ type Config struct {
 	// DataDir is where everything is kept. Empty: nothing is, and only memory
 	// streams can be made. In development mode ("./data").
 	DataDir string `json:"data_dir,omitempty"`
-	// Listen is the UDP address of the QUIC listener (":5000"; in development mode
+	// Listen is the UDP and TCP address for clients (":5000"; in development mode
 	// "127.0.0.1:5000").
 	Listen string `json:"listen,omitempty"`
 	// Advertise is the host:port that clients are told for this broker (none).
@@ -38,6 +38,8 @@ type Config struct {
 	// RequireALPN refuses clients that offer no protocol, as the published ones do
 	// by default (false).
 	RequireALPN bool `json:"require_alpn,omitempty"`
+	// DisableTCP serves clients over QUIC only (false).
+	DisableTCP bool `json:"disable_tcp,omitempty"`
 	// Dev makes a broker that is ready to use: a key, a token that may do everything
 	// in the tenant "dev", the stream dev/default/demo, and a context file for the
 	// command line, all under DataDir (false).
@@ -157,6 +159,7 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
+	FlushDelay            Duration `json:"flush_delay,omitzero"`
 }
 
 func (c *Config) setDefaults() {
@@ -271,6 +274,7 @@ func (e Egress) config() egress.Config {
 		Lanes: e.Lanes, Policy: policy, SpreadConnections: e.SpreadConnections,
 		SlowConsumerTimeout:   time.Duration(e.SlowConsumerTimeout),
 		MaxBytesPerConnection: e.MaxBytesPerConnection, PieceBytes: e.PieceBytes,
+		FlushDelay: time.Duration(e.FlushDelay),
 	}
 }
 

@@ -39,6 +39,7 @@ func (c Config) Effective() Config {
 	*e = Egress{
 		Lanes: out.Lanes, LanePolicy: cmp.Or(e.LanePolicy, "SubscriberIDHash"), SpreadConnections: out.SpreadConnections,
 		SlowConsumerTimeout: Duration(out.SlowConsumerTimeout), MaxBytesPerConnection: out.MaxBytesPerConnection, PieceBytes: out.PieceBytes,
+		FlushDelay: e.FlushDelay,
 	}
 	db := pglog.Config{MaxConns: c.Postgres.Connections, StatementTimeout: time.Duration(c.Postgres.StatementTimeout)}.WithDefaults()
 	c.Postgres.Connections, c.Postgres.StatementTimeout = db.MaxConns, Duration(db.StatementTimeout)
@@ -49,6 +50,7 @@ func (c *Config) serverConfig() *server.Config {
 	l := &c.Limits
 	return &server.Config{
 		Addr: c.Listen, RequireALPN: c.RequireALPN, NodeID: c.NodeID, Advertise: c.Advertise, Cluster: c.Cluster != nil || c.Relay.pooled(), Log: c.Log,
+		DisableTCP:     c.DisableTCP,
 		MaxConnections: l.Connections, MaxConnectionsPerAddress: l.ConnectionsPerAddress,
 		MaxStreams: l.StreamsPerConnection, MaxSubscriptions: l.Subscriptions,
 		AuthTimeout: time.Duration(l.AuthTimeout), IdleTimeout: time.Duration(l.IdleTimeout),

@@ -35,6 +35,8 @@ type Relay struct {
 type Upstream struct {
 	// Addrs are its client addresses, tried in this order. Required.
 	Addrs []string `json:"addrs,omitempty"`
+	// Transport is "quic", "tcp" or "auto" ("quic").
+	Transport client.Transport `json:"transport,omitempty"`
 	// CAFile has the certificates that it is trusted by (those of the system), ServerName
 	// is the name in its certificate, if that is not the one in the address.
 	CAFile     string `json:"ca_file,omitempty"`
@@ -84,7 +86,9 @@ func (r *Relay) validate(c *Config) error {
 			fail("upstream: tokens: file %q for tenant %q: both are required", file, tenant)
 		}
 	}
-	if cfg, err := u.client("tenant", c); err == nil {
+	if err := u.Transport.Validate(); err != nil {
+		fail("upstream: %w", err)
+	} else if cfg, err := u.client("tenant", c); err == nil {
 		if err := cfg.Validate(); err != nil {
 			fail("upstream: %w", err)
 		}
@@ -115,7 +119,7 @@ func (u *Upstream) client(tenant string, c *Config) (client.Config, error) {
 		file = own
 	}
 	cfg := client.Config{
-		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
+		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName, Transport: u.Transport,
 		// A publisher is told by his own client before he is by a relay that waits for upstream.
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 	}

@@ -139,6 +139,10 @@ func (b *Broker) openServer(ctx context.Context) error {
 		return err
 	}
 	cfg := b.cfg.serverConfig()
+	if !cfg.DisableTCP && b.cfg.sharesClientPort() {
+		b.log.Warn("another listener of this broker uses the client port for TCP; serving QUIC only", slog.String("addr", cfg.Addr))
+		cfg.DisableTCP = true
+	}
 	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.cert.Certificate, b.tokens(b.verifier), b.streams, b.engine
 	cfg.Describe, cfg.Watch = b.describe, b.streams.Watch
 	b.mode.configureServer(cfg)

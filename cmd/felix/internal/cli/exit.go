@@ -60,7 +60,7 @@ func report(w io.Writer, cmd *cobra.Command, err error) int {
 	case errors.As(err, &missing):
 		fmt.Fprintf(w, "felix: %s\n", oneLine(err))
 		return exitUsage
-	case errors.As(err, &usage), errors.As(err, &load), errors.Is(err, settings.ErrTwoTokens):
+	case errors.As(err, &usage), errors.As(err, &load), errors.Is(err, settings.ErrTwoTokens), errors.Is(err, settings.ErrInvalid):
 		fmt.Fprintf(w, "felix: %s; see '%s --help'\n", oneLine(err), cmd.CommandPath())
 		return exitUsage
 	}

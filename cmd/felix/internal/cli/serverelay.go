@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/client"
 )
 
 // relayOptions are the flags of serve that make a broker a relay.
@@ -15,6 +16,7 @@ type relayOptions struct {
 	relay      bool
 	upstream   []string
 	ca, server string
+	transport  string
 	token      string
 	tokens     []string
 	pool       []string
@@ -24,6 +26,7 @@ func (o *relayOptions) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&o.relay, "relay", false, "run as a stateless relay of the --upstream brokers")
 	f.StringSliceVar(&o.upstream, "upstream", nil, "HOST:PORT of an upstream broker or relay; implies --relay; may be repeated")
+	f.StringVar(&o.transport, "upstream-transport", "", "transport to upstream brokers: quic, tcp, or auto to fall back from QUIC to TCP (default quic)")
 	f.StringVar(&o.ca, "upstream-ca", "", "PEM file with the CA certificates that verify upstream brokers (default the system roots)")
 	f.StringVar(&o.server, "upstream-server-name", "", "override the name used to verify upstream certificates")
 	f.StringVar(&o.token, "upstream-token-file", "", "file with the upstream token for all tenants")
@@ -34,7 +37,7 @@ func (o *relayOptions) register(cmd *cobra.Command) {
 // apply puts what was given over the configuration. dataGiven says that --data was.
 func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
 	if cfg.Relay == nil && !o.relay && len(o.upstream) == 0 {
-		if o.ca+o.server+o.token != "" || len(o.tokens)+len(o.pool) > 0 {
+		if o.ca+o.server+o.token+o.transport != "" || len(o.tokens)+len(o.pool) > 0 {
 			return usagef("--upstream-* and --pool require --upstream")
 		}
 		return nil
@@ -50,6 +53,7 @@ func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
 		r.Pool = o.pool
 	}
 	u := &r.Upstream
+	u.Transport = cmp.Or(client.Transport(o.transport), u.Transport)
 	u.CAFile, u.ServerName, u.TokenFile = cmp.Or(o.ca, u.CAFile), cmp.Or(o.server, u.ServerName), cmp.Or(o.token, u.TokenFile)
 	for _, k := range o.tokens {
 		tenant, path, err := auth.ParseKeyFlag(k)
