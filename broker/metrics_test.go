@@ -93,7 +93,7 @@ func TestMetricsTellTheTruth(t *testing.T) {
 		"felix_quorum_proposals_total", "felix_quorum_commit_seconds", "felix_quorum_store_seconds", "felix_quorum_leaderships_total",
 		"felix_quorum_snapshots_total", "felix_quorum_installs_total", "felix_cluster_brokers", "felix_group_replicas",
 		"felix_replica_publishes_total", "felix_replica_fetched_bytes_total", "felix_replica_sent_bytes_total", "felix_replica_broken_shards_total",
-		"felix_group_unapplied_entries", "felix_groups_stuck", "felix_groups_without_leader",
+		"felix_group_unapplied_entries", "felix_groups_stuck", "felix_groups_without_leader", "felix_cluster_diverged_replicas",
 		// Of relays, which TestRelayCounts moves.
 		"felix_relay_streams", "felix_relay_upstream_subscriptions", "felix_relay_history_subscriptions", "felix_relay_records_total",
 		"felix_relay_bytes_total", "felix_relay_upstream_lost_total", "felix_relay_publishes_total",

@@ -44,6 +44,7 @@ type ClusterState struct {
 	Unapplied                    uint64 // entries that are committed and not applied, in the worst group
 	BrokersUp, BrokersDown       int
 	Draining                     int // of all brokers
+	Diverged                     int // replicas of all brokers, including quarantined ones
 }
 
 var (
@@ -51,6 +52,7 @@ var (
 	leaderlessDesc = desc("felix_groups_without_leader", "Raft groups on this broker with no known leader.")
 	stuckDesc      = desc("felix_groups_stuck", "Raft groups on this broker whose disk or state machine is stalled or failing.")
 	unappliedDesc  = desc("felix_group_unapplied_entries", "Committed Raft entries not yet applied on this broker; the maximum across groups.")
+	divergedDesc   = desc("felix_cluster_diverged_replicas", "Replicas in the cluster that diverged from the majority. Each is counted until its quarantined data is deleted.")
 	brokersDesc    = desc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
 )
 
@@ -63,7 +65,7 @@ type clusterCollector struct{ state func() ClusterState }
 
 // Describe implements prometheus.Collector.
 func (c clusterCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{replicasDesc, leaderlessDesc, stuckDesc, unappliedDesc, brokersDesc} {
+	for _, d := range []*prometheus.Desc{replicasDesc, leaderlessDesc, stuckDesc, unappliedDesc, brokersDesc, divergedDesc} {
 		ch <- d
 	}
 }
@@ -78,6 +80,7 @@ func (c clusterCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(replicasDesc, float64(s.Following), "follower")
 	gauge(replicasDesc, float64(s.Learning), "learner")
 	gauge(leaderlessDesc, float64(s.Leaderless))
+	gauge(divergedDesc, float64(s.Diverged))
 	gauge(stuckDesc, float64(s.Stuck))
 	gauge(unappliedDesc, float64(s.Unapplied))
 	gauge(brokersDesc, float64(s.BrokersUp), "up")

@@ -59,6 +59,7 @@ var level = map[string]int{
 	"broker/internal/notify":           0,
 	"broker/internal/loglimit":         0,
 	"broker/internal/datadir":          5,
+	"broker/internal/consistency":      6,
 	"broker/internal/backend":          6,
 	"broker/internal/metadata":         7,
 	"broker/internal/backend/local":    8,

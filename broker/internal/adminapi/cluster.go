@@ -67,6 +67,9 @@ func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 		}
 		out.Groups = append(out.Groups, group)
 	}
+	for _, d := range s.Diverged {
+		out.Diverged = append(out.Diverged, admin.DivergedReplica(d))
+	}
 	for _, m := range s.Moves {
 		out.Moves = append(out.Moves, admin.ClusterMove{
 			Name:  admin.Name{Tenant: m.Stream.Tenant, Namespace: m.Stream.Namespace, Stream: m.Stream.Stream},
@@ -80,6 +83,7 @@ func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 func (a Cluster) Metrics() metrics.ClusterState {
 	var out metrics.ClusterState
 	st := a.Cluster.LastStatus()
+	out.Diverged = len(st.Diverged)
 	for _, b := range st.Brokers {
 		if b.Up {
 			out.BrokersUp++

@@ -86,8 +86,9 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 	g.Group, err = replica.New(replica.Config{
 		Group: id, OpenLog: b.openLog, Shard: b.shardConfig, Settings: settingsOf, RemoveLog: b.removeLog,
 		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect,
-		Changed: func() { b.groupChanged(g) },
-		Metrics: replicaMetrics(&b.cfg.Metrics.Replica), Log: b.cfg.Log,
+		QuarantineLogs: func(dir string, keys []replica.ShardKey) error { return b.quarantineLogs(id, dir, keys) },
+		Changed:        func() { b.groupChanged(g) },
+		Metrics:        replicaMetrics(&b.cfg.Metrics.Replica), Log: b.cfg.Log,
 	})
 	if err != nil {
 		return nil, nil, err

@@ -18,14 +18,14 @@ func (a *app) clusterCommand() *cobra.Command {
 		`Inspect and manage a cluster through the admin API of any of its brokers.
 
 Use a token for the system tenant (auth.system_tenant). Reading the status requires stream.manage or tenant.manage
-on the resource "cluster". Changes require tenant.manage. They are idempotent and safe to retry.`,
+on the resource "cluster". Changes and verify require tenant.manage. They are idempotent and safe to retry.`,
 		`  felix cluster status
   felix cluster drain felix-3        # move all data off felix-3
   felix cluster remove felix-3       # then remove it permanently
   felix cluster transfer 4 felix-1   # make felix-1 the leader of group 4
   felix cluster move 4 --from felix-2 --to felix-5`)
 	cmd.AddCommand(a.clusterStatus(), a.clusterDrain(), a.clusterUndrain(), a.clusterRemove(), a.clusterMove(), a.clusterTransfer(),
-		a.clusterBalance(), a.clusterCerts())
+		a.clusterBalance(), a.clusterVerify(), a.clusterDeleteQuarantine(), a.clusterCerts())
 	return cmd
 }
 

@@ -61,6 +61,9 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	if len(st.Moves) > 0 {
 		tables = append(tables, moveTable(st, style))
 	}
+	if len(st.Diverged) > 0 {
+		tables = append(tables, divergedTable(st))
+	}
 	for i, t := range tables {
 		if i > 0 {
 			fmt.Fprintln(w)

@@ -1,0 +1,115 @@
+package consistency
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/broker/replica"
+)
+
+// Peer methods. A change to their messages or to the digest needs a new name.
+const (
+	methodHistory = "consistency.history"
+	methodDigest  = "consistency.digest"
+	methodDelete  = "consistency.delete"
+)
+
+const (
+	callTimeout   = 4 * time.Second
+	deleteTimeout = 12 * time.Second
+	digestBytes   = 4 << 20
+)
+
+var errNotOpen = errors.New("the replica is not open")
+
+// Config connects a Service to its broker. All fields are required.
+type Config struct {
+	Self    string // node id
+	Peers   *peer.Transport
+	Node    *quorum.Node
+	Catalog func() *catalog.State
+	Replica func(group uint32) *replica.Group // nil result: not on this broker
+}
+
+// Service coordinates comparisons and responds to those of other brokers.
+type Service struct {
+	cfg Config
+
+	history           method[uint32, []byte]
+	digest            method[digestRequest, replica.Digest]
+	deleteQuarantined method[struct{}, struct{}]
+}
+
+var _ admin.Consistency = (*Service)(nil)
+
+// method runs an operation on a broker, which may be this one.
+type method[Q, R any] func(ctx context.Context, node string, request Q) (R, error)
+
+type digestRequest struct {
+	Group       uint32 `json:"group"`
+	Incarnation string `json:"incarnation"`
+	Shard       uint32 `json:"shard"`
+	From        uint64 `json:"from"`
+	To          uint64 `json:"to"`
+}
+
+// New registers the peer methods. Call it before the transport serves.
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg}
+	s.history = register(cfg, methodHistory, func(_ context.Context, group uint32) ([]byte, error) {
+		if g := cfg.Node.Group(group); g != nil {
+			return g.History(), nil
+		}
+		return nil, errNotOpen
+	})
+	s.digest = register(cfg, methodDigest, func(ctx context.Context, q digestRequest) (replica.Digest, error) {
+		if g := cfg.Replica(q.Group); g != nil {
+			return g.Digest(ctx, replica.ShardKey{Incarnation: q.Incarnation, Shard: q.Shard}, q.From, q.To, digestBytes)
+		}
+		return replica.Digest{}, errNotOpen
+	})
+	s.deleteQuarantined = register(cfg, methodDelete, func(context.Context, struct{}) (struct{}, error) {
+		return struct{}{}, cfg.Node.DeleteQuarantined()
+	})
+	return s
+}
+
+func register[Q, R any](cfg Config, name string, local func(context.Context, Q) (R, error)) method[Q, R] {
+	cfg.Peers.HandleCall(name, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
+		var request Q
+		if err := json.Unmarshal(body, &request); err != nil {
+			return nil, &peer.Error{Code: peer.CodeBadRequest, Message: err.Error()}
+		}
+		return local(ctx, request)
+	})
+	return func(ctx context.Context, node string, request Q) (response R, err error) {
+		if node == cfg.Self {
+			return local(ctx, request)
+		}
+		err = cfg.Peers.Call(ctx, node, name, request, &response)
+		if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
+			err = errors.New("the broker's release does not support this operation")
+		}
+		return response, err
+	}
+}
+
+// DeleteQuarantined implements admin.Consistency.
+func (s *Service) DeleteQuarantined(ctx context.Context, node string) error {
+	if _, ok := s.cfg.Catalog().Broker(node); !ok {
+		return &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: fmt.Sprintf("the cluster has no broker %q", node)}
+	}
+	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
+	defer cancel()
+	if _, err := s.deleteQuarantined(ctx, node, struct{}{}); err != nil {
+		return &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryOutcomeUnknown, Message: fmt.Sprintf("broker %s: %v", node, err)}
+	}
+	return nil
+}

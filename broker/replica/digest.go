@@ -1,0 +1,89 @@
+package replica
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+
+	"github.com/cespare/xxhash/v2"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+)
+
+// Digest summarizes a range of a shard. It does not depend on how a replica batched the records.
+type Digest struct {
+	Oldest  uint64 `json:"oldest"`    // oldest retained offset; nothing was read if the range starts before it
+	End     uint64 `json:"committed"` // the replica's committed mark
+	Next    uint64 `json:"next"`      // offset after the digested range
+	Records uint64 `json:"records"`
+	Sum     uint64 `json:"sum"` // of the records' offsets and payloads
+}
+
+// Digest reads the records in [from, to) and stops after the record that reaches maxBytes.
+// If it finds corruption, the shard is repaired in the background.
+func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBytes int) (Digest, error) {
+	s := g.find(key)
+	if s == nil {
+		return Digest{}, ErrNoShard
+	}
+	d := Digest{Oldest: s.Oldest(), End: s.Mark(), Next: from}
+	if err := s.broken(); err != nil || from < d.Oldest {
+		return d, err
+	}
+	h := digester{Digest: d, to: to, budget: maxBytes, hash: xxhash.New()}
+	var buf []byte
+	for !h.done() && ctx.Err() == nil {
+		records, used, err := s.log.Records(h.Next, g.cfg.FetchBytes, buf)
+		if old, ok := errors.AsType[*seglog.TooOldError](err); ok {
+			d.Oldest = old.Oldest
+			return d, nil
+		}
+		if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
+			s.damaged(err)
+		}
+		if err != nil {
+			return d, err
+		}
+		if len(records) == 0 {
+			return d, errLacking
+		}
+		for i := 0; i < len(records) && !h.done(); i++ {
+			h.add(&records[i])
+		}
+		buf = used
+	}
+	h.Sum = h.hash.Sum64()
+	return h.Digest, ctx.Err()
+}
+
+type digester struct {
+	Digest
+
+	to     uint64
+	budget int
+	hash   *xxhash.Digest
+}
+
+func (h *digester) done() bool { return h.Next >= h.to || h.budget <= 0 }
+
+func (h *digester) add(r *seglog.Record) {
+	if r.Kind == seglog.KindEvents {
+		var head [12]byte
+		for i, payload := range (wire.Records{Count: r.Count, Bytes: r.Frame[wire.OffsetFrameOverhead:]}).All() {
+			if r.Base+uint64(i) < h.Next {
+				continue
+			}
+			binary.BigEndian.PutUint64(head[:], h.Next)
+			binary.BigEndian.PutUint32(head[8:], uint32(len(payload)))
+			_, _ = h.hash.Write(head[:]) // never fails
+			_, _ = h.hash.Write(payload)
+			h.Next++
+			h.Records++
+			if h.budget -= len(head) + len(payload); h.done() {
+				return
+			}
+		}
+	}
+	h.Next = min(r.Next(), h.to)
+}
