@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/adminapi"
 	"felix.dev/felix/broker/internal/backend/local"
@@ -30,7 +31,7 @@ import (
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b, err := start(ctx, cfg)
 	// Metrics can be registered only once, so a caller that supplies the registry must restart the broker itself.
-	if errors.Is(err, errQuarantine) && cfg.Registry == nil {
+	if (errors.Is(err, errQuarantine) || errors.Is(err, cluster.ErrDiverged)) && cfg.Registry == nil {
 		return start(ctx, cfg)
 	}
 	return b, err
