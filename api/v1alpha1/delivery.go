@@ -155,8 +155,9 @@ type FanoutBatch struct {
 	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="fanoutBatch.maxBytes must be greater than 0"
 	MaxBytes resource.Quantity `json:"maxBytes,omitzero"`
 
-	// This duration has no effect, because brokers never wait for a batch to fill. Defaults to 200us. Changing it to any
-	// other value sets the Supported condition to False.
+	// Longest time that the records of a busy shard wait to share a write to a subscriber, up to 1s. A lone record is
+	// sent at once. Values below 1ms, the brokers' timer resolution, disable the wait. Defaults to 200us. Changing it
+	// to or from 1ms or more restarts the brokers.
 	// +optional
 	// +kubebuilder:default="200us"
 	// +kubebuilder:validation:Type=string

@@ -124,6 +124,10 @@ func environment(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 	if limit, ok := b.Spec.Resources.Limits[corev1.ResourceMemory]; ok && limit.Sign() > 0 {
 		env = append(env, corev1.EnvVar{Name: envMemLimit, Value: goMemory(limit)})
 	}
+	// An older broker ignores this variable, whereas an unknown configuration key would stop it from starting.
+	if d := b.Spec.Delivery.FanoutBatch.FlushDelay; d != nil && d.Duration >= minFlushDelay {
+		env = append(env, corev1.EnvVar{Name: "FELIX_FLUSH_DELAY", Value: d.Duration.String()})
+	}
 	return env
 }
 

@@ -23,7 +23,7 @@ func TestUnsupportedIsSaid(t *testing.T) {
 			b.Spec.Autoscaling = &v1alpha1.Autoscaling{Mode: v1alpha1.AutoscalingInternal, MaxReplicas: 9}
 		}, nil},
 		"flush delay": {func(b *v1alpha1.FelixBroker) {
-			b.Spec.Delivery.FanoutBatch.FlushDelay = &metav1.Duration{Duration: time.Millisecond}
+			b.Spec.Delivery.FanoutBatch.FlushDelay = &metav1.Duration{Duration: time.Millisecond / 2}
 		}, []string{"spec.delivery.fanoutBatch.flushDelay"}},
 		"rack": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = "example.com/rack" }, nil},
 		"zone": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = zoneLabel }, nil},

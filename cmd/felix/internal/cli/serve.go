@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -70,7 +71,7 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 	f.StringVar(&o.config, "config", "", "YAML configuration file")
 	f.BoolVar(&o.dev, "dev", false, "development mode: create a signing key, a token, a stream and a context file")
 	f.StringVar(&o.data, "data", "./data", "data directory; an empty value disables disk storage")
-	f.StringVar(&o.listen, "listen", "", "UDP address for clients (default \":5000\", with --dev \"127.0.0.1:5000\")")
+	f.StringVar(&o.listen, "listen", "", "UDP and TCP address for clients (default \":5000\", with --dev \"127.0.0.1:5000\")")
 	f.StringVar(&o.admin, "admin", "", "TCP address of the admin API, or \"none\" to disable it (default \":5001\", with --dev \"127.0.0.1:5001\")")
 	f.BoolVar(&o.adminTLS, "admin-tls", false, "serve the admin API over HTTPS with the broker's certificate")
 	f.StringVar(&o.advertise, "advertise", "", "HOST:PORT to advertise to clients")
@@ -113,6 +114,13 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 		if given("data") || cfg.DataDir == "" {
 			cfg.DataDir = o.data
 		}
+	}
+	if value := strings.TrimSpace(a.env.Sources.Getenv("FELIX_FLUSH_DELAY")); value != "" {
+		delay, err := time.ParseDuration(value)
+		if err != nil {
+			return cfg, usagef("FELIX_FLUSH_DELAY: %q is not a duration such as 5ms", value)
+		}
+		cfg.Egress.FlushDelay = broker.Duration(delay)
 	}
 	cfg.Dev = cfg.Dev || o.dev
 	cfg.Listen = cmp.Or(o.listen, cfg.Listen)

@@ -1,0 +1,26 @@
+package desired
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"felix.dev/felix/api/v1alpha1"
+)
+
+func TestFlushDelayReachesBrokers(t *testing.T) {
+	for delay, want := range map[time.Duration]string{0: "", defaultFlushDelay: "", time.Millisecond: "1ms", time.Second: "1s"} {
+		b := &v1alpha1.FelixBroker{}
+		b.Spec.Delivery.FanoutBatch.FlushDelay = &metav1.Duration{Duration: delay}
+		got := ""
+		for _, v := range environment(b) {
+			if v.Name == "FELIX_FLUSH_DELAY" {
+				got = v.Value
+			}
+		}
+		if problems := unsupported(b); got != want || len(problems) > 0 {
+			t.Errorf("%v: got %q and problems %v, want %q", delay, got, problems, want)
+		}
+	}
+}
