@@ -22,6 +22,8 @@ const (
 	ConditionAutoscalingActive = "AutoscalingActive"
 	// ConditionUDPBuffersSufficient is True when the kernel granted the requested socket buffer sizes.
 	ConditionUDPBuffersSufficient = "UDPBuffersSufficient"
+	// ConditionHistoryConsistent is False from the detection of a diverged replica until its quarantined data is deleted.
+	ConditionHistoryConsistent = "HistoryConsistent"
 	// ConditionPaused is True when reconciliation is paused.
 	ConditionPaused = "Paused"
 	// ConditionPodTemplateAccepted is True when the operator accepted all of spec.podTemplate.
@@ -48,7 +50,7 @@ func BrokerConditions() []string {
 	return []string{
 		ConditionReady, ConditionHealthy, ConditionQuorumHealthy, ConditionProgressing, ConditionScaleSafe,
 		ConditionStorageReady, ConditionCertificatesValid, ConditionAutoscalingActive, ConditionUDPBuffersSufficient,
-		ConditionPaused, ConditionPodTemplateAccepted, ConditionSupported,
+		ConditionPaused, ConditionPodTemplateAccepted, ConditionSupported, ConditionHistoryConsistent,
 	}
 }
 
@@ -143,6 +145,12 @@ const (
 	ReasonHeld           = "Held" // a scale-down is waiting for another operation
 )
 
+// Reasons of HistoryConsistent.
+const (
+	ReasonDiverged    = "Diverged"    // a replica conflicts with the majority and is not quarantined yet
+	ReasonQuarantined = "Quarantined" // a broker retains the data of a diverged replica
+)
+
 // Reasons of UDPBuffersSufficient, Paused and PodTemplateAccepted.
 const (
 	ReasonKernelLimit = "KernelLimit"
@@ -184,6 +192,7 @@ func Reasons() []string {
 		ReasonResizing, ReasonClassCannotExpand, ReasonClaimLost, ReasonClaimPending, ReasonMemoryOnly,
 		ReasonRotatingCA, ReasonExpiringSoon, ReasonExpired, ReasonIssuerNotReady, ReasonSecretMissing,
 		ReasonOff, ReasonMetricsMissing, ReasonAtLimit, ReasonCooldown, ReasonHeld,
+		ReasonDiverged, ReasonQuarantined,
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,
 		ReasonDrifted, ReasonNoLeader, ReasonPlaced, ReasonMoving, ReasonSecretNotFound, ReasonSecretInvalid, ReasonNeedsStorage,

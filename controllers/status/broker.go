@@ -56,6 +56,7 @@ func conditions(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []metav1.
 		v1alpha1.ConditionCertificatesValid:    certificatesValid(b, o, peers),
 		v1alpha1.ConditionAutoscalingActive:    autoscaling(b, o),
 		v1alpha1.ConditionUDPBuffersSufficient: udpBuffers(b, o, peers),
+		v1alpha1.ConditionHistoryConsistent:    historyConsistent(b, o),
 		v1alpha1.ConditionPaused:               paused(b),
 		v1alpha1.ConditionPodTemplateAccepted:  honoured(o, v1alpha1.ConditionPodTemplateAccepted, "all spec.podTemplate overrides are accepted"),
 		v1alpha1.ConditionSupported:            honoured(o, v1alpha1.ConditionSupported, "all settings in the spec are supported"),

@@ -159,6 +159,7 @@ func TestBrokerConditions(t *testing.T) {
 		certs       = v1alpha1.ConditionCertificatesValid
 		autoscales  = v1alpha1.ConditionAutoscalingActive
 		udp         = v1alpha1.ConditionUDPBuffersSufficient
+		history     = v1alpha1.ConditionHistoryConsistent
 		isPaused    = v1alpha1.ConditionPaused
 		template    = v1alpha1.ConditionPodTemplateAccepted
 		supported   = v1alpha1.ConditionSupported
@@ -168,6 +169,7 @@ func TestBrokerConditions(t *testing.T) {
 		progressing: {isFalse, "Complete"}, scaleSafe: {isTrue, "AsExpected"}, storage: {isTrue, "AsExpected"},
 		certs: {isTrue, "AsExpected"}, autoscales: {isFalse, "Off"}, udp: {isTrue, "AsExpected"},
 		isPaused: {isFalse, "Reconciling"}, template: {isTrue, "AsExpected"}, supported: {isTrue, "AsExpected"},
+		history: {isTrue, "AsExpected"},
 	}
 	expire := func(name string, at time.Time) func(*o) {
 		return func(o *o) {
@@ -189,25 +191,32 @@ func TestBrokerConditions(t *testing.T) {
 		"nothing yet": {broker(isNew), Observation{Now: now}, map[string]said{
 			ready: {isFalse, "Bootstrapping"}, healthy: {isFalse, "Bootstrapping"}, quorum: {isFalse, "Bootstrapping"},
 			storage: {isFalse, "ClaimPending"}, certs: {isFalse, "SecretMissing"}, udp: {isUnknown, "Unknown"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"pods start": {broker(isNew), seen(silent(0), waits(progressing, "Creating", false)), map[string]said{
 			ready: {isFalse, "Bootstrapping"}, healthy: {isFalse, "Bootstrapping"}, quorum: {isFalse, "Bootstrapping"},
 			progressing: {isTrue, "Creating"}, udp: {isUnknown, "Unknown"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"no broker is ready": {broker(), seen(silent(0)), map[string]said{
 			ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"one is ready, none answers": {broker(), seen(silent(1)), map[string]said{
 			ready: {isUnknown, "Unknown"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"all are ready, none answers": {broker(), seen(silent(3)), map[string]said{
 			ready: {isUnknown, "Unknown"}, healthy: {isUnknown, "Unknown"}, quorum: {isUnknown, "Unknown"}, udp: {isUnknown, "Unknown"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"all pods are gone": {broker(), Observation{Now: now, StatefulSet: seen().StatefulSet, Certificates: seen().Certificates}, map[string]said{
 			ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"another cluster answers": {broker(), seen(silent(3), func(o *o) { o.Foreign = "c2" }), map[string]said{
 			ready: {isFalse, "ForeignCluster"}, healthy: {isUnknown, "Unknown"}, quorum: {isUnknown, "Unknown"}, udp: {isUnknown, "Unknown"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"name is taken": {broker(), seen(func(o *o) { o.Conflict = "Service events belongs to somebody else" }), map[string]said{
 			ready: {isFalse, "NameConflict"}, progressing: {isFalse, "NameConflict"},
@@ -278,6 +287,7 @@ func TestBrokerConditions(t *testing.T) {
 		}},
 		"hibernated": {broker(hibernates), Observation{Now: now, StatefulSet: &plan.StatefulSet{}, Certificates: seen().Certificates}, map[string]said{
 			ready: {isFalse, "Hibernated"}, healthy: {isFalse, "Hibernated"}, quorum: {isFalse, "Hibernated"}, udp: {isFalse, "Hibernated"},
+			history: {isUnknown, "Unknown"},
 		}},
 		"about to hibernate": {broker(hibernates), seen(waits(progressing, "Hibernating", false)), map[string]said{
 			ready: {isFalse, "Hibernated"}, progressing: {isTrue, "Hibernating"},

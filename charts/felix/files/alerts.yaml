@@ -27,6 +27,14 @@ groups:
           summary: '{{ $value }} Raft groups in {{ $labels.namespace }} have no leader.'
           description: Publishes to their shards are delayed or rejected. Check for brokers that are down and for network partitions.
           runbook: docs/operations/alerts.md#felixgroupswithoutleader
+      - alert: FelixReplicaDiverged
+        expr: max by (namespace) (felix_cluster_diverged_replicas) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} replicas in {{ $labels.namespace }} diverged from the majority.'
+          description: Volumes were probably rolled back. The quarantined data may contain acknowledged records that the cluster has lost.
+          runbook: docs/operations/alerts.md#felixreplicadiverged
       - alert: FelixUnderReplicated
         expr: felix_operator_broker_condition{condition="Healthy"} == 0
         for: 15m
