@@ -212,6 +212,9 @@ func (c *cluster) create(name, durability string, change ...func(*admin.StreamSp
 	if _, _, err := c.anyHTTP().CreateStream(c.t.Context(), spec, ""); err != nil {
 		c.t.Fatalf("create %s: %v", name, err)
 	}
+	if len(c.members) == 1 {
+		return // a standalone broker reports no leader
+	}
 	c.leader(name, 0)
 	for _, m := range c.members {
 		c.until("broker "+m.node()+" knows who leads "+name, func() bool {
