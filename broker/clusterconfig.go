@@ -33,6 +33,8 @@ type Cluster struct {
 	// started, as a new one, with what it had quarantined under DataDir/removed (false: it
 	// refuses to start). It is for brokers whose membership follows from being started.
 	Rejoin bool `json:"rejoin,omitempty"`
+	// Recover forces the cluster to continue from one broker, which can lose acknowledged records (none).
+	Recover *Recovery `json:"recover,omitempty"`
 	// Zone is where the broker is; replicas are spread over zones ("").
 	Zone string `json:"zone,omitempty"`
 	// CAFile, CertFile and KeyFile are what brokers recognise each other by: the
@@ -134,6 +136,9 @@ func (c *Cluster) validate(of *Config) error {
 		if host, _, err := net.SplitHostPort(addr); err != nil || host == "" {
 			fail("join %q: must be host:port", addr)
 		}
+	}
+	if r := c.Recover; r != nil && (r.Cluster == "" || !nodeName.MatchString(r.Survivor)) {
+		fail("recover requires cluster, the id of the cluster, and survivor, the node id of a broker")
 	}
 	if c.Founder != "" && (c.Found || len(c.Join) == 0) {
 		fail("founder requires join and cannot be combined with found")

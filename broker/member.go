@@ -96,8 +96,8 @@ func (m *member) open(ctx context.Context) error {
 		Broker: catalog.Broker{
 			Peer: b.advertisedPeer(), Client: b.cfg.Advertise, Admin: b.advertisedAdmin(), Zone: cfg.Zone, Version: b.cfg.Version,
 		},
-		Settings: settings,
-		Peer:     m.peers, Node: m.node, NewMachine: m.replicas.NewMachine, Started: m.replicas.Started, Stopped: m.replicas.Stopped,
+		Settings: settings, Recover: (*cluster.Recovery)(cfg.Recover), ResumeOffset: resumeOffset,
+		Peer: m.peers, Node: m.node, NewMachine: m.replicas.NewMachine, Started: m.replicas.Started, Stopped: m.replicas.Stopped,
 		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, Log: b.log,
 	})
 	if err != nil {
@@ -176,6 +176,9 @@ func (m *member) start(ctx context.Context) error {
 	m.stop = stop
 	m.tasks.Go(func() { m.replicas.Run(running, b.streams.Requeue) })
 	m.tasks.Go(func() { m.watch(running) })
+	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
+		return err
+	}
 	return b.metrics.CollectCluster(adminapi.Cluster{Cluster: m.cluster}.Metrics)
 }
 

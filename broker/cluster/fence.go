@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/quorum"
 )
 
 // surveyPeers contacts every known peer address once. It returns the other brokers that are
@@ -46,12 +47,12 @@ func (c *Cluster) fenceIfSuperseded(err error) {
 	if err := c.cfg.Book.update(func(p *page) { p.SupersededBy = refused.Cluster }); err != nil {
 		c.cfg.Log.Error("failed to record that this broker is fenced", "error", err)
 	}
-	c.fail(c.fencedError(refused.Cluster))
+	c.fail(fencedError(c.cfg.Self, refused.Cluster))
 }
 
-func (c *Cluster) fencedError(successor string) error {
+func fencedError(self quorum.Server, successor string) error {
 	return refuse(CodeRemoved, "broker %s is fenced: its cluster was recovered without this data directory and is now %s. "+
-		"Save any records you need with 'felix export', then start the broker with an empty data directory", c.cfg.Self, successor)
+		"Save any records you need with 'felix export', then start the broker with an empty data directory", self, successor)
 }
 
 // awaitsRecovery reports whether this broker's cluster is to be recovered from another broker.
@@ -64,7 +65,7 @@ func (c *Cluster) awaitsRecovery() bool {
 // a recovery is fenced only once the recovery has begun, so naming the wrong survivor loses nothing.
 func (c *Cluster) checkFence(ctx context.Context) error {
 	if successor := c.cfg.Book.written().SupersededBy; successor != "" {
-		return c.fencedError(successor)
+		return fencedError(c.cfg.Self, successor)
 	}
 	for logged := (time.Time{}); c.awaitsRecovery(); {
 		if time.Since(logged) > sayAfter {

@@ -34,12 +34,13 @@ func (c *Cluster) beginRecovery() error {
 		return nil
 	case stored.Cluster != r.Cluster:
 		return refuse(CodeForeign, "cannot recover cluster %q: the data directory belongs to cluster %s", r.Cluster, stored.Cluster)
-	case !stored.Settled:
-		return refuse(CodeRefused, "cannot recover from broker %s: it never received the catalog; choose another survivor", r.Survivor)
 	}
 	running := c.surveyPeers(c.ctx)
 	if c.cfg.Book.written().SupersededBy != "" {
 		return nil // Start reports the fence
+	}
+	if _, err := c.cfg.Book.PlanRecovery(); err != nil {
+		return err
 	}
 	if len(running) > 0 {
 		return refuse(CodeRefused, "cannot recover from broker %s while other members are running (%s): "+

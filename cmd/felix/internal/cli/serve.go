@@ -39,10 +39,6 @@ type serveOptions struct {
 }
 
 func (a *app) serveCommand() *cobra.Command {
-	o := &serveOptions{
-		clients:   choice{allowed: []string{"None", "Optional", "Required"}},
-		logFormat: newChoice("auto", "text", "json"), logLevel: newChoice("info", "debug", "warn", "error"),
-	}
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
@@ -67,6 +63,28 @@ Flags override the YAML file given with --config. See docs/reference/configurati
   felix serve --keys shop=shop.jwks --listen :6000 --upstream a:5000,b:5000 --upstream-ca ca.crt --upstream-token shop=relay.token`,
 		Args: args(cobra.NoArgs),
 	}
+	o := serveFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		cfg, err := a.brokerConfig(o, cmd.Flags().Changed)
+		if err != nil {
+			return err
+		}
+		if c := cfg.Cluster; c != nil && c.Zone == "" && o.config != "" {
+			if c.Zone, err = nodezone.Lookup(cmd.Context(), filepath.Dir(o.config), nodezone.TokenFile, cfg.Log); err != nil {
+				cfg.Log.Warn("starting without a zone", slog.Any("error", err))
+			}
+		}
+		return a.serve(cmd.Context(), cfg)
+	}
+	return cmd
+}
+
+// serveFlags registers the flags that configure a broker.
+func serveFlags(cmd *cobra.Command) *serveOptions {
+	o := &serveOptions{
+		clients:   choice{allowed: []string{"None", "Optional", "Required"}},
+		logFormat: newChoice("auto", "text", "json"), logLevel: newChoice("info", "debug", "warn", "error"),
+	}
 	f := cmd.Flags()
 	f.StringVar(&o.config, "config", "", "YAML configuration file")
 	f.BoolVar(&o.dev, "dev", false, "development mode: create a signing key, a token, a stream and a context file")
@@ -84,19 +102,7 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 	o.relay.register(cmd)
 	o.logFormat.register(cmd, "log-format", "", "log format; auto selects text on a terminal and JSON otherwise")
 	o.logLevel.register(cmd, "log-level", "", "minimum log level")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cfg, err := a.brokerConfig(o, cmd.Flags().Changed)
-		if err != nil {
-			return err
-		}
-		if c := cfg.Cluster; c != nil && c.Zone == "" && o.config != "" {
-			if c.Zone, err = nodezone.Lookup(cmd.Context(), filepath.Dir(o.config), nodezone.TokenFile, cfg.Log); err != nil {
-				cfg.Log.Warn("starting without a zone", slog.Any("error", err))
-			}
-		}
-		return a.serve(cmd.Context(), cfg)
-	}
-	return cmd
+	return o
 }
 
 // brokerConfig is the configuration file with what the command line says over it.

@@ -1,0 +1,32 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+)
+
+// RecoveryPlan describes a forced recovery from one broker.
+type RecoveryPlan struct {
+	Cluster    string   `json:"cluster"`     // current id
+	Survivor   string   `json:"survivor"`    // node id
+	Fenced     []string `json:"fenced"`      // the other members
+	InProgress bool     `json:"in_progress"` // an earlier recovery was interrupted
+}
+
+// RecoveredFrom reports whether the cluster had the given id before a forced recovery.
+func (p RecoveryPlan) RecoveredFrom(cluster string) bool { return supersedes(p.Cluster, cluster) }
+
+// PlanRecovery describes a forced recovery from this broker, or returns why it is impossible.
+func (b *Book) PlanRecovery() (RecoveryPlan, error) {
+	p := b.written()
+	switch {
+	case p.Cluster == "":
+		return RecoveryPlan{}, refuse(CodeNotFound, "%s does not exist: this is not the data directory of a cluster member", b.path)
+	case p.SupersededBy != "":
+		return RecoveryPlan{}, fencedError(b.owner(), p.SupersededBy)
+	case !p.Settled:
+		return RecoveryPlan{}, refuse(CodeRefused, "cannot recover from broker %s: it never received the catalog; choose another survivor", p.Node)
+	}
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(p.Brokers)), func(node string) bool { return node == p.Node })
+	return RecoveryPlan{Cluster: p.Cluster, Survivor: p.Node, Fenced: others, InProgress: p.Recovering}, nil
+}

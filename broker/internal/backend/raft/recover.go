@@ -1,0 +1,58 @@
+package raft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/replica"
+	"felix.dev/felix/broker/stream"
+)
+
+const adoptPageBytes = 1 << 20
+
+// ErrSealed is returned by SkipOffsets for a shard that was sealed for deletion.
+var ErrSealed = errors.New("the shard is sealed")
+
+// SkipOffsets appends an offset gap to a shard during a forced recovery. gap receives the end of
+// the surviving records.
+func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, gap func(end uint64) stream.Import) error {
+	key := shardKey(e, shard)
+	g, end, err := b.awaitShard(ctx, e, shard)
+	// An interrupted snapshot install leaves committed records in the log that the state machine
+	// has not reached. The gap must follow them.
+	for err == nil {
+		var ahead stream.Import
+		if ahead.Records, err = g.Records(key, end, adoptPageBytes); len(ahead.Records) == 0 {
+			break
+		}
+		end, err = g.Import(ctx, key, ahead)
+	}
+	if err == nil {
+		_, err = g.Import(ctx, key, gap(end))
+	}
+	if errors.Is(err, stream.ErrClosed) && slices.ContainsFunc(g.Shards(), func(s replica.ShardInfo) bool { return s.Key == key && s.Sealed }) {
+		return ErrSealed
+	}
+	return err
+}
+
+// awaitShard waits until this broker leads a shard's group and the reconciler has opened the shard.
+func (b *Backend) awaitShard(ctx context.Context, e *catalog.Entry, shard int) (g *group, end uint64, err error) {
+	id := e.Places[shard].Group
+	for {
+		changed := b.cfg.Routes.Next()
+		if g = b.leading(id); g != nil {
+			if s, ok := g.Shard(shardKey(e, shard)); ok {
+				return g, s.Mark(), nil
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, 0, fmt.Errorf("wait for group %d: %w", id, context.Cause(ctx))
+		}
+	}
+}

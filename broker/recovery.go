@@ -1,0 +1,100 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/backend/raft"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+)
+
+// recoverShardTimeout includes the time that the shard's group needs to replay its log.
+const recoverShardTimeout = 2 * time.Minute
+
+// Recovery requests the forced recovery of a cluster that has lost its majority. Every broker can
+// be given the same value, which takes effect once. See docs/operations/forced-recovery.md.
+type Recovery struct {
+	// Cluster is the id of the cluster before the recovery.
+	Cluster string `json:"cluster"`
+	// Survivor is the node id of the broker whose data is kept.
+	Survivor string `json:"survivor"`
+}
+
+// RecoveryPlan describes a forced recovery from one broker.
+type RecoveryPlan = cluster.RecoveryPlan
+
+// PlanRecovery describes a forced recovery from the broker that cfg configures. It does not
+// modify or lock the data directory.
+func PlanRecovery(cfg Config) (RecoveryPlan, error) {
+	cfg.setDefaults()
+	book, err := cluster.OpenBook(cfg.FS, cfg.DataDir)
+	if err != nil {
+		return RecoveryPlan{}, err
+	}
+	return book.PlanRecovery()
+}
+
+func resumeOffset(highest uint64) uint64 { return seglog.ResumeOffset(time.Now(), highest) }
+
+// skipLostOffsets moves every Durable and Quorum shard past the offsets that the lost brokers may
+// have assigned. That includes this broker's Durable shards: one may have been moved to a lost
+// broker, or the volume may be an old copy.
+func (m *member) skipLostOffsets(ctx context.Context) error {
+	var lost []string // logged in one line, because repeated lines are rate-limited
+	for e := range m.cluster.State().All() {
+		if d := e.Spec.Durability; d != catalog.Durable && d != catalog.Quorum || e.Deleting || e.Restore.Pending {
+			continue // a restore appends its own gap
+		}
+		for shard, p := range e.Places {
+			if p.Group == 0 && p.Instance != m.self.Instance {
+				lost = append(lost, e.Spec.Name.String())
+				continue
+			}
+			err := m.skipShardOffsets(ctx, e, shard)
+			if errors.Is(err, raft.ErrSealed) { // only the group received the deletion
+				if _, err = m.cluster.Propose(ctx, catalog.SealStream{Name: e.Spec.Name, Incarnation: e.Incarnation}); err == nil {
+					break
+				}
+			}
+			if err != nil {
+				return fmt.Errorf("stream %s, shard %d: %w; check the data directory with 'felix inspect', then start again to resume", e.Spec.Name, shard, err)
+			}
+		}
+	}
+	if len(lost) > 0 {
+		m.b.log.Warn("Durable shards were lost with their brokers; delete and recreate these streams", "streams", slices.Compact(lost))
+	}
+	return nil
+}
+
+func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard int) error {
+	ctx, cancel := context.WithTimeout(ctx, recoverShardTimeout)
+	defer cancel()
+	log := m.b.log.With("stream", e.Spec.Name.String(), "shard", shard)
+	gap := func(end uint64) stream.Import {
+		in := stream.Import{SkipTo: resumeOffset(end), TimeMicros: time.Now().UnixMicro()}
+		log.Info("skipping offsets that may have been lost", "from", end, "to", in.SkipTo)
+		return in
+	}
+	if e.Places[shard].Group != 0 {
+		return m.replicas.SkipOffsets(ctx, e, shard, gap)
+	}
+	st := m.b.streams.Status(backend.Key(e, shard))
+	if st.Shard == nil {
+		log.Error("a Durable shard cannot be opened and was not recovered")
+		return nil
+	}
+	_, err := st.Shard.Import(ctx, gap(st.Shard.Mark()))
+	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt { // it accepts no publishes either
+		log.Error("a Durable shard is corrupt and was not recovered", "error", err)
+		return nil
+	}
+	return err
+}

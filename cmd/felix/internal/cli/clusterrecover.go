@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"felix.dev/felix/broker"
+)
+
+const recoveryShutdownTimeout = time.Minute
+
+const recoveryWarning = `Forced recovery of cluster %[1]s from broker %[2]s. This cannot be undone.
+
+These are lost:
+  - Quorum records that %[2]s had not received, including acknowledged ones
+  - all records of Quorum shards that have no replica on %[2]s
+  - Durable shards stored on other brokers, and all records of Memory streams
+  - stream creations, updates and deletions that %[2]s had not received
+
+New records start after an offset gap, so lost offsets are not reused.
+Brokers that are fenced and can rejoin only with an empty data directory: %[3]s
+`
+
+func (a *app) clusterRecover() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Force a cluster that lost its majority to continue from one broker",
+		Long: `Turn one surviving broker into a working cluster, at the cost of the data that it had not received. Use this only if a
+majority of the data directories is permanently lost.
+
+Stop all brokers. Run this command on the survivor's host with the --config file and any other flags that you pass to
+'felix serve'. It states what is lost and asks you to type the cluster id. It is safe to interrupt and repeat.
+Afterwards start the survivor as usual, and the other brokers with empty data directories.
+
+See docs/operations/forced-recovery.md.`,
+		Example: `  felix cluster recover --config broker.yaml --dry-run
+  felix cluster recover --config broker.yaml`,
+		Args: args(cobra.NoArgs),
+	}
+	o, f := serveFlags(cmd), cmd.Flags()
+	f.VisitAll(func(flag *pflag.Flag) { flag.Hidden = flag.Name != "config" && flag.Name != "data" })
+	confirmed := f.String("confirm", "", "cluster id, to confirm without a prompt; does nothing if that cluster was already recovered")
+	dryRun := f.Bool("dry-run", false, "print the cluster id and what would be lost, and change nothing")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if o.config == "" && !o.cluster.member && len(o.cluster.join) == 0 {
+			return usagef("pass the --config file or the flags that the surviving broker runs with")
+		}
+		if !f.Changed("log-level") {
+			o.logLevel.value = "warn"
+		}
+		cfg, err := a.brokerConfig(o, f.Changed)
+		if err != nil {
+			return err
+		}
+		if cfg.Cluster == nil {
+			return usagef("%s has no cluster section: a standalone broker needs no recovery", o.config)
+		}
+		return a.recoverCluster(cmd.Context(), cfg, *confirmed, *dryRun)
+	}
+	return cmd
+}
+
+func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed string, dryRun bool) error {
+	plan, err := broker.PlanRecovery(cfg)
+	switch {
+	case err != nil:
+		return err
+	case plan.InProgress:
+		fmt.Fprintf(a.env.Stdout, "The recovery of cluster %s from broker %s has begun and is not finished.\n", plan.Cluster, plan.Survivor)
+		confirmed = plan.Cluster
+	case plan.RecoveredFrom(confirmed):
+		fmt.Fprintf(a.env.Stdout, "The cluster was already recovered and is now %s. Nothing was changed.\n", plan.Cluster)
+		return nil
+	default:
+		fmt.Fprintf(a.env.Stdout, recoveryWarning, plan.Cluster, plan.Survivor, cmp.Or(strings.Join(plan.Fenced, ", "), "none"))
+	}
+	if dryRun {
+		return nil
+	}
+	if confirmed == "" {
+		if confirmed, err = a.prompt(ctx, "\nType the cluster id to continue: "); err != nil {
+			return err
+		}
+	}
+	if confirmed != plan.Cluster {
+		return usagef("not confirmed: got %q, expected the cluster id; nothing was changed", confirmed)
+	}
+	// A broker recovers as it starts. Rejoin would quarantine its data if it turns out to be fenced.
+	cfg.Cluster.Recover, cfg.Cluster.Rejoin = &broker.Recovery{Cluster: plan.Cluster, Survivor: plan.Survivor}, false
+	b, err := broker.Start(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryShutdownTimeout)
+	defer cancel()
+	plan, err = broker.PlanRecovery(cfg)
+	if err := errors.Join(err, b.Shutdown(stopping)); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.env.Stdout, "\nRecovered as cluster %s. Start %s, then start the other brokers with empty data directories.\n", plan.Cluster, plan.Survivor)
+	return nil
+}
+
+// prompt reads one line from standard input. It returns "" if the input ends or fails first.
+func (a *app) prompt(ctx context.Context, text string) (string, error) {
+	fmt.Fprint(a.env.Stderr, text)
+	typed := make(chan string, 1)
+	go func() { // a read from a terminal cannot be cancelled; it ends with the process
+		lines := bufio.NewScanner(a.env.Stdin)
+		lines.Scan()
+		typed <- strings.TrimSpace(lines.Text())
+	}()
+	select {
+	case line := <-typed:
+		return line, nil
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
