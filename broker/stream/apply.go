@@ -16,6 +16,9 @@ import (
 //
 // The first record of a term, unless it is the first of all, is a hidden one.
 func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) error {
+	if s.rep == nil {
+		return errNotReplica
+	}
 	if s.rep.sealed {
 		for i := range batches {
 			results[i] = Result{Err: closedError(EndDeleted)}

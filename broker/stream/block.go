@@ -176,8 +176,8 @@ func (b *blockers) wait(within time.Duration, over <-chan struct{}) bool {
 
 // ahead is where the ring ends once what is under way is in it. The sequencer's.
 func (s *Shard) ahead() position {
-	if s.rep != nil { // the applying goroutine has the staging
-		return s.rep.proposed(s.tail.position())
+	if s.ext != nil { // the applying goroutine has the staging
+		return s.ext.proposed(s.tail.position())
 	}
 	return s.staging.at
 }

@@ -61,10 +61,10 @@ func (s *Shard) CloseLog() error {
 	if s.Info().Subscriptions == 0 {
 		s.forget()
 	}
-	if s.log == nil {
+	if s.history == nil {
 		return nil
 	}
-	return s.log.Close()
+	return s.history.Close()
 }
 
 // forget gives the ring's memory back.

@@ -16,7 +16,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	}
 	cfg.setDefaults()
 	var keep func() position
-	if s.log == nil {
+	if s.history == nil {
 		switch cfg.Queue.OnFull {
 		case CatchUp:
 			return errCatchUpInMemory

@@ -5,9 +5,9 @@ package stream
 func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	if !s.rep.serving.Load() {
+	if !s.ext.serving.Load() {
 		s.tail.clear() // what was left in it does not end where the log does
-		s.rep.serving.Store(true)
+		s.ext.serving.Store(true)
 	}
 	s.subs.leads = true
 }
@@ -43,7 +43,7 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	}
 	// Only now: whoever stands at the ring's end takes what lies between it and what he
 	// may read for hidden.
-	served := s.rep.serving.Swap(false)
+	served := s.ext.serving.Swap(false)
 	s.subs.mu.Unlock()
 	for _, sub := range all {
 		sub.Stop(reason)
@@ -55,7 +55,7 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 
 // Leads says whether subscriptions are taken.
 func (s *Shard) Leads() bool {
-	if s.rep == nil {
+	if s.ext == nil {
 		return true
 	}
 	s.subs.mu.Lock()

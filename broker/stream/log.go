@@ -43,7 +43,9 @@ func (s segments) Reader(from uint64) Reader {
 // nobody knows what the failed write left on the disk.
 func appendError(err error) *Error {
 	switch {
-	case errors.Is(err, seglog.ErrDiskFull), errors.Is(err, seglog.ErrReadOnly), errors.Is(err, seglog.ErrNoDescriptors):
+	case errors.Is(err, seglog.ErrDiskFull):
+		return DiskFull(err)
+	case errors.Is(err, seglog.ErrReadOnly), errors.Is(err, seglog.ErrNoDescriptors):
 		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the log is temporarily unwritable", Err: err}
 	case errors.Is(err, seglog.ErrPoisoned):
 		return commitError(err)
@@ -51,6 +53,11 @@ func appendError(err error) *Error {
 		return &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: "not_ready", Message: "the shard is closing", Err: err}
 	}
 	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log is rejecting writes; nothing was written", Err: err}
+}
+
+// DiskFull returns the retryable error for a publish that was rejected for lack of disk space.
+func DiskFull(cause error) *Error {
+	return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the disk is full; nothing was written", Err: cause}
 }
 
 // commitError is for publishes that may have been written but are not committed.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -45,7 +44,7 @@ type Held interface {
 	Release()
 }
 
-func (s *Shard) isMirror() bool { return s.rep != nil && s.rep.mirror }
+func (s *Shard) isMirror() bool { return s.ext != nil && s.rep == nil }
 
 // bindReader prepares a reader of a mirror for a history that is held.
 func (s *Subscription) bindReader() {
@@ -70,7 +69,7 @@ func (s *Subscription) unread() bool { return s.wanted != nil && s.wanted.Err() 
 // reader is the one of history from the cursor on.
 func (s *Subscription) reader() Reader {
 	if s.log == nil {
-		s.log = s.shard.log.Reader(s.next.Load())
+		s.log = s.shard.history.Reader(s.next.Load())
 		if h, ok := s.log.(Held); ok && s.wanted != nil {
 			h.Bind(s.wanted)
 		}
@@ -104,16 +103,17 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	if m.Proposer == nil || m.History == nil {
 		return nil, errors.New("stream: a mirror needs a proposer and a history")
 	}
-	oldest := min(m.History.Oldest(), m.Next)
-	s, err := OpenReplica(cfg, Replicated{
-		Proposer: m.Proposer, Log: kept{m.History},
-		State: ReplicaState{First: oldest, Next: m.Next, Oldest: oldest},
-	})
-	if err != nil {
+	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	cfg.setDefaults()
+	cfg.First = min(m.History.Oldest(), m.Next)
+	s := newShard(cfg)
+	s.ext, s.history, s.next = &external{proposer: m.Proposer, paced: m.Paced}, m.History, m.Next
+	s.ext.oldest.Store(cfg.First)
+	s.mark.Store(m.Next)
 	s.staging = staging{end: m.Next, at: s.tail.position()}
-	s.rep.paced, s.rep.mirror, s.tail.timed = m.Paced, true, true
+	s.tail.timed = true
 	s.retainTail(cfg.MaxAge)
 	s.Lead()
 	return s, nil
@@ -127,7 +127,7 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	if base < s.next {
 		return fmt.Errorf("%w: %s shard %d expects offset %d, got %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, base)
 	}
-	if s.rep.sealed {
+	if s.ext.sealed {
 		return closedError(EndDeleted)
 	}
 	c := newWriteGroup()
@@ -170,13 +170,3 @@ func (s *Shard) RingBytes() int64 { return s.tail.bytes() }
 // TrimRing has the ring of a mirror hold at most limit bytes for now, or little more:
 // what was in it is read from the history.
 func (s *Shard) TrimRing(limit int64) { s.tail.trim(limit) }
-
-// kept is the log of a mirror.
-type kept struct{ History }
-
-func (k kept) Append([]seglog.Record) error {
-	return errors.New("stream: cannot append directly to a mirror")
-}
-
-func (k kept) Next() uint64        { return 0 }
-func (k kept) Stats() seglog.Stats { return seglog.Stats{Oldest: k.Oldest()} }

@@ -19,7 +19,7 @@ const (
 // readPage reads the next page of history. It says failed with the status to give
 // when there is none.
 func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
-	if s.shard.log == nil { // the ring was all there was
+	if s.shard.history == nil { // the ring was all there was
 		if st, over := s.checkEnd(); over { // the record has just expired
 			return st, true
 		}

@@ -3,7 +3,6 @@ package stream
 import (
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -53,19 +52,15 @@ type Batch struct {
 // the applying goroutine is the owner.
 type replica struct {
 	Replicated
-	oldest  atomic.Uint64
-	serving atomic.Bool // records go into the ring as well
-	mirror  bool        // the records are stored elsewhere
-	paced   bool        // publishers wait elsewhere for readers
-	flight  struct{ entries, bytes atomic.Int64 }
+	external
 
-	term   uint64
-	sealed bool
-
+	term      uint64
 	publishes []Publish // scratch of Apply
 	encoded   []byte    // the producers as of encodedAt changes; never changed
 	encodedAt uint64
 }
+
+var errNotReplica = errors.New("stream: the shard is not a replica")
 
 // OpenReplica makes a shard whose order is decided elsewhere: publishes go to the
 // proposer, records come through Apply. It does not lead.
@@ -78,7 +73,8 @@ func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 	}
 	cfg.setDefaults()
 	s := newShard(cfg)
-	s.rep, s.log = &replica{Replicated: r}, r.Log
+	s.rep = &replica{Replicated: r, external: external{proposer: r.Proposer}}
+	s.ext, s.log, s.history = &s.rep.external, r.Log, r.Log
 	if err := s.Restore(r.State); err != nil {
 		return nil, err
 	}
@@ -87,6 +83,9 @@ func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 
 // State is the shard as of the last Apply. The applying goroutine's.
 func (s *Shard) State() ReplicaState {
+	if s.isMirror() {
+		return ReplicaState{First: s.cfg.First, Next: s.next, Oldest: s.ext.oldest.Load(), Sealed: s.ext.sealed}
+	}
 	r := s.rep
 	return ReplicaState{
 		First: r.State.First, Next: s.next, Oldest: r.oldest.Load(),
@@ -109,6 +108,9 @@ func (r *replica) encode(ps *producers) []byte {
 // Restore puts the shard where another replica stands. What lies between State.Oldest
 // and State.Next is to be in the log before anybody reads. The applying goroutine's.
 func (s *Shard) Restore(st ReplicaState) error {
+	if s.rep == nil {
+		return errNotReplica
+	}
 	if st.Next < st.First || st.Oldest > st.Next {
 		return fmt.Errorf("stream: %s shard %d: invalid replica state: first offset %d, next %d, oldest %d", s.cfg.Name, s.cfg.Shard, st.First, st.Next, st.Oldest)
 	}
@@ -134,88 +136,19 @@ func (s *Shard) Restore(st ReplicaState) error {
 // Seal refuses all later batches, ends readers with EndDeleted behind what is there,
 // and gives the end. The applying goroutine's.
 func (s *Shard) Seal() (end uint64) {
-	s.rep.sealed = true
+	s.ext.sealed = true
 	s.endSubscriptions(EndDeleted)
 	return s.next
 }
 
 // TrimBefore moves the first offset that can be read. The applying goroutine's.
 func (s *Shard) TrimBefore(oldest uint64) {
-	r := s.rep
+	r := s.ext
 	r.oldest.Store(max(r.oldest.Load(), min(oldest, s.next)))
 }
 
 // Repaired says that the log can be read again where Damaged had said it cannot.
 func (s *Shard) Repaired() { s.damaged.Store(nil) }
-
-// hand gives a publish to the proposer: at once, or behind others that wait for a
-// reader's room.
-func (s *Shard) hand(p *Publish) {
-	q := &s.queue
-	q.mu.Lock()
-	if err := q.closed; err != nil {
-		q.mu.Unlock()
-		p.Done(Result{Err: err})
-		return
-	}
-	if !q.running && (s.rep.paced || !s.blockers.any()) {
-		q.mu.Unlock()
-		s.rep.Proposer.Propose(s, p)
-		return
-	}
-	p.since = s.cfg.Now()
-	q.waiting = append(q.waiting, p)
-	q.bytes += len(p.Records.Bytes)
-	start := !q.running
-	q.running = true
-	q.mu.Unlock()
-	if start {
-		s.tasks.Go(s.handWaiting)
-	}
-}
-
-// handWaiting proposes what waits, as readers under Block leave room for it.
-func (s *Shard) handWaiting() {
-	q := &s.queue
-	for {
-		q.mu.Lock()
-		if len(q.waiting) == 0 {
-			q.running = false
-			q.idle.Broadcast()
-			q.mu.Unlock()
-			return
-		}
-		c := q.take()
-		q.mu.Unlock()
-		for _, p := range c.publishes {
-			if err := s.waitForRoom(p.since, 1); err != nil {
-				p.Done(Result{Err: err})
-				continue
-			}
-			s.rep.Proposer.Propose(s, s.rep.count(p))
-		}
-		c.release()
-	}
-}
-
-// count has a publish count as lag of blocking readers until it is answered: nobody
-// sees it in the ring before.
-func (r *replica) count(p *Publish) *Publish {
-	done, bytes := p.Done, int64(len(p.Records.Bytes)+wire.OffsetFrameOverhead)
-	r.flight.entries.Add(1)
-	r.flight.bytes.Add(bytes)
-	p.Done = func(res Result) {
-		r.flight.entries.Add(-1)
-		r.flight.bytes.Add(-bytes)
-		done(res)
-	}
-	return p
-}
-
-// proposed is where the ring ends once what is under way is in it.
-func (r *replica) proposed(at position) position {
-	return at.plus(int(max(r.flight.entries.Load(), 0)), int(max(r.flight.bytes.Load(), 0)))
-}
 
 // notLeading refuses what only the leader takes.
 func notLeading() *Error {

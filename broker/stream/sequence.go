@@ -14,7 +14,7 @@ const inlineWriteGroups = 16
 // Publish queues a batch. It never waits for a reader or for a commit; the bound
 // on what may be queued is the caller's admission. Done is called exactly once.
 func (s *Shard) Publish(p *Publish) {
-	if s.rep != nil {
+	if s.ext != nil {
 		s.hand(p)
 		return
 	}

@@ -12,9 +12,11 @@ import (
 // Shard is one ordered log of a stream and everyone who reads it. All methods may
 // be called from any goroutine.
 type Shard struct {
-	cfg Config
-	log Log      // nil: memory
-	rep *replica // nil: not replicated
+	cfg     Config
+	log     Log       // nil for a memory shard or a mirror
+	history History   // serves reads behind the tail ring; nil for a memory shard
+	ext     *external // nil if the shard has its own sequencer
+	rep     *replica  // nil: not replicated
 
 	mark    atomic.Uint64              // committed: readers stop here
 	failed  atomic.Pointer[Error]      // the log is poisoned
@@ -73,7 +75,7 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.log, s.next = log, log.Next()
+		s.log, s.history, s.next = log, log, log.Next()
 	}
 	s.staging.end = s.next
 	s.mark.Store(s.next)
@@ -134,8 +136,8 @@ func (s *Shard) Written() uint64 {
 
 // Oldest is the first offset that can still be read.
 func (s *Shard) Oldest() uint64 {
-	if s.rep != nil {
-		return max(s.rep.oldest.Load(), s.log.Oldest())
+	if s.ext != nil {
+		return max(s.ext.oldest.Load(), s.history.Oldest())
 	}
 	if s.log != nil {
 		return s.log.Oldest()
