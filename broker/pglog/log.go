@@ -18,6 +18,10 @@ type Log struct {
 	log  *slog.Logger
 	kick chan struct{}
 
+	configuring sync.Mutex                   // orders Configure and the creation of the shard
+	settings    atomic.Pointer[StreamConfig] // for the fields that Configure changes
+	retainNow   chan struct{}
+
 	shard     atomic.Pointer[stream.Shard] // nil: it has not been reached yet
 	seen      atomic.Pointer[seen]         // with the shard; the tailer's to change
 	opened    chan struct{}                // closed with the first shard
@@ -48,8 +52,9 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Log{
 		db: db, all: d, cfg: cfg, log: db.log.With(slog.String("stream", cfg.Shard.Name.String())), kick: make(chan struct{}, 1),
-		opened: make(chan struct{}), stop: stop, tailed: make(chan struct{}),
+		opened: make(chan struct{}), stop: stop, tailed: make(chan struct{}), retainNow: make(chan struct{}, 1),
 	}
+	l.settings.Store(&cfg)
 	l.oldest.Store(cfg.First)
 	l.publisher.l = l
 	l.lastError.Store(&since{errNotYet, time.Now()})

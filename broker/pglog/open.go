@@ -3,8 +3,6 @@ package pglog
 import (
 	"context"
 	"time"
-
-	"felix.dev/felix/broker/stream"
 )
 
 // open makes the shard of what the database has.
@@ -33,11 +31,9 @@ func (l *Log) open(ctx context.Context, p *pool) error {
 	l.id.Store(got.id)
 	l.bytes.Store(got.bytes)
 	l.sinkTo(got.oldest)
-	s, err := stream.OpenMirror(l.cfg.Shard, stream.Mirrored{Proposer: &l.publisher, History: history{l}, Next: got.next})
-	if err != nil {
+	if err := l.openShard(got.next); err != nil {
 		return err
 	}
-	l.shard.Store(s)
 	if l.cfg.Opened != nil {
 		l.cfg.Opened()
 	}

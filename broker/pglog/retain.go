@@ -21,9 +21,10 @@ func (l *Log) retain(ctx context.Context) {
 	every := min(retainEvery, 6*l.db.cfg.PollInterval)
 	said := false
 	wait := every
-	for !sleep(ctx, jittered(wait, l.db.cfg.Jitter), nil) {
+	for !sleep(ctx, jittered(wait, l.db.cfg.Jitter), l.retainNow) {
+		limits := l.settings.Load()
 		wait = every
-		if l.cfg.MaxBytes == 0 && l.cfg.MaxAge == 0 {
+		if limits.MaxBytes == 0 && limits.MaxAge == 0 {
 			wait *= retainSeldom
 		}
 		err := l.trimAll(ctx)
@@ -33,7 +34,7 @@ func (l *Log) retain(ctx context.Context) {
 		switch {
 		case mayNot(err): // a replica may become a primary, and a role may be given more
 			wait = every * retainSeldom
-			if !said && (l.cfg.MaxBytes != 0 || l.cfg.MaxAge != 0) {
+			if !said && (limits.MaxBytes != 0 || limits.MaxAge != 0) {
 				l.log.Warn("skipping retention: the broker's role is not felix_owner, or the database is a replica", slog.Any("error", err))
 			}
 			said = true
@@ -73,13 +74,14 @@ func (l *Log) trim(ctx context.Context, p *pool) (n int64, err error) {
 		return 0, err
 	}
 	defer p.upkeep.leave()
+	limits := l.settings.Load()
 	var maxBytes *int64
 	var maxAge *time.Duration
-	if l.cfg.MaxBytes > 0 {
-		maxBytes = &l.cfg.MaxBytes
+	if limits.MaxBytes > 0 {
+		maxBytes = &limits.MaxBytes
 	}
-	if l.cfg.MaxAge > 0 {
-		maxAge = &l.cfg.MaxAge
+	if limits.MaxAge > 0 {
+		maxAge = &limits.MaxAge
 	}
 	err = p.QueryRow(ctx, "SELECT felix.trim_stream($1, $2, $3, $4)", l.cfg.Stream, maxBytes, maxAge, retainRows).Scan(&n)
 	p.resetIfReadOnly(err)

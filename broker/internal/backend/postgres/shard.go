@@ -21,6 +21,11 @@ type shard struct {
 	open atomic.Pointer[backend.Shard] // nil until the database is reached
 }
 
+// settings returns the part of a stream's configuration that can change.
+func (b *Backend) settings(spec *catalog.StreamSpec) pglog.StreamConfig {
+	return pglog.StreamConfig{Shard: b.Env.ShardConfig(spec, 0), MaxBytes: spec.Retention.MaxBytes, MaxAge: spec.Retention.MaxAge}
+}
+
 // connect opens a stream's shard in the background.
 func (b *Backend) connect(e *catalog.Entry, earlier backend.Counts) (*shard, error) {
 	path, err := b.dsnPath(&e.Spec)
@@ -30,16 +35,15 @@ func (b *Backend) connect(e *catalog.Entry, earlier backend.Counts) (*shard, err
 	d := &shard{}
 	assigned := make(chan struct{})
 	defer close(assigned)
-	d.Log = b.Databases.Open(pglog.StreamConfig{
-		DSNFile: path, Stream: e.Spec.Database.Stream, First: e.FirstOffsets[0], Shard: b.Env.ShardConfig(&e.Spec, 0),
-		MaxBytes: e.Spec.Retention.MaxBytes, MaxAge: e.Spec.Retention.MaxAge,
-		Opened: func() {
-			<-assigned
-			s := d.Shard()
-			d.open.Store(&backend.Shard{Shard: s, Remote: d, OpenedAt: s.Mark(), Earlier: earlier})
-			b.Env.Routes.Notify()
-		},
-	})
+	cfg := b.settings(&e.Spec)
+	cfg.DSNFile, cfg.Stream, cfg.First = path, e.Spec.Database.Stream, e.FirstOffsets[0]
+	cfg.Opened = func() {
+		<-assigned
+		s := d.Shard()
+		d.open.Store(&backend.Shard{Shard: s, Remote: d, OpenedAt: s.Mark(), Earlier: earlier})
+		b.Env.Routes.Notify()
+	}
+	d.Log = b.Databases.Open(cfg)
 	return d, nil
 }
 

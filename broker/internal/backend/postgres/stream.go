@@ -29,6 +29,14 @@ func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error 
 		if e.Deleting || !s.sealed && s.spec == e.Spec {
 			return nil
 		}
+		if !s.sealed {
+			err := d.Configure(s.settings(&e.Spec))
+			if err == nil {
+				s.spec = e.Spec
+			}
+			return err
+		}
+		// The deletion was cancelled.
 		s.shard.Store(nil)
 		s.Env.Routes.Notify()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backend.OperationTimeout)

@@ -1,0 +1,35 @@
+package pglog
+
+import (
+	"felix.dev/felix/broker/stream"
+)
+
+// Configure applies Shard, MaxBytes and MaxAge of cfg without interrupting publishers or
+// subscribers. It ignores the other fields.
+func (l *Log) Configure(cfg StreamConfig) error {
+	if err := cfg.Shard.Validate(); err != nil {
+		return err
+	}
+	l.configuring.Lock()
+	defer l.configuring.Unlock()
+	l.settings.Store(&cfg)
+	select {
+	case l.retainNow <- struct{}{}:
+	default:
+	}
+	if s := l.shard.Load(); s != nil {
+		return s.Reconfigure(cfg.Shard)
+	}
+	return nil
+}
+
+// openShard creates the shard with the current settings.
+func (l *Log) openShard(next uint64) error {
+	l.configuring.Lock()
+	defer l.configuring.Unlock()
+	s, err := stream.OpenMirror(l.settings.Load().Shard, stream.Mirrored{Proposer: &l.publisher, History: history{l}, Next: next})
+	if err == nil {
+		l.shard.Store(s)
+	}
+	return err
+}
