@@ -70,6 +70,8 @@ type Config struct {
 	// Facts are what the broker says of itself to whoever shows the cluster, in a form
 	// that is the assembly's. It must answer at once. Nil: nothing.
 	Facts func() json.RawMessage
+	// DiskFull, if set, reports whether this broker rejects new records for lack of space. It must not block.
+	DiskFull func() bool
 
 	Timings Timings
 	// Now is the clock. Nil: time.Now.

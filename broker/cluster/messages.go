@@ -65,6 +65,7 @@ type report struct {
 	Moves    []moveReport                `json:"moves,omitempty"`
 	Facts    json.RawMessage             `json:"facts,omitempty"` // of Config.Facts
 
+	DiskFull    bool                `json:"disk_full,omitempty"`
 	Quarantined []quorum.Divergence `json:"quarantined,omitempty"`
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/quorum"
@@ -15,7 +16,8 @@ import (
 // peerMonitor stores the latest status report of each peer. It polls each peer on a
 // separate goroutine, so that an unresponsive peer does not delay the others.
 type peerMonitor struct {
-	c *Cluster
+	c       *Cluster
+	anyFull atomic.Bool // a report in heard has DiskFull
 
 	mu      sync.Mutex
 	heard   map[string]lastReport // by node
@@ -165,6 +167,7 @@ func (n *peerMonitor) hear(r *report) {
 	before := n.heard[r.Node]
 	if before.at.IsZero() || r.Since >= before.report.Since || r.Instance != before.report.Instance {
 		n.heard[r.Node] = lastReport{report: *r, at: time.Now()}
+		n.updateAnyFull()
 	}
 	n.mu.Unlock()
 	n.follow()

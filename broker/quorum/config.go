@@ -55,6 +55,10 @@ type NodeConfig struct {
 	// the system's have theirs, see FileState.
 	State func(path string) (StateStore, error)
 
+	// Admit, if set, is called before a command entry is stored. An error counts as a failed
+	// write of the log. It must not block.
+	Admit func(group uint32, data []byte) error
+
 	Metrics Metrics
 	Log     *slog.Logger // nil: nothing is logged
 }

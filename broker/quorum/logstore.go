@@ -188,6 +188,11 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 func (s *logStore) write(logs []*raft.Log) (size int, err error) {
 	batch := make([]wal.Entry, len(logs))
 	for i, l := range logs {
+		if admit := s.g.n.cfg.Admit; admit != nil && l.Type == raft.LogCommand {
+			if err := admit(s.g.id, l.Data); err != nil {
+				return 0, err
+			}
+		}
 		batch[i] = wal.Entry{Index: l.Index, Term: l.Term, Type: uint8(l.Type), Data: l.Data}
 		size += len(l.Data)
 	}

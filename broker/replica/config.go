@@ -53,6 +53,8 @@ type Config struct {
 	// Changed is told when shards came or went, or serving began or ended. It must not
 	// block and not call the group. nil: nobody is.
 	Changed func()
+	// Admit, if set, can reject a publish or import on the leader before it is proposed. It must not block.
+	Admit func(key ShardKey) error
 
 	EntryBytes      int           // of one entry, unless a publish alone is larger [1 MiB]
 	InflightEntries int           // entries under way [4]
@@ -114,6 +116,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Moved == nil {
 		c.Moved = func(string, uint64) *stream.Moved { return nil }
+	}
+	if c.Admit == nil {
+		c.Admit = func(ShardKey) error { return nil }
 	}
 	if c.Changed == nil {
 		c.Changed = func() {}

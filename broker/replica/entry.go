@@ -35,6 +35,11 @@ const (
 
 var errBadEntry = errors.New("replica: entry cannot be read")
 
+// CarriesRecords reports whether applying a Raft entry appends to shard logs.
+func CarriesRecords(entry []byte) bool {
+	return len(entry) >= entryHeader && (entry[1] == kindBatch || entry[1] == kindImport)
+}
+
 // reader takes an encoding apart; short is set by the first read beyond its end.
 type reader struct {
 	b     []byte

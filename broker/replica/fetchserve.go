@@ -23,6 +23,7 @@ type Fetches struct {
 	mu     sync.RWMutex // a leaf
 	groups map[uint32]*Group
 	turns  chan struct{}
+	owned  func(key ShardKey, from uint64, maxBytes int) (Page, error) // set by ServeOwned
 }
 
 // NewFetches serves no group yet.
@@ -79,6 +80,9 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 
 // read makes the answer to one request.
 func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
+	if q.group == ownedGroup && f.owned != nil {
+		return f.readOwned(q).append(out), frames
+	}
 	f.mu.RLock()
 	g := f.groups[q.group]
 	f.mu.RUnlock()

@@ -124,18 +124,8 @@ func (f *filling) step(ctx context.Context, c net.Conn) error {
 		at = f.oldest
 	}
 	q := request{f.s.g.cfg.Group, f.s.key, at, uint32(f.s.g.cfg.FetchBytes)}
-	b, err := q.append(nil)
-	if err != nil {
-		return err
-	}
-	if err := c.SetDeadline(time.Now().Add(fetchTimeout)); err != nil || ctx.Err() != nil {
-		return errors.Join(err, context.Cause(ctx))
-	}
-	if _, err := c.Write(b); err != nil {
-		return err
-	}
-	var p page
-	if p, f.buf, err = readPage(c, f.buf); err != nil {
+	p, buf, err := exchange(ctx, c, q, f.buf)
+	if f.buf = buf; err != nil {
 		return err
 	}
 	switch p.status {

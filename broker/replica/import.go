@@ -14,6 +14,9 @@ import (
 // Import appends to a shard on all replicas and returns its new end. Only the leader accepts it.
 // The caller must ensure that every broker supports import entries.
 func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (next uint64, err error) {
+	if err := g.cfg.Admit(key); err != nil {
+		return 0, err
+	}
 	data, err := encodeImport(key, in)
 	if err == nil { // an entry that cannot be decoded would stop every replica
 		_, _, err = readImport(data[entryHeader:])

@@ -92,7 +92,7 @@ func (w *proposer) refuse(s *shard, p *stream.Publish) error {
 	if size := batchHeader + itemSize(p); size > quorum.MaxEntryBytes {
 		return tooLarge(len(p.Records.Bytes), quorum.MaxEntryBytes-batchHeader-itemHeader-itemID)
 	}
-	return nil
+	return w.g.cfg.Admit(s.key)
 }
 
 // startLocked says that the caller is to send now. The caller holds mu.

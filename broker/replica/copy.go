@@ -1,0 +1,71 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"felix.dev/felix/broker/seglog"
+)
+
+// ownedGroup stands in a fetch request for a shard that has one owner and no group.
+const ownedGroup = 0
+
+// Page is a run of committed records, with the range of offsets that its source holds.
+type Page struct {
+	Oldest, Next uint64
+	// Records is empty if the requested offset is outside the range.
+	Records []seglog.Record
+}
+
+// ServeOwned also serves unreplicated shards, which read supplies. Call it before Serve.
+func (f *Fetches) ServeOwned(read func(key ShardKey, from uint64, maxBytes int) (Page, error)) {
+	f.owned = read
+}
+
+func (f *Fetches) readOwned(q *request) *page {
+	p, err := f.owned(q.key, q.from, int(q.maxBytes))
+	switch {
+	case errors.Is(err, ErrNoShard):
+		return &page{status: statusNoShard}
+	case err != nil:
+		return &page{status: statusUnreadable}
+	}
+	return &page{status: statusOK, oldest: p.Oldest, next: p.Next, records: p.Records}
+}
+
+// FetchOwned reads a page of an unreplicated shard over a connection of peer.KindFetch. It
+// returns errors.ErrUnsupported if the other broker serves only replicated shards.
+func FetchOwned(ctx context.Context, c net.Conn, key ShardKey, from uint64, maxBytes int) (Page, error) {
+	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
+	defer unhook()
+	p, _, err := exchange(ctx, c, request{ownedGroup, key, from, uint32(maxBytes)}, nil)
+	switch {
+	case err != nil:
+		return Page{}, err
+	case p.status == statusNoGroup:
+		return Page{}, errors.ErrUnsupported
+	case p.status == statusNoShard:
+		return Page{}, errNoRecords
+	case p.status != statusOK:
+		return Page{}, fmt.Errorf("replica: fetch: the peer cannot read offset %d; see its log", from)
+	}
+	return Page{Oldest: p.oldest, Next: p.next, Records: p.records}, nil
+}
+
+// exchange sends a fetch request and reads the response, using buf as readPage does.
+func exchange(ctx context.Context, c net.Conn, q request, buf []byte) (page, []byte, error) {
+	b, err := q.append(nil)
+	if err != nil {
+		return page{}, buf, err
+	}
+	if err := c.SetDeadline(time.Now().Add(fetchTimeout)); err != nil || ctx.Err() != nil {
+		return page{}, buf, errors.Join(err, context.Cause(ctx))
+	}
+	if _, err := c.Write(b); err != nil {
+		return page{}, buf, err
+	}
+	return readPage(c, buf)
+}
