@@ -143,6 +143,10 @@ fuzz: ## Run every fuzz target (FUZZTIME, default 10s each)
 bench: ## Go benchmarks of the hot paths (COUNT, OLD=file to compare with)
 	hack/bench.sh
 
+.PHONY: bench-compare
+bench-compare: ## Compare QUIC and TCP with NATS; writes a table and a plot to dist/ (ARGS="-n 1 -idle 2000" is shorter)
+	test/bench/table.sh -only '^transports' -duration 2s $(ARGS)
+
 ##@ Source
 
 .PHONY: fmt

@@ -159,6 +159,7 @@ func newPlan(s settings) *plan {
 	s.failover(p)
 	s.idleCluster(p)
 	s.manyStreams(p)
+	s.transportCases(p)
 	return p
 }
 

@@ -4,7 +4,8 @@
 //	test/bench/table.sh    # builds the programs first
 //	go run ./test/bench -felix bin/felix -quiclimit PATH -natsbench PATH
 //
-// The reference programs are not in this repository. quiclimit measures quic-go without a
+// `make bench-compare` runs the "transports" groups against ./natsfanout. The other
+// reference programs are not in this repository. quiclimit measures quic-go without a
 // broker, and natsbench applies the same load to an embedded NATS server. Comparisons
 // whose reference program is missing are skipped.
 //

@@ -32,14 +32,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	n := f.Int("n", 5, "number of rounds")
 	f.DurationVar(&s.duration, "duration", time.Second, "publishing time of a run")
 	f.StringVar(&s.dir, "dir", "", "data directory for Felix and the reference programs (default: the temporary directory)")
-	f.IntVar(&s.idle, "idle", 10000, "number of subscriptions in the idle case")
-	f.IntVar(&s.many, "many", 1000, "number of subscriptions in the case where 10% stall")
+	f.IntVar(&s.idle, "idle", 10000, "number of subscriptions in the idle case, and of connections in the largest transports case")
+	f.IntVar(&s.many, "many", 1000, "number of subscriptions in the case where 10% stall, and of connections in the paced transports case")
 	f.IntVar(&s.streams, "streams", 10000, "number of streams in the many-streams cases, which are compared with a tenth as many")
 	only := f.String("only", "", "run only groups whose name matches this regular expression")
 	list := f.Bool("list", false, "print the commands without running them")
 	product := f.String("felix", "bin/felix", "path of the felix binary")
 	limit := f.String("quiclimit", os.Getenv("QUICLIMIT"), "reference program (also QUICLIMIT); if empty, its comparisons are skipped")
 	peer := f.String("natsbench", os.Getenv("NATSBENCH"), "reference program (also NATSBENCH); if empty, its comparisons are skipped")
+	fanout := f.String("natsfanout", "", "path of the natsfanout binary; if empty, its comparisons are skipped")
+	svg := f.String("svg", "", "write a plot of the ratios to this file")
 	rawName := f.String("raw", "", "write a JSON line for each run to this file")
 	timeout := f.Duration("timeout", 15*time.Minute, "time limit for one run")
 	strict := f.Bool("strict", false, "fail if a Felix run fails or a result is outside its threshold")
@@ -65,7 +67,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		raw = file
 	}
 	r := &runner{
-		paths:   map[tool]string{felix: *product, quiclimit: *limit, natsbench: *peer},
+		paths:   map[tool]string{felix: *product, quiclimit: *limit, natsbench: *peer, natsfanout: *fanout},
 		timeout: *timeout, raw: raw, log: stderr,
 	}
 	results, err := r.rounds(ctx, p.groups, *n)
@@ -80,6 +82,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		date: time.Now().Format(time.DateOnly), version: versionOf(results), machine: machine(ctx),
 		rounds: *n, duration: s.duration.String(),
 	}, rows)
+	if *svg != "" {
+		err = errors.Join(err, os.WriteFile(*svg, plot(rows), 0o644)) //nolint:gosec // the plot is public
+	}
 	if err == nil && *strict {
 		err = checkThresholds(rows)
 	}

@@ -175,7 +175,7 @@ func (r *row) thresholdText() string {
 	if r.cell.reference == nil {
 		return sign + " " + quantity(r.limit, r.unit)
 	}
-	return fmt.Sprintf("%s %g×", sign, r.limit)
+	return fmt.Sprintf("%s %.3g×", sign, r.limit)
 }
 
 // quantity writes a number with three digits in a unit that people read.

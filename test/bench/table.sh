@@ -15,6 +15,7 @@ mkdir -p dist
 version=$(git describe --tags --always --dirty 2>/dev/null || echo unknown)
 CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=$version" -o dist/felix-bench ./cmd/felix
 go build -buildvcs=false -o dist/bench-table ./test/bench
+CGO_ENABLED=0 go build -C test/bench/natsfanout -buildvcs=false -trimpath -o "$root/dist/natsfanout" .
 
 if [ -n "${REFERENCES:-}" ]; then
 	for name in quiclimit natsbench; do
@@ -28,5 +29,6 @@ export QUICLIMIT=${QUICLIMIT:-} NATSBENCH=${NATSBENCH:-}
 [ -n "$NATSBENCH" ] || echo "table.sh: no natsbench (REFERENCES or NATSBENCH): skipping its comparisons" >&2
 
 stamp=$(date +%Y%m%d-%H%M%S)
-dist/bench-table -felix dist/felix-bench -raw "dist/bench-$stamp.jsonl" "$@" | tee "dist/bench-$stamp.md"
-echo "saved: dist/bench-$stamp.md dist/bench-$stamp.jsonl" >&2
+dist/bench-table -felix dist/felix-bench -natsfanout dist/natsfanout -svg "dist/bench-$stamp.svg" \
+	-raw "dist/bench-$stamp.jsonl" "$@" | tee "dist/bench-$stamp.md"
+echo "saved: dist/bench-$stamp.md dist/bench-$stamp.svg dist/bench-$stamp.jsonl" >&2

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+const (
+	// natsfanout is the reference program in the directory of that name.
+	natsfanout tool = "natsfanout"
+	// connectionsConfig is relative to the repository's root.
+	connectionsConfig = "test/bench/connections.yaml"
+)
+
+var transports = [...]string{"tcp", "quic"}
+
+// workload is a fan-out with one connection per subscriber. A rate of 0 saturates the subscribers.
+type workload struct{ size, subscribers, rate int }
+
+// measure is a figure that both Felix and natsfanout report.
+type measure struct {
+	name, unit, key string
+	inverse         bool
+	relation        relation
+}
+
+var (
+	efficiency    = measure{"deliveries per CPU second", "1/s", "broker_cpu_s_per_mdeliveries", true, atLeast}
+	residentSet   = measure{"server RSS", "bytes", "broker_rss_bytes", false, atMost}
+	medianLatency = measure{"median latency", "us", "p50_from_send_us", false, atMost}
+)
+
+// target is the factor by which Felix should be better than NATS, in the order of transports.
+type target struct {
+	measure
+	factors [len(transports)]float64
+}
+
+// transportCases adds the cases of `make bench-compare`.
+func (s settings) transportCases(p *plan) {
+	memory := target{residentSet, [...]float64{1.3, 0.8}}
+	p.againstNATS(s, workload{256, 100, 0}, target{efficiency, [...]float64{6, 2.5}})
+	p.againstNATS(s, workload{4 << 10, 100, 0}, target{efficiency, [...]float64{2, 0.8}})
+	p.againstNATS(s, workload{64 << 10, 10, 0}, target{efficiency, [...]float64{1.2, 0.45}})
+	p.againstNATS(s, workload{256, s.many, 10}, target{efficiency, [...]float64{1.2, 0.7}}, memory)
+	p.againstNATS(s, workload{256, s.idle, 1}, memory)
+	p.againstNATS(s, workload{256, 1, 500}, target{medianLatency, [...]float64{1, 0.7}})
+
+	const name = "transports: half stalled"
+	p.group(name, s.overEachTransport("slow", "--fanout", "100", "--stalled", "50", "--conns", "1")...)
+	for _, t := range transports {
+		p.judge(name, "50 of 100 subscriptions stalled on one connection: share of rate kept, "+t, "",
+			value{command: t, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
+	}
+}
+
+func (p *plan) againstNATS(s settings, w workload, targets ...target) {
+	scenario, label := "fanout", fmt.Sprintf("%d B x %d", w.size, w.subscribers)
+	if w.rate > 0 {
+		scenario, label = "latency", fmt.Sprintf("%s at %d/s", label, w.rate)
+	}
+	n := strconv.Itoa(w.subscribers)
+	// NATS buffers the window once per subscriber, and a larger total slows it down.
+	window := min(4<<20, 200<<20/max(w.subscribers, 1))
+	load := []string{"--size", strconv.Itoa(w.size), "--fanout", n, "--rate", strconv.Itoa(w.rate), "--window", strconv.Itoa(window)}
+	commands := s.overEachTransport(append([]string{scenario, "--conns", n, "--config", connectionsConfig}, load...)...)
+	name := "transports: " + label
+	p.group(name, slices.Insert(commands, 1, command{name: nats, tool: natsfanout, args: slices.Concat(load, s.timing())})...)
+	for _, want := range targets {
+		for i, t := range transports {
+			limit := want.factors[i]
+			if want.relation == atMost {
+				limit = 1 / limit
+			}
+			p.compare(name, fmt.Sprintf("%s: %s, %s", label, want.name, t), want.unit,
+				value{t, want.key, want.inverse}, value{nats, want.key, want.inverse}, want.relation, limit)
+		}
+	}
+}
+
+func (s settings) timing() []string {
+	return []string{"--duration", s.duration.String(), "--warmup", s.duration.String()}
+}
+
+func (s settings) overEachTransport(args ...string) []command {
+	var commands []command
+	for _, t := range transports {
+		c := s.felix(slices.Concat(args, s.timing(), []string{"--transport", t})...)
+		c.name = t
+		commands = append(commands, c)
+	}
+	return commands
+}
