@@ -37,12 +37,18 @@ type flushState struct {
 
 // runFlusher flushes appended records and reports them, until the log is idle or stopping.
 func (l *Log) runFlusher() {
-	st := &l.flushing
-	if st.timer == nil {
-		st.done = make(chan error, 1)
-		st.timer = time.NewTimer(time.Hour)
-		st.timer.Stop()
+	for l.flushUntilIdle(&l.flushing) {
+		l.flushing.done, l.flushing.timer = nil, nil // an idle log does not pay for them
+		if l.flusher.retire() {
+			return
+		}
 	}
+}
+
+// flushUntilIdle returns false if the log is stopping.
+func (l *Log) flushUntilIdle(st *flushState) bool {
+	st.done, st.timer = make(chan error, 1), time.NewTimer(time.Hour)
+	st.timer.Stop()
 	// The idle check shares the signal channel, which keeps a timer out of every select.
 	var lingered atomic.Bool
 	linger := time.AfterFunc(workerLinger, func() {
@@ -60,14 +66,14 @@ func (l *Log) runFlusher() {
 			l.endSync(*st.running, err)
 			st.running = nil
 		case <-l.stopping:
-			return
+			return false
 		}
 		if st.running == nil {
 			l.flush(st, due)
 		}
 		l.report(st)
-		if lingered.Load() && st.running == nil && st.armed == 0 && l.flusher.retire() {
-			return
+		if lingered.Load() && st.running == nil && st.armed == 0 {
+			return true
 		}
 	}
 }

@@ -31,6 +31,9 @@ func (b *blockers) add(s *Subscription) {
 	if s.queue.Load().OnFull != Block { // checked under mu, because the policy can change
 		return
 	}
+	if b.subs == nil {
+		b.subs = make(map[*Subscription]time.Time)
+	}
 	if _, ok := b.subs[s]; !ok {
 		b.count.Add(1)
 	}

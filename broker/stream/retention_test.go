@@ -115,3 +115,19 @@ func TestRetentionBySizeKeepsTailRing(t *testing.T) {
 		}
 	})
 }
+
+func TestQuietShardEndsWithinSizeLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 512 << 10
+		failed := func(err error) { t.Error(err) }
+		s := openRetained(t, faultfs.New(1), failed)
+		s.Retain(s.retention.log, seglog.Retention{MaxBytes: limit}, failed)
+		for range 100 {
+			mustPublish(t, s, string(make([]byte, 10<<10)))
+			time.Sleep(minRetentionWait + time.Second)
+			if i := s.Info(); i.LogBytes > limit || i.Oldest > 0 && i.LogBytes < limit*7/8 {
+				t.Fatalf("%+v", i)
+			}
+		}
+	})
+}

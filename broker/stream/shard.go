@@ -3,7 +3,6 @@ package stream
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -92,9 +91,7 @@ func newShard(cfg Config) *Shard {
 	s := &Shard{cfg: cfg, producers: newProducers(), closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes}, next: cfg.First}
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.queue.idle.L = &s.queue.mu
-	s.blockers.subs = make(map[*Subscription]time.Time)
 	s.blockers.moved = make(chan struct{}, 1)
-	s.subs.byID = make(map[uint64]*Subscription)
 	s.subs.queue = cfg.Queue
 	return s
 }

@@ -50,6 +50,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	}
 	sub.start, sub.live, sub.idleAt = start, live, mark
 	sub.next.Store(start)
+	if s.subs.byID == nil {
+		s.subs.byID = make(map[uint64]*Subscription)
+	}
 	s.subs.byID[o.ID] = sub
 	sub.bindReader()
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {

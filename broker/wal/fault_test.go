@@ -248,3 +248,23 @@ func TestDiskFillsUp(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestExhaustedDescriptorsDoNotPoison(t *testing.T) {
+	for _, op := range []faultfs.Op{faultfs.OpOpen, faultfs.OpSyncDir} {
+		fsys := faultfs.New(1)
+		cfg := testConfig(fsys)
+		cfg.FileBytes = 700
+		l, _ := mustOpen(t, cfg)
+		e := mustEntries(t, l, "e")
+		appendNext := func() error { return e.Append(entryRange(e.Last()+1, e.Last()+1, 1, 40)) }
+		fsys.Inject(faultfs.Fault{Op: op, Times: -1, Err: syscall.EMFILE})
+		var err error
+		for i := 0; err == nil && i < 100; i++ {
+			err = appendNext()
+		}
+		do(t, mustBe(ErrNoDescriptors, err))
+		fsys.Heal()
+		do(t, appendNext())
+		mustClose(t, l)
+	}
+}

@@ -1,0 +1,47 @@
+//go:build unix
+
+package broker
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+)
+
+func TestMoreStreamsThanDescriptors(t *testing.T) {
+	const child, limit, streams = "FELIX_TEST_LOW_NOFILE", 64, 100
+	if os.Getenv(child) == "" { // the limit applies to the whole process
+		t.Parallel()
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), child+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: limit, Max: limit}); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	for round := range 2 {
+		r := run(t, dir)
+		c, api := r.client(), r.admin()
+		for i := range streams {
+			name := fmt.Sprint("s", i)
+			if round == 0 {
+				if _, _, err := api.CreateStream(r.ctx(), admin.StreamSpec{Name: named(name), Durability: "Durable"}, ""); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.publish(c, name, round, 1)
+			r.read(c, name, client.Earliest(), 0, round+1)
+		}
+		_ = c.Close()
+		r.stop()
+	}
+}
