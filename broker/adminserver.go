@@ -45,6 +45,9 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 		Authorizer: admin.TokenAuthorizer{Verifier: b.tokens(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
 		Gatherer:   b.cfg.Registry, Readiness: b.readiness, Log: b.log,
 	}
+	if b.cfg.Relay == nil {
+		cfg.Backups = adminapi.Backups{Streams: api}
+	}
 	if cfg.TLS, err = b.adminTLS(); err != nil {
 		return err
 	}

@@ -173,7 +173,10 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, in, 
 
 func (c *Client) send(ctx context.Context, method, path string, q url.Values, in any) (*http.Response, error) {
 	var body io.Reader
-	if in != nil {
+	contentType := "application/json"
+	if records, ok := in.(logBody); ok {
+		body, contentType = bytes.NewReader(records), logContentType
+	} else if in != nil {
 		data, err := json.Marshal(in)
 		if err != nil {
 			return nil, fmt.Errorf("admin: encode request: %w", err)
@@ -189,7 +192,7 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 		return nil, fmt.Errorf("admin: create request: %w", err)
 	}
 	if in != nil {
-		req.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Content-Type", contentType)
 	}
 	token := c.Token
 	if c.TokenSource != nil {

@@ -79,6 +79,7 @@ var bodyTypes = []reflect.Type{
 	reflect.TypeFor[Check](), reflect.TypeFor[Readiness](), reflect.TypeFor[Error](),
 	reflect.TypeFor[VerifyRequest](), reflect.TypeFor[Verification](),
 	reflect.TypeFor[CreateRequest](), reflect.TypeFor[StreamChange](), reflect.TypeFor[DeleteRequest](),
+	reflect.TypeFor[RestoreRequest](), reflect.TypeFor[FinishRestoreRequest](), reflect.TypeFor[ImportResult](),
 	reflect.TypeFor[Stream](), reflect.TypeFor[StreamList](), reflect.TypeFor[SubscriptionList](),
 	reflect.TypeFor[ClusterRequest](), reflect.TypeFor[SetClusterRequest](), reflect.TypeFor[ClusterStatus](),
 }
@@ -203,7 +204,7 @@ func TestOpenAPIExamples(t *testing.T) {
 				if open := op.Security != nil && len(op.Security) == 0; open == (status == http.StatusUnauthorized) {
 					t.Errorf("status without a token is %d, documented as unauthenticated: %t", status, open)
 				}
-				status, _, body := h.request(method, target, h.token(systemTenant, "tenant.manage:*", "stream.manage:*"), request)
+				status, _, body := h.request(method, target, h.token(systemTenant, "tenant.manage:*", "stream.manage:*", "stream.publish:*", "stream.subscribe:*"), request)
 				response, documented := op.Responses[strconv.Itoa(status)]
 				if !documented || status >= http.StatusMultipleChoices {
 					t.Fatalf("status %d is not a documented success: %s", status, body)

@@ -55,6 +55,7 @@ func (s *Server) apiRoutes(mux router) {
 	mux.Handle("/v1/subscriptions/{id}", s.methods(map[string]handler{
 		http.MethodDelete: s.authenticated(s.endSubscription),
 	}))
+	s.backupRoutes(mux)
 	s.clusterRoutes(mux)
 }
 
@@ -80,7 +81,7 @@ func (s *Server) methods(by map[string]handler) http.Handler {
 // wrap bounds the body and writes the error, if there is one.
 func (s *Server) wrap(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, s.cfg.MaxBodyBytes)
+		r.Body = http.MaxBytesReader(w, r.Body, s.bodyLimit(r))
 		err := h(w, r)
 		if err == nil {
 			return

@@ -23,6 +23,8 @@ type Config struct {
 	Authorizer    Authorizer
 	// Cluster is nil for a standalone broker.
 	Cluster Cluster
+	// Backups is nil for a relay.
+	Backups Backups
 	// Consistency is nil unless the broker is a cluster member.
 	Consistency Consistency
 	// HealthOnly serves /healthz, /readyz and /metrics and nothing else, for a port that

@@ -147,6 +147,8 @@ type Stream struct {
 	CreatedAt time.Time `json:"created_at"`
 	// State of each shard.
 	Shards []Shard `json:"shards"`
+	// Restore that created the stream, if any.
+	Restore Restore `json:"restore,omitzero"`
 	// Records that the change discards. Only in the response to an update.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -159,6 +161,8 @@ type Shard struct {
 	OldestOffset uint64 `json:"oldest_offset"`
 	// Offset of the next record.
 	NextOffset uint64 `json:"next_offset"`
+	// Offsets between the oldest and the next that a restore or recovery skipped.
+	GapOffsets uint64 `json:"gap_offsets,omitempty"`
 	// Size of the log.
 	LogBytes int64 `json:"log_bytes"`
 	// Bytes in the tail ring.

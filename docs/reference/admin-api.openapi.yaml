@@ -163,6 +163,125 @@ paths:
         '204':
           description: The stream was deleted.
         default: {$ref: '#/components/responses/Error'}
+  /v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/log:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+      - name: shard
+        in: path
+        required: true
+        description: Shard index, from 0.
+        schema: {type: integer, format: uint32}
+        example: 0
+      - name: incarnation
+        in: query
+        required: true
+        description: Incarnation of the stream.
+        schema: {type: string}
+    get:
+      operationId: readLog
+      summary: Read a page of committed log records
+      parameters:
+        - name: from
+          in: query
+          description: First offset to return. Raised to the oldest retained offset.
+          schema: {type: integer, format: uint64}
+      responses:
+        '200':
+          description: About 1 MiB of records, or one larger record, in the backup format. Empty at the end of the log.
+          headers:
+            Felix-Oldest-Offset:
+              description: Oldest retained offset.
+              schema: {type: integer, format: uint64}
+            Felix-Next-Offset:
+              description: Committed mark.
+              schema: {type: integer, format: uint64}
+          content:
+            application/vnd.felix.log.v1: {}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: importLog
+      summary: Append log records to a stream that is being restored
+      requestBody:
+        description: Up to 16 MiB of records in the backup format. Records that the shard already has are ignored.
+        content:
+          application/vnd.felix.log.v1: {}
+      responses:
+        '200':
+          description: The records are durable.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ImportResult'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/restores:
+    post:
+      operationId: beginRestore
+      summary: Begin or resume the restore of a stream
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RestoreRequest'}
+            example: {spec: {tenant: shop, namespace: default, stream: invoices}, source: nightly, first_offsets: [0], highest_offset: 42}
+      responses:
+        '200':
+          description: The stream, which rejects clients while the restore is pending.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/restores/{tenant}/{namespace}/{stream}/finish:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+    post:
+      operationId: finishRestore
+      summary: Open a restored stream to clients
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/FinishRestoreRequest'}
+            example: {incarnation: 5f0c2a9be1d34c7a8b6e4d2f1a3c5e7b, next_offsets: [42]}
+      responses:
+        '200':
+          description: The restored stream.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
   /v1/subscriptions:
     get:
       operationId: listSubscriptions
@@ -605,6 +724,60 @@ components:
           description: Records that the change discards. Only in the response to an update.
           type: array
           items: {type: string}
+        restore:
+          description: Restore that created the stream, if any.
+          $ref: '#/components/schemas/Restore'
+    Restore:
+      description: The restore that created a stream.
+      type: object
+      properties:
+        source:
+          description: Identifier of the restored data.
+          type: string
+        pending:
+          description: Whether the restore is incomplete, in which case the stream rejects clients.
+          type: boolean
+        resume_offset:
+          description: Offset of each shard's first record published after the restore.
+          type: integer
+          format: uint64
+    RestoreRequest:
+      description: A request to begin or resume the restore of a stream.
+      type: object
+      properties:
+        spec:
+          description: Settings of the stream. A standalone broker restores a Quorum stream as Durable.
+          $ref: '#/components/schemas/StreamSpec'
+        source:
+          description: Identifier of the restored data, up to 512 bytes. Repeating it returns the existing stream.
+          type: string
+        first_offsets:
+          description: First offset of each shard. Durable and Quorum streams only.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+        highest_offset:
+          description: Highest offset that the original stream is known to have reached.
+          type: integer
+          format: uint64
+    FinishRestoreRequest:
+      description: A request to complete the restore of a stream.
+      type: object
+      properties:
+        incarnation:
+          description: Incarnation of the stream being restored.
+          type: string
+        next_offsets:
+          description: Offset that each shard must have reached.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+    ImportResult:
+      description: The state of a shard after an import.
+      type: object
+      properties:
+        next_offset:
+          description: Offset at which the next import continues.
+          type: integer
+          format: uint64
     Shard:
       description: The state of one shard.
       type: object
@@ -619,6 +792,10 @@ components:
           format: uint64
         next_offset:
           description: Offset of the next record.
+          type: integer
+          format: uint64
+        gap_offsets:
+          description: Offsets between the oldest and the next that a restore or recovery skipped.
           type: integer
           format: uint64
         log_bytes:

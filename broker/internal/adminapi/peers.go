@@ -35,6 +35,7 @@ type shardStatus struct {
 
 // Register reports the shards that this broker serves to its peers.
 func (s *Peers) Register(streams *registry.Registry) {
+	s.registerLogs(streams)
 	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {
@@ -96,7 +97,7 @@ func (s *Peers) query(ctx context.Context, node string, keys []route.Key, at map
 			k := at[key]
 			if got := known[key]; got != nil {
 				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
-				k.Subscriptions, k.Error, k.Detail = got.Subscriptions, got.Error, got.Detail
+				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
 				continue
 			}
 			k.Error = fmt.Sprintf("shard status is unknown: its broker %s did not report it", node)

@@ -87,7 +87,7 @@ func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin
 func streamView(s *registry.Stream) admin.Stream {
 	e := s.Entry
 	out := admin.Stream{Spec: admin.SpecOf(e.Spec), Incarnation: e.Incarnation, CreatedAt: e.CreatedAt, Shards: make([]admin.Shard, e.Spec.Shards)}
-	out.Spec.Owner = admin.Owner(e.Owner)
+	out.Spec.Owner, out.Restore = admin.Owner(e.Owner), admin.Restore(e.Restore)
 	for i := range out.Shards {
 		k, st := &out.Shards[i], s.Status(i)
 		k.Shard = uint32(i)
@@ -96,7 +96,7 @@ func streamView(s *registry.Stream) admin.Stream {
 			k.Leader = st.Leader
 		}
 		describeShard(k, &st)
-		if st.Shard == nil && k.Error == "" && s.Rejection != nil {
+		if (st.Shard == nil || e.Restore.Pending) && k.Error == "" && s.Rejection != nil {
 			k.Error = s.Rejection.Message
 		}
 	}
@@ -108,6 +108,7 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 	if s := st.Shard; s != nil {
 		info := s.Info()
 		k.OldestOffset, k.NextOffset = info.Oldest, info.Mark
+		k.GapOffsets = info.Mark - min(info.Oldest, info.Mark) - s.Between(info.Oldest, info.Mark)
 		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
 		if s.Remote != nil {
 			k.LogBytes, k.Note = s.Remote.Bytes(), s.Remote.Note()

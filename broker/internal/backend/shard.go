@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -18,12 +19,22 @@ type Shard struct {
 	Health *Health
 	// Remote is the database that stores the records, if any.
 	Remote Remote
+	// Archive is nil unless the shard is Durable or Quorum.
+	Archive Archive
 	// OpenedAt is the committed mark when the shard was opened.
 	OpenedAt uint64
 	// Skipped, if set, counts the offsets since OpenedAt that hold no record.
 	Skipped func() uint64
 	// Earlier holds the counts from before the shard was reopened, so that metrics never decrease.
 	Earlier Counts
+}
+
+// Archive gives backups and restores access to the log of a shard that this broker serves.
+type Archive interface {
+	// Records reads whole log records, which may extend beyond the committed mark.
+	Records(from uint64, maxBytes int) ([]seglog.Record, error)
+	// Import appends durably and returns the shard's next offset.
+	Import(ctx context.Context, in stream.Import) (uint64, error)
 }
 
 // Remote describes storage outside the broker.
@@ -39,7 +50,7 @@ type Counts struct{ Records, Dropped uint64 }
 // Counts returns the totals since the broker started.
 func (s *Shard) Counts() Counts {
 	info := s.Info()
-	records := info.Mark - min(s.OpenedAt, info.Mark)
+	records := s.Between(s.OpenedAt, info.Mark)
 	if s.Skipped != nil {
 		records -= min(s.Skipped(), records)
 	}

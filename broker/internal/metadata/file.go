@@ -94,11 +94,11 @@ func (d *deletion) wait(ctx context.Context) error {
 }
 
 // Create implements Store.
-func (f *File) Create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (*catalog.Entry, bool, error) {
+func (f *File) Create(ctx context.Context, cmd catalog.CreateStream) (*catalog.Entry, bool, error) {
 	var e catalog.Entry
 	var created bool
-	err := f.change(ctx, spec.Name, func() (err error) {
-		e, created, err = f.catalog.CreateFor(owner, spec, requestID)
+	err := f.change(ctx, cmd.Spec.Name, func() (err error) {
+		e, created, err = f.catalog.CreateFrom(cmd)
 		return err
 	})
 	return &e, created, err

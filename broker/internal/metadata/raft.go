@@ -48,15 +48,14 @@ func (s *Raft) Changes() (names []catalog.Name, next <-chan struct{}) {
 }
 
 // Create implements Store.
-func (s *Raft) Create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (*catalog.Entry, bool, error) {
+func (s *Raft) Create(ctx context.Context, cmd catalog.CreateStream) (*catalog.Entry, bool, error) {
 	incarnation, err := catalog.NewIncarnation(rand.Reader)
 	if err != nil {
 		return nil, false, err
 	}
 	r, err := s.proposeAssignment(ctx, func(v placement.View) catalog.Command {
-		return catalog.CreateStream{
-			Spec: spec, Incarnation: incarnation, RequestID: requestID, Owner: owner, Places: placement.Shards(v, spec, 0),
-		}
+		cmd.Incarnation, cmd.Places = incarnation, placement.Shards(v, cmd.Spec, 0)
+		return cmd
 	})
 	return r.Entry, r.Created, err
 }

@@ -18,8 +18,9 @@ type Store interface {
 	// and a channel that the next change closes. Calls must not overlap.
 	Changes() (names []catalog.Name, next <-chan struct{})
 
-	// Create adds a stream, or returns the one that an equivalent request created.
-	Create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (e *catalog.Entry, created bool, err error)
+	// Create adds a stream, or returns the one that an equivalent request created. It fills in
+	// the incarnation and the assignments.
+	Create(ctx context.Context, cmd catalog.CreateStream) (e *catalog.Entry, created bool, err error)
 	// Update changes a stream's settings or owner.
 	Update(ctx context.Context, name catalog.Name, change catalog.Change) (*catalog.Entry, error)
 	// Delete marks a stream as Deleting and waits for its tombstone.

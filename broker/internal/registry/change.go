@@ -29,7 +29,13 @@ func (r *Registry) change(ctx context.Context, do func(context.Context) error) e
 
 // Create creates a stream and waits until it is usable. Repeating a request succeeds with created false.
 func (r *Registry) Create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (s *Stream, created bool, err error) {
-	spec = spec.Normalized()
+	return r.CreateFrom(ctx, catalog.CreateStream{Spec: spec, Owner: owner, RequestID: requestID})
+}
+
+// CreateFrom is Create with all the options of the command.
+func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s *Stream, created bool, err error) {
+	spec := cmd.Spec.Normalized()
+	cmd.Spec = spec
 	if err := spec.Validate(); err != nil {
 		return nil, false, err
 	}
@@ -40,7 +46,7 @@ func (r *Registry) Create(ctx context.Context, owner catalog.Owner, spec catalog
 	}
 	err = r.change(ctx, func(ctx context.Context) (err error) {
 		var e *catalog.Entry
-		if e, created, err = r.cfg.Store.Create(ctx, owner, spec, requestID); err == nil {
+		if e, created, err = r.cfg.Store.Create(ctx, cmd); err == nil {
 			s, err = r.await(ctx, e)
 		}
 		return err

@@ -19,6 +19,11 @@ var errDeleting = &stream.Error{
 	Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "the stream is being deleted",
 }
 
+var errRestoring = &stream.Error{
+	Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: stream.ReasonNotReady,
+	Message: "the restore of the stream is incomplete; if 'felix backup restore' was interrupted, repeat it or delete the stream",
+}
+
 // reconcile makes one stream match the store.
 func (r *Registry) reconcile(name catalog.Name) error {
 	desired, current := r.cfg.Store.Lookup(name), r.Get(name)
@@ -40,6 +45,10 @@ func (r *Registry) reconcile(name catalog.Name) error {
 		next.serving, next.Rejection = nil, errDeleting
 		r.publish(current, next)
 		return r.seal(next)
+	case desired.Restore.Pending:
+		next.serving, next.Rejection = nil, errRestoring
+		defer r.publish(current, next)
+		return next.backend.Configure(r.ctx, desired)
 	case r.cfg.Cluster != nil:
 		// The forwarder holds publishes until a shard is ready, so routing need not wait for the backend.
 		next.serve(r.forwardedHandles(desired))

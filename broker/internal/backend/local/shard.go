@@ -34,6 +34,7 @@ func (b *Backend) openShard(e *catalog.Entry, i int, reopen bool) (*Shard, error
 	if e.Spec.Durability == catalog.Memory {
 		err = b.openMemory(k, e, i, reopen)
 	} else {
+		k.Archive = archive{k}
 		err = b.openDurable(k, e, i)
 	}
 	if err != nil {

@@ -42,7 +42,7 @@ func (b *Backend) replicaOf(g *group, key replica.ShardKey) *backend.Shard {
 	}
 	k := state.shard.Load()
 	if k == nil || k.Shard != s {
-		k = &backend.Shard{Shard: s, Health: state.health, OpenedAt: state.openedAt}
+		k = &backend.Shard{Shard: s, Health: state.health, OpenedAt: state.openedAt, Archive: archive{g, key}}
 		state.shard.Store(k)
 	}
 	return k

@@ -25,7 +25,7 @@ func (u *Upstream) Lookup(name catalog.Name) *catalog.Entry {
 func (u *Upstream) Changes() (names []catalog.Name, next <-chan struct{}) { return nil, nil }
 
 // Create is rejected on a relay.
-func (u *Upstream) Create(context.Context, catalog.Owner, catalog.StreamSpec, string) (*catalog.Entry, bool, error) {
+func (u *Upstream) Create(context.Context, catalog.CreateStream) (*catalog.Entry, bool, error) {
 	return nil, false, errReadOnly
 }
 

@@ -18,7 +18,7 @@ func streamTable(streams []admin.Stream) *term.Table {
 		var records, bytes uint64
 		readers, problem := 0, ""
 		for _, sh := range s.Shards {
-			records += sh.NextOffset - min(sh.OldestOffset, sh.NextOffset)
+			records += sh.NextOffset - min(sh.OldestOffset+sh.GapOffsets, sh.NextOffset)
 			if s.Spec.Durability == string(catalog.Memory) {
 				bytes += uint64(max(sh.TailBytes, 0))
 			} else {
@@ -56,7 +56,7 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	}
 	shards := term.NewTable(">SHARD", "?GROUP", "?LEADER", "?OWNER", ">OLDEST", ">NEXT", ">RECORDS", ">LOG", ">TAIL", ">SUBSCRIBERS", "?PROBLEM")
 	for _, sh := range s.Shards {
-		shards.Row(sh.Shard, groupOf(&sh), sh.Leader, ownerOf(&sh), sh.OldestOffset, sh.NextOffset, sh.NextOffset-min(sh.OldestOffset, sh.NextOffset),
+		shards.Row(sh.Shard, groupOf(&sh), sh.Leader, ownerOf(&sh), sh.OldestOffset, sh.NextOffset, sh.NextOffset-min(sh.OldestOffset+sh.GapOffsets, sh.NextOffset),
 			term.Bytes(uint64(max(sh.LogBytes, 0))), term.Bytes(uint64(max(sh.TailBytes, 0))), sh.Subscriptions, problemOf(&sh))
 	}
 	if _, err := fmt.Fprintln(w); err != nil {

@@ -1,6 +1,7 @@
 package term
 
 import (
+	"fmt"
 	"io"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ type Progress struct {
 	mu  sync.Mutex
 	bar *progressbar.ProgressBar // nil after Done, and if there is no terminal
 	out *lateWriter
+	log func(n int) // replaces the bar if there is no terminal; may be nil
 }
 
 // lateWriter lets nothing through until a moment has come: the line is kept from the start, so that its rate is
@@ -45,6 +47,20 @@ func NewProgress(w io.Writer, label string, total int64) *Progress {
 	return newProgress(&lateWriter{w: w, from: time.Now().Add(quietFor), now: time.Now}, label, total)
 }
 
+// NewLoggedProgress is NewProgress for unattended commands. Without a terminal, it prints a line every 10 s.
+func NewLoggedProgress(w io.Writer, label string) *Progress {
+	if IsTerminal(w) {
+		return NewProgress(w, label, -1)
+	}
+	done, last := 0, time.Now()
+	return &Progress{log: func(n int) {
+		if done += n; time.Since(last) >= 10*time.Second {
+			last = time.Now()
+			_, _ = fmt.Fprintf(w, "%s: %s so far\n", label, Plural(done, "record")) // progress is advisory
+		}
+	}}
+}
+
 func newProgress(out *lateWriter, label string, total int64) *Progress {
 	return &Progress{out: out, bar: progressbar.NewOptions64(total,
 		progressbar.OptionSetWriter(out), progressbar.OptionSetDescription(label), progressbar.OptionShowIts(),
@@ -56,6 +72,9 @@ func newProgress(out *lateWriter, label string, total int64) *Progress {
 func (p *Progress) Add(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.log != nil {
+		p.log(n)
+	}
 	if p.bar != nil {
 		_ = p.bar.Add(n) // it only fails beyond the total, which then was a guess
 	}
@@ -68,5 +87,5 @@ func (p *Progress) Done() {
 	if p.bar != nil && p.out.written {
 		_ = p.bar.Clear() // a terminal that does not take this takes nothing else either
 	}
-	p.bar = nil
+	p.bar, p.log = nil, nil
 }

@@ -1,0 +1,246 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/wire"
+)
+
+// Backups reads shard logs and restores streams, whichever broker stores their shards.
+type Backups interface {
+	// ReadLog returns committed records from an offset, or from the oldest one if that is higher.
+	ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error)
+	// BeginRestore creates a stream that rejects clients until FinishRestore.
+	BeginRestore(ctx context.Context, req RestoreRequest) (Stream, error)
+	// ImportLog appends encoded records to a stream that is being restored.
+	ImportLog(ctx context.Context, shard ShardRef, records []byte) (ImportResult, error)
+	// FinishRestore adds the offset gap to each shard and opens the stream to clients.
+	FinishRestore(ctx context.Context, name Name, req FinishRestoreRequest) (Stream, error)
+}
+
+// ShardRef identifies a shard of one incarnation of a stream.
+type ShardRef struct {
+	Name        Name
+	Incarnation string
+	Shard       uint32
+}
+
+// LogPage is a run of a shard's log records.
+type LogPage struct {
+	// OldestOffset and NextOffset delimit the shard's committed records.
+	OldestOffset, NextOffset uint64
+	// Records is encoded as described in docs/internals/formats/backup.md.
+	Records []byte
+}
+
+// RestoreRequest is a request to begin or resume the restore of a stream.
+type RestoreRequest struct {
+	// Settings of the stream. A standalone broker restores a Quorum stream as Durable.
+	Spec StreamSpec `json:"spec"`
+	// Identifier of the restored data, up to 512 bytes. Repeating it returns the existing stream.
+	Source string `json:"source"`
+	// First offset of each shard. Durable and Quorum streams only.
+	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
+	// Highest offset that the original stream is known to have reached.
+	HighestOffset uint64 `json:"highest_offset,omitempty"`
+}
+
+// FinishRestoreRequest is a request to complete the restore of a stream.
+type FinishRestoreRequest struct {
+	// Incarnation of the stream being restored.
+	Incarnation string `json:"incarnation"`
+	// Offset that each shard must have reached.
+	NextOffsets []uint64 `json:"next_offsets"`
+}
+
+// ImportResult is the state of a shard after an import.
+type ImportResult struct {
+	// Offset at which the next import continues.
+	NextOffset uint64 `json:"next_offset"`
+}
+
+// Restore describes the restore that created a stream.
+type Restore struct {
+	// Identifier of the restored data.
+	Source string `json:"source"`
+	// Whether the restore is incomplete, in which case the stream rejects clients.
+	Pending bool `json:"pending,omitempty"`
+	// Offset of each shard's first record published after the restore.
+	ResumeOffset uint64 `json:"resume_offset,omitempty"`
+}
+
+// ReasonStreamDeleted is the reason of a not_found error for a ShardRef whose incarnation is gone.
+const ReasonStreamDeleted = "stream_deleted"
+
+const (
+	logContentType = "application/vnd.felix.log.v1"
+	oldestHeader   = "Felix-Oldest-Offset"
+	nextHeader     = "Felix-Next-Offset"
+	logPattern     = "/v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/log"
+	// maxLogBody fits the largest record and its headers.
+	maxLogBody = wire.MaxPayload + 1024
+	// maxLogRequests limits the memory of log pages to this many times maxLogBody.
+	maxLogRequests = 8
+)
+
+func (s *Server) backupRoutes(mux router) {
+	route := func(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
+		return s.authenticated(func(w http.ResponseWriter, r *http.Request, p Principal) error {
+			if s.cfg.Backups == nil {
+				return invalid("this server stores no records; use the admin address of a broker instead of a relay")
+			}
+			return next(w, r, p)
+		})
+	}
+	slots := make(chan struct{}, maxLogRequests)
+	mux.Handle(logPattern, s.methods(map[string]handler{
+		http.MethodGet:  route(shardRequest(slots, s.readLog, auth.StreamSubscribe)),
+		http.MethodPost: route(shardRequest(slots, s.importLog, auth.StreamManage, auth.StreamPublish)),
+	}))
+	mux.Handle("/v1/restores", s.methods(map[string]handler{http.MethodPost: route(s.beginRestore)}))
+	mux.Handle("/v1/restores/{tenant}/{namespace}/{stream}/finish", s.methods(map[string]handler{http.MethodPost: route(s.finishRestore)}))
+}
+
+// bodyLimit returns the largest body that the request's route accepts.
+func (s *Server) bodyLimit(r *http.Request) int64 {
+	if r.Pattern == logPattern {
+		return maxLogBody
+	}
+	return s.cfg.MaxBodyBytes
+}
+
+// shardRequest parses and authorizes a request for a shard's log, and runs it in one of the slots.
+func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Request, ShardRef) error, actions ...auth.Action) func(http.ResponseWriter, *http.Request, Principal) error {
+	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
+		name, err := pathName(r)
+		if err != nil {
+			return err
+		}
+		if err := requireAll(r.Context(), p, name, actions...); err != nil {
+			return err
+		}
+		shard, err := strconv.ParseUint(r.PathValue("shard"), 10, 32)
+		if err != nil {
+			return invalid("shard %q: want a shard index", r.PathValue("shard"))
+		}
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		default:
+			return &Error{Code: CodeOverloaded, Retry: RetryAfter, Message: "too many log transfers are in progress", Detail: &Detail{RetryAfterMS: soonMS}}
+		}
+		return next(w, r, ShardRef{Name: name, Incarnation: r.URL.Query().Get("incarnation"), Shard: uint32(shard)})
+	}
+}
+
+func requireAll(ctx context.Context, p Principal, name Name, actions ...auth.Action) error {
+	for _, action := range actions {
+		allowed, err := p.Allows(ctx, action, name)
+		if err != nil {
+			return err
+		}
+		if !allowed {
+			return forbidden(string(action), name)
+		}
+	}
+	return nil
+}
+
+func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
+	text := cmp.Or(r.URL.Query().Get("from"), "0")
+	from, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return invalid("from %q: want an offset", text)
+	}
+	page, err := s.cfg.Backups.ReadLog(r.Context(), shard, from)
+	if err != nil {
+		return err
+	}
+	h := w.Header()
+	h.Set("Content-Type", logContentType)
+	h.Set("Content-Length", strconv.Itoa(len(page.Records)))
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set(oldestHeader, strconv.FormatUint(page.OldestOffset, 10))
+	h.Set(nextHeader, strconv.FormatUint(page.NextOffset, 10))
+	_, _ = w.Write(page.Records) // the client detects a short body
+	return nil
+}
+
+func (s *Server) importLog(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
+	if ct := r.Header.Get("Content-Type"); ct != logContentType && r.ContentLength != 0 {
+		e := invalid("content type %q: want %s", ct, logContentType)
+		e.Status = http.StatusUnsupportedMediaType
+		return e
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout)) // otherwise the shorter default applies
+	records, err := io.ReadAll(r.Body)
+	if err != nil {
+		e := invalid("body: %v", err)
+		if _, large := errors.AsType[*http.MaxBytesError](err); large {
+			e.Status = http.StatusRequestEntityTooLarge
+		} else {
+			e.Retry = RetryNow
+		}
+		return e
+	}
+	result, err := s.cfg.Backups.ImportLog(r.Context(), shard, records)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, result)
+	return nil
+}
+
+func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principal) error {
+	var req RestoreRequest
+	if err := readJSON(r, &req); err != nil {
+		return err
+	}
+	if err := req.Spec.CatalogName().Validate(); err != nil {
+		return invalid("%v", err)
+	}
+	if err := requireAll(r.Context(), p, req.Spec.Name, auth.StreamManage, auth.StreamPublish); err != nil {
+		return err
+	}
+	if req.Spec.Owner != (Owner{}) {
+		if err := requireOwning(r.Context(), p); err != nil {
+			return err
+		}
+	}
+	st, err := s.cfg.Backups.BeginRestore(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	s.cfg.Log.Info("stream restore requested", "stream", req.Spec.String(), "source", req.Source, "by", p.ID())
+	writeJSON(w, http.StatusOK, st)
+	return nil
+}
+
+func (s *Server) finishRestore(w http.ResponseWriter, r *http.Request, p Principal) error {
+	name, err := pathName(r)
+	if err != nil {
+		return err
+	}
+	if err := requireManage(r.Context(), p, name); err != nil {
+		return err
+	}
+	var req FinishRestoreRequest
+	if err := readJSON(r, &req); err != nil {
+		return err
+	}
+	st, err := s.cfg.Backups.FinishRestore(r.Context(), name, req)
+	if err != nil {
+		return err
+	}
+	s.cfg.Log.Info("stream restored", "stream", name.String(), "by", p.ID())
+	writeJSON(w, http.StatusOK, st)
+	return nil
+}

@@ -1,0 +1,137 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/seglog"
+)
+
+// Backups implements admin.Backups.
+type Backups struct{ Streams }
+
+// ReadLog implements admin.Backups.
+func (a Backups) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64) (admin.LogPage, error) {
+	req, err := a.request(ctx, shard, opRead)
+	if err != nil {
+		return admin.LogPage{}, err
+	}
+	req.Offset = from
+	resp, err := a.route(ctx, req)
+	return admin.LogPage{OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records}, err
+}
+
+// ImportLog implements admin.Backups.
+func (a Backups) ImportLog(ctx context.Context, shard admin.ShardRef, records []byte) (admin.ImportResult, error) {
+	req, err := a.request(ctx, shard, opImport)
+	if err != nil {
+		return admin.ImportResult{}, err
+	}
+	req.Records = records
+	resp, err := a.route(ctx, req)
+	return admin.ImportResult{NextOffset: resp.Next}, err
+}
+
+// BeginRestore implements admin.Backups.
+func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (admin.Stream, error) {
+	spec, err := req.Spec.CatalogSpec()
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	if req.HighestOffset > math.MaxInt64 {
+		return admin.Stream{}, fatal(admin.CodeInvalidRequest, "highest_offset %d is out of range", req.HighestOffset)
+	}
+	if a.Peers == nil && spec.Durability == catalog.Quorum {
+		spec.Durability = catalog.Durable
+	}
+	cmd := catalog.CreateStream{Spec: spec, Owner: req.Spec.Owner.CatalogOwner(), Origin: &catalog.Origin{
+		Source: req.Source, FirstOffsets: req.FirstOffsets, ResumeOffset: seglog.ResumeOffset(time.Now(), req.HighestOffset),
+	}}
+	if a.Peers != nil && !a.Peers.Cluster.AllSupport(catalog.CommandVersion(cmd)) {
+		return admin.Stream{}, unavailable("a broker is unreachable or runs a release that cannot restore; start, upgrade or remove it")
+	}
+	s, _, err := a.Registry.CreateFrom(ctx, cmd)
+	if err != nil {
+		return admin.Stream{}, adminError(err)
+	}
+	return streamView(s), nil
+}
+
+// FinishRestore implements admin.Backups.
+func (a Backups) FinishRestore(ctx context.Context, name admin.Name, req admin.FinishRestoreRequest) (admin.Stream, error) {
+	s, err := a.incarnation(ctx, name, req.Incarnation)
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	switch e := s.Entry; {
+	case e.Restore == catalog.Restore{}:
+		return admin.Stream{}, notRestoring(e)
+	case !e.Restore.Pending:
+		return streamView(s), nil
+	case len(req.NextOffsets) != int(e.Spec.Shards):
+		return admin.Stream{}, fatal(admin.CodeInvalidRequest, "got %d next offsets for %d shards", len(req.NextOffsets), e.Spec.Shards)
+	}
+	for i, next := range req.NextOffsets {
+		if _, err := a.route(ctx, logRequest{Op: opFinish, Name: name, Incarnation: req.Incarnation, Shard: uint32(i), Offset: next}); err != nil {
+			return admin.Stream{}, err
+		}
+	}
+	s, err = a.Registry.Update(ctx, name.CatalogName(), catalog.Change{FinishRestore: true, If: catalog.Condition{Incarnation: req.Incarnation}})
+	if err != nil {
+		return admin.Stream{}, adminError(err)
+	}
+	return streamView(s), nil
+}
+
+// request validates a reference to a shard's log.
+func (a Backups) request(ctx context.Context, shard admin.ShardRef, op logOp) (logRequest, error) {
+	s, err := a.incarnation(ctx, shard.Name, shard.Incarnation)
+	if err != nil {
+		return logRequest{}, err
+	}
+	if spec := &s.Entry.Spec; shard.Shard >= spec.Shards || spec.Durability != catalog.Durable && spec.Durability != catalog.Quorum {
+		return logRequest{}, fatal(admin.CodeInvalidRequest, "%s stream %s has no log for shard %d", spec.Durability, shard.Name, shard.Shard)
+	}
+	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard}, nil
+}
+
+// incarnation returns one incarnation of a stream. A backup omits deleted streams, so a broker
+// that is merely behind must not report a deletion.
+func (a Backups) incarnation(ctx context.Context, name admin.Name, id string) (*registry.Stream, error) {
+	if id == "" {
+		return nil, fatal(admin.CodeInvalidRequest, "the stream's incarnation is required")
+	}
+	if s := a.Registry.Get(name.CatalogName()); s != nil && s.Entry.Incarnation == id && !s.Entry.Deleting {
+		return s, nil
+	}
+	if a.Peers != nil {
+		ctx, cancel := context.WithTimeout(ctx, logTimeout)
+		defer cancel()
+		if err := a.Peers.Cluster.Sync(ctx); err != nil {
+			return nil, adminError(err)
+		}
+		if e := a.Peers.Cluster.State().Lookup(name.CatalogName()); e != nil && e.Incarnation == id && !e.Deleting {
+			return nil, unavailable("this broker has not opened stream %s yet", name)
+		}
+	}
+	err := fatal(admin.CodeNotFound, "stream %s was deleted", name)
+	err.Detail = &admin.Detail{Reason: admin.ReasonStreamDeleted}
+	return nil, err
+}
+
+func fatal(code admin.Code, format string, args ...any) *admin.Error {
+	return &admin.Error{Code: code, Retry: admin.RetryFatal, Message: fmt.Sprintf(format, args...)}
+}
+
+func unavailable(format string, args ...any) *admin.Error {
+	return &admin.Error{Code: admin.CodeShardUnavailable, Retry: admin.RetryAfter, Message: fmt.Sprintf(format, args...)}
+}
+
+func notRestoring(e *catalog.Entry) *admin.Error {
+	return fatal(admin.CodeConflict, "stream %s is not being restored", e.Spec.Name)
+}

@@ -1,0 +1,161 @@
+package adminapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/logpage"
+)
+
+const (
+	methodLog  = "shard.log.v1"
+	logTimeout = 20 * time.Second
+)
+
+type logOp string
+
+const (
+	opRead   logOp = "read"   // from Offset
+	opImport logOp = "import" // Records
+	opFinish logOp = "finish" // the shard must have reached Offset
+)
+
+// logRequest is an idempotent operation on a shard's log, run by the broker that serves the shard.
+type logRequest struct {
+	Op          logOp      `json:"op"`
+	Name        admin.Name `json:"name"`
+	Incarnation string     `json:"incarnation"`
+	Shard       uint32     `json:"shard"`
+	Offset      uint64     `json:"offset,omitempty"`
+	Records     []byte     `json:"records,omitempty"`
+}
+
+type logResponse struct {
+	Oldest  uint64       `json:"oldest"`
+	Next    uint64       `json:"next"`
+	Records []byte       `json:"records,omitempty"`
+	Error   *admin.Error `json:"error,omitempty"`
+}
+
+func (s *Peers) registerLogs(streams *registry.Registry) {
+	s.Transport.HandleCall(methodLog, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
+		var req logRequest
+		if err := json.Unmarshal(body, &req); err != nil {
+			return nil, fmt.Errorf("broker: decode shard log request: %w", err)
+		}
+		return req.run(ctx, streams), nil
+	})
+}
+
+// route runs a request here or on the broker that serves the shard.
+func (a Backups) route(ctx context.Context, req logRequest) (resp logResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	if _, st := req.find(a.Registry); a.Peers == nil || st.Route.Node == "" {
+		resp = req.run(ctx, a.Registry)
+	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
+		if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
+			return resp, unavailable("broker %s is starting or runs a release without backups", st.Route.Node)
+		}
+		return resp, unavailable("broker %s, which serves the shard, did not respond: %v", st.Route.Node, err)
+	}
+	if resp.Error != nil {
+		return resp, resp.Error
+	}
+	return resp, nil
+}
+
+func (req *logRequest) find(streams *registry.Registry) (*catalog.Entry, backend.Status) {
+	s := streams.Get(req.Name.CatalogName())
+	if s == nil || s.Entry.Incarnation != req.Incarnation || req.Shard >= s.Entry.Spec.Shards {
+		return nil, backend.Status{}
+	}
+	return s.Entry, s.Status(int(req.Shard))
+}
+
+func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (resp logResponse) {
+	var err error
+	switch e, st := req.find(streams); {
+	case st.Problem != nil:
+		err = fatal(admin.CodeStorage, "%s", st.Problem)
+	case st.Route.Local == nil || st.Shard.Archive == nil:
+		err = unavailable("the shard has no available leader or owner")
+	case req.Op == opRead && e.Restore.Pending:
+		err = unavailable("the restore of the stream is incomplete")
+	case req.Op == opRead:
+		resp, err = readLog(st.Shard, req.Offset)
+	default:
+		var in stream.Import
+		if in, err = req.toImport(e, st.Shard.Mark()); err == nil {
+			resp.Next, err = st.Shard.Archive.Import(ctx, in)
+		}
+	}
+	if err != nil {
+		return logResponse{Error: logError(err)}
+	}
+	return resp
+}
+
+func (req *logRequest) toImport(e *catalog.Entry, mark uint64) (stream.Import, error) {
+	resume := e.Restore.ResumeOffset
+	switch {
+	case !e.Restore.Pending && (req.Op != opFinish || resume == 0):
+		return stream.Import{}, notRestoring(e)
+	case req.Op == opFinish && mark < req.Offset:
+		return stream.Import{}, fatal(admin.CodeConflict, "shard %d ends at offset %d instead of %d", req.Shard, mark, req.Offset)
+	case req.Op == opFinish:
+		return stream.Import{SkipTo: resume, TimeMicros: time.Now().UnixMicro()}, nil
+	}
+	records, err := logpage.Parse(req.Records)
+	if n := len(records); n > 0 && records[n-1].Next() >= resume {
+		err = fmt.Errorf("the records reach the resume offset %d", resume)
+	}
+	if err != nil {
+		return stream.Import{}, fatal(admin.CodeInvalidRequest, "%v", err)
+	}
+	return stream.Import{Records: records}, nil
+}
+
+func readLog(s *backend.Shard, from uint64) (logResponse, error) {
+	oldest, mark := s.Oldest(), s.Mark()
+	resp := logResponse{Oldest: min(oldest, mark), Next: mark}
+	if from = max(from, oldest); from >= mark {
+		return resp, nil
+	}
+	records, err := s.Archive.Records(from, logpage.TargetBytes)
+	if err != nil {
+		return resp, err
+	}
+	records = slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= mark })
+	if len(records) == 0 {
+		return resp, fmt.Errorf("the local log lacks committed offset %d", from)
+	}
+	records, err = seglog.RecordsFrom(records, from)
+	resp.Records = logpage.Append(nil, records...)
+	return resp, err
+}
+
+// logError classifies a failure. Most are transient, and every request is safe to repeat.
+func logError(err error) *admin.Error {
+	if e, ok := errors.AsType[*admin.Error](adminError(err)); ok {
+		return e
+	}
+	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
+		return fatal(admin.CodeStorage, "%v", err)
+	}
+	if errors.Is(err, stream.ErrImportOffset) {
+		return fatal(admin.CodeConflict, "%v", err)
+	}
+	return unavailable("%v", err)
+}

@@ -1,0 +1,24 @@
+package local
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+)
+
+// archive implements backend.Archive for a Durable shard.
+type archive struct{ shard *Shard }
+
+func (a archive) Records(from uint64, maxBytes int) ([]seglog.Record, error) {
+	records, _, err := a.shard.Segments.Records(from, maxBytes, nil)
+	return records, err
+}
+
+func (a archive) Import(ctx context.Context, in stream.Import) (uint64, error) {
+	next, err := a.shard.Import(ctx, in)
+	if err != nil {
+		return 0, err
+	}
+	return next, a.shard.Segments.Sync() // with fsync Interval, a commit is not durable yet
+}

@@ -1,0 +1,77 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"felix.dev/felix/broker/admin"
+)
+
+const (
+	requestTimeout = time.Minute
+	// retryFor outlasts an election or the restart of a broker.
+	retryFor = 2 * time.Minute
+)
+
+// Broker is the part of the admin API that backups use.
+type Broker interface {
+	admin.Backups
+	Streams(ctx context.Context, tenant, namespace string) ([]admin.Stream, error)
+	Readiness(ctx context.Context) (admin.Readiness, error)
+}
+
+// listStreams is the first request of an operation. It is not retried, so a wrong address fails immediately.
+func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, retryFor)
+	defer cancel()
+	// A broker that is still joining its cluster lists only some streams, or none.
+	readiness, err := b.Readiness(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, check := range readiness.Checks {
+		if !check.Ready {
+			return nil, fmt.Errorf("the broker is not ready (%s: %s); try again later or use another broker", check.Name, check.Message)
+		}
+	}
+	return b.Streams(ctx, "", "")
+}
+
+// retry repeats an idempotent request while its failure is transient.
+func retry[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
+	policy := backoff.NewExponentialBackOff()
+	policy.InitialInterval, policy.MaxInterval = 50*time.Millisecond, 2*time.Second
+	v, err := backoff.Retry(ctx, func() (T, error) {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		v, err := request(ctx)
+		if err != nil && !transient(err) {
+			err = backoff.Permanent(err)
+		}
+		return v, err
+	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryFor))
+	if e, ok := errors.AsType[*admin.Error](err); ok && strings.HasPrefix(e.Message, "no such path") {
+		err = fmt.Errorf("the broker does not support backups and must be upgraded: %w", err)
+	}
+	return v, err
+}
+
+func transient(err error) bool {
+	if e, ok := errors.AsType[*admin.Error](err); ok {
+		return e.Retry != admin.RetryFatal
+	}
+	_, network := errors.AsType[net.Error](err)
+	return network || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+func streamDeleted(err error) bool {
+	e, ok := errors.AsType[*admin.Error](err)
+	return ok && e.Detail != nil && e.Detail.Reason == admin.ReasonStreamDeleted
+}

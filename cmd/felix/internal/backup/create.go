@@ -1,0 +1,167 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/admin"
+)
+
+// CreateOptions configures a backup.
+type CreateOptions struct {
+	Exclude []admin.Name
+	// Full copies every record again instead of reusing stored chunks.
+	Full bool
+}
+
+// Created is the result of Create.
+type Created struct {
+	Summary
+
+	UploadedBytes int64 `json:"uploaded_bytes"`
+}
+
+// creation is a backup in progress.
+type creation struct {
+	*Repository
+
+	broker   Broker
+	stored   inventory                // at the start
+	previous map[string][]shardBackup // by incarnation
+	uploaded atomic.Int64
+}
+
+// Create backs up every stream that the caller can see.
+func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Created, error) {
+	now := r.Now().UTC().Truncate(time.Millisecond)
+	m := &manifest{ID: now.Format(idTimeLayout) + "-" + strings.ToLower(rand.Text()[:6]), Created: now}
+	streams, err := listStreams(ctx, b)
+	if err != nil {
+		return Created{}, err
+	}
+	if m.Streams, err = planBackup(streams, o.Exclude); err != nil {
+		return Created{}, err
+	}
+	c := &creation{Repository: r, broker: b}
+	err = r.withLease(ctx, createLease, pruneLease, func(ctx context.Context, contended bool) error {
+		if contended {
+			return fmt.Errorf("the target is being pruned; try again when that ends, or %s after it was killed", leaseExpiry)
+		}
+		if !o.Full {
+			if err := c.loadPrevious(ctx); err != nil {
+				return err
+			}
+		}
+		if err := c.copyStreams(ctx, m); err != nil {
+			return err
+		}
+		return c.commit(ctx, m)
+	})
+	if err != nil {
+		return Created{}, err
+	}
+	return Created{Summary: m.summary(), UploadedBytes: c.uploaded.Load()}, nil
+}
+
+func planBackup(streams []admin.Stream, exclude []admin.Name) ([]streamBackup, error) {
+	plan := make([]streamBackup, 0, len(streams))
+	for i := range streams {
+		st := &streams[i]
+		if slices.Contains(exclude, st.Spec.Name) {
+			continue
+		}
+		if st.Restore.Pending {
+			return nil, fmt.Errorf("the restore of stream %s is incomplete; finish it, delete the stream or use --exclude", st.Spec.Name)
+		}
+		s := streamBackup{Spec: st.Spec, Incarnation: st.Incarnation}
+		for j := range st.Shards {
+			s.Highest = max(s.Highest, st.Shards[j].NextOffset)
+		}
+		if hasLog(&s.Spec) {
+			s.Shards = make([]shardBackup, s.Spec.Shards)
+		}
+		plan = append(plan, s)
+	}
+	return plan, nil
+}
+
+// loadPrevious reads the newest usable manifest. A corrupt backup must not prevent the next one.
+func (c *creation) loadPrevious(ctx context.Context) error {
+	ids, err := c.ids(ctx)
+	if err != nil {
+		return err
+	}
+	if c.stored, err = c.inventory(ctx); err != nil {
+		return err
+	}
+	for _, id := range ids {
+		m, err := c.manifest(ctx, id)
+		if unusable(err) || errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		c.previous = make(map[string][]shardBackup, len(m.Streams))
+		for i := range m.Streams {
+			c.previous[m.Streams[i].Incarnation] = m.Streams[i].Shards
+		}
+		break
+	}
+	return nil
+}
+
+// copyStreams fills in the manifest's shards and removes the streams that were deleted meanwhile.
+func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(workers)
+	var deleted sync.Map
+	for i := range m.Streams {
+		s := &m.Streams[i]
+		for j := range s.Shards {
+			g.Go(func() error {
+				w := shardCopy{creation: c, ref: admin.ShardRef{Name: s.Spec.Name, Incarnation: s.Incarnation, Shard: uint32(j)}}
+				err := w.run(ctx)
+				if streamDeleted(err) {
+					deleted.Store(s.Incarnation, true)
+					return nil
+				}
+				s.Shards[j] = w.result
+				return shardError(s.Spec.Name, j, err)
+			})
+		}
+	}
+	err := g.Wait()
+	m.Streams = slices.DeleteFunc(m.Streams, func(s streamBackup) bool {
+		_, gone := deleted.Load(s.Incarnation)
+		return gone
+	})
+	return err
+}
+
+func (c *creation) commit(ctx context.Context, m *manifest) error {
+	data, err := m.encode()
+	if err != nil {
+		return fmt.Errorf("encode the manifest: %w", err)
+	}
+	// A process that was suspended may have outlived its lease.
+	stored, err := c.inventory(ctx)
+	if err != nil {
+		return err
+	}
+	if err := stored.check(m.Streams); err != nil {
+		return err
+	}
+	c.uploaded.Add(int64(len(data)))
+	return c.Store.Put(ctx, manifestKey(m.ID), data)
+}

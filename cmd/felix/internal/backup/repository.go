@@ -1,0 +1,167 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/cmd/felix/internal/objstore"
+	"felix.dev/felix/internal/logpage"
+)
+
+const (
+	manifestFolder = "backups"
+	chunkFolder    = "chunks"
+	chunkSuffix    = ".felix"
+	chunkHeader    = "FELIXBAK\x00\x01"
+	idTimeLayout   = "20060102T150405.000Z"
+
+	// chunkBytes is the size at which a chunk is closed.
+	chunkBytes    = 4 << 20
+	maxChunkBytes = chunkBytes + logpage.MaxBytes
+	// workers is the number of chunks in memory at a time.
+	workers = 4
+)
+
+var manifestKeyPattern = regexp.MustCompile(`^` + manifestFolder + `/(\d{8}T\d{6}\.\d{3}Z-[a-z0-9]{6})\.json$`)
+
+// ErrNoBackups reports a target without manifests.
+var ErrNoBackups = errors.New("the target contains no Felix backups")
+
+// Repository is the set of backups in a store. All fields are required.
+type Repository struct {
+	Store objstore.Store
+	Now   func() time.Time
+	// Progress receives the number of records just processed, from several goroutines.
+	Progress func(records int)
+}
+
+func manifestKey(id string) string { return manifestFolder + "/" + id + ".json" }
+
+func (o object) key() string { return chunkFolder + "/" + o.SHA256 + chunkSuffix }
+
+// ids returns the ids of the backups, newest first.
+func (r *Repository) ids(ctx context.Context) ([]string, error) {
+	objects, err := r.Store.List(ctx, manifestFolder)
+	var ids []string
+	for _, o := range objects {
+		if m := manifestKeyPattern.FindStringSubmatch(o.Key); m != nil {
+			ids = append(ids, m[1])
+		}
+	}
+	slices.Sort(ids)
+	slices.Reverse(ids)
+	return ids, err
+}
+
+// candidates returns id if that backup exists, or all ids if id is empty. It returns at least one.
+func (r *Repository) candidates(ctx context.Context, id string) ([]string, error) {
+	switch ids, err := r.ids(ctx); {
+	case err != nil:
+		return nil, err
+	case len(ids) == 0:
+		return nil, ErrNoBackups
+	case id == "":
+		return ids, nil
+	case !slices.Contains(ids, id):
+		return nil, fmt.Errorf("backup %q does not exist; the newest is %s", id, ids[0])
+	}
+	return []string{id}, nil
+}
+
+func (r *Repository) manifest(ctx context.Context, id string) (*manifest, error) {
+	data, err := r.Store.Get(ctx, manifestKey(id), maxManifestBytes)
+	if err != nil {
+		return nil, err
+	}
+	m, err := decodeManifest(data)
+	if err == nil && m.ID != id {
+		err = fmt.Errorf("%w: the manifest belongs to backup %.40q", ErrCorrupt, m.ID)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", manifestKey(id), err)
+	}
+	return m, nil
+}
+
+// unusable reports whether err describes a backup's content, as opposed to a failure of the store.
+func unusable(err error) bool {
+	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrForeign) || errors.Is(err, ErrNewer)
+}
+
+// inventory maps the keys in the chunk folder to their sizes.
+type inventory map[string]int64
+
+func (r *Repository) inventory(ctx context.Context) (inventory, error) {
+	objects, err := r.Store.List(ctx, chunkFolder)
+	sizes := make(inventory, len(objects))
+	for _, o := range objects {
+		sizes[o.Key] = o.Size
+	}
+	return sizes, err
+}
+
+func (in inventory) has(o object) bool {
+	size, ok := in[o.key()]
+	return ok && size == o.Bytes
+}
+
+// check reports the first object of the streams that is missing or has the wrong size.
+func (in inventory) check(streams []streamBackup) error {
+	for i := range streams {
+		for o := range streams[i].objects() {
+			if !in.has(o) {
+				return fmt.Errorf("%w: %s of stream %s is missing or has the wrong size", ErrCorrupt, o.key(), streams[i].Spec.Name)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *Repository) readObject(ctx context.Context, o object) ([]byte, error) {
+	data, err := r.Store.Get(ctx, o.key(), o.Bytes)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, objstore.ErrTooLarge):
+		return nil, fmt.Errorf("%w: %s is missing or has the wrong size", ErrCorrupt, o.key())
+	case err != nil:
+		return nil, err
+	case digest(data) != o.SHA256:
+		return nil, fmt.Errorf("%w: the checksum of %s does not match", ErrCorrupt, o.key())
+	}
+	return data, nil
+}
+
+func (r *Repository) readChunk(ctx context.Context, c chunk) ([]seglog.Record, error) {
+	data, err := r.readObject(ctx, c.object)
+	if err != nil {
+		return nil, err
+	}
+	page, ok := bytes.CutPrefix(data, []byte(chunkHeader))
+	if !ok {
+		return nil, fmt.Errorf("%w: %s has an unknown header", ErrCorrupt, c.key())
+	}
+	records, err := logpage.Parse(page)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, c.key(), err)
+	}
+	if len(records) == 0 || records[0].Base != c.First || records[len(records)-1].Next() != c.Next {
+		return nil, fmt.Errorf("%w: %s does not contain offsets %d to %d", ErrCorrupt, c.key(), c.First, c.Next-1)
+	}
+	return records, nil
+}
+
+// countEvents returns the number of records that subscribers would receive.
+func countEvents(records ...seglog.Record) (n int) {
+	for i := range records {
+		if records[i].Kind == seglog.KindEvents {
+			n += int(records[i].Count)
+		}
+	}
+	return n
+}

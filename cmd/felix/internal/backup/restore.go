@@ -1,0 +1,168 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/logpage"
+)
+
+// Restored is the result of Restore.
+type Restored struct {
+	Backup  string           `json:"backup"`
+	Created time.Time        `json:"created"`
+	Streams []RestoredStream `json:"streams"`
+}
+
+// RestoredStream is the outcome for one stream.
+type RestoredStream struct {
+	Name string `json:"name"`
+	// Skipped reports that an unrelated stream with this name exists.
+	Skipped    bool   `json:"skipped,omitempty"`
+	Durability string `json:"durability,omitempty"`
+	// Records counts the records copied by this run. Expired of them exceed the stream's age limit.
+	Records      int64  `json:"records"`
+	Expired      int64  `json:"expired,omitempty"`
+	ResumeOffset uint64 `json:"resume_offset,omitempty"`
+}
+
+// restoration is the copy of one stream in progress.
+type restoration struct {
+	*Repository
+
+	broker           Broker
+	stream           admin.Stream
+	until            time.Time
+	records, expired atomic.Int64
+}
+
+// Restore creates streams from a backup. Repeating it continues an interrupted restore.
+func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (Restored, error) {
+	m, err := r.choose(ctx, &o)
+	if err != nil {
+		return Restored{}, err
+	}
+	stored, err := r.inventory(ctx)
+	if err != nil {
+		return Restored{}, err
+	}
+	if err := stored.check(m.Streams); err != nil {
+		return Restored{}, err
+	}
+	existing, err := listStreams(ctx, b)
+	if err != nil {
+		return Restored{}, err
+	}
+	plan, err := planRestore(m, existing, &o)
+	if err != nil {
+		return Restored{}, err
+	}
+	// All streams are created first, so an interruption leaves each unfinished one marked as such
+	// and no application can take its name.
+	streams := make([]admin.Stream, len(plan))
+	for i := range plan {
+		if p := &plan[i]; !p.skip {
+			streams[i], err = retry(ctx, func(ctx context.Context) (admin.Stream, error) { return b.BeginRestore(ctx, p.request) })
+			if err != nil {
+				return Restored{}, fmt.Errorf("create stream %s: %w", p.request.Spec.Name, err)
+			}
+		}
+	}
+	result := Restored{Backup: m.ID, Created: m.Created}
+	for i := range plan {
+		w := &restoration{Repository: r, broker: b, stream: streams[i], until: o.Until}
+		if w.stream.Restore.Pending {
+			if err := w.run(ctx, plan[i].shards); err != nil {
+				return Restored{}, fmt.Errorf("%w; unfinished streams reject clients until you repeat the restore or delete them", err)
+			}
+		}
+		result.Streams = append(result.Streams, RestoredStream{
+			Name: plan[i].request.Spec.String(), Skipped: plan[i].skip, Durability: w.stream.Spec.Durability,
+			Records: w.records.Load(), Expired: w.expired.Load(), ResumeOffset: w.stream.Restore.ResumeOffset,
+		})
+	}
+	return result, nil
+}
+
+func (w *restoration) run(ctx context.Context, shards []shardBackup) error {
+	name := w.stream.Spec.Name
+	finish := admin.FinishRestoreRequest{Incarnation: w.stream.Incarnation, NextOffsets: make([]uint64, len(shards))}
+	g, shardCtx := errgroup.WithContext(ctx)
+	g.SetLimit(workers)
+	for i := range shards {
+		g.Go(func() (err error) {
+			ref := admin.ShardRef{Name: name, Incarnation: w.stream.Incarnation, Shard: uint32(i)}
+			finish.NextOffsets[i], err = w.copyShard(shardCtx, ref, &shards[i])
+			return shardError(name, i, err)
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if _, err := retry(ctx, func(ctx context.Context) (admin.Stream, error) { return w.broker.FinishRestore(ctx, name, finish) }); err != nil {
+		return fmt.Errorf("finish the restore of stream %s: %w", name, err)
+	}
+	return nil
+}
+
+// copyShard imports the records that the shard lacks and returns its end.
+func (w *restoration) copyShard(ctx context.Context, ref admin.ShardRef, shard *shardBackup) (uint64, error) {
+	next, err := w.send(ctx, ref, nil)
+	if err != nil {
+		return 0, err
+	}
+	for _, c := range shard.Chunks {
+		if c.Next <= next {
+			continue
+		}
+		records, err := w.readChunk(ctx, c)
+		if err == nil {
+			records, err = seglog.RecordsFrom(records, next)
+		}
+		if err != nil {
+			return 0, err
+		}
+		late := slices.IndexFunc(records, func(r seglog.Record) bool { return !w.until.IsZero() && r.TimeMicros > w.until.UnixMicro() })
+		if late >= 0 {
+			records = records[:late]
+		}
+		for len(records) > 0 {
+			n := logpage.Fit(records)
+			if next, err = w.send(ctx, ref, records[:n]); err != nil {
+				return 0, err
+			}
+			records = records[n:]
+		}
+		if late >= 0 {
+			break
+		}
+	}
+	return next, nil
+}
+
+func (w *restoration) send(ctx context.Context, ref admin.ShardRef, records []seglog.Record) (next uint64, err error) {
+	body := logpage.Append(nil, records...)
+	result, err := retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return w.broker.ImportLog(ctx, ref, body) })
+	if err != nil {
+		return 0, err
+	}
+	n := countEvents(records...)
+	w.records.Add(int64(n))
+	w.Progress(n)
+	if age := time.Duration(w.stream.Spec.Retention.MaxAge); age > 0 {
+		cutoff := w.Now().Add(-age).UnixMicro()
+		for _, r := range records {
+			if r.TimeMicros < cutoff {
+				w.expired.Add(int64(countEvents(r)))
+			}
+		}
+	}
+	return result.NextOffset, nil
+}

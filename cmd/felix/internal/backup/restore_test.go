@@ -1,0 +1,245 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+func (d *deployment) wantLost(stream string, offset, available uint64) {
+	d.t.Helper()
+	_, err := d.subscribe(stream, client.SubscribeConfig{Start: client.At(offset)})
+	if e, ok := errors.AsType[*client.CursorError](err); !ok || e.Reason != wire.CursorTooOld || e.Available != available {
+		d.t.Errorf("subscribe at %d: got %v, want too_old with %d available", offset, err, available)
+	}
+}
+
+func TestRestoreDeletedStream(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	want := d.events("orders")
+	r.create(d)
+	lost := d.publish("orders", 5, 1)
+	testkit.Must(t, d.DeleteStream(t.Context(), named("orders")))
+	r.create(d) // no longer contains the stream
+
+	resume := r.restore(d, RestoreOptions{Streams: []admin.Name{named("orders")}}).Streams[0].ResumeOffset
+	d.wantEvents("orders", want)
+	if got := d.publish("orders", 20, 2); got != resume+19 {
+		t.Errorf("new records end at %d, want %d", got, resume+19)
+	}
+	d.wantLost("orders", lost, resume)
+	sub, err := d.subscribe("orders", client.SubscribeConfig{Start: client.Earliest()})
+	testkit.Must(t, err)
+	for i := range uint64(11) {
+		e, err := sub.Next(t.Context())
+		testkit.Must(t, err)
+		if e.Gap != 0 || e.Offset != i+e.Skipped || i < 10 && digest(e.Payload) != want[i].Payload || i == 10 && e.Offset != resume {
+			t.Errorf("record %d: %+v", i, e)
+		}
+	}
+	st, err := d.Stream(t.Context(), named("orders"))
+	testkit.Must(t, err)
+	if s := st.Shards[0]; s.NextOffset-s.GapOffsets != 30 {
+		t.Errorf("shard status %+v does not show 30 records", s)
+	}
+
+	// A backup of a restored stream preserves the first gap.
+	r.create(d)
+	second := r.restore(d, ordersAs("again")).Streams[0].ResumeOffset
+	d.stop()
+	d.start()
+	d.wantEvents("again", d.events("orders"))
+	d.wantLost("again", lost, resume)
+	d.wantLost("again", resume+21, second)
+}
+
+func TestRestoreAcrossClusterSizes(t *testing.T) {
+	t.Parallel()
+	cluster, r := deploy(t, 3), openRepository(t, t.TempDir())
+	testkit.Must(t, cluster.files.Settled(t.Context()))
+	want := map[string][]event{}
+	for _, durability := range []string{"Durable", "Memory", "Quorum"} {
+		cluster.create(admin.StreamSpec{Name: named(durability), Durability: durability, Shards: 3})
+		cluster.publish(durability, 60, 100)
+		if durability != "Memory" {
+			cluster.publish(durability, 1, testkit.Cases(2<<20, wire.MaxRecord-1024))
+			want[durability] = cluster.events(durability)
+		}
+	}
+	if c := r.create(cluster); c.Streams != 3 || c.Records != 122 {
+		t.Fatalf("created %+v", c)
+	}
+	for _, name := range []string{"Durable", "Memory", "Quorum"} {
+		testkit.Must(t, cluster.DeleteStream(t.Context(), named(name)))
+	}
+	for quorumAs, d := range map[string]*deployment{"Quorum": cluster, "Durable": deploy(t, 1)} {
+		quorum := r.restore(d, RestoreOptions{}).Streams[2]
+		if quorum.Durability != quorumAs {
+			t.Errorf("restored %+v, want %s", quorum, quorumAs)
+		}
+		for name, events := range want {
+			d.wantEvents(name, events)
+		}
+		for _, name := range []string{"Durable", "Memory", "Quorum"} {
+			if offset := d.publish(name, 9, 0); offset < seglog.MinGapEnd {
+				t.Errorf("stream %s reused offset %d", name, offset)
+			}
+		}
+		events := d.events("Quorum")
+		d.stop()
+		for _, b := range d.files.Brokers { // any replica must be able to take over
+			logs, err := filepath.Glob(filepath.Join(b.DataDir(), "streams/*/*/Quorum/*/0"))
+			testkit.Must(t, err)
+			if !slices.ContainsFunc(logs, func(dir string) bool {
+				report, err := seglog.Inspect(vfs.OS, dir)
+				return err == nil && report.Verdict == seglog.VerdictClean && report.Next >= quorum.ResumeOffset
+			}) {
+				t.Errorf("broker %s lacks the restored log", b.Name)
+			}
+		}
+		d.start()
+		d.wantEvents("Quorum", events)
+		d.wantLost("Quorum", 1000, quorum.ResumeOffset)
+	}
+}
+
+func TestRestoreNeverOverwrites(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 3, 0), openRepository(t, t.TempDir())
+	d.create(admin.StreamSpec{Name: named("empty")})
+	r.create(d)
+	testkit.Must(t, d.DeleteStream(t.Context(), named("empty")))
+	d.publish("orders", 1, 0)
+	want := d.events("orders")
+	if _, err := r.Restore(t.Context(), d, RestoreOptions{}); !errors.Is(err, ErrExists) {
+		t.Fatal(err)
+	}
+	streams, err := listStreams(t.Context(), d)
+	if err != nil || len(streams) != 1 {
+		t.Fatalf("the rejected restore left %d streams: %v", len(streams), err)
+	}
+	_, err = d.ImportLog(t.Context(), admin.ShardRef{Name: named("orders"), Incarnation: streams[0].Incarnation}, nil)
+	if !errors.Is(err, &admin.Error{Code: admin.CodeConflict}) {
+		t.Errorf("import into a live stream: %v", err)
+	}
+	if got := r.restore(d, RestoreOptions{SkipExisting: true}).Streams; got[0].Skipped || !got[1].Skipped {
+		t.Errorf("restored %+v", got)
+	}
+	d.wantEvents("orders", want)
+}
+
+func TestInterruptedRestoreIsUnavailableAndResumes(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 50, 100<<10), openRepository(t, t.TempDir())
+	r.create(d)
+	r.failAfter("get", 2) // the manifest and one chunk
+	if _, err := r.Restore(t.Context(), d, ordersAs("copy")); !errors.Is(err, errStore) {
+		t.Fatal(err)
+	}
+	r.failAfter("", 0)
+	d.stop()
+	d.start()
+
+	st, err := d.Stream(t.Context(), named("copy"))
+	if err != nil || !st.Restore.Pending || st.Shards[0].Error == "" || st.Shards[0].NextOffset == 0 {
+		t.Fatalf("status %+v: %v", st, err)
+	}
+	_, subscribeErr := d.subscribe("copy", client.SubscribeConfig{NoReconnect: true})
+	_, backupErr := r.Create(t.Context(), d, CreateOptions{})
+	other := ordersAs("copy")
+	other.Until, other.SkipExisting = time.Now(), true
+	_, otherErr := r.Restore(t.Context(), d, other)
+	for _, err := range []error{subscribeErr, backupErr, otherErr} {
+		if err == nil || !strings.Contains(err.Error(), "incomplete") {
+			t.Errorf("use of the partial stream: %v", err)
+		}
+	}
+	_, err = d.FinishRestore(t.Context(), named("copy"), admin.FinishRestoreRequest{Incarnation: st.Incarnation, NextOffsets: []uint64{50}})
+	if !errors.Is(err, &admin.Error{Code: admin.CodeConflict}) {
+		t.Errorf("early finish: %v", err)
+	}
+	for _, want := range []int64{50 - int64(st.Shards[0].NextOffset), 0} {
+		if got := r.restore(d, ordersAs("copy")).Streams[0].Records; got != want {
+			t.Errorf("copied %d records, want %d", got, want)
+		}
+	}
+	d.wantEvents("copy", d.events("orders"))
+}
+
+// lossyBroker loses every other response to an import.
+type lossyBroker struct {
+	Broker
+	calls int
+}
+
+func (b *lossyBroker) ImportLog(ctx context.Context, shard admin.ShardRef, records []byte) (admin.ImportResult, error) {
+	result, err := b.Broker.ImportLog(ctx, shard, records)
+	if b.calls++; b.calls%2 == 1 {
+		return admin.ImportResult{}, io.ErrUnexpectedEOF
+	}
+	return result, err
+}
+
+func TestRestoreUntilWithLostResponses(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 5, 0), openRepository(t, t.TempDir())
+	want := d.events("orders")
+	later := d.publish("orders", 5, 1)
+	first := r.create(d)
+	r.create(d)
+	o := ordersAs("copy")
+	o.Until = time.UnixMicro(want[4].TimeMicros)
+	got := r.restore(&lossyBroker{Broker: d}, o)
+	if got.Backup != first.ID {
+		t.Errorf("restored backup %s, want %s", got.Backup, first.ID)
+	}
+	d.wantEvents("copy", want)
+	d.wantLost("copy", later, got.Streams[0].ResumeOffset)
+}
+
+func TestSkipLostResumesAfterGap(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 3, 0), openRepository(t, t.TempDir())
+	r.create(d)
+	d.publish("orders", 3, 1)
+	sub, err := d.subscribe("orders", client.SubscribeConfig{Start: client.At(6), SkipLost: true})
+	testkit.Must(t, err)
+	survivor := d.records
+	defer survivor.Close()
+	d.records = nil
+	d.stop()
+	testkit.Must(t, os.RemoveAll(d.files.Brokers[0].DataDir()))
+	d.start()
+	r.restore(d, RestoreOptions{})
+	offset := d.publish("orders", 1, 2)
+	if e, err := sub.Next(t.Context()); err != nil || e.Offset != offset || e.Gap == 0 {
+		t.Errorf("got %+v, want offset %d after a gap: %v", e, offset, err)
+	}
+}
+
+func TestRestoreFormatVersion1(t *testing.T) {
+	t.Parallel()
+	d := deploy(t, 1)
+	openRepository(t, "testdata/v1").restore(d, RestoreOptions{})
+	sub, err := d.subscribe("demo-copy", client.SubscribeConfig{Start: client.Earliest()})
+	testkit.Must(t, err)
+	for i, offset := range []uint64{0, 1, 2, 1798178923000000} {
+		if e, err := sub.Next(t.Context()); err != nil || e.Offset != offset || string(e.Payload) != "abcd"[i:i+1] {
+			t.Fatalf("record %d is %+v: %v", i, e, err)
+		}
+	}
+}

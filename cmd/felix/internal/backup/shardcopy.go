@@ -1,0 +1,150 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/logpage"
+)
+
+const (
+	// smallChunk is the size below which a final chunk is rewritten with the records that follow
+	// it. Otherwise frequent backups would accumulate tiny chunks.
+	smallChunk = 256 << 10
+	// maxRestarts limits how often retention may overtake the copy of a shard.
+	maxRestarts = 8
+)
+
+// shardCopy backs up one shard.
+type shardCopy struct {
+	*creation
+
+	ref    admin.ShardRef
+	result shardBackup
+	open   chunk  // describes buf
+	buf    []byte // the chunk being filled
+}
+
+type page struct {
+	oldest, next uint64
+	records      []seglog.Record
+}
+
+func (w *shardCopy) read(ctx context.Context, from uint64) (page, error) {
+	p, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) { return w.broker.ReadLog(ctx, w.ref, from) })
+	if err != nil {
+		return page{}, err
+	}
+	records, err := logpage.Parse(p.Records)
+	return page{oldest: p.OldestOffset, next: p.NextOffset, records: records}, err
+}
+
+// run copies the shard up to the committed mark that its first read reports.
+func (w *shardCopy) run(ctx context.Context) error {
+	if unchanged, err := w.reuse(ctx); err != nil || unchanged {
+		return err
+	}
+	var end uint64
+	for restarts := 0; ; {
+		p, err := w.read(ctx, w.result.Next)
+		if err != nil {
+			return err
+		}
+		if p.oldest > w.result.Next { // the records copied so far have expired
+			if restarts++; restarts > maxRestarts {
+				return errors.New("retention removes records faster than the backup copies them; raise the limit or use --exclude")
+			}
+			w.result, w.buf, end = shardBackup{First: p.oldest, Next: p.oldest}, w.buf[:0], 0
+		}
+		if end == 0 {
+			end = p.next
+		}
+		if w.result.Next < end {
+			if err := w.add(ctx, p.records); err != nil {
+				return err
+			}
+		}
+		if w.result.Next >= end {
+			return w.flush(ctx)
+		}
+	}
+}
+
+// reuse starts from the previous backup's chunks if the shard still has that backup's last
+// record. A volume rollback keeps the incarnation but can assign its offsets to other records.
+func (w *shardCopy) reuse(ctx context.Context) (unchanged bool, err error) {
+	shards := w.previous[w.ref.Incarnation]
+	if int(w.ref.Shard) >= len(shards) || len(shards[w.ref.Shard].Chunks) == 0 {
+		return false, nil
+	}
+	old := shards[w.ref.Shard]
+	p, err := w.read(ctx, old.Next-1)
+	if err != nil || len(p.records) == 0 {
+		return false, err
+	}
+	if tail, err := tailDigest(p.records[0]); err != nil || tail != old.Tail {
+		return false, err
+	}
+	first := max(old.First, p.oldest)
+	chunks := slices.DeleteFunc(slices.Clone(old.Chunks), func(c chunk) bool { return c.Next <= first })
+	if i := slices.IndexFunc(chunks, func(c chunk) bool { return !w.stored.has(c.object) }); i >= 0 {
+		chunks = chunks[:i]
+	}
+	if n := len(chunks); n > 0 && p.next > old.Next && chunks[n-1].Bytes < smallChunk {
+		chunks = chunks[:n-1]
+	}
+	if len(chunks) == 0 {
+		return false, nil
+	}
+	w.result = shardBackup{First: first, Next: chunks[len(chunks)-1].Next, Tail: old.Tail, Chunks: chunks}
+	return w.result.Next == p.next, nil
+}
+
+// tailDigest identifies the last offset of a record by its position, time and payload. It does not
+// depend on how a replica grouped events into records.
+func tailDigest(r seglog.Record) (string, error) {
+	r.HasProducer = false
+	last, err := seglog.RecordsFrom([]seglog.Record{r}, r.Next()-1)
+	return digest(logpage.Append(nil, last...)), err
+}
+
+func (w *shardCopy) add(ctx context.Context, records []seglog.Record) (err error) {
+	if len(records) == 0 || records[0].Base != w.result.Next {
+		return fmt.Errorf("the log changed during the backup and does not continue at offset %d", w.result.Next)
+	}
+	for _, r := range records {
+		if len(w.buf) == 0 {
+			w.buf, w.open = append(w.buf, chunkHeader...), chunk{First: r.Base}
+		}
+		w.buf = logpage.Append(w.buf, r)
+		w.open.Records += uint64(countEvents(r))
+		w.result.Next = r.Next()
+		if len(w.buf) >= chunkBytes {
+			if err := w.flush(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	w.Progress(countEvents(records...))
+	w.result.Tail, err = tailDigest(records[len(records)-1])
+	return err
+}
+
+func (w *shardCopy) flush(ctx context.Context) error {
+	if len(w.buf) == 0 {
+		return nil
+	}
+	w.open.object, w.open.Next = object{SHA256: digest(w.buf), Bytes: int64(len(w.buf))}, w.result.Next
+	if !w.stored.has(w.open.object) {
+		if err := w.Store.Put(ctx, w.open.key(), w.buf); err != nil {
+			return err
+		}
+		w.uploaded.Add(w.open.Bytes)
+	}
+	w.result.Chunks, w.buf = append(w.result.Chunks, w.open), w.buf[:0]
+	return nil
+}

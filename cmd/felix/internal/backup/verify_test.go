@@ -1,0 +1,101 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestUnusableBackups(t *testing.T) {
+	t.Parallel()
+	replace := func(from, to string) func([]byte) []byte {
+		return func(b []byte) []byte { return bytes.Replace(b, []byte(from), []byte(to), 1) }
+	}
+	resigned := func(from, to string) func([]byte) []byte {
+		return func(b []byte) []byte {
+			var e envelope
+			testkit.Must(t, json.Unmarshal(b, &e))
+			return withEnvelope(replace(from, to)(e.Body))
+		}
+	}
+	truncate := func(b []byte) []byte { return b[:len(b)/2] }
+	d := withOrders(t, 5, 0)
+	want := d.events("orders")
+	for name, c := range map[string]struct {
+		folder string
+		change func([]byte) []byte // nil deletes the file
+		want   error
+	}{
+		"missing-chunk":      {chunkFolder, nil, ErrCorrupt},
+		"truncated-chunk":    {chunkFolder, truncate, ErrCorrupt},
+		"corrupt-chunk":      {chunkFolder, replace("orders-3", "orders-9"), ErrCorrupt},
+		"truncated-manifest": {manifestFolder, truncate, ErrCorrupt},
+		"corrupt-manifest":   {manifestFolder, replace("orders", "ordert"), ErrCorrupt},
+		"foreign-manifest":   {manifestFolder, replace(formatName, "other"), ErrForeign},
+		"newer-version":      {manifestFolder, replace(`"version":1`, `"version":2`), ErrNewer},
+		"unknown-setting":    {manifestFolder, resigned(`"spec":{`, `"spec":{"future":1,`), ErrNewer},
+		"path-as-digest":     {manifestFolder, resigned(`"sha256":"`, `"sha256":"../`), ErrCorrupt},
+		"unlisted-records":   {manifestFolder, resigned(`"next_offset":5`, `"next_offset":6`), ErrCorrupt},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := openRepository(t, t.TempDir())
+			r.create(d)
+			if file := r.files(c.folder)[0]; c.change == nil {
+				testkit.Must(t, os.Remove(file))
+			} else {
+				testkit.Must(t, os.WriteFile(file, c.change(testkit.ReadFile(t, file)), 0o600))
+			}
+			if got, err := r.Verify(t.Context(), ""); err != nil || !strings.Contains(got[0].Error, c.want.Error()) {
+				t.Errorf("verify: %+v, %v", got, err)
+			}
+			if _, err := r.Restore(t.Context(), d, ordersAs(name)); !errors.Is(err, c.want) {
+				t.Errorf("restore: %v", err)
+			}
+			if st, err := d.Stream(t.Context(), named(name)); err == nil {
+				if !st.Restore.Pending {
+					t.Error("the failed restore left a usable stream")
+				}
+				testkit.Must(t, d.DeleteStream(t.Context(), named(name)))
+			}
+			if _, err := r.Prune(t.Context(), PruneOptions{Keep: 1}); c.folder == manifestFolder && (!errors.Is(err, c.want) || len(r.files(chunkFolder)) != 1) {
+				t.Errorf("prune: %v", err)
+			}
+			next, err := r.Create(t.Context(), d, CreateOptions{Full: name == "corrupt-chunk"})
+			testkit.Must(t, err)
+			if got, err := r.Verify(t.Context(), next.ID); err != nil || got[0].Error != "" {
+				t.Errorf("the next backup: %+v, %v", got, err)
+			}
+		})
+	}
+	if _, err := openRepository(t, d.files.Dir).Restore(t.Context(), d, RestoreOptions{}); !errors.Is(err, ErrNoBackups) {
+		t.Errorf("restore from an unrelated directory: %v", err)
+	}
+	d.wantEvents("orders", want)
+}
+
+func withEnvelope(body []byte) []byte {
+	return fmt.Appendf(nil, `{"format":%q,"version":1,"sha256":%q,"body":%s}`, formatName, digest(body), body)
+}
+
+func FuzzManifest(f *testing.F) {
+	f.Add([]byte(`{"id":"x","streams":[{"spec":{"tenant":"a","namespace":"b","stream":"c","shards":1,"durability":"Durable"},` +
+		`"shards":[{"next_offset":2,"chunks":[{"sha256":"` + digest(nil) + `","next_offset":2}]}]}]}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		m, err := decodeManifest(withEnvelope(body))
+		if err != nil {
+			if !unusable(err) {
+				t.Errorf("unclassified error: %v", err)
+			}
+			return
+		}
+		if plan, err := planRestore(m, nil, &RestoreOptions{}); err == nil && len(plan) != len(m.Streams) {
+			t.Errorf("planned %d of %d streams", len(plan), len(m.Streams))
+		}
+	})
+}

@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/cmd/felix/internal/backup"
+	"felix.dev/felix/cmd/felix/internal/devcluster"
+	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/testkit"
+)
+
+var (
+	backupSizes   = flag.String("backup-mib", "8", "comma-separated stream sizes for BenchmarkBackup, in MiB")
+	backupBrokers = flag.Int("backup-brokers", 3, "cluster size for BenchmarkBackup")
+)
+
+// BenchmarkBackup backs up and restores a Quorum stream of 1 KiB records. Brokers and commands
+// are separate processes, so that their peak memory can be measured.
+func BenchmarkBackup(b *testing.B) {
+	for size := range strings.SplitSeq(*backupSizes, ",") {
+		mib, err := strconv.Atoi(size)
+		testkit.Must(b, err)
+		b.Run(size+"MiB", func(b *testing.B) {
+			for b.Loop() {
+				measureBackup(b, mib)
+			}
+		})
+	}
+}
+
+func measureBackup(b *testing.B, mib int) {
+	b.Helper()
+	binary, err := exec.LookPath("felix") // installed by TestMain
+	testkit.Must(b, err)
+	cluster, err := devcluster.Prepare(b.Context(), devcluster.Config{Dir: b.TempDir(), Brokers: *backupBrokers, FreePorts: true, Binary: binary})
+	testkit.Must(b, err)
+	defer cluster.Kill()
+	start := func() {
+		testkit.Must(b, cluster.Start(b.Context()))
+		testkit.Must(b, cluster.Settled(b.Context()))
+	}
+	felix := func(stdin io.Reader, args ...string) (stdout []byte, peakKiB int64) {
+		cmd := exec.CommandContext(b.Context(), binary, args...)
+		var stderr strings.Builder
+		cmd.Stdin, cmd.Stderr, cmd.Env = stdin, &stderr, []string{settings.EnvContext + "=" + cluster.ContextFile}
+		stdout, err := cmd.Output()
+		usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage)
+		if err != nil || !ok {
+			b.Fatalf("felix %v: %v: %s", args, err, &stderr)
+		}
+		return stdout, usage.Maxrss
+	}
+	const shards = 4
+	start()
+	felix(nil, "stream", "create", "load", "--durability", "Quorum", "--shards", strconv.Itoa(shards))
+	block := strings.Repeat(strings.Repeat("x", 1024)+"\n", 1024/shards)
+	for shard, key := uint32(0), 0; shard < shards; key++ {
+		if wire.ShardOf([]byte(strconv.Itoa(key)), true, shards, wire.RoutingModulo) != shard {
+			continue
+		}
+		input := make([]io.Reader, mib)
+		for i := range input {
+			input[i] = strings.NewReader(block)
+		}
+		felix(io.MultiReader(input...), "pub", "load", "--idempotent", "--key", strconv.Itoa(key))
+		shard++
+	}
+	testkit.Must(b, cluster.Stop(b.Context())) // a heap grown by the load would hide the backup's memory
+	start()
+
+	target := b.TempDir()
+	measure := func(name string, result any, args ...string) {
+		before, began := memoryKiB(b, cluster, "VmRSS"), time.Now()
+		stdout, peak := felix(nil, append(append([]string{"backup"}, args...), target, "-o", "json")...)
+		b.ReportMetric(time.Since(began).Seconds(), name+"-s")
+		b.ReportMetric(float64(peak)/1024, name+"-command-MiB")
+		growth := 0
+		for i, after := range memoryKiB(b, cluster, "VmHWM") {
+			growth = max(growth, after-before[i])
+		}
+		b.ReportMetric(float64(growth)/1024, name+"-broker-MiB")
+		testkit.Must(b, json.Unmarshal(stdout, result))
+	}
+	var first, second backup.Created
+	var restored backup.Restored
+	measure("create", &first, "create")
+	measure("unchanged", &second, "create")
+	measure("restore", &restored, "restore", "--stream", "load", "--as", "copy")
+	b.ReportMetric(100*float64(second.UploadedBytes)/float64(first.UploadedBytes), "unchanged-%")
+	if got := restored.Streams[0].Records; got != int64(mib)*1024 {
+		b.Errorf("restored %d of %d records", got, mib*1024)
+	}
+}
+
+// memoryKiB returns a field of each broker's process status and then resets its peak.
+func memoryKiB(b *testing.B, cluster *devcluster.Cluster, field string) []int {
+	b.Helper()
+	sizes := make([]int, len(cluster.Brokers))
+	for i, broker := range cluster.Brokers {
+		proc := fmt.Sprintf("/proc/%d/", broker.Pid())
+		_, value, _ := strings.Cut(string(testkit.ReadFile(b, proc+"status")), field+":")
+		_, err := fmt.Sscan(value, &sizes[i])
+		testkit.Must(b, err)
+		testkit.Must(b, os.WriteFile(proc+"clear_refs", []byte("5"), 0o600))
+	}
+	return sizes
+}
