@@ -72,6 +72,14 @@ func (p *Principal) Judged() bool { return p != nil && p.judge != nil }
 // that a tenant has signed does.
 func (p *Principal) AtHome() bool { return p != nil && (p.judge == nil || p.home == p.Tenant) }
 
+// Home returns the tenant that the principal belongs to. It is empty for a Kubernetes user that is not a ServiceAccount.
+func (p *Principal) Home() string {
+	if p.Judged() {
+		return p.home
+	}
+	return p.Tenant
+}
+
 // Decide says whether the principal may do action on a stream, and for how long that
 // holds. Without a judge it is AllowsStream, and costs no more. A judged principal is
 // not held to a tenant: how far it reaches is the judge's matter.

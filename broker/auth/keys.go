@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+
+	"github.com/golang-jwt/jwt/v5"
 )
 
 // MaxKeys bounds a key set, because a token with a bad signature costs one
@@ -54,6 +57,23 @@ func (s *KeySet) candidates(kid string) []ed25519.PublicKey {
 		}
 	}
 	return out
+}
+
+// signer returns the key that signed a token that the set has already verified.
+func (s *KeySet) signer(t *jwt.Token) ed25519.PublicKey {
+	kid, _ := t.Header["kid"].(string)
+	keys := s.candidates(kid)
+	signed := []byte(t.Raw[:strings.LastIndexByte(t.Raw, '.')])
+	for _, k := range keys[:len(keys)-1] {
+		if ed25519.Verify(k, signed, t.Signature) {
+			return k
+		}
+	}
+	return keys[len(keys)-1]
+}
+
+func (s *KeySet) contains(key ed25519.PublicKey) bool {
+	return slices.ContainsFunc(s.keys, func(k Key) bool { return k.Public.Equal(key) })
 }
 
 // KeySource finds the current keys of a tenant. KeySet must be cheap: it is

@@ -63,10 +63,17 @@ func Mint(key SigningKey, c Claims) (string, error) {
 	if aud == "" {
 		aud = AudienceBroker
 	}
-	body := tokenClaims{
-		Issuer: Issuer, Audience: aud, Subject: c.Subject, Tenant: c.Tenant,
-		ID: c.ID, Permissions: c.Permissions,
-		IssuedAt: unix(c.IssuedAt), Expires: unix(c.Expires), NotBefore: unix(c.NotBefore),
+	body := struct {
+		tokenClaims
+
+		// Earlier brokers reject the array that RegisteredClaims would encode.
+		Audience string `json:"aud"`
+	}{tokenClaims{Tenant: c.Tenant, Permissions: c.Permissions}, aud}
+	body.RegisteredClaims = jwt.RegisteredClaims{
+		Issuer: Issuer, Subject: c.Subject, ID: c.ID, IssuedAt: jwt.NewNumericDate(c.IssuedAt), ExpiresAt: jwt.NewNumericDate(c.Expires),
+	}
+	if !c.NotBefore.IsZero() {
+		body.NotBefore = jwt.NewNumericDate(c.NotBefore)
 	}
 	tok := jwt.NewWithClaims(jwt.SigningMethodEdDSA, &body)
 	tok.Header["kid"] = key.ID
@@ -75,12 +82,4 @@ func Mint(key SigningKey, c Claims) (string, error) {
 		return "", fmt.Errorf("auth: sign token: %w", err)
 	}
 	return signed, nil
-}
-
-func unix(t time.Time) *int64 {
-	if t.IsZero() {
-		return nil
-	}
-	s := t.Unix()
-	return &s
 }

@@ -40,3 +40,13 @@ func TestMintRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestMintedClaimsSuitEarlierBrokers(t *testing.T) {
+	token, err := Mint(newKey(t), Claims{Subject: "a", Tenant: "t", IssuedAt: epoch, Expires: epoch.Add(1500 * time.Millisecond)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p, ok := Peek(token); !ok || string(p.Audience) != `"felix-broker"` || *p.Expires != float64(epoch.Unix()+1) {
+		t.Errorf("want a string aud and an integer exp: %+v", p)
+	}
+}

@@ -11,12 +11,13 @@ type Principal struct {
 	// that a request is for this tenant before asking Allows: a grant whose
 	// resource is "*" reaches no further than its own tenant.
 	Tenant string
-	// Expires is the token's exp. An open stream outlives it.
+	// Expires is the token's exp. See Ended for when access ends.
 	Expires time.Time
 
-	grants grants
-	judge  Judge  // nil: grants are all that it may do
-	home   string // with a judge: the tenant that it belongs to
+	lifetime *Lifetime // nil if access never ends
+	grants   grants
+	judge    Judge  // nil: grants are all that it may do
+	home     string // with a judge: the tenant that it belongs to
 }
 
 // NewPrincipal builds a principal that came by another way than a token, such as a

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"felix.dev/felix/broker/internal/ttlcache"
 )
 
 // MaxTokenBytes is the longest token that is looked at.
@@ -80,9 +82,9 @@ type Verifier struct {
 	parser *jwt.Parser
 
 	mu      sync.Mutex
-	good    *lru                    // guarded by mu
-	refused *lru                    // guarded by mu
-	flights map[flightKey]*inFlight // guarded by mu; verifications under way
+	good    *ttlcache.Cache[cacheKey, outcome] // guarded by mu
+	refused *ttlcache.Cache[cacheKey, outcome] // guarded by mu
+	flights map[flightKey]*inFlight            // guarded by mu; verifications under way
 }
 
 type flightKey struct {
@@ -112,8 +114,8 @@ func NewVerifier(cfg Config) (*Verifier, error) {
 			jwt.WithLeeway(cfg.Skew),
 			jwt.WithTimeFunc(cfg.Now),
 		),
-		good:    newLRU(cfg.CacheSize),
-		refused: newLRU(cfg.RefusedCacheSize),
+		good:    ttlcache.New[cacheKey, outcome](cfg.CacheSize),
+		refused: ttlcache.New[cacheKey, outcome](cfg.RefusedCacheSize),
 		flights: make(map[flightKey]*inFlight),
 	}, nil
 }
@@ -169,8 +171,8 @@ func (v *Verifier) recall(ctx context.Context, tenant, token string, set *KeySet
 
 	v.mu.Lock()
 	now := v.cfg.Now()
-	for _, c := range []*lru{v.good, v.refused} {
-		if out, ok := c.get(key, set, now); ok {
+	for _, c := range []*ttlcache.Cache[cacheKey, outcome]{v.good, v.refused} {
+		if out, ok := c.Get(key, now); ok && out.set == set {
 			v.mu.Unlock()
 			return out, nil
 		}
@@ -192,9 +194,9 @@ func (v *Verifier) recall(ctx context.Context, tenant, token string, set *KeySet
 
 	v.mu.Lock()
 	if f.out.refusal != nil {
-		v.refused.put(key, f.out)
+		v.refused.Put(key, f.out, f.out.until)
 	} else {
-		v.good.put(key, f.out)
+		v.good.Put(key, f.out, f.out.until)
 	}
 	delete(v.flights, flight)
 	v.mu.Unlock()
@@ -205,7 +207,7 @@ func (v *Verifier) recall(ctx context.Context, tenant, token string, set *KeySet
 // check does the work of a verification: it uses no memory and takes no lock.
 func (v *Verifier) check(tenant, token string, set *KeySet) outcome {
 	c := tokenClaims{wantTenant: tenant}
-	_, err := v.parser.ParseWithClaims(token, &c, func(t *jwt.Token) (any, error) {
+	parsed, err := v.parser.ParseWithClaims(token, &c, func(t *jwt.Token) (any, error) {
 		// Extensions that must be understood are not: there are none here.
 		if _, ok := t.Header["crit"]; ok {
 			return nil, errCritical
@@ -220,8 +222,13 @@ func (v *Verifier) check(tenant, token string, set *KeySet) outcome {
 	if err != nil {
 		return outcome{refusal: classify(err), set: set, until: v.cfg.Now().Add(v.cfg.RefusedFor)}
 	}
-	exp := time.Unix(*c.Expires, 0)
+	exp := c.ExpiresAt.Time
 	p := &Principal{Subject: c.Subject, Tenant: c.Tenant, Expires: exp, grants: compile(c.Permissions)}
+	signer := set.signer(parsed)
+	p = p.WithLifetime(Lifetime{Until: exp.Add(v.cfg.Skew), Now: v.cfg.Now, KeyTrusted: func() bool {
+		current, err := v.cfg.Keys.KeySet(tenant)
+		return err == nil && (current == set || current.contains(signer))
+	}})
 	// Remembered exactly as long as a fresh check would still say yes.
 	return outcome{principal: p, set: set, until: exp.Add(v.cfg.Skew)}
 }
@@ -234,6 +241,7 @@ func classify(err error) *Error {
 		reason Reason
 	}{
 		{errCritical, ReasonMalformed},
+		{errTimeRange, ReasonMalformed},
 		{errNoSubject, ReasonSubject},
 		{errOtherTenant, ReasonTenant},
 		{jwt.ErrEd25519Verification, ReasonSignature},

@@ -129,13 +129,15 @@ func TestVerify(t *testing.T) {
 		{"wrong iss", "t1", with("iss", "someone"), ReasonIssuer},
 		{"no iss", "t1", with("iss", nil), ReasonMalformed},
 		{"control plane token", "t1", with("aud", AudienceControlPlane), ReasonAudience},
-		{"aud is a list", "t1", with("aud", []string{AudienceBroker}), ReasonMalformed},
+		{"aud is a list", "t1", with("aud", []string{"other", AudienceBroker}), ""},
+		{"aud lists only others", "t1", with("aud", []string{"other"}), ReasonAudience},
 		{"no aud", "t1", with("aud", nil), ReasonMalformed},
 		{"no sub", "t1", with("sub", nil), ReasonSubject},
 		{"empty sub", "t1", with("sub", ""), ReasonSubject},
 		{"no exp", "t1", with("exp", nil), ReasonMalformed},
 		{"expired", "t1", with("exp", epoch.Unix()-60), ReasonExpired},
-		{"exp is a fraction", "t1", with("exp", 1.5), ReasonMalformed},
+		{"exp is a fraction", "t1", with("exp", float64(epoch.Unix())+0.5), ""},
+		{"fractional exp in the past", "t1", with("exp", 1.5), ReasonExpired},
 		{"exp is text", "t1", with("exp", "tomorrow"), ReasonMalformed},
 		{"exp overflows", "t1", with("exp", int64(1)<<62), ReasonMalformed},
 		{"exp is negative", "t1", with("exp", -1), ReasonMalformed},
@@ -315,7 +317,7 @@ func TestMemoryIsBounded(t *testing.T) {
 			t.Fatal("junk accepted")
 		}
 	}
-	if got := v.refused.len(); got != 5 {
+	if got := v.refused.Len(); got != 5 {
 		t.Errorf("got %d refused tokens in memory, want 5", got)
 	}
 	if again, _ := v.Verify(t.Context(), "t1", good); again != p {
@@ -328,15 +330,8 @@ func TestMemoryIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := v.good.len(); got != 3 {
+	if got := v.good.Len(); got != 3 {
 		t.Errorf("got %d good tokens in memory, want 3", got)
-	}
-	listed := 0
-	for e := v.good.newest; e != nil; e = e.older {
-		listed++
-	}
-	if listed != 3 {
-		t.Errorf("got %d list entries, want 3", listed)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"felix.dev/felix/broker/internal/ttlcache"
 )
 
 // reviewResult is the result of a review: a value that allows or denies, or err.
@@ -21,14 +23,14 @@ type reviewCache[K comparable, V any] struct {
 	now   func() time.Time
 
 	mu      sync.Mutex
-	good    *lruCache[K, V]             // guarded by mu
-	bad     *lruCache[K, V]             // guarded by mu
-	flights map[K]chan *reviewResult[V] // guarded by mu; what is being asked: the channel holds its answer for ever
+	good    *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
+	bad     *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
+	flights map[K]chan *reviewResult[V]         // guarded by mu; what is being asked: the channel holds its answer for ever
 }
 
 func newReviewCache[K comparable, V any](limit int, now func() time.Time, start func(func(context.Context)) bool) *reviewCache[K, V] {
 	return &reviewCache[K, V]{
-		start: start, now: now, good: newLRUCache[K, V](limit), bad: newLRUCache[K, V](max(limit/4, 1)),
+		start: start, now: now, good: ttlcache.New[K, reviewResult[V]](limit), bad: ttlcache.New[K, reviewResult[V]](max(limit/4, 1)),
 		flights: make(map[K]chan *reviewResult[V]),
 	}
 }
@@ -65,13 +67,10 @@ func (d *reviewCache[K, V]) get(ctx context.Context, key K, ask func(context.Con
 // recall looks in memory. The caller holds mu.
 func (d *reviewCache[K, V]) recall(key K) (reviewResult[V], bool) {
 	now := d.now()
-	if k, ok := d.good.get(key, now); ok {
-		return reviewResult[V]{value: k.value, good: true, until: k.until}, true
+	if a, ok := d.good.Get(key, now); ok {
+		return a, true
 	}
-	if k, ok := d.bad.get(key, now); ok {
-		return reviewResult[V]{value: k.value, until: k.until}, true
-	}
-	return reviewResult[V]{}, false
+	return d.bad.Get(key, now)
 }
 
 // settle keeps an answer and hands it out.
@@ -83,8 +82,8 @@ func (d *reviewCache[K, V]) settle(key K, flight chan *reviewResult[V], a review
 		if a.good {
 			into, other = d.good, d.bad
 		}
-		other.remove(key)
-		into.put(&lruEntry[K, V]{key: key, value: a.value, until: a.until})
+		other.Remove(key)
+		into.Put(key, a, a.until)
 	}
 	d.mu.Unlock()
 	flight <- &a

@@ -49,7 +49,10 @@ func (a *Authenticator) VerifyBearer(ctx context.Context, token string) (*auth.P
 func (a *Authenticator) principal(u *user, tenant string) *auth.Principal {
 	p := auth.NewJudged(u.info.Username, tenant, u.namespace, &authorizer{a, u})
 	p.Expires = u.expires
-	return p
+	if u.expires.IsZero() {
+		return p
+	}
+	return p.WithLifetime(auth.Lifetime{Until: u.expires.Add(skew), Now: a.cfg.Now})
 }
 
 // user finds out whose a token is.

@@ -267,7 +267,7 @@ func TestLRUCacheIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := w.tokens.bad.len(); got != 1 {
+	if got := w.tokens.bad.Len(); got != 1 {
 		t.Errorf("%d refused tokens are remembered, want 1", got)
 	}
 	before, _ := w.api.asked()
@@ -278,7 +278,7 @@ func TestLRUCacheIsBounded(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		w.principal(w.userToken(name), "shop")
 	}
-	if got := w.tokens.good.len(); got != 4 {
+	if got := w.tokens.good.Len(); got != 4 {
 		t.Errorf("%d good tokens are remembered, want 4", got)
 	}
 	w.Close()

@@ -1,0 +1,36 @@
+package auth
+
+import "time"
+
+// Lifetime specifies how long a verified token stays valid.
+type Lifetime struct {
+	// Until is the token's expiry plus the clock skew tolerance.
+	Until time.Time
+	// Now is the verifier's clock. Required.
+	Now func() time.Time
+	// KeyTrusted reports whether the signing key is still trusted. It must be cheap. If nil, the key is not checked.
+	KeyTrusted func() bool
+}
+
+// WithLifetime returns a copy of the principal whose access ends with l.
+func (p *Principal) WithLifetime(l Lifetime) *Principal {
+	limited := *p
+	limited.lifetime = &l
+	return &limited
+}
+
+// CanEnd reports whether the principal has a Lifetime.
+func (p *Principal) CanEnd() bool { return p.lifetime != nil }
+
+// Ended returns ReasonExpired if the principal's token has expired, ReasonSignature if its signing key was removed, and
+// "" if it is still valid. It verifies no signature and makes no network request.
+func (p *Principal) Ended() Reason {
+	switch l := p.lifetime; {
+	case l == nil:
+	case !l.Now().Before(l.Until):
+		return ReasonExpired
+	case l.KeyTrusted != nil && !l.KeyTrusted():
+		return ReasonSignature
+	}
+	return ""
+}

@@ -1,0 +1,65 @@
+package oidc
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"felix.dev/felix/broker/auth"
+)
+
+// Before returns a verifier that handles tokens with a configured issuer and audience, and passes the others to next.
+func (v *Verifier) Before(next auth.TokenVerifier) auth.TokenVerifier { return chain{v, next} }
+
+type chain struct {
+	oidc *Verifier
+	next auth.TokenVerifier
+}
+
+// Verify implements auth.TokenVerifier.
+func (c chain) Verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
+	issuer, mismatch := c.find(token, func(t string) bool { return t == tenant })
+	if issuer != nil {
+		return c.oidc.verify(ctx, issuer, token)
+	}
+	p, err := c.next.Verify(ctx, tenant, token)
+	return p, explain(err, mismatch)
+}
+
+// VerifyBearer implements auth.TokenVerifier. The token's audience selects the tenant.
+func (c chain) VerifyBearer(ctx context.Context, token string) (*auth.Principal, error) {
+	issuer, mismatch := c.find(token, func(string) bool { return true })
+	if issuer != nil {
+		return c.oidc.verify(ctx, issuer, token)
+	}
+	p, err := c.next.VerifyBearer(ctx, token)
+	return p, explain(err, mismatch)
+}
+
+// find returns the first entry that the token's unverified claims match, or else the closest mismatch.
+func (c chain) find(token string, acceptTenant func(string) bool) (*Issuer, auth.Reason) {
+	claims, ok := auth.Peek(token)
+	if !ok || claims.Issuer == auth.Issuer {
+		return nil, ""
+	}
+	mismatch := auth.ReasonIssuer
+	for i := range c.oidc.cfg.Issuers {
+		switch issuer := &c.oidc.cfg.Issuers[i]; {
+		case issuer.Issuer != claims.Issuer || !acceptTenant(issuer.Tenant):
+		case slices.ContainsFunc(issuer.Audiences, claims.For):
+			return issuer, ""
+		default:
+			mismatch = auth.ReasonAudience
+		}
+	}
+	return nil, mismatch
+}
+
+// explain replaces a rejection by the verifier of signed tokens, which would mislead for a token of another issuer.
+func explain(err error, mismatch auth.Reason) error {
+	e, ok := errors.AsType[*auth.Error](err)
+	if ok && mismatch != "" && slices.Contains([]auth.Reason{auth.ReasonUnknownTenant, auth.ReasonAlgorithm, auth.ReasonSignature}, e.Reason) {
+		return &auth.Error{Reason: mismatch}
+	}
+	return err
+}

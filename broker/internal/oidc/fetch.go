@@ -1,0 +1,158 @@
+package oidc
+
+import (
+	"context"
+	"crypto"
+	"crypto/rsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/internal/usertext"
+)
+
+const (
+	fetchTimeout     = 10 * time.Second
+	maxDocumentBytes = 1 << 20
+	maxRedirects     = 5
+	minRSABits       = 2048
+)
+
+// endpoint locates an issuer's keys. Tenants with equal endpoints share a key set.
+type endpoint struct{ issuer, jwksURL, ca, caFile string }
+
+// key is a public signing key.
+type key struct {
+	id, algorithm string // empty if the issuer omits them
+	thumbprint    string
+	public        crypto.PublicKey
+}
+
+// fetch returns the issuer's current keys. It repeats discovery and reads the CA file again, because both can change.
+func (e endpoint) fetch(ctx context.Context) ([]key, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	client, err := e.client()
+	if err != nil {
+		return nil, err
+	}
+	defer client.CloseIdleConnections()
+	location := e.jwksURL
+	if location == "" {
+		if location, err = e.discover(ctx, client); err != nil {
+			return nil, fmt.Errorf("discovery: %w", err)
+		}
+	}
+	body, err := get(ctx, client, location)
+	if err != nil {
+		return nil, err
+	}
+	return parseKeys(body)
+}
+
+func (e endpoint) client() (*http.Client, error) {
+	conf, pem := &tls.Config{MinVersion: tls.VersionTLS12}, []byte(e.ca)
+	if e.caFile != "" {
+		var err error
+		if pem, err = usertext.ReadFile(e.caFile); err != nil {
+			return nil, fmt.Errorf("ca_file: %w", err)
+		}
+	}
+	if e.ca != "" || e.caFile != "" {
+		conf.RootCAs = x509.NewCertPool()
+		if !conf.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, errors.New("the CA bundle contains no PEM certificate")
+		}
+	}
+	return &http.Client{
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, TLSHandshakeTimeout: fetchTimeout},
+		CheckRedirect: func(r *http.Request, via []*http.Request) error {
+			if len(via) > maxRedirects {
+				return errors.New("too many redirects")
+			}
+			return checkReferral("redirect", via[0].URL.String(), r.URL.String())
+		},
+	}, nil
+}
+
+// checkReferral validates a URL that a server supplied. An HTTPS server cannot refer to plain HTTP, even on loopback.
+func checkReferral(what, from, to string) error {
+	if strings.HasPrefix(from, "https:") && !strings.HasPrefix(to, "https:") {
+		return fmt.Errorf("%s %q must be an HTTPS URL", what, to)
+	}
+	return checkURL(what, to)
+}
+
+func (e endpoint) discover(ctx context.Context, client *http.Client) (string, error) {
+	body, err := get(ctx, client, strings.TrimSuffix(e.issuer, "/")+"/.well-known/openid-configuration")
+	if err != nil {
+		return "", err
+	}
+	var doc struct {
+		Issuer string `json:"issuer"`
+		JWKS   string `json:"jwks_uri"`
+	}
+	if err := json.Unmarshal(body, &doc); err != nil {
+		return "", err
+	}
+	if doc.Issuer != e.issuer {
+		return "", fmt.Errorf("the server reports the issuer %.200q; the configured value must match exactly", doc.Issuer)
+	}
+	return doc.JWKS, checkReferral("jwks_uri", e.issuer, doc.JWKS)
+}
+
+func get(ctx context.Context, client *http.Client, location string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
+	if err != nil {
+		return nil, err
+	}
+	res, err := client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = res.Body.Close() }()
+	if res.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("get %s: status %d", req.URL.Redacted(), res.StatusCode)
+	}
+	body, err := io.ReadAll(io.LimitReader(res.Body, maxDocumentBytes+1))
+	if len(body) > maxDocumentBytes {
+		return nil, fmt.Errorf("get %s: the response exceeds 1 MiB", req.URL.Redacted())
+	}
+	return body, err
+}
+
+// parseKeys returns the usable keys of a JWK set and skips the others, as RFC 7517 requires.
+func parseKeys(body []byte) ([]key, error) {
+	var doc struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	if err := json.Unmarshal(body, &doc); err != nil {
+		return nil, fmt.Errorf("JWK set: %w", err)
+	}
+	var keys []key
+	for _, raw := range doc.Keys {
+		var k jose.JSONWebKey
+		if k.UnmarshalJSON(raw) != nil || k.Use != "" && k.Use != "sig" || !k.IsPublic() {
+			continue
+		}
+		if public, ok := k.Key.(*rsa.PublicKey); ok && public.N.BitLen() < minRSABits {
+			continue
+		}
+		if sum, err := k.Thumbprint(crypto.SHA256); err == nil {
+			keys = append(keys, key{id: k.KeyID, algorithm: k.Algorithm, thumbprint: string(sum), public: k.Key})
+		}
+	}
+	if len(keys) == 0 || len(keys) > auth.MaxKeys {
+		return nil, fmt.Errorf("the JWK set has %d usable signing keys; it must have 1 to %d", len(keys), auth.MaxKeys)
+	}
+	return keys, nil
+}

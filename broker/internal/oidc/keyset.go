@@ -1,0 +1,92 @@
+package oidc
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+)
+
+// refreshWait limits how long a token with an unknown key waits for a fetch.
+const refreshWait = 5 * time.Second
+
+// keySet caches the keys of one endpoint.
+type keySet struct {
+	endpoint
+	state atomic.Pointer[keyState]
+	// nextFetch is closed when the next fetch that starts has finished. A fetch in progress may predate a new key.
+	nextFetch atomic.Pointer[chan struct{}]
+	wanted    chan struct{} // capacity 1; requests a fetch
+}
+
+type keyState struct {
+	keys []key // from the last successful fetch
+	err  error // of the last fetch
+}
+
+func newKeySet(e endpoint) *keySet {
+	s := &keySet{endpoint: e, wanted: make(chan struct{}, 1)}
+	s.state.Store(&keyState{err: errors.New("keys have not been fetched yet")})
+	s.nextFetch.Store(new(make(chan struct{})))
+	return s
+}
+
+// run fetches keys periodically and on request until ctx ends.
+func (s *keySet) run(ctx context.Context, cfg *Config) {
+	retry := &backoff.ExponentialBackOff{InitialInterval: cfg.MinInterval, MaxInterval: cfg.Interval, Multiplier: 2, RandomizationFactor: 0.25}
+	for {
+		done := s.nextFetch.Swap(new(make(chan struct{})))
+		keys, err := s.fetch(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		wait := cfg.Interval
+		if err != nil {
+			keys, wait = s.state.Load().keys, retry.NextBackOff()
+			cfg.Log.Warn("failed to fetch the OIDC issuer's keys", slog.String("issuer", s.issuer), slog.Int("cached_keys", len(keys)), slog.Any("error", err))
+		} else {
+			retry.Reset()
+		}
+		s.state.Store(&keyState{keys, err})
+		close(*done)
+		if !sleep(ctx, cfg.MinInterval, nil) || !sleep(ctx, wait-cfg.MinInterval, s.wanted) {
+			return
+		}
+	}
+}
+
+// sleep waits for d or for wake. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-wake:
+	case <-time.After(d):
+	}
+	return true
+}
+
+// refresh requests a fetch and returns its error.
+func (s *keySet) refresh(ctx context.Context) error {
+	done := s.nextFetch.Load()
+	select {
+	case s.wanted <- struct{}{}:
+	default:
+	}
+	ctx, cancel := context.WithTimeout(ctx, refreshWait)
+	defer cancel()
+	select {
+	case <-*done:
+		return s.state.Load().err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *keySet) contains(thumbprint string) bool {
+	return slices.ContainsFunc(s.state.Load().keys, func(k key) bool { return k.thumbprint == thumbprint })
+}

@@ -1,0 +1,153 @@
+package oidc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"felix.dev/felix/broker/auth"
+)
+
+// skew is the clock difference that expiry checks tolerate.
+const skew = time.Minute
+
+// algorithms are the accepted signature algorithms. All are asymmetric.
+var algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
+
+// Config configures a Verifier.
+type Config struct {
+	// Issuers must pass Validate.
+	Issuers []Issuer
+	// Interval is the time between periodic key fetches. Defaults to 5m.
+	Interval time.Duration
+	// MinInterval is the minimum time between two fetches from one issuer. Defaults to 2s.
+	MinInterval time.Duration
+	// Now defaults to time.Now.
+	Now func() time.Time
+	// Log is required.
+	Log *slog.Logger
+}
+
+// Verifier verifies the tokens of the configured issuers.
+type Verifier struct {
+	cfg   Config
+	sets  map[endpoint]*keySet
+	stop  context.CancelFunc
+	tasks sync.WaitGroup
+}
+
+func (c *Issuer) endpoint() endpoint { return endpoint{c.Issuer, c.JWKSURL, c.CA, c.CAFile} }
+
+// New starts to fetch keys in the background.
+func New(cfg Config) *Verifier {
+	cfg.Interval, cfg.MinInterval = cmp.Or(cfg.Interval, 5*time.Minute), cmp.Or(cfg.MinInterval, 2*time.Second)
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	v := &Verifier{cfg: cfg, sets: map[endpoint]*keySet{}, stop: stop}
+	for i := range cfg.Issuers {
+		if e := cfg.Issuers[i].endpoint(); v.sets[e] == nil {
+			set := newKeySet(e)
+			v.sets[e] = set
+			v.tasks.Go(func() { set.run(ctx, &v.cfg) })
+		}
+	}
+	return v
+}
+
+// Close stops fetching keys.
+func (v *Verifier) Close() {
+	v.stop()
+	v.tasks.Wait()
+}
+
+// Problems describes each issuer whose last fetch failed.
+func (v *Verifier) Problems() (problems []string) {
+	for e, set := range v.sets {
+		if s := set.state.Load(); s.err != nil {
+			problems = append(problems, fmt.Sprintf("%s (%d cached keys): %v", e.issuer, len(s.keys), s.err))
+		}
+	}
+	slices.Sort(problems)
+	return problems
+}
+
+func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.Principal, error) {
+	claims := jwt.MapClaims{}
+	parser := jwt.NewParser(jwt.WithJSONNumber(), jwt.WithValidMethods(algorithms), jwt.WithIssuer(c.Issuer), jwt.WithAudience(c.Audiences...),
+		jwt.WithExpirationRequired(), jwt.WithLeeway(skew), jwt.WithTimeFunc(v.cfg.Now))
+	set := v.sets[c.endpoint()]
+	var signer key
+	_, err := parser.ParseWithClaims(token, claims, func(t *jwt.Token) (_ any, err error) {
+		if _, ok := t.Header["crit"]; ok {
+			return nil, &auth.Error{Reason: auth.ReasonMalformed, Err: errors.New("crit header is not supported")}
+		}
+		signer, err = findSigner(ctx, set, t)
+		return signer.public, err
+	})
+	if err != nil {
+		return nil, classify(err)
+	}
+	subject, err := c.subject(claims)
+	if err != nil {
+		return nil, &auth.Error{Reason: auth.ReasonSubject, Err: err}
+	}
+	permissions := c.permissions(claims)
+	if len(permissions) == 0 { // any user of a public issuer could otherwise occupy the tenant's connections
+		return nil, &auth.Error{Reason: auth.ReasonSubject, Err: fmt.Errorf("no rule grants a permission to %q", subject)}
+	}
+	expires, _ := claims.GetExpirationTime() // validated by the parser
+	p := auth.NewPrincipal(subject, c.Tenant, permissions)
+	p.Expires = expires.Time
+	return p.WithLifetime(auth.Lifetime{
+		Until: p.Expires.Add(skew), Now: v.cfg.Now, KeyTrusted: func() bool { return set.contains(signer.thumbprint) },
+	}), nil
+}
+
+// findSigner returns the key that signed t. If no cached key did, it fetches the keys once.
+func findSigner(ctx context.Context, set *keySet, t *jwt.Token) (key, error) {
+	kid, _ := t.Header["kid"].(string)
+	signed := t.Raw[:strings.LastIndexByte(t.Raw, '.')]
+	for fetched := false; ; fetched = true {
+		for _, k := range set.state.Load().keys {
+			if (kid == "" || k.id == "" || k.id == kid) && (k.algorithm == "" || k.algorithm == t.Method.Alg()) &&
+				t.Method.Verify(signed, t.Signature, k.public) == nil {
+				return k, nil
+			}
+		}
+		if fetched {
+			return key{}, &auth.Error{Reason: auth.ReasonSignature}
+		}
+		if err := set.refresh(ctx); err != nil {
+			return key{}, &auth.UndecidedError{What: "token", RetryAfter: time.Second, Err: fmt.Errorf("fetch the keys of %s: %w", set.issuer, err)}
+		}
+	}
+}
+
+func classify(err error) error {
+	if e, ok := errors.AsType[*auth.Error](err); ok {
+		return e
+	}
+	if e := auth.AsUndecided(err); e != nil {
+		return e
+	}
+	reason := auth.ReasonMalformed
+	switch {
+	case errors.Is(err, jwt.ErrTokenSignatureInvalid), errors.Is(err, jwt.ErrTokenUnverifiable):
+		reason = auth.ReasonAlgorithm // findSigner reports wrong signatures
+	case errors.Is(err, jwt.ErrTokenExpired):
+		reason = auth.ReasonExpired
+	case errors.Is(err, jwt.ErrTokenNotValidYet):
+		reason = auth.ReasonNotYetValid
+	}
+	return &auth.Error{Reason: reason, Err: err}
+}
