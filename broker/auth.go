@@ -15,9 +15,16 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/oidc"
 	"felix.dev/felix/broker/kubeauth"
 	"felix.dev/felix/broker/stream"
 )
+
+// OIDCIssuer is an OpenID Connect issuer that one tenant trusts. docs/guides/oidc.md describes its fields.
+type OIDCIssuer = oidc.Issuer
+
+// OIDCRule grants permissions to the tokens that have a group or claim values.
+type OIDCRule = oidc.Rule
 
 // Kubernetes believes the tokens of a Kubernetes cluster's ServiceAccounts, and has its
 // API server say what they may do.
@@ -108,7 +115,10 @@ func (b *Broker) openKubernetes() error {
 	return nil
 }
 
-func (b *Broker) closeKubernetes() {
+func (b *Broker) closeAuth() {
+	if b.oidc != nil {
+		b.oidc.Close()
+	}
 	if b.kubernetes != nil {
 		b.kubernetes.authenticator.Close()
 		b.kubernetes.api.Close()
@@ -117,10 +127,14 @@ func (b *Broker) closeKubernetes() {
 
 // tokens checks tokens of all kinds: signed ones with v.
 func (b *Broker) tokens(v *auth.Verifier) auth.TokenVerifier {
-	if b.kubernetes == nil {
-		return v
+	var all auth.TokenVerifier = v
+	if b.kubernetes != nil {
+		all = auth.ByIssuer{Signed: v, Others: b.kubernetes.authenticator}
 	}
-	return auth.ByIssuer{Signed: v, Others: b.kubernetes.authenticator}
+	if b.oidc != nil {
+		all = b.oidc.Before(all)
+	}
+	return all
 }
 
 // streamObject names the FelixStream that permissions on a stream are looked up on: the
@@ -186,20 +200,23 @@ func (b *Broker) openAuth(context.Context) error {
 	if b.verifier, err = auth.NewVerifier(auth.Config{Keys: b.keys}); err != nil {
 		return err
 	}
+	if issuers := b.cfg.Auth.OIDC; len(issuers) > 0 {
+		b.oidc = oidc.New(oidc.Config{Issuers: issuers, Now: b.cfg.Now, Log: b.log})
+	}
 	return b.openKubernetes()
 }
 
-// keysCheck lists unusable key files. Their last valid keys stay in force until a restart.
+// keysCheck lists unusable key files and unreachable issuers. Their last valid keys stay in force until a restart.
 func (b *Broker) keysCheck() admin.Check {
-	c := admin.Check{Name: "keys", Ready: true}
-	if b.keys.files == nil {
-		return c
+	var texts []string
+	if b.keys.files != nil {
+		problems := b.keys.files.Problems()
+		for _, tenant := range slices.Sorted(maps.Keys(problems)) {
+			texts = append(texts, fmt.Sprintf("%v; using the last valid keys until the broker restarts: repair the file", problems[tenant]))
+		}
 	}
-	problems := b.keys.files.Problems()
-	texts := make([]string, 0, len(problems))
-	for _, tenant := range slices.Sorted(maps.Keys(problems)) {
-		texts = append(texts, fmt.Sprintf("%v; using the last valid keys until the broker restarts: repair the file", problems[tenant]))
+	if b.oidc != nil {
+		texts = append(texts, b.oidc.Problems()...)
 	}
-	c.Message = strings.Join(texts, "; ")
-	return c
+	return admin.Check{Name: "keys", Ready: true, Message: strings.Join(texts, "; ")}
 }

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/nodeinfo"
+	"felix.dev/felix/broker/internal/oidc"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/pglog"
@@ -34,6 +35,7 @@ type Broker struct {
 	keys       keys
 	verifier   *auth.Verifier
 	kubernetes *kubernetesAuth // nil: Kubernetes is not asked
+	oidc       *oidc.Verifier  // nil without auth.oidc
 	cert       *server.CertificateFiles
 	caFile     string
 	devKey     *auth.SigningKey // nil: not in development mode
@@ -193,6 +195,6 @@ func (b *Broker) stop(ctx context.Context) error {
 	}
 	b.stopAdmin()
 	b.stopHealth()
-	b.closeKubernetes()
+	b.closeAuth()
 	return errors.Join(errs...)
 }

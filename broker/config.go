@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/oidc"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
@@ -52,6 +53,8 @@ type Config struct {
 	Limits  Limits         `json:"limits,omitzero"`
 	Streams StreamDefaults `json:"streams,omitzero"`
 	Egress  Egress         `json:"egress,omitzero"`
+	// TenantLimits limits what each tenant can use (unlimited).
+	TenantLimits TenantLimits `json:"tenant_limits,omitzero"`
 	// Postgres is about streams that are kept in PostgreSQL.
 	Postgres Postgres `json:"postgres,omitzero"`
 	// Cluster makes it one of several brokers (alone).
@@ -106,14 +109,24 @@ func (t *TLS) clientAuth() (server.ClientAuth, error) {
 // Auth says who is believed.
 type Auth struct {
 	// Keys is tenant to JWK set file. Required, except in development mode and with
-	// Kubernetes.
+	// Kubernetes or OIDC.
 	Keys map[string]string `json:"keys,omitempty"`
 	// SystemTenant is a tenant whose tokens may manage streams of all tenants, as
 	// far as their permissions reach (none).
 	SystemTenant string `json:"system_tenant,omitempty"`
 	// Kubernetes believes tokens of ServiceAccounts as well (none).
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
+	// OIDC lists the OpenID Connect issuers that tenants trust (none).
+	OIDC []OIDCIssuer `json:"oidc,omitempty"`
+	// KeepExpiredSessions lets open publishers and subscriptions outlive their token and its key (false).
+	KeepExpiredSessions bool `json:"keep_expired_sessions,omitempty"`
 }
+
+// TenantLimits limits what each tenant can use of one broker.
+type TenantLimits = server.TenantLimits
+
+// TenantLimit is one tenant's limits.
+type TenantLimit = server.TenantLimit
 
 // Limits bound what clients may hold; see server.Config for each.
 type Limits struct {
@@ -129,6 +142,7 @@ type Limits struct {
 	PublishIngressWait     Duration `json:"publish_ingress_wait,omitzero"`
 	MaxRecordBytes         int      `json:"max_record_bytes,omitempty"`
 	MaxBatchBytes          int      `json:"max_batch_bytes,omitempty"`
+	PartialFrameBytes      int64    `json:"partial_frame_bytes,omitempty"`
 	// MaxStreams bounds the streams of the catalog (10000).
 	MaxStreams int `json:"streams,omitempty"`
 }
@@ -223,10 +237,10 @@ func (c *Config) Validate() error {
 	if c.TLS.CertFile == "" && d.DataDir == "" {
 		fail("tls: cert_file and key_file are required when there is no data_dir to store a generated certificate")
 	}
-	if len(c.Auth.Keys) == 0 && !c.Dev && c.Auth.Kubernetes == nil {
-		fail("auth: no authentication method is configured: set auth.keys or auth.kubernetes")
+	if len(c.Auth.Keys) == 0 && !c.Dev && c.Auth.Kubernetes == nil && len(c.Auth.OIDC) == 0 {
+		fail("auth: no authentication method is configured: set auth.keys, auth.oidc or auth.kubernetes")
 	}
-	errs = append(errs, c.Auth.Kubernetes.validate())
+	errs = append(errs, c.Auth.Kubernetes.validate(), oidc.Validate(c.Auth.OIDC))
 	for tenant, path := range c.Auth.Keys {
 		if tenant == "" || path == "" {
 			fail("auth: key file %q for tenant %q: both are required", path, tenant)

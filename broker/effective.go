@@ -21,7 +21,7 @@ func (c Config) Effective() Config {
 		AuthTimeout: Duration(server.AuthTimeout), IdleTimeout: Duration(server.IdleTimeout),
 		IngressBytes: server.IngressBytes, ConnectionIngressBytes: server.ConnectionIngressBytes,
 		ShardIngressBytes: server.ShardIngressBytes, PublishIngressWait: Duration(server.PublishIngressWait),
-		MaxRecordBytes: server.MaxRecordBytes, MaxBatchBytes: server.MaxBatchBytes,
+		MaxRecordBytes: server.MaxRecordBytes, MaxBatchBytes: server.MaxBatchBytes, PartialFrameBytes: server.PartialFrameBytes,
 		MaxStreams: cmp.Or(c.Limits.MaxStreams, catalog.DefaultMaxStreams),
 	}
 
@@ -57,5 +57,6 @@ func (c *Config) serverConfig() *server.Config {
 		IngressBytes: l.IngressBytes, ConnectionIngressBytes: l.ConnectionIngressBytes, ShardIngressBytes: l.ShardIngressBytes,
 		PublishIngressWait: time.Duration(l.PublishIngressWait),
 		MaxRecordBytes:     l.MaxRecordBytes, MaxBatchBytes: l.MaxBatchBytes,
+		PartialFrameBytes: l.PartialFrameBytes, TenantLimits: c.TenantLimits, KeepExpiredSessions: c.Auth.KeepExpiredSessions,
 	}
 }

@@ -94,6 +94,8 @@ func TestMetricsTellTheTruth(t *testing.T) {
 		"felix_quorum_snapshots_total", "felix_quorum_installs_total", "felix_cluster_brokers", "felix_group_replicas",
 		"felix_replica_publishes_total", "felix_replica_fetched_bytes_total", "felix_replica_sent_bytes_total", "felix_replica_broken_shards_total",
 		"felix_group_unapplied_entries", "felix_groups_stuck", "felix_groups_without_leader", "felix_cluster_diverged_replicas",
+		// TestClientAndRelayRenewWithoutInterruption checks this one.
+		"felix_credentials_ended_total",
 		// Of relays, which TestRelayCounts moves.
 		"felix_relay_streams", "felix_relay_upstream_subscriptions", "felix_relay_history_subscriptions", "felix_relay_records_total",
 		"felix_relay_bytes_total", "felix_relay_upstream_lost_total", "felix_relay_publishes_total",
@@ -106,13 +108,13 @@ func TestMetricsTellTheTruth(t *testing.T) {
 	}
 	for _, s := range []string{
 		`felix_shard_problems{problem="database"}`, `felix_publish_requests_total{result="quorum_timeout"}`, `felix_publish_requests_total{result="leadership_lost"}`,
-		`felix_publish_requests_total{result="unacknowledged"}`,
+		`felix_publish_requests_total{result="unacknowledged"}`, `felix_publish_shed_total{reason="partial_frames"}`,
 		`felix_subscriptions_ended_total{reason="moved"}`, `felix_subscriptions_ended_total{reason="deposed"}`,
 	} {
 		w.moved[s] = true
 	}
 	for name, scenario := range map[string]func(*testing.T, *witness){
-		"tokens": tokens, "limits": limits, "publishes": publishes, "disks": disks, "no room": noRoom,
+		"tokens": tokens, "limits": limits, "publishes": publishes, "disks": disks, "no room": noRoom, "tenant limits": tenantLimits,
 		"end of the broker": endOfBroker, "readers": readers, "ends of readers": endsOfReaders, "bad logs": badLogs, "kubernetes": kubernetes,
 	} {
 		t.Run(name, func(t *testing.T) { scenario(t, w) })

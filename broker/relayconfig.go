@@ -41,6 +41,9 @@ type Upstream struct {
 	// is the name in its certificate, if that is not the one in the address.
 	CAFile     string `json:"ca_file,omitempty"`
 	ServerName string `json:"server_name,omitempty"`
+	// CertFile and KeyFile are the client certificate for an upstream that requires one.
+	CertFile string `json:"cert_file,omitempty"`
+	KeyFile  string `json:"key_file,omitempty"`
 	// TokenFile has the relay's token there, for all tenants, as ServiceAccounts have one;
 	// Tokens has one for each tenant and wins. One of the two is required.
 	TokenFile string            `json:"token_file,omitempty"`
@@ -78,6 +81,9 @@ func (r *Relay) validate(c *Config) error {
 		fail("a relay cannot be a cluster member or run in development mode")
 	}
 	u := &r.Upstream
+	if (u.CertFile == "") != (u.KeyFile == "") {
+		fail("upstream: cert_file and key_file must be set together")
+	}
 	if u.TokenFile == "" && len(u.Tokens) == 0 {
 		fail("upstream: token_file or tokens is required")
 	}
@@ -119,7 +125,8 @@ func (u *Upstream) client(tenant string, c *Config) (client.Config, error) {
 		file = own
 	}
 	cfg := client.Config{
-		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName, Transport: u.Transport,
+		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
+		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport,
 		// A publisher is told by his own client before he is by a relay that waits for upstream.
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 	}

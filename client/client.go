@@ -58,6 +58,9 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if _, err := c.pool.get(ctx, "", false); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
+	if c.tokens.source != nil {
+		c.background(c.renewTokens)
+	}
 	return c, nil
 }
 

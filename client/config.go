@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -39,12 +40,11 @@ type Config struct {
 	Tenant string
 	// Token authenticates every stream. Ignored if TokenSource or TokenFile is set.
 	Token string
-	// TokenSource returns the token. It is called when a token is first needed, and again when a broker rejects the
-	// current token as unauthenticated. It must be safe for concurrent use.
+	// TokenSource returns the token. It is called when a token is first needed, after three quarters of a JWT's remaining
+	// lifetime, and when a broker rejects the current token. It must be safe for concurrent use and return when ctx ends.
 	TokenSource func(ctx context.Context) (string, error)
-	// TokenFile is the path of a file that contains the token, such as a projected ServiceAccount token. It is read for
-	// each connection, when a broker rejects the token, and otherwise at most once a minute. Ignored if TokenSource is
-	// set.
+	// TokenFile is the path of a file that contains the token, such as a projected ServiceAccount token. It is read every
+	// second. Ignored if TokenSource is set.
 	TokenFile string
 
 	// CAFile is a PEM file of trusted CA certificates, reloaded for each connection. RootCAs takes precedence over
@@ -54,6 +54,11 @@ type Config struct {
 	// ServerName is the name that a broker's certificate must match. If it is empty, the certificate must match the
 	// dialed DNS name, or "localhost" for an IP address. A broker discovered by DNS name must always match that name.
 	ServerName string
+	// CertFile and KeyFile are the PEM client certificate chain and its private key, for brokers that request one. They are
+	// reloaded for each connection. A token is still required.
+	CertFile, KeyFile string
+	// GetClientCertificate takes precedence over CertFile and KeyFile. See [tls.Config].
+	GetClientCertificate func(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 
 	// StreamWindow is a subscription's fixed receive window: the number of bytes that the broker may send ahead of the
 	// subscriber. Defaults to 512 KiB.
@@ -109,6 +114,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Token == "" && c.TokenSource == nil && c.TokenFile == "" {
 		errs = append(errs, errors.New("neither a token nor a token source or file is set"))
+	}
+	if (c.CertFile == "") != (c.KeyFile == "") {
+		errs = append(errs, errors.New("the client certificate and its key must be set together"))
 	}
 	if w := c.StreamWindow; w != 0 && (w < 16<<10 || w > 1<<30) {
 		errs = append(errs, fmt.Errorf("stream window %d is not between 16 KiB and 1 GiB", w))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -26,6 +27,8 @@ type conn struct {
 	features   wire.Features
 	featuresHi wire.FeaturesHi
 	events     *matcher
+	// token is the last token that the broker accepted on this connection.
+	token atomic.Pointer[string]
 
 	// Guarded by pool.mu: subs counts the subscriptions that use the connection or are about to; retiring says that the
 	// broker is shutting down, so that nothing new is begun here.

@@ -78,6 +78,9 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 		err = use(wire.AppendMessage(nil, &wire.Auth{
 			TenantID: c.cfg.Tenant, Token: token, ClientFlags: &flags, ClientFeatures: offeredFeatures, ClientFeaturesHi: offeredFeaturesHi,
 		}))
+		if err == nil {
+			cn.token.Store(&token)
+		}
 		refused, ok := errors.AsType[*Error](err)
 		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.refuse(token) || !again {
 			return err
@@ -139,7 +142,9 @@ func (cn *conn) ask(ctx context.Context, request wire.Message) (answer wire.Mess
 	defer cancel()
 	if st := cn.takeSpare(); st != nil {
 		answer, err = st.exchange(ctx, wire.AppendMessage(nil, request), false)
-		return answer, cn.requestError(ctx, err)
+		if credentialsEnded(err) == nil {
+			return answer, cn.requestError(ctx, err)
+		}
 	}
 	err = cn.withToken(ctx, func(auth []byte) error {
 		s, err := cn.link.OpenStream(ctx)

@@ -115,6 +115,11 @@ func (f *Forwarder) write(st *publishStream) error {
 			worked = time.Now()
 			_ = st.s.SetWriteDeadline(worked.Add(timeout)) // fails only on a stream that is closed already
 			if _, err := st.s.Write(out); err != nil {
+				// A broker that stops reading may have sent the reason.
+				_ = st.s.SetReadDeadline(time.Now().Add(lastWords))
+				if <-st.dead; credentialsEnded(st.err) != nil {
+					return st.err
+				}
 				return fmt.Errorf("publish stream to broker %s: %w", st.addr, err)
 			}
 			if cap(out) > 4*maxWrite {
@@ -182,6 +187,13 @@ func (f *Forwarder) readAnswers(st *publishStream) error {
 // streamOver decides about what was written and has no answer. It says whether the stream was of use.
 func (f *Forwarder) streamOver(why error) bool {
 	f.mu.Lock()
+	if credentialsEnded(why) != nil {
+		for _, b := range f.queue[:f.next] {
+			if b != nil && !b.Idempotent { // an idempotent batch may have been stored by an earlier attempt
+				b.tried = false
+			}
+		}
+	}
 	f.next, f.inflight = 0, 0
 	useful := f.answered
 	f.answered = false

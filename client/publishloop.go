@@ -213,6 +213,9 @@ func (q *publishQueue) settleStream(addr string, why error) int {
 	if q.draining {
 		q.drainedByLoss(why)
 	}
+	if ended := credentialsEnded(why); ended != nil {
+		q.settleUnread(*ended)
+	}
 	if !p.cfg.resends() {
 		for _, b := range q.unfinished(q.next) {
 			q.finish(b, unknownOutcome(why))

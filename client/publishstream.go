@@ -58,6 +58,9 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.drop()
+			if credentialsEnded(err) != nil { // the spare stream has outlived its token
+				return q.connect(ctx)
+			}
 			q.use(q.p.client.instead(cn.addr, err))
 			return nil, err
 		}

@@ -19,8 +19,9 @@ const alpn = "felix/1"
 // trust is the TLS configuration that new connections share, except for the server name. It follows the file of CA
 // certificates, which a cluster replaces while its clients run.
 type trust struct {
-	file string // "": the roots never change
-	log  *slog.Logger
+	file        string // "": the roots never change
+	log         *slog.Logger
+	certificate certificateSource // nil without a client certificate
 
 	mu   sync.Mutex
 	pem  []byte      // guarded by mu; what the roots were made of
@@ -29,7 +30,11 @@ type trust struct {
 
 // newTrust reads the CA file for the first time, when what is wrong with it is an error.
 func newTrust(cfg *Config) (*trust, error) {
-	t := &trust{log: cfg.Log, conf: tlsConfig(cfg.RootCAs)}
+	certificate, err := clientCertificate(cfg)
+	if err != nil {
+		return nil, err
+	}
+	t := &trust{log: cfg.Log, certificate: certificate, conf: tlsConfig(cfg.RootCAs)}
 	if cfg.RootCAs == nil && cfg.CAFile != "" {
 		t.file = cfg.CAFile
 		t.mu.Lock()
@@ -63,6 +68,9 @@ func (t *trust) config(serverName string) *tls.Config {
 	}
 	conf := t.conf.Clone()
 	conf.ServerName = serverName
+	if t.certificate != nil { // a resumed session would keep the previous certificate
+		conf.GetClientCertificate, conf.ClientSessionCache = t.certificate, nil
+	}
 	return conf
 }
 

@@ -23,6 +23,8 @@ type tokens struct {
 	current string    // guarded by mu; empty: ask the source
 	spare   string    // guarded by mu; of a file that is read again: good enough if it cannot be
 	until   time.Time // guarded by mu; when a token from a file is read again
+	expires time.Time // guarded by mu; of the last token fetched, or zero if unknown
+	renewAt time.Time // guarded by mu; when refresh calls the source, or zero for never
 }
 
 func newTokens(cfg *Config) *tokens {
@@ -79,7 +81,7 @@ func (t *tokens) token(ctx context.Context) (string, error) {
 		fresh = spare
 	}
 	t.mu.Lock()
-	t.current, t.until = fresh, t.now().Add(fileTokenAge)
+	t.set(fresh)
 	t.mu.Unlock()
 	return fresh, nil
 }

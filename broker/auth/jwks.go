@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // jwk is one key of a JWK set, as far as an Ed25519 public key needs it.
@@ -28,6 +30,10 @@ type jwks struct {
 // as the standard asks; a set without one usable key is an error, and so is a
 // private key, which has no business in a file that is handed around.
 func ParseJWKS(data []byte) (*KeySet, error) {
+	data, err := usertext.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("jwks: %w", err)
+	}
 	var doc jwks
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return nil, fmt.Errorf("jwks: %w", err)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/usertext"
 )
 
 // SaveKey writes a private key to a file that only its owner may read. It does
@@ -32,6 +33,9 @@ func SaveKey(fsys vfs.FS, path string, key SigningKey) error {
 // PEM, has written.
 func LoadKey(fsys vfs.FS, path string) (SigningKey, error) {
 	data, err := vfs.ReadFile(fsys, path)
+	if err == nil {
+		data, err = usertext.Decode(data)
+	}
 	if err != nil {
 		return SigningKey{}, fmt.Errorf("auth: load key: %w", err)
 	}

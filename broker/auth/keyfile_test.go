@@ -5,11 +5,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestSaveAndLoadKey(t *testing.T) {
@@ -51,5 +53,20 @@ func TestLoadKeyNamesTheFile(t *testing.T) {
 	_, err := LoadKey(vfs.OS, path)
 	if err == nil || !filepath.IsAbs(err.Error()[:len(path)]) {
 		t.Errorf("got %v, want the path in front", err)
+	}
+}
+
+func TestKeyFilesSavedOnWindows(t *testing.T) {
+	windows := func(b []byte, err error) []byte {
+		testkit.Must(t, err)
+		return []byte("\ufeff" + strings.ReplaceAll(string(b), "\n", "\r\n"))
+	}
+	key, path := newKey(t), filepath.Join(t.TempDir(), "key.pem")
+	testkit.Must(t, os.WriteFile(path, windows(key.marshalPEM()), 0o600))
+	if got, err := LoadKey(vfs.OS, path); err != nil || got.ID != key.ID {
+		t.Errorf("private key: %v", err)
+	}
+	if set, err := ParseJWKS(windows(setOf(t, key).JWKS())); err != nil || !set.contains(key.Public().Public) {
+		t.Errorf("key set: %v", err)
 	}
 }

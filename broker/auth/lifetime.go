@@ -19,9 +19,6 @@ func (p *Principal) WithLifetime(l Lifetime) *Principal {
 	return &limited
 }
 
-// CanEnd reports whether the principal has a Lifetime.
-func (p *Principal) CanEnd() bool { return p.lifetime != nil }
-
 // Ended returns ReasonExpired if the principal's token has expired, ReasonSignature if its signing key was removed, and
 // "" if it is still valid. It verifies no signature and makes no network request.
 func (p *Principal) Ended() Reason {

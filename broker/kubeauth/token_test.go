@@ -308,3 +308,14 @@ func TestBrokerMayNotAsk(t *testing.T) {
 		}
 	}
 }
+
+func TestPrincipalEndsAfterExpiry(t *testing.T) {
+	now := epoch.Add(skew - time.Second)
+	a := &Authenticator{cfg: Config{Now: func() time.Time { return now }}}
+	p := a.principal(&user{expires: epoch}, "shop")
+	before := p.Ended()
+	now = epoch.Add(skew)
+	if before != "" || p.Ended() != auth.ReasonExpired || a.principal(&user{}, "shop").Ended() != "" {
+		t.Errorf("within the tolerance %q, after it %q", before, p.Ended())
+	}
+}

@@ -43,7 +43,7 @@ func TestCountersOutsideTheSetAreOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Publish.Shed.With(ShedShardQueue).Inc()
-	if got := gather(t, reg, "felix_publish_shed_total"); len(got) != 5 {
+	if got := gather(t, reg, "felix_publish_shed_total"); len(got) != 6 {
 		t.Errorf("a series that nothing has moved is exported: %q", got)
 	}
 	m.Publish.Shed.With("never heard of").Inc()
@@ -51,6 +51,7 @@ func TestCountersOutsideTheSetAreOther(t *testing.T) {
 	got := gather(t, reg, "felix_publish_shed_total")
 	want := []string{
 		"felix_publish_shed_total{reason=connection_bytes} 0", "felix_publish_shed_total{reason=other} 2",
+		"felix_publish_shed_total{reason=partial_frames} 0",
 		"felix_publish_shed_total{reason=process_bytes} 0", "felix_publish_shed_total{reason=readers} 0",
 		"felix_publish_shed_total{reason=shard_queue} 1", "felix_publish_shed_total{reason=stream_full} 0",
 	}

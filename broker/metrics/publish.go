@@ -31,6 +31,7 @@ type ShedReason string
 const (
 	ShedProcessBytes    ShedReason = "process_bytes"    // budget of the broker
 	ShedConnectionBytes ShedReason = "connection_bytes" // budget of one connection
+	ShedPartialFrames   ShedReason = "partial_frames"   // budget for frames being received
 	ShedShardQueue      ShedReason = "shard_queue"      // queue of one shard
 	ShedReaders         ShedReason = "readers"          // onFull Block: no reader made room in time
 	ShedStreamFull      ShedReason = "stream_full"      // retention onFull RejectNew: the stream has all that it may have
@@ -51,7 +52,7 @@ func newPublish(b *builder) Publish {
 		Records:  b.counter("felix_publish_records_total", "Records published successfully."),
 		Bytes:    &Total{Counter: b.counter("felix_publish_bytes_total", "Payload bytes published successfully.")},
 		Shed: counters(b, "felix_publish_shed_total", "Publish requests rejected because a capacity limit was reached, by limit.", "reason",
-			[]ShedReason{ShedProcessBytes, ShedConnectionBytes, ShedShardQueue, ShedReaders, ShedStreamFull}),
+			[]ShedReason{ShedProcessBytes, ShedConnectionBytes, ShedShardQueue, ShedReaders, ShedStreamFull, ShedPartialFrames}),
 		Ack: b.seconds("felix_publish_ack_seconds", "Time from receiving the last byte of a publish to its acknowledgement."),
 	}
 }

@@ -33,11 +33,18 @@ var authResults = []AuthResult{
 	"expired", "not_yet_valid", "issuer", "audience", "subject", "tenant", "review",
 }
 
+// TenantLimit is the error reason of a request that a tenant's limit rejected.
+type TenantLimit string
+
 // Sessions is updated by the server.
 type Sessions struct {
 	Accepted prometheus.Counter
 	Rejected Counters[RejectReason]
 	Auth     Counters[AuthResult]
+
+	CredentialsEnded prometheus.Counter
+	TenantRejected   Counters[TenantLimit]
+	TenantThrottled  prometheus.Counter
 }
 
 func newSessions(b *builder) Sessions {
@@ -49,6 +56,10 @@ func newSessions(b *builder) Sessions {
 				RejectConnections, RejectAddress, RejectHandshake, RejectAuthTimeout,
 				RejectAuth, RejectDraining, RejectProtocol,
 			}),
-		Auth: counters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
+		Auth:             counters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
+		CredentialsEnded: b.counter("felix_credentials_ended_total", "QUIC streams and subscriptions ended because their token expired or its key was removed."),
+		TenantRejected: counters(b, "felix_tenant_rejections_total", "Requests rejected by a tenant's limit, by reason.", "reason",
+			[]TenantLimit{"tenant_connections", "tenant_subscriptions", "tenant_publish_rate"}),
+		TenantThrottled: b.counter("felix_tenant_throttled_seconds_total", "Time that publishes were delayed by a tenant's rate limit."),
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 // maxDSN bounds a DSN file.
@@ -34,7 +36,11 @@ func ReadDSN(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("pglog: DSN file: %w", err)
 	}
-	text := strings.TrimSpace(string(b))
+	decoded, err := usertext.Decode(b)
+	if err != nil {
+		return "", fmt.Errorf("pglog: DSN file %s: %w", path, err)
+	}
+	text := strings.TrimSpace(string(decoded))
 	if text == "" || len(b) > maxDSN {
 		return "", fmt.Errorf("pglog: DSN file %s: %w", path, ErrDSN)
 	}

@@ -39,6 +39,9 @@ func TestReadDSN(t *testing.T) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
+	if text, err := ReadDSN(file("windows", "\ufeffhost=h\r\n\r\n")); text != "host=h" {
+		t.Errorf("with a byte order mark: %q %v", text, err)
+	}
 	if _, err := ReadDSN(filepath.Join(dir, "nothing")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}

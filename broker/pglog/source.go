@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 const (
@@ -33,7 +35,7 @@ func readSource(path string) (source, error) {
 	case err == nil && (!info.Mode().IsRegular() || info.Size() > maxCABytes):
 		return source{}, fmt.Errorf("pglog: CA file %s: must be a regular file of at most 1 MiB", path)
 	}
-	ca, err := os.ReadFile(path)
+	ca, err := usertext.ReadFile(path)
 	if err != nil {
 		return source{}, fmt.Errorf("pglog: CA file: %w", err)
 	}

@@ -28,6 +28,11 @@ func (s *session) authenticate(m *wire.Auth) error {
 		return s.refuseToken(err)
 	}
 	s.srv.m.Sessions.Auth.With(metrics.AuthOK).Inc()
+	var refusal *stream.Error
+	if s.home, refusal = s.conn.join(p.Home()); refusal != nil {
+		return &fatalError{refusal}
+	}
+	s.conn.remember(p)
 	s.principal, s.offer = p, m.Offer()
 	s.frames.SetLimit(wire.MaxPayload)
 	s.conn.authenticate()
@@ -56,7 +61,8 @@ func (s *session) refuseToken(err error) error {
 	}
 	s.srv.m.Sessions.Auth.With(metrics.AuthResult(refused.Reason)).Inc()
 	// The reason is for the broker's log: a stranger learns nothing from it.
-	s.srv.log.Info("token refused", slog.String("remote", s.conn.remote), slog.String("reason", string(refused.Reason)))
+	s.srv.log.Info("token refused", slog.String("remote", s.conn.remote), slog.String("reason", string(refused.Reason)),
+		slog.String("detail", clip(refused.Error(), maxText)))
 	return &fatalError{&stream.Error{
 		Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Message: "auth failed", Err: err,
 	}}

@@ -150,6 +150,12 @@ type Config struct {
 	// MaxRecordBytes bounds a record (and is at most wire.MaxRecord, its default);
 	// MaxBatchBytes the records of a publish (wire.MaxRecordsBytes).
 	MaxRecordBytes, MaxBatchBytes int
+	// PartialFrameBytes limits the frames that all connections are still receiving (256 MiB). One tenant can use half.
+	PartialFrameBytes int64
+	// TenantLimits limits each tenant (unlimited).
+	TenantLimits TenantLimits
+	// KeepExpiredSessions lets authenticated streams and subscriptions outlive their token and its key (false).
+	KeepExpiredSessions bool
 
 	// Metrics to update; nil: they count for nobody.
 	Metrics *metrics.Metrics
@@ -202,6 +208,7 @@ func (c *Config) ValidateLimits() error {
 		"ingress bytes per shard": c.ShardIngressBytes, "publish wait": int64(c.PublishIngressWait),
 		"overload retry": int64(c.OverloadRetry), "unanswered publishes": int64(c.MaxUnanswered),
 		"answer timeout": int64(c.AnswerTimeout), "record bytes": int64(c.MaxRecordBytes), "batch bytes": int64(c.MaxBatchBytes),
+		"partial frame bytes": c.PartialFrameBytes,
 	} {
 		if v < 0 {
 			fail("%s: %d is negative", name, v)
@@ -213,6 +220,7 @@ func (c *Config) ValidateLimits() error {
 	if c.MaxBatchBytes > wire.MaxRecordsBytes {
 		fail("batch bytes: %d exceeds the event frame limit of %d", c.MaxBatchBytes, wire.MaxRecordsBytes)
 	}
+	errs = append(errs, c.TenantLimits.validate())
 	d := *c
 	d.setDefaults()
 	if d.StreamWindow > d.ConnectionWindow {
@@ -251,6 +259,7 @@ func (c *Config) setDefaults() {
 	or(&c.IngressBytes, 64<<20)
 	or(&c.ConnectionIngressBytes, 16<<20)
 	or(&c.ShardIngressBytes, 4<<20)
+	or(&c.PartialFrameBytes, 256<<20)
 	or(&c.PublishIngressWait, 2*time.Second)
 	or(&c.OverloadRetry, 250*time.Millisecond)
 	or(&c.MaxUnanswered, 4096)

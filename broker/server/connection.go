@@ -10,6 +10,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
@@ -56,6 +57,11 @@ type connection struct {
 	budgets map[stream.Place]*shardLimiter
 	subs    int          // subscriptions, those being set up included
 	egress  *egress.Conn // nil until the first subscription
+	// principals are the recent authentications, newest first. The slice is replaced, never modified.
+	principals  []*auth.Principal
+	subscribers map[*subscriber]struct{}
+
+	tenants []*tenant // whose limits the connection counts against; guarded by tenants.mu
 
 	tasks sync.WaitGroup // sessions, and subscriptions until their end was reported
 }
@@ -98,6 +104,7 @@ func (c *connection) run() {
 	})
 	accepting.Wait()
 	c.tasks.Wait()
+	c.leaveTenants()
 	c.srv.windows.forget(c.link)
 }
 

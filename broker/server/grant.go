@@ -28,7 +28,7 @@ const (
 )
 
 // cachedGrant is a cached, revocable authorization to publish to a stream or to subscribe.
-// A nil grant comes from a signed token and is never revoked.
+// A nil grant comes from a signed token and lasts as long as that token.
 type cachedGrant struct {
 	who    *auth.Principal
 	action auth.Action
@@ -175,7 +175,7 @@ func (s *session) decide(action auth.Action, name stream.Name) (auth.Decision, *
 	case !d.Allowed:
 		return d, refuse(wire.CodeForbidden, "%s on %s is not granted", action, name)
 	}
-	return d, nil
+	return d, s.joinTenant()
 }
 
 // undecided refuses what nobody has decided: nothing was written, and another broker,

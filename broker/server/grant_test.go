@@ -287,6 +287,7 @@ func TestSessionGrantsAreBounded(t *testing.T) {
 	allowed := make(map[string]bool)
 	j := newFakeAuthorizer()
 	s := &session{srv: &Server{}, conn: &connection{ctx: t.Context()}, principal: auth.NewJudged("u", testTenant, "", j)}
+	s.conn.srv = s.srv
 	var first *cachedGrant
 	for i := range keepRoutes + 1 {
 		n := stream.Name{Tenant: testTenant, Namespace: "default", Stream: string(rune('a' + i))}

@@ -74,7 +74,7 @@ func (s *session) readPublish(h wire.Header) (*publishing, stream.Place, error) 
 		room = s.conn.arriving
 	}
 	if !room.acquire(cost, &s.waitBudget) {
-		return nil, nil, s.shedFrame(h)
+		return nil, nil, s.shedFrame(h, metrics.ShedConnectionBytes)
 	}
 	p := s.newPublishing()
 	p.cost = cost
@@ -84,8 +84,14 @@ func (s *session) readPublish(h wire.Header) (*publishing, stream.Place, error) 
 		defer room.release(cost)
 	}
 	var err error
-	if p.frame, err = readPayload(s.frames, h); err != nil {
+	if p.frame, err = s.readPayload(h); err == nil {
+		err = s.checkCredentials()
+	}
+	if err != nil {
 		p.free()
+		if errors.Is(err, errNoFrameMemory) {
+			err = s.shedFrame(h, metrics.ShedPartialFrames)
+		}
 		return nil, nil, err
 	}
 	s.waitBudget.begin() // how long the client took to send it is not ours
@@ -146,6 +152,11 @@ func (s *session) place(p *publishing, tenant, namespace, name, key []byte, keye
 	if p.pub.PinnedShards, refusal = s.pinnedShards(r.stream, keyed, p.pub.HasProducer); refusal != nil {
 		return nil, refusal
 	}
+	if s.tenant.limit.PublishBytesPerSecond != 0 { // before the budgets that tenants share
+		if refusal := s.throttle(len(p.pub.Records.Bytes)); refusal != nil {
+			return nil, refusal
+		}
+	}
 	i := wire.ShardOf(key, keyed, cmp.Or(p.pub.PinnedShards, uint32(len(places))), r.stream.Routing)
 	room := r.room(s.conn, i)
 	for _, b := range [...]struct {
@@ -204,8 +215,8 @@ func (s *session) overloaded(reason metrics.ShedReason) *stream.Error {
 
 // shedFrame turns a publish away before its payload is read, but for the request
 // id that an acked one is answered with.
-func (s *session) shedFrame(h wire.Header) error {
-	refusal := s.overloaded(metrics.ShedConnectionBytes)
+func (s *session) shedFrame(h wire.Header, reason metrics.ShedReason) error {
+	refusal := s.overloaded(reason)
 	const idBytes = 8
 	if !h.Flags.Has(wire.FlagPublishAcked) || h.Length < idBytes {
 		s.srv.m.Publish.Requests.With(metrics.PublishResult(refusal.Code.String())).Inc()

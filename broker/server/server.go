@@ -59,9 +59,12 @@ type Server struct {
 	connections atomic.Uint64 // ids
 	subIDs      atomic.Uint64
 
-	draining     atomic.Bool
-	cachedGrants cachedGrants
-	fixed        fixedSubscriptions
+	draining        atomic.Bool
+	cachedGrants    cachedGrants
+	credentialRound atomic.Uint64 // counts calls of checkCredentials
+	tenants         tenants
+	partial         partialFrames
+	fixed           fixedSubscriptions
 
 	mu    sync.Mutex
 	conns map[*connection]struct{}
@@ -89,6 +92,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		ingress: newBudget(cfg.IngressBytes),
 		shards:  newShardBudgets(max(cfg.IngressBytes/2, cfg.ShardIngressBytes)),
 		conns:   make(map[*connection]struct{}),
+		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes), frames: make(map[*session]partialFrame)},
 		failed:  make(chan struct{}),
 		closing: make(chan struct{}),
 	}
@@ -112,6 +116,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.endLife = end
 	s.tasks.Go(func() { s.refreshGrants(life) })
+	if !cfg.KeepExpiredSessions {
+		s.tasks.Go(func() { s.enforceCredentials(life) })
+	}
 	return s, nil
 }
 

@@ -49,6 +49,10 @@ type session struct {
 	cachedGrants map[stream.Name]*cachedGrant // to publish; nil without an external authorizer
 	undecided    time.Time                    // until then no authorizer is asked
 	waitBudget   waitBudget
+
+	home            *tenant // that the principal belongs to; nil until authenticated
+	tenant          *tenant // that the principal works in; nil until a request is authorized
+	credentialRound uint64  // in which the principal was last checked
 }
 
 func newSession(c *connection, in incoming, out answerStream, id uint64) *session {
@@ -96,6 +100,8 @@ const firstUniStream = 2
 func (s *session) rejected(code wire.Code) {
 	var reason metrics.RejectReason
 	switch code {
+	case wire.CodeLimitExceeded:
+		return // counted as a tenant rejection
 	case wire.CodeDraining:
 		reason = metrics.RejectDraining
 	case wire.CodeUnauthenticated:
@@ -172,6 +178,9 @@ func (s *session) messageFrame(h wire.Header) error {
 	if s.principal == nil {
 		return fatal(wire.CodeUnauthenticated, "the first frame of a stream must be auth")
 	}
+	if err := s.checkCredentials(); err != nil {
+		return err
+	}
 	switch m := m.(type) {
 	case *wire.PublishJSON:
 		return s.publishJSON(m)
@@ -218,8 +227,12 @@ func (s *session) readMessage(h wire.Header) (wire.Message, error) {
 		}
 		defer s.conn.arriving.release(cost)
 	}
-	buf, err := readPayload(s.frames, h)
+	s.waitBudget.begin()
+	buf, err := s.readPayload(h)
 	defer buf.Give()
+	if errors.Is(err, errNoFrameMemory) { // the request id is in the unread payload
+		return nil, &fatalError{s.overloaded(metrics.ShedPartialFrames)}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -50,6 +50,12 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 		s.refuseRequest(refuse(wire.CodeLimitExceeded, "the connection has reached its limit of %d subscriptions", s.srv.cfg.MaxSubscriptions))
 		return nil
 	}
+	tenant := s.tenant
+	if refusal := tenant.addSubscription(s.srv); refusal != nil {
+		s.conn.removeSubscription()
+		s.refuseRequest(refusal)
+		return nil
+	}
 	options := s.subscribeOptions(m)
 	var sub *stream.Subscription
 	err = s.prepare(place, &options)
@@ -58,6 +64,7 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 	}
 	if err != nil {
 		s.conn.removeSubscription()
+		tenant.removeSubscription()
 		s.refuseSubscribe(place, err)
 		return nil
 	}
@@ -65,11 +72,13 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 	if refusal != nil {
 		sub.Close()
 		s.conn.removeSubscription()
+		tenant.removeSubscription()
 		s.refuseRequest(refusal)
 		return nil
 	}
 	s.srv.m.Subscriptions.Started.Inc()
 	unwatch := s.endOnAddedShards(st, sub)
+	unwatchCredentials := s.watchCredentials(sub, name)
 	s.answer(s.subscribed(sub))
 	s.conn.tasks.Add(1)
 	s.srv.streamsOpen.Add(1)
@@ -78,6 +87,8 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 	s.srv.cfg.Egress.Start(engine, sub, out, func(end stream.End) {
 		conn.srv.cachedGrants.release(cachedGrant)
 		unwatch()
+		unwatchCredentials()
+		tenant.removeSubscription()
 		conn.subscriptionOver(sub, end)
 	})
 	return nil
@@ -210,7 +221,7 @@ func endLine(reason metrics.EndReason) (slog.Level, string) {
 	case metrics.EndStorage:
 		return slog.LevelError, "subscription ended: failed to read the log"
 	case metrics.EndForbidden:
-		return slog.LevelInfo, "subscription ended: the subscriber's permission was revoked"
+		return slog.LevelInfo, "subscription ended: the subscriber's permission was revoked or its token is no longer valid"
 	case metrics.EndAdmin:
 		return slog.LevelInfo, "subscription ended by an administrator"
 	default:

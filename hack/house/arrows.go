@@ -20,7 +20,9 @@ var level = map[string]int{
 	"broker/udp":     0,
 	"broker/bufpool": 0,
 
-	"broker/internal/lineage": 0,
+	"broker/internal/lineage":  0,
+	"broker/internal/ttlcache": 0,
+	"broker/internal/oidc":     3,
 
 	"internal/buildinfo": 0,
 	"internal/freeport":  0,

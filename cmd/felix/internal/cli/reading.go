@@ -105,7 +105,7 @@ func (r *reading) follow(ctx context.Context, c *client.Client, group *errgroup.
 			return nil // the broker has no sharded streams
 		}
 		if err != nil && ctx.Err() == nil {
-			// Open subscriptions continue, for example after their token expires. Records may be missed from now on,
+			// Open subscriptions may still work. Records may be missed from now on,
 			// so --quiet does not apply.
 			fmt.Fprintf(r.app.env.Stderr, "# warning: new shards will not be read: %s\n", oneLine(err))
 			return nil

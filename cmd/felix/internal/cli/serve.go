@@ -157,7 +157,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 	if err := o.relay.apply(&cfg, given("data")); err != nil {
 		return cfg, err
 	}
-	if len(cfg.Auth.Keys) == 0 && cfg.Auth.Kubernetes == nil && !cfg.Dev {
+	if len(cfg.Auth.Keys) == 0 && cfg.Auth.Kubernetes == nil && len(cfg.Auth.OIDC) == 0 && !cfg.Dev {
 		return cfg, usagef("no authentication is configured: pass --keys TENANT=FILE (see 'felix token keygen'), or --dev for development")
 	}
 	if err := cfg.Validate(); err != nil {

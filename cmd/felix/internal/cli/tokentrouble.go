@@ -37,7 +37,8 @@ func tokenTrouble(s *settings.Settings, now time.Time) string {
 	case err != nil:
 		return fmt.Sprintf("the token (%s) is not a valid JWT", s.Token.From)
 	case token.Issuer != auth.Issuer && (token.Expires.IsZero() || token.Expires.After(now)):
-		return fmt.Sprintf("the token (%s) has issuer %s and audience %s: a Kubernetes token needs the brokers' audience, felix.dev/NAMESPACE/NAME",
+		return fmt.Sprintf("the token (%s) has issuer %s and audience %s: a Kubernetes token needs the brokers' audience, felix.dev/NAMESPACE/NAME; "+
+			"an OIDC token must match an issuer, audience and rule in auth.oidc",
 			s.Token.From, cmp.Or(token.Issuer, "(none)"), strings.Join(token.Audience, ", "))
 	case token.Issuer == auth.Issuer && token.Tenant != s.Tenant.Value:
 		return fmt.Sprintf("the token (%s) is for tenant %q, but the configured tenant (%s) is %q", s.Token.From, token.Tenant, s.Tenant.From, s.Tenant.Value)

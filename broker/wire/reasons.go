@@ -1,0 +1,15 @@
+package wire
+
+// Reasons for an unauthenticated error that ends an authenticated stream. The broker has answered every publish that it
+// accepted before it sends the error, so unanswered publishes were not stored.
+const (
+	ReasonTokenExpired = "token_expired"
+	ReasonKeyRemoved   = "key_removed"
+)
+
+// Reasons for an error caused by a tenant's limit.
+const (
+	ReasonTenantConnections   = "tenant_connections"
+	ReasonTenantSubscriptions = "tenant_subscriptions"
+	ReasonTenantPublishRate   = "tenant_publish_rate"
+)
