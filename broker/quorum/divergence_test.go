@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/internal/lineage"
@@ -161,6 +162,31 @@ func TestRollbackWithSimultaneousStart(t *testing.T) {
 			h.awaitEntry("after")
 		}
 		c.settled()
+	}
+}
+
+func TestRestoredReplicaDefersToNewerReplica(t *testing.T) {
+	t.Parallel()
+	c := recordVolumes(t, 0, false).restore(t, 0b011)
+	c.tune = func(cfg *NodeConfig) { cfg.Timings = Timings{Heartbeat: time.Hour, Election: time.Hour} }
+	a, b, newer := c.hosts[0], c.hosts[1], c.hosts[2]
+	defers := func(h *host) bool {
+		s := h.group.State()
+		return h.group.trans.defersElection(raft.ServerID(b.self().String()), encodeVote(s.Term+1, s.Last, s.Term, false))
+	}
+	a.restart()
+	if defers(a) {
+		t.Error("deferred to a server that is down")
+	}
+	newer.start()
+	testkit.Eventually(t, "deferral to a starting server", func() bool { return defers(a) })
+	newer.join(nil)
+	if !defers(a) || defers(newer) {
+		t.Error("only the restored replica must defer")
+	}
+	a.group.opened = time.Time{}
+	if defers(a) {
+		t.Error("the deferral does not expire")
 	}
 }
 

@@ -32,6 +32,7 @@ type Group struct {
 	commits   *commitFile
 
 	session   uint64 // random for each Open; tags the terms that this server leads
+	opened    time.Time
 	admission admission
 	diverged  atomic.Bool // the replica awaits quarantine
 	rebuildTo uint64      // see divergenceRecord

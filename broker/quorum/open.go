@@ -89,6 +89,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 	if err := cfg.Machine.Recover(manifest); err != nil {
 		return nil, fmt.Errorf("quorum: group %d: recover state machine: %w", id, err)
 	}
+	g.opened = time.Now()
 	if err := g.startRaft(); err != nil {
 		return nil, err
 	}

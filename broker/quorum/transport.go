@@ -236,8 +236,12 @@ func (t *transport) RequestVote(_ raft.ServerID, addr raft.ServerAddress, args *
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *transport) RequestPreVote(_ raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	term, yes, from, err := t.askVote(framePreVote, addr, encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, false))
+func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	request := encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, false)
+	if t.defersElection(id, request) {
+		return nil // resp grants nothing
+	}
+	term, yes, from, err := t.askVote(framePreVote, addr, request)
 	if err == nil {
 		*resp = raft.RequestPreVoteResponse{RPCHeader: header(from), Term: term, Granted: yes}
 	}

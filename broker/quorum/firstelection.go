@@ -1,0 +1,47 @@
+package quorum
+
+import (
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// deferElections is the number of election timeouts after Open during which a replica leaves
+// the election to a voter with more committed entries.
+const deferElections = 10
+
+// defersElection reports whether a newly opened replica should withhold a pre-vote request,
+// because another voter rejects its history or is running but has not opened the group yet.
+// Two restored replicas would otherwise race the newer one and might discard its records.
+// Safety does not depend on this.
+func (t *transport) defersElection(target raft.ServerID, request []byte) bool {
+	g, election := t.g, t.g.n.cfg.Timings.Election
+	if time.Since(g.opened) > deferElections*election || g.raft.CommitIndex() > 0 {
+		return false
+	}
+	servers := g.raft.GetConfiguration().Configuration().Servers
+	objections, asked := make(chan bool, len(servers)), 0
+	for _, s := range servers {
+		if s.Suffrage == raft.Voter && s.ID != target && string(s.ID) != g.n.self && g.n.run(func() {
+			term, _, _, err := t.askVote(framePreVote, s.Address, request) // changes no state
+			objections <- err == nil && term == 0 || errors.Is(err, errAbsent)
+		}) {
+			asked++
+		}
+	}
+	timeout := time.After(election / 2)
+	for range asked {
+		select {
+		case objects := <-objections:
+			if objects {
+				return true
+			}
+		case <-timeout:
+			return false
+		case <-g.closing:
+			return true
+		}
+	}
+	return false
+}
