@@ -80,7 +80,7 @@ type FelixBrokerStatus struct {
 	Brokers []BrokerStatus `json:"brokers,omitempty"`
 
 	// Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
-	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted and Supported.
+	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported and HistoryConsistent.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -1289,7 +1289,7 @@ spec:
               conditions:
                 description: |-
                   Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
-                  AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted and Supported.
+                  AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported and HistoryConsistent.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
