@@ -65,6 +65,16 @@ func (g *Gaps) End(offset uint64) (end uint64, ok bool) {
 	return 0, false
 }
 
+// Rewind returns the start of the gaps that end at offset, or offset if there are none.
+func (g *Gaps) Rewind(offset uint64) uint64 {
+	for _, r := range slices.Backward(g.all()) {
+		if r.to == offset {
+			offset = r.from
+		}
+	}
+	return offset
+}
+
 // Within returns the number of offsets in [from, to) that lie in a gap.
 func (g *Gaps) Within(from, to uint64) (n uint64) {
 	for _, r := range g.all() {

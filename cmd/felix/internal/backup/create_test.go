@@ -80,7 +80,7 @@ func TestChangesDuringBackup(t *testing.T) {
 	}
 
 	r.duringUpload(1, func() { d.publish("orders", 30, 100<<10) })
-	if c := r.create(d); c.Records < 70 || c.Records == 100 {
+	if c := r.create(d); c.Records != 70 {
 		t.Errorf("a backup of 70 records under load has %d", c.Records)
 	}
 

@@ -242,4 +242,7 @@ func TestRestoreFormatVersion1(t *testing.T) {
 			t.Fatalf("record %d is %+v: %v", i, e, err)
 		}
 	}
+	if sub.Position() != sub.LiveOffset() {
+		t.Errorf("a subscriber that read everything is at %d, but the live offset is %d", sub.Position(), sub.LiveOffset())
+	}
 }

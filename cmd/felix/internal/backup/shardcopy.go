@@ -64,7 +64,9 @@ func (w *shardCopy) run(ctx context.Context) error {
 			end = p.next
 		}
 		if w.result.Next < end {
-			if err := w.add(ctx, p.records); err != nil {
+			// A page can end with a generation-start record, but a committed mark never follows one.
+			records := slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })
+			if err := w.add(ctx, records); err != nil {
 				return err
 			}
 		}
