@@ -114,6 +114,9 @@ func (b *Broker) readiness(context.Context) []admin.Check {
 	if c, used := adminapi.DatabasesCheck(b.databases); used {
 		checks = append(checks, c)
 	}
+	if b.reserve.Full() { // the broker stays ready for subscribers and for the operations that free space
+		checks = append(checks, admin.Check{Name: "disk", Ready: true, Message: "the disk is full: delete streams, reduce retention or expand the volume"})
+	}
 	return append(checks, b.mode.checks()...)
 }
 
@@ -138,7 +141,7 @@ func (b *Broker) probe() admin.BrokerFacts {
 	out := admin.BrokerFacts{Ready: b.serving.Load(), Certificates: b.certificates()}
 	if m := b.member; m != nil {
 		out.Ready = out.Ready && m.check().Ready
-		out.Disk = nodeinfo.Disk(b.cfg.DataDir, m.cluster, b.streams, b.wal)
+		out.Disk = nodeinfo.Disk(b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)
 	}
 	return out
 }

@@ -32,6 +32,7 @@ type Broker struct {
 	metrics *metrics.Metrics
 
 	lock       *datadir.Lock // nil: no data directory
+	reserve    *datadir.Reserve
 	keys       keys
 	verifier   *auth.Verifier
 	kubernetes *kubernetesAuth // nil: Kubernetes is not asked
@@ -54,6 +55,7 @@ type Broker struct {
 
 	admin, health         net.Listener // nil: none
 	stopAdmin, stopHealth context.CancelFunc
+	stopDiskWatch         func()            // nil without a reserve
 	adminCAs              *server.ClientCAs // nil: no client of the admin is known by its certificate
 	tasks                 sync.WaitGroup    // the HTTP servers, and who watches for failures
 
@@ -163,7 +165,7 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 		}
 		b.tasks.Wait()
 		if b.lock != nil {
-			b.shutdown = errors.Join(b.shutdown, b.lock.Release())
+			b.shutdown = errors.Join(b.shutdown, b.reserve.Close(), b.lock.Release())
 		}
 	})
 	return b.shutdown
@@ -173,6 +175,9 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 func (b *Broker) stop(ctx context.Context) error {
 	var errs []error
 	b.serving.Store(false)
+	if b.stopDiskWatch != nil {
+		b.stopDiskWatch()
+	}
 	if b.server != nil {
 		errs = append(errs, b.server.Drain(ctx))
 	}

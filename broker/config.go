@@ -65,6 +65,10 @@ type Config struct {
 	// ShutdownTimeout is what Run gives a shutdown (15 s).
 	ShutdownTimeout Duration `json:"shutdown_timeout,omitzero"`
 
+	// DiskReserveBytes is the space held back so that a full disk can still be freed, at most an
+	// eighth of the volume (16 MiB; 64 MiB in a cluster). A negative value disables the reserve.
+	DiskReserveBytes int64 `json:"disk_reserve_bytes,omitempty"`
+
 	// FS is where the logs of streams are; nil: on the disk, like everything else.
 	FS vfs.FS `json:"-"`
 	// Now is the clock of records, of retention and of who is a member; nil: time.Now.
@@ -267,6 +271,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Streams.FsyncEvery < 0 || c.Streams.SegmentBytes < 0 || c.ShutdownTimeout < 0 || c.Limits.MaxStreams < 0 {
 		fail("streams.fsync_every, streams.segment_bytes, shutdown_timeout and limits.streams must not be negative")
+	}
+	if c.DiskReserveBytes > 0 && c.DiskReserveBytes < minReserve {
+		fail("disk_reserve_bytes %d: must be at least 1MiB, or -1 to disable the reserve", c.DiskReserveBytes)
 	}
 	if _, ok := egress.ParseLanePolicy(c.Egress.LanePolicy); !ok {
 		fail("egress: unknown lane_policy %q", c.Egress.LanePolicy)

@@ -91,8 +91,8 @@ func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 // makeDevStream makes the stream that the first examples use.
 func (b *Broker) makeDevStream(ctx context.Context) error {
 	name := catalog.Name{Tenant: devTenant, Namespace: catalog.DefaultNamespace, Stream: devStream}
-	if b.streams.Get(name) != nil {
-		return nil // whatever has become of it since
+	if b.streams.Get(name) != nil || b.reserve.Full() {
+		return nil
 	}
 	_, _, err := b.streams.Create(ctx, catalog.Owner{}, catalog.StreamSpec{Name: name, Durability: catalog.Durable}, "development mode")
 	return err

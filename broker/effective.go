@@ -13,6 +13,7 @@ import (
 // Effective returns the configuration with all defaults filled in.
 func (c Config) Effective() Config {
 	c.setDefaults()
+	c.DiskReserveBytes = c.diskReserve()
 
 	server := c.serverConfig().WithDefaults()
 	c.Limits = Limits{

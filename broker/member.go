@@ -74,9 +74,11 @@ func (m *member) open(ctx context.Context) error {
 	if err := m.listen(ctx, book); err != nil {
 		return err
 	}
+	store := &metadata.Raft{}
+	m.openBackends(store, imported)
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
 		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Log: b.log,
-		Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
+		Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
 		Timings: quorum.Timings{
 			Heartbeat: time.Duration(cfg.Heartbeat), Election: time.Duration(cfg.Election), Lease: time.Duration(cfg.Lease),
 		},
@@ -84,8 +86,6 @@ func (m *member) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	store := &metadata.Raft{}
-	m.openBackends(store, imported)
 	if err := m.openForwarding(); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (m *member) open(ctx context.Context) error {
 		},
 		Settings: settings, Recover: (*cluster.Recovery)(cfg.Recover), ResumeOffset: resumeOffset,
 		Peer: m.peers, Node: m.node, NewMachine: m.replicas.NewMachine, Started: m.replicas.Started, Stopped: m.replicas.Stopped,
-		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, Log: b.log,
+		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, DiskFull: b.reserve.Full, Log: b.log,
 	})
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (m *member) openBackends(store *metadata.Raft, imported *catalog.State) {
 	backends[catalog.Quorum] = m.replicas
 	b.openRegistry(registry.Config{Store: store, Backends: backends, Cluster: m, Brokers: m.brokers})
 	m.transfers = &transfer.Service{Env: b.env, Peers: m.peers, Local: owned, Journals: b.journals, Sync: b.streams.Sync}
-	m.transfers.Register()
+	m.transfers.Register(fetches)
 }
 
 func (m *member) openForwarding() error {

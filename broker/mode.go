@@ -51,8 +51,8 @@ func (b *Broker) openEnv(context.Context) error {
 	b.env = &backend.Env{
 		DataDir: b.cfg.DataDir, FS: filecache.New(b.cfg.FS, filecache.DefaultLimit()), MayPunch: func() bool { return true },
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
-		Fsync:  catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
-		Routes: &notify.Signal{}, Now: b.cfg.Now, Metrics: b.metrics, Log: b.log,
+		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
+		Reserve: b.reserve, Routes: &notify.Signal{}, Now: b.cfg.Now, Metrics: b.metrics, Log: b.log,
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func (b *Broker) backends(owned *local.Backend) map[catalog.Durability]backend.B
 }
 
 func (b *Broker) openRegistry(cfg registry.Config) {
-	cfg.Routes, cfg.Log = b.env.Routes, b.log
+	cfg.Routes, cfg.DiskFull, cfg.Log = b.env.Routes, b.reserve.Full, b.log
 	b.streams = registry.New(cfg)
 	b.api.Registry = b.streams
 	b.nodeInfo = nodeinfo.New(b.streams, b.metrics, b.probe)
@@ -78,7 +78,7 @@ type standalone struct{ b *Broker }
 
 func (s standalone) open(ctx context.Context) error {
 	b := s.b
-	store, err := metadata.OpenFile(b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.log)
+	store, err := metadata.OpenFile(b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.reserve, b.log)
 	if err != nil {
 		return err
 	}

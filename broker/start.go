@@ -52,7 +52,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openData, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
-		b.openEnv, b.mode.open, b.openAdmin, b.mode.start, b.openServer, b.openDev,
+		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.mode.start, b.openServer, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
 			undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
@@ -73,6 +73,8 @@ func (b *Broker) openData(context.Context) (err error) {
 	if b.lock, err = datadir.Acquire(b.cfg.DataDir); err != nil {
 		return err
 	}
+	b.reserve = datadir.OpenReserve(b.cfg.FS, b.cfg.DataDir, b.cfg.diskReserve(), b.log)
+	b.cfg.FS = b.reserve.FS(b.cfg.FS)
 	return datadir.Quarantine(b.cfg.DataDir, b.log)
 }
 

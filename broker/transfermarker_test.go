@@ -59,7 +59,10 @@ func TestShardTransferIsPersistent(t *testing.T) {
 	propose(catalog.BeginMove{MoveShard: move})
 	k := backend.Key(e, 0)
 	m := owner.broker.member
-	if err := m.transfers.Fence(ctx, k, to.node); err != nil {
+	if err := m.transfers.Sync(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.transfers.Local.Fence(ctx, k, to.node); err != nil {
 		t.Fatal(err)
 	}
 	owner.stop()

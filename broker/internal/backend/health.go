@@ -2,11 +2,13 @@ package backend
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
@@ -19,6 +21,7 @@ type Health struct {
 	Log *slog.Logger
 
 	m       *metrics.Metrics
+	reserve *datadir.Reserve
 	failure atomic.Pointer[writeFailure] // set while the last write failed without effect
 
 	mu      sync.Mutex
@@ -53,9 +56,30 @@ func (h *Health) WriteFailed(err error) {
 	}
 }
 
+// CheckSpace returns and records an error if the broker rejects new records for lack of disk space.
+func (h *Health) CheckSpace() error {
+	if !h.reserve.Full() {
+		return nil
+	}
+	h.m.Log.Errors.With(metrics.LogErrorKind(metrics.ProblemFull)).Inc()
+	h.WriteFailed(errReserveInUse)
+	return errReserveInUse
+}
+
+var errReserveInUse = fmt.Errorf("%w: %w", seglog.ErrDiskFull, datadir.ErrFull)
+
+// currentFailure returns the last write failure, unless the disk is known to have space again.
+func (h *Health) currentFailure() *writeFailure {
+	f := h.failure.Load()
+	if f != nil && errors.Is(f.err, errReserveInUse) && !h.reserve.Full() {
+		return nil
+	}
+	return f
+}
+
 // WriteError returns the error of the last write, or nil if it succeeded.
 func (h *Health) WriteError() error {
-	if f := h.failure.Load(); f != nil {
+	if f := h.currentFailure(); f != nil {
 		return f.err
 	}
 	return nil
@@ -82,7 +106,7 @@ func (h *Health) Repaired() {
 }
 
 func (h *Health) problem() *Problem {
-	if r := h.failure.Load(); r != nil {
+	if r := h.currentFailure(); r != nil {
 		return writeProblem(r.since, r.err)
 	}
 	h.mu.Lock()

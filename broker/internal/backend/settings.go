@@ -22,6 +22,7 @@ type Env struct {
 	FS      vfs.FS // holds the logs
 	// MayPunch reports whether logs may write version 2 segments.
 	MayPunch func() bool
+	Reserve  *datadir.Reserve
 
 	// Defaults for streams that do not override them.
 	Shard        stream.Config
@@ -37,7 +38,7 @@ type Env struct {
 
 // NewHealth returns the health tracker for a shard.
 func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
-	return &Health{Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), m: env.Metrics}
+	return &Health{Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), m: env.Metrics, reserve: env.Reserve}
 }
 
 // ShardConfig combines a stream's settings with the defaults.

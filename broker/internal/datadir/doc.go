@@ -1,5 +1,5 @@
 // Package datadir manages a broker's data directory: its layout, lock, identity, marker
-// files and quarantine.
+// files, quarantine and reserved space.
 //
 //	lock                  held by the running broker
 //	catalog.json          stream catalog of a standalone broker
@@ -9,6 +9,7 @@
 //	removed/<instance>/   quarantined data of a broker that was removed and rejoined
 //	raft/<group>/         Raft terms, votes and snapshots
 //	quic-reset.key        stateless reset key, so that clients detect a restart immediately
+//	reserve               disk space held back for a full disk; contains no data
 //	tls/                  self-signed certificate
 //	dev/                  key, token and context file for development mode
 //	streams/<tenant>/<namespace>/<stream>/<incarnation>/<shard>/   shard log

@@ -18,6 +18,7 @@ const (
 	CatalogFile   = "catalog.json"
 	InstanceFile  = "instance"
 	ResetKeyFile  = "quic-reset.key"
+	ReserveFile   = "reserve"
 	TLSDir        = "tls"
 	DevDir        = "dev"
 	StreamsDir    = "streams"

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/vfs"
 )
 
 // File is the Store of a standalone broker.
@@ -18,6 +19,7 @@ type File struct {
 
 	catalog *catalog.Catalog
 	dataDir string
+	reserve *datadir.Reserve
 
 	mu        sync.Mutex // serializes changes
 	deletions map[catalog.Name]*deletion
@@ -30,8 +32,8 @@ type deletion struct {
 }
 
 // OpenFile opens the catalog in dataDir, or a catalog in memory if dataDir is empty.
-func OpenFile(dataDir string, maxStreams int, log *slog.Logger) (*File, error) {
-	cfg := catalog.Config{InMemory: dataDir == "", MaxStreams: maxStreams, Log: log}
+func OpenFile(dataDir string, maxStreams int, reserve *datadir.Reserve, log *slog.Logger) (*File, error) {
+	cfg := catalog.Config{InMemory: dataDir == "", MaxStreams: maxStreams, FS: reserve.FS(vfs.OS), Log: log}
 	if !cfg.InMemory {
 		cfg.Path = filepath.Join(dataDir, datadir.CatalogFile)
 		var err error
@@ -43,7 +45,7 @@ func OpenFile(dataDir string, maxStreams int, log *slog.Logger) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{catalog: c, dataDir: dataDir, deletions: make(map[catalog.Name]*deletion)}
+	f := &File{catalog: c, dataDir: dataDir, reserve: reserve, deletions: make(map[catalog.Name]*deletion)}
 	for e := range c.State().All() {
 		f.Add(e.Spec.Name)
 	}
@@ -165,7 +167,7 @@ func (f *File) ReportEnds(_ context.Context, e *catalog.Entry, ends []catalog.Sh
 func (f *File) writeTombstone(e *catalog.Entry, ends []catalog.ShardEnd) error {
 	dir, onDisk := datadir.StreamDir(f.dataDir, e), e.Spec.Durability == catalog.Durable
 	if onDisk {
-		if err := datadir.MarkDeleted(dir); err != nil {
+		if err := f.reserve.Do(func() error { return datadir.MarkDeleted(dir) }); err != nil {
 			return fmt.Errorf("broker: delete stream %s: %w", e.Spec.Name, err)
 		}
 	}

@@ -16,9 +16,12 @@ import (
 )
 
 // Disk returns a cluster member's disk usage and its current write error, if any.
-func Disk(dataDir string, c *cluster.Cluster, streams *registry.Registry, w *wal.Log) (disk admin.Disk) {
+func Disk(dataDir string, reserve *datadir.Reserve, c *cluster.Cluster, streams *registry.Registry, w *wal.Log) (disk admin.Disk) {
 	var err error
 	disk.Total, disk.Free, err = datadir.Usage(dataDir)
+	if reserve.Full() {
+		err = datadir.ErrFull
+	}
 	if err = cmp.Or(writeError(c, streams, w), err); err != nil {
 		disk.Problem, disk.Full = err.Error(), vfs.IsFull(err)
 	}

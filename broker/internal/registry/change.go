@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/datadir"
 )
 
 // A stored change takes effect eventually. These limit how long its caller waits for that.
@@ -38,6 +39,9 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 	cmd.Spec = spec
 	if err := spec.Validate(); err != nil {
 		return nil, false, err
+	}
+	if r.cfg.DiskFull() && r.cfg.Store.Lookup(spec.Name) == nil {
+		return nil, false, &catalog.WriteError{Path: "stream " + spec.Name.String(), Err: datadir.ErrFull}
 	}
 	if b := r.cfg.Backends[spec.Durability]; b != nil { // otherwise the store rejects the durability
 		if err := b.Validate(&spec); err != nil {

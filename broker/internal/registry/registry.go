@@ -33,6 +33,8 @@ type Config struct {
 	Cluster Cluster
 	// Brokers, if set, returns the brokers that clients can connect to.
 	Brokers func() []wire.Broker
+	// DiskFull reports whether only reserved disk space is left.
+	DiskFull func() bool
 	// Routes is the signal that the backends notify.
 	Routes *notify.Signal
 	Log    *slog.Logger

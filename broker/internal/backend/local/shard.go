@@ -111,7 +111,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 			return nil, err
 		}
 		journal.opened(k.Segments)
-		return k.Health.Monitor(k.Segments, journal.end), nil
+		return admittingLog{k.Health.Monitor(k.Segments, journal.end), k.Health}, nil
 	})
 	if err != nil {
 		return err
@@ -122,6 +122,20 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 		return k.Close(context.Background(), stream.EndShutdown)
 	}
 	return nil
+}
+
+// admittingLog rejects appends while only reserved disk space is left.
+type admittingLog struct {
+	stream.Log
+
+	health *backend.Health
+}
+
+func (l admittingLog) Append(records []seglog.Record) error {
+	if err := l.health.CheckSpace(); err != nil {
+		return err
+	}
+	return l.Log.Append(records)
 }
 
 // applySettings changes the settings of an open shard.

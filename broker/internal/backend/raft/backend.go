@@ -87,6 +87,7 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 		Group: id, OpenLog: b.openLog, Shard: b.shardConfig, Settings: settingsOf, RemoveLog: b.removeLog,
 		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect,
 		QuarantineLogs: func(dir string, keys []replica.ShardKey) error { return b.quarantineLogs(id, dir, keys) },
+		Admit:          func(key replica.ShardKey) error { return b.admitPublish(id, key) },
 		Changed:        func() { b.groupChanged(g) },
 		Metrics:        replicaMetrics(&b.cfg.Metrics.Replica), Log: b.cfg.Log,
 	})

@@ -18,6 +18,7 @@ import (
 
 // logState is what the backend tracks for an open replica log.
 type logState struct {
+	segments *seglog.Log
 	health   *backend.Health
 	openedAt uint64
 	dir      string
@@ -74,7 +75,7 @@ func (b *Backend) openLog(o replica.Opening) (replica.Log, error) {
 		return nil, err
 	}
 	l.SetRetention(backend.ShardRetention(&e.Spec))
-	b.logs.Store(o.Key, &logState{health: health, openedAt: l.Next(), dir: cfg.Dir})
+	b.logs.Store(o.Key, &logState{segments: l, health: health, openedAt: l.Next(), dir: cfg.Dir})
 	return replicaLog{Log: health.Monitor(l, nil), segments: l, health: health}, nil
 }
 

@@ -1,0 +1,70 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/internal/backend"
+)
+
+// A cluster member reserves more, because it must store the records that are already being replicated.
+const (
+	defaultStandaloneReserve = 16 << 20
+	defaultMemberReserve     = 64 << 20
+	minReserve               = 1 << 20
+)
+
+// diskReserve returns the size of the disk reserve, which is not positive if there is none.
+func (c *Config) diskReserve() int64 {
+	switch {
+	case c.DataDir == "" || c.Relay != nil:
+		return 0
+	case c.Cluster != nil:
+		return cmp.Or(c.DiskReserveBytes, defaultMemberReserve)
+	}
+	return cmp.Or(c.DiskReserveBytes, defaultStandaloneReserve)
+}
+
+// watchDisk maintains the reserve until shutdown. It starts before the broker joins its
+// cluster, which may need the space.
+func (b *Broker) watchDisk(ctx context.Context) error {
+	if b.reserve == nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var tasks sync.WaitGroup
+	var reclaiming atomic.Bool
+	tasks.Go(func() {
+		b.reserve.Run(ctx, func() {
+			if b.member != nil {
+				b.member.cluster.ReportNow()
+			}
+			if b.reserve.Full() && b.serving.Load() && reclaiming.CompareAndSwap(false, true) {
+				tasks.Go(func() {
+					defer reclaiming.Store(false)
+					b.reclaim(ctx)
+				})
+			}
+		})
+	})
+	b.stopDiskWatch = func() {
+		cancel()
+		tasks.Wait()
+	}
+	return nil
+}
+
+// reclaim frees the space that a broker with a full disk no longer needs.
+func (b *Broker) reclaim(ctx context.Context) {
+	if b.member != nil {
+		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+		defer cancel()
+		if err := b.member.replicas.Reclaim(ctx); err != nil {
+			b.log.Warn("failed to trim replicas on a full disk; retrying", slog.Any("error", err))
+		}
+	}
+	b.relieve(b.wal.Stats().Pinned)
+}

@@ -1,0 +1,230 @@
+package datadir
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+const (
+	// reservePoll is how often free space is checked.
+	reservePoll = time.Second
+	// maxVolumeShare limits the reserve to this fraction of the volume.
+	maxVolumeShare = 8
+	// drawAttempts limits the retries of one operation, because other writers can take the released space.
+	drawAttempts = 4
+)
+
+// ErrFull rejects new records while the reserve is in use. It matches syscall.ENOSPC.
+var ErrFull = fmt.Errorf("only reserved disk space is left: %w", syscall.ENOSPC)
+
+// Reserve holds disk space in a file, so that a broker with a full disk can still elect
+// leaders, change its catalog and finish the writes that it has accepted.
+//
+// A write that fails for lack of space shrinks the file and is retried. From then until the
+// file has regained its size, the disk counts as full and callers must reject new records.
+// Replicated records can use half of the reserve, and shard logs three quarters. The rest is
+// for metadata.
+//
+// A nil Reserve holds nothing and never reports a full disk.
+type Reserve struct {
+	fs     vfs.FS
+	dir    string
+	usage  func(dir string) (total, free int64, err error)
+	target int64
+	log    *slog.Logger
+
+	full   atomic.Bool
+	held   atomic.Int64
+	filled chan struct{} // wakes Run when the disk becomes full
+
+	mu   sync.Mutex // serializes resizing
+	file vfs.File   // nil until it could be created
+}
+
+// OpenReserve reserves up to size bytes in dir. It returns nil if size is not positive or the
+// file system does not report its usage. A file system other than vfs.OS does so with a method
+// like [Usage].
+func OpenReserve(fsys vfs.FS, dir string, size int64, log *slog.Logger) *Reserve {
+	r := &Reserve{fs: fsys, dir: dir, usage: Usage, log: log, filled: make(chan struct{}, 1)}
+	if u, ok := fsys.(interface {
+		Usage(dir string) (total, free int64, err error)
+	}); ok {
+		r.usage = u.Usage
+	} else if fsys != vfs.OS {
+		return nil
+	}
+	total, _, err := r.usage(dir)
+	if r.target = min(size, total/maxVolumeShare); err != nil || r.target <= 0 {
+		_ = fsys.Remove(filepath.Join(dir, ReserveFile)) // left by an earlier configuration, if it exists
+		return nil
+	}
+	r.check()
+	return r
+}
+
+// step is the margin released with each draw. It also serves writers that bypass FS.
+func (r *Reserve) step() int64 { return r.target / 64 }
+
+// Full reports whether new records must be rejected.
+func (r *Reserve) Full() bool { return r != nil && r.full.Load() }
+
+// Low reports whether replicated records have used up their share of the reserve.
+func (r *Reserve) Low() bool { return r.Full() && r.held.Load() < r.target/2 }
+
+// Run refills the reserve until ctx ends. It calls changed when Full changes, and periodically while the disk is full.
+func (r *Reserve) Run(ctx context.Context, changed func()) {
+	tick := time.NewTicker(reservePoll)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.filled:
+			changed()
+		case <-tick.C:
+			wasFull := r.Full()
+			r.check()
+			if wasFull {
+				changed()
+			}
+		}
+	}
+}
+
+// check grows the reserve into free space and updates Full.
+func (r *Reserve) check() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, free, err := r.usage(r.dir)
+	if err == nil {
+		err = r.open()
+	}
+	if grow := min(r.target-r.held.Load(), free-r.step()); err == nil && grow > 0 {
+		err = r.resize(r.held.Load() + grow)
+		free -= grow
+	}
+	switch {
+	case err != nil && !vfs.IsFull(err): // writes report this error themselves
+		r.log.Debug("failed to maintain the disk reserve", slog.Any("error", err))
+	case free < r.step() && !r.Full():
+		r.release(r.step(), 0)
+	case r.held.Load() < r.target:
+		r.setFull()
+	case free >= r.target/8 && r.full.Swap(false): // the margin prevents flapping
+		r.log.Info("disk has free space again, accepting records")
+	}
+}
+
+func (r *Reserve) open() error {
+	if r.file != nil {
+		return nil
+	}
+	f, err := r.fs.OpenFile(filepath.Join(r.dir, ReserveFile), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	size, err := f.Size()
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	r.file = f
+	r.held.Store(size)
+	if size > r.target {
+		return r.resize(r.target)
+	}
+	_ = fallocate(f, 0, size) // best effort: a copy of the directory may have made the file sparse
+	return nil
+}
+
+func (r *Reserve) resize(size int64) error {
+	if held := r.held.Load(); size > held {
+		if err := allocate(r.file, held, size); err != nil {
+			return errors.Join(err, r.file.Truncate(held))
+		}
+	} else {
+		if err := r.file.Truncate(size); err != nil {
+			return err
+		}
+		_ = r.file.Datasync() // some file systems reuse blocks only after a journal commit
+	}
+	r.held.Store(size)
+	return nil
+}
+
+// allocate gives f disk blocks from one position to another.
+func allocate(f vfs.File, from, to int64) error {
+	if err := fallocate(f, from, to-from); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	chunk := make([]byte, min(to-from, 1<<20))
+	_, _ = rand.Read(chunk) // never fails; a file system could compress zeros
+	for ; from < to; from += int64(len(chunk)) {
+		if _, err := f.WriteAt(chunk[:min(int64(len(chunk)), to-from)], from); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Reserve) setFull() {
+	if r.full.Swap(true) {
+		return
+	}
+	r.log.Warn("disk is full, rejecting new records: delete streams, reduce retention or expand the volume", slog.String("dir", r.dir))
+	select {
+	case r.filled <- struct{}{}:
+	default:
+	}
+}
+
+// release frees up to n bytes, retains at least floor, and reports whether it freed any. The caller holds mu.
+func (r *Reserve) release(n, floor int64) bool {
+	r.setFull()
+	held := r.held.Load()
+	return held > floor && r.resize(max(held-n, floor)) == nil
+}
+
+// retry runs op, which writes about n bytes, and releases space for it if the disk is full.
+func (r *Reserve) retry(n, floor int64, op func() error) error {
+	err := op()
+	for attempt := 0; err != nil && vfs.IsFull(err) && attempt < drawAttempts; attempt++ {
+		r.mu.Lock()
+		err = op() // a concurrent operation may have released enough
+		released := vfs.IsFull(err) && r.release(n+r.step()<<attempt, floor)
+		if released {
+			err = op()
+		}
+		r.mu.Unlock()
+		if !released {
+			break
+		}
+	}
+	return err
+}
+
+// Do runs a small metadata write, using the reserve if necessary. op must be repeatable and must not use FS.
+func (r *Reserve) Do(op func() error) error {
+	if r == nil {
+		return op()
+	}
+	return r.retry(0, 0, op)
+}
+
+// Close closes the file. The space stays reserved for the next start.
+func (r *Reserve) Close() error {
+	if r == nil || r.file == nil {
+		return nil
+	}
+	return r.file.Close()
+}

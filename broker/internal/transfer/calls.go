@@ -1,0 +1,68 @@
+package transfer
+
+import (
+	"felix.dev/felix/broker/replica"
+	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/seglog"
+)
+
+const (
+	// methodFence fences a shard and returns its final range of offsets.
+	methodFence = "shard.hand-over"
+	// methodPage carries records as JSON, for brokers that cannot fetch unreplicated shards.
+	methodPage = "shard.page"
+)
+
+// pageRequest and pageResponse are the bodies of both methods.
+type pageRequest struct {
+	Incarnation string `json:"incarnation"`
+	Shard       uint32 `json:"shard"`
+	Epoch       uint64 `json:"epoch"`
+	From        uint64 `json:"from"`
+}
+
+func (r *pageRequest) key() route.Key { return route.Key{Incarnation: r.Incarnation, Shard: r.Shard} }
+
+type pageResponse struct {
+	Oldest  uint64        `json:"oldest"`
+	End     uint64        `json:"end"`
+	Records []movedRecord `json:"records,omitempty"`
+}
+
+type movedRecord struct {
+	Kind     seglog.Kind `json:"kind"`
+	Base     uint64      `json:"base"`
+	Count    uint32      `json:"count"`
+	Micros   int64       `json:"micros"`
+	Producer *[2]uint64  `json:"producer,omitempty"` // id, sequence
+	Frame    []byte      `json:"frame"`
+}
+
+func (r *movedRecord) record() seglog.Record {
+	out := seglog.Record{Kind: r.Kind, Base: r.Base, Count: r.Count, TimeMicros: r.Micros, Frame: r.Frame}
+	if r.Producer != nil {
+		out.HasProducer, out.Producer, out.Sequence = true, r.Producer[0], r.Producer[1]
+	}
+	return out
+}
+
+func encodePage(p replica.Page) pageResponse {
+	out := pageResponse{Oldest: p.Oldest, End: p.Next}
+	for i := range p.Records {
+		r := &p.Records[i]
+		moved := movedRecord{Kind: r.Kind, Base: r.Base, Count: r.Count, Micros: r.TimeMicros, Frame: r.Frame}
+		if r.HasProducer {
+			moved.Producer = &[2]uint64{r.Producer, r.Sequence}
+		}
+		out.Records = append(out.Records, moved)
+	}
+	return out
+}
+
+func (p *pageResponse) page() replica.Page {
+	out := replica.Page{Oldest: p.Oldest, Next: p.End}
+	for i := range p.Records {
+		out.Records = append(out.Records, p.Records[i].record())
+	}
+	return out
+}

@@ -1,0 +1,42 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/replica"
+)
+
+// source is the destination's connection to a shard's owner.
+type source struct {
+	peers  *peer.Transport
+	move   *cluster.ShardMove
+	conn   net.Conn
+	legacy bool // the owner supports only methodPage
+}
+
+func (s *source) read(ctx context.Context, from uint64) (replica.Page, error) {
+	if !s.legacy {
+		page, err := replica.FetchOwned(ctx, s.conn, replica.ShardKey{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard}, from, pageBytes)
+		if s.legacy = errors.Is(err, errors.ErrUnsupported); !s.legacy {
+			return page, err
+		}
+	}
+	return s.call(ctx, methodPage, from)
+}
+
+// fence stops the owner's writes and returns the shard's final offset.
+func (s *source) fence(ctx context.Context) (uint64, error) {
+	page, err := s.call(ctx, methodFence, noRecords)
+	return page.Next, err
+}
+
+func (s *source) call(ctx context.Context, method string, from uint64) (replica.Page, error) {
+	m := s.move
+	var response pageResponse
+	err := s.peers.Call(ctx, m.From, method, pageRequest{Incarnation: m.Entry.Incarnation, Shard: m.Shard, Epoch: m.Epoch, From: from}, &response)
+	return response.page(), err
+}
