@@ -21,6 +21,7 @@ import (
 	"felix.dev/felix/broker/internal/adminapi"
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/backend/raft"
+	"felix.dev/felix/broker/internal/consistency"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/metadata"
 	"felix.dev/felix/broker/internal/registry"
@@ -50,6 +51,8 @@ type member struct {
 	forward   *route.Forwarder
 	replicas  *raft.Backend
 	transfers *transfer.Service
+
+	consistency *consistency.Service
 
 	caughtUp atomic.Bool        // has been in sync since it started
 	stop     context.CancelFunc // nil before start
@@ -104,6 +107,9 @@ func (m *member) open(ctx context.Context) error {
 		return err
 	}
 	store.Cluster = m.cluster
+	m.consistency = consistency.New(consistency.Config{
+		Self: m.self.Node, Peers: m.peers, Node: m.node, Catalog: m.cluster.State, Replica: m.replicas.Replica,
+	})
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
 	b.api.Peers.Register(b.streams)
 	return nil
