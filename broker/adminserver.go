@@ -48,6 +48,9 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	if b.cfg.Relay == nil {
 		cfg.Backups = adminapi.Backups{Streams: api}
 	}
+	if b.member != nil {
+		cfg.Consistency = b.member.consistency
+	}
 	if cfg.TLS, err = b.adminTLS(); err != nil {
 		return err
 	}
