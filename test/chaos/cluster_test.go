@@ -41,7 +41,6 @@ type cluster struct {
 	members   []member
 	token, ca string
 	relay     member // if set, the clients of a liveStream connect to it
-	dsnFile   string // for Postgres streams
 }
 
 // small makes rolls, trims, reads from logs and lag notices frequent.

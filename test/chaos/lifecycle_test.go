@@ -22,12 +22,11 @@ func TestLifecycle(t *testing.T) {
 	t.Run("standalone", func(t *testing.T) {
 		c, configs := prepare(t, 1, databases)
 		configs[0].Cluster = nil
-		c.members, c.dsnFile = []member{c.newMember(configs[0])}, dsnFile
+		c.members = []member{c.newMember(configs[0])}
 		c.startAll()
 		runOperations(t, *c, "Memory", "Durable", "Postgres")
 	})
 	c := newProcesses(t, 4, steady, databases) // one more than the replicas, so that a drain moves them
-	c.dsnFile = dsnFile
 	t.Run("cluster", func(t *testing.T) { runOperations(t, *c, "Memory", "Durable", "Quorum", "Postgres") })
 	like := c.process(0).config()
 	like.Postgres = broker.Postgres{}
@@ -82,7 +81,7 @@ func startDatabase(t *testing.T) string {
 	t.Cleanup(func() { testkit.Must(t, server.Kill()) })
 	_, err = pglog.Migrate(t.Context(), server.DSN())
 	testkit.Must(t, err)
-	file := filepath.Join(t.TempDir(), "dsn")
+	file := filepath.Join(t.TempDir(), tenant+".dsn")
 	testkit.Must(t, os.WriteFile(file, []byte(server.DSN()), 0o600))
 	return file
 }

@@ -168,7 +168,7 @@ func (c *cluster) createLive(name, durability string, undisturbed bool) *liveStr
 		case "Memory":
 			s.TailBytes = 8 << 20
 		case "Postgres": // deletion keeps the rows, so each stream needs a new name in the database
-			s.Shards, s.Database = 1, admin.Database{DSNFile: c.dsnFile, Stream: fmt.Sprint("s", time.Now().UnixNano())}
+			s.Shards, s.Database = 1, admin.Database{DSNFile: "dsn", Stream: fmt.Sprint("s", time.Now().UnixNano())}
 		}
 	})
 	if c.relay != nil {
