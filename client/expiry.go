@@ -69,7 +69,7 @@ func (q *publishQueue) expire(since time.Time) {
 			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.trouble)})
 		case p.cfg.Idempotent:
 			// It may be stored or not, and so may those behind it. Nothing can follow it under this producer.
-			if e := q.newEpoch(unknownOutcome(err)); q.stream != nil {
+			if e := q.newEpoch(unknownOutcome(q.withLastFailure(err))); q.stream != nil {
 				q.stream.fail(e)
 			}
 		default:
@@ -79,6 +79,14 @@ func (q *publishQueue) expire(since time.Time) {
 			q.finish(b, unknownOutcome(err))
 		}
 	}
+}
+
+// withLastFailure adds the reason for the retries, as text only: its retry class does not apply to an unknown outcome.
+func (q *publishQueue) withLastFailure(err error) error {
+	if q.trouble == nil {
+		return err
+	}
+	return fmt.Errorf("%w; last failure: %s", err, q.trouble.Error())
 }
 
 // queueIndex is where a batch is in the queue, -1 if it is finished. The lock is held.

@@ -41,6 +41,7 @@ type recordPath struct {
 // It checks for loss, duplicates, wrong shards and silence.
 type liveStream struct {
 	c                *cluster
+	client           *client.Client
 	name, durability string
 	undisturbed      bool // no publish may fail and no subscription may be interrupted
 
@@ -66,7 +67,7 @@ func (c *cluster) startLive(name, durability string, undisturbed bool, cl *clien
 		return err
 	})
 	s := &liveStream{
-		c: c, name: name, durability: durability, undisturbed: undisturbed, quit: make(chan struct{}),
+		c: c, client: cl, name: name, durability: durability, undisturbed: undisturbed, quit: make(chan struct{}),
 		counts: []uint32{shards.Count}, records: map[string]*liveRecord{}, newest: map[recordPath]int{},
 	}
 	s.ctx, s.fail = context.WithCancelCause(c.t.Context())
@@ -157,11 +158,11 @@ func (s *liveStream) settle(r *liveRecord, err error) bool {
 	switch {
 	case err == nil:
 		r.acked = r.kind != "unacked" || s.undisturbed
-	case s.deleting && r.kind == "unacked":
+	case s.deleting && (r.kind == "unacked" || r.kind == "idempotent"):
 	case s.deleting && isNotFound(err):
 		s.ended++
 		return false
-	case s.undisturbed, r.kind == "idempotent" && !s.deleting, !unknown && !errors.Is(err, client.ErrRetryable):
+	case s.undisturbed, r.kind == "idempotent", !unknown && !errors.Is(err, client.ErrRetryable):
 		s.fail(fmt.Errorf("%s publisher: %w", r.kind, err))
 		return false
 	default:
@@ -263,11 +264,12 @@ func (s *liveStream) finish() {
 	s.stop()
 }
 
-// awaitDeletion waits until every subscription and acknowledged publisher has learned that the stream is deleted.
+// awaitDeletion waits until the clients have learned that the stream is deleted. An unacknowledged publisher receives no
+// response, and an idempotent one retries not_found until its timeout.
 func (s *liveStream) awaitDeletion() {
 	s.c.t.Helper()
 	s.await(func() error {
-		if want := int(slices.Max(s.counts)) + len(publisherKinds) - 1; s.ended != want {
+		if want := int(slices.Max(s.counts)) + len([]string{"plain", "batched"}); s.ended != want {
 			return fmt.Errorf("%d of %d clients learned of the deletion", s.ended, want)
 		}
 		return nil
@@ -279,4 +281,5 @@ func (s *liveStream) stop() {
 	s.fail(nil)
 	s.publishing.Wait()
 	s.reading.Wait()
+	_ = s.client.Close() // ends the retries
 }

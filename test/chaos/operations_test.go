@@ -33,10 +33,10 @@ func update(change admin.StreamChange) func(*liveStream) admin.StreamChange {
 
 var operations = []operation{
 	{name: "add-shards", change: addShards, refusedFor: []string{"Postgres"}},
-	{name: "retain-age", change: update(admin.StreamChange{Retention: &admin.Retention{MaxAge: admin.Duration(240 * time.Hour)}})},
+	{name: "retain-age", change: update(admin.StreamChange{Retention: &admin.Retention{MaxBytes: 1 << 30, MaxAge: admin.Duration(240 * time.Hour)}})},
 	{name: "retain-bytes", change: update(admin.StreamChange{Retention: &admin.Retention{MaxBytes: 256 << 20}})},
 	{
-		name: "reject-when-full", refusedFor: []string{"Memory", "Postgres"},
+		name: "reject-when-full", refusedFor: []string{"Postgres"},
 		change: update(admin.StreamChange{Retention: &admin.Retention{MaxBytes: 256 << 20, OnFull: "RejectNew"}}),
 	},
 	{name: "queue", change: update(admin.StreamChange{Queue: &admin.Queue{Entries: 9000, Bytes: 32 << 20}})},

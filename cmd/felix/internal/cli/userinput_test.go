@@ -3,11 +3,13 @@ package cli
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
@@ -82,4 +84,21 @@ func TestJSONSeparatesSkippedOffsetsFromLoss(t *testing.T) {
 	if !strings.Contains(out.String(), `"gap":2,"skipped":1`) {
 		t.Errorf("got %s", out.String())
 	}
+}
+
+func TestIdempotentTimeoutNamesItsCause(t *testing.T) {
+	h := newHouse(t, nil)
+	c, err := client.Dial(t.Context(), client.Config{
+		Addrs: []string{h.Addr().String()}, Tenant: "dev", CAFile: h.CAFile(),
+		TokenFile: filepath.Join(h.dir, "dev", "token"), PublishTimeout: 300 * time.Millisecond,
+	})
+	testkit.Must(t, err)
+	defer c.Close()
+	p, err := c.NewPublisher(client.Stream{Namespace: "default", Name: "missing"}, client.PublisherConfig{Idempotent: true})
+	testkit.Must(t, err)
+	testkit.Eventually(t, "a timeout that names the missing stream", func() bool { // one may precede the first response
+		_, err := p.Publish(t.Context(), client.Message{})
+		testkit.Must(t, err)
+		return strings.Contains(fmt.Sprint(p.Flush(t.Context())), "not_found")
+	})
 }
