@@ -112,6 +112,10 @@ test-postgres: ## Test PostgreSQL streams against a real server
 	hack/need.sh postgres
 	hack/test.sh -count=1 -timeout 20m ./test/postgres
 
+.PHONY: test-s3
+test-s3: ## Test backups against a real S3 server
+	bin=$$(hack/prebuilt.sh seaweedfs) && PATH=$$PATH:$$bin RACE=0 hack/test.sh -count=1 -run TestS3 ./cmd/felix/internal/backup
+
 .PHONY: test-newcomer
 test-newcomer: ## Run the commands of the README and the getting-started pages in a clean clone (ports 5000 and 5001)
 	hack/need.sh python

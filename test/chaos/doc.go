@@ -1,6 +1,7 @@
 // Package chaos kills, stops, pauses and partitions brokers under load. It then checks the stored records against the
 // publishers' acknowledgements and the subscribers' deliveries. It covers a standalone broker, clusters of processes and
-// in-process clusters.
+// in-process clusters. TestLifecycle runs every administrative operation under load, and the random-fault tests draw the
+// same operations.
 //
 // The tests need the build tag chaos: run `make test-chaos`. These variables control them:
 //

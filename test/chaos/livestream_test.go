@@ -54,6 +54,8 @@ type liveStream struct {
 	counts   []uint32 // every shard count that the stream has had
 	records  map[string]*liveRecord
 	newest   map[recordPath]int // the highest delivered number
+	mayLose  bool               // a Memory shard that moves leaves its records behind, and must report a gap
+	lastGap  int                // how many records were published before the last gap
 	deleting bool
 	ended    int // publishers and subscriptions that learned of the deletion
 }
@@ -94,11 +96,21 @@ func (s *liveStream) locked(f func()) {
 }
 
 func (s *liveStream) subscribeConfig(shard uint32) client.SubscribeConfig {
-	return client.SubscribeConfig{Shard: shard, Start: client.Earliest(), ResumeTimeout: patience, OnLost: func(err error) {
-		if s.undisturbed {
-			s.fail(fmt.Errorf("the subscription to shard %d was interrupted: %w", shard, err))
-		}
-	}}
+	return client.SubscribeConfig{
+		Shard: shard, Start: client.Earliest(), ResumeTimeout: patience, SkipLost: true,
+		OnLost: func(err error) {
+			if s.undisturbed {
+				s.fail(fmt.Errorf("the subscription to shard %d was interrupted: %w", shard, err))
+			}
+		},
+		OnGap: func(from, to uint64) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.lastGap = len(s.records); !s.mayLose {
+				s.fail(fmt.Errorf("shard %d lost offsets %d to %d", shard, from, to))
+			}
+		},
+	}
 }
 
 func (s *liveStream) followShards(cl *client.Client, known uint32) {
@@ -162,6 +174,7 @@ func (s *liveStream) settle(r *liveRecord, err error) bool {
 	case s.deleting && isNotFound(err):
 		s.ended++
 		return false
+	case s.mayLose && errors.As(err, new(*client.RefusedError)):
 	case s.undisturbed, r.kind == "idempotent", !unknown && !errors.Is(err, client.ErrRetryable):
 		s.fail(fmt.Errorf("%s publisher: %w", r.kind, err))
 		return false
@@ -203,13 +216,13 @@ func (s *liveStream) deliver(shard uint32, key []byte) error {
 	switch {
 	case r == nil:
 		return fmt.Errorf("%s was never published", key)
-	case r.delivered:
+	case r.delivered && (!s.mayLose || r.kind != "idempotent"): // producer state is lost with the records
 		return fmt.Errorf("%s is duplicated", key)
 	case !slices.ContainsFunc(s.counts, func(n uint32) bool { return wire.ShardOf(key, true, n, wire.RoutingModulo) == shard }):
 		return fmt.Errorf("%s is in the wrong shard for every count in %v", key, s.counts)
 	}
 	path := recordPath{r.kind, shard}
-	if r.kind == "idempotent" && r.number < s.newest[path] {
+	if r.kind == "idempotent" && !s.mayLose && r.number < s.newest[path] {
 		return fmt.Errorf("%s follows record %d", key, s.newest[path])
 	}
 	r.delivered, s.newest[path] = true, max(r.number, s.newest[path])
@@ -255,7 +268,7 @@ func (s *liveStream) finish() {
 	s.publishing.Wait()
 	s.await(func() error {
 		for key, r := range s.records {
-			if r.acked && !r.delivered || r.rejected && r.delivered {
+			if r.acked && !r.delivered && r.number > s.lastGap || r.rejected && r.delivered {
 				return fmt.Errorf("%s: %+v", key, *r)
 			}
 		}

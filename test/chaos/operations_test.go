@@ -149,6 +149,9 @@ func transferLeaders(c *cluster, _ []*liveStream) {
 // drainOwners drains the broker that serves the first shard of each stream, until the shard has moved.
 func drainOwners(c *cluster, streams []*liveStream) {
 	for _, s := range streams {
+		s.locked(func() { s.mayLose = s.durability == "Memory" })
+	}
+	for _, s := range streams {
 		if s.durability == "Postgres" {
 			continue // every broker serves it
 		}
