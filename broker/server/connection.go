@@ -77,63 +77,44 @@ func newConnection(s *Server, link transport.Conn) *connection {
 	}
 }
 
-// run serves the connection until it is gone and nothing of it is left.
-func (c *connection) run() {
+// start serves the connection, and calls done when it has closed and released its resources.
+func (c *connection) start(done func()) {
 	timeout := c.srv.cfg.AuthTimeout
 	if c.srv.connLimiter.crowded() {
 		timeout /= crowdedShare
 	}
 	deadline := time.AfterFunc(timeout, c.authTimeout)
-	defer deadline.Stop()
-	var accepting sync.WaitGroup
-	accepting.Go(func() {
-		c.accept(func() (func(), error) {
-			str, err := c.link.AcceptUniStream(c.ctx)
-			if err != nil {
-				return nil, err
-			}
-			return func() { newSession(c, str, nil, uint64(str.StreamID())).run() }, nil
-		})
+	c.link.HandleStreams(c.accept, func() {
+		deadline.Stop()
+		c.tasks.Wait()
+		c.leaveTenants()
+		c.srv.windows.forget(c.link)
+		done()
 	})
-	c.accept(func() (func(), error) {
-		str, err := c.link.AcceptStream(c.ctx)
-		if err != nil {
-			return nil, err
-		}
-		return func() { newSession(c, str, str, uint64(str.StreamID())).run() }, nil
-	})
-	accepting.Wait()
-	c.tasks.Wait()
-	c.leaveTenants()
-	c.srv.windows.forget(c.link)
 }
 
-// accept runs a session for each stream that next gives. Of an unauthenticated
-// connection only so many are read at a time; the next ones wait, unread.
-func (c *connection) accept(next func() (session func(), err error)) {
-	for {
-		run, err := next()
-		if err != nil {
-			return
-		}
-		select {
-		case <-c.authenticated:
-		default:
-			if c.early.Add(1) > int64(earlyStreams*c.srv.cfg.MaxUnauthenticated) {
+// accept starts the session of a stream. Before authentication, only MaxUnauthenticated
+// streams are read at a time.
+func (c *connection) accept(in transport.ReceiveStream, out transport.SendStream) {
+	select {
+	case <-c.authenticated:
+	default:
+		if excess := c.early.Add(1) - int64(earlyStreams*c.srv.cfg.MaxUnauthenticated); excess > 0 {
+			if excess == 1 {
 				c.srv.m.Sessions.Rejected.With(metrics.RejectProtocol).Inc()
 				c.close(closeUnauthenticated, "too many streams before authentication")
-				return
 			}
+			return
 		}
-		c.tasks.Go(func() {
-			leave, ok := c.enter()
-			if !ok {
-				return
-			}
-			defer leave()
-			run()
-		})
 	}
+	c.tasks.Go(func() {
+		leave, ok := c.enter()
+		if !ok {
+			return
+		}
+		defer leave()
+		newSession(c, in, out, uint64(in.StreamID())).run()
+	})
 }
 
 // enter waits until one more stream may be read; leave ends that. It is false if the

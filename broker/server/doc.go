@@ -30,7 +30,7 @@
 //
 // # Concurrency
 //
-// A connection has two accept loops, for bidirectional and unidirectional streams, and one
+// A connection has two accept loops over QUIC or one read loop over TCP, and one
 // goroutine per open stream. The committing goroutine only queues acknowledgements. A
 // separate goroutine writes them and exits when the queue is empty, so a client cannot
 // block a commit. Package egress owns the subscription feeders.

@@ -178,8 +178,9 @@ func (s *Server) accept(l transport.Listener) {
 		if s.draining.Load() { // looked at after it can be found: Close sets it before it looks
 			c.close(closeShutdown, "broker shutting down")
 		}
-		s.tasks.Go(func() {
-			c.run()
+		s.tasks.Add(1)
+		c.start(func() {
+			defer s.tasks.Done()
 			s.mu.Lock()
 			delete(s.conns, c)
 			s.mu.Unlock()

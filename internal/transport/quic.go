@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"sync"
 
 	"github.com/quic-go/quic-go"
 )
@@ -65,3 +66,28 @@ func (c QUIC) State() State {
 
 // BytesSent implements Conn.
 func (c QUIC) BytesSent() uint64 { return c.ConnectionStats().BytesSent }
+
+// HandleStreams implements Conn.
+func (c QUIC) HandleStreams(handle StreamHandler, done func()) {
+	var uni sync.WaitGroup
+	uni.Go(func() {
+		for {
+			s, err := c.AcceptUniStream(c.Context())
+			if err != nil {
+				return
+			}
+			handle(s, nil)
+		}
+	})
+	go func() {
+		defer done()
+		defer uni.Wait()
+		for {
+			s, err := c.AcceptStream(c.Context())
+			if err != nil {
+				return
+			}
+			handle(s, s)
+		}
+	}()
+}

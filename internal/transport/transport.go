@@ -26,6 +26,10 @@ type Conn interface {
 	OpenUniStream(context.Context) (SendStream, error)
 	AcceptStream(context.Context) (Stream, error)
 	AcceptUniStream(context.Context) (ReceiveStream, error)
+	// HandleStreams is an alternative to the Accept methods that needs no waiting goroutine over TCP. It returns at once
+	// and calls handle for each of the peer's streams. After the connection has ended and the last handle has returned, it
+	// calls done on a separate goroutine. It may be called once.
+	HandleStreams(handle StreamHandler, done func())
 	// CloseWithError closes the connection. Data that has not been sent may be discarded.
 	CloseWithError(quic.ApplicationErrorCode, string) error
 	// Context ends with the connection, and its cause is the connection's error.
@@ -35,6 +39,10 @@ type Conn interface {
 	// BytesSent returns the number of bytes passed to the network.
 	BytesSent() uint64
 }
+
+// StreamHandler receives a stream; out is nil if the stream is unidirectional. It must not block, and may be called
+// concurrently.
+type StreamHandler func(in ReceiveStream, out SendStream)
 
 // State describes an established connection.
 type State struct {

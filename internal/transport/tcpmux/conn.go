@@ -38,7 +38,8 @@ type Conn struct {
 	mu         sync.Mutex // also guards the streams' state
 	err        error
 	streams    map[uint32]*stream
-	nextID     [idStep]uint32 // by the two low bits
+	nextID     [idStep]uint32          // by the two low bits
+	handler    transport.StreamHandler // nil until HandleStreams
 	kinds      [2]streamKind
 	queue      []byte // encoded frames that precede the next write
 	flushing   bool   // a goroutine is about to send queue

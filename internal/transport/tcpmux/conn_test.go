@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport"
 )
 
 func TestIdleTimeout(t *testing.T) {
@@ -104,4 +106,49 @@ func TestListenerRequiresTLS13AndALPN(t *testing.T) {
 			t.Errorf("%+v: got error %v", tc, err)
 		}
 	}
+}
+
+func TestHandleStreamsReceivesEarlierAndLaterStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := pipePair(t, testConfig())
+		openBothKinds := func() {
+			for _, kind := range []uint32{bidi, uni} {
+				s, err := client.open(t.Context(), kind)
+				testkit.Must(t, err)
+				testkit.Must(t, s.Close())
+			}
+			synctest.Wait()
+		}
+		openBothKinds()
+		writable, done := map[quic.StreamID]bool{}, make(chan struct{})
+		server.HandleStreams(func(in transport.ReceiveStream, out transport.SendStream) { writable[in.StreamID()] = out != nil }, func() { close(done) })
+		openBothKinds()
+		testkit.Must(t, client.CloseWithError(0, ""))
+		<-done
+		if want := (map[quic.StreamID]bool{0: true, 2: false, 4: true, 6: false}); !maps.Equal(writable, want) {
+			t.Errorf("got %v, want %v", writable, want)
+		}
+	})
+}
+
+func TestProbePingsUntilPeerResponds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		responsive, _ := pipePair(t, testConfig())
+		frozen, peer := rawPeer(t, testConfig())
+		go func() { _, _ = io.Copy(io.Discard, peer) }()
+		for c, want := range map[*Conn]uint64{responsive: 1, frozen: 5} {
+			time.Sleep(time.Second)
+			s, err := c.OpenStream(t.Context())
+			testkit.Must(t, err)
+			testkit.Must(t, s.Close())
+			var stats quic.ConnectionStats
+			for range 5 {
+				time.Sleep(time.Second)
+				stats = c.Probe()
+			}
+			if stats.PacketsSent != want || (stats.PacketsReceived == 0) != (c == frozen) {
+				t.Errorf("got %+v, want %d pings", stats, want)
+			}
+		}
+	})
 }

@@ -35,6 +35,9 @@ func (c *Conn) readFrames() error {
 		case framePing:
 			c.sendLiveness(framePong)
 		case framePong:
+		case frameOpen:
+			err = c.handleControl(h)
+			c.dispatch(kindOf(h.id))
 		default:
 			err = c.handleControl(h)
 		}

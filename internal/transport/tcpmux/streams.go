@@ -152,3 +152,34 @@ func (c *Conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
 func (c *Conn) AcceptUniStream(ctx context.Context) (transport.ReceiveStream, error) {
 	return c.accept(ctx, uni)
 }
+
+// HandleStreams implements transport.Conn.
+func (c *Conn) HandleStreams(handle transport.StreamHandler, done func()) {
+	c.mu.Lock()
+	c.handler = handle
+	c.mu.Unlock()
+	c.dispatch(bidi)
+	c.dispatch(uni)
+	context.AfterFunc(c.ctx, func() {
+		<-c.done
+		done()
+	})
+}
+
+// dispatch passes the incoming streams of a kind to the handler, if there is one.
+func (c *Conn) dispatch(kind uint32) {
+	var incoming []*stream
+	c.mu.Lock()
+	handle := c.handler
+	if k := &c.kinds[kind]; handle != nil {
+		incoming, k.incoming = k.incoming, nil
+	}
+	c.mu.Unlock()
+	for _, s := range incoming {
+		if kind == uni {
+			handle(s, nil)
+		} else {
+			handle(s, s)
+		}
+	}
+}
