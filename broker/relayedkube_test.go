@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // relayOf starts a relay of upstream, with the certificate of the core, which comes there
@@ -85,5 +87,21 @@ func TestRelayAsksForTheObjectOfTheCore(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestSubscribeNamesRelaysMissingPermission(t *testing.T) {
+	c := startCluster(t)
+	core := startNode(t, c.believes(time.Minute))
+	c.allow(true, "dev:app subscribe felixstreams dev/demo")
+	pod, err := client.Dial(core.ctx(), client.Config{
+		Addrs: []string{c.relayOf(core.broker, core, "dev:relay").Addr().String()}, Tenant: tenant, Token: kubeToken("dev:app"), CAFile: core.broker.CAFile(),
+		DialTimeout: patience, RequestTimeout: time.Hour, // retrying would outlast the context
+	})
+	testkit.Must(t, err)
+	defer func() { _ = pod.Close() }()
+	_, err = pod.Subscribe(core.ctx(), streamOf("demo"), client.SubscribeConfig{})
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != "upstream_forbidden" || !strings.Contains(e.Message, "subscribe permission") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -97,6 +97,8 @@ func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeCon
 			return nil, err
 		case isA[*ConnectError](err) && asked == "": // all addresses have been tried
 			return nil, err
+		case refused && e.Reason == "upstream_forbidden": // lasts until an administrator grants the relay access
+			return nil, err
 		case refused && e.Code == wire.CodeNotFound: // more likely a wrong name than a new one
 			return nil, err
 		}

@@ -52,6 +52,8 @@ type ClusterStatus struct {
 	Brokers []ClusterBroker `json:"brokers"`
 	// Raft groups.
 	Groups []ClusterGroup `json:"groups"`
+	// Durable streams that have lost a shard with a replaced or removed volume. At most 100 are listed.
+	LostStreams []string `json:"lost_streams,omitempty"`
 	// Shard migrations in progress.
 	Moves []ClusterMove `json:"moves,omitempty"`
 	// Replicas that diverged from the majority. Each is listed until its quarantined data is deleted.

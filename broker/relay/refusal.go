@@ -44,7 +44,7 @@ func asError(err error) *stream.Error {
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
 	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // the relay may not, whatever the client may
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, reasonForbidden, time.Second
-		out.Message = "upstream denied the relay access to the stream"
+		out.Message = "upstream denied the relay access to the stream; the relay's own ServiceAccount or token needs the publish or subscribe permission on it"
 	}
 	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // a broker of upstream, not this one
 		out.Code, out.Retry, out.Reason = wire.CodeShardUnavailable, wire.RetryNow, stream.ReasonMoving

@@ -30,7 +30,7 @@ func TestRefusals(t *testing.T) {
 			&client.Error{Code: wire.CodeForbidden, Retry: wire.RetryFatal, Message: "m"},
 			&stream.Error{
 				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, Reason: "upstream_forbidden", RetryAfter: time.Second,
-				Message: "upstream denied the relay access to the stream",
+				Message: "upstream denied the relay access to the stream; the relay's own ServiceAccount or token needs the publish or subscribe permission on it",
 			},
 		},
 		"of a broker of upstream": {

@@ -76,7 +76,7 @@ func (p *Place) Here() (*stream.Shard, *stream.Elsewhere) {
 	case s.Node != "" && s.Addr != "":
 		return nil, &stream.Elsewhere{NodeID: s.Node, Addr: s.Addr, Generation: s.Generation}
 	}
-	return nil, &stream.Elsewhere{Generation: s.Generation, Reason: cmp.Or(s.Reason, stream.ReasonNotReady)}
+	return nil, &stream.Elsewhere{Generation: s.Generation, Reason: cmp.Or(s.Reason, stream.ReasonNotReady), Lost: s.Lost}
 }
 
 // Generation is that of whoever serves the shard.

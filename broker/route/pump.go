@@ -78,6 +78,11 @@ func (p *Place) next(refused *[]*entry) *entry {
 		p.drop(refused, len(p.waiting), func(*entry) error { return notFound() })
 		return nil
 	}
+	if s.Lost {
+		p.unhold()
+		p.drop(refused, len(p.waiting), func(*entry) error { return stream.LostShardError() })
+		return nil
+	}
 	if s.Local == nil && s.Node == "" {
 		p.hold(s.Reason, refused)
 		return nil

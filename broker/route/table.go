@@ -24,6 +24,8 @@ type State struct {
 	// Gone says that there is no such shard: its stream was deleted, or is not known here
 	// yet. With it the rest is empty.
 	Gone bool
+	// Lost reports that the shard's only copy is permanently lost. Local and Node are then unset.
+	Lost bool
 }
 
 // Table knows who serves what. Its methods are called from any goroutine, often, and do

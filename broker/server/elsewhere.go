@@ -13,6 +13,8 @@ import (
 // not come back.
 func (s *session) sendElsewhere(e *stream.Elsewhere) {
 	switch {
+	case e.Lost:
+		s.refuseRequest(stream.LostShardError())
 	case e.Addr == "":
 		s.refuseRequest(&stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reasonOf(e),

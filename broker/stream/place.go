@@ -27,6 +27,16 @@ type Elsewhere struct {
 	NodeID, Addr string
 	Generation   uint64
 	Reason       string
+	// Lost reports that no broker will serve the shard again.
+	Lost bool
+}
+
+// LostShardError returns the error for a shard whose only copy is permanently lost.
+func LostShardError() *Error {
+	return &Error{
+		Code: wire.CodeShardUnavailable, Retry: wire.RetryFatal, Reason: ReasonOwnerUnavailable,
+		Message: "the shard's records were lost with its broker's volume; delete the stream, then recreate it or restore it from a backup",
+	}
 }
 
 // Reasons why nobody serves a shard for the moment.

@@ -45,6 +45,9 @@ func healthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 		return no(v1alpha1.ReasonBrokerJoining, few(joining)+": not in sync yet")
 	case len(r.under) > 0:
 		return no(v1alpha1.ReasonUnderReplicated, count(r.under)+": under-replicated")
+	case len(o.Cluster.LostStreams) > 0: // last, so that this permanent state does not hide an ongoing failure
+		return no(v1alpha1.ReasonShardsLost, few(o.Cluster.LostStreams)+
+			": Durable shards were lost with a broker's volume; delete these streams, then recreate or restore them (see 'kubectl felix recover')")
 	}
 	return fine("all brokers are active and all groups are fully replicated")
 }

@@ -983,6 +983,10 @@ components:
           description: Shard migrations in progress.
           type: array
           items: {$ref: '#/components/schemas/ClusterMove'}
+        lost_streams:
+          description: Durable streams that have lost a shard with a replaced or removed volume. At most 100 are listed.
+          type: array
+          items: {type: string}
         diverged:
           description: Replicas that diverged from the majority. Each is listed until its quarantined data is deleted.
           type: array

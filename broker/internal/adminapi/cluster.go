@@ -49,6 +49,7 @@ func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 	out := admin.ClusterStatus{
 		Cluster: s.Cluster, Asked: s.Asked, Leader: s.Leader, Problem: s.Problem, Index: s.Index, Replicas: s.Settings.Replicas, Voters: s.Settings.MetadataVoters(),
 		Brokers: make([]admin.ClusterBroker, 0, len(s.Brokers)), Groups: make([]admin.ClusterGroup, 0, len(s.Groups)),
+		LostStreams: lostStreams(a.Cluster.State()),
 	}
 	for i := range s.Brokers {
 		b := &s.Brokers[i]

@@ -26,6 +26,7 @@ func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {
 
 func (a Streams) complete(ctx context.Context, streams []admin.Stream) {
 	if a.Peers != nil {
+		markLost(a.Peers.Cluster.State(), streams)
 		a.Peers.complete(ctx, streams)
 	}
 }

@@ -46,6 +46,8 @@ type Cluster interface {
 	Forwarder() *route.Forwarder
 	// ClientAddr returns a broker's address for clients, or "".
 	ClientAddr(node string) string
+	// ShardLost reports whether a shard's only copy is permanently lost.
+	ShardLost(key route.Key) bool
 	// Propagate waits until the reachable brokers serve this broker's catalog, or ctx ends.
 	Propagate(ctx context.Context)
 }

@@ -84,6 +84,9 @@ func (r *Registry) Status(key route.Key) backend.Status {
 // Lookup implements route.Table.
 func (r *Registry) Lookup(key route.Key) route.State {
 	at := r.Status(key).Route
+	if at.Local == nil && !at.Gone && r.cfg.Cluster.ShardLost(key) {
+		return route.State{Lost: true, Reason: stream.ReasonOwnerUnavailable, Generation: at.Generation}
+	}
 	if at.Node != "" {
 		at.Addr = r.cfg.Cluster.ClientAddr(at.Node)
 	}

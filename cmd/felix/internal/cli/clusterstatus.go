@@ -53,6 +53,9 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 		leader = style.Bad("none")
 	}
 	fmt.Fprintf(w, "cluster %s, metadata leader %s, reported by %s\n", st.Cluster, leader, st.Asked)
+	for _, name := range st.LostStreams {
+		fmt.Fprintln(w, style.Bad("stream "+usertext.Escape(name)+" lost shards with a broker's volume; delete it, then recreate or restore it"))
+	}
 	if st.Problem != "" {
 		fmt.Fprintln(w, style.Bad(usertext.Escape(st.Problem)))
 	}

@@ -171,3 +171,12 @@ func TestPendingPVCIsNotLost(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestRecoverNamesLostStreams(t *testing.T) {
+	w, c := newWorld(t), cluster()
+	c.LostStreams = []string{"shop/default/images"}
+	w.Brokers.Set(c, nil, nil)
+	if out := w.ok("recover"); strings.Contains(out, "nothing to recover") || !strings.Contains(out, "stream shop/default/images: ") {
+		t.Error(out)
+	}
+}

@@ -46,6 +46,7 @@ func Diagnose(s *Scene) Diagnosis {
 		d.Options = []string{"check why the pods are not ready: kubectl felix status " + b.Name}
 	case s.governed():
 		s.withMajority(&d)
+		s.withLostStreams(&d)
 	case s.Cluster == nil && (!s.Asked || s.anyReady()):
 		d.Verdict = Unseen
 		d.Says = "no broker could be queried, so it is not known whether " + name + " has quorum"
@@ -85,6 +86,16 @@ func (s *Scene) withMajority(d *Diagnosis) {
 		default:
 			d.Options = append(d.Options, fmt.Sprintf("%s: once its pod is running, the broker rejoins empty and copies replicated data from its peers", p.Pod))
 		}
+	}
+}
+
+// withLostStreams adds the streams that a replaced volume cannot recover from its peers.
+func (s *Scene) withLostStreams(d *Diagnosis) {
+	for _, name := range s.Cluster.LostStreams {
+		d.Verdict = Degraded
+		d.Says = fmt.Sprintf("%s/%s has quorum, but Durable shards were lost with a broker's volume", s.Broker.Namespace, s.Broker.Name)
+		d.Options = append(d.Options, "stream "+name+": copy the records that you need from its other shards. "+
+			"Delete the stream (a FelixStream needs deletionPolicy: Delete), then recreate it or restore it from a backup")
 	}
 }
 
