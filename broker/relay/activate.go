@@ -36,17 +36,17 @@ type feeding struct {
 // a reader wants to begin, if he says so.
 func (k *shard) feed(ctx context.Context, wanted *uint64) error {
 	for {
-		f, err := k.fed(wanted)
+		f, over, err := k.fed(wanted)
 		if err != nil {
 			return err
 		}
 		wait := f.ready
-		if f.over {
+		if over {
 			wait = f.done
 		}
 		select {
 		case <-wait:
-			if !f.over {
+			if !over {
 				return f.err
 			}
 		case <-ctx.Done():
@@ -55,8 +55,8 @@ func (k *shard) feed(ctx context.Context, wanted *uint64) error {
 	}
 }
 
-// fed is a copy of what feeds the shard, which is begun if nothing does.
-func (k *shard) fed(wanted *uint64) (feeding, error) {
+// fed returns the shard's upstream feed, starting one if necessary, and whether it was stopped.
+func (k *shard) fed(wanted *uint64) (_ *feeding, over bool, _ error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.feeding == nil {
@@ -64,11 +64,11 @@ func (k *shard) fed(wanted *uint64) (feeding, error) {
 		f := &feeding{ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
 		if !k.stream.relay.begin(func() { k.run(life, f, wanted) }) {
 			stop()
-			return feeding{}, closing()
+			return nil, false, closing()
 		}
 		k.feeding = f
 	}
-	return *k.feeding, nil
+	return k.feeding, k.feeding.over, nil
 }
 
 // stopFeeding ends the upstream subscription, if there is one.
