@@ -130,7 +130,7 @@ func (b *Broker) metricsState() metrics.State {
 		Egress: metrics.EgressTotals{
 			Bytes: egress.Bytes, Records: egress.Records, Writes: egress.Writes, Wakeups: egress.Wakeups,
 		},
-		CertificateExpiry: b.cert.NotAfter(),
+		CertificateExpiry: b.certificateExpiry(),
 	}
 	if b.wal != nil {
 		w := b.wal.Stats()

@@ -38,6 +38,7 @@ type Broker struct {
 	kubernetes *kubernetesAuth // nil: Kubernetes is not asked
 	oidc       *oidc.Verifier  // nil without auth.oidc
 	cert       *server.CertificateFiles
+	publicCert *server.CertificateFiles // nil if there is none
 	caFile     string
 	devKey     *auth.SigningKey // nil: not in development mode
 	mode       mode

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
@@ -34,10 +35,33 @@ func (b *Broker) openCertificate(context.Context) error {
 	if b.cert, err = server.LoadCertificate(files.CertFile, files.KeyFile, nil, b.log); err != nil {
 		return err
 	}
+	if t := &b.cfg.TLS; t.PublicCertFile != "" {
+		if b.publicCert, err = server.LoadCertificate(t.PublicCertFile, t.PublicKeyFile, nil, b.log); err != nil {
+			return err
+		}
+	}
 	if check := b.certificateCheck(time.Now()); check.Message != "" {
 		b.log.Warn("certificate "+check.Message, slog.String("file", files.CertFile))
 	}
 	return nil
+}
+
+// certificateFor returns the public certificate if it covers the name that a client requests, and otherwise the default.
+func (b *Broker) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if b.publicCert != nil && hello != nil {
+		if c, err := b.publicCert.Certificate(hello); err == nil && c.Leaf.VerifyHostname(hello.ServerName) == nil {
+			return c, nil
+		}
+	}
+	return b.cert.Certificate(hello)
+}
+
+// certificateExpiry returns the earliest expiry of the server certificates.
+func (b *Broker) certificateExpiry() time.Time {
+	if b.publicCert != nil && b.publicCert.NotAfter().Before(b.cert.NotAfter()) {
+		return b.publicCert.NotAfter()
+	}
+	return b.cert.NotAfter()
 }
 
 // openClientAuth reads who signs the certificates of clients.
@@ -72,7 +96,7 @@ func (b *Broker) certificateHosts() (hosts []string) {
 // goes on with one that has, so that this takes nobody out of service either.
 func (b *Broker) certificateCheck(now time.Time) admin.Check {
 	c := admin.Check{Name: "certificate", Ready: true}
-	at := b.cert.NotAfter()
+	at := b.certificateExpiry()
 	switch left := at.Sub(now); {
 	case left <= 0:
 		c.Message = fmt.Sprintf("expired at %s, no client can connect: replace the certificate files, which are reloaded automatically", at.UTC().Format(time.RFC3339))

@@ -90,6 +90,10 @@ type TLS struct {
 	// ("Required" with a ClientCAFile, "None" without).
 	ClientCAFile string `json:"client_ca_file,omitempty"`
 	ClientAuth   string `json:"client_auth,omitempty"`
+	// PublicCertFile and PublicKeyFile are an optional second certificate, for clients that request one of its names (SNI).
+	// The admin API does not use it.
+	PublicCertFile string `json:"public_cert_file,omitempty"`
+	PublicKeyFile  string `json:"public_key_file,omitempty"`
 }
 
 // clientAuth reads ClientAuth.
@@ -234,6 +238,9 @@ func (c *Config) Validate() error {
 	d.setDefaults()
 	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
 		fail("tls: cert_file and key_file must be set together")
+	}
+	if (c.TLS.PublicCertFile == "") != (c.TLS.PublicKeyFile == "") {
+		fail("tls: public_cert_file and public_key_file must be set together")
 	}
 	if _, err := c.TLS.clientAuth(); err != nil {
 		errs = append(errs, err)

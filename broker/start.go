@@ -146,7 +146,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 		b.log.Warn("another listener of this broker uses the client port for TCP; serving QUIC only", slog.String("addr", cfg.Addr))
 		cfg.DisableTCP = true
 	}
-	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.cert.Certificate, b.tokens(b.verifier), b.streams, b.engine
+	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.certificateFor, b.tokens(b.verifier), b.streams, b.engine
 	cfg.Describe, cfg.Watch = b.describe, b.streams.Watch
 	b.mode.configureServer(cfg)
 	if err := b.openClientAuth(cfg); err != nil {

@@ -43,6 +43,7 @@ func brokerExamples() []example {
 		single = "image: felix\nreplicas: 1\nvoters: 1\nquorum: {replicationFactor: 1}\n"
 		relay  = "image: felix\nreplicas: 0\nupstream: {brokerRef: {name: main}}\n"
 		away   = "image: felix\nupstream: {address: 'felix.example:5000', caBundle: PEM, tokenSecretRef: {name: t}}\n"
+		oidc   = "image: felix\nauth:\n oidc:\n - {tenant: a, issuer: 'https://a', audiences: [a], permissionsClaim: p}\n"
 		disk   = "image: felix\nstorage: {size: 10Gi, storageClassName: fast}\n"
 		scaled = "image: felix\nreplicas: 6\nautoscaling: {mode: Internal, maxReplicas: 9, metrics: [{type: Connections, target: 500}]}\n"
 	)
@@ -117,6 +118,14 @@ func brokerExamples() []example {
 		{name: "CatchUp on relays", to: relay + "delivery: {subscriberQueue: {onFull: CatchUp}}"},
 		{name: "load balancer class", to: "image: felix\nlisteners: [{name: a, port: 5000, type: LoadBalancer, loadBalancerClass: a.b/c}]"},
 		{name: "class without load balancer", to: "image: felix\nlisteners: [{name: a, port: 5000, loadBalancerClass: a.b/c}]", want: "requires type LoadBalancer"},
+		{name: "public issuer", to: "image: felix\ntls: {public: {issuerRef: {name: acme}, dnsNames: ['*.example.com']}}"},
+		{name: "public issuer without names", to: "image: felix\ntls: {public: {issuerRef: {name: acme}}}", want: "dnsNames is required"},
+		{name: "public certificate without source", to: "image: felix\ntls: {public: {}}", want: "either issuerRef or secretName"},
+		{name: "shared issuer", to: oidc + " - {tenant: b, issuer: 'https://a', audiences: [b], permissionsClaim: p}"},
+		{name: "shared audience", to: oidc + " - {tenant: b, issuer: 'https://a', audiences: [b, a], permissionsClaim: p}", want: "different audiences"},
+		{name: "issuer that grants nothing", to: oidc + " - {tenant: b, issuer: 'https://b', audiences: [b]}", want: "rules or permissionsClaim"},
+		{name: "tenant limits", to: "image: felix\ntenantLimits: {default: {publishBytesPerSecond: 1.5Mi}, tenants: {a: {publishBurstBytes: 1000}}}"},
+		{name: "negative tenant limit", to: "image: felix\ntenantLimits: {default: {connections: -1}}", want: "connections"},
 		{name: "validity in days", to: "image: felix\ntls: {duration: 90d}", want: "write 2160h"},
 		{name: "renewal in days", to: "image: felix\ntls: {renewBefore: 30d}", want: "write 720h"},
 		{name: "two listeners", to: "image: felix\nlisteners: [{name: quic, port: 5000}, {name: outside, port: 5010, type: LoadBalancer, annotations: {a: b}}]"},

@@ -104,8 +104,8 @@ type ListenerStatus struct {
 
 // CertificateStatus describes a certificate of a FelixBroker.
 type CertificateStatus struct {
-	// Role of the certificate: ca, server (presented to clients), peer (used between brokers) or operator (used to call
-	// the admin API).
+	// Role of the certificate: ca, server (presented to clients), public (spec.tls.public), peer (used between brokers)
+	// or operator (used to call the admin API).
 	// +required
 	// +kubebuilder:validation:MaxLength=63
 	Name string `json:"name"`

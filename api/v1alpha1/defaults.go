@@ -23,9 +23,9 @@ func (b *FelixBroker) Default() {
 	absent(&s.TLS.Duration, duration(2160*time.Hour))
 	absent(&s.TLS.RenewBefore, duration(720*time.Hour))
 	absent(&s.TLS.ClientAuth, ClientAuthNone)
-	if s.TLS.IssuerRef != nil {
-		absent(&s.TLS.IssuerRef.Kind, "Issuer")
-		absent(&s.TLS.IssuerRef.Group, "cert-manager.io")
+	s.TLS.IssuerRef.fill()
+	if s.TLS.Public != nil {
+		s.TLS.Public.IssuerRef.fill()
 	}
 	if s.Storage != nil {
 		absent(&s.Storage.WhenDeleted, ClaimRetain)
@@ -38,6 +38,13 @@ func (b *FelixBroker) Default() {
 	absent(&s.UpdateStrategy.PerBrokerTimeout, duration(15*time.Minute))
 	absent(&s.State, StateReconcile)
 	absent(&s.DeletionPolicy, BrokerProtect)
+}
+
+func (r *IssuerReference) fill() {
+	if r != nil {
+		absent(&r.Kind, "Issuer")
+		absent(&r.Group, "cert-manager.io")
+	}
 }
 
 func (d *Delivery) fill() {

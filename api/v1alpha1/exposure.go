@@ -136,6 +136,38 @@ type TLS struct {
 	// +optional
 	// +kubebuilder:default=None
 	ClientAuth ClientAuth `json:"clientAuth,omitempty"`
+
+	// Second server certificate, typically from a public CA. Brokers present it to clients that connect to one of its
+	// names. In-cluster names and the admin API keep the certificate that mode selects. Adding or removing it restarts
+	// the brokers.
+	// +optional
+	Public *PublicCertificate `json:"public,omitempty"`
+}
+
+// PublicCertificate is the source of the certificate for external host names.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.issuerRef) != has(self.secretName)",message="tls.public must set either issuerRef or secretName, but not both"
+// +kubebuilder:validation:XValidation:rule="has(self.issuerRef) == has(self.dnsNames)",message="tls.public.dnsNames is required with issuerRef and not allowed otherwise"
+type PublicCertificate struct {
+	// The cert-manager issuer of the certificate, such as an ACME issuer. Requires dnsNames. Can be changed.
+	// +optional
+	IssuerRef *IssuerReference `json:"issuerRef,omitempty"`
+
+	// Names to request from the issuer: the bootstrap name and the advertised names, such as *.felix.example.com. The
+	// operator adds no others. Can be changed.
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MinItems=1
+	// +kubebuilder:validation:MaxItems=100
+	// +kubebuilder:validation:items:MaxLength=253
+	DNSNames []string `json:"dnsNames,omitempty"`
+
+	// Name of a Secret in the same namespace with the keys tls.crt and tls.key. Set exactly one of issuerRef and
+	// secretName. Changing it restarts the brokers.
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	SecretName string `json:"secretName,omitempty"`
 }
 
 // TLSMode specifies the source of the server certificate.

@@ -124,6 +124,15 @@ type FelixBrokerSpec struct {
 	// +kubebuilder:default={mode: "Managed", duration: "2160h", renewBefore: "720h", clientAuth: "None"}
 	TLS TLS `json:"tls,omitzero"`
 
+	// OpenID Connect issuers and the handling of expired tokens. Changing it restarts the brokers.
+	// +optional
+	Auth Auth `json:"auth,omitzero"`
+
+	// Per-tenant limits on each broker's connections, subscriptions and publish rate. If unset, there are none. Changing
+	// them restarts the brokers.
+	// +optional
+	TenantLimits TenantLimits `json:"tenantLimits,omitzero"`
+
 	// Settings of the built-in autoscaler. If unset, autoscaling is disabled. Leave it unset when a
 	// HorizontalPodAutoscaler or KEDA scales this FelixBroker. Can be changed.
 	// +optional

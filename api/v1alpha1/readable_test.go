@@ -23,6 +23,7 @@ func TestAdmittedIsReadable(t *testing.T) {
 		{"FelixBroker", "felixbrokers", `
 image: felix
 replicas: 6
+tenantLimits: {tenants: {a: {connections: 1, publishBytesPerSecond: 1Mi, publishBurstBytes: 1Mi}}}
 storage: {size: 10Gi}
 resources: {limits: {cpu: "1"}, requests: {cpu: "1"}}
 delivery: {replayRingMaxBytes: 1Mi, fanoutBatch: {flushDelay: 1ms}}

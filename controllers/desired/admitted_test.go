@@ -11,7 +11,7 @@ import (
 func TestBrokersAcceptEveryAdmittedSpec(t *testing.T) {
 	crd := crdtest.Load(t, "felixbrokers")
 	for name, spec := range map[string]string{
-		"cluster":       "storage: {size: 1Gi}",
+		"cluster":       "storage: {size: 1Gi}, auth: {oidc: [{tenant: a, issuer: 'https://a.example', audiences: [a], permissionsClaim: p}]}",
 		"relays":        "upstream: {brokerRef: {name: main}}, delivery: {subscriberQueue: {onFull: CatchUp}}",
 		"remote relays": "upstream: {address: 'a:1', caBundle: PEM, tokenSecretRef: {name: t}}",
 	} {

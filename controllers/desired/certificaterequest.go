@@ -1,6 +1,8 @@
 package desired
 
 import (
+	"cmp"
+
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -27,23 +29,13 @@ func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, 
 		return nil, nil
 	}
 	if !f.CertificateKind {
-		return nil, &Problem{
-			Condition: v1alpha1.ConditionSupported, Field: "spec.tls.mode", Reason: v1alpha1.ReasonInvalid,
-			Message: "cert-manager is not installed, so the server certificate cannot be issued; install cert-manager or use another TLS mode",
-		}
+		return nil, noCertManager("spec.tls.mode")
 	}
 	dns, ips := ServerNames(b)
-	spec := map[string]any{
-		"secretName":  ServerSecretName(b),
-		"duration":    tls.Duration.Duration.String(),
-		"renewBefore": tls.RenewBefore.Duration.String(),
-		"dnsNames":    items(WithClusterDomain(dns, f.ClusterDomain)),
-		"usages":      items([]string{"digital signature", "server auth"}),
-		"privateKey":  map[string]any{"algorithm": "ECDSA", "size": int64(256), "rotationPolicy": "Always"},
-		"issuerRef":   map[string]any{"name": tls.IssuerRef.Name, "kind": tls.IssuerRef.Kind, "group": tls.IssuerRef.Group},
-		// These labels let the operator adopt the Secret when the mode changes to Managed.
-		"secretTemplate": map[string]any{"labels": fields(Labels(b))},
-	}
+	spec := certificateSpec(ServerSecretName(b), tls.IssuerRef, WithClusterDomain(dns, f.ClusterDomain))
+	spec["duration"], spec["renewBefore"] = tls.Duration.Duration.String(), tls.RenewBefore.Duration.String()
+	// These labels let the operator adopt the Secret when the mode changes to Managed.
+	spec["secretTemplate"] = map[string]any{"labels": fields(Labels(b))}
 	if len(ips) > 0 {
 		texts := make([]string, len(ips))
 		for i, ip := range ips {
@@ -52,4 +44,41 @@ func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, 
 		spec["ipAddresses"] = items(texts)
 	}
 	return untyped(b, CertificateKind, ServerSecretName(b), spec), nil
+}
+
+// PublicSecretName returns the name of the Secret with the certificate of spec.tls.public, or "" if there is none.
+func PublicSecretName(b *v1alpha1.FelixBroker) string {
+	if b.Spec.TLS.Public == nil {
+		return ""
+	}
+	return cmp.Or(b.Spec.TLS.Public.SecretName, b.Name+"-public-tls")
+}
+
+// publicCertificate is like Certificate for spec.tls.public. It requests no duration, because public CAs set their own.
+func publicCertificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, *Problem) {
+	public, name := b.Spec.TLS.Public, PublicSecretName(b)
+	switch {
+	case public == nil || public.IssuerRef == nil:
+		return nil, nil
+	case !f.CertificateKind:
+		return nil, noCertManager("spec.tls.public.issuerRef")
+	}
+	return untyped(b, CertificateKind, name, certificateSpec(name, public.IssuerRef, public.DNSNames)), nil
+}
+
+func certificateSpec(secret string, issuer *v1alpha1.IssuerReference, names []string) map[string]any {
+	return map[string]any{
+		"secretName": secret,
+		"dnsNames":   items(names),
+		"usages":     items([]string{"digital signature", "server auth"}),
+		"privateKey": map[string]any{"algorithm": "ECDSA", "size": int64(256), "rotationPolicy": "Always"},
+		"issuerRef":  map[string]any{"name": issuer.Name, "kind": issuer.Kind, "group": issuer.Group},
+	}
+}
+
+func noCertManager(field string) *Problem {
+	return &Problem{
+		Condition: v1alpha1.ConditionSupported, Field: field, Reason: v1alpha1.ReasonInvalid,
+		Message: "cert-manager is not installed, so the certificate cannot be issued; install cert-manager or use another source",
+	}
 }

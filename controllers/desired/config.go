@@ -28,27 +28,32 @@ const maxBatchBytes = 16<<20 - 20
 // the broker read the result.
 type (
 	configFile struct {
-		DataDir         string         `json:"data_dir,omitempty"`
-		Listen          string         `json:"listen"`
-		ShutdownTimeout string         `json:"shutdown_timeout"`
-		TLS             configTLS      `json:"tls"`
-		Auth            configAuth     `json:"auth"`
-		Admin           configAdmin    `json:"admin"`
-		Health          configHealth   `json:"health"`
-		Streams         configStreams  `json:"streams"`
-		Egress          configEgress   `json:"egress"`
-		Postgres        configPostgres `json:"postgres,omitzero"`
-		Cluster         *configCluster `json:"cluster,omitempty"`
-		Relay           *configRelay   `json:"relay,omitempty"`
+		DataDir         string             `json:"data_dir,omitempty"`
+		Listen          string             `json:"listen"`
+		ShutdownTimeout string             `json:"shutdown_timeout"`
+		TLS             configTLS          `json:"tls"`
+		Auth            configAuth         `json:"auth"`
+		Admin           configAdmin        `json:"admin"`
+		Health          configHealth       `json:"health"`
+		Streams         configStreams      `json:"streams"`
+		Egress          configEgress       `json:"egress"`
+		Postgres        configPostgres     `json:"postgres,omitzero"`
+		Cluster         *configCluster     `json:"cluster,omitempty"`
+		Relay           *configRelay       `json:"relay,omitempty"`
+		TenantLimits    configTenantLimits `json:"tenant_limits,omitzero"`
 	}
 	configTLS struct {
-		CertFile     string `json:"cert_file"`
-		KeyFile      string `json:"key_file"`
-		ClientCAFile string `json:"client_ca_file,omitempty"`
-		ClientAuth   string `json:"client_auth,omitempty"`
+		CertFile       string `json:"cert_file"`
+		KeyFile        string `json:"key_file"`
+		ClientCAFile   string `json:"client_ca_file,omitempty"`
+		ClientAuth     string `json:"client_auth,omitempty"`
+		PublicCertFile string `json:"public_cert_file,omitempty"`
+		PublicKeyFile  string `json:"public_key_file,omitempty"`
 	}
 	configAuth struct {
-		Kubernetes configKubernetes `json:"kubernetes"`
+		Kubernetes          configKubernetes `json:"kubernetes"`
+		OIDC                []configIssuer   `json:"oidc,omitempty"`
+		KeepExpiredSessions bool             `json:"keep_expired_sessions,omitempty"`
 	}
 	configKubernetes struct {
 		Audience string `json:"audience"`
@@ -137,8 +142,13 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 			Voters:   b.Voters(),
 		},
 	}
+	c.Auth.OIDC, _ = oidcIssuers(b) // unsupported reports the problems
+	c.Auth.KeepExpiredSessions, c.TenantLimits = b.Spec.Auth.KeepExpiredSessions, tenantLimits(&b.Spec.TenantLimits)
 	if a := b.Spec.TLS.ClientAuth; a != "" && a != v1alpha1.ClientAuthNone {
 		c.TLS.ClientAuth, c.TLS.ClientCAFile = string(a), serverTLSDir+"/ca.crt"
+	}
+	if b.Spec.TLS.Public != nil {
+		c.TLS.PublicCertFile, c.TLS.PublicKeyFile = publicTLSDir+"/tls.crt", publicTLSDir+"/tls.key"
 	}
 	if p := d.Lanes.ShardPolicy; p != v1alpha1.LaneAuto {
 		c.Egress.LanePolicy = string(p)

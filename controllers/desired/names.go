@@ -56,6 +56,7 @@ const (
 	dataDir      = "/var/lib/felix"
 	configDir    = "/etc/felix/config"
 	serverTLSDir = "/etc/felix/tls/server"
+	publicTLSDir = "/etc/felix/tls/public"
 	peerTLSDir   = "/etc/felix/tls/peer"
 	configKey    = "felix.yaml"
 	nodeZonesKey = "node-zones.json"

@@ -52,6 +52,11 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 	} else if p != nil {
 		problems = append(problems, *p)
 	}
+	if c, p := publicCertificate(b, f); c != nil {
+		objects = append(objects, c)
+	} else if p != nil {
+		problems = append(problems, *p)
+	}
 	if pdb := DisruptionBudget(b, f); pdb != nil {
 		objects = append(objects, pdb)
 	}

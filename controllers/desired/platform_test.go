@@ -1,11 +1,13 @@
 package desired
 
 import (
+	"path/filepath"
 	"slices"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"felix.dev/felix/api/v1alpha1"
 )
@@ -51,5 +53,19 @@ func TestLoadBalancerClass(t *testing.T) {
 		if c := s.Spec.LoadBalancerClass; c == nil || *c != "a.b/nlb" {
 			t.Errorf("%s has class %v", s.Name, c)
 		}
+	}
+}
+
+func TestPublicIssuerReceivesOnlyPublicNames(t *testing.T) {
+	b, names := broker(), []string{"*.felix.example.com"}
+	b.Spec.TLS.Public = &v1alpha1.PublicCertificate{IssuerRef: &v1alpha1.IssuerReference{Name: "acme"}, DNSNames: names}
+	out, _ := objects(t, b, facts(func(f *Facts) { f.CertificateKind = true }))
+	got, _, err := unstructured.NestedStringSlice(find[*unstructured.Unstructured](out, "events-public-tls").Object, "spec", "dnsNames")
+	if err != nil || !slices.Equal(got, names) {
+		t.Errorf("requested %v, %v", got, err)
+	}
+	dir := filepath.Dir(read(t, b, facts()).TLS.PublicCertFile)
+	if !slices.ContainsFunc(PodSpec(b).Containers[0].VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == dir }) {
+		t.Errorf("%s is not mounted", dir)
 	}
 }

@@ -25,6 +25,7 @@ const (
 
 	volumeConfig    = "config"
 	volumeServerTLS = "server-tls"
+	volumePublicTLS = "public-tls"
 	volumePeerTLS   = "peer-tls"
 	volumeUpstream  = "upstream"
 	volumeDSN       = "postgres"
@@ -60,6 +61,11 @@ func basePod(b *v1alpha1.FelixBroker, configHash string) corev1.PodTemplateSpec 
 			Affinity:                  affinity(b),
 			TopologySpreadConstraints: spread(b),
 		},
+	}
+	if secret := PublicSecretName(b); secret != "" {
+		c := &pod.Spec.Containers[0]
+		c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: volumePublicTLS, MountPath: publicTLSDir, ReadOnly: true})
+		pod.Spec.Volumes = append(pod.Spec.Volumes, secretVolume(volumePublicTLS, secret))
 	}
 	if c := pod.Spec.SecurityContext; b.Spec.AssignedUID {
 		c.RunAsUser, c.RunAsGroup, c.FSGroup = nil, nil, nil

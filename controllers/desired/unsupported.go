@@ -15,7 +15,7 @@ const minFlushDelay = time.Millisecond
 
 // unsupported returns the settings that the API accepts but the brokers do not honour.
 func unsupported(b *v1alpha1.FelixBroker) []Problem {
-	var problems []Problem
+	_, problems := oidcIssuers(b)
 	not := func(field, format string, args ...any) {
 		problems = append(problems, Problem{
 			Condition: v1alpha1.ConditionSupported, Field: "spec." + field,

@@ -29,6 +29,8 @@ type certificates struct {
 	missing string
 	// server is the server certificate, if it was issued externally.
 	server []byte
+	// public is the certificate of spec.tls.public.
+	public []byte
 }
 
 // secretOf names the Secret of a leaf.
@@ -120,7 +122,9 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 			return p, err
 		}
 	}
-	return p, r.store(ctx, b, p)
+	// Store first, so that the operator itself does not trust the public issuer.
+	err = r.store(ctx, b, p)
+	return p, errors.Join(err, r.readPublic(ctx, b, p))
 }
 
 // foreignServer reads the certificate that clients see, where somebody else makes it.

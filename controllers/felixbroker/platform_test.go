@@ -133,3 +133,23 @@ func TestLostVolumeIsInStatus(t *testing.T) {
 		t.Errorf("brokers %+v", got)
 	}
 }
+
+func TestOnlyClientsTrustPublicIssuer(t *testing.T) {
+	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.TLS.Public = &v1alpha1.PublicCertificate{SecretName: "acme"} }))
+	b.pass()
+	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonSecretMissing)
+	ca := testkit.NewCA(t, "public")
+	cert, key := testkit.EncodePEM(t, ca.Server("felix.example.com"))
+	testkit.Must(t, b.api.Create(t.Context(), &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "acme"}, Data: map[string][]byte{"tls.crt": append(cert, ca.PEM()...), "tls.key": key},
+	}))
+	b.pass()
+	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonExpiringSoon) // it is valid for an hour
+	var clients corev1.ConfigMap
+	var operator corev1.Secret
+	b.read("fx-ca", &clients)
+	b.read("fx-operator-tls", &operator)
+	if diff := cmp.Diff(string(operator.Data["ca.crt"])+string(ca.PEM()), clients.Data["ca.crt"]); diff != "" {
+		t.Errorf("the clients' bundle is not the operator's plus the public issuer:\n%s", diff)
+	}
+}

@@ -59,12 +59,15 @@ func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Obs
 		s.Certificates, s.Rotation, s.RotationWaits = p.out.Certificates, p.out.Phase, p.out.Waits
 		if p.missing != "" {
 			reason := v1alpha1.ReasonSecretMissing
-			if b.Spec.TLS.Mode == v1alpha1.TLSCertManager {
+			if tls := &b.Spec.TLS; tls.Mode == v1alpha1.TLSCertManager || tls.Public != nil && tls.Public.IssuerRef != nil {
 				reason = v1alpha1.ReasonIssuerNotReady
 			}
 			s.CertificateTrouble = &status.Trouble{Reason: reason, Message: p.missing}
 		}
 		if c, ok := certificateIn(pki.NameServer, p.server); ok {
+			s.Certificates = append(s.Certificates, c)
+		}
+		if c, ok := certificateIn("public", p.public); ok {
 			s.Certificates = append(s.Certificates, c)
 		}
 	}

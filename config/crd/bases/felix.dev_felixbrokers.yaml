@@ -86,6 +86,133 @@ spec:
                   restricted-v2 policy does. The platform or podTemplate must then set fsGroup. If false, all three are 65532.
                   Changing it restarts the brokers.
                 type: boolean
+              auth:
+                description: OpenID Connect issuers and the handling of expired tokens.
+                  Changing it restarts the brokers.
+                properties:
+                  keepExpiredSessions:
+                    description: |-
+                      If true, an authenticated connection keeps its access after its token expires or its signing key is removed. If
+                      false, clients must renew their tokens. Changing it restarts the brokers.
+                    type: boolean
+                  oidc:
+                    description: |-
+                      OpenID Connect issuers whose tokens the brokers accept. The brokers must be able to reach them. Changing them
+                      restarts the brokers.
+                    items:
+                      description: OIDCIssuer is an OpenID Connect issuer that one
+                        tenant trusts.
+                      properties:
+                        audiences:
+                          description: Accepted values of the tokens' aud claim.
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 8
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
+                        caBundle:
+                          description: |-
+                            PEM-encoded CA certificates that verify the issuer's TLS certificate. Defaults to the image's public roots. If it
+                            contains no certificate, the operator omits the issuer and sets the Supported condition to False.
+                          maxLength: 16384
+                          type: string
+                        groupsClaim:
+                          description: Claim that a rule's group is matched against.
+                            Defaults to groups.
+                          maxLength: 253
+                          type: string
+                        issuer:
+                          description: Exact value of the tokens' iss claim, an HTTPS
+                            URL.
+                          maxLength: 512
+                          pattern: ^https://[A-Za-z0-9][-A-Za-z0-9.]*(:[0-9]{1,5})?(/([-A-Za-z0-9._~/:@?=&+]|%[0-9A-Fa-f]{2})*)?$
+                          type: string
+                        jwksURL:
+                          description: HTTPS URL of the issuer's keys. If unset, it
+                            is discovered.
+                          maxLength: 512
+                          pattern: ^https://[A-Za-z0-9][-A-Za-z0-9.]*(:[0-9]{1,5})?(/([-A-Za-z0-9._~/:@?=&+]|%[0-9A-Fa-f]{2})*)?$
+                          type: string
+                        permissionsClaim:
+                          description: Claim that lists Felix permissions. If unset,
+                            only rules grant permissions.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        rules:
+                          description: Rules that grant permissions. A token has the
+                            permissions of every rule that it matches.
+                          items:
+                            description: OIDCRule grants permissions to tokens that
+                              meet all of its conditions. Without conditions, it matches
+                              every token.
+                            properties:
+                              claims:
+                                additionalProperties:
+                                  type: string
+                                description: Claim names, and the values that those
+                                  claims must equal or contain.
+                                maxProperties: 16
+                                type: object
+                              group:
+                                description: Group that the token's groups claim must
+                                  contain. If unset, groups are not checked.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              permissions:
+                                description: |-
+                                  Permissions to grant, as ACTION:RESOURCE, such as stream.publish:stream:shop/default/*. ACTION is stream.publish,
+                                  stream.subscribe or stream.manage.
+                                items:
+                                  maxLength: 512
+                                  pattern: ^stream\.(publish|subscribe|manage):\S+$
+                                  type: string
+                                maxItems: 32
+                                minItems: 1
+                                type: array
+                                x-kubernetes-list-type: set
+                            required:
+                            - permissions
+                            type: object
+                          maxItems: 64
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        subjectClaim:
+                          description: Claim that identifies the client. Defaults
+                            to sub.
+                          maxLength: 253
+                          type: string
+                        tenant:
+                          description: Tenant for which the tokens are valid. The
+                            tenant of a FelixStream defaults to its Kubernetes namespace.
+                          maxLength: 128
+                          pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$
+                          type: string
+                      required:
+                      - audiences
+                      - issuer
+                      - tenant
+                      type: object
+                      x-kubernetes-validations:
+                      - message: an OIDC issuer requires rules or permissionsClaim
+                        rule: has(self.rules) || has(self.permissionsClaim)
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - tenant
+                    - issuer
+                    x-kubernetes-list-type: map
+                    x-kubernetes-validations:
+                    - message: tenants that trust the same issuer must have different
+                        audiences
+                      rule: self.all(a, self.all(b, a.tenant == b.tenant || a.issuer
+                        != b.issuer || !a.audiences.exists(x, x in b.audiences)))
+                type: object
               autoscaling:
                 description: |-
                   Settings of the built-in autoscaler. If unset, autoscaling is disabled. Leave it unset when a
@@ -735,6 +862,103 @@ spec:
                 - message: storage.storageClassName cannot be added or removed after
                     creation
                   rule: has(self.storageClassName) == has(oldSelf.storageClassName)
+              tenantLimits:
+                description: |-
+                  Per-tenant limits on each broker's connections, subscriptions and publish rate. If unset, there are none. Changing
+                  them restarts the brokers.
+                properties:
+                  default:
+                    description: Limits that apply separately to each tenant without
+                      an entry in tenants.
+                    properties:
+                      connections:
+                        description: Maximum number of connections per broker. If
+                          unset or 0, there is no limit.
+                        format: int32
+                        minimum: 0
+                        type: integer
+                      publishBurstBytes:
+                        allOf:
+                        - pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                        - pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?([KMGTPE]i|[kMGTPE])?$
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: Number of bytes by which a tenant can get ahead
+                          of its publish rate. Defaults to publishBytesPerSecond.
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: a tenant limit must not be negative
+                          rule: '!string(self).startsWith(''-'')'
+                      publishBytesPerSecond:
+                        allOf:
+                        - pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                        - pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?([KMGTPE]i|[kMGTPE])?$
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: Maximum publish rate per broker, in bytes per
+                          second, such as 10Mi. If unset or 0, there is no limit.
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: a tenant limit must not be negative
+                          rule: '!string(self).startsWith(''-'')'
+                      subscriptions:
+                        description: Maximum number of subscriptions per broker. If
+                          unset or 0, there is no limit.
+                        format: int32
+                        minimum: 0
+                        type: integer
+                    type: object
+                  tenants:
+                    additionalProperties:
+                      description: TenantLimit contains one tenant's limits on one
+                        broker.
+                      properties:
+                        connections:
+                          description: Maximum number of connections per broker. If
+                            unset or 0, there is no limit.
+                          format: int32
+                          minimum: 0
+                          type: integer
+                        publishBurstBytes:
+                          allOf:
+                          - pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          - pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?([KMGTPE]i|[kMGTPE])?$
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          description: Number of bytes by which a tenant can get ahead
+                            of its publish rate. Defaults to publishBytesPerSecond.
+                          x-kubernetes-int-or-string: true
+                          x-kubernetes-validations:
+                          - message: a tenant limit must not be negative
+                            rule: '!string(self).startsWith(''-'')'
+                        publishBytesPerSecond:
+                          allOf:
+                          - pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          - pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?([KMGTPE]i|[kMGTPE])?$
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          description: Maximum publish rate per broker, in bytes per
+                            second, such as 10Mi. If unset or 0, there is no limit.
+                          x-kubernetes-int-or-string: true
+                          x-kubernetes-validations:
+                          - message: a tenant limit must not be negative
+                            rule: '!string(self).startsWith(''-'')'
+                        subscriptions:
+                          description: Maximum number of subscriptions per broker.
+                            If unset or 0, there is no limit.
+                          format: int32
+                          minimum: 0
+                          type: integer
+                      type: object
+                    description: Limits by tenant name. An entry replaces default
+                      as a whole.
+                    maxProperties: 256
+                    type: object
+                type: object
               tls:
                 default:
                   clientAuth: None
@@ -804,6 +1028,62 @@ spec:
                     - CertManager
                     - Secret
                     type: string
+                  public:
+                    description: |-
+                      Second server certificate, typically from a public CA. Brokers present it to clients that connect to one of its
+                      names. In-cluster names and the admin API keep the certificate that mode selects. Adding or removing it restarts
+                      the brokers.
+                    properties:
+                      dnsNames:
+                        description: |-
+                          Names to request from the issuer: the bootstrap name and the advertised names, such as *.felix.example.com. The
+                          operator adds no others. Can be changed.
+                        items:
+                          maxLength: 253
+                          type: string
+                        maxItems: 100
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-type: set
+                      issuerRef:
+                        description: The cert-manager issuer of the certificate, such
+                          as an ACME issuer. Requires dnsNames. Can be changed.
+                        properties:
+                          group:
+                            default: cert-manager.io
+                            description: API group of the issuer. Defaults to cert-manager.io.
+                              Can be changed.
+                            maxLength: 253
+                            type: string
+                          kind:
+                            default: Issuer
+                            description: Kind of the issuer, such as Issuer or ClusterIssuer.
+                              Defaults to Issuer. Can be changed.
+                            maxLength: 63
+                            type: string
+                          name:
+                            description: Name of the issuer. Can be changed.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      secretName:
+                        description: |-
+                          Name of a Secret in the same namespace with the keys tls.crt and tls.key. Set exactly one of issuerRef and
+                          secretName. Changing it restarts the brokers.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: tls.public must set either issuerRef or secretName,
+                        but not both
+                      rule: has(self.issuerRef) != has(self.secretName)
+                    - message: tls.public.dnsNames is required with issuerRef and
+                        not allowed otherwise
+                      rule: has(self.issuerRef) == has(self.dnsNames)
                   renewBefore:
                     default: 720h
                     description: |-
@@ -1260,8 +1540,8 @@ spec:
                   properties:
                     name:
                       description: |-
-                        Role of the certificate: ca, server (presented to clients), peer (used between brokers) or operator (used to call
-                        the admin API).
+                        Role of the certificate: ca, server (presented to clients), public (spec.tls.public), peer (used between brokers)
+                        or operator (used to call the admin API).
                       maxLength: 63
                       type: string
                     notAfter:

@@ -21,9 +21,9 @@ import (
 // Candidate values, in addition to each field's enum values and limits.
 var (
 	integers   = []any{int64(0), int64(1), int64(3), int64(5001), int64(8080)}
-	quantities = []any{"0", "1n", "1", "1Ki", "64Ki", "17Mi", "17Gi", "8Ei", "1e30", int64(1000)}
+	quantities = []any{"0", "1n", "1", "1Ki", "64Ki", "17Mi", "17Gi", "8Ei", "1e30", int64(1000), int64(-1)}
 	texts      = []any{
-		"", "0", "1ns", "1s", "1.5h", "7d", "2562047h", "a", "b", "no", "A_b.c-d", "a b", "é", "..", "*", "a/b", "a/*", "*/a", "*/*", "a/b*",
+		"", "0", "1ns", "1s", "1.5h", "7d", "2562047h", "a", "b", "no", "A_b.c-d", "a b", "é", "..", "*", "a/b", "stream.publish:*", "stream.manage::",
 		"a:0", "a:5000", "a:99999", "[::1]:5000", "[.]:1", "{pod}.example.com",
 		"https://a.example", "https://a.example:1/b/", "https://a.example/?b", "https://u@a.example", "https://a/%", "http://a.example",
 	}

@@ -1,0 +1,66 @@
+package desired
+
+import (
+	"crypto/x509"
+	"fmt"
+
+	"felix.dev/felix/api/v1alpha1"
+)
+
+// These settings are omitted when unset, because older brokers reject unknown keys.
+type (
+	configIssuer struct {
+		Tenant           string              `json:"tenant"`
+		Issuer           string              `json:"issuer"`
+		Audiences        []string            `json:"audiences"`
+		JWKSURL          string              `json:"jwks_url,omitempty"`
+		CABundle         string              `json:"ca,omitempty"`
+		SubjectClaim     string              `json:"subject_claim,omitempty"`
+		GroupsClaim      string              `json:"groups_claim,omitempty"`
+		PermissionsClaim string              `json:"permissions_claim,omitempty"`
+		Rules            []v1alpha1.OIDCRule `json:"rules,omitempty"`
+	}
+	configTenantLimits struct {
+		Default configTenantLimit            `json:"default,omitzero"`
+		Tenants map[string]configTenantLimit `json:"tenants,omitempty"`
+	}
+	configTenantLimit struct {
+		Connections   int32 `json:"connections,omitempty"`
+		Subscriptions int32 `json:"subscriptions,omitempty"`
+		Rate          int64 `json:"publish_bytes_per_second,omitempty"`
+		Burst         int64 `json:"publish_burst_bytes,omitempty"`
+	}
+)
+
+// oidcIssuers returns the issuers with which a broker can start, and a problem for each other one.
+func oidcIssuers(b *v1alpha1.FelixBroker) (issuers []configIssuer, problems []Problem) {
+	for i := range b.Spec.Auth.OIDC {
+		issuer := configIssuer(b.Spec.Auth.OIDC[i])
+		if issuer.CABundle == "" || x509.NewCertPool().AppendCertsFromPEM([]byte(issuer.CABundle)) {
+			issuers = append(issuers, issuer)
+			continue
+		}
+		problems = append(problems, Problem{
+			Condition: v1alpha1.ConditionSupported, Field: fmt.Sprintf("spec.auth.oidc[%d].caBundle", i), Reason: v1alpha1.ReasonInvalid,
+			Message: "contains no PEM certificate, so the issuer's tokens are rejected; do not encode the PEM text in base64",
+		})
+	}
+	return issuers, problems
+}
+
+func tenantLimits(limits *v1alpha1.TenantLimits) configTenantLimits {
+	convert := func(l v1alpha1.TenantLimit) configTenantLimit {
+		return configTenantLimit{
+			Connections: l.Connections, Subscriptions: l.Subscriptions,
+			Rate: max(v1alpha1.Bytes(l.PublishBytesPerSecond), 0), Burst: max(v1alpha1.Bytes(l.PublishBurstBytes), 0),
+		}
+	}
+	c := configTenantLimits{Default: convert(limits.Default)}
+	if len(limits.Tenants) > 0 {
+		c.Tenants = map[string]configTenantLimit{}
+	}
+	for name := range limits.Tenants {
+		c.Tenants[name] = convert(limits.Tenants[name])
+	}
+	return c
+}
