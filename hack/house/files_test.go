@@ -36,10 +36,11 @@ func TestFileLength(t *testing.T) {
 			continue
 		}
 		text := read(t, path)
+		header, _, _ := strings.Cut("\n"+string(text), "\npackage ") // a build constraint may precede the tag
 		files = append(files, file{
 			path:      path,
 			lines:     bytes.Count(text, []byte("\n")),
-			generated: bytes.HasPrefix(text, []byte(generatedTag)),
+			generated: strings.Contains(header, "\n"+generatedTag),
 		})
 	}
 	failed, listed := tooLong(files)
