@@ -887,9 +887,6 @@ spec:
                         description: Number of bytes by which a tenant can get ahead
                           of its publish rate. Defaults to publishBytesPerSecond.
                         x-kubernetes-int-or-string: true
-                        x-kubernetes-validations:
-                        - message: a tenant limit must not be negative
-                          rule: '!string(self).startsWith(''-'')'
                       publishBytesPerSecond:
                         allOf:
                         - pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
@@ -898,11 +895,9 @@ spec:
                         - type: integer
                         - type: string
                         description: Maximum publish rate per broker, in bytes per
-                          second, such as 10Mi. If unset or 0, there is no limit.
+                          second, such as 10Mi. If unset or not positive, there is
+                          no limit.
                         x-kubernetes-int-or-string: true
-                        x-kubernetes-validations:
-                        - message: a tenant limit must not be negative
-                          rule: '!string(self).startsWith(''-'')'
                       subscriptions:
                         description: Maximum number of subscriptions per broker. If
                           unset or 0, there is no limit.
@@ -931,9 +926,6 @@ spec:
                           description: Number of bytes by which a tenant can get ahead
                             of its publish rate. Defaults to publishBytesPerSecond.
                           x-kubernetes-int-or-string: true
-                          x-kubernetes-validations:
-                          - message: a tenant limit must not be negative
-                            rule: '!string(self).startsWith(''-'')'
                         publishBytesPerSecond:
                           allOf:
                           - pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
@@ -942,11 +934,9 @@ spec:
                           - type: integer
                           - type: string
                           description: Maximum publish rate per broker, in bytes per
-                            second, such as 10Mi. If unset or 0, there is no limit.
+                            second, such as 10Mi. If unset or not positive, there
+                            is no limit.
                           x-kubernetes-int-or-string: true
-                          x-kubernetes-validations:
-                          - message: a tenant limit must not be negative
-                            rule: '!string(self).startsWith(''-'')'
                         subscriptions:
                           description: Maximum number of subscriptions per broker.
                             If unset or 0, there is no limit.
