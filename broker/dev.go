@@ -95,6 +95,9 @@ func (b *Broker) makeDevStream(ctx context.Context) error {
 		return nil
 	}
 	_, _, err := b.streams.Create(ctx, catalog.Owner{}, catalog.StreamSpec{Name: name, Durability: catalog.Durable}, "development mode")
+	if s := b.streams.Get(name); s != nil && s.Rejection != nil {
+		return nil // the broker must start, so that the unavailable stream can be deleted
+	}
 	return err
 }
 

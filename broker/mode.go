@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/internal/notify"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/internal/inventory"
 )
 
 // mode is the wiring that differs between a standalone broker, a cluster member and a relay.
@@ -83,6 +84,9 @@ func (s standalone) open(ctx context.Context) error {
 		return err
 	}
 	if b.cfg.DataDir != "" {
+		if err := inventory.Seed(b.cfg.FS, b.cfg.DataDir, store.State()); err != nil {
+			b.log.Warn("failed to create the inventory of logs", "error", err)
+		}
 		if err := datadir.Sweep(b.cfg.FS, b.cfg.DataDir, store.State().List(), b.log); err != nil {
 			return err
 		}

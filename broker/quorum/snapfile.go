@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/hashicorp/raft"
@@ -68,6 +69,9 @@ func (h snapHead) meta(size int64) *raft.SnapshotMeta {
 	return m
 }
 
+// snapNamePattern matches the results of snapName, but not copies of those files.
+var snapNamePattern = regexp.MustCompile(`^snapshot-\d{20}-\d+\.snap$`)
+
 func snapName(index, term uint64) string {
 	return fmt.Sprintf("%s%020d-%d%s", snapPrefix, index, term, snapSuffix)
 }
@@ -126,11 +130,12 @@ func readSnaps(fsys vfs.FS, dir string) (newest *storedSnapshot, manifest []byte
 	var names []string // the newest last: ReadDir sorts, and indexes are padded
 	for _, e := range list {
 		switch name := e.Name(); {
+		case e.IsDir():
 		case strings.HasSuffix(name, vfs.TempSuffix):
 			if err := fsys.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return nil, nil, dir, err
 			}
-		case strings.HasPrefix(name, snapPrefix) && strings.HasSuffix(name, snapSuffix):
+		case snapNamePattern.MatchString(name):
 			names = append(names, name)
 		}
 	}

@@ -15,6 +15,10 @@ import (
 // nothing. The error is the file system's; what is wrong with the log is in the
 // report.
 func Inspect(fsys vfs.FS, dir string) (Report, error) {
+	return inspect(fsys, dir, func(Record) error { return nil })
+}
+
+func inspect(fsys vfs.FS, dir string, visit func(Record) error) (Report, error) {
 	if _, err := fsys.Stat(dir); err != nil {
 		return Report{}, fmt.Errorf("seglog: inspect: %w", err)
 	}
@@ -22,7 +26,7 @@ func Inspect(fsys vfs.FS, dir string) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	in := &inspector{fs: fsys, ls: ls, rep: Report{Dir: dir}}
+	in := &inspector{fs: fsys, ls: ls, rep: Report{Dir: dir}, visit: visit}
 	if err := in.segments(); err != nil {
 		return in.rep, err
 	}
@@ -34,6 +38,7 @@ type inspector struct {
 	fs    vfs.FS
 	ls    listing
 	rep   Report
+	visit func(Record) error
 	known bool // the incarnation is
 }
 
@@ -144,7 +149,7 @@ func (in *inspector) segment(i int, base uint64) error {
 	last := i == len(in.ls.segments)-1
 	sc := newScanner(f, size, seedOf(h.incarnation, base), h.first().pos, h.first().offset)
 	defer sc.close()
-	scanErr := row.count(sc)
+	scanErr := row.count(sc, in.visit)
 	if asScanEnd(scanErr) != nil {
 		return fmt.Errorf("seglog: inspect %s: %w", path, scanErr)
 	}
@@ -190,9 +195,12 @@ func (in *inspector) tail(sc *scanner, scanErr error, row *SegmentReport) error 
 }
 
 // count reads records to their end.
-func (row *SegmentReport) count(sc *scanner) error {
+func (row *SegmentReport) count(sc *scanner, visit func(Record) error) error {
 	for {
-		h, _, err := sc.record()
+		h, body, err := sc.record()
+		if err == nil {
+			err = visit(h.record(body))
+		}
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,9 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
+// ErrUnrelatedFiles reports that Remove deleted the log but had to leave its directory.
+var ErrUnrelatedFiles = errors.New("unrelated files")
+
 // Remove deletes a log that isn't open, for good: its files, then its directory.
 // Files that are not the log's are left alone, and the directory with them. If it is
 // interrupted it can be called again; one that is not there is removed already.
@@ -50,7 +53,7 @@ func Remove(fsys vfs.FS, dir string) error {
 		}
 	}
 	if len(ls.other) > 0 {
-		return fmt.Errorf("seglog: remove %s: the directory contains %d unrelated files, such as %s", dir, len(ls.other), ls.other[0])
+		return fmt.Errorf("seglog: remove %s: the directory contains %d %w, such as %s", dir, len(ls.other), ErrUnrelatedFiles, ls.other[0])
 	}
 	if err := fsys.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("seglog: remove %s: %w", dir, err)

@@ -43,17 +43,18 @@ var level = map[string]int{
 	"broker/peer":    2,
 	"client":         2, // a relay reads and publishes with it
 
-	"internal/logpage": 3,
-	"broker/kubeauth":  3,
-	"broker/quorum":    3,
-	"broker/stream":    3,
-	"broker/placement": 3,
-	"broker/egress":    4,
-	"broker/cluster":   4,
-	"broker/pglog":     4,
-	"broker/replica":   4,
-	"broker/relay":     4,
-	"broker/route":     4,
+	"internal/inventory": 3,
+	"internal/logpage":   3,
+	"broker/kubeauth":    3,
+	"broker/quorum":      3,
+	"broker/stream":      3,
+	"broker/placement":   3,
+	"broker/egress":      4,
+	"broker/cluster":     4,
+	"broker/pglog":       4,
+	"broker/replica":     4,
+	"broker/relay":       4,
+	"broker/route":       4,
 
 	"broker/server": 5,
 	"broker/admin":  5,
@@ -110,7 +111,7 @@ var only = map[string][]string{
 	"broker/metrics":      {},
 	// The command line speaks to a broker through the assembly, the admin client and the Go client, like
 	// anyone. It reads logs and makes keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/buildinfo"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/inventory", "broker/wal", "internal/buildinfo"},
 	"broker/placement": {"broker/catalog"},
 
 	"api/v1alpha1":            {},

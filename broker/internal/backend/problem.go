@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/inventory"
 )
 
 // Problem tells an operator why a shard is impaired and what to do.
@@ -28,6 +29,12 @@ const inspectLogs = "stop the broker and run 'felix inspect' on its data directo
 
 // OpenProblem describes a shard that failed to open.
 func OpenProblem(shard int, err error) *Problem {
+	if _, lost := errors.AsType[*inventory.LossError](err); lost {
+		return &Problem{
+			Kind: metrics.ProblemUnavailable, Summary: fmt.Sprintf("files of shard %d are missing, it is unavailable so that no offset is reused", shard),
+			Remedy: "stop the broker and put the files back, or delete the stream and restore or recreate it", Err: err,
+		}
+	}
 	return &Problem{
 		Kind: metrics.ProblemUnavailable, Summary: fmt.Sprintf("shard %d cannot be opened, the stream is unavailable to clients", shard),
 		Remedy: inspectLogs, Err: err,

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"syscall"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/vfs"
@@ -48,7 +49,7 @@ func StreamDirs(dataDir string) ([]string, error) {
 		var children []string
 		for _, dir := range dirs {
 			entries, err := vfs.OS.ReadDir(dir)
-			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) { // such as lost+found
+			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) { // lost+found, a link to a file
 				return nil, fmt.Errorf("broker: data directory: %w", err)
 			}
 			for _, e := range entries {
@@ -70,12 +71,6 @@ func FindStream(dataDir, incarnation string) ([]string, error) {
 
 // HasStreams reports whether the directory contains stream data.
 func HasStreams(dataDir string) (bool, error) {
-	names, err := vfs.OS.ReadDir(filepath.Join(dataDir, StreamsDir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("broker: data directory: %w", err)
-	}
-	return len(names) > 0, nil
+	dirs, err := StreamDirs(dataDir)
+	return len(dirs) > 0, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/inventory"
 )
 
 // A removed broker rejoins its cluster as a new instance, because its logs no longer match
@@ -22,7 +23,7 @@ import (
 const removedMarker = "instance.removed"
 
 // instanceData lists the entries that belong to an instance. The others belong to the host.
-var instanceData = []string{StreamsDir, RaftDir, WALDir, CatalogFile, cluster.BookName}
+var instanceData = []string{StreamsDir, inventory.Dir, RaftDir, WALDir, CatalogFile, cluster.BookName}
 
 // MarkRemoved irrevocably schedules the data for quarantine. It needs no free space.
 func MarkRemoved(dir string) error {

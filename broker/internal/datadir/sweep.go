@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/inventory"
 )
 
 // Sweep completes a standalone broker's interrupted deletions before its streams are opened.
@@ -27,7 +28,7 @@ func Sweep(logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logge
 	for _, dir := range dirs {
 		_, err := vfs.OS.Stat(filepath.Join(dir, DeletedMarker))
 		marked := err == nil
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err != nil && known[dir] && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("broker: data directory: %w", err)
 		}
 		switch {
@@ -58,6 +59,17 @@ func SweepTombstoned(logs vfs.FS, dataDir string, deleted func(incarnation strin
 	return err
 }
 
+// RemoveLog removes a shard's log and its inventory entry. It leaves unrelated files in place.
+func RemoveLog(logs vfs.FS, dir string) error {
+	if err := (inventory.Log{FS: logs, Dir: dir}).Forget(); err != nil {
+		return fmt.Errorf("broker: remove data: %w", err)
+	}
+	if err := seglog.Remove(logs, dir); !errors.Is(err, seglog.ErrUnrelatedFiles) {
+		return err
+	}
+	return nil
+}
+
 // RemoveStream removes the directory of a deleted stream, the deletion marker last. It needs
 // no free space. Unrelated files are left in place and cause an error.
 func RemoveStream(logs vfs.FS, dir string) error {
@@ -73,7 +85,7 @@ func RemoveStream(logs vfs.FS, dir string) error {
 		if err := errors.Join(RemoveTransferMarker(shard), removeIfExists(filepath.Join(shard, servedMarker))); err != nil {
 			return err
 		}
-		if err := seglog.Remove(logs, shard); err != nil {
+		if err := RemoveLog(logs, shard); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/inventory"
 )
 
 const (
@@ -79,10 +80,13 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 	if err := s.Journals.Forget(e, shard); err != nil {
 		return nil, err
 	}
+	if err := (inventory.Log{FS: cfg.FS, Dir: cfg.Dir}).Forget(); err != nil {
+		return nil, err
+	}
 	log, recovery, err := seglog.Open(cfg)
 	if err == nil && recovery.Corruption != nil { // start over
 		if err = errors.Join(log.Close(), datadir.RemoveTransferMarker(cfg.Dir)); err == nil {
-			err = seglog.Remove(cfg.FS, cfg.Dir)
+			err = datadir.RemoveLog(cfg.FS, cfg.Dir)
 		}
 		if err == nil {
 			log, _, err = seglog.Open(cfg)

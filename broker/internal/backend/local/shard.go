@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"felix.dev/felix/broker/catalog"
@@ -10,6 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/inventory"
 )
 
 // Shard is an open shard that this broker owns.
@@ -87,6 +89,10 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 	if err != nil {
 		return err
 	}
+	listed := b.inventory(e, i)
+	if err := k.Health.CheckInventory(listed); err != nil {
+		return err
+	}
 	transferred := false
 	if e.Places != nil {
 		if transferred, err = datadir.WasTransferred(logCfg.Dir, &e.Places[i]); err != nil {
@@ -111,7 +117,12 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 			return nil, err
 		}
 		journal.opened(k.Segments)
-		return admittingLog{k.Health.Monitor(k.Segments, journal.end), k.Health}, nil
+		k.Health.InventoryUpdated(listed.Opened())
+		closed := sync.OnceFunc(func() {
+			journal.end()
+			k.Health.InventoryUpdated(listed.Closed())
+		})
+		return admittingLog{k.Health.Monitor(k.Segments, closed), k.Health}, nil
 	})
 	if err != nil {
 		return err
@@ -136,6 +147,10 @@ func (l admittingLog) Append(records []seglog.Record) error {
 		return err
 	}
 	return l.Log.Append(records)
+}
+
+func (b *Backend) inventory(e *catalog.Entry, shard int) inventory.Log {
+	return inventory.Log{FS: b.cfg.FS, Dir: datadir.ShardDir(b.cfg.DataDir, e, shard)}
 }
 
 // applySettings changes the settings of an open shard.

@@ -84,6 +84,9 @@ func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i in
 			return s.applySettings(k, e, i)
 		}
 		s.closeShard(ctx, sl, k)
+		if !owned && k.Segments != nil {
+			k.Health.InventoryUpdated(s.inventory(e, i).Forget())
+		}
 	}
 	if !owned {
 		sl.problem.Store(nil)
@@ -183,6 +186,7 @@ func (s *localStream) Delete(ctx context.Context) error {
 	remove := s.cfg.DataDir != "" && (s.cfg.Tombstoned == nil || s.cfg.Tombstoned(e.Incarnation))
 	err := s.eachShard(func(k *Shard) error { return k.Release(ctx, stream.EndDeleted) })
 	if remove {
+		err = errors.Join(err, s.eachSlot(func(i int, _ *slot) error { return s.inventory(e, i).Forget() })) // including missing logs
 		err = errors.Join(err, datadir.RemoveStream(s.cfg.FS, datadir.StreamDir(s.cfg.DataDir, e)))
 	}
 	return err

@@ -3,6 +3,7 @@ package raft
 import (
 	"context"
 
+	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
@@ -10,8 +11,9 @@ import (
 
 // archive implements backend.Archive for a Quorum shard.
 type archive struct {
-	group *group
-	key   replica.ShardKey
+	group  *group
+	key    replica.ShardKey
+	health *backend.Health
 }
 
 func (a archive) Records(from uint64, maxBytes int) ([]seglog.Record, error) {
@@ -19,5 +21,8 @@ func (a archive) Records(from uint64, maxBytes int) ([]seglog.Record, error) {
 }
 
 func (a archive) Import(ctx context.Context, in stream.Import) (uint64, error) {
+	if err := a.health.CheckSpace(); err != nil {
+		return 0, err
+	}
 	return a.group.Import(ctx, a.key, in)
 }

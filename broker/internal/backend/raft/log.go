@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/inventory"
 )
 
 // logState is what the backend tracks for an open replica log.
@@ -43,7 +45,7 @@ func (b *Backend) replicaOf(g *group, key replica.ShardKey) *backend.Shard {
 	}
 	k := state.shard.Load()
 	if k == nil || k.Shard != s {
-		k = &backend.Shard{Shard: s, Health: state.health, OpenedAt: state.openedAt, Archive: archive{g, key}}
+		k = &backend.Shard{Shard: s, Health: state.health, OpenedAt: state.openedAt, Archive: archive{g, key, state.health}}
 		state.shard.Store(k)
 	}
 	return k
@@ -70,13 +72,19 @@ func (b *Backend) openLog(o replica.Opening) (replica.Log, error) {
 		return nil, err
 	}
 	health := b.cfg.NewHealth(e, int(o.Key.Shard))
+	listed := inventory.Log{FS: b.cfg.FS, Dir: cfg.Dir, Replicated: true}
+	if err := health.CheckInventory(listed); err != nil {
+		return nil, err
+	}
 	l, err := health.OpenLog(cfg)
 	if err != nil {
 		return nil, err
 	}
 	l.SetRetention(backend.ShardRetention(&e.Spec))
 	b.logs.Store(o.Key, &logState{segments: l, health: health, openedAt: l.Next(), dir: cfg.Dir})
-	return replicaLog{Log: health.Monitor(l, nil), segments: l, health: health}, nil
+	health.InventoryUpdated(listed.Opened())
+	closed := sync.OnceFunc(func() { health.InventoryUpdated(listed.Closed()) })
+	return replicaLog{Log: health.Monitor(l, closed), segments: l, health: health}, nil
 }
 
 // removeLog removes a replica's log. If the log was never opened, it scans the data directory for it.
@@ -93,7 +101,7 @@ func (b *Backend) removeLog(key replica.ShardKey) error {
 }
 
 func (b *Backend) removeShardDir(dir string) error {
-	if err := seglog.Remove(b.cfg.FS, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := datadir.RemoveLog(b.cfg.FS, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	_ = b.cfg.FS.Remove(filepath.Dir(dir)) // fails while other shards remain

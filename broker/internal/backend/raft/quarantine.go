@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/inventory"
 )
 
 // Replica returns the local replica of a group, or nil.
@@ -60,6 +61,9 @@ func (b *Backend) moveShards(from string, shards []uint32, root string) error {
 	}
 	for _, shard := range shards {
 		name := strconv.Itoa(int(shard))
+		if err := (inventory.Log{FS: b.cfg.FS, Dir: filepath.Join(from, name)}).Forget(); err != nil {
+			return err
+		}
 		if err := b.cfg.FS.Rename(filepath.Join(from, name), filepath.Join(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

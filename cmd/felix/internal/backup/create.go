@@ -36,7 +36,7 @@ type creation struct {
 	*Repository
 
 	broker   Broker
-	stored   inventory                // at the start
+	stored   chunkSizes               // at the start
 	previous map[string][]shardBackup // by incarnation
 	uploaded atomic.Int64
 }
@@ -101,7 +101,7 @@ func (c *creation) loadPrevious(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.stored, err = c.inventory(ctx); err != nil {
+	if c.stored, err = c.listChunks(ctx); err != nil {
 		return err
 	}
 	for _, id := range ids {
@@ -155,7 +155,7 @@ func (c *creation) commit(ctx context.Context, m *manifest) error {
 		return fmt.Errorf("encode the manifest: %w", err)
 	}
 	// A process that was suspended may have outlived its lease.
-	stored, err := c.inventory(ctx)
+	stored, err := c.listChunks(ctx)
 	if err != nil {
 		return err
 	}

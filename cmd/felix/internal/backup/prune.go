@@ -36,7 +36,7 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 		return result, err
 	}
 	err = r.withLease(ctx, pruneLease, createLease, func(ctx context.Context, contended bool) error {
-		var unused inventory
+		var unused chunkSizes
 		if result, unused, err = r.planPrune(ctx, o); err != nil {
 			return err
 		}
@@ -58,13 +58,13 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 	return result, err
 }
 
-func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (Pruned, inventory, error) {
+func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (Pruned, chunkSizes, error) {
 	plan := Pruned{Kept: []string{}, Deleted: []string{}}
 	ids, err := r.candidates(ctx, "")
 	if err != nil {
 		return plan, nil, err
 	}
-	stored, err := r.inventory(ctx)
+	stored, err := r.listChunks(ctx)
 	if err != nil {
 		return plan, nil, err
 	}
@@ -88,7 +88,7 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (Pruned, inv
 			}
 		}
 	}
-	unused := make(inventory)
+	unused := make(chunkSizes)
 	for key, size := range stored {
 		if !used[key] && (strings.HasSuffix(key, chunkSuffix) || strings.HasSuffix(key, objstore.PartialSuffix)) {
 			unused[key] = size

@@ -95,25 +95,25 @@ func unusable(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrForeign) || errors.Is(err, ErrNewer)
 }
 
-// inventory maps the keys in the chunk folder to their sizes.
-type inventory map[string]int64
+// chunkSizes maps the keys in the chunk folder to their sizes.
+type chunkSizes map[string]int64
 
-func (r *Repository) inventory(ctx context.Context) (inventory, error) {
+func (r *Repository) listChunks(ctx context.Context) (chunkSizes, error) {
 	objects, err := r.Store.List(ctx, chunkFolder)
-	sizes := make(inventory, len(objects))
+	sizes := make(chunkSizes, len(objects))
 	for _, o := range objects {
 		sizes[o.Key] = o.Size
 	}
 	return sizes, err
 }
 
-func (in inventory) has(o object) bool {
+func (in chunkSizes) has(o object) bool {
 	size, ok := in[o.key()]
 	return ok && size == o.Bytes
 }
 
 // check reports the first object of the streams that is missing or has the wrong size.
-func (in inventory) check(streams []streamBackup) error {
+func (in chunkSizes) check(streams []streamBackup) error {
 	for i := range streams {
 		for o := range streams[i].objects() {
 			if !in.has(o) {

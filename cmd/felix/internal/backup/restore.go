@@ -49,7 +49,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	if err != nil {
 		return Restored{}, err
 	}
-	stored, err := r.inventory(ctx)
+	stored, err := r.listChunks(ctx)
 	if err != nil {
 		return Restored{}, err
 	}

@@ -6,16 +6,16 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/offline"
+	"felix.dev/felix/internal/inventory"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -101,20 +101,40 @@ func TestRestoreAcrossClusterSizes(t *testing.T) {
 		}
 		events := d.events("Quorum")
 		d.stop()
-		for _, b := range d.files.Brokers { // any replica must be able to take over
-			logs, err := filepath.Glob(filepath.Join(b.DataDir(), "streams/*/*/Quorum/*/0"))
-			testkit.Must(t, err)
-			if !slices.ContainsFunc(logs, func(dir string) bool {
-				report, err := seglog.Inspect(vfs.OS, dir)
-				return err == nil && report.Verdict == seglog.VerdictClean && report.Next >= quorum.ResumeOffset
-			}) {
-				t.Errorf("broker %s lacks the restored log", b.Name)
+		data := d.files.Brokers[0].DataDir()
+		if d == cluster { // the replica must fetch the records and the gap again
+			testkit.Must(t, os.RemoveAll(filepath.Join(data, "streams/dev/default/Quorum")))
+			if _, err := countOnDisk(data, "Quorum"); !errors.As(err, new(*inventory.LossError)) {
+				t.Errorf("the removed replica is not reported: %v", err)
 			}
 		}
 		d.start()
+		for _, b := range d.files.Brokers {
+			testkit.Eventually(t, "all records on "+b.Name, func() bool {
+				n, err := countOnDisk(b.DataDir(), "Quorum")
+				return err == nil && n == len(events)
+			})
+		}
 		d.wantEvents("Quorum", events)
 		d.wantLost("Quorum", 1000, quorum.ResumeOffset)
 	}
+}
+
+func countOnDisk(dataDir, stream string) (n int, err error) {
+	dir, err := offline.Open(dataDir)
+	if err != nil {
+		return 0, err
+	}
+	defer dir.Close()
+	for _, shard := range dir.Shards {
+		if shard.Name.Stream == stream {
+			err = errors.Join(err, dir.Scan(&shard, func(r seglog.Record) error {
+				n += countEvents(r)
+				return nil
+			}))
+		}
+	}
+	return n, err
 }
 
 func TestRestoreNeverOverwrites(t *testing.T) {

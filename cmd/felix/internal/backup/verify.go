@@ -17,7 +17,7 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := r.inventory(ctx)
+	stored, err := r.listChunks(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"felix.dev/felix/cmd/felix/internal/offline"
 )
 
 // brokerIn finds the data folder that dir is or belongs to, if a broker is at work in it, and what is known of its
@@ -20,7 +22,7 @@ func brokerIn(dir string) (folder, process string) {
 		return "", ""
 	}
 	for ; ; at = filepath.Dir(at) {
-		if _, err := os.Stat(filepath.Join(at, "catalog.json")); err == nil && locked(filepath.Join(at, "lock")) {
+		if offline.IsDataDir(at) && locked(filepath.Join(at, "lock")) {
 			if pid, err := os.ReadFile(filepath.Join(at, "lock")); err == nil && len(pid) > 1 {
 				process = " (process " + strings.TrimSpace(string(pid)) + ")"
 			}

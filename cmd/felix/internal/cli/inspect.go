@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -15,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/cmd/felix/internal/offline"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
@@ -28,34 +28,25 @@ broker's data directory. Writes in progress can look like torn writes, so stop t
   clean        no repair is needed
   repairable   the broker repairs the log on startup without losing acknowledged records, for example after a torn write
   refused      acknowledged data is corrupt; the broker serves the records before the corruption and rejects publishes
+  incomplete   the log or some of its segments were removed from the data directory
 
-The exit status is 0 if all logs are clean, 3 if the worst verdict is repairable, 4 if any verdict is refused, and 1 if
-a directory or file cannot be read.`,
+The exit status is 0 if all logs are clean, 3 if the worst verdict is repairable, 4 if any verdict is refused or
+incomplete, and 1 if a directory or file cannot be read.`,
 		Example: "  felix inspect ./data\n  felix inspect ./data --segments\n  felix inspect ./data -o json | jq '.[] | select(.verdict != \"clean\")'",
 		Args:    args(cobra.ExactArgs(1)),
 	}
 	output := outputFlag(cmd)
 	segments := cmd.Flags().Bool("segments", false, "show every segment")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		dirs, err := logDirs(args[0])
-		if err != nil {
-			return err
-		}
-		if len(dirs) == 0 {
-			return fmt.Errorf("inspect %s: no logs found", args[0])
-		}
 		if dir, pid := brokerIn(args[0]); dir != "" {
 			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("a broker%s is using %s: writes in progress may be reported as torn", pid, dir)))
 		}
-		logs := make([]inspected, 0, len(dirs))
-		worst := seglog.VerdictClean
-		for _, dir := range dirs {
-			report, err := seglog.Inspect(vfs.OS, dir)
-			if err != nil {
-				return fmt.Errorf("inspect %s: %w", dir, err)
-			}
-			worst = max(worst, report.Verdict)
-			logs = append(logs, inspectedOf(dir, report))
+		logs, err := a.inspectTree(args[0])
+		if err != nil {
+			return fmt.Errorf("inspect: %w", err)
+		}
+		if len(logs) == 0 {
+			return fmt.Errorf("inspect %s: no logs found", args[0])
 		}
 		if output.value != "table" {
 			if err := printAs(a.env.Stdout, output.value, logs, nil); err != nil {
@@ -64,38 +55,52 @@ a directory or file cannot be read.`,
 		} else if err := a.printInspected(logs, *segments); err != nil {
 			return err
 		}
-		switch worst {
-		case seglog.VerdictRepairable:
-			return &statusError{exitRepairable}
-		case seglog.VerdictRefused:
-			return &statusError{exitRefused}
-		case seglog.VerdictClean:
+		status := exitOK
+		for i := range logs {
+			status = max(status, verdictStatus[logs[i].Verdict])
+		}
+		if status != exitOK {
+			return &statusError{status}
 		}
 		return nil
 	}
 	return cmd
 }
 
-// logDirs finds the folders at and below dir that hold segments.
-func logDirs(dir string) ([]string, error) {
-	var found []string
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+// verdictStatus maps the verdicts other than clean to exit statuses.
+var verdictStatus = map[string]int{
+	seglog.VerdictRepairable.String(): exitRepairable, seglog.VerdictRefused.String(): exitRefused, verdictIncomplete: exitRefused,
+}
+
+// inspectTree checks the data directories and logs at and below root.
+func (a *app) inspectTree(root string) (logs []inspected, err error) {
+	if info, err := os.Stat(root); err == nil && !info.IsDir() {
+		return nil, usagef("%s is a file; specify its directory", root)
+	}
+	if offline.IsDataDir(root) {
+		return a.inspectDataDir(root)
+	}
+	entries, err := os.ReadDir(root)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() && isSegment(e.Name()) }) {
+		report, err := seglog.Inspect(vfs.OS, root)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		parent := filepath.Dir(path)
-		if !d.IsDir() && isSegment(d.Name()) && !slices.Contains(found, parent) {
-			found = append(found, parent)
+		logs = append(logs, inspectedOf(filepath.Clean(root), report))
+	}
+	for _, e := range entries {
+		if e.IsDir() && e.Name() != "lost+found" {
+			below, err := a.inspectTree(filepath.Join(root, e.Name()))
+			if err != nil {
+				return nil, err
+			}
+			logs = append(logs, below...)
 		}
-		return nil
-	})
-	if _, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, fmt.Errorf("inspect: %w", err)
 	}
-	if info, statErr := os.Stat(dir); statErr == nil && !info.IsDir() {
-		return nil, usagef("%s is a file; specify its directory", dir)
-	}
-	return found, err
+	return logs, nil
 }
 
 // isSegment knows a segment by its name: twenty digits and an ending.

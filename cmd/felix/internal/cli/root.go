@@ -60,7 +60,7 @@ the offset to resume from.`,
 		}
 	}
 	in("records", a.pubCommand(), a.subCommand())
-	in("look", a.subsCommand(), a.inspectCommand(), a.contextCommand())
+	in("look", a.subsCommand(), a.inspectCommand(), a.exportCommand(), a.contextCommand())
 	in("broker", a.serveCommand(), a.clusterCommand(), a.streamCommand(), a.backupCommand(), a.postgresCommand(), a.tokenCommand())
 	in("try", a.devClusterCommand(), a.demoCommand(), holding(bench.NewCommand()))
 	in("program", a.versionCommand())

@@ -1,0 +1,26 @@
+package backend
+
+import (
+	"errors"
+	"log/slog"
+
+	"felix.dev/felix/internal/inventory"
+)
+
+// CheckInventory reports files that were removed from a log. It returns an error if opening the
+// log could reuse offsets. A replica cannot, because its group knows where it ends.
+func (h *Health) CheckInventory(l inventory.Log) error {
+	err := l.Check()
+	if loss, ok := errors.AsType[*inventory.LossError](err); ok && (l.Replicated || !loss.EndLost) {
+		h.Log.Error("records are missing from the data directory", slog.String("dir", l.Dir), slog.Any("error", err))
+		return nil
+	}
+	return err
+}
+
+// InventoryUpdated logs the failure of an inventory update, which does not affect the log itself.
+func (h *Health) InventoryUpdated(err error) {
+	if err != nil {
+		h.Log.Warn("failed to update the inventory of logs", slog.Any("error", err))
+	}
+}

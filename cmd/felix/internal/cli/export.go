@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/offline"
+	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/logpage"
+)
+
+type exportOptions struct {
+	data        string
+	name        admin.Name // any tenant if that is empty
+	incarnation string
+	shard       int
+	from        uint64
+	output      choice
+}
+
+func (a *app) exportCommand() *cobra.Command {
+	o := &exportOptions{output: newChoice("text", "json", "raw")}
+	cmd := &cobra.Command{
+		Use:   "export STREAM",
+		Short: "Print records from a stopped broker's data directory",
+		Long: `Print a stream's records from a data directory, one shard after another, in the formats of 'felix sub'. STREAM is
+[[TENANT/]NAMESPACE/]NAME. The command needs no broker, quorum or token, and does not modify the directory.
+
+A cluster member has only the shards assigned to it, and its replicas may lack the newest records. If data is corrupt or
+missing, the command prints the readable records and exits with status 1.`,
+		Example: "  felix export --data ./data orders\n  felix export --data /mnt/survivor acme/shop/orders --shard 2 -o json",
+		Args:    args(cobra.ExactArgs(1)),
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.data, "data", "data", "data directory")
+	f.StringVar(&o.incarnation, "incarnation", "", "incarnation to read, if the directory has several")
+	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
+	f.Uint64Var(&o.from, "from", 0, "first offset to print (default the oldest)")
+	o.output.register(cmd, "output", "o", "output format")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if o.name, err = parseQualified(args[0], ""); err != nil {
+			return err
+		}
+		return a.export(cmd.Context(), o)
+	}
+	return cmd
+}
+
+func (a *app) export(ctx context.Context, o *exportOptions) error {
+	if dir, pid := brokerIn(o.data); dir != "" {
+		return fmt.Errorf("export: a broker%s is using %s; stop it or use 'felix sub'", pid, dir)
+	}
+	dir, err := offline.Open(o.data)
+	if err != nil {
+		return fmt.Errorf("export: %w", err)
+	}
+	defer dir.Close()
+	shards, err := o.selectShards(dir.Shards)
+	if err != nil {
+		return fmt.Errorf("export: %w", err)
+	}
+	var errs []error
+	for _, f := range dir.Faults {
+		errs = append(errs, fmt.Errorf("%s: %w", f.Path, f.Err))
+	}
+	out := bufio.NewWriter(a.env.Stdout)
+	for i := range shards {
+		s := &shards[i]
+		n, err := o.printShard(ctx, out, dir, s)
+		if err := errors.Join(out.Flush(), context.Cause(ctx)); err != nil {
+			return err
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("shard %d: %w", s.Index, err))
+		}
+		fmt.Fprintf(a.env.Stderr, "shard %d: %s\n", s.Index, term.Plural(n, "record"))
+	}
+	if len(errs) > 0 {
+		return fmt.Errorf("the export may be incomplete: %w", errors.Join(errs...))
+	}
+	return nil
+}
+
+func (o *exportOptions) printShard(ctx context.Context, out *bufio.Writer, dir *offline.DataDir, s *offline.Shard) (n int, err error) {
+	printer := newPrinter(o.output.value)
+	var next, gap, skipped uint64
+	err = dir.Scan(s, func(r seglog.Record) error {
+		events, err := logpage.Events(&r)
+		if err != nil {
+			return err
+		}
+		if n > 0 {
+			gap += r.Base - min(next, r.Base)
+		}
+		if next = r.Next(); r.Kind != seglog.KindEvents && r.Base >= o.from {
+			skipped += next - r.Base
+		}
+		for i, payload := range events.All() {
+			if offset := r.Base + uint64(i); offset >= o.from {
+				if err := printer.print(out, s.Index, client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload}); err != nil {
+					return err
+				}
+				n, gap, skipped = n+1, 0, 0
+			}
+		}
+		return ctx.Err()
+	})
+	return n, err
+}
+
+// selectShards returns the requested shards of exactly one incarnation.
+func (o *exportOptions) selectShards(all []offline.Shard) ([]offline.Shard, error) {
+	shards := slices.DeleteFunc(slices.Clone(all), func(s offline.Shard) bool {
+		return s.Name.Stream != o.name.Stream || s.Name.Namespace != o.name.Namespace ||
+			o.name.Tenant != "" && s.Name.Tenant != o.name.Tenant || o.incarnation != "" && s.Incarnation != o.incarnation
+	})
+	if slices.ContainsFunc(shards, func(s offline.Shard) bool { return !s.Stray }) {
+		shards = slices.DeleteFunc(shards, func(s offline.Shard) bool { return s.Stray })
+	}
+	var choices []string
+	for _, s := range shards {
+		choices = append(choices, fmt.Sprintf("'%s --incarnation %s'", s.Name, s.Incarnation))
+	}
+	if choices = slices.Compact(choices); len(choices) > 1 {
+		return nil, fmt.Errorf("several streams match; use %s", strings.Join(choices, " or "))
+	}
+	shards = slices.DeleteFunc(shards, func(s offline.Shard) bool { return o.shard != -1 && int(s.Index) != o.shard })
+	if len(shards) == 0 {
+		return nil, fmt.Errorf("%s has no matching log of stream %q; list its logs with 'felix inspect'", o.data, showStream(o.name.Namespace, o.name.Stream))
+	}
+	return shards, nil
+}

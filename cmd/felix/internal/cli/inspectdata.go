@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/cmd/felix/internal/offline"
+)
+
+// verdictIncomplete is the verdict of a log whose files were removed.
+const verdictIncomplete = "incomplete"
+
+// inspectDataDir checks what a broker would open in a data directory.
+func (a *app) inspectDataDir(root string) ([]inspected, error) {
+	dir, err := offline.Open(root)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	var logs []inspected
+	for _, f := range dir.Faults {
+		if errors.Is(f.Err, fs.ErrPermission) {
+			return nil, f.Err
+		}
+		log := inspectedOf(f.Path, seglog.Report{Verdict: seglog.VerdictRefused})
+		log.Problem = oneLine(f.Err)
+		logs = append(logs, log)
+	}
+	for _, s := range dir.Shards {
+		if s.Stray {
+			fmt.Fprintf(a.env.Stderr, "%s: ignored, because it belongs to no stream in the catalog\n", s.Dir)
+			continue
+		}
+		report, err := seglog.Inspect(vfs.OS, s.Dir)
+		if err != nil && (s.Loss == nil || !errors.Is(err, fs.ErrNotExist)) {
+			return nil, err
+		}
+		log := inspectedOf(s.Dir, report)
+		switch {
+		case s.Loss != nil && s.Loss.Replicated && s.Loss.EndLost:
+			log.Verdict, log.Problem = verdictIncomplete, s.Loss.Reason+"; the broker fetches the records from another replica"
+		case s.Loss != nil && (s.Loss.EndLost || report.Verdict != seglog.VerdictRefused):
+			log.Verdict, log.Problem = verdictIncomplete, s.Loss.Reason
+		case log.Incarnation != s.Incarnation && report.Verdict != seglog.VerdictRefused:
+			log.Verdict, log.Problem = seglog.VerdictRefused.String(), "the segments belong to another stream, incarnation "+log.Incarnation
+		}
+		log.Incarnation = s.Incarnation
+		logs = append(logs, log)
+	}
+	return logs, nil
+}

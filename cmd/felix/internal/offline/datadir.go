@@ -1,0 +1,193 @@
+package offline
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/inventory"
+)
+
+// DataDir is a broker's data directory, or a quarantined part of one.
+type DataDir struct {
+	// Shards are the logs that exist or should exist, ordered by stream and shard.
+	Shards []Shard
+	// Faults are the missing or corrupt files that all shards depend on.
+	Faults []Fault
+
+	root string
+	wal  *wal.Log // nil if it is unreadable
+}
+
+// Fault is a file or directory that prevents a broker from starting.
+type Fault struct {
+	Path string
+	Err  error
+}
+
+// Shard is the log of one shard.
+type Shard struct {
+	Name        catalog.Name
+	Incarnation string
+	Index       uint32
+	Dir         string
+	// Stray reports that the catalog of a standalone broker does not list the log.
+	Stray bool
+	// Loss describes missing segments. It is nil if there are none.
+	Loss *inventory.LossError
+}
+
+// IsDataDir reports whether dir has the layout of a data directory.
+func IsDataDir(dir string) bool {
+	return exists(dir, "catalog.json") || exists(dir, "cluster.json") || exists(dir, "streams") && exists(dir, "wal")
+}
+
+func exists(path ...string) bool {
+	_, err := os.Stat(filepath.Join(path...))
+	return err == nil
+}
+
+// Open lists the contents of a data directory.
+func Open(root string) (*DataDir, error) {
+	if _, err := os.ReadDir(root); err != nil {
+		return nil, err
+	}
+	d := &DataDir{root: root}
+	paths, err := fs.Glob(os.DirFS(root), "streams/*/*/*/*/*")
+	if err != nil {
+		return nil, err
+	}
+	paths = slices.DeleteFunc(paths, func(path string) bool { return !inventory.IsLogPath(path) })
+	state := d.readCatalog(len(paths) > 0)
+	expected, err := d.expectedLogs(state)
+	if err != nil {
+		return nil, err
+	}
+	paths = slices.AppendSeq(paths, maps.Keys(expected))
+	slices.Sort(paths)
+	for _, path := range slices.Compact(paths) {
+		if err := d.addShard(path, state, expected[path]); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(d.Shards, func(a, b Shard) int {
+		return cmp.Or(cmp.Compare(filepath.Dir(a.Dir), filepath.Dir(b.Dir)), cmp.Compare(a.Index, b.Index))
+	})
+	if exists(root, "wal") {
+		d.wal, _, err = wal.Open(wal.Config{FS: readOnly{vfs.OS}, Dir: filepath.Join(root, "wal")})
+		d.fault("wal", err)
+	}
+	return d, nil
+}
+
+// Close releases the write-ahead log.
+func (d *DataDir) Close() {
+	if d.wal != nil {
+		_ = d.wal.Close() // only read
+	}
+}
+
+func (d *DataDir) fault(name string, err error) {
+	if err != nil {
+		d.Faults = append(d.Faults, Fault{Path: filepath.Join(d.root, name), Err: err})
+	}
+}
+
+// readCatalog returns the catalog of a standalone broker, or nil. A cluster's catalog is in its Raft log.
+func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
+	if exists(d.root, "diverged.json") {
+		return nil
+	}
+	if exists(d.root, "cluster.json") || exists(d.root, "raft", "g0") {
+		for _, name := range []string{"cluster.json", "instance", "raft/g0", "wal"} {
+			if hasLogs && !exists(d.root, name) {
+				d.fault(name, errors.New("missing from the data directory of a cluster member"))
+			}
+		}
+		return nil
+	}
+	c, err := catalog.Open(catalog.Config{FS: readOnly{vfs.OS}, Path: filepath.Join(d.root, "catalog.json"), MustExist: hasLogs})
+	if err != nil {
+		d.fault("catalog.json", err)
+		return nil
+	}
+	return c.State()
+}
+
+// expectedLogs returns the relative paths in the inventory. Without one it uses the catalog, as a starting broker does.
+func (d *DataDir) expectedLogs(state *catalog.State) (map[string]bool, error) {
+	logs, err := inventory.List(vfs.OS, d.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		logs, err = inventory.FromCatalog(vfs.OS, d.root, state), nil
+	}
+	paths := make(map[string]bool, len(logs))
+	for _, l := range logs {
+		rel, err := filepath.Rel(d.root, l.Dir)
+		if err != nil {
+			return nil, err
+		}
+		paths[filepath.ToSlash(rel)] = true
+	}
+	return paths, err
+}
+
+func (d *DataDir) addShard(path string, state *catalog.State, expected bool) error {
+	parts := strings.Split(path, "/")
+	index, err := strconv.ParseUint(parts[5], 10, 32)
+	if err != nil {
+		return err
+	}
+	s := Shard{
+		Name:        catalog.Name{Tenant: parts[1], Namespace: parts[2], Stream: parts[3]},
+		Incarnation: parts[4], Index: uint32(index), Dir: filepath.Join(d.root, path),
+	}
+	if state != nil {
+		e := state.Lookup(s.Name)
+		s.Stray = e == nil || e.Incarnation != s.Incarnation || s.Index >= e.Spec.Shards
+	}
+	found, err := seglog.Survey(vfs.OS, s.Dir)
+	if err != nil || found.Segments == 0 && (s.Stray || !expected) {
+		return err
+	}
+	if err := (inventory.Log{FS: vfs.OS, Dir: s.Dir}).Check(); err != nil && !errors.As(err, &s.Loss) {
+		return err
+	}
+	if found.Segments == 0 && s.Loss == nil {
+		s.Loss = &inventory.LossError{Reason: "the catalog lists the shard, but its log is missing", EndLost: true}
+	}
+	d.Shards = append(d.Shards, s)
+	return nil
+}
+
+// Scan calls visit for every readable record of a shard, including those that are only in the
+// write-ahead log. It then reports any records that are corrupt or missing.
+func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
+	var journal seglog.Journal
+	if d.wal != nil {
+		j, err := d.wal.Journal(fmt.Sprintf("shard/%s/%d", s.Incarnation, s.Index))
+		if err != nil {
+			return err
+		}
+		journal = j
+	}
+	switch report, err := seglog.Scan(vfs.OS, s.Dir, journal, visit); {
+	case s.Loss != nil && (err == nil || errors.Is(err, fs.ErrNotExist)):
+		return s.Loss
+	case err != nil:
+		return err
+	case report.Verdict == seglog.VerdictRefused:
+		return errors.New(report.Problem.String())
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+package inventory
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
+)
+
+// Dir is the name of the inventory in a data directory.
+const Dir = "inventory"
+
+const version = 1
+
+var logPattern = regexp.MustCompile(`^streams(?:/\w[\w.-]*){3}/[0-9a-f]{32}/(?:0|[1-9]\d{0,2})$`)
+
+// IsLogPath reports whether a path relative to a data directory has the form of a shard's log.
+func IsLogPath(rel string) bool { return logPattern.MatchString(filepath.ToSlash(rel)) }
+
+// Entry describes a log as the broker last saw it.
+type Entry struct {
+	Version    int    `json:"version"`
+	Path       string `json:"path"`
+	Replicated bool   `json:"replicated,omitempty"`
+	// First is valid if Closed is set. Retention removes segments while a log is open.
+	Closed bool   `json:"closed,omitempty"`
+	First  uint64 `json:"first_segment,omitempty"`
+	Last   uint64 `json:"last_segment,omitempty"`
+}
+
+// LossError reports files that were removed from a log.
+type LossError struct {
+	Reason string
+	// EndLost means that the next offset is unknown, so an append could reuse offsets.
+	EndLost bool
+	// Replicated means that other brokers have a copy.
+	Replicated bool
+}
+
+func (e *LossError) Error() string { return e.Reason }
+
+// Log is the inventory's view of one log.
+type Log struct {
+	FS vfs.FS
+	// Dir is DATA/streams/TENANT/NAMESPACE/STREAM/INCARNATION/SHARD.
+	Dir        string
+	Replicated bool
+}
+
+func (l Log) root() string { return filepath.Join(l.Dir, "../../../../../..") }
+
+func (l Log) file() string {
+	return filepath.Join(l.root(), Dir, filepath.Base(filepath.Dir(l.Dir))+"-"+filepath.Base(l.Dir))
+}
+
+// read returns the zero Entry for a file that is missing, torn or of another version.
+func read(fsys vfs.FS, file string) (Entry, error) {
+	data, err := vfs.ReadFile(fsys, file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Entry{}, err
+	}
+	return parse(data), nil
+}
+
+func parse(data []byte) (e Entry) {
+	if json.Unmarshal(data, &e) != nil || e.Version != version || !IsLogPath(e.Path) {
+		return Entry{}
+	}
+	return e
+}
+
+// List returns the logs in a data directory's inventory. The error is fs.ErrNotExist if it has none.
+func List(fsys vfs.FS, dataDir string) ([]Log, error) {
+	files, err := fsys.ReadDir(filepath.Join(dataDir, Dir))
+	var logs []Log
+	for _, f := range files {
+		if !f.Type().IsRegular() {
+			continue
+		}
+		e, err := read(fsys, filepath.Join(dataDir, Dir, f.Name()))
+		if err != nil {
+			return nil, err
+		}
+		if l := (Log{FS: fsys, Dir: filepath.Join(dataDir, e.Path)}); e.Path != "" && filepath.Base(l.file()) == f.Name() {
+			logs = append(logs, l)
+		}
+	}
+	return logs, err
+}
+
+// Check returns a *LossError if the log, which is not open, has lost segments at either end.
+// Opening the log detects those in between.
+func (l Log) Check() error {
+	e, err := read(l.FS, l.file())
+	if err != nil {
+		return err
+	}
+	found, err := seglog.Survey(l.FS, l.Dir)
+	loss := &LossError{EndLost: true, Replicated: e.Replicated}
+	switch {
+	case err != nil:
+		return err
+	case found.Segments == 0 && e.Path != "":
+		loss.Reason = "the log's directory or all of its segments are missing"
+	case found.Continued || found.Last < e.Last:
+		loss.Reason = fmt.Sprintf("the segments after %020d.log are missing", found.Last)
+	case e.Closed && found.First > e.First:
+		loss.Reason, loss.EndLost = fmt.Sprintf("the segments with offsets %d to %d are missing", e.First, found.First-1), false
+	default:
+		return nil
+	}
+	return loss
+}
+
+// Opened records that the log exists and is in use.
+func (l Log) Opened() error { return l.record(false) }
+
+// Closed records the segments that the log must have when it is next opened.
+func (l Log) Closed() error { return l.record(true) }
+
+func (l Log) record(closed bool) error {
+	found, err := seglog.Survey(l.FS, l.Dir)
+	if found.Segments == 0 { // created on a full disk
+		return err
+	}
+	var e Entry
+	if closed || !l.Replicated { // a repair can reset an open replica
+		e.Last = found.Last
+	}
+	if closed && found.Segments > 1 {
+		e.Closed, e.First = true, found.First
+	}
+	return l.write(e)
+}
+
+// Expect records a log that is known to have existed, whether or not it still does.
+func (l Log) Expect() error { return l.write(Entry{}) }
+
+func (l Log) write(e Entry) error {
+	rel, err := filepath.Rel(l.root(), l.Dir)
+	if err != nil {
+		return err
+	}
+	e.Version, e.Path, e.Replicated = version, filepath.ToSlash(rel), l.Replicated
+	old, err := read(l.FS, l.file())
+	if err != nil || old == e {
+		return err
+	}
+	data, err := json.Marshal(e)
+	if err != nil {
+		return err
+	}
+	if err := l.FS.MkdirAll(filepath.Dir(l.file()), 0o750); err != nil {
+		return err
+	}
+	if old.Closed || old.Last > e.Last { // the old entry would cause a false report after a power failure
+		return vfs.WriteFileAtomic(l.FS, l.file(), data, 0o640)
+	}
+	return vfs.WriteFileUnsynced(l.FS, l.file(), data, 0o640)
+}
+
+// Forget removes the entry of a log that is about to be deleted or is no longer needed.
+func (l Log) Forget() error {
+	switch err := l.FS.Remove(l.file()); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	}
+	return l.FS.SyncDir(filepath.Dir(l.file()))
+}
