@@ -57,11 +57,12 @@ func (b *Broker) watchDisk(ctx context.Context) error {
 	return nil
 }
 
-// reclaim frees the space that a broker with a full disk no longer needs.
+// reclaim moves leadership off a broker with a full disk and frees the space that it no longer needs.
 func (b *Broker) reclaim(ctx context.Context) {
 	if b.member != nil {
 		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 		defer cancel()
+		b.member.cluster.ShedLeadership(ctx)
 		if err := b.member.replicas.Reclaim(ctx); err != nil {
 			b.log.Warn("failed to trim replicas on a full disk; retrying", slog.Any("error", err))
 		}

@@ -169,7 +169,13 @@ func TestFullDiskOnOneBroker(t *testing.T) {
 		ctx, brokers, disks := limitedCluster(t)
 		a, z := brokers[0], brokers[2]
 		publishBulk(ctx, t, a.client(), "s")
+		e := z.broker.streams.Get(named("s").CatalogName())
+		testkit.Eventually(t, "z leads", func() bool {
+			_ = a.broker.member.cluster.TransferLeader(ctx, e.Entry.Places[0].Group, "z") // checked below
+			return e.Status(0).Route.Local != nil
+		})
 		fillDisk(t, z, disks[2])
+		testkit.Eventually(t, "leadership leaves the full disk", func() bool { return e.Status(0).Route.Node != "" })
 		publishBulk(ctx, t, a.client(), "s")
 		testkit.Eventually(t, "the replica stops storing records", z.broker.reserve.Low)
 		testkit.Must(t, free(ctx, a.broker))

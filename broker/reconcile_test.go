@@ -42,3 +42,16 @@ func TestFailedDeletionServesStreamAgain(t *testing.T) {
 	testkit.Must(t, os.RemoveAll(obstacle))
 	testkit.Must(t, r.broker.Admin().DeleteStream(r.ctx(), named(devStream)))
 }
+
+func TestImportedMemoryStreamDoesNotReuseOffsets(t *testing.T) {
+	t.Parallel()
+	r := run(t, t.TempDir())
+	r.create(admin.StreamSpec{Name: named("m"), Durability: "Memory"})
+	r.publish(r.client(), "m", 0, 5)
+	r.stop()
+	a := newTestCluster(t).add("a", func(cfg *Config) { cfg.DataDir = r.dir }).start()
+	testkit.Eventually(t, "the stream is imported", func() bool { return publishOnce(a.broker, "m") == nil })
+	if oldest := a.broker.streams.Get(named("m").CatalogName()).Status(0).Shard.Oldest(); oldest < 5 {
+		t.Errorf("offset %d was reused", oldest)
+	}
+}

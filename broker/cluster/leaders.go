@@ -74,7 +74,7 @@ func (c *Cluster) fitToLead() func(group uint32, node string) bool {
 			return false
 		}
 		own := lastReports[node].report.group(group)
-		if own == nil || own.Stuck != "" {
+		if own == nil || own.Stuck != "" || group != catalog.MetadataGroup && lastReports[node].report.DiskFull {
 			return false
 		}
 		leader, _, ok := c.Leader(group)

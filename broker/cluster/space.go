@@ -1,6 +1,11 @@
 package cluster
 
 import (
+	"context"
+	"slices"
+	"sync"
+
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/quorum"
 )
 
@@ -32,6 +37,28 @@ func (c *Cluster) LacksSpace(group uint32) bool {
 		}
 	}
 	return full > 0 && writable <= voters/2
+}
+
+// ShedLeadership transfers the quorum groups that this broker leads to brokers with free space,
+// so that publishers see no errors when its reserve runs out. It skips groups without a writable majority.
+func (c *Cluster) ShedLeadership(ctx context.Context) {
+	fit := c.fitToLead()
+	var transfers sync.WaitGroup
+	for _, g := range c.State().Groups() {
+		if leader, _, _ := c.Leader(g.ID); g.ID == catalog.MetadataGroup || leader != c.cfg.Self.Node || c.LacksSpace(g.ID) {
+			continue
+		}
+		i := slices.IndexFunc(g.Target, func(node string) bool { return node != c.cfg.Self.Node && fit(g.ID, node) })
+		if i < 0 {
+			continue
+		}
+		transfers.Go(func() {
+			if err := c.handOverTo(ctx, g.ID, g.Target[i], c.cfg.Self.Node); err != nil {
+				c.cfg.Log.Debug("failed to transfer leadership away from a full disk", "group", g.ID, "error", err)
+			}
+		})
+	}
+	transfers.Wait()
 }
 
 func (n *peerMonitor) diskFull(node string) bool {

@@ -147,7 +147,7 @@ func fullyReplicated(status admin.ClusterStatus, brokers int) error {
 		return fmt.Errorf("%d of %d brokers joined: %s", len(status.Brokers), brokers, status.Problem)
 	}
 	for _, b := range status.Brokers {
-		if !b.Up || !b.InSync || brokers > 1 && !b.CanStop {
+		if !b.Up || !b.InSync || brokers > 2 && !b.CanStop { // a majority of two needs both
 			return fmt.Errorf("%s is not in sync: %s %q", b.Node, b.Trouble, b.Because)
 		}
 	}

@@ -23,7 +23,7 @@ func TestShardsMoveBetweenReleases(t *testing.T) {
 
 	for _, from := range d.brokers {
 		d.awaitHealthy(t)
-		d.felix(t, current, "cluster", "drain", from.name)
+		d.felix(t, current, "cluster", "drain", from.name, "--no-wait")
 		testkit.Retry(t, "the shards have moved", pollInterval, func(ctx context.Context) error {
 			status, err := d.status(ctx, from)
 			for _, b := range status.Brokers {

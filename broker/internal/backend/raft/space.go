@@ -57,6 +57,9 @@ func (b *Backend) Reclaim(ctx context.Context) error {
 			if err := syncCatalog(); err != nil {
 				return err
 			}
+			if e := b.cfg.Store.State().ByIncarnation(key.Incarnation); e != nil {
+				state.segments.SetRetention(backend.ShardRetention(&e.Spec)) // the limits decide whether part of a segment is freed
+			}
 			if _, err := state.segments.TrimTo(min(b.trimPoint(key, state.segments), shards[i].End)); !errors.Is(err, seglog.ErrClosed) {
 				errs = append(errs, err)
 			}
