@@ -11,6 +11,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -31,7 +33,7 @@ func TestForcedRecoveryFromAStaleSurvivor(t *testing.T) {
 	}
 	publish := func(at *memberBroker, name, payload string) uint64 {
 		t.Helper()
-		p, err := at.client().NewPublisher(streamOf(name), client.PublisherConfig{Idempotent: name == "quorum"})
+		p, err := at.client().NewPublisher(streamOf(name), client.PublisherConfig{Idempotent: name != "memory"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,21 +68,39 @@ func TestForcedRecoveryFromAStaleSurvivor(t *testing.T) {
 		durable[a.broker.member.cluster.State().Lookup(catalog.Name(named(name))).Places[0].Owner] = name
 	}
 	create(a, "quorum", "Quorum")
+	create(a, "fetched", "Quorum")
 	create(a, "memory", "Memory")
 	used := map[string]uint64{}
 	for _, name := range []string{"quorum", "memory", durable["a"], durable["z"]} {
 		used[name] = publish(a, name, "before")
 	}
-	testkit.Eventually(t, "the survivor has the first record", func() bool {
-		s := z.broker.streams.Get(catalog.Name(named("quorum")))
-		return s != nil && s.Status(0).Shard != nil && s.Status(0).Shard.Mark() > used["quorum"]
-	})
+	awaitRecord := func(at *memberBroker, name string) *catalog.Entry {
+		t.Helper()
+		var s *registry.Stream
+		testkit.Eventually(t, at.node+" has the last record of "+name, func() bool {
+			s = at.broker.streams.Get(catalog.Name(named(name)))
+			return s != nil && s.Status(0).Shard != nil && s.Status(0).Shard.Mark() > used[name]
+		})
+		return s.Entry
+	}
+	awaitRecord(z, "quorum")
 	request := &Recovery{Cluster: a.broker.member.cluster.State().Cluster(), Survivor: "z"}
+	meta, _ := z.broker.member.cluster.Group(catalog.MetadataGroup)
+	if err := meta.Snapshot(ctx); err != nil {
+		t.Fatal(err)
+	}
 	z.stop()
 	create(a, "missed", "Quorum")
 	used["quorum"], used["missed"] = publish(a, "quorum", "lost"), publish(a, "missed", "lost")
+	used["fetched"] = publish(a, "fetched", "before")
+	fetched := awaitRecord(a, "fetched")
 	a.stop()
 	b.stop()
+	// An interrupted snapshot install leaves a shard log that is ahead of the Raft log.
+	to := datadir.ShardDir(z.cfg.DataDir, fetched, 0)
+	if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(datadir.ShardDir(a.cfg.DataDir, fetched, 0)))); err != nil {
+		t.Fatal(err)
+	}
 
 	z.cfg.Cluster.Recover = request
 	z.start()
@@ -115,6 +135,7 @@ func TestForcedRecoveryFromAStaleSurvivor(t *testing.T) {
 	c.settled(3)
 	z.stop()
 	publish(a, "quorum", "without the survivor")
+	expect(b, "fetched", "before", "after")
 	expect(b, "quorum", "before", "after", "without the survivor")
 	for _, name := range []string{"quorum", "missed"} {
 		_, err := b.client().Subscribe(ctx, streamOf(name), client.SubscribeConfig{Start: client.At(used[name] + 1)})

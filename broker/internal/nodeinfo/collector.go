@@ -78,6 +78,14 @@ func (c *Collector) Stop() {
 
 // Sample refreshes the sampled values.
 func (c *Collector) Sample() {
+	c.last.Store(&sample{info: c.probe(), queueFill: c.queueFill()})
+}
+
+// queueFill returns the mean fill of the subscribers' queues. It visits the shards only if a client is connected.
+func (c *Collector) queueFill() float64 {
+	if k := c.clients.Load(); k == nil || k.server.Stats().Connections == 0 {
+		return 0
+	}
 	fill, subscribers := 0.0, 0
 	for s := range c.streams.All() {
 		for _, k := range s.LocalShards() {
@@ -85,7 +93,7 @@ func (c *Collector) Sample() {
 			fill, subscribers = fill+sum, subscribers+n
 		}
 	}
-	c.last.Store(&sample{info: c.probe(), queueFill: fill / float64(max(subscribers, 1))})
+	return fill / float64(max(subscribers, 1))
 }
 
 // Report returns the last sample with current counters.
