@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -209,6 +210,13 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 			cn.client.pool.retire(cn)
 		}
 		return err
+	}
+	if errors.Is(err, net.ErrClosed) {
+		// A connection's streams fail just before it reports its end. Wait, so that a retry does not pick it again.
+		select {
+		case <-cn.link.Context().Done():
+		case <-ctx.Done():
+		}
 	}
 	if !cn.alive() {
 		err = cn.why()
