@@ -47,6 +47,9 @@ Select a context file with --context or FELIX_CONTEXT. The default is ` + settin
 			{"token", token, s.Token.From},
 			{"ca_file", s.CAFile.Value, s.CAFile.From},
 		}
+		if s.CertFile.From != "" {
+			shown = append(shown, shownSetting{"cert_file", s.CertFile.Value, s.CertFile.From}, shownSetting{"key_file", s.KeyFile.Value, s.KeyFile.From})
+		}
 		if s.Transport.From != "" {
 			shown = append(shown, shownSetting{"transport", s.Transport.Value, s.Transport.From})
 		}

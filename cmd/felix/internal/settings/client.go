@@ -18,7 +18,7 @@ import (
 // Client makes the configuration of a client. It fails with a *MissingError if something needed is not set.
 //
 // A token from a context file is read anew when the broker refuses it: a development broker that has started with
-// another key has written another one. One from a file of its own is read for each connection: Kubernetes renews it.
+// another key has written another one. One from a file of its own is reloaded: Kubernetes renews it.
 func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 	if err := s.missing("broker address", "tenant", "token"); err != nil {
 		return client.Config{}, err
@@ -35,6 +35,8 @@ func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 		Tenant:     s.Tenant.Value,
 		Token:      s.Token.Value,
 		CAFile:     s.CAFile.Value,
+		CertFile:   s.CertFile.Value,
+		KeyFile:    s.KeyFile.Value,
 		ServerName: s.ServerName,
 		Log:        log,
 	}

@@ -23,6 +23,9 @@ type ContextFile struct {
 	Token  string `json:"token,omitempty"`
 	// CAFile holds the certificates to trust. A relative path starts at the context file's folder.
 	CAFile string `json:"ca_file,omitempty"`
+	// CertFile and KeyFile are a client certificate and its key, with paths like CAFile's.
+	CertFile string `json:"cert_file,omitempty"`
+	KeyFile  string `json:"key_file,omitempty"`
 	// Transport is "quic", "tcp" or "auto".
 	Transport string `json:"transport,omitempty"`
 }
@@ -41,8 +44,10 @@ func ReadContextFile(path string) (ContextFile, error) {
 	if name, ok := strings.CutPrefix(c.Token, "@"); ok && !filepath.IsAbs(name) {
 		c.Token = "@" + filepath.Join(filepath.Dir(path), name)
 	}
-	if c.CAFile != "" && !filepath.IsAbs(c.CAFile) {
-		c.CAFile = filepath.Join(filepath.Dir(path), c.CAFile)
+	for _, file := range []*string{&c.CAFile, &c.CertFile, &c.KeyFile} {
+		if *file != "" && !filepath.IsAbs(*file) {
+			*file = filepath.Join(filepath.Dir(path), *file)
+		}
 	}
 	return c, nil
 }

@@ -16,6 +16,8 @@ const (
 	EnvTokenFile = "FELIX_TOKEN_FILE"
 	EnvCAFile    = "FELIX_CA_FILE"
 	EnvTransport = "FELIX_TRANSPORT"
+	EnvCertFile  = "FELIX_CERT_FILE"
+	EnvKeyFile   = "FELIX_KEY_FILE"
 	EnvContext   = "FELIX_CONTEXT"
 )
 
@@ -30,6 +32,8 @@ type Flags struct {
 	Token      string
 	TokenFile  string
 	CAFile     string
+	CertFile   string
+	KeyFile    string
 	ServerName string
 	Transport  string
 	Context    string
@@ -46,10 +50,12 @@ func (f *Flags) Register(set *pflag.FlagSet) {
 	set.StringVar(&f.Token, "token", "", "authentication token, or @FILE to read it from a file that is reloaded on change (env "+EnvToken+")")
 	set.StringVar(&f.TokenFile, "token-file", "", "file with the token, equivalent to --token @FILE (env "+EnvTokenFile+")")
 	set.StringVar(&f.CAFile, "ca-file", "", "PEM file with trusted CA certificates, reloaded on change (env "+EnvCAFile+")")
+	set.StringVar(&f.CertFile, "cert-file", "", "PEM client certificate, for brokers that require one (env "+EnvCertFile+")")
+	set.StringVar(&f.KeyFile, "key-file", "", "PEM private key of --cert-file (env "+EnvKeyFile+")")
 	set.StringVar(&f.ServerName, "server-name", "", "override the name used to verify the broker's certificate")
 	set.StringVar(&f.Transport, "transport", "", "transport for records: quic, tcp, or auto to fall back from QUIC to TCP (env "+EnvTransport+"; default quic)")
 	set.StringVar(&f.Context, "context", "", "context file with default connection settings (env "+EnvContext+"; default "+DevContext+", then felix/context.yaml in your user configuration directory)")
-	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "server-name", "transport", "context"} {
+	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "cert-file", "key-file", "server-name", "transport", "context"} {
 		_ = set.SetAnnotation(name, Annotation, []string{"true"}) // fails only for a flag that does not exist
 	}
 }

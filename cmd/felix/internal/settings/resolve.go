@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -25,6 +26,7 @@ type Value struct {
 // Settings is how to reach a broker. Addr holds one or more addresses, separated by commas.
 type Settings struct {
 	Addr, AdminAddr, Tenant, Token, CAFile Value
+	CertFile, KeyFile                      Value
 	Transport                              Value
 	ServerName                             string
 	// TokenFile is the file that the token was read from and is renewed in, "" if it is from none.
@@ -95,10 +97,15 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		Tenant:     pick("--tenant", f.Tenant, EnvTenant, file.Tenant),
 		Token:      pick("--token", token, EnvToken, file.Token),
 		CAFile:     pick("--ca-file", f.CAFile, EnvCAFile, file.CAFile),
+		CertFile:   pick("--cert-file", f.CertFile, EnvCertFile, file.CertFile),
+		KeyFile:    pick("--key-file", f.KeyFile, EnvKeyFile, file.KeyFile),
 		Transport:  pick("--transport", f.Transport, EnvTransport, file.Transport),
 		ServerName: f.ServerName,
 		Context:    path,
 		looked:     looked,
+	}
+	if (s.CertFile.Value == "") != (s.KeyFile.Value == "") {
+		return nil, fmt.Errorf("%w in %s: --cert-file and --key-file must be set together", ErrInvalid, cmp.Or(s.CertFile.From, s.KeyFile.From))
 	}
 	if err := client.Transport(s.Transport.Value).Validate(); err != nil {
 		return nil, fmt.Errorf("%w in %s: %w", ErrInvalid, s.Transport.From, err)
