@@ -31,6 +31,8 @@ func settings(v reflect.Value, prefix string, yield func(name string, v reflect.
 		case name == "-":
 		case f.Kind() == reflect.Struct:
 			settings(f, prefix+name+".", yield)
+		case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct:
+			settings(reflect.Zero(f.Type().Elem()), prefix+name+".", yield)
 		case f.Kind() == reflect.Pointer:
 			yield(prefix+name, f)
 			settings(f.Elem(), prefix+name+".", yield)

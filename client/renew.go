@@ -80,6 +80,16 @@ func (t *tokens) refresh(ctx context.Context) (string, error) {
 	return t.current, err
 }
 
+// mayRecover reports whether a new stream can be expected to authenticate after credentials ended for the given reason.
+func (t *tokens) mayRecover(reason string) bool {
+	if !t.file {
+		return t.source != nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return reason == wire.ReasonTokenExpired && t.now().Before(t.expires) // the file was read within renewEvery
+}
+
 // set makes token the current one. The caller holds mu.
 func (t *tokens) set(token string) {
 	if token != t.current {
@@ -122,7 +132,7 @@ func credentialsEnded(err error) *Error {
 
 // settleUnread settles the batches that the broker discarded when the stream's credentials ended. The lock is held.
 func (q *publishQueue) settleUnread(ended Error) {
-	if q.p.client.tokens.source != nil {
+	if q.p.client.tokens.mayRecover(ended.Reason) {
 		ended.Retry = wire.RetryNow // the next stream fetches a new token
 	}
 	for _, b := range q.unfinished(q.next) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -38,6 +39,16 @@ func TestTokenSourceIsCalledBeforeExpiry(t *testing.T) {
 		now, outage = now.Add(step.after), step.outage
 		if got, err := tokens.refresh(t.Context()); !errors.Is(err, outage) || calls != step.calls || (got != first) != step.renewed {
 			t.Fatalf("step %d: %d calls, renewed %v, error %v", i, calls, got != first, err)
+		}
+	}
+}
+
+func TestExpiredTokenFileIsNotRetryable(t *testing.T) {
+	tokens := newTokens(&Config{TokenFile: "token"})
+	for _, left := range []time.Duration{-time.Hour, time.Hour} {
+		tokens.expires = time.Now().Add(left)
+		if got := tokens.mayRecover(wire.ReasonTokenExpired); got != (left > 0) {
+			t.Errorf("with %v left: got %v", left, got)
 		}
 	}
 }
