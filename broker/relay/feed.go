@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -119,6 +120,8 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 			}
 			if f.Gap > 0 { // upstream has left something out: readers get it from there, if it is kept
 				k.jump(f.Base)
+			} else if f.Skipped >= seglog.MinGap { // the gap of a restore must not count as records
+				k.jumped.Add(f.Skipped)
 			}
 			base = f.Base
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,9 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 	readiness, err := b.Readiness(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(readiness.Checks, func(c admin.Check) bool { return c.Name == "upstream" }) { // a relay lists some streams, as if they had no logs
+		return nil, errors.New("the admin address belongs to a relay; use that of a broker")
 	}
 	for _, check := range readiness.Checks {
 		if !check.Ready {

@@ -118,6 +118,12 @@ func TestRestoreAcrossClusterSizes(t *testing.T) {
 		d.wantEvents("Quorum", events)
 		d.wantLost("Quorum", 1000, quorum.ResumeOffset)
 	}
+	cluster.stop()
+	data := cluster.files.Brokers[0].DataDir()
+	testkit.Must(t, os.RemoveAll(filepath.Join(data, "raft", "g1")))
+	if _, err := countOnDisk(data, "Quorum"); err == nil {
+		t.Error("the removed Raft state is not reported")
+	}
 }
 
 func countOnDisk(dataDir, stream string) (n int, err error) {
@@ -126,6 +132,9 @@ func countOnDisk(dataDir, stream string) (n int, err error) {
 		return 0, err
 	}
 	defer dir.Close()
+	for _, fault := range dir.Faults {
+		err = errors.Join(err, fault.Err)
+	}
 	for _, shard := range dir.Shards {
 		if shard.Name.Stream == stream {
 			err = errors.Join(err, dir.Scan(&shard, func(r seglog.Record) error {

@@ -30,7 +30,7 @@ type DataDir struct {
 	wal  *wal.Log // nil if it is unreadable
 }
 
-// Fault is a file or directory that prevents a broker from starting.
+// Fault is a file or directory that prevents a broker or one of its Raft groups from starting.
 type Fault struct {
 	Path string
 	Err  error
@@ -85,10 +85,20 @@ func Open(root string) (*DataDir, error) {
 		return cmp.Or(cmp.Compare(filepath.Dir(a.Dir), filepath.Dir(b.Dir)), cmp.Compare(a.Index, b.Index))
 	})
 	if exists(root, "wal") {
-		d.wal, _, err = wal.Open(wal.Config{FS: readOnly{vfs.OS}, Dir: filepath.Join(root, "wal")})
-		d.fault("wal", err)
+		d.openWAL()
 	}
 	return d, nil
+}
+
+func (d *DataDir) openWAL() {
+	w, recovery, err := wal.Open(wal.Config{FS: readOnly{vfs.OS}, Dir: filepath.Join(d.root, "wal")})
+	d.wal = w
+	d.fault("wal", err)
+	for _, store := range recovery.Entries {
+		if dir := strings.Replace(store, "raft/", "raft/g", 1); !exists(d.root, dir, "stable.bolt") && !exists(d.root, dir+".removed") {
+			d.fault(dir+"/stable.bolt", errors.New("missing, but the write-ahead log has entries of this Raft group"))
+		}
+	}
 }
 
 // Close releases the write-ahead log.
