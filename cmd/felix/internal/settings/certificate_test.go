@@ -2,6 +2,7 @@ package settings
 
 import (
 	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -20,5 +21,23 @@ func TestClientCertificateSettings(t *testing.T) {
 	testkit.Must(t, err)
 	if cfg, err := s.Client(nil); err != nil || cfg.CertFile != filepath.Join(dir, "app.crt") || cfg.KeyFile != "app.key" {
 		t.Errorf("got %q, %q, %v", cfg.CertFile, cfg.KeyFile, err)
+	}
+}
+
+func TestAdminPresentsCertificateOnlyWithoutToken(t *testing.T) {
+	ca, dir := testkit.NewCA(t, "admin"), t.TempDir()
+	cert, key := testkit.EncodePEM(t, ca.Client("felix://operator"))
+	f := Flags{Admin: "https://localhost:5001", CertFile: filepath.Join(dir, "crt"), KeyFile: filepath.Join(dir, "key")}
+	testkit.Must(t, errors.Join(os.WriteFile(f.CertFile, cert, 0o600), os.WriteFile(f.KeyFile, key, 0o600)))
+	f.CAFile = f.CertFile
+	for token, want := range map[string]int{"": 1, "x": 0} {
+		f.Token = token
+		s, err := Resolve(f, Sources{Getenv: func(string) string { return "" }})
+		testkit.Must(t, err)
+		c, err := s.Admin()
+		testkit.Must(t, err)
+		if transport, ok := c.HTTP.Transport.(*http.Transport); !ok || len(transport.TLSClientConfig.Certificates) != want {
+			t.Errorf("token %q: want %d client certificates", token, want)
+		}
 	}
 }

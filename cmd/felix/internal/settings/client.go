@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -58,7 +59,11 @@ func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 // Admin makes a client of the admin: with several addresses, of the first broker that can be reached. It fails with a *MissingError if something needed is not set. Close its idle
 // connections with HTTP.CloseIdleConnections.
 func (s *Settings) Admin() (*admin.Client, error) {
-	if err := s.missing("admin address", "token"); err != nil {
+	need := []string{"admin address"}
+	if !s.adminUsesCertificate() {
+		need = append(need, "token")
+	}
+	if err := s.missing(need...); err != nil {
 		return nil, err
 	}
 	urls, err := adminURLs(s.AdminAddr.Value)
@@ -67,7 +72,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 	}
 	base := urls[0]
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
-	if s.CAFile.Value != "" && strings.HasPrefix(base, "https:") {
+	if (s.CAFile.Value != "" || s.adminUsesCertificate()) && strings.HasPrefix(base, "https:") {
 		if transport.TLSClientConfig, err = s.adminTLS(); err != nil {
 			return nil, err
 		}
@@ -91,15 +96,32 @@ func (s *Settings) Admin() (*admin.Client, error) {
 	return client, nil
 }
 
-// adminTLS reads the certificates that the admin is trusted by.
+// adminUsesCertificate reports whether the client certificate authenticates to the admin API. With a token it is not
+// presented, because the admin listener may not trust the CA that issues certificates for the client port.
+func (s *Settings) adminUsesCertificate() bool { return s.Token.Value == "" && s.CertFile.Value != "" }
+
+// adminTLS reads the trusted CAs and the client certificate.
 func (s *Settings) adminTLS() (*tls.Config, error) {
+	conf := &tls.Config{ServerName: s.ServerName, MinVersion: tls.VersionTLS12}
+	if s.adminUsesCertificate() {
+		cert, certErr := usertext.ReadFile(s.CertFile.Value)
+		key, keyErr := usertext.ReadFile(s.KeyFile.Value)
+		pair, err := tls.X509KeyPair(cert, key)
+		if err := cmp.Or(certErr, keyErr, err); err != nil {
+			return nil, fmt.Errorf("load client certificate %s: %w", s.CertFile.Value, err)
+		}
+		conf.Certificates = []tls.Certificate{pair}
+	}
+	if s.CAFile.Value == "" {
+		return conf, nil
+	}
 	pem, err := usertext.ReadFile(s.CAFile.Value)
 	if err != nil {
 		return nil, fmt.Errorf("read CA file: %w", err)
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
+	conf.RootCAs = x509.NewCertPool()
+	if !conf.RootCAs.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("CA file %s contains no PEM certificate", s.CAFile.Value)
 	}
-	return &tls.Config{RootCAs: pool, ServerName: s.ServerName, MinVersion: tls.VersionTLS12}, nil
+	return conf, nil
 }

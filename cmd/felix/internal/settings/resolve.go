@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"strings"
 
 	"felix.dev/felix/client"
@@ -64,6 +66,11 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	if path == "" {
 		looked = src.candidates()
 		path = findContextFile(looked)
+		// A container under an arbitrary UID may be unable to search /data. That does not imply a context file.
+		addressed := len(f.Addr) > 0 || cmp.Or(f.Admin, getenv(EnvAddr), getenv(EnvAdmin)) != ""
+		if _, err := os.Stat(path); addressed && errors.Is(err, fs.ErrPermission) {
+			path = ""
+		}
 	}
 	var file ContextFile
 	if path != "" {
