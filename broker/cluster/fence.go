@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/clusterid"
 )
 
 // surveyPeers contacts every known peer address once. It returns the other brokers that are
@@ -41,7 +42,7 @@ func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 // it. The fence is stored, so that old members cannot form a majority while that cluster is down.
 func (c *Cluster) fenceIfSuperseded(err error) {
 	refused, ok := errors.AsType[*peer.RefusedError](err)
-	if !ok || refused.Reason != peer.RefusedCluster || !supersedes(refused.Cluster, c.cfg.Book.Cluster()) {
+	if !ok || refused.Reason != peer.RefusedCluster || !clusterid.Supersedes(refused.Cluster, c.cfg.Book.Cluster()) {
 		return
 	}
 	if err := c.cfg.Book.update(func(p *page) { p.SupersededBy = refused.Cluster }); err != nil {

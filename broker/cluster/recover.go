@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/clusterid"
 )
 
 // Recovery requests the forced recovery of a cluster from one broker. Every broker can be given
@@ -27,7 +28,7 @@ func (b *Book) Recovering() bool { return b.written().Recovering }
 func (c *Cluster) beginRecovery() error {
 	r, stored := c.cfg.Recover, c.cfg.Book.written()
 	switch {
-	case r == nil || r.Survivor != c.cfg.Self.Node || stored.Recovering || supersedes(stored.Cluster, r.Cluster):
+	case r == nil || r.Survivor != c.cfg.Self.Node || stored.Recovering || clusterid.Supersedes(stored.Cluster, r.Cluster):
 		return nil
 	case stored.Cluster == "": // the survivor's volume was replaced, or the wrong broker was named
 		c.cfg.Log.Warn("this broker is named as the survivor of a forced recovery but has no data; it can only join a running cluster")
@@ -49,7 +50,7 @@ func (c *Cluster) beginRecovery() error {
 	if err := c.Err(); err != nil {
 		return err
 	}
-	id := successorID(stored.Cluster)
+	id := clusterid.Successor(stored.Cluster)
 	c.cfg.Log.Warn("starting a forced recovery; changes that this broker did not receive are lost", "from", stored.Cluster, "cluster", id)
 	return c.cfg.Book.update(func(p *page) { p.Cluster, p.Recovering = id, true })
 }

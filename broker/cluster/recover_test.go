@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/clusterid"
 )
 
 func resumes(c *Config) { c.ResumeOffset = func(uint64) uint64 { return 1 << 50 } }
@@ -82,7 +84,7 @@ func TestForcedRecoveryResumesAfterInterruptions(t *testing.T) {
 	c.stop()
 
 	b.must(request)
-	if got := b.cluster.State().Cluster(); got != id || !supersedes(id, old) || b.cluster.cfg.Book.Recovering() {
+	if got := b.cluster.State().Cluster(); got != id || !clusterid.Supersedes(id, old) || b.cluster.cfg.Book.Recovering() {
 		t.Fatalf("cluster %s became %s and then %s", old, id, got)
 	}
 	c.wipe()

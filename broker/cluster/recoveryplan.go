@@ -3,6 +3,8 @@ package cluster
 import (
 	"maps"
 	"slices"
+
+	"felix.dev/felix/internal/clusterid"
 )
 
 // RecoveryPlan describes a forced recovery from one broker.
@@ -14,7 +16,9 @@ type RecoveryPlan struct {
 }
 
 // RecoveredFrom reports whether the cluster had the given id before a forced recovery.
-func (p RecoveryPlan) RecoveredFrom(cluster string) bool { return supersedes(p.Cluster, cluster) }
+func (p RecoveryPlan) RecoveredFrom(cluster string) bool {
+	return clusterid.Supersedes(p.Cluster, cluster)
+}
 
 // PlanRecovery describes a forced recovery from this broker, or returns why it is impossible.
 func (b *Book) PlanRecovery() (RecoveryPlan, error) {

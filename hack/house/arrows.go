@@ -25,6 +25,7 @@ var level = map[string]int{
 	"broker/internal/oidc":     3,
 
 	"internal/buildinfo": 0,
+	"internal/clusterid": 0,
 	"internal/freeport":  0,
 	"internal/transport": 0,
 
@@ -132,7 +133,7 @@ var only = map[string][]string{
 // reconciler is what a controller is made of.
 var reconciler = []string{
 	"api/v1alpha1", "broker/admin", "controllers/autoscale", "controllers/desired", "controllers/fleet", "controllers/pki",
-	"controllers/plan", "controllers/status",
+	"controllers/plan", "controllers/status", "internal/clusterid",
 }
 
 // outside lists, for packages that must stay light, the modules beyond the standard library that they may

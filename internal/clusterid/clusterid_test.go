@@ -1,10 +1,10 @@
-package cluster
+package clusterid
 
 import "testing"
 
 func TestSupersedes(t *testing.T) {
-	first := successorID("ab12")
-	second := successorID(first)
+	first := Successor("ab12")
+	second := Successor(first)
 	for _, c := range []struct {
 		id, old string
 		want    bool
@@ -14,12 +14,12 @@ func TestSupersedes(t *testing.T) {
 		{second, "ab12", true},
 		{"ab12", first, false},
 		{first, first, false},
-		{first, successorID("ab12"), false},
+		{first, Successor("ab12"), false},
 		{first, "cd34", false},
 		{first, "", false},
 	} {
-		if got := supersedes(c.id, c.old); got != c.want {
-			t.Errorf("supersedes(%q, %q) = %v", c.id, c.old, got)
+		if got := Supersedes(c.id, c.old); got != c.want {
+			t.Errorf("Supersedes(%q, %q) = %v", c.id, c.old, got)
 		}
 	}
 }
@@ -27,7 +27,7 @@ func TestSupersedes(t *testing.T) {
 func FuzzSupersedes(f *testing.F) {
 	f.Add("ab12-r1-00", "ab12")
 	f.Fuzz(func(t *testing.T, a, b string) {
-		if supersedes(a, b) && supersedes(b, a) {
+		if Supersedes(a, b) && Supersedes(b, a) {
 			t.Errorf("%q and %q would fence each other", a, b)
 		}
 	})

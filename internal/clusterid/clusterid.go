@@ -1,0 +1,35 @@
+package clusterid
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// parse returns the id that a cluster was bootstrapped with and its number of recoveries.
+func parse(id string) (origin string, recoveries uint64) {
+	origin, rest, _ := strings.Cut(id, "-r")
+	count, _, _ := strings.Cut(rest, "-")
+	recoveries, err := strconv.ParseUint(count, 10, 63)
+	if err != nil {
+		return origin, 0
+	}
+	return origin, recoveries
+}
+
+// Successor returns the id for a cluster recovered from id. The random part keeps two
+// recoveries from different survivors apart.
+func Successor(id string) string {
+	var nonce [4]byte
+	_, _ = rand.Read(nonce[:]) // never fails
+	origin, recoveries := parse(id)
+	return fmt.Sprintf("%s-r%d-%x", origin, recoveries+1, nonce)
+}
+
+// Supersedes reports whether id has the same origin as old and more recoveries.
+func Supersedes(id, old string) bool {
+	origin, recoveries := parse(id)
+	oldOrigin, oldRecoveries := parse(old)
+	return old != "" && origin == oldOrigin && recoveries > oldRecoveries
+}
