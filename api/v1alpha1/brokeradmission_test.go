@@ -40,12 +40,15 @@ spec:
 
 func brokerExamples() []example {
 	const (
-		single = "image: felix\nreplicas: 1\nvoters: 1\nquorum: {replicationFactor: 1}\n"
-		relay  = "image: felix\nreplicas: 0\nupstream: {brokerRef: {name: main}}\n"
-		away   = "image: felix\nupstream: {address: 'felix.example:5000', caBundle: PEM, tokenSecretRef: {name: t}}\n"
-		oidc   = "image: felix\nauth:\n oidc:\n - {tenant: a, issuer: 'https://a', audiences: [a], permissionsClaim: p}\n"
-		disk   = "image: felix\nstorage: {size: 10Gi, storageClassName: fast}\n"
-		scaled = "image: felix\nreplicas: 6\nautoscaling: {mode: Internal, maxReplicas: 9, metrics: [{type: Connections, target: 500}]}\n"
+		single  = "image: felix\nreplicas: 1\nvoters: 1\nquorum: {replicationFactor: 1}\n"
+		volumes = "image: felix\nstorage: {size: 1Gi}\n"
+		backup  = volumes + "backup: {destination: {url: 's3://b/p'}, "
+		restore = volumes + "restore: {source: {url: 's3://b'}}"
+		relay   = "image: felix\nreplicas: 0\nupstream: {brokerRef: {name: main}}\n"
+		away    = "image: felix\nupstream: {address: 'felix.example:5000', caBundle: PEM, tokenSecretRef: {name: t}}\n"
+		oidc    = "image: felix\nauth:\n oidc:\n - {tenant: a, issuer: 'https://a', audiences: [a], permissionsClaim: p}\n"
+		disk    = "image: felix\nstorage: {size: 10Gi, storageClassName: fast}\n"
+		scaled  = "image: felix\nreplicas: 6\nautoscaling: {mode: Internal, maxReplicas: 9, metrics: [{type: Connections, target: 500}]}\n"
 	)
 	return []example{
 		{name: "the least", to: "image: felix"},
@@ -155,6 +158,16 @@ func brokerExamples() []example {
 		{name: "a least below the voters", to: "image: felix\nautoscaling: {mode: 'Off', minReplicas: 2, maxReplicas: 4}", want: "minReplicas must be at least voters"},
 		{name: "a most below the voters", to: "image: felix\nautoscaling: {mode: 'Off', maxReplicas: 2}", want: "maxReplicas must be at least voters"},
 		{name: "a least of relays", to: relay + "autoscaling: {mode: 'Off', minReplicas: 1, maxReplicas: 4}"},
+
+		{name: "backups", to: backup + "schedule: '0 3 * * *', retention: {keep: 7, keepWithin: 720h}}"},
+		{name: "schedule with seconds", to: backup + "schedule: '0 0 3 * * *'}", want: "five cron fields"},
+		{name: "zero staleAfter", to: backup + "schedule: '@daily', staleAfter: 0s}", want: "staleAfter must be at least"},
+		{name: "zero keepWithin", to: backup + "schedule: '@daily', retention: {keepWithin: 0s}}", want: "keepWithin must be at least"},
+		{name: "restore", to: restore},
+		{name: "restore removed", from: restore, to: volumes},
+		{name: "restore added", from: volumes, to: restore, want: "restore cannot be added"},
+		{name: "restore from a directory", to: volumes + "restore: {source: {url: /tmp}}", want: "source.url"},
+		{name: "recovery without storage", to: "image: felix\nrecovery: {clusterID: a, survivor: felix-0}", want: "require spec.storage"},
 
 		{name: "an update strategy", to: "image: felix\nupdateStrategy: {type: Supervised, perBrokerTimeout: 1h}"},
 		{name: "an update without time", to: "image: felix\nupdateStrategy: {perBrokerTimeout: 0s}", want: "perBrokerTimeout must be greater than 0"},

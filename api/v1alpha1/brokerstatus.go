@@ -35,7 +35,7 @@ type FelixBrokerStatus struct {
 	Selector string `json:"selector,omitempty"`
 
 	// ID assigned when the cluster was bootstrapped. The operator uses it to detect volumes that belong to another
-	// cluster.
+	// cluster. A forced recovery adds a suffix.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	ClusterID string `json:"clusterID,omitempty"`
@@ -78,6 +78,18 @@ type FelixBrokerStatus struct {
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=100
 	Brokers []BrokerStatus `json:"brokers,omitempty"`
+
+	// Last success and last error of the backups that spec.backup configures.
+	// +optional
+	Backup *BackupStatus `json:"backup,omitempty"`
+
+	// Progress of spec.restore.
+	// +optional
+	Restore *OperationStatus `json:"restore,omitempty"`
+
+	// Progress of spec.recovery. The phase is Failed if the operator rejected the request.
+	// +optional
+	Recovery *RecoveryStatus `json:"recovery,omitempty"`
 
 	// Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
 	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported and HistoryConsistent.

@@ -107,7 +107,7 @@ const (
 	ReasonHibernating         = "Hibernating"
 	ReasonWaking              = "Waking"
 	ReasonTerminating         = "Terminating" // waiting for a pod to terminate
-	ReasonRestoring           = "Restoring"   // a lost broker is being replaced
+	ReasonRestoring           = "Restoring"   // a lost broker is being replaced, or a restore or recovery is running
 	ReasonChangingQuorum      = "ChangingQuorum"
 	ReasonRebalancing         = "Rebalancing"
 	ReasonBrokerNotRecovering = "BrokerNotRecovering"

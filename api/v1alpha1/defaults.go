@@ -31,6 +31,9 @@ func (b *FelixBroker) Default() {
 		absent(&s.Storage.WhenDeleted, ClaimRetain)
 		absent(&s.Storage.WhenScaled, ClaimDelete)
 	}
+	if s.Backup != nil {
+		absent(&s.Backup.StaleAfter, duration(26*time.Hour))
+	}
 	if s.Autoscaling != nil {
 		s.Autoscaling.fill()
 	}

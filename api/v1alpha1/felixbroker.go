@@ -60,6 +60,8 @@ type FelixBrokerList struct {
 // +kubebuilder:validation:XValidation:rule="quantity(string(self.delivery.fanoutBatch.maxBytes)).compareTo(quantity(string(self.delivery.subscriberQueue.maxBytes))) <= 0",message="fanoutBatch.maxBytes must be at most subscriberQueue.maxBytes",fieldPath=.delivery.fanoutBatch.maxBytes
 // +kubebuilder:validation:XValidation:rule="!has(self.autoscaling) || has(self.upstream) || !has(self.autoscaling.minReplicas) || self.autoscaling.minReplicas >= (has(self.voters) ? self.voters : 3)",message="autoscaling.minReplicas must be at least voters (default 3)",fieldPath=.autoscaling.minReplicas
 // +kubebuilder:validation:XValidation:rule="!has(self.autoscaling) || has(self.upstream) || self.autoscaling.maxReplicas >= (has(self.voters) ? self.voters : 3)",message="autoscaling.maxReplicas must be at least voters (default 3)",fieldPath=.autoscaling.maxReplicas
+// +kubebuilder:validation:XValidation:rule="has(self.storage) || !(has(self.backup) || has(self.restore) || has(self.recovery))",message="backup, restore and recovery require spec.storage"
+// +kubebuilder:validation:XValidation:rule="!has(self.restore) || has(oldSelf.restore)",message="restore cannot be added after creation; create a new FelixBroker, or run felix backup restore",fieldPath=.restore
 type FelixBrokerSpec struct {
 	// Container image of the brokers. Changing it restarts the brokers.
 	// +required
@@ -95,6 +97,21 @@ type FelixBrokerSpec struct {
 	// be added or removed after creation.
 	// +optional
 	Storage *Storage `json:"storage,omitempty"`
+
+	// Scheduled backups to S3-compatible storage. Requires storage. Can be changed without restarting the brokers.
+	// +optional
+	Backup *Backup `json:"backup,omitempty"`
+
+	// Backup to restore once, after the cluster is bootstrapped. FelixStreams and scheduled backups wait until the
+	// restore has completed. Requires storage. Can be changed or removed, but not added after creation.
+	// +optional
+	Restore *Restore `json:"restore,omitempty"`
+
+	// Forced recovery from one broker after quorum is permanently lost. It can lose acknowledged records and cannot be
+	// undone. Set it with kubectl felix recover --survivor, which lists the losses. Remove it when the cluster is healthy
+	// again, which restarts the brokers.
+	// +optional
+	Recovery *Recovery `json:"recovery,omitempty"`
 
 	// Compute resources of the broker container. GOMEMLIMIT is set to 85% of the memory limit unless podTemplate sets
 	// it. Changing it restarts the brokers.

@@ -33,6 +33,8 @@ topologySpreadConstraints: [{maxSkew: 1, minDomains: 1, topologyKey: zone, whenU
 podTemplate: {labels: {a: b}, spec: {containers: []}}
 autoscaling: {mode: Internal, minReplicas: 3, maxReplicas: 9, metrics: [{type: Connections, target: 500}], scaleUp: {maxStep: 1, stabilizationWindow: 1s, cooldown: 1s}, scaleDown: {maxStep: 1, stabilizationWindow: 1s, cooldown: 1s}}
 updateStrategy: {perBrokerTimeout: 1h}
+backup: {schedule: '@daily', destination: {url: 's3://b'}, staleAfter: 1h, retention: {keep: 1, keepWithin: 1h}}
+recovery: {clusterID: a, survivor: a-0, attempt: 1}
 `, func() any { return new(v1alpha1.FelixBroker) }},
 		{"FelixStream", "felixstreams", `
 brokerRef: {name: felix}

@@ -29,6 +29,11 @@ package main
 // +kubebuilder:rbac:groups="",resources=persistentvolumeclaims,verbs=get;list;watch;patch;delete
 // +kubebuilder:rbac:groups=events.k8s.io,resources=events,verbs=create;patch
 //
+// Backups and restores run as Jobs.
+//
+// +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=get;create;patch;delete
+// +kubebuilder:rbac:groups=batch,resources=jobs,verbs=get;list;create;patch;delete
+//
 // The operator checks that a relay pool has permissions on its upstream's streams.
 //
 // +kubebuilder:rbac:groups=authorization.k8s.io,resources=localsubjectaccessreviews,verbs=create

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -97,6 +98,12 @@ type (
 		Groups   int32    `json:"groups"`
 		Replicas int32    `json:"replicas,omitempty"`
 		Voters   int32    `json:"voters,omitempty"`
+
+		Recover configRecover `json:"recover,omitzero"`
+	}
+	configRecover struct {
+		Cluster  string `json:"cluster"`
+		Survivor string `json:"survivor"`
 	}
 )
 
@@ -157,6 +164,12 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 	case b.IsRelay():
 		c.DataDir, c.Cluster, c.Relay, c.Postgres = "", nil, relayConfig(b, f), configPostgres{}
 		c.Streams.OnFull = relayOnFull(b)
+	case b.RecoveryPhase() == v1alpha1.OperationRunning, b.RecoveryPhase() == v1alpha1.OperationCompleted:
+		r := b.Spec.Recovery
+		c.Cluster.Recover = configRecover{Cluster: r.ClusterID, Survivor: r.Survivor}
+		if addr := PodHost(b, r.Survivor) + port(PortPeer); !slices.Contains(c.Cluster.Join, addr) {
+			c.Cluster.Join = append(c.Cluster.Join, addr)
+		}
 	case mayBootstrap(b, f):
 		c.Cluster.Founder = PodName(b, 0)
 	}

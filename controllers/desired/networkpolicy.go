@@ -10,7 +10,7 @@ import (
 )
 
 // NetworkPolicy says who may reach what of the pods: clients the UDP port, from anywhere, as they may be outside; the
-// brokers' own port only the same broker's pods; the admin those and the operator's namespace; health, which says
+// brokers' own port only the same broker's pods; the admin those, backup Jobs and the operator's namespace; health, which says
 // nothing secret, anybody, as kubelets and Prometheus are not pods or not of a known namespace.
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {
 	own := networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: Selector(b)}}
@@ -19,6 +19,9 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 		admin = ingress(corev1.ProtocolTCP, PortAdmin, own, networkingv1.NetworkPolicyPeer{
 			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: f.OperatorNamespace}},
 		})
+		if b.Spec.Backup != nil || b.Spec.Restore != nil {
+			admin.From = append(admin.From, networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: JobSelector(b)}})
+		}
 	}
 	rules := []networkingv1.NetworkPolicyIngressRule{ingress(corev1.ProtocolUDP, QUICPort(b))}
 	if !b.IsRelay() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -133,11 +134,11 @@ func (r *Reconciler) send(ctx context.Context, b *v1alpha1.FelixBroker, wanted c
 	return object.GetGeneration(), nil
 }
 
-// reader is where an object is read from: objects of the whole cluster, and those of kinds that may not be there, are
+// reader is where an object is read from: Jobs, CronJobs, objects of the whole cluster, and those of kinds that may not be there, are
 // not kept in memory.
 func (r *Reconciler) reader(object client.Object) client.Reader {
 	switch object.(type) {
-	case *rbacv1.ClusterRoleBinding, *unstructured.Unstructured:
+	case *rbacv1.ClusterRoleBinding, *batchv1.CronJob, *batchv1.Job, *unstructured.Unstructured:
 		return r.cfg.Live
 	default:
 		return r.cfg.Client

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -48,6 +49,7 @@ func newBench(t *testing.T, hooks interceptor.Funcs, objects ...client.Object) *
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{
 		appsv1.AddToScheme,
+		batchv1.AddToScheme,
 		corev1.AddToScheme,
 		networkingv1.AddToScheme,
 		policyv1.AddToScheme,

@@ -90,6 +90,16 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1
 	r.recordEvents(b, all)
 }
 
+// recordBackupEvents warns when backups begin to fail and when a forced recovery changes its phase.
+func (r *Reconciler) recordBackupEvents(b *v1alpha1.FelixBroker, was *v1alpha1.FelixBrokerStatus) {
+	if s := b.Status.Backup; s != nil && s.Error != "" && (was.Backup == nil || was.Backup.Error == "") {
+		r.event(b, corev1.EventTypeWarning, "BackupFailed", s.Error)
+	}
+	if s := b.Status.Recovery; s != nil && (was.Recovery == nil || *was.Recovery != *s) {
+		r.event(b, corev1.EventTypeWarning, "ForcedRecovery", s.Message)
+	}
+}
+
 // startupGrace is how long a new FelixBroker may be unhealthy without warnings.
 const startupGrace = 5 * time.Minute
 

@@ -18,6 +18,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/plan"
+	"felix.dev/felix/internal/clusterid"
 )
 
 // input is what was seen, in the planner's words.
@@ -25,6 +26,9 @@ func (r *Reconciler) input(ctx context.Context, b *v1alpha1.FelixBroker, s *seen
 	o := plan.Observed{
 		Now: r.cfg.Clock.Now(), Name: desired.StatefulSetName(b),
 		Cluster: s.cluster, ClusterID: b.Status.ClusterID, Memory: r.memory.of(b.UID),
+	}
+	if s.cluster != nil && clusterid.Supersedes(s.cluster.Cluster, o.ClusterID) {
+		o.ClusterID = s.cluster.Cluster
 	}
 	if s.set != nil {
 		o.StatefulSet = &plan.StatefulSet{

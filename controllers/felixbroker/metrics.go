@@ -16,6 +16,8 @@ type instruments struct {
 	conditions *prometheus.GaugeVec
 	brokers    *prometheus.GaugeVec
 	calls      *prometheus.CounterVec
+
+	backupTime, backupStale *prometheus.GaugeVec
 }
 
 func newInstruments() *instruments {
@@ -45,12 +47,20 @@ func newInstruments() *instruments {
 			Name: "felix_operator_broker_polls_total",
 			Help: "Status polls of broker clusters and relays, by result (answered or failed).",
 		}, []string{"result"}),
+		backupTime: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "felix_operator_backup_last_success_timestamp_seconds",
+			Help: "Unix time of the last successful backup of each FelixBroker with spec.backup, or 0 if there is none.",
+		}, broker),
+		backupStale: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "felix_operator_backup_stale",
+			Help: "1 if no backup of the FelixBroker has succeeded for spec.backup.staleAfter, otherwise 0.",
+		}, broker),
 	}
 }
 
 // register has a registry show them.
 func (m *instruments) register(registry prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.applied, m.actions, m.statuses, m.conditions, m.brokers, m.calls} {
+	for _, c := range []prometheus.Collector{m.applied, m.actions, m.statuses, m.conditions, m.brokers, m.calls, m.backupTime, m.backupStale} {
 		if err := registry.Register(c); err != nil {
 			return err
 		}
@@ -77,6 +87,22 @@ func (m *instruments) show(b *v1alpha1.FelixBroker) {
 	} {
 		m.brokers.WithLabelValues(which, b.Namespace, b.Name).Set(float64(n))
 	}
+	m.showBackup(b)
+}
+
+func (m *instruments) showBackup(b *v1alpha1.FelixBroker) {
+	s := b.Status.Backup
+	if s == nil {
+		m.backupTime.DeleteLabelValues(b.Namespace, b.Name)
+		m.backupStale.DeleteLabelValues(b.Namespace, b.Name)
+		return
+	}
+	stale := 0.0
+	if s.Stale {
+		stale = 1
+	}
+	m.backupTime.WithLabelValues(b.Namespace, b.Name).Set(float64(max(s.LastSuccessTime.Unix(), 0)))
+	m.backupStale.WithLabelValues(b.Namespace, b.Name).Set(stale)
 }
 
 // forget ends the numbers of a FelixBroker that is no more.
@@ -84,4 +110,6 @@ func (m *instruments) forget(namespace, name string) {
 	of := prometheus.Labels{"namespace": namespace, "name": name}
 	m.conditions.DeletePartialMatch(of)
 	m.brokers.DeletePartialMatch(of)
+	m.backupTime.DeletePartialMatch(of)
+	m.backupStale.DeletePartialMatch(of)
 }

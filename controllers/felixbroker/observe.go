@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/fleet"
+	"felix.dev/felix/internal/clusterid"
 )
 
 // ReplicasAnnotation on the StatefulSet is how many replicas the operator has given it. Somebody who scales the
@@ -119,7 +120,7 @@ func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, 
 	}
 	r.metrics.calls.WithLabelValues("answered").Inc()
 	// Brokers without volumes form another cluster each time that all of them have stopped.
-	if id := b.Status.ClusterID; id != "" && status.Cluster != "" && status.Cluster != id && b.HasStorage() {
+	if id := b.Status.ClusterID; id != "" && status.Cluster != "" && status.Cluster != id && b.HasStorage() && !clusterid.Supersedes(status.Cluster, id) {
 		s.foreign = status.Cluster
 		s.trouble = fmt.Errorf("brokers report cluster ID %s, expected %s", status.Cluster, id)
 		return

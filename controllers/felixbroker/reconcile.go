@@ -62,6 +62,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	} else {
 		r.work(ctx, &b, o)
 	}
+	o.failed(r.reconcileJobs(ctx, &b, o))
 	if protected != "" {
 		o.plan.Waits = append([]plan.Wait{{
 			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonDeleting, Message: protected, Stopped: true,

@@ -33,6 +33,7 @@ type outcome struct {
 	services     []corev1.Service
 	nodes        []string
 	zones        map[string]string // by node
+	jobs         *status.Jobs
 	failures     []error
 }
 
@@ -47,7 +48,7 @@ func (o *outcome) failed(err error) {
 func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Observation {
 	s := status.Observation{
 		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreign,
-		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodes,
+		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodes, Jobs: o.jobs,
 	}
 	if o.input.Name != "" {
 		s.Target, s.Scaling = new(o.target), o.scaling
@@ -117,5 +118,6 @@ func (r *Reconciler) writeStatus(ctx context.Context, b *v1alpha1.FelixBroker, i
 	// Only what is written is told: otherwise it would be told again.
 	b.Status = is
 	r.recordConditionEvents(b, was.Status.Conditions)
+	r.recordBackupEvents(b, &was.Status)
 	return nil
 }

@@ -63,6 +63,10 @@ func decide(s *situation) decision {
 	if d.stopped = impediment(s); d.stopped != nil {
 		return d
 	}
+	if d.stopped = awaitedRestore(s); d.stopped != nil {
+		d.waits = true
+		return d
+	}
 	if s.silent != nil {
 		d.stopped, d.waits = s.silent, true
 		return d
@@ -103,6 +107,18 @@ func impediment(s *situation) *status.StreamProblem {
 	default:
 		return nil
 	}
+}
+
+// awaitedRestore keeps a FelixStream from creating an empty stream under a name that a restore needs, and from changing
+// a stream that is still being restored.
+func awaitedRestore(s *situation) *status.StreamProblem {
+	switch {
+	case s.broker.Restoring():
+		return stop(v1alpha1.ReasonRestoring, "waiting for FelixBroker %s to complete spec.restore", s.broker.Name)
+	case s.actual != nil && s.actual.Restore.Pending:
+		return stop(v1alpha1.ReasonRestoring, "the restore of stream %s is incomplete; if it is not running, repeat it or delete the stream", wireName(s.stream))
+	}
+	return nil
 }
 
 // create decides about a stream that is not there.

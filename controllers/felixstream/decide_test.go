@@ -157,3 +157,20 @@ func TestAConflictNamesTheFirst(t *testing.T) {
 		t.Errorf("got %q", got.Message)
 	}
 }
+
+func TestStreamWaitsForRestore(t *testing.T) {
+	s := &situation{stream: newStream(), broker: newBroker()}
+	expect := func(want told) {
+		t.Helper()
+		if got := recordEvent(decide(s)); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+	s.broker.Spec.Restore = &v1alpha1.Restore{}
+	expect(told{stopped: v1alpha1.ReasonRestoring, waits: true})
+	s.broker.Status.Restore = &v1alpha1.OperationStatus{Phase: v1alpha1.OperationCompleted}
+	s.actual = has(s.stream, func(a *admin.Stream) { a.Spec.Owner.UID, a.Restore.Pending = "old", true })
+	expect(told{stopped: v1alpha1.ReasonRestoring, waits: true})
+	s.actual.Restore.Pending = false
+	expect(told{call: callUpdate, event: "StreamAdopted"})
+}

@@ -20,6 +20,8 @@ type Desired struct {
 	Update           v1alpha1.UpdateType
 	PerBrokerTimeout time.Duration
 	State            v1alpha1.State
+	// Survivor is the pod from which an accepted forced recovery is in progress, or "".
+	Survivor string
 }
 
 // defaultTimeout is spec.updateStrategy.perBrokerTimeout where it is absent.
@@ -31,6 +33,9 @@ func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 		Replicas: b.Replicas(), ReplicationFactor: b.ReplicationFactor(), Voters: b.Voters(),
 		Update: b.Spec.UpdateStrategy.Type, PerBrokerTimeout: b.Spec.UpdateStrategy.PerBrokerTimeout.Duration,
 		State: b.Spec.State,
+	}
+	if b.RecoveryPhase() == v1alpha1.OperationRunning {
+		d.Survivor = b.Spec.Recovery.Survivor
 	}
 	if d.Update == "" {
 		d.Update = v1alpha1.UpdateOrdered

@@ -30,6 +30,8 @@ func Next(o Observed, d Desired) Plan {
 		p = v.create()
 	case d.State == v1alpha1.StateHibernated:
 		p = v.decide(v.hibernate)
+	case d.Survivor != "":
+		p = v.decide(v.grow, v.forceRecovery)
 	default:
 		p = v.decide(v.grow, v.undrain, v.restore, v.abandon, v.leavers, v.roll, v.quorum, v.shrink, v.balance)
 		v.allowEvictions(&p)

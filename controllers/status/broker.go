@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
+	"felix.dev/felix/internal/clusterid"
 )
 
 // Broker is the whole status of a FelixBroker. What was observed before and cannot be observed now (the cluster's id, who
@@ -27,6 +28,9 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 		Listeners:           listenerStatuses(b, &o),
 		Certificates:        certificateStatuses(b, &o),
 		Brokers:             brokerStatuses(b, &o, peers),
+		Backup:              backupStatus(b, &o),
+		Restore:             restoreStatus(b, &o),
+		Recovery:            recoveryStatus(b, &o),
 		Conditions:          conditions(b, &o, peers),
 	}
 	if o.Cluster != nil {
@@ -50,7 +54,7 @@ func conditions(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []metav1.
 		v1alpha1.ConditionReady:                ready(b, o),
 		v1alpha1.ConditionHealthy:              healthy(b, o, peers),
 		v1alpha1.ConditionQuorumHealthy:        quorumHealthy(b, o),
-		v1alpha1.ConditionProgressing:          progressing(b, o),
+		v1alpha1.ConditionProgressing:          whileRestoring(progressing(b, o), b, o),
 		v1alpha1.ConditionScaleSafe:            scaleSafe(b, o),
 		v1alpha1.ConditionStorageReady:         storageReady(b, o),
 		v1alpha1.ConditionCertificatesValid:    certificatesValid(b, o, peers),
@@ -67,9 +71,9 @@ func conditions(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []metav1.
 	return merge(b.Status.Conditions, v1alpha1.BrokerConditions(), verdicts, b.Generation, o.Now)
 }
 
-// clusterID stays once it is known; but brokers that keep nothing are another cluster after all of them have stopped.
+// clusterID changes only after a forced recovery, or after all brokers of a cluster without storage have stopped.
 func clusterID(b *v1alpha1.FelixBroker, o *Observation) string {
-	if o.Cluster == nil || o.Cluster.Cluster == "" || b.Status.ClusterID != "" && b.HasStorage() {
+	if o.Cluster == nil || o.Cluster.Cluster == "" || b.Status.ClusterID != "" && b.HasStorage() && !clusterid.Supersedes(o.Cluster.Cluster, b.Status.ClusterID) {
 		return b.Status.ClusterID
 	}
 	return o.Cluster.Cluster

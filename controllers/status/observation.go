@@ -49,6 +49,9 @@ type Observation struct {
 	// CertificateTrouble is what is the matter with a certificate that somebody else makes; nil: nothing is.
 	CertificateTrouble *Trouble
 
+	// Jobs is nil if the backup and restore Jobs were not read.
+	Jobs *Jobs
+
 	// Services are those of the FelixBroker, and NodeAddresses the addresses of the nodes that a client can reach a
 	// NodePort listener at.
 	Services      []corev1.Service

@@ -45,6 +45,7 @@ export E2E_IMAGE=$image E2E_IMAGE_NEXT=$image-next
 E2E_HELM=$(hack/tool.sh helm)
 hack/need.sh postgres
 E2E_POSTGRES=$(compgen -G '/usr/lib/postgresql/*/bin' | sort -V | tail -1) # the nodes have the folders of this machine
+if seaweedfs=$(hack/prebuilt.sh seaweedfs); then export E2E_SEAWEEDFS=$seaweedfs/weed; fi
 export E2E_POSTGRES E2E_HELM E2E_PLUGIN=$PWD/bin/kubectl-felix E2E_POWER=$cluster E2E_ARTIFACTS=${E2E_ARTIFACTS:-$PWD/dist/e2e}
 cd test/e2e
 "$cluster" run "$work/e2e.test" -test.v -test.timeout "${E2E_TIMEOUT:-60m}" "$@" &

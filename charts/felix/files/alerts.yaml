@@ -166,6 +166,14 @@ groups:
           summary: Prometheus does not scrape all ready pods of FelixBroker {{ $labels.namespace }}/{{ $labels.name }}.
           description: Alerts that use their metrics cannot fire. Check that Prometheus selects the brokers' PodMonitor.
           runbook: docs/operations/alerts.md#felixbrokersnotscraped
+      - alert: FelixBackupStale
+        expr: felix_operator_backup_stale == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has no recent backup.
+          description: No backup has succeeded for spec.backup.staleAfter. Check status.backup and the backup Jobs.
+          runbook: docs/operations/alerts.md#felixbackupstale
       - alert: FelixOperatorActionsFail
         expr: sum by (action) (increase(felix_operator_actions_total{result="failed"}[15m])) > 3
         for: 15m

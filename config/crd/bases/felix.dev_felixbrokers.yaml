@@ -376,6 +376,162 @@ spec:
                 - message: autoscaling.metrics must not be empty unless mode is Off
                   rule: self.mode == 'Off' || (has(self.metrics) && size(self.metrics)
                     > 0)
+              backup:
+                description: Scheduled backups to S3-compatible storage. Requires
+                  storage. Can be changed without restarting the brokers.
+                properties:
+                  destination:
+                    description: Location to which backups are written. Use a separate
+                      one for each FelixBroker.
+                    properties:
+                      caConfigMap:
+                        description: Name of a ConfigMap whose key ca.crt contains
+                          the CA certificates of the server. Defaults to the system
+                          roots.
+                        maxLength: 253
+                        type: string
+                      credentialsSecret:
+                        description: |-
+                          Name of a Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and optionally AWS_SESSION_TOKEN. If
+                          unset, the pod uses the workload identity of the brokers' ServiceAccount or the instance role of its node.
+                        maxLength: 253
+                        type: string
+                      endpoint:
+                        description: URL of the S3-compatible server. Defaults to
+                          Amazon S3.
+                        maxLength: 1024
+                        pattern: ^https?://[^/@\s]+/?$
+                        type: string
+                      region:
+                        description: Region of the bucket. If unset, it is detected.
+                        maxLength: 63
+                        type: string
+                      url:
+                        description: Bucket and optional prefix, as s3://BUCKET/PREFIX.
+                          The bucket must exist.
+                        maxLength: 1024
+                        pattern: ^s3://[^/@\s]+(/.*)?$
+                        type: string
+                    required:
+                    - url
+                    type: object
+                  exclude:
+                    description: Streams to omit, as TENANT/NAMESPACE/NAME.
+                    items:
+                      maxLength: 800
+                      pattern: ^[^/]+/[^/]+/[^/]+$
+                      type: string
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-list-type: set
+                  resources:
+                    description: Compute resources of the backup pod. If unset, it
+                      requests 50m CPU and 256Mi of memory and is limited to 1Gi.
+                    properties:
+                      claims:
+                        description: |-
+                          Dynamic resource claims that the broker container uses, defined in podTemplate.spec.resourceClaims. Changing them
+                          restarts the brokers.
+                        items:
+                          description: ResourceClaim references one entry in PodSpec.ResourceClaims.
+                          properties:
+                            name:
+                              description: |-
+                                Name must match the name of one entry in pod.spec.resourceClaims of
+                                the Pod where this field is used. It makes that resource available
+                                inside a container.
+                              type: string
+                            request:
+                              description: |-
+                                Request is the name chosen for a request in the referenced claim.
+                                If empty, everything from the claim is made available, otherwise
+                                only the result of this request.
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          x-kubernetes-int-or-string: true
+                        description: Resource limits of the broker container, such
+                          as cpu and memory. Changing them restarts the brokers.
+                        maxProperties: 8
+                        type: object
+                        x-kubernetes-validations:
+                        - message: resources.limits must be valid quantities
+                          rule: self.all(name, isQuantity(string(self[name])))
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          x-kubernetes-int-or-string: true
+                        description: Resource requests of the broker container, such
+                          as cpu and memory. Changing them restarts the brokers.
+                        maxProperties: 8
+                        type: object
+                        x-kubernetes-validations:
+                        - message: resources.requests must be valid quantities
+                          rule: self.all(name, isQuantity(string(self[name])))
+                    type: object
+                  retention:
+                    description: Backups to retain. The others are deleted after each
+                      successful backup. If unset, all are retained.
+                    properties:
+                      keep:
+                        description: Number of newest backups to retain.
+                        format: int32
+                        maximum: 100000
+                        minimum: 1
+                        type: integer
+                      keepWithin:
+                        description: Age up to which backups are retained, as a duration
+                          such as 720h (30 days).
+                        maxLength: 32
+                        pattern: ^([0-9]+(\.[0-9]+)?(s|m|h))+$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: backup.retention.keepWithin must be at least 1m
+                          rule: duration(self) >= duration('1m')
+                    type: object
+                  schedule:
+                    description: Schedule in the cron format of a CronJob, in UTC,
+                      such as "0 3 * * *" or "@hourly".
+                    maxLength: 128
+                    type: string
+                    x-kubernetes-validations:
+                    - message: backup.schedule must have five cron fields or be a
+                        macro such as @daily
+                      rule: self.matches(r'^(@[a-z]+( \S+)?|\S+( +\S+){4})$')
+                  staleAfter:
+                    default: 26h
+                    description: |-
+                      Time without a successful backup after which status.backup.stale is set and the alert FelixBackupStale fires. It
+                      must exceed the interval of the schedule. Defaults to 26h.
+                    maxLength: 32
+                    pattern: ^([0-9]+(\.[0-9]+)?(s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: backup.staleAfter must be at least 1m
+                      rule: duration(self) >= duration('1m')
+                  suspend:
+                    description: If true, scheduled backups do not start. You can
+                      still start one with kubectl felix backup.
+                    type: boolean
+                required:
+                - destination
+                - schedule
+                type: object
               deletionPolicy:
                 default: Protect
                 description: |-
@@ -727,6 +883,34 @@ spec:
                 maxLength: 317
                 pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                 type: string
+              recovery:
+                description: |-
+                  Forced recovery from one broker after quorum is permanently lost. It can lose acknowledged records and cannot be
+                  undone. Set it with kubectl felix recover --survivor, which lists the losses. Remove it when the cluster is healthy
+                  again, which restarts the brokers.
+                properties:
+                  attempt:
+                    description: Counter that you increase to repeat a rejected request.
+                    format: int32
+                    maximum: 1000000
+                    minimum: 0
+                    type: integer
+                  clusterID:
+                    description: ID of the cluster that lost quorum, from status.clusterID.
+                      It confirms the request and limits it to one recovery.
+                    maxLength: 128
+                    minLength: 1
+                    type: string
+                  survivor:
+                    description: Name of the pod whose volume becomes the only source
+                      of data.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                required:
+                - clusterID
+                - survivor
+                type: object
               replicas:
                 default: 3
                 description: |-
@@ -797,6 +981,119 @@ spec:
                     x-kubernetes-validations:
                     - message: resources.requests must be valid quantities
                       rule: self.all(name, isQuantity(string(self[name])))
+                type: object
+              restore:
+                description: |-
+                  Backup to restore once, after the cluster is bootstrapped. FelixStreams and scheduled backups wait until the
+                  restore has completed. Requires storage. Can be changed or removed, but not added after creation.
+                properties:
+                  backup:
+                    description: ID of the backup. Defaults to the newest backup or,
+                      with until, to the first one after that time.
+                    maxLength: 128
+                    type: string
+                  resources:
+                    description: Compute resources of the restore pod. If unset, it
+                      requests 50m CPU and 256Mi of memory and is limited to 1Gi.
+                    properties:
+                      claims:
+                        description: |-
+                          Dynamic resource claims that the broker container uses, defined in podTemplate.spec.resourceClaims. Changing them
+                          restarts the brokers.
+                        items:
+                          description: ResourceClaim references one entry in PodSpec.ResourceClaims.
+                          properties:
+                            name:
+                              description: |-
+                                Name must match the name of one entry in pod.spec.resourceClaims of
+                                the Pod where this field is used. It makes that resource available
+                                inside a container.
+                              type: string
+                            request:
+                              description: |-
+                                Request is the name chosen for a request in the referenced claim.
+                                If empty, everything from the claim is made available, otherwise
+                                only the result of this request.
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          x-kubernetes-int-or-string: true
+                        description: Resource limits of the broker container, such
+                          as cpu and memory. Changing them restarts the brokers.
+                        maxProperties: 8
+                        type: object
+                        x-kubernetes-validations:
+                        - message: resources.limits must be valid quantities
+                          rule: self.all(name, isQuantity(string(self[name])))
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          x-kubernetes-int-or-string: true
+                        description: Resource requests of the broker container, such
+                          as cpu and memory. Changing them restarts the brokers.
+                        maxProperties: 8
+                        type: object
+                        x-kubernetes-validations:
+                        - message: resources.requests must be valid quantities
+                          rule: self.all(name, isQuantity(string(self[name])))
+                    type: object
+                  source:
+                    description: Location from which the backup is read.
+                    properties:
+                      caConfigMap:
+                        description: Name of a ConfigMap whose key ca.crt contains
+                          the CA certificates of the server. Defaults to the system
+                          roots.
+                        maxLength: 253
+                        type: string
+                      credentialsSecret:
+                        description: |-
+                          Name of a Secret with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and optionally AWS_SESSION_TOKEN. If
+                          unset, the pod uses the workload identity of the brokers' ServiceAccount or the instance role of its node.
+                        maxLength: 253
+                        type: string
+                      endpoint:
+                        description: URL of the S3-compatible server. Defaults to
+                          Amazon S3.
+                        maxLength: 1024
+                        pattern: ^https?://[^/@\s]+/?$
+                        type: string
+                      region:
+                        description: Region of the bucket. If unset, it is detected.
+                        maxLength: 63
+                        type: string
+                      url:
+                        description: Bucket and optional prefix, as s3://BUCKET/PREFIX.
+                          The bucket must exist.
+                        maxLength: 1024
+                        pattern: ^s3://[^/@\s]+(/.*)?$
+                        type: string
+                    required:
+                    - url
+                    type: object
+                  until:
+                    description: RFC 3339 time after which appended records are omitted.
+                      If unset, all records are restored.
+                    format: date-time
+                    maxLength: 64
+                    type: string
+                required:
+                - source
                 type: object
               state:
                 default: Reconcile
@@ -1455,10 +1752,39 @@ spec:
               message: autoscaling.maxReplicas must be at least voters (default 3)
               rule: '!has(self.autoscaling) || has(self.upstream) || self.autoscaling.maxReplicas
                 >= (has(self.voters) ? self.voters : 3)'
+            - message: backup, restore and recovery require spec.storage
+              rule: has(self.storage) || !(has(self.backup) || has(self.restore) ||
+                has(self.recovery))
+            - fieldPath: .restore
+              message: restore cannot be added after creation; create a new FelixBroker,
+                or run felix backup restore
+              rule: '!has(self.restore) || has(oldSelf.restore)'
           status:
             description: Most recently observed state of the broker cluster or relay
               pool. Set by the operator.
             properties:
+              backup:
+                description: Last success and last error of the backups that spec.backup
+                  configures.
+                properties:
+                  enabledTime:
+                    description: Time at which the operator first observed spec.backup.
+                    format: date-time
+                    type: string
+                  error:
+                    description: Why the most recent attempt failed or cannot start.
+                      Cleared by a successful backup.
+                    maxLength: 1024
+                    type: string
+                  lastSuccessTime:
+                    description: Time at which the last successful backup Job completed.
+                    format: date-time
+                    type: string
+                  stale:
+                    description: Whether no backup has succeeded for spec.backup.staleAfter.
+                      Never set while the FelixBroker is hibernated.
+                    type: boolean
+                type: object
               brokers:
                 description: Observed state of each broker.
                 items:
@@ -1553,7 +1879,7 @@ spec:
               clusterID:
                 description: |-
                   ID assigned when the cluster was bootstrapped. The operator uses it to detect volumes that belong to another
-                  cluster.
+                  cluster. A forced recovery adds a suffix.
                 maxLength: 128
                 type: string
               conditions:
@@ -1659,10 +1985,78 @@ spec:
                 description: Number of brokers that the autoscaler recommends.
                 format: int32
                 type: integer
+              recovery:
+                description: Progress of spec.recovery. The phase is Failed if the
+                  operator rejected the request.
+                properties:
+                  message:
+                    description: Details of the phase, including the last error.
+                    maxLength: 1024
+                    type: string
+                  phase:
+                    description: |-
+                      Pending means not started, Running means in progress, Completed means successful, and Failed means that you must
+                      intervene.
+                    enum:
+                    - Pending
+                    - Running
+                    - Completed
+                    - Failed
+                    type: string
+                  request:
+                    description: The value of spec.recovery that this status describes.
+                    properties:
+                      attempt:
+                        description: Counter that you increase to repeat a rejected
+                          request.
+                        format: int32
+                        maximum: 1000000
+                        minimum: 0
+                        type: integer
+                      clusterID:
+                        description: ID of the cluster that lost quorum, from status.clusterID.
+                          It confirms the request and limits it to one recovery.
+                        maxLength: 128
+                        minLength: 1
+                        type: string
+                      survivor:
+                        description: Name of the pod whose volume becomes the only
+                          source of data.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                    required:
+                    - clusterID
+                    - survivor
+                    type: object
+                required:
+                - phase
+                - request
+                type: object
               replicas:
                 description: Number of existing broker pods.
                 format: int32
                 type: integer
+              restore:
+                description: Progress of spec.restore.
+                properties:
+                  message:
+                    description: Details of the phase, including the last error.
+                    maxLength: 1024
+                    type: string
+                  phase:
+                    description: |-
+                      Pending means not started, Running means in progress, Completed means successful, and Failed means that you must
+                      intervene.
+                    enum:
+                    - Pending
+                    - Running
+                    - Completed
+                    - Failed
+                    type: string
+                required:
+                - phase
+                type: object
               selector:
                 description: Label selector of the broker pods, used by the scale
                   subresource.

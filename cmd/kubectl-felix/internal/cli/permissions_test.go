@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
+
+	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
 )
 
@@ -67,6 +70,11 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 			row: "recover --recreate", also: recovers, args: []string{"recover", "felix", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix"},
 			prep: func(w *world) { w.lost(false, []int32{1, 2}, nil) },
 		},
+		{
+			row: "recover --survivor", also: recovers, args: []string{"recover", "felix", "--survivor", "felix-0", "--confirm", survivorPhrase},
+			prep: func(w *world) { w.decideRecovery(v1alpha1.OperationCompleted) },
+		},
+		{row: "backup", args: []string{"backup", "felix"}, prep: func(w *world) { w.configureBackup(batchv1.JobComplete) }},
 		{row: "report", args: []string{"report", "felix"}, also: slices.Concat(status, statusMore)},
 	} {
 		t.Run(c.row, func(t *testing.T) {

@@ -16,34 +16,37 @@ import (
 func (a *app) recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "recover [NAME]", Short: "Diagnose broker or quorum loss and list recovery options",
-		Long: `Diagnose broker or quorum loss and list recovery options. Without --give-up or --recreate, this
+		Long: `Diagnose broker or quorum loss and list recovery options. Without one of the options below, this
 command changes nothing.
 
-A cluster cannot be forced to run without quorum, because acknowledged records could be silently
-lost. If possible, bring back a majority of the brokers with their original volumes.
+After quorum loss, bring back a majority of the brokers with their original volumes if possible.
+Otherwise, force a recovery from one broker, or restore a backup into a new FelixBroker. With volume
+snapshots, restore the volumes of all brokers from the same backup, including those that survived.
+If only some are restored, each Raft group keeps one history and quarantines the other.
 
-Otherwise, restore the volumes of all brokers from the same backup, including those that survived.
-Never let a broker with newer data rejoin: it can fork a stream and lose acknowledged records.
-
+  --survivor POD Continue the cluster from this broker's volume alone, and fence the other brokers.
+                 Acknowledged records can be lost. Allowed only after quorum is lost.
   --give-up POD  Delete the PersistentVolumeClaim (PVC) and pod of a broker whose volume is lost.
                  The broker rejoins empty and copies replicated data from its peers. Requires quorum.
   --recreate     Delete the FelixBroker and all its PVCs, then recreate it empty. Allowed only
                  after quorum is lost.
 
-Both options list the data that will be lost and require a confirmation phrase.`,
-		Example: "  kubectl felix recover\n  kubectl felix recover felix --give-up felix-2\n  kubectl felix recover felix --recreate",
+These options list the data that will be lost and require a confirmation phrase.`,
+		Example: "  kubectl felix recover\n  kubectl felix recover felix --give-up felix-2\n  kubectl felix recover felix --survivor felix-0\n  kubectl felix recover felix --recreate",
 		Args:    arguments(0, 1),
 	}
 	o := &recovery{}
 	f := cmd.Flags()
 	f.StringVar(&o.giveUp, "give-up", "", "delete this pod and its PVC so that the broker rejoins empty")
+	f.StringVar(&o.survivor, "survivor", "", "force a recovery from this pod's volume")
 	f.BoolVar(&o.recreate, "recreate", false, "delete the FelixBroker and all its data, then recreate it")
 	f.StringVar(&o.confirm, "confirm", "", "confirmation phrase, to skip the prompt in scripts")
 	f.StringVar(&o.save, "save", "", "file in which --recreate saves the FelixBroker manifest (default NAME-before-recreate.yaml)")
-	f.DurationVar(&o.wait.within, "timeout", 0, "maximum time to wait for each step of --recreate; 0 means no limit")
-	cmd.MarkFlagsMutuallyExclusive("give-up", "recreate")
+	f.DurationVar(&o.wait.within, "timeout", 0, "maximum time to wait for --survivor and for each step of --recreate; 0 means no limit")
+	cmd.MarkFlagsMutuallyExclusive("give-up", "survivor", "recreate")
 	a.completesBrokers(cmd)
 	a.completesFlag(cmd, "give-up", a.podNames)
+	a.completesFlag(cmd, "survivor", a.podNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		api, b, err := a.connectTo(ctx, args)
@@ -57,6 +60,8 @@ Both options list the data that will be lost and require a confirmation phrase.`
 		switch {
 		case o.giveUp != "":
 			return a.giveUp(ctx, api, s, o)
+		case o.survivor != "":
+			return a.forceRecovery(ctx, api, s, o)
 		case o.recreate:
 			return a.recreate(ctx, api, s, o)
 		}
@@ -68,9 +73,9 @@ Both options list the data that will be lost and require a confirmation phrase.`
 
 // recovery is what is to be done about trouble.
 type recovery struct {
-	giveUp, confirm, save string
-	recreate              bool
-	wait                  waiting
+	giveUp, survivor, confirm, save string
+	recreate                        bool
+	wait                            waiting
 }
 
 // scene sees everything that a decision is made of. Unlike a status it is not content with a part: a claim that could not

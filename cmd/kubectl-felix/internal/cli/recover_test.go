@@ -53,7 +53,7 @@ func TestRecoverSaysWhatBecameOfIt(t *testing.T) {
 	}
 }
 
-// Restoring only a majority of the volumes forks streams when a broker with newer data rejoins.
+// Restoring only some volumes can leave each Raft group at a different point in time.
 func TestRecoverAdvisesRestoringAllVolumes(t *testing.T) {
 	w := newWorld(t)
 	outputs := map[string]string{"help": w.ok("recover", "--help")}
@@ -65,7 +65,8 @@ func TestRecoverAdvisesRestoringAllVolumes(t *testing.T) {
 		for _, want := range []string{
 			"restore the volumes of all brokers from the same backup",
 			"including those that survived",
-			"Never let a broker with newer data rejoin",
+			"each Raft group keeps one history and quarantines the other",
+			"--survivor felix-0",
 		} {
 			if !strings.Contains(out, want) {
 				t.Errorf("%s: output lacks %q:\n%s", name, want, out)
@@ -179,4 +180,36 @@ func TestRecoverNamesLostStreams(t *testing.T) {
 	if out := w.ok("recover"); strings.Contains(out, "nothing to recover") || !strings.Contains(out, "stream shop/default/images: ") {
 		t.Error(out)
 	}
+}
+
+const survivorPhrase = "keep only the data of shop/felix-0"
+
+// decideRecovery records in advance the operator's result for the first request to recover from felix-0.
+func (w *world) decideRecovery(phase v1alpha1.OperationPhase) {
+	w.lost(false, []int32{1}, []int32{2})
+	b := w.broker()
+	b.Status.Recovery = &v1alpha1.RecoveryStatus{
+		Request:         v1alpha1.Recovery{ClusterID: b.Status.ClusterID, Survivor: "felix-0", Attempt: 1},
+		OperationStatus: v1alpha1.OperationStatus{Phase: phase, Message: "the operator's reason"},
+	}
+	w.put(b)
+}
+
+func TestForcedRecoveryGuards(t *testing.T) {
+	w := newWorld(t)
+	w.fails("requires confirmed quorum loss", "recover", "--survivor", "felix-0", "--confirm", survivorPhrase)
+	w.decideRecovery(v1alpha1.OperationFailed)
+	w.fails("is not a pod", "recover", "--survivor", "felix-9")
+	w.fails("has no data", "recover", "--survivor", "felix-2")
+	for _, text := range []string{"not confirmed", "even if they were acknowledged", "images#0, which only felix-2 stores", "felix-1, whose volume still exists"} {
+		w.fails(text, "recover", "--survivor", "felix-0", "--confirm", "yes")
+	}
+	if changed := w.Changed(); len(changed) > 0 {
+		t.Fatalf("changed %v", changed)
+	}
+	w.fails("the operator's reason", "recover", "--survivor", "felix-0", "--confirm", survivorPhrase)
+	b := w.broker()
+	b.Status.Recovery.Phase = v1alpha1.OperationRunning
+	w.put(b)
+	w.fails("from felix-0 is already in progress", "recover", "--survivor", "felix-1")
 }

@@ -76,7 +76,8 @@ See docs/reference/kubectl.md for the RBAC permissions that each command needs.`
 	}
 	in("look", a.statusCommand(), a.streamsCommand(), a.topCommand(), a.logsCommand())
 	in("records", a.pubCommand(), a.subCommand())
-	in("change", a.restartCommand(), a.drainCommand(), a.transferCommand(), a.pauseCommand(), a.resumeCommand(), a.hibernateCommand(), a.wakeCommand())
+	in("change", a.backupCommand(), a.restartCommand(), a.drainCommand(), a.transferCommand(),
+		a.pauseCommand(), a.resumeCommand(), a.hibernateCommand(), a.wakeCommand())
 	in("trouble", a.recoverCommand(), a.reportCommand())
 	addCompletion(root)
 	flagparse.Apply(root)

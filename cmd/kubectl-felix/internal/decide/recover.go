@@ -29,8 +29,7 @@ type Diagnosis struct {
 	Options []string
 }
 
-// Diagnose says what became of a cluster. Brokers elect nobody without a majority and cannot be made to: it would be a way
-// to lose what was acknowledged. So there is nothing to force, only volumes to bring back, or everything to give up.
+// Diagnose returns the state of a cluster and the options for recovering it.
 func Diagnose(s *Scene) Diagnosis {
 	b := s.Broker
 	d := Diagnosis{Places: s.Places()}
@@ -141,9 +140,11 @@ func (s *Scene) withoutMajority(d *Diagnosis) {
 				d.Options = append(d.Options, "bring back "+p.Pod+": "+p.Detail)
 			}
 		}
-		d.Options = append(d.Options, "if a pod is stuck on a permanently lost node and its volume can be attached elsewhere: kubectl delete pod POD --force",
-			"only if these volumes are permanently lost, "+restoreAdvice(b),
-			"only if these volumes are permanently lost and you have no backup, "+nothing)
+		d.Options = append(d.Options, "if a pod is stuck on a permanently lost node and its volume can be attached elsewhere: kubectl delete pod POD --force")
+		for _, option := range lastResorts(b, d.Places) {
+			d.Options = append(d.Options, "only if these volumes are permanently lost, "+option)
+		}
+		d.Options = append(d.Options, "only if these volumes are permanently lost and you have no backup, "+nothing)
 		return
 	}
 	if up+away+len(pending) >= need {
@@ -152,20 +153,34 @@ func (s *Scene) withoutMajority(d *Diagnosis) {
 		return
 	}
 	d.Verdict = MajorityGone
-	d.Says = fmt.Sprintf("%s/%s has lost quorum: %s, %d with an intact volume. The cluster cannot be forced to run without quorum, "+
-		"because acknowledged records could be silently lost", b.Namespace, b.Name, state, up+away)
-	d.Options = []string{restoreAdvice(b), nothing}
+	d.Says = fmt.Sprintf("%s/%s has lost quorum: %s, %d with an intact volume. It cannot recover automatically, "+
+		"and every option can lose acknowledged records", b.Namespace, b.Name, state, up+away)
+	d.Options = append(lastResorts(b, d.Places), nothing)
 }
 
-// restoreAdvice explains how to restore from a backup. Restoring only a majority is unsafe: the restored brokers reuse
-// Raft terms and indexes that a surviving broker has already committed with different records.
+// lastResorts returns the options that save some data when a majority of the volumes is lost.
+func lastResorts(b *v1alpha1.FelixBroker, places []Place) (options []string) {
+	i := slices.IndexFunc(places, func(p Place) bool { return p.Standing == Up })
+	if i < 0 {
+		i = slices.IndexFunc(places, Place.hasData)
+	}
+	if i >= 0 {
+		options = append(options, fmt.Sprintf("continue with the data of one broker: kubectl felix recover %s --survivor %s", b.Name, places[i].Pod))
+	}
+	if backup := b.Spec.Backup; backup != nil {
+		options = append(options, "create a FelixBroker whose spec.restore reads "+backup.Destination.URL+" (docs/operations/kubernetes-backup.md)")
+	}
+	return append(options, restoreAdvice(b))
+}
+
+// restoreAdvice explains how to restore volume snapshots.
 func restoreAdvice(b *v1alpha1.FelixBroker) string {
-	return fmt.Sprintf(`restore the volumes of all brokers from the same backup (docs/operations/backup-restore.md):
+	return fmt.Sprintf(`with volume snapshots, restore the volumes of all brokers from the same backup (docs/operations/backup-restore.md):
       1. Stop all clients. Run 'kubectl felix hibernate %[1]s --wait'.
       2. Delete every PVC data-%[1]s-N, including those that survived. Snapshot them first to keep their data.
       3. Recreate the PVCs from the backup, with their original names and labels.
       4. Run 'kubectl felix wake %[1]s'.
     Records acknowledged after the backup are lost.
     Their offsets are reused: reset stored subscriber offsets and restart relays before you start publishers.
-    Never let a broker with newer data rejoin: it can fork a stream and lose acknowledged records.`, b.Name)
+    If only some are restored, each Raft group keeps one history and quarantines the other (docs/operations/divergence.md).`, b.Name)
 }

@@ -48,6 +48,9 @@ func PlanRecreate(s *Scene) (Recreate, error) {
 		r.Losses = append(r.Losses, "PVC "+s.Claims[i].Name+" and its volume, unless the volume's reclaim policy is Retain")
 	}
 	r.Losses = append(r.Losses, "the CA: clients that use a copy of ConfigMap "+b.Name+"-ca will need the new CA certificate")
+	if backup := b.Spec.Backup; backup != nil && !backup.Suspend && backup.Retention != (v1alpha1.BackupRetention{}) {
+		r.Losses = append(r.Losses, "the backups in "+backup.Destination.URL+", as those of the new cluster replace them; to keep them, change spec.backup first")
+	}
 	r.Phrase = fmt.Sprintf("lose all records of %d streams of %s/%s", len(s.Streams), b.Namespace, b.Name)
 	return r, nil
 }
@@ -68,5 +71,6 @@ func anew(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	}
 	b.Spec.DeepCopyInto(&n.Spec)
 	n.Spec.State = v1alpha1.StateReconcile
+	n.Spec.Restore, n.Spec.Recovery = nil, nil // the new cluster starts empty
 	return n
 }

@@ -9,6 +9,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	authenticationv1 "k8s.io/api/authentication/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -42,7 +43,8 @@ func Connect(config *rest.Config, namespace, version string) (*API, error) {
 	config.QPS, config.Burst = 50, 100
 	config.WarningHandler = rest.NoWarnings{}
 	scheme := runtime.NewScheme()
-	err := errors.Join(corev1.AddToScheme(scheme), appsv1.AddToScheme(scheme), authenticationv1.AddToScheme(scheme), v1alpha1.AddToScheme(scheme))
+	err := errors.Join(corev1.AddToScheme(scheme), appsv1.AddToScheme(scheme), batchv1.AddToScheme(scheme),
+		authenticationv1.AddToScheme(scheme), v1alpha1.AddToScheme(scheme))
 	if err != nil {
 		return nil, fmt.Errorf("kube: %w", err)
 	}
@@ -56,7 +58,7 @@ func Connect(config *rest.Config, namespace, version string) (*API, error) {
 		Namespace: namespace, config: config, groups: map[string]rest.Interface{}, params: runtime.NewParameterCodec(scheme),
 		within: cmp.Or(config.Timeout, answerWithin),
 	}
-	for _, gv := range []schema.GroupVersion{corev1.SchemeGroupVersion, v1alpha1.GroupVersion} {
+	for _, gv := range []schema.GroupVersion{corev1.SchemeGroupVersion, batchv1.SchemeGroupVersion, v1alpha1.GroupVersion} {
 		if a.groups[gv.Group], err = clientOf(config, gv, shared); err != nil {
 			return nil, err
 		}
@@ -87,6 +89,8 @@ const (
 	configMaps = "configmaps"
 	accounts   = "serviceaccounts"
 	events     = "events"
+	jobs       = "jobs"
+	cronJobs   = "cronjobs"
 )
 
 // target is what a request is about.
@@ -95,7 +99,10 @@ type target struct {
 }
 
 func (t target) group() string {
-	if t.resource == brokers || t.resource == streams {
+	switch t.resource {
+	case jobs, cronJobs:
+		return batchv1.GroupName
+	case brokers, streams:
 		return v1alpha1.GroupVersion.Group
 	}
 	return ""

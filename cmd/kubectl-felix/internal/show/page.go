@@ -69,6 +69,7 @@ func headline(w io.Writer, s *Seen) {
 	if st.ObservedGeneration < b.Generation {
 		fmt.Fprintln(w, "warning: the status does not reflect the latest spec; the operator is lagging or not running")
 	}
+	backups(w, st)
 	for _, l := range st.Listeners {
 		fmt.Fprintf(w, "listener %s: %s\n", l.Name, strings.Join(l.Addresses, " "))
 	}

@@ -14,7 +14,7 @@ import (
 // resources by kind.
 var resources = map[string]string{
 	"FelixBroker": "felixbrokers", "FelixStream": "felixstreams", "Pod": "pods", "PersistentVolumeClaim": "persistentvolumeclaims",
-	"Secret": "secrets", "ConfigMap": "configmaps", "Event": "events",
+	"Secret": "secrets", "ConfigMap": "configmaps", "Event": "events", "CronJob": "cronjobs",
 }
 
 // Put adds an object, or replaces it. Its kind has to be set.
@@ -100,6 +100,9 @@ func (s *Server) object(w http.ResponseWriter, r *http.Request, q request) {
 func (s *Server) create(q request, body map[string]any) map[string]any {
 	meta, _ := body["metadata"].(map[string]any)
 	meta["uid"] = "uid-of-" + nameOf(body)
+	if q.resource == "jobs" {
+		body["status"] = s.JobStatus
+	}
 	if q.resource != "pods" || s.OnPod == nil {
 		return body
 	}

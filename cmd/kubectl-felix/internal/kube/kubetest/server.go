@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 )
@@ -17,6 +18,8 @@ import (
 // Server is an API server of one namespace.
 type Server struct {
 	Brokers *Brokers
+	// JobStatus is the status of every created Job.
+	JobStatus batchv1.JobStatus
 	// OnPod is called with each pod that is made, and may change it; it stands for the kubelet.
 	OnPod func(*corev1.Pod)
 	// Intercept sees each request before all else, and says whether it has answered it.

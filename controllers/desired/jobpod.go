@@ -1,0 +1,107 @@
+package desired
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"felix.dev/felix/api/v1alpha1"
+)
+
+const (
+	volumeAdminTLS = "admin-tls"
+	volumeStoreCA  = "s3-ca"
+	adminTLSDir    = "/etc/felix/tls/admin"
+	storeCADir     = "/etc/felix/tls/s3"
+)
+
+// jobStep is a subcommand of `felix backup`. It runs in a container of the same name.
+type jobStep struct {
+	command string
+	flags   []string
+}
+
+// jobPod returns a pod that runs steps in order. It inherits the settings that let the brokers run in this namespace.
+// It authenticates with the operator's certificate, because a ServiceAccount's token covers only one tenant.
+func jobPod(b *v1alpha1.FelixBroker, at *v1alpha1.BackupLocation, resources v1alpha1.Resources, steps ...jobStep) *corev1.PodTemplateSpec {
+	template, _ := podTemplate(b, "")
+	brokers := &template.Spec
+	broker := &brokers.Containers[slices.IndexFunc(brokers.Containers, isBroker)]
+	maps.Copy(template.Labels, JobSelector(b))
+	spec := corev1.PodSpec{
+		RestartPolicy: corev1.RestartPolicyNever, ServiceAccountName: brokers.ServiceAccountName,
+		AutomountServiceAccountToken: new(false), EnableServiceLinks: new(false), SecurityContext: brokers.SecurityContext,
+		ImagePullSecrets: brokers.ImagePullSecrets, Tolerations: brokers.Tolerations, NodeSelector: brokers.NodeSelector,
+		Volumes: []corev1.Volume{secretVolume(volumeAdminTLS, OperatorSecretName(b))},
+	}
+	if a := brokers.Affinity; a != nil && a.NodeAffinity != nil {
+		spec.Affinity = &corev1.Affinity{NodeAffinity: a.NodeAffinity}
+	}
+	mounts := []corev1.VolumeMount{{Name: volumeAdminTLS, MountPath: adminTLSDir, ReadOnly: true}}
+	if at.CAConfigMap != "" {
+		mounts = append(mounts, corev1.VolumeMount{Name: volumeStoreCA, MountPath: storeCADir, ReadOnly: true})
+		spec.Volumes = append(spec.Volumes, corev1.Volume{Name: volumeStoreCA, VolumeSource: corev1.VolumeSource{
+			ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: at.CAConfigMap}},
+		}})
+	}
+	for _, step := range steps {
+		spec.InitContainers = append(spec.InitContainers, spec.Containers...)
+		spec.Containers = []corev1.Container{{
+			Name: step.command, Image: broker.Image, ImagePullPolicy: broker.ImagePullPolicy,
+			Args: step.args(at), Env: jobEnv(b, at), Resources: jobResources(resources), VolumeMounts: mounts,
+			SecurityContext: broker.SecurityContext, TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
+		}}
+	}
+	return &corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: template.Labels}, Spec: spec}
+}
+
+func (s jobStep) args(at *v1alpha1.BackupLocation) []string {
+	args := append([]string{"backup", s.command, at.URL}, s.flags...)
+	if at.Endpoint != "" {
+		args = append(args, "--s3-endpoint="+at.Endpoint)
+	}
+	if at.Region != "" {
+		args = append(args, "--s3-region="+at.Region)
+	}
+	if at.CAConfigMap != "" {
+		args = append(args, "--s3-ca-file="+storeCADir+"/"+caKey)
+	}
+	for i := range args {
+		args[i] = strings.ReplaceAll(args[i], "$", "$$") // the kubelet would expand $(NAME), even to a credential
+	}
+	return args
+}
+
+func jobEnv(b *v1alpha1.FelixBroker, at *v1alpha1.BackupLocation) []corev1.EnvVar {
+	env := []corev1.EnvVar{
+		{Name: "FELIX_ADMIN", Value: "https://" + AdminServiceName(b) + "." + b.Namespace + ".svc" + port(PortAdmin)},
+		{Name: "FELIX_CA_FILE", Value: adminTLSDir + "/" + caKey},
+		{Name: "FELIX_CERT_FILE", Value: adminTLSDir + "/" + corev1.TLSCertKey},
+		{Name: "FELIX_KEY_FILE", Value: adminTLSDir + "/" + corev1.TLSPrivateKeyKey},
+	}
+	if at.CredentialsSecret == "" {
+		return env
+	}
+	fromSecret := func(key string, optional bool) corev1.EnvVar {
+		return corev1.EnvVar{Name: key, ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{
+			LocalObjectReference: corev1.LocalObjectReference{Name: at.CredentialsSecret}, Key: key, Optional: &optional,
+		}}}
+	}
+	return append(env,
+		fromSecret("AWS_ACCESS_KEY_ID", false), fromSecret("AWS_SECRET_ACCESS_KEY", false), fromSecret("AWS_SESSION_TOKEN", true),
+		corev1.EnvVar{Name: "AWS_EC2_METADATA_DISABLED", Value: "true"}) // empty keys must not select the node's role
+}
+
+func jobResources(r v1alpha1.Resources) corev1.ResourceRequirements {
+	if len(r.Requests)+len(r.Limits) > 0 {
+		return corev1.ResourceRequirements{Requests: r.Requests.DeepCopy(), Limits: r.Limits.DeepCopy()}
+	}
+	return corev1.ResourceRequirements{
+		Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("50m"), corev1.ResourceMemory: resource.MustParse("256Mi")},
+		Limits:   corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Gi")},
+	}
+}
