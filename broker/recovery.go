@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 			}
 			err := m.skipShardOffsets(ctx, e, shard)
 			if errors.Is(err, raft.ErrSealed) { // only the group received the deletion
-				if _, err = m.cluster.Propose(ctx, catalog.SealStream{Name: e.Spec.Name, Incarnation: e.Incarnation}); err == nil {
+				if err = m.finishDeletion(ctx, e); err == nil {
 					break
 				}
 			}
@@ -72,6 +73,17 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 		m.b.log.Warn("Durable shards were lost with their brokers; delete and recreate these streams", "streams", slices.Compact(lost))
 	}
 	return nil
+}
+
+// finishDeletion deletes a stream without asking its shards for their final offsets, because the
+// lost brokers may have recreated the stream and assigned later ones.
+func (m *member) finishDeletion(ctx context.Context, e *catalog.Entry) error {
+	ends := e.StartOffsets()
+	for i := range ends {
+		ends[i] = resumeOffset(ends[i])
+	}
+	r, err := m.cluster.Propose(ctx, catalog.DeleteStream{Name: e.Spec.Name, Incarnation: e.Incarnation, Ends: ends})
+	return cmp.Or(err, r.Err)
 }
 
 func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard int) error {
@@ -91,7 +103,7 @@ func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard i
 		log.Error("a Durable shard cannot be opened and was not recovered")
 		return nil
 	}
-	_, err := st.Shard.Import(ctx, gap(st.Shard.Mark()))
+	_, err := st.Shard.Archive.Import(ctx, gap(st.Shard.Mark()))            // syncs in every fsync mode
 	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt { // it accepts no publishes either
 		log.Error("a Durable shard is corrupt and was not recovered", "error", err)
 		return nil

@@ -73,6 +73,10 @@ func New(cfg Config) (*Cluster, error) {
 	c.placementController = newPlacementController(c)
 	c.moves = newMoves(c)
 	c.table.Store(&map[uint32]leaderReport{})
+	if err := c.checkSurvivor(); err != nil {
+		c.cancel()
+		return nil, err
+	}
 	if err := c.beginRecovery(); err != nil {
 		c.cancel()
 		return nil, err

@@ -3,7 +3,11 @@ package quorum
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"io/fs"
 	"path/filepath"
+	"strconv"
+	"strings"
 
 	"github.com/hashicorp/raft"
 )
@@ -24,8 +28,7 @@ func (g *Group) forceSoleVoter() error {
 		return nil
 	}
 	if last < g.rebuildTo { // no majority is left to rebuild from; the quarantined data is kept
-		fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
-		if err := errors.Join(fsys.Remove(filepath.Join(dir, divergenceName)), fsys.SyncDir(dir)); err != nil {
+		if err := g.forgetDivergence(); err != nil {
 			return err
 		}
 		g.slg.Warn("recovering from a replica that was only partly rebuilt", "entries", last, "of", g.rebuildTo)
@@ -40,4 +43,48 @@ func (g *Group) forceSoleVoter() error {
 	self := raft.Server{ID: raft.ServerID(g.n.self), Address: raft.ServerAddress(g.n.self)}
 	data := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{self}})
 	return g.log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: data})
+}
+
+func (g *Group) forgetDivergence() error {
+	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
+	return errors.Join(fsys.Remove(filepath.Join(dir, divergenceName)), fsys.SyncDir(dir))
+}
+
+// Recoverable returns the groups that have a history to continue with GroupConfig.ForceSoleVoter.
+// It returns a *DamagedError if the Raft state of any group is corrupt. No group may be open.
+func (n *Node) Recoverable() (ids []uint32, err error) {
+	dirs, err := n.cfg.FS.ReadDir(n.cfg.Dir)
+	if err != nil {
+		return nil, fmt.Errorf("quorum: list groups: %w", err)
+	}
+	for _, dir := range dirs {
+		number, err := strconv.ParseUint(strings.TrimPrefix(dir.Name(), "g"), 10, 32)
+		id := uint32(number)
+		if err != nil || dir.Name() != filepath.Base(n.groupDir(id)) {
+			continue
+		}
+		ok, err := n.hasHistory(id)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
+}
+
+func (n *Node) hasHistory(id uint32) (bool, error) {
+	switch r, err := readDivergence(n.cfg.FS, n.groupDir(id)); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return false, err
+	case !r.Cleared && n.quarantineBegun(&r): // Open empties the replica
+		return false, nil
+	}
+	g := n.newGroup(id, GroupConfig{})
+	if _, err := g.openStores(); err != nil {
+		return false, err
+	}
+	return max(g.log.store.Last(), g.log.based()) > 0, g.stable.store.Close()
 }

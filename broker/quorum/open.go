@@ -55,15 +55,7 @@ func (n *Node) claim(id uint32) error {
 	return nil
 }
 
-func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Group, err error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	for _, s := range cfg.Bootstrap {
-		if err := s.Validate(); err != nil {
-			return nil, err
-		}
-	}
+func (n *Node) newGroup(id uint32, cfg GroupConfig) *Group {
 	g := &Group{
 		n: n, id: id, cfg: cfg, slg: n.cfg.Log.With("group", id), session: randomID(),
 		members: make(chan struct{}, 1), closing: make(chan struct{}), ended: make(chan struct{}), closed: make(chan struct{}),
@@ -74,6 +66,19 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 	g.announcer = newAnnouncer(g)
 	g.trans = newTransport(g)
 	g.inbox = newInbox(g)
+	return g
+}
+
+func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Group, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	for _, s := range cfg.Bootstrap {
+		if err := s.Validate(); err != nil {
+			return nil, err
+		}
+	}
+	g := n.newGroup(id, cfg)
 	if err := g.quarantine(); err != nil {
 		return nil, fmt.Errorf("quorum: group %d: quarantine diverged replica: %w", id, err)
 	}

@@ -31,6 +31,10 @@ func (g *Group) quarantine() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	if err == nil && g.cfg.ForceSoleVoter && !g.n.quarantineBegun(&r) {
+		g.slg.Warn("cancelling the quarantine of a diverged replica, because the forced recovery continues its history")
+		return g.forgetDivergence()
+	}
 	g.rebuildTo = r.RebuildTo
 	if err != nil || r.Cleared {
 		return err
@@ -60,6 +64,12 @@ func (g *Group) quarantine() error {
 	}
 	g.slg.Warn("quarantined a diverged replica", "directory", to)
 	return g.n.scanQuarantine()
+}
+
+// quarantineBegun reports whether any of a diverged replica's data may have been moved.
+func (n *Node) quarantineBegun(r *divergenceRecord) bool {
+	_, err := n.cfg.FS.Stat(filepath.Join(n.cfg.QuarantineDir, r.Name()))
+	return r.Saved || !errors.Is(err, fs.ErrNotExist)
 }
 
 // saveReplica gives the directory the layout of a data directory that has only this group.

@@ -35,9 +35,9 @@ const (
 
 var errBadEntry = errors.New("replica: entry cannot be read")
 
-// CarriesRecords reports whether applying a Raft entry appends to shard logs.
+// CarriesRecords reports whether applying a Raft entry appends more than an offset gap to shard logs.
 func CarriesRecords(entry []byte) bool {
-	return len(entry) >= entryHeader && (entry[1] == kindBatch || entry[1] == kindImport)
+	return len(entry) >= entryHeader && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeader)
 }
 
 // reader takes an encoding apart; short is set by the first read beyond its end.

@@ -11,11 +11,16 @@ import (
 	"felix.dev/felix/internal/logpage"
 )
 
+// importHeader is the size of an import entry without records.
+const importHeader = entryHeader + keyLen + 8 + 8
+
 // Import appends to a shard on all replicas and returns its new end. Only the leader accepts it.
 // The caller must ensure that every broker supports import entries.
 func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (next uint64, err error) {
-	if err := g.cfg.Admit(key); err != nil {
-		return 0, err
+	if len(in.Records) > 0 { // a forced recovery must append its gap before users can free space
+		if err := g.cfg.Admit(key); err != nil {
+			return 0, err
+		}
 	}
 	data, err := encodeImport(key, in)
 	if err == nil { // an entry that cannot be decoded would stop every replica

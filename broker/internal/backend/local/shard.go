@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -135,7 +136,8 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 	return nil
 }
 
-// admittingLog rejects appends while only reserved disk space is left.
+// admittingLog rejects appends while only reserved disk space is left. It admits offset
+// gaps, because a forced recovery must finish before users can free space.
 type admittingLog struct {
 	stream.Log
 
@@ -143,8 +145,10 @@ type admittingLog struct {
 }
 
 func (l admittingLog) Append(records []seglog.Record) error {
-	if err := l.health.CheckSpace(); err != nil {
-		return err
+	if slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Kind != seglog.KindGap }) {
+		if err := l.health.CheckSpace(); err != nil {
+			return err
+		}
 	}
 	return l.Log.Append(records)
 }

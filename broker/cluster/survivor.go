@@ -1,0 +1,25 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+// checkSurvivor rejects a forced recovery that this broker's Raft state could not finish. It must
+// precede beginRecovery, which fences the brokers that could be the survivor instead.
+func (c *Cluster) checkSurvivor() error {
+	r, stored := c.cfg.Recover, c.cfg.Book.written()
+	if r == nil || *r != (Recovery{Cluster: stored.Cluster, Survivor: c.cfg.Self.Node}) || !stored.Settled || stored.Recovering || stored.SupersededBy != "" {
+		return nil // no recovery is about to begin
+	}
+	groups, err := c.cfg.Node.Recoverable()
+	if err == nil && !slices.Contains(groups, catalog.MetadataGroup) {
+		err = errors.New("its catalog is missing or was quarantined")
+	}
+	if err != nil {
+		return refuse(CodeRefused, "cannot recover from broker %s: %v. Choose another survivor, or save the records with 'felix export'. Nothing was changed", r.Survivor, err)
+	}
+	return nil
+}
