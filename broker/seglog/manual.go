@@ -139,6 +139,9 @@ func (l *Log) purge() error {
 		return err
 	}
 	var names []string
+	if ls.start {
+		names = append(names, startName)
+	}
 	if ls.mark {
 		names = append(names, markName)
 	}

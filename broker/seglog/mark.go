@@ -27,11 +27,15 @@ const (
 )
 
 func appendMark(dst []byte, next uint64, incarnation [16]byte) []byte {
+	return appendOffsetFile(dst, markMagic, next, incarnation)
+}
+
+func appendOffsetFile(dst []byte, magic string, offset uint64, incarnation [16]byte) []byte {
 	start := len(dst)
-	dst = append(dst, markMagic...)
+	dst = append(dst, magic...)
 	dst = binary.BigEndian.AppendUint16(dst, formatVersion)
 	dst = append(dst, make([]byte, 6)...)
-	dst = binary.BigEndian.AppendUint64(dst, next)
+	dst = binary.BigEndian.AppendUint64(dst, offset)
 	dst = append(dst, incarnation[:]...)
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
@@ -39,7 +43,11 @@ func appendMark(dst []byte, next uint64, incarnation [16]byte) []byte {
 var errBadMark = errors.New("clean-shutdown marker is corrupt")
 
 func parseMark(b []byte) (next uint64, incarnation [16]byte, err error) {
-	if len(b) != markLen || string(b[:8]) != markMagic || binary.BigEndian.Uint16(b[8:]) != formatVersion ||
+	return parseOffsetFile(b, markMagic)
+}
+
+func parseOffsetFile(b []byte, magic string) (offset uint64, incarnation [16]byte, err error) {
+	if len(b) != markLen || string(b[:8]) != magic || binary.BigEndian.Uint16(b[8:]) != formatVersion ||
 		crc32.Checksum(b[:markLen-4], castagnoli) != binary.BigEndian.Uint32(b[markLen-4:]) {
 		return 0, incarnation, errBadMark
 	}

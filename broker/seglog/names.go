@@ -18,6 +18,7 @@ const (
 	indexSuffix   = ".idx"
 	stateSuffix   = ".state"
 	markName      = "durable.mark"
+	startName     = "start.mark"
 	newSegment    = "segment" + vfs.TempSuffix     // being created by a roll
 	preparedName  = "prepared-%d" + vfs.TempSuffix // filled with zeros, for the next roll
 	baseDigits    = 20
@@ -38,6 +39,7 @@ type listing struct {
 	states   []uint64
 	temps    []string // unfinished files: they hold nothing that was acknowledged
 	mark     bool
+	start    bool
 	other    []string
 }
 
@@ -65,6 +67,8 @@ func list(fsys vfs.FS, dir string) (listing, error) {
 			ls.states = append(ls.states, base)
 		case name == markName:
 			ls.mark = true
+		case name == startName:
+			ls.start = true
 		case strings.HasSuffix(name, vfs.TempSuffix):
 			ls.temps = append(ls.temps, name)
 		default:

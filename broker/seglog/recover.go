@@ -48,6 +48,9 @@ func (l *Log) recover() (Recovery, error) {
 	} else if err := l.recoverSegments(segs, floor, &rec); err != nil {
 		return rec, err
 	}
+	if err := l.restoreOldest(&ls); err != nil {
+		return rec, err
+	}
 	l.synced.Store(l.next.Load())
 	if p := l.pending; p != nil && p.seg != nil {
 		l.synced.Store(min(l.next.Load(), p.stable)) // until repairNow

@@ -24,6 +24,9 @@ func Remove(fsys vfs.FS, dir string) error {
 	// What vouches for segments goes before them: a log that is half removed must not
 	// look damaged for want of what was removed on purpose.
 	var first []string
+	if ls.start {
+		first = append(first, startName)
+	}
 	if ls.mark {
 		first = append(first, markName)
 	}

@@ -26,6 +26,8 @@ type retention struct {
 	failing bool
 	timer   *time.Timer
 	stopped bool
+	// storeOldest is set from a change of the limits until the log has stored its oldest offset.
+	storeOldest bool
 
 	tailAge atomic.Int64 // Config.MaxAge
 	// onAppend is set while the next append must schedule a check of the size limit.
@@ -59,15 +61,17 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 	if r.stopped {
 		return
 	}
+	changed := r.log != nil
 	r.log, r.failed, r.bySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
 	r.onAppend.Store(false)
 	log.SetRetention(limits)
+	r.storeOldest = changed && log.StoreOldest() != nil // the check retries and reports errors
 	capacity := int64(0)
 	if limits.KeepAll {
 		capacity = limits.MaxBytes
 	}
 	s.maxBytes.Store(capacity)
-	if limits == (seglog.Retention{}) {
+	if limits == (seglog.Retention{}) && !r.storeOldest {
 		return
 	}
 	_, _, _ = log.AdvanceOldest(s.Mark()) // the check repeats it and reports errors
@@ -89,6 +93,10 @@ func (s *Shard) checkRetention() {
 	freeErr := s.freeSpace()
 	if errors.Is(freeErr, seglog.ErrDiskFull) { // the first attempt may have made space for the roll
 		freeErr = s.freeSpace()
+	}
+	if r.storeOldest {
+		storeErr := r.log.StoreOldest()
+		err, r.storeOldest = cmp.Or(err, storeErr), storeErr != nil
 	}
 	s.ExpireTail(r.log.Expired())
 	if err = cmp.Or(err, freeErr); err != nil {

@@ -17,7 +17,7 @@ func openRetained(t *testing.T, disk *faultfs.FS, failed func(error)) *Shard {
 	s, err := Open(Config{}, func(h Hooks) (_ Log, err error) {
 		log, _, err = seglog.Open(seglog.Config{
 			FS: disk, Dir: "/log", Committed: h.Committed, OnRecover: h.OnRecover,
-			RestoreState: h.RestoreState, SnapshotState: h.SnapshotState,
+			RestoreState: h.RestoreState, SnapshotState: h.SnapshotState, MayPunch: func() bool { return true },
 		})
 		return Segments(log), err
 	})
@@ -130,4 +130,35 @@ func TestQuietShardEndsWithinSizeLimit(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRaisedRetentionDoesNotRestoreRecordsAfterRestart(t *testing.T) {
+	for _, raised := range []seglog.Retention{{}, {MaxAge: time.Hour}} {
+		for _, failWrite := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				disk, failed := faultfs.New(1), func(error) {}
+				s := openRetained(t, disk, failed)
+				mustPublish(t, s, "expired")
+				time.Sleep(retainedAge * 3 / 4)
+				mustPublish(t, s, "retained")
+				time.Sleep(retainedAge / 2)
+				if failWrite {
+					disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Times: -1})
+				}
+				s.Retain(s.retention.log, raised, failed)
+				if failWrite {
+					synctest.Wait()
+					disk.Heal()
+					time.Sleep(2 * minRetentionWait)
+				}
+				log, recovery, err := seglog.Open(seglog.Config{FS: disk.CrashImage(faultfs.Drop, 1), Dir: "/log"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := log.Close(); err != nil || recovery.Oldest != 1 || recovery.Next != 2 {
+					t.Errorf("limits %+v, failed write %v: recovery %+v, %v", raised, failWrite, recovery, err)
+				}
+			})
+		}
+	}
 }
