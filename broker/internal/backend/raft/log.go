@@ -25,6 +25,8 @@ type logState struct {
 	openedAt uint64
 	dir      string
 	shard    atomic.Pointer[backend.Shard] // cached so that Status does not allocate
+
+	reclaimFailed bool // used only by Reclaim
 }
 
 func (b *Backend) logState(key replica.ShardKey) *logState {

@@ -38,6 +38,7 @@ func (b *Backend) AdmitEntry(id uint32, data []byte) error {
 
 // Reclaim frees space on a full disk by trimming follower logs according to the catalog. A
 // replica that cannot store records would never reach the trim or drop entry that follows them.
+// Calls must not overlap.
 func (b *Backend) Reclaim(ctx context.Context) error {
 	// A stale catalog could have lower limits than the current ones.
 	syncCatalog := sync.OnceValue(func() error { return b.cfg.Store.Cluster.Sync(ctx) })
@@ -51,16 +52,13 @@ func (b *Backend) Reclaim(ctx context.Context) error {
 		for i := range shards {
 			key := shards[i].Key
 			state := b.logState(key)
-			if state == nil || b.trimPoint(key, state.segments) <= shards[i].Oldest {
+			if state == nil || !state.reclaimable(b.cfg.Store.State(), key.Incarnation, shards[i].Oldest) {
 				continue
 			}
 			if err := syncCatalog(); err != nil {
 				return err
 			}
-			if e := b.cfg.Store.State().ByIncarnation(key.Incarnation); e != nil {
-				state.segments.SetRetention(backend.ShardRetention(&e.Spec)) // the limits decide whether part of a segment is freed
-			}
-			if _, err := state.segments.TrimTo(min(b.trimPoint(key, state.segments), shards[i].End)); !errors.Is(err, seglog.ErrClosed) {
+			if err := state.reclaim(b.cfg.Store.State(), key.Incarnation, shards[i].End); !errors.Is(err, seglog.ErrClosed) {
 				errs = append(errs, err)
 			}
 		}
@@ -68,12 +66,26 @@ func (b *Backend) Reclaim(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// reclaimable reports whether reclaim has work. A failed attempt has advanced oldest but may have freed nothing.
+func (s *logState) reclaimable(state *catalog.State, incarnation string, oldest uint64) bool {
+	return s.reclaimFailed || trimPoint(state, incarnation, s.segments) > oldest
+}
+
+// reclaim frees the records below end that the catalog does not require.
+func (s *logState) reclaim(state *catalog.State, incarnation string, end uint64) error {
+	if e := state.ByIncarnation(incarnation); e != nil { // the log frees part of a segment only if it knows the limits
+		s.segments.SetRetention(backend.ShardRetention(&e.Spec))
+	}
+	_, err := s.segments.TrimTo(min(trimPoint(state, incarnation, s.segments), end))
+	s.reclaimFailed = err != nil
+	return err
+}
+
 // trimPoint returns the first offset of a log that the catalog requires.
-func (b *Backend) trimPoint(key replica.ShardKey, log *seglog.Log) uint64 {
-	state := b.cfg.Store.State()
-	e := state.ByIncarnation(key.Incarnation)
+func trimPoint(state *catalog.State, incarnation string, log *seglog.Log) uint64 {
+	e := state.ByIncarnation(incarnation)
 	switch {
-	case state.Buried(key.Incarnation), e != nil && e.Deleting:
+	case state.Buried(incarnation), e != nil && e.Deleting:
 		return log.Next()
 	case e == nil:
 		return 0
@@ -82,6 +94,6 @@ func (b *Backend) trimPoint(key replica.ShardKey, log *seglog.Log) uint64 {
 	if limits.KeepAll {
 		limits.MaxBytes = 0
 	}
-	point, _ := log.TrimPoint(limits.MaxBytes, limits.MaxAge, false) // the offset reached before an error is valid
+	point, _ := log.TrimPoint(limits.MaxBytes, limits.MaxAge, true) // the offset reached before an error is valid
 	return point
 }
