@@ -67,6 +67,8 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinAnswer, error
 	switch {
 	case c.cfg.Book.Recovering() && self != c.cfg.Self:
 		return joinAnswer{}, later(CodeBusy, "broker %s is still recovering the cluster", c.cfg.Self.Node)
+	case st.Cluster() == "":
+		return joinAnswer{}, later(CodeBusy, "broker %s is still bootstrapping the cluster", c.cfg.Self.Node)
 	case req.Protocol != protocol:
 		return joinAnswer{}, refuse(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocol)
 	case req.Cluster != "" && req.Cluster != st.Cluster():

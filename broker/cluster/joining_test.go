@@ -204,3 +204,19 @@ func copyFile(t *testing.T, from, to string) {
 		t.Fatal(err)
 	}
 }
+
+// The bootstrap broker leads the metadata group before it has created the cluster in the catalog.
+func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
+	w := newTestCluster(t)
+	a, b := w.house("a"), w.house("b")
+	if err := errors.Join(a.open(founds), b.open(joins(a))); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.cluster.openMetadata(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+	w.until("a leads the metadata group", func() error { return a.cluster.metadataReady(t.Context()) })
+	if _, err := a.cluster.admit(t.Context(), joinRequest{Protocol: protocol, Broker: b.cluster.cfg.Broker}); err == nil || final(err) {
+		t.Errorf("got %v, want a retryable error", err)
+	}
+}
