@@ -112,8 +112,9 @@ func (a *app) introduceCluster(c *devcluster.Cluster, style term.Style) {
 	}
 	program := a.program()
 	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\nTry, in another terminal:\n\n", style.Bold("A cluster is serving."), t)
-	try := term.NewTable("  "+program+" stream create orders --durability Quorum", style.Dim("create a replicated stream"))
+	try := term.NewTable()
 	for _, row := range [][2]string{
+		{program + " stream create orders --durability Quorum", "create a replicated stream"},
 		{program + " sub orders --from earliest", "subscribe from the oldest record"},
 		{"echo hello | " + program + " pub orders", "publish one record per line"},
 		{program + " cluster status", "show brokers and leaders"},

@@ -16,8 +16,9 @@ func (a *app) suggest(w io.Writer, style term.Style, contextFile string) {
 		context = " --context " + contextFile
 	}
 	fmt.Fprintf(w, "Try, in another terminal:\n\n")
-	t := term.NewTable("  "+a.program()+" sub demo --from earliest"+context, style.Dim("read a stream"))
+	t := term.NewTable()
 	for _, c := range [][2]string{
+		{a.program() + " sub demo --from earliest" + context, "read a stream"},
 		{"echo hello | " + a.program() + " pub demo" + context, "publish one record per line"},
 		{a.program() + " stream create orders --retain-bytes 1GiB" + context, "create a stream"},
 		{a.program() + " stream list" + context, "list streams"},

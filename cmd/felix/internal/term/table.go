@@ -21,7 +21,8 @@ type Table struct {
 }
 
 // NewTable makes a table with the given column names. A name that begins with ">" is aligned to the right, as
-// numbers are; one that begins with "?" is left out if no row has anything in it.
+// numbers are; one that begins with "?" is left out if no row has anything in it. Names are escaped, so they cannot be
+// coloured. Without names, the table has no header.
 func NewTable(columns ...string) *Table {
 	t := &Table{}
 	for i, c := range columns {
@@ -90,7 +91,9 @@ func (t *Table) String() string {
 	}
 	w.SetColumnConfigs(config)
 	w.SuppressTrailingSpaces()
-	w.AppendHeader(t.header)
+	if len(t.header) > 0 {
+		w.AppendHeader(t.header)
+	}
 	w.AppendRows(t.rows)
 	return w.Render() + "\n"
 }

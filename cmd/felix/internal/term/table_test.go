@@ -35,3 +35,12 @@ func TestRareColumn(t *testing.T) {
 		}
 	}
 }
+
+func TestTableWithoutHeaderKeepsColours(t *testing.T) {
+	dim := Style{on: true}.Dim("hint")
+	table := NewTable()
+	table.Row("  a\x1b", Painted(dim))
+	if got, want := table.String(), `  a\x1b   `+dim+"\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
