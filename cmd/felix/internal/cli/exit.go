@@ -156,6 +156,10 @@ func remedy(err error) string {
 		return "raise the limit with 'felix stream update --retain-bytes'"
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return "the records may have been stored, so publishing them again may create duplicates"
+	case errors.As(err, &refused) && refused.Retry == wire.RetryFatal:
+		return ""
+	case errors.As(err, &refused) && refused.Code != 0 && errors.Is(refused, client.ErrRetryable):
+		return retry // also inside a ConnectError: a broker responded, so the address is right
 	case errors.As(err, new(*client.ConnectError)):
 		return "check --addr and that the broker is running"
 	case errors.Is(err, client.ErrRetryable), errors.Is(err, context.DeadlineExceeded):

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -114,4 +115,25 @@ func TestReport(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRetryAdviceFollowsRetryClass(t *testing.T) {
+	check := func(err error, want bool) {
+		t.Helper()
+		if got := remedy(err); (got == "try again later") != want {
+			t.Errorf("%v: advice %q, retryable: %t", err, got, want)
+		}
+	}
+	for class, want := range map[wire.Retry]bool{
+		wire.RetryNow: true, wire.RetryAfter: true, wire.RetryRedirect: true, wire.RetryFatal: false, wire.RetryOutcomeUnknown: false,
+	} {
+		err := &client.Error{Code: wire.CodeLimitExceeded, Retry: class}
+		check(err, want)
+		check(errors.Join(context.DeadlineExceeded, err), want)
+		check(&client.ConnectError{Errs: []error{err}}, want)
+	}
+	check(&admin.Error{Retry: admin.RetryNow}, true)
+	check(&admin.Error{Retry: admin.RetryAfter}, true)
+	check(&admin.Error{Retry: admin.RetryFatal}, false)
+	check(&admin.Error{Retry: admin.RetryOutcomeUnknown}, false)
 }

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	"felix.dev/felix/broker"
+	"felix.dev/felix/internal/testkit"
 )
 
 // run runs a command to completion and checks its exit status.
@@ -73,4 +75,18 @@ func TestPubStopsAtOversizedLine(t *testing.T) {
 			t.Errorf("%s: stored %q, want %q", mode, got, before)
 		}
 	}
+}
+
+func TestTenantConnectionBoundary(t *testing.T) {
+	h := newHouse(t, func(c *broker.Config) { c.TenantLimits.Default.Connections = 1 })
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	sub := h.start(ctx, nil, nil, "sub", "demo")
+	testkit.Eventually(t, "the subscriber", func() bool { return h.readers(t) == 1 })
+	got := h.run(t, 1, "", "pub", "demo", "x").err.String()
+	if !strings.Contains(got, "tenant_connections") || !strings.HasSuffix(got, "try again later\n") {
+		t.Errorf("got %q, want the limit and advice to retry", got)
+	}
+	cancel()
+	sub.wait(t, 0)
 }
