@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -96,5 +97,20 @@ func TestClientPodUsesBrokerPlatformSettings(t *testing.T) {
 	s := decide.ClientPod(b, decide.Client{}).Spec
 	if s.SecurityContext.RunAsUser != nil || s.SecurityContext.FSGroup != nil || len(s.Tolerations) != 1 || len(s.ImagePullSecrets) != 1 {
 		t.Errorf("pod %v", &s)
+	}
+}
+
+func TestPubKeepsEmptyLastRecord(t *testing.T) {
+	for last, want := range map[string]bool{"": true, "two": false} {
+		w := newWorld(t)
+		w.OnPod = func(p *corev1.Pod) {
+			if args := p.Spec.Containers[0].Args; slices.Contains(args, "--exact") != want {
+				t.Errorf("last record %q: got arguments %q", last, args)
+			}
+			kubelet(0)(p)
+		}
+		if r := w.run("pub", "orders", "one", last); r.status != 0 {
+			t.Errorf("pub: %+v", r)
+		}
 	}
 }

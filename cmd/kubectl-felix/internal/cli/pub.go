@@ -48,6 +48,10 @@ standard input and are not stored in any Kubernetes object.` + aboutPods,
 			return err
 		}
 		client.Args = more
+		if len(records) > 0 && records[len(records)-1] == "" {
+			// felix pub ignores trailing empty lines. Older images lack the flag, so it is passed only when needed.
+			client.Args = append([]string{"--exact"}, more...)
+		}
 		p, err := a.startClient(ctx, api, b, client)
 		if err != nil {
 			return err
