@@ -130,3 +130,21 @@ func TestIdempotentResendOfACommittedBatch(t *testing.T) {
 		t.Error("a committed batch waits for a later commit")
 	}
 }
+
+func TestDeduplicationWindowBoundaries(t *testing.T) {
+	for _, c := range []struct {
+		batches, producers uint64
+		remembered         bool
+	}{{64, 4096, true}, {65, 1, false}, {1, 4097, false}} {
+		ps := newProducers()
+		for sequence := range c.batches {
+			ps.record(1, sequence, batchMark{offset: sequence})
+		}
+		for id := uint64(2); id <= c.producers; id++ {
+			ps.record(id, 0, batchMark{offset: c.batches + id})
+		}
+		if first, _ := ps.check(&Publish{Producer: 1}); (first != nil) != c.remembered {
+			t.Errorf("%+v: got %v for the first batch", c, first)
+		}
+	}
+}
