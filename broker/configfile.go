@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -27,10 +28,11 @@ func ReadConfig(path string) (Config, error) {
 
 var (
 	enumSettings = map[string][]string{
-		"tls.client_auth":    {"None", "Optional", "Required"},
-		"streams.on_full":    {"DropNew", "Block", "CatchUp"},
-		"streams.fsync":      {"Always", "Interval"},
-		"egress.lane_policy": {"Auto", "SubscriberIDHash", "ConnectionIDHash", "RoundRobinPin"},
+		"tls.client_auth":          {"None", "Optional", "Required"},
+		"streams.on_full":          {"DropNew", "Block", "CatchUp"},
+		"streams.fsync":            {"Always", "Interval"},
+		"egress.lane_policy":       {"Auto", "SubscriberIDHash", "ConnectionIDHash", "RoundRobinPin"},
+		"relay.upstream.transport": {"auto", "quic", "tcp"},
 	}
 	pathSetting = regexp.MustCompile(`[._](file|dir)$|^(auth\.keys|relay\.upstream\.tokens)\.`)
 )
@@ -38,6 +40,9 @@ var (
 func normalizeSetting(field, text string) (string, error) {
 	if allowed := enumSettings[field]; allowed != nil && text != "" {
 		return parse.Enum(text, allowed...)
+	}
+	if field == "auth.oidc.rules.group" && text == "" { // as an unset template variable leaves it
+		return "", errors.New("expected a group name; to grant the permissions regardless of group, remove the field")
 	}
 	if !pathSetting.MatchString(field) {
 		return text, nil

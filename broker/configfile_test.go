@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,5 +52,34 @@ func TestMemberKeepsMisreadName(t *testing.T) {
 	b.cfg.NodeID = "no"
 	if got := b.start().broker.cfg.NodeID; got != "false" {
 		t.Errorf("got node %q, want false", got)
+	}
+}
+
+func TestRelayTransportIgnoresCase(t *testing.T) {
+	if got := readConfigText(t, "relay: {upstream: {transport: TCP}}").Relay.Upstream.Transport; got != "tcp" {
+		t.Errorf("got %q, want tcp", got)
+	}
+}
+
+// A rule without a group matches every token of the issuer.
+func TestBlankOIDCGroupIsRejected(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "felix.yaml")
+	for _, blank := range []string{"", `""`, "#admins"} {
+		testkit.Must(t, os.WriteFile(path, []byte("auth:\n oidc:\n - rules:\n   - group: "+blank+"\n"), 0o600))
+		if _, err := ReadConfig(path); err == nil || !strings.Contains(err.Error(), "line 4: auth.oidc.rules.group") {
+			t.Errorf("group: %s: got %v, want an error that names the line", blank, err)
+		}
+	}
+}
+
+func TestClusterSettingBoundaries(t *testing.T) {
+	for field, limit := range map[string]int{"groups": 64, "replicas": 7, "voters": 5} {
+		for n := limit; n <= limit+2; n++ {
+			setting := fmt.Sprintf("%s: %d", field, n)
+			c := readConfigText(t, "cluster: {"+setting+"}")
+			if err := c.Validate(); strings.Contains(fmt.Sprint(err), setting) != (n > limit) {
+				t.Errorf("%s: got %v with a limit of %d", setting, err, limit)
+			}
+		}
 	}
 }

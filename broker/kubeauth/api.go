@@ -77,6 +77,9 @@ func (s Server) config() (*rest.Config, error) {
 	} else {
 		cfg = &rest.Config{Host: s.URL, BearerTokenFile: s.TokenFile}
 		cfg.CAFile = s.CAFile
+		if err := decodeFiles(cfg); err != nil {
+			return nil, fmt.Errorf("kubeauth: API server: %w", err)
+		}
 	}
 	or(&s.DialTimeout, 2*time.Second)
 	// HTTP/1.1, because a request that is given up there closes its connection: the next

@@ -1,11 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -15,6 +15,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"felix.dev/felix/internal/flagparse"
+	"felix.dev/felix/internal/usertext"
 )
 
 // applyCommand is the first argument that makes the process apply objects, and end. The chart's Job for FelixBrokers and
@@ -37,6 +40,7 @@ func (o *applyOptions) flags() *pflag.FlagSet {
 	flags.Usage = func() {}
 	flags.StringVar(&o.manager, "field-manager", "felix-operator-apply", "field manager name for server-side apply")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "time limit for applying each object, including the wait for its CRD")
+	flagparse.ApplySet(flags)
 	return flags
 }
 
@@ -118,11 +122,11 @@ func refused(err error) bool {
 func readObjects(files []string) ([]unstructured.Unstructured, error) {
 	var objects []unstructured.Unstructured
 	for _, name := range files {
-		file, err := os.Open(name)
+		text, err := usertext.ReadFile(name)
 		if err != nil {
 			return nil, err
 		}
-		decoder := yaml.NewYAMLOrJSONDecoder(file, 4096)
+		decoder := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(text), 4096)
 		for {
 			var u unstructured.Unstructured
 			if err = decoder.Decode(&u.Object); err != nil {
@@ -137,7 +141,6 @@ func readObjects(files []string) ([]unstructured.Unstructured, error) {
 			}
 			objects = append(objects, u)
 		}
-		_ = file.Close() // it was only read
 		if !errors.Is(err, io.EOF) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}

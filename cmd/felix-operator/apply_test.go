@@ -146,6 +146,7 @@ func TestApplyGivesUp(t *testing.T) {
 func TestReadObjects(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"none", "---\n---\n", ""},
+		{"UTF-32", "\xff\xfe\x00\x00", "UTF-32"},
 		{"not yaml", "a: [", "objects.yaml"},
 		{"no object", "a: b", "is missing"},
 	} {

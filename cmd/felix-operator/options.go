@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"felix.dev/felix/internal/flagparse"
 )
 
 // options are what the process is told.
@@ -49,6 +51,7 @@ func (o *options) flags() *pflag.FlagSet {
 	flags.StringVar(&o.clusterDomain, "cluster-domain", "", "DNS domain of the Kubernetes cluster, for the brokers' certificates (default from /etc/resolv.conf)")
 	flags.StringToStringVar(&o.monitorLabels, "pod-monitor-labels", nil, "labels to add to the brokers' PodMonitors, as KEY=VALUE; may be repeated")
 	flags.BoolVar(&o.version, "version", false, "print the version and exit")
+	flagparse.ApplySet(flags)
 	return flags
 }
 

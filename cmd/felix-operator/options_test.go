@@ -26,6 +26,7 @@ func TestParse(t *testing.T) {
 		want options
 	}{
 		{name: "nothing", want: standard},
+		{name: "unit names", args: []string{"--poll-interval=5sec", "--workers=08"}, want: standard},
 		{
 			name: "PodMonitor labels", args: []string{"--pod-monitor-labels=release=kps", "--pod-monitor-labels=a.b/c="},
 			want: with(func(o *options) { o.monitorLabels = map[string]string{"release": "kps", "a.b/c": ""} }),

@@ -64,18 +64,22 @@ func (f parsedFlag) Set(text string) error { return parseFlag(f.name, f.Value, t
 
 // Apply changes how the numeric and directory flags of cmd and its subcommands are parsed.
 func Apply(cmd *cobra.Command) {
+	ApplySet(cmd.Flags())
+	ApplySet(cmd.PersistentFlags())
+	for _, sub := range cmd.Commands() {
+		Apply(sub)
+	}
+}
+
+// ApplySet is like Apply for one set of flags.
+func ApplySet(flags *pflag.FlagSet) {
 	numeric := []string{"duration", "float64", "int", "int32", "int64", "uint", "uint16", "uint32", "uint64"}
-	wrap := func(f *pflag.Flag) {
+	flags.VisitAll(func(f *pflag.Flag) {
 		if kind := f.Value.Type(); slices.Contains(numeric, kind) || kind == "string" && slices.Contains(directoryFlags, f.Name) {
 			f.Value = parsedFlag{f.Value, f.Name}
 		}
 		if f.DefValue == "0s" {
 			f.DefValue = "0" // the form of a zero default that pflag omits from help for any type
 		}
-	}
-	cmd.Flags().VisitAll(wrap)
-	cmd.PersistentFlags().VisitAll(wrap)
-	for _, sub := range cmd.Commands() {
-		Apply(sub)
-	}
+	})
 }

@@ -39,6 +39,11 @@ func (d decoder) value(n *yaml.Node, v reflect.Value, field string) error {
 	_, isText := v.Addr().Interface().(encoding.TextUnmarshaler)
 	switch kind := v.Kind(); {
 	case n.ShortTag() == "!!null":
+		if kind == reflect.String { // the normalizer may require a value
+			if _, err := d.normalize(field, ""); err != nil {
+				return errorAt(n, field, err)
+			}
+		}
 		return nil
 	case isText:
 	case kind == reflect.Pointer:

@@ -76,7 +76,7 @@ func scenarioCommand(name, short string, def params) *cobra.Command {
 	}
 	o.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		o.Transport = client.Transport(o.external.Transport)
+		o.Transport = settings.ParseTransport(o.external.Transport)
 		if err := o.Validate(); err != nil {
 			return &UsageError{err}
 		}

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 // better says which direction of a metric is the good one.
@@ -58,7 +58,7 @@ type object = map[string]any
 
 // readReports reads one or more reports from a file, one JSON object after another.
 func readReports(name string) ([]object, error) {
-	b, err := os.ReadFile(name)
+	b, err := usertext.ReadFile(name)
 	if err != nil {
 		return nil, fmt.Errorf("bench: compare: %w", err)
 	}

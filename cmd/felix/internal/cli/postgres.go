@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/cmd/felix/internal/demo"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 func (a *app) postgresCommand() *cobra.Command {
@@ -37,7 +38,7 @@ review the SQL or apply it yourself, use --print.`,
 	file := cmd.Flags().String("dsn-file", "", "file with the connection string")
 	show := cmd.Flags().Bool("print", false, "print the SQL script instead of running it")
 	from := cmd.Flags().Int("from", 0, "current schema version of the database, for --print")
-	options := pglog.MigrateOptions{Notice: func(message string) { _, _ = fmt.Fprintln(a.env.Stderr, message) }}
+	options := pglog.MigrateOptions{Notice: func(message string) { _, _ = fmt.Fprintln(a.env.Stderr, usertext.Escape(message)) }}
 	cmd.Flags().BoolVar(&options.Isolate, "isolate", false, "revoke the privileges of the server-wide Felix roles in this database")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *show {

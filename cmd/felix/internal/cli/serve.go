@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/cmd/felix/internal/nodezone"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/parse"
 )
 
 type serveOptions struct {
@@ -122,7 +123,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 		}
 	}
 	if value := strings.TrimSpace(a.env.Sources.Getenv("FELIX_FLUSH_DELAY")); value != "" {
-		delay, err := time.ParseDuration(value)
+		delay, err := parse.Duration(value)
 		if err != nil {
 			return cfg, usagef("FELIX_FLUSH_DELAY: %q is not a duration such as 5ms", value)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
 // relayOptions are the flags of serve that make a broker a relay.
@@ -53,7 +53,7 @@ func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
 		r.Pool = o.pool
 	}
 	u := &r.Upstream
-	u.Transport = cmp.Or(client.Transport(o.transport), u.Transport)
+	u.Transport = cmp.Or(settings.ParseTransport(o.transport), u.Transport)
 	u.CAFile, u.ServerName, u.TokenFile = cmp.Or(o.ca, u.CAFile), cmp.Or(o.server, u.ServerName), cmp.Or(o.token, u.TokenFile)
 	for _, k := range o.tokens {
 		tenant, path, err := auth.ParseKeyFlag(k)

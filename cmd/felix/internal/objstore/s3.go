@@ -17,6 +17,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"felix.dev/felix/internal/usertext"
 )
 
 const (
@@ -78,7 +80,7 @@ func newTransport(caFile string) (*http.Transport, error) {
 	if err != nil || caFile == "" {
 		return transport, err
 	}
-	pem, err := os.ReadFile(caFile)
+	pem, err := usertext.ReadFile(caFile)
 	if err != nil {
 		return nil, fmt.Errorf("read the S3 CA file: %w", err)
 	}

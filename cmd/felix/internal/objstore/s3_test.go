@@ -1,9 +1,12 @@
 package objstore
 
 import (
+	"encoding/pem"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -71,4 +74,14 @@ func TestDownloadIsRetriedAfterLostConnection(t *testing.T) {
 	if data, err := store.Get(t.Context(), "a/b", 4); err != nil || string(data) != "data" {
 		t.Errorf("got %q: %v", data, err)
 	}
+}
+
+func TestCAFileWithByteOrderMark(t *testing.T) {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+	path := filepath.Join(t.TempDir(), "ca.crt")
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	testkit.Must(t, os.WriteFile(path, append([]byte("\ufeff"), ca...), 0o600))
+	_, err := newTransport(path)
+	testkit.Must(t, err)
 }

@@ -114,6 +114,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	if (s.CertFile.Value == "") != (s.KeyFile.Value == "") {
 		return nil, fmt.Errorf("%w in %s: --cert-file and --key-file must be set together", ErrInvalid, cmp.Or(s.CertFile.From, s.KeyFile.From))
 	}
+	s.Transport.Value = string(ParseTransport(s.Transport.Value))
 	if err := client.Transport(s.Transport.Value).Validate(); err != nil {
 		return nil, fmt.Errorf("%w in %s: %w", ErrInvalid, s.Transport.From, err)
 	}

@@ -1,0 +1,69 @@
+package kubeauth
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+
+	"k8s.io/client-go/rest"
+
+	"felix.dev/felix/internal/usertext"
+)
+
+// decodeFiles makes cfg work with a CA or token file that has a byte order mark or is in UTF-16. client-go keeps
+// reading all other files itself.
+func decodeFiles(cfg *rest.Config) error {
+	ca, err := decodeIfNeeded(cfg.CAFile)
+	if err != nil {
+		return err
+	}
+	if ca != nil {
+		cfg.CAFile, cfg.CAData = "", ca
+	}
+	token, err := decodeIfNeeded(cfg.BearerTokenFile)
+	if path := cfg.BearerTokenFile; token != nil {
+		cfg.BearerTokenFile = ""
+		cfg.Wrap(func(next http.RoundTripper) http.RoundTripper { return tokenFileTransport{path, next} })
+	}
+	return err
+}
+
+// decodeIfNeeded returns a file's decoded content, or nil if path is empty or decoding changes nothing.
+func decodeIfNeeded(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := usertext.Decode(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if bytes.Equal(raw, text) {
+		return nil, nil
+	}
+	return text, nil
+}
+
+// tokenFileTransport authenticates each request with the current content of a file.
+type tokenFileTransport struct {
+	path string
+	next http.RoundTripper
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t tokenFileTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	token, err := usertext.ReadValue(t.path)
+	if err != nil {
+		return nil, err
+	}
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+token)
+	return t.next.RoundTrip(r)
+}
+
+// WrappedRoundTripper lets client-go close idle connections.
+func (t tokenFileTransport) WrappedRoundTripper() http.RoundTripper { return t.next }

@@ -1,0 +1,43 @@
+package kubeauth
+
+import (
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"k8s.io/client-go/rest"
+
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestAPIServerFilesSavedOnWindows(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Received", r.Header.Get("Authorization"))
+	}))
+	defer server.Close()
+	dir := t.TempDir()
+	save := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		testkit.Must(t, os.WriteFile(path, []byte("\ufeff"+text+"\r\n"), 0o600))
+		return path
+	}
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	cfg, err := Server{URL: server.URL, CAFile: save("ca", string(ca)), TokenFile: save("token", "first")}.config()
+	testkit.Must(t, err)
+	client, err := rest.HTTPClientFor(cfg)
+	testkit.Must(t, err)
+	for _, token := range []string{"first", "renewed"} {
+		save("token", token)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
+		testkit.Must(t, err)
+		res, err := client.Do(req)
+		testkit.Must(t, err)
+		testkit.Must(t, res.Body.Close())
+		if got := res.Header.Get("Received"); got != "Bearer "+token {
+			t.Errorf("got %q, want the token %q", got, token)
+		}
+	}
+}

@@ -1,0 +1,14 @@
+package settings
+
+import (
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/parse"
+)
+
+// ParseTransport returns the transport that text names. Unknown text is returned unchanged, for Validate to reject.
+func ParseTransport(text string) client.Transport {
+	if name, err := parse.Enum(text, string(client.TransportAuto), string(client.TransportQUIC), string(client.TransportTCP)); err == nil {
+		return client.Transport(name)
+	}
+	return client.Transport(text)
+}
