@@ -34,7 +34,7 @@ func startObjectStore(t *testing.T) felixv1.BackupLocation {
 		Containers: []corev1.Container{{
 			Name: "s3", Image: env.image, ImagePullPolicy: corev1.PullIfNotPresent, WorkingDir: "/tmp",
 			Command: []string{
-				"/weed", "-logtostderr", "server", "-dir=/tmp", "-ip=127.0.0.1", "-ip.bind=0.0.0.0", "-master.telemetry=false", "-master.peers=none",
+				weed, "-logtostderr", "server", "-dir=/tmp", "-ip=127.0.0.1", "-ip.bind=0.0.0.0", "-master.telemetry=false", "-master.peers=none",
 				"-master.volumeSizeLimitMB=64", "-volume.max=32", "-volume.minFreeSpace=0", "-s3", "-s3.port.iceberg=0",
 			},
 			Env: []corev1.EnvVar{
@@ -43,13 +43,11 @@ func startObjectStore(t *testing.T) felixv1.BackupLocation {
 				{Name: "AWS_EC2_METADATA_DISABLED", Value: "true"},
 			},
 			ReadinessProbe: &corev1.Probe{PeriodSeconds: 1, ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(8333)}}},
-			VolumeMounts:   []corev1.VolumeMount{{Name: "data", MountPath: "/tmp"}, {Name: "weed", MountPath: "/weed", ReadOnly: true}},
+			VolumeMounts:   []corev1.VolumeMount{{Name: "data", MountPath: "/tmp"}},
 		}},
-		Volumes: []corev1.Volume{
-			{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},
-			{Name: "weed", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: weed, Type: new(corev1.HostPathFile)}}},
-		},
+		Volumes: []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}},
 	}}
+	mountNodePaths(pod, weed, "/lib", "/lib64")
 	service := &corev1.Service{ObjectMeta: object, Spec: corev1.ServiceSpec{
 		Selector: object.Labels, Ports: []corev1.ServicePort{{Name: "s3", Port: 8333}, {Name: "filer", Port: 8888}},
 	}}

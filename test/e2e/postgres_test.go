@@ -60,14 +60,7 @@ func startDatabase(t *testing.T, programs string) *database {
 		}},
 		Volumes: []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}},
 	}}
-	for i, path := range []string{"/bin", "/usr", "/lib", "/lib64", "/etc/passwd"} {
-		name := fmt.Sprintf("node-%d", i)
-		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{
-			HostPath: &corev1.HostPathVolumeSource{Path: path},
-		}})
-		mounts := &pod.Spec.Containers[0].VolumeMounts
-		*mounts = append(*mounts, corev1.VolumeMount{Name: name, MountPath: path, ReadOnly: true})
-	}
+	mountNodePaths(pod, "/bin", "/usr", "/lib", "/lib64", "/etc/passwd")
 	service := &corev1.Service{ObjectMeta: object, Spec: corev1.ServiceSpec{
 		Selector: object.Labels, Ports: []corev1.ServicePort{{Port: 5432}},
 	}}

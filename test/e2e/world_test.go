@@ -170,6 +170,18 @@ func (w *kubernetesWorld) pods(ctx context.Context, namespace, instance string) 
 	return pods, err
 }
 
+// mountNodePaths mounts paths of the node, read-only, in the first container of pod.
+func mountNodePaths(pod *corev1.Pod, paths ...string) {
+	for i, path := range paths {
+		name := fmt.Sprintf("node-%d", i)
+		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{
+			HostPath: &corev1.HostPathVolumeSource{Path: path},
+		}})
+		mounts := &pod.Spec.Containers[0].VolumeMounts
+		*mounts = append(*mounts, corev1.VolumeMount{Name: name, MountPath: path, ReadOnly: true})
+	}
+}
+
 // kept are the kinds that tell what happened.
 var kept = []schema.GroupVersionKind{
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixBroker"},
