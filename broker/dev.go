@@ -96,7 +96,7 @@ func (b *Broker) makeDevStream(ctx context.Context) error {
 	}
 	_, _, err := b.streams.Create(ctx, catalog.Owner{}, catalog.StreamSpec{Name: name, Durability: catalog.Durable}, "development mode")
 	if s := b.streams.Get(name); s != nil && s.Rejection != nil {
-		return nil // the broker must start, so that the unavailable stream can be deleted
+		return nil //nolint:nilerr // the broker must start, so that the unavailable stream can be deleted
 	}
 	return err
 }

@@ -20,7 +20,7 @@ const (
 // diskReserve returns the size of the disk reserve, which is not positive if there is none.
 func (c *Config) diskReserve() int64 {
 	switch {
-	case c.DataDir == "" || c.Relay != nil:
+	case c.Relay != nil:
 		return 0
 	case c.Cluster != nil:
 		return cmp.Or(c.DiskReserveBytes, defaultMemberReserve)

@@ -46,7 +46,7 @@ func TestLostDurableShardIsReportedUntilStreamIsRecreated(t *testing.T) {
 	testkit.Must(t, os.RemoveAll(z.cfg.DataDir))
 	z.start()
 	c.settled(3)
-	wantLost(spec.Name.String())
+	wantLost(spec.String())
 
 	const cause = "lost with its broker's volume"
 	s, err := api.Stream(ctx, spec.Name)

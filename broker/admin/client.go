@@ -187,7 +187,7 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	if len(q) > 0 {
 		address += "?" + q.Encode()
 	}
-	req, err := http.NewRequestWithContext(ctx, method, address, body)
+	req, err := http.NewRequestWithContext(ctx, method, address, body) // #nosec G704 -- the caller chooses the broker
 	if err != nil {
 		return nil, fmt.Errorf("admin: create request: %w", err)
 	}
@@ -207,7 +207,7 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	if httpClient == nil {
 		httpClient = http.DefaultClient
 	}
-	resp, err := httpClient.Do(req)
+	resp, err := httpClient.Do(req) // #nosec G704 -- the caller chooses the broker
 	if err != nil {
 		return nil, fmt.Errorf("admin: %w", err)
 	}

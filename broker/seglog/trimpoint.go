@@ -153,7 +153,7 @@ func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint
 	}
 	next := l.Next()
 	if from >= next || s.damaged != nil {
-		return from, nil
+		return from, nil //nolint:nilerr // a corrupt segment expires as a whole
 	}
 	// Records after corruption expire with their segment.
 	e, err := l.walk(s, func(e indexEntry) bool { return e.offset <= from }, func(h *recordHeader, _ int64) bool {

@@ -36,7 +36,7 @@ func errorAt(n *yaml.Node, field string, err error) error {
 
 func (d decoder) value(n *yaml.Node, v reflect.Value, field string) error {
 	n = cmp.Or(n.Alias, n)
-	_, isText := v.Addr().Interface().(encoding.TextUnmarshaler)
+	_, isText := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr())
 	switch kind := v.Kind(); {
 	case n.ShortTag() == "!!null":
 		if kind == reflect.String { // the normalizer may require a value
@@ -120,7 +120,7 @@ func structField(v reflect.Value, key string) (reflect.Value, bool) {
 }
 
 func (d decoder) scalar(n *yaml.Node, v reflect.Value, field string) error {
-	if u, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
+	if u, ok := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr()); ok {
 		return u.UnmarshalText([]byte(n.Value))
 	}
 	switch {

@@ -83,7 +83,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		rounds: *n, duration: s.duration.String(),
 	}, rows)
 	if *svg != "" {
-		err = errors.Join(err, os.WriteFile(*svg, plot(rows), 0o644)) //nolint:gosec // the plot is public
+		err = errors.Join(err, os.WriteFile(*svg, plot(rows), 0o644))
 	}
 	if err == nil && *strict {
 		err = checkThresholds(rows)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// DeletedMarker, in a stream's directory on a standalone broker, permits removing the
+	// DeletedMarker in a stream's directory on a standalone broker permits removing the
 	// directory once the catalog no longer lists the stream.
 	DeletedMarker = "DELETED"
 	// servedMarker records that this broker has served a memory shard.

@@ -21,7 +21,7 @@ import (
 // The server's only identity and bucket.
 const (
 	AccessKey = "felix-test"
-	SecretKey = "felix-test-secret" //nolint:gosec // valid only on the test's own server
+	SecretKey = "felix-test-secret" // valid only on the test's own server
 	Region    = "us-east-1"
 	Bucket    = "backups"
 )
@@ -47,7 +47,7 @@ func Start(t testing.TB, weed string) string {
 		args = append(args, "-"+flag+"="+port)
 	}
 	var output strings.Builder
-	cmd := exec.CommandContext(t.Context(), weed, args...)
+	cmd := exec.CommandContext(t.Context(), weed, args...) //nolint:gosec // the test's own server
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"HOME=" + dir, "AWS_EC2_METADATA_DISABLED=true"}, &output, &output
 	testkit.Must(t, cmd.Start())
 	t.Cleanup(func() {

@@ -73,7 +73,7 @@ func (c *Conn) deliver(id uint32, p []byte) error {
 	c.mu.Lock()
 	defer c.unlockAndFlush()
 	if c.err != nil {
-		return nil //nolint:nilerr // the read loop continues until the peer closes
+		return nil // the read loop continues until the peer closes
 	}
 	n := int64(len(p))
 	switch s := c.streams[id]; {
@@ -110,7 +110,7 @@ func (c *Conn) handleControl(h header) error {
 	c.mu.Lock()
 	defer c.unlockAndFlush()
 	if c.err != nil {
-		return nil //nolint:nilerr // the read loop continues until the peer closes
+		return nil // the read loop continues until the peer closes
 	}
 	switch h.typ {
 	case frameOpen:
