@@ -26,7 +26,7 @@ var (
 // over the limit is refused before any handshake work is done.
 type connLimiter struct {
 	max, perAddr int
-	maxTCP       int // leaves a quarter of the file descriptors for logs and peers
+	maxTCP       int // 5/8 of the file descriptors; shard logs use 2/8, which leaves 1/8 for the WAL, peers and probes
 	rejected     metrics.Counters[metrics.RejectReason]
 
 	mu          sync.Mutex
@@ -38,7 +38,7 @@ type connLimiter struct {
 
 func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason]) *connLimiter {
 	return &connLimiter{
-		max: maximum, perAddr: perAddr, maxTCP: tcpmux.OpenFileLimit() / 4 * 3,
+		max: maximum, perAddr: perAddr, maxTCP: tcpmux.OpenFileLimit() / 8 * 5,
 		rejected: rejected, byAddr: make(map[netip.Addr]int),
 	}
 }
@@ -124,11 +124,11 @@ func (g *connLimiter) leave(p *connSlot) {
 	}
 }
 
-// crowded says that three quarters of the places are taken.
+// crowded reports whether more than three quarters of all slots, or of the TCP slots, are in use.
 func (g *connLimiter) crowded() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.total*4 > g.max*3
+	return g.total*4 > g.max*3 || g.tcp > g.maxTCP/4*3
 }
 
 func (g *connLimiter) connections() int {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/internal/filecache"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
@@ -66,6 +67,28 @@ func TestTCPConnectionLimits(t *testing.T) {
 				return err == nil
 			})
 		})
+	}
+}
+
+func TestTCPClientsAndShardLogsLeaveDescriptors(t *testing.T) {
+	limit, clients, logs := tcpmux.OpenFileLimit(), start(t, nil).server.connLimiter.maxTCP, filecache.DefaultLimit()
+	if limit-clients-logs < limit/8 {
+		t.Errorf("clients may use %d and shard logs %d of %d descriptors", clients, logs, limit)
+	}
+}
+
+func TestScarceTCPSlotsCountAsCrowded(t *testing.T) {
+	h := start(t, nil)
+	g := h.server.connLimiter
+	g.mu.Lock()
+	g.maxTCP = 4
+	g.mu.Unlock()
+	for i, want := range []bool{false, false, false, true} {
+		_, err := h.dialTCP(t)
+		testkit.Must(t, err)
+		if got := g.crowded(); got != want {
+			t.Errorf("crowded with %d of 4 TCP slots: %v, want %v", i+1, got, want)
+		}
 	}
 }
 

@@ -13,15 +13,9 @@ import (
 
 const assumedLimit = 1024
 
-// DefaultLimit returns half of the process's descriptor limit, or a quarter of a small one. The
-// rest remains for sockets and the write-ahead log.
-func DefaultLimit() int {
-	limit := processLimit()
-	if limit < assumedLimit {
-		return limit / 4
-	}
-	return limit / 2
-}
+// DefaultLimit returns a quarter of the process's descriptor limit. The rest remains for sockets
+// and the write-ahead log.
+func DefaultLimit() int { return processLimit() / 4 }
 
 // FS is a file system that uses a limited number of descriptors.
 type FS struct {
