@@ -68,4 +68,7 @@ func (b *Broker) reclaim(ctx context.Context) {
 		}
 	}
 	b.relieve(b.wal.Stats().Pinned)
+	if err := b.wal.RemoveSpares(); err != nil {
+		b.log.Warn("failed to free write-ahead log space on a full disk", slog.Any("error", err))
+	}
 }

@@ -76,6 +76,16 @@ func (l *Log) syncNames() error {
 	return nil
 }
 
+// RemoveSpares frees the space of the files that the log retains for reuse.
+func (l *Log) RemoveSpares() error {
+	for s, ok := l.takeSpare(); ok; s, ok = l.takeSpare() {
+		if err := l.fs.Remove(s.path); err != nil { // the next Open removes it
+			return l.wrap("remove a spare file", err)
+		}
+	}
+	return nil
+}
+
 func (l *Log) takeSpare() (spare, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -187,6 +187,30 @@ func TestRecycledFile(t *testing.T) {
 	}
 }
 
+func TestRemoveSparesFreesSpace(t *testing.T) {
+	fsys := faultfs.New(1)
+	cfg := testConfig(fsys)
+	cfg.FileBytes = 2000
+	l, _ := mustOpen(t, cfg)
+	e := mustEntries(t, l, "e")
+	for i := range uint64(60) {
+		do(t, e.Append(entryRange(i+1, i+1, 1, 100)))
+	}
+	do(t, e.TruncateTo(60))
+	testkit.Eventually(t, "only needed files remain", func() bool {
+		do(t, l.RemoveSpares())
+		names, err := fsys.ReadDir(testDir)
+		st := l.Stats()
+		return err == nil && st.Dropped >= maxSpares && len(names) == st.Files
+	})
+	for i := range uint64(30) {
+		do(t, e.Append(entryRange(i+61, i+61, 1, 100)))
+	}
+	if diff := diffEntries(entryRange(60, 90, 1, 100), all(t, e)); diff != "" {
+		t.Errorf("entries (-want +got):\n%s", diff)
+	}
+}
+
 // resealHeader makes the checksum of a changed file header right again.
 func resealHeader(b []byte) {
 	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
