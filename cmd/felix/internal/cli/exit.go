@@ -149,6 +149,9 @@ func remedy(err error) string {
 	case errors.As(err, &lagged):
 		return fmt.Sprintf("use --from %d", lagged.ResumeFrom)
 	case errors.As(err, &lost) && lost.Resumable:
+		if errors.As(err, &refused) && refused.Code == wire.CodeUnauthenticated {
+			return fmt.Sprintf("renew the token, then use --from %d", lost.Position)
+		}
 		return fmt.Sprintf("use --from %d", lost.Position)
 	case errors.As(err, &refused) && refused.Code == wire.CodeNotFound:
 		return "check the name with 'felix stream list'"

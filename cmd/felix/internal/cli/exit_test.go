@@ -137,3 +137,10 @@ func TestRetryAdviceFollowsRetryClass(t *testing.T) {
 	check(&admin.Error{Retry: admin.RetryFatal}, false)
 	check(&admin.Error{Retry: admin.RetryOutcomeUnknown}, false)
 }
+
+func TestSubscriberIsAdvisedToRenewItsToken(t *testing.T) {
+	cause := errors.Join(errors.New("reset"), &client.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal})
+	if got := remedy(&client.LostError{Position: 7, Resumable: true, Err: cause}); got != "renew the token, then use --from 7" {
+		t.Errorf("got %q", got)
+	}
+}

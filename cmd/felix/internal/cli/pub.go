@@ -51,7 +51,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
 	f.DurationVar(&o.publisher.Linger, "linger", 0, "time to wait for more records before sending a partial batch")
-	f.BoolVar(&o.publisher.Unacked, "unacked", false, "disable acknowledgements; the broker may drop records under load")
+	f.BoolVar(&o.publisher.Unacked, "unacked", false, "disable acknowledgements after the first record; the broker may drop records under load")
 	f.BoolVar(&o.publisher.Idempotent, "idempotent", false, "retry after transient errors without creating duplicates")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress progress and the summary")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -96,8 +96,9 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 		return err
 	}
 	defer func() { _ = c.Close() }() // everything that matters has been answered
-	if o.publisher.Unacked {         // no publish would report a missing stream
-		if _, err := c.Shards(ctx, stream); err != nil && !errors.As(err, new(*client.UnsupportedError)) {
+	var probe *client.Publisher
+	if o.publisher.Unacked { // only an acknowledged publish reports a missing stream or permission
+		if probe, err = c.NewPublisher(stream, client.PublisherConfig{}); err != nil {
 			return err
 		}
 	}
@@ -117,10 +118,14 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	}
 
 	t := newTally(progress)
+	t.probe = probe
 	err = t.feed(ctx, p, o)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWithin)
 	defer cancel()
 	closeErr := p.Close(closing)
+	if probe != nil {
+		closeErr = errors.Join(closeErr, probe.Close(closing))
+	}
 	t.wait()
 	progress.Done()
 	if !o.quiet && (t.acked > 0 || t.failed == 0 && err == nil) {

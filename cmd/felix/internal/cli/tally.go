@@ -19,6 +19,8 @@ type tally struct {
 	refused  chan struct{} // closed with the first failure
 	done     chan struct{}
 	largest  int // payload size; used only by feed
+	// probe, if set, publishes the first record instead of an unacknowledged publisher. Used only by feed.
+	probe *client.Publisher
 
 	// Written by the goroutine, read after wait.
 	acked      int
@@ -97,6 +99,9 @@ func (t *tally) feed(ctx context.Context, p *client.Publisher, o *pubOptions) er
 // sent alone and awaited. A rejection then affects no earlier record, and no later record has been sent.
 func (t *tally) publish(ctx context.Context, p *client.Publisher, m inputRecord) error {
 	alone := len(m.Payload) > t.largest
+	if t.probe != nil {
+		p, t.probe, alone = t.probe, nil, true
+	}
 	if alone {
 		t.largest = len(m.Payload)
 		if err := p.Flush(ctx); err != nil {
@@ -164,7 +169,7 @@ func (t *tally) summary(stream client.Stream, o *pubOptions) string {
 	}
 	fmt.Fprintf(&b, "%s %s (%s) to %s in %s", verb, term.Plural(t.acked, "record"), term.Bytes(t.bytes), showStream(stream.Namespace, stream.Name), term.Duration(took))
 	switch keyed := o.keyed || o.separator != ""; {
-	case !t.offsets || keyed: // keys spread over shards, each with offsets of its own
+	case !t.offsets || o.publisher.Unacked || keyed: // keys spread over shards, each with offsets of its own
 	case t.low == t.high:
 		fmt.Fprintf(&b, ", offset %d", t.low)
 	default:

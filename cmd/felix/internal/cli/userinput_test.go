@@ -102,3 +102,15 @@ func TestIdempotentTimeoutNamesItsCause(t *testing.T) {
 		return strings.Contains(fmt.Sprint(p.Flush(t.Context())), "not_found")
 	})
 }
+
+func TestUnackedPubReportsMissingPermission(t *testing.T) {
+	h := newHouse(t, nil)
+	token := h.run(t, 0, "", "token", "mint", "--key", filepath.Join(h.dir, "dev", "key.pem"), "--tenant", "dev", "--subscribe", "*").out.String()
+	if got := h.run(t, 1, "", "pub", "demo", "x", "--unacked", "--token", strings.TrimSpace(token)).err.String(); !strings.Contains(got, "forbidden") {
+		t.Errorf("got %q, want forbidden", got)
+	}
+	h.run(t, 0, "", "pub", "demo", "a", "b", "c", "--unacked")
+	if got := h.run(t, 0, "", "sub", "demo", "--from", "earliest", "-n", "3").out.String(); got != "a\nb\nc\n" {
+		t.Errorf("stored %q", got)
+	}
+}
