@@ -53,8 +53,8 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 		return Created{}, err
 	}
 	c := &creation{Repository: r, broker: b}
-	err = r.withLease(ctx, createLease, pruneLease, func(ctx context.Context, contended bool) error {
-		if contended {
+	err = r.withLease(ctx, createLease, pruneLease, func(ctx context.Context, l *lease) error {
+		if l.contended {
 			return fmt.Errorf("the target is being pruned; try again when that ends, or %s after it was killed", leaseExpiry)
 		}
 		if !o.Full {
@@ -65,7 +65,7 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 		if err := c.copyStreams(ctx, m); err != nil {
 			return err
 		}
-		return c.commit(ctx, m)
+		return c.commit(ctx, m, l)
 	})
 	if err != nil {
 		return Created{}, err
@@ -149,17 +149,19 @@ func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
 	return err
 }
 
-func (c *creation) commit(ctx context.Context, m *manifest) error {
+func (c *creation) commit(ctx context.Context, m *manifest, l *lease) error {
 	data, err := m.encode()
 	if err != nil {
 		return fmt.Errorf("encode the manifest: %w", err)
 	}
-	// A process that was suspended may have outlived its lease.
 	stored, err := c.listChunks(ctx)
 	if err != nil {
 		return err
 	}
 	if err := stored.check(m.Streams); err != nil {
+		return err
+	}
+	if err := l.check(); err != nil {
 		return err
 	}
 	c.uploaded.Add(int64(len(data)))

@@ -3,10 +3,12 @@ package backup
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/cmd/felix/internal/objstore"
@@ -23,13 +25,41 @@ const (
 	leaseRelease = 10 * time.Second
 )
 
-// withLease runs do under a lease of one kind and tells it whether a lease of the rival kind is
-// active. It cancels do if the lease cannot be renewed.
-func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(ctx context.Context, contended bool) error) error {
+var errLeaseExpired = errors.New("the lease on the target expired, because the command was suspended or the store stalled; repeat the command")
+
+// lease is a lease that this process holds.
+type lease struct {
+	contended bool // a lease of the rival kind was active at the start
+	now       func() time.Time
+	renewed   atomic.Int64 // Unix seconds, because the monotonic clock stops while a host sleeps
+}
+
+// check returns an error unless the lease will outlast one more operation on the store.
+func (l *lease) check() error {
+	if l.now().Sub(time.Unix(l.renewed.Load(), 0)) >= leaseExpiry/2 {
+		return errLeaseExpired
+	}
+	return nil
+}
+
+// withLease runs do under a lease of one kind. It cancels do if the lease cannot be renewed.
+func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(context.Context, *lease) error) (err error) {
 	key := leaseFolder + "/" + rand.Text() + kind
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	renew := func() error { return r.Store.Put(ctx, key, []byte(r.Now().UTC().Format(time.RFC3339))) }
+	l := &lease{now: r.Now}
+	l.renewed.Store(r.Now().Unix())
+	renew := func() error {
+		began := r.Now()
+		if err := r.Store.Put(ctx, key, []byte(began.UTC().Format(time.RFC3339))); err != nil {
+			return err
+		}
+		if err := l.check(); err != nil { // a rival may have run meanwhile
+			return err
+		}
+		l.renewed.Store(began.Unix())
+		return nil
+	}
 	if err := renew(); err != nil {
 		return err
 	}
@@ -53,11 +83,10 @@ func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(
 			}
 		}
 	})
-	contended, err := r.hasRival(ctx, key, rival)
-	if err != nil {
+	if l.contended, err = r.hasRival(ctx, key, rival); err != nil {
 		return err
 	}
-	if err = do(ctx, contended); err != nil && ctx.Err() != nil {
+	if err = do(ctx, l); err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return err

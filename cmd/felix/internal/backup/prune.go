@@ -35,12 +35,12 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 		result, _, err = r.planPrune(ctx, o)
 		return result, err
 	}
-	err = r.withLease(ctx, pruneLease, createLease, func(ctx context.Context, contended bool) error {
+	err = r.withLease(ctx, pruneLease, createLease, func(ctx context.Context, l *lease) error {
 		var unused chunkSizes
 		if result, unused, err = r.planPrune(ctx, o); err != nil {
 			return err
 		}
-		if contended {
+		if l.contended {
 			result.Deferred, result.FreedBytes, unused = true, 0, nil
 		}
 		for _, id := range result.Deleted {
@@ -49,6 +49,9 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 			}
 		}
 		for key := range unused {
+			if err := l.check(); err != nil { // a later backup may have reused the chunk
+				return err
+			}
 			if err := r.Store.Delete(ctx, key); err != nil {
 				return err
 			}

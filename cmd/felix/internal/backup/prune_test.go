@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -59,4 +61,36 @@ func TestPruneAndCreateExcludeEachOther(t *testing.T) {
 	}
 	testkit.Must(t, os.Chtimes(lease, time.Time{}, time.Now().Add(-2*leaseExpiry)))
 	r.create(d)
+}
+
+func TestSuspendedCommandStopsAfterLeaseExpiry(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 1, 0), openRepository(t, t.TempDir())
+	r.create(d)
+	d.publish("orders", 1, 0)
+	var slept atomic.Int64
+	r.Now = func() time.Time { return time.Now().Add(time.Duration(slept.Load())) }
+	suspend := func() {
+		slept.Add(int64(2 * leaseExpiry))
+		for _, file := range r.files(leaseFolder) {
+			testkit.Must(t, os.Chtimes(file, time.Time{}, time.Now().Add(-2*leaseExpiry)))
+		}
+	}
+	r.duringUpload(1, suspend)
+	if _, err := r.Create(t.Context(), d, CreateOptions{}); !errors.Is(err, errLeaseExpired) {
+		t.Fatalf("suspended backup: %v", err)
+	}
+
+	// The prune finds the failed backup's chunk unused, and another backup then reuses it.
+	other := openRepository(t, r.target)
+	r.hook = func(op, _ string) error {
+		if op == "get" {
+			suspend()
+			other.create(d)
+		}
+		return nil
+	}
+	if _, err := r.Prune(t.Context(), PruneOptions{Keep: 1}); other.verified() != 2 || !errors.Is(err, errLeaseExpired) {
+		t.Errorf("suspended prune: %v", err)
+	}
 }
