@@ -49,6 +49,29 @@ func TestBackupAfterVolumeRollbackDoesNotMixHistories(t *testing.T) {
 	d.wantEvents("copy", d.events("orders"))
 }
 
+// truncatedBroker serves logs that lack their oldest segments.
+type truncatedBroker struct {
+	Broker
+	oldest uint64
+}
+
+func (b truncatedBroker) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64) (admin.LogPage, error) {
+	p, err := b.Broker.ReadLog(ctx, shard, max(from, b.oldest))
+	p.OldestOffset = b.oldest
+	return p, err
+}
+
+func TestIncrementalBackupIncludesRecoveredOldestRecords(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	for _, name := range []string{"never-copied", "in-first-chunk"} {
+		r.create(truncatedBroker{d, 5})
+		r.create(d)
+		r.restore(d, ordersAs(name))
+		d.wantEvents(name, d.events("orders"))
+	}
+}
+
 func TestFailedBackupIsNotListed(t *testing.T) {
 	t.Parallel()
 	d := withOrders(t, 50, 100<<10)

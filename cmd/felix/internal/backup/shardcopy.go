@@ -91,7 +91,10 @@ func (w *shardCopy) reuse(ctx context.Context) (unchanged bool, err error) {
 	if tail, err := tailDigest(p.records[0]); err != nil || tail != old.Tail {
 		return false, err
 	}
-	first := max(old.First, p.oldest)
+	first := p.oldest
+	if first < old.Chunks[0].First { // the previous backup read a log that lacked its oldest segments
+		return false, nil
+	}
 	chunks := slices.DeleteFunc(slices.Clone(old.Chunks), func(c chunk) bool { return c.Next <= first })
 	if i := slices.IndexFunc(chunks, func(c chunk) bool { return !w.stored.has(c.object) }); i >= 0 {
 		chunks = chunks[:i]
