@@ -52,6 +52,10 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	cfg.setDefaults()
 	if owner := cfg.Book.owner(); cfg.Book.Cluster() != "" && owner != cfg.Self {
+		if owner.Node == cfg.Self.Node {
+			return nil, refuse(CodeForeign, "the data directory's instance file was removed or replaced: "+
+				"write %s to it if no other file is missing, or start with an empty data directory", owner.Instance)
+		}
 		return nil, refuse(CodeForeign, "the data directory belongs to broker %s, but the node id is %s: the node id cannot be changed", owner, cfg.Self)
 	}
 	if cfg.Import != nil && cfg.Import.Streams() > 0 && cfg.Book.Cluster() == "" && !cfg.Found {

@@ -46,8 +46,11 @@ func nextOffset(kind Kind, base uint64, count uint32) uint64 {
 
 func validGap(base uint64, count uint32) bool {
 	end := nextOffset(KindGap, base, count)
-	return end > base && end-base >= MinGap && end >= MinGapEnd
+	return MayHaveGap(base, end)
 }
+
+// MayHaveGap reports whether a gap fits into the offsets [from, to).
+func MayHaveGap(from, to uint64) bool { return to > from && to-from >= MinGap && to >= MinGapEnd }
 
 // Gaps is an immutable list of the offset ranges that a log's gap records skip. Nil is empty.
 type Gaps struct{ ranges []gapRange }
@@ -84,6 +87,9 @@ func (g *Gaps) Within(from, to uint64) (n uint64) {
 	}
 	return n
 }
+
+// Len returns the number of gaps.
+func (g *Gaps) Len() int { return len(g.all()) }
 
 func (g *Gaps) all() []gapRange {
 	if g == nil {

@@ -150,6 +150,9 @@ func (s *Shard) gaps() *seglog.Gaps {
 	return s.log.Stats().Gaps
 }
 
+// GapCount returns the number of offset gaps in the log.
+func (s *Shard) GapCount() int { return s.gaps().Len() }
+
 // Between returns the number of offsets in [from, to), excluding gaps.
 func (s *Shard) Between(from, to uint64) uint64 {
 	return to - min(from, to) - s.gaps().Within(from, to)

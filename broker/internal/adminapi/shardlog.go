@@ -21,6 +21,9 @@ import (
 const (
 	methodLog  = "shard.log.v1"
 	logTimeout = 20 * time.Second
+	// maxGaps limits the offset gaps that a shard imports. Each earlier restore or recovery left one.
+	// Appending and reopening take quadratic time in their number, and block the shard's Raft group.
+	maxGaps = 1000
 )
 
 type logOp string
@@ -97,7 +100,7 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		resp, err = readLog(st.Shard, req.Offset)
 	default:
 		var in stream.Import
-		if in, err = req.toImport(e, st.Shard.Mark()); err == nil {
+		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark()); err == nil {
 			resp.Next, err = st.Shard.Archive.Import(ctx, in)
 		}
 	}
@@ -107,7 +110,7 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 	return resp
 }
 
-func (req *logRequest) toImport(e *catalog.Entry, mark uint64) (stream.Import, error) {
+func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64) (stream.Import, error) {
 	resume := e.Restore.ResumeOffset
 	switch {
 	case !e.Restore.Pending && (req.Op != opFinish || resume == 0):
@@ -120,6 +123,14 @@ func (req *logRequest) toImport(e *catalog.Entry, mark uint64) (stream.Import, e
 	records, err := logpage.Parse(req.Records)
 	if n := len(records); n > 0 && records[n-1].Next() >= resume {
 		err = fmt.Errorf("the records reach the resume offset %d", resume)
+	}
+	for i := range records {
+		if records[i].Kind != seglog.KindGap || records[i].Base < mark {
+			continue
+		}
+		if gaps++; gaps > maxGaps {
+			return stream.Import{}, fatal(admin.CodeInvalidRequest, "a shard cannot import more than %d offset gaps", maxGaps)
+		}
 	}
 	if err != nil {
 		return stream.Import{}, fatal(admin.CodeInvalidRequest, "%v", err)

@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/offline"
 	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/logpage"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -124,6 +126,23 @@ func TestRestoreAcrossClusterSizes(t *testing.T) {
 	if _, err := countOnDisk(data, "Quorum"); err == nil {
 		t.Error("the removed Raft state is not reported")
 	}
+	wantMissingInstanceReported(t, cluster.files.Brokers[1].DataDir(), cluster.files.Brokers[1].ConfigFile())
+}
+
+// wantMissingInstanceReported removes the instance file of a stopped cluster member.
+func wantMissingInstanceReported(t *testing.T, dataDir, configFile string) {
+	t.Helper()
+	file := filepath.Join(dataDir, "instance")
+	id := strings.TrimSpace(string(testkit.ReadFile(t, file)))
+	cfg, err := broker.ReadConfig(configFile)
+	testkit.Must(t, errors.Join(err, os.Remove(file)))
+	_, startErr := broker.Start(t.Context(), cfg)
+	_, inspectErr := countOnDisk(dataDir, "Quorum") // the failed start wrote another id
+	for _, err := range []error{startErr, inspectErr} {
+		if err == nil || !strings.Contains(err.Error(), "removed or replaced") || !strings.Contains(err.Error(), id) {
+			t.Errorf("without instance %s: %v", id, err)
+		}
+	}
 }
 
 func countOnDisk(dataDir, stream string) (n int, err error) {
@@ -207,6 +226,31 @@ func TestInterruptedRestoreIsUnavailableAndResumes(t *testing.T) {
 		}
 	}
 	d.wantEvents("copy", d.events("orders"))
+}
+
+func TestImportLimitsOffsetGaps(t *testing.T) {
+	t.Parallel()
+	d := deploy(t, 1)
+	st, err := d.BeginRestore(t.Context(), admin.RestoreRequest{Spec: admin.StreamSpec{Name: named("gaps")}, Source: "test", FirstOffsets: []uint64{0}})
+	testkit.Must(t, err)
+	var gaps []seglog.Record
+	for next := uint64(0); len(gaps) < 1001; next = gaps[len(gaps)-1].Next() {
+		gaps = append(gaps, seglog.GapRecord(next, 0, 1))
+	}
+	for _, step := range []struct {
+		from, to int
+		want     error
+	}{
+		{0, 1001, &admin.Error{Code: admin.CodeInvalidRequest}},
+		{0, 1000, nil},
+		{0, 1000, nil}, // a retry
+		{1000, 1001, &admin.Error{Code: admin.CodeInvalidRequest}},
+	} {
+		_, err := d.ImportLog(t.Context(), admin.ShardRef{Name: named("gaps"), Incarnation: st.Incarnation}, logpage.Append(nil, gaps[step.from:step.to]...))
+		if !errors.Is(err, step.want) {
+			t.Errorf("gaps %d to %d: got %v, want %v", step.from, step.to, err, step.want)
+		}
+	}
 }
 
 // lossyBroker loses every other response to an import.

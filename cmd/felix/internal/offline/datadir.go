@@ -2,6 +2,7 @@ package offline
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -125,6 +126,7 @@ func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
 				d.fault(name, errors.New("missing from the data directory of a cluster member"))
 			}
 		}
+		d.checkInstance()
 		return nil
 	}
 	c, err := catalog.Open(catalog.Config{FS: readOnly{vfs.OS}, Path: filepath.Join(d.root, "catalog.json"), MustExist: hasLogs})
@@ -133,6 +135,20 @@ func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
 		return nil
 	}
 	return c.State()
+}
+
+// checkInstance reports an instance file that does not belong to the member's data.
+func (d *DataDir) checkInstance() {
+	var member struct {
+		Instance string `json:"instance"`
+	}
+	data, err := vfs.ReadFile(vfs.OS, filepath.Join(d.root, "cluster.json"))
+	if err != nil || json.Unmarshal(data, &member) != nil || member.Instance == "" {
+		return
+	}
+	if id, err := vfs.ReadFile(vfs.OS, filepath.Join(d.root, "instance")); err == nil && strings.TrimSpace(string(id)) != member.Instance {
+		d.fault("instance", fmt.Errorf("the file was removed or replaced: the data belongs to instance %q", member.Instance))
+	}
 }
 
 // expectedLogs returns the relative paths in the inventory. Without one it uses the catalog, as a starting broker does.
