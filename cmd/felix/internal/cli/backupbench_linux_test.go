@@ -28,6 +28,7 @@ var (
 // BenchmarkBackup backs up and restores a Quorum stream of 1 KiB records. Brokers and commands
 // are separate processes, so that their peak memory can be measured.
 func BenchmarkBackup(b *testing.B) {
+	b.Setenv("GOGC", "100") // the brokers must not inherit a setting meant for the compiler
 	for size := range strings.SplitSeq(*backupSizes, ",") {
 		mib, err := strconv.Atoi(size)
 		testkit.Must(b, err)

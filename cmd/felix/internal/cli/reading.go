@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
@@ -166,12 +167,18 @@ func (r *reading) subscribeConfig(shard uint32) client.SubscribeConfig {
 // expect sets up the progress line for a long history. On a terminal that shows the records themselves it would be
 // in their way.
 func (r *reading) expect(subs []*client.Subscription) {
+	exact := true
 	for _, s := range subs {
 		if s.HasOffsets() && s.LiveOffset() > s.StartOffset() {
 			r.history += s.LiveOffset() - s.StartOffset()
+			exact = exact && !seglog.MayHaveGap(s.StartOffset(), s.LiveOffset())
 		}
 	}
-	r.progress = term.NewProgress(r.app.env.Stderr, "history", int64(r.history))
+	total := int64(-1)
+	if exact {
+		total = int64(r.history)
+	}
+	r.progress = term.NewProgress(r.app.env.Stderr, "history", total)
 	if r.opts.quiet || r.history == 0 || term.IsTerminal(r.app.env.Stdout) {
 		r.progress.Done()
 	}
@@ -212,7 +219,7 @@ func (r *reading) take(s *client.Subscription, shard uint32, events []client.Eve
 		r.idle.Stop() // a blocked standard output is not an idle stream
 		defer r.idle.Reset(r.opts.timeout)
 	}
-	printed := 0
+	printed, skipped := 0, uint64(0)
 	for _, e := range events {
 		if r.opts.count > 0 && r.got == r.opts.count {
 			break
@@ -224,6 +231,7 @@ func (r *reading) take(s *client.Subscription, shard uint32, events []client.Eve
 		r.got++
 		r.bytes += uint64(len(e.Payload))
 		r.gaps += e.Gap
+		skipped += e.Skipped
 		if e.HasOffset {
 			r.next[shard] = e.Offset + 1
 		}
@@ -234,7 +242,7 @@ func (r *reading) take(s *client.Subscription, shard uint32, events []client.Eve
 	if r.history > 0 {
 		n := min(uint64(printed), r.history)
 		r.progress.Add(int(n))
-		if r.history -= n; r.history == 0 || s.Position() >= s.LiveOffset() && len(r.next) == 1 {
+		if r.history -= min(n+skipped, r.history); r.history == 0 || s.Position() >= s.LiveOffset() && len(r.next) == 1 {
 			r.progress.Done()
 		}
 	}
