@@ -113,7 +113,7 @@ func TestConnectionsThatComeToNothing(t *testing.T) {
 	})
 	s := p.create("s")
 	publish(t, publisher(t, p.dial(), s), 1, 0, 100, 1<<10)
-	heap, goroutines := p.heap(), sum(p.metrics(), "go_goroutines")
+	heap, goroutines := p.liveHeap(), sum(p.metrics(), "go_goroutines")
 	to, err := net.ResolveUDPAddr("udp", p.addr)
 	if err != nil {
 		t.Fatal(err)
@@ -134,7 +134,8 @@ func TestConnectionsThatComeToNothing(t *testing.T) {
 	}
 	testkit.Eventually(t, "only the publisher's connection is left", func() bool { return sum(p.metrics(), "felix_connections") <= 1 })
 	testkit.Eventually(t, "the goroutines have ended", func() bool { return sum(p.metrics(), "go_goroutines") <= goroutines+2 })
-	if grown := p.heap() - heap; grown > 8<<20 {
+	// Goroutine descriptors and maps keep their peak size, about 3 KiB per connection.
+	if grown := p.liveHeap() - heap; grown > int64(scaled(8<<20, 4<<20)) {
 		t.Errorf("the heap has grown by %d bytes", grown)
 	}
 }

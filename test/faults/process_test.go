@@ -117,6 +117,19 @@ func (p *process) start() {
 // heap is how many bytes the broker holds once its garbage is collected.
 func (p *process) heap() int64 {
 	p.t.Helper()
+	return p.afterGC("go_memstats_heap_inuse_bytes")
+}
+
+// liveHeap is heap without the free space between objects. After a burst, that space depends on the burst's peak, and
+// so on the speed of the host.
+func (p *process) liveHeap() int64 {
+	p.t.Helper()
+	return p.afterGC("go_memstats_heap_alloc_bytes")
+}
+
+// afterGC collects the broker's garbage and returns a metric.
+func (p *process) afterGC(metric string) int64 {
+	p.t.Helper()
 	_, err := fmt.Fprintln(p.in)
 	if err == nil {
 		_, err = p.out.ReadBytes('\n')
@@ -124,7 +137,7 @@ func (p *process) heap() int64 {
 	if err != nil {
 		p.t.Fatalf("the broker process does not answer: %v", err)
 	}
-	return int64(p.metrics()["go_memstats_heap_inuse_bytes"])
+	return int64(sum(p.metrics(), metric))
 }
 
 // kill is kill -9.
