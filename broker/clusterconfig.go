@@ -35,6 +35,9 @@ type Cluster struct {
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Recover forces the cluster to continue from one broker, which can lose acknowledged records (none).
 	Recover *Recovery `json:"recover,omitempty"`
+	// AlwaysProxy serves all shards through this broker to clients that cannot request proxying, such as the Python and
+	// Rust clients, instead of redirecting them (false).
+	AlwaysProxy bool `json:"always_proxy,omitempty"`
 	// Zone is where the broker is; replicas are spread over zones ("").
 	Zone string `json:"zone,omitempty"`
 	// CAFile, CertFile and KeyFile are what brokers recognise each other by: the

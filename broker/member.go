@@ -29,6 +29,7 @@ import (
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/broker/relay"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/server"
@@ -49,6 +50,7 @@ type member struct {
 	node      *quorum.Node
 	cluster   *cluster.Cluster
 	forward   *route.Forwarder
+	mirrors   *relay.Relay // of proxied shards
 	replicas  *raft.Backend
 	transfers *transfer.Service
 
@@ -90,6 +92,9 @@ func (m *member) open(ctx context.Context) error {
 		return err
 	}
 	if err := m.openForwarding(); err != nil {
+		return err
+	}
+	if err := m.openProxy(); err != nil {
 		return err
 	}
 	settings := cfg.settings()
@@ -234,7 +239,9 @@ func (m *member) brokers() []wire.Broker {
 	return slices.Clip(out)
 }
 
-func (*member) configureServer(*server.Config) {}
+func (m *member) configureServer(cfg *server.Config) {
+	cfg.Proxy, cfg.AlwaysProxy = proxy{m.mirrors, m}, m.b.cfg.Cluster.AlwaysProxy
+}
 
 func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m.cluster} }
 
@@ -254,6 +261,9 @@ func (m *member) check() admin.Check {
 }
 
 func (m *member) drain(ctx context.Context) error {
+	if m.mirrors != nil {
+		m.mirrors.Drain(ctx, nil)
+	}
 	if m.stop != nil {
 		m.stop()
 		m.tasks.Wait()
@@ -269,6 +279,9 @@ func (m *member) drain(ctx context.Context) error {
 }
 
 func (m *member) close(ctx context.Context) error {
+	if m.mirrors != nil {
+		m.mirrors.Close()
+	}
 	var errs []error
 	if m.node != nil {
 		errs = append(errs, m.node.Close(ctx))

@@ -52,7 +52,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openData, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
-		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.mode.start, b.openServer, b.openDev,
+		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.mode.start, b.openServer, b.serveProxies, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
 			undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
@@ -169,7 +169,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 		case <-b.down:
 		}
 	})
-	return b.metrics.Collect(adminapi.Metrics{Registry: b.streams, Broker: b.metricsState}, metrics.CollectorConfig{})
+	return b.metrics.Collect(adminapi.Metrics{Registry: b.streams, Proxy: b.api.Proxy, Broker: b.metricsState}, metrics.CollectorConfig{})
 }
 
 // describe returns what a relay needs to serve a stream as this broker does.

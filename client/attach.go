@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
 )
@@ -14,6 +15,10 @@ const maxHops = 3
 type target struct {
 	stream Stream
 	shard  uint32
+	// proxyFor is the node id of a leader that the client cannot reach.
+	proxyFor string
+	// direct disables the fallback to a proxy.
+	direct bool
 }
 
 // attachment is one event stream of a subscription: a subscription that resumes has several, one after another.
@@ -24,10 +29,18 @@ type attachment struct {
 	hasOffsets bool
 	start      uint64
 	live       uint64
+
+	// left is closed by leave. It is nil unless the subscription is proxied.
+	left chan struct{}
+	// leader is set to the leader's address when the proxy is no longer needed.
+	leader atomic.Pointer[string]
 }
 
 // leave gives up the event stream and the place on its connection.
 func (a *attachment) leave() {
+	if a.left != nil {
+		close(a.left)
+	}
 	a.drop()
 	a.conn.client.pool.release(a.conn)
 }
@@ -35,23 +48,21 @@ func (a *attachment) leave() {
 // attach subscribes once, following redirects. addr is the broker to ask first, "" for any; asked is the one that was asked
 // last, "" if none could be.
 func (c *Client) attach(ctx context.Context, t target, start Start, addr string) (a *attachment, asked string, err error) {
+	a, asked, moved, err := c.attachAt(ctx, t, start, addr)
 	seen := map[string]bool{}
-	for hops := 0; ; hops++ {
-		a, asked, moved, err := c.attachAt(ctx, t, start, addr)
-		if moved == nil {
-			return a, asked, err
-		}
+	for hops := 0; moved != nil; hops++ {
 		switch {
 		case moved.Addr == "":
 			return nil, asked, redirectError("redirect has no leader address", moved)
-		case seen[moved.NodeID]:
+		case seen[moved.NodeID] && (moved.Addr != asked || !c.pool.canProxy()):
 			return nil, asked, redirectError("redirect loop", moved)
 		case hops == maxHops:
 			return nil, asked, redirectError("too many redirects", moved)
 		}
 		seen[moved.NodeID] = true
-		addr = moved.Addr
+		a, asked, moved, err = c.followRedirect(ctx, t, start, asked, moved)
 	}
+	return a, asked, err
 }
 
 // redirectError is retryable: the cluster is likely to be changing its leader.
@@ -79,6 +90,9 @@ func (c *Client) attachAt(ctx context.Context, t target, start Start, addr strin
 func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachment, *wire.NotLeader, error) {
 	if start.kind != startLatest && !cn.flags.Has(wire.FlagEventOffsets) {
 		return nil, nil, &UnsupportedError{What: "offsets, so a subscription can only start at the latest record"}
+	}
+	if !cn.featuresHi.Has(wire.FeatureHiProxy) {
+		t.proxyFor = ""
 	}
 	m, err := cn.ask(ctx, subscribeRequest(cn.client.cfg.Tenant, t, start))
 	if err != nil {
@@ -121,7 +135,7 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventStream, error
 }
 
 func subscribeRequest(tenant string, t target, start Start) *wire.Subscribe {
-	m := &wire.Subscribe{TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name}
+	m := &wire.Subscribe{TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor}
 	if t.shard != 0 {
 		m.Shard = &t.shard
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
 )
 
 // Default values for Config.
@@ -35,6 +36,8 @@ type Config struct {
 	Addrs []string
 	// Transport selects QUIC, TCP, or QUIC with a fallback to TCP. Defaults to TransportQUIC.
 	Transport Transport
+	// Peers is for internal use by brokers, which connect to each other through their peer port. Leave it nil.
+	Peers *transport.PeerDialer
 
 	// Tenant is the tenant that the token was issued for.
 	Tenant string
@@ -196,5 +199,5 @@ const (
 	offeredFlags    = wire.Flags(0x1FFF)
 	offeredFeatures = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |
 		wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused | wire.FeatureExtended
-	offeredFeaturesHi = wire.FeatureHiResharding
+	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy
 )

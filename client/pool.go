@@ -21,6 +21,7 @@ type pool struct {
 	conns  []*conn             // the preferred first; a dead one leaves soon
 	dials  map[string]*dialing // by target, "" for any broker
 	book   *addrBook
+	reach  reachability
 	closed bool
 }
 
@@ -61,6 +62,11 @@ func (p *pool) get(ctx context.Context, target string, slot bool) (*conn, error)
 		if d == nil {
 			d = p.dial(target)
 		}
+		if p.book.learned(target) && p.reach.unreachable(target, time.Now()) {
+			err := cmp.Or(p.reach.byAddr[target].err, p.noResponse(target))
+			p.mu.Unlock()
+			return nil, err
+		}
 		if tooLong == nil && target != "" && p.book.other(target) != "" {
 			t := time.NewTimer(p.client.cfg.DialStagger)
 			defer t.Stop()
@@ -73,10 +79,19 @@ func (p *pool) get(ctx context.Context, target string, slot bool) (*conn, error)
 				return nil, d.err
 			}
 		case <-tooLong:
-			return nil, &ConnectError{Errs: []error{fmt.Errorf("%s: no response within %v", target, p.client.cfg.DialStagger)}}
+			p.mu.Lock()
+			if p.dials[target] == d {
+				p.recordDial([]string{target}, nil, p.noResponse(target))
+			}
+			p.mu.Unlock()
+			return nil, p.noResponse(target)
 		case <-ctx.Done():
 		}
 	}
+}
+
+func (p *pool) noResponse(target string) error {
+	return &ConnectError{Errs: []error{fmt.Errorf("%s: no response within %v", target, p.client.cfg.DialStagger)}}
 }
 
 // pick finds a connection that fits. The lock is held.
@@ -124,7 +139,40 @@ func (p *pool) elsewhere(addr string) string {
 	slices.SortStableFunc(p.conns, func(a, b *conn) int {
 		return cmp.Compare(btoi(a.addr == addr), btoi(b.addr == addr))
 	})
-	return p.book.other(addr)
+	other := p.book.other(addr)
+	if other == "" || !p.reach.bootstrapOnly() || !p.book.learned(other) {
+		return other
+	}
+	// The address is probably unreachable too, so it is tried in the background.
+	p.book.demote(other)
+	if !p.closed && p.dials[other] == nil {
+		p.dial(other)
+	}
+	return ""
+}
+
+// recordDial records the outcome of dialing addrs in order. cn is nil if all failed. The lock is held.
+func (p *pool) recordDial(addrs []string, cn *conn, err error) {
+	for _, addr := range addrs {
+		if cn != nil && cn.addr == addr {
+			p.reach.connected(addr, p.book.learned(addr), cn.featuresHi.Has(wire.FeatureHiProxy) && p.client.cfg.Peers == nil)
+			return
+		}
+		p.reach.failed(addr, p.book.learned(addr), err, time.Now())
+	}
+}
+
+func (p *pool) canProxy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reach.canProxy
+}
+
+// unreachable reports whether the shards of the broker at addr should be proxied.
+func (p *pool) unreachable(addr string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reach.unreachable(addr, time.Now())
 }
 
 func btoi(b bool) int {
@@ -157,10 +205,16 @@ func (p *pool) dial(target string) *dialing {
 	if target == "" {
 		addrs = p.book.addrs()
 	}
+	if p.reach.bootstrapOnly() {
+		slices.SortStableFunc(addrs, func(a, b string) int { return btoi(p.book.learned(a)) - btoi(p.book.learned(b)) })
+	}
 	p.client.running.Go(func() {
 		cn, err := p.connect(p.client.life, addrs)
 		p.mu.Lock()
 		delete(p.dials, target)
+		if !finalDialError(err) {
+			p.recordDial(addrs, cn, err)
+		}
 		switch {
 		case err != nil:
 			d.err = err
@@ -186,6 +240,9 @@ func (p *pool) connect(ctx context.Context, addrs []string) (*conn, error) {
 		p.mu.Lock()
 		learned := p.book.learned(addr)
 		p.mu.Unlock()
+		if c.cfg.Peers != nil {
+			return c.newConn(ctx, addr, addr, learned)
+		}
 		lookup, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
 		defer cancel()
 		ips, stagger, err := resolve(lookup, net.DefaultResolver.LookupNetIP, addr, c.cfg.DialStagger)

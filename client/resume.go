@@ -142,6 +142,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		return ErrClosed
 	}
 	s.in, s.dec.id = a, a.id
+	s.seekLeader(a)
 	return nil
 }
 

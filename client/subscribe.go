@@ -77,6 +77,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	if !c.adopt(sub) {
 		return nil, errors.Join(ErrClosed, sub.Close())
 	}
+	sub.seekLeader(a)
 	return sub, nil
 }
 

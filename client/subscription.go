@@ -156,6 +156,10 @@ func (s *Subscription) fill(ctx context.Context) error {
 	case err == io.EOF: //nolint:errorlint // a wrapped EOF is not the clean end
 		return s.finish(io.EOF)
 	}
+	if leader := s.in.leader.Load(); leader != nil {
+		s.lost(&loss{cause: errLeaderReachable, orderly: true, addr: *leader})
+		return nil
+	}
 	s.lost(&loss{cause: fmt.Errorf("event stream from broker %s: %w", s.in.conn.addr, err)})
 	return nil
 }

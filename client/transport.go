@@ -57,11 +57,12 @@ type dialer struct {
 	quic      *quic.Config
 	tcp       *tcpmux.Config
 	endpoint  *quic.Transport // nil with TransportTCP
+	peers     *transport.PeerDialer
 	tcpConns  sync.WaitGroup
 }
 
 func newDialer(ctx context.Context, cfg *Config) (*dialer, error) {
-	d := &dialer{transport: cfg.Transport, quic: newQUIC(cfg), tcp: newTCP(cfg)}
+	d := &dialer{transport: cfg.Transport, quic: newQUIC(cfg), tcp: newTCP(cfg), peers: cfg.Peers}
 	if d.transport == TransportTCP {
 		return d, nil
 	}
@@ -118,12 +119,23 @@ func (d *dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (tr
 		conf = conf.Clone()
 		conf.ClientSessionCache = nil // it holds one session per server name, which QUIC uses
 	}
-	c, err := tcpmux.Dial(ctx, addr, conf, d.tcp)
+	c, err := d.multiplex(ctx, addr, conf)
 	if err != nil {
 		return nil, err
 	}
 	d.tcpConns.Go(func() { <-c.Done() })
 	return c, nil
+}
+
+func (d *dialer) multiplex(ctx context.Context, addr string, conf *tls.Config) (*tcpmux.Conn, error) {
+	if d.peers == nil {
+		return tcpmux.Dial(ctx, addr, conf, d.tcp)
+	}
+	secured, err := d.peers.DialAddr(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return tcpmux.Client(ctx, secured, d.tcp)
 }
 
 // close releases the sockets. The caller has closed all connections.

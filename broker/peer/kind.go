@@ -10,6 +10,7 @@ const (
 	KindRaft    Kind = 'R' // one quorum group's messages
 	KindForward Kind = 'F' // publishes on their way to the owner of a shard
 	KindFetch   Kind = 'P' // records that a follower lacks
+	KindProxy   Kind = 'S' // subscriptions that a broker proxies for its clients
 	KindCall    Kind = 'C' // requests with an answer; the transport's own
 )
 
@@ -21,6 +22,8 @@ func (k Kind) String() string {
 		return "forward"
 	case KindFetch:
 		return "fetch"
+	case KindProxy:
+		return "proxy"
 	case KindCall:
 		return "call"
 	}

@@ -33,6 +33,8 @@ type Stream struct {
 	growing   sync.Mutex                // also held to close retired, so that a retired stream gains no shards
 	grown     atomic.Pointer[time.Time] // when shards were last added; nil if never
 	refreshed atomic.Pointer[refresh]
+
+	incarnation atomic.Pointer[string] // set by the first Relay.Mirror
 }
 
 // Places are those of its shards, in order.

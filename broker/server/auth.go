@@ -23,7 +23,7 @@ func (s *session) authenticate(m *wire.Auth) error {
 	}
 	ctx, cancel := context.WithTimeout(s.conn.ctx, s.srv.cfg.AuthTimeout)
 	defer cancel()
-	p, err := s.srv.cfg.Auth.Verify(ctx, m.TenantID, m.Token)
+	p, err := s.conn.verify(ctx, m.TenantID, m.Token)
 	if err != nil {
 		return s.refuseToken(err)
 	}
@@ -34,13 +34,14 @@ func (s *session) authenticate(m *wire.Auth) error {
 	}
 	s.conn.remember(p)
 	s.principal, s.offer = p, m.Offer()
+	s.hideAdvertised()
 	s.frames.SetLimit(wire.MaxPayload)
 	s.conn.authenticate()
 	if !s.offer.Negotiated {
 		s.answer(&wire.OK{})
 		return nil
 	}
-	ok := &wire.AuthOK{ServerFlags: s.srv.flags(), ServerFeatures: serverFeatures, ServerFeaturesHi: serverFeaturesHi & s.offer.FeaturesHi}
+	ok := &wire.AuthOK{ServerFlags: s.srv.flags(), ServerFeatures: serverFeatures, ServerFeaturesHi: s.srv.featuresHi() & s.offer.FeaturesHi}
 	if ok.ServerFeaturesHi != 0 {
 		ok.ServerFeatures |= wire.FeatureExtended
 	}

@@ -97,6 +97,10 @@ type Config struct {
 	// Cluster says that there are other brokers, which publishes are forwarded to and
 	// clients are sent to (false).
 	Cluster bool
+	// Proxy serves shards that other brokers lead. If it is nil, subscribers are always redirected.
+	Proxy Proxy
+	// AlwaysProxy uses Proxy for all clients that cannot request it, and sends them no broker addresses (false).
+	AlwaysProxy bool
 
 	// MaxConnections counts connections, handshakes included (8192), and
 	// MaxConnectionsPerAddress those of one IPv4 address or IPv6 /64 (half of

@@ -41,6 +41,7 @@ type connection struct {
 	ctx    context.Context // of link
 	id     uint64
 	remote string
+	peer   *peerBroker // nil for a client
 
 	ingress  *budget       // publishes that have arrived, and small ones on their way
 	arriving *budget       // large frames on their way

@@ -15,13 +15,13 @@ func (s *session) sendElsewhere(e *stream.Elsewhere) {
 	switch {
 	case e.Lost:
 		s.refuseRequest(stream.LostShardError())
-	case e.Addr == "":
+	case e.Addr == "" || s.alwaysProxied():
 		s.refuseRequest(&stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reasonOf(e),
 			Message: "no broker serves the shard at the moment",
 		})
 	case s.offer.Features.Has(wire.FeatureRedirect):
-		s.answer(&wire.NotLeader{NodeID: e.NodeID, Addr: e.Addr, Generation: e.Generation})
+		s.answer(&wire.NotLeader{NodeID: e.NodeID, Addr: s.addrOf(e.NodeID, e.Addr), Generation: e.Generation})
 	default:
 		s.refuseRequest(&stream.Error{
 			Code: wire.CodeNotLeader, Retry: wire.RetryRedirect,

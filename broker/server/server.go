@@ -66,6 +66,9 @@ type Server struct {
 	partial         partialFrames
 	fixed           fixedSubscriptions
 
+	peers           chan *connection // from ServePeer
+	peerConnections atomic.Int64
+
 	mu    sync.Mutex
 	conns map[*connection]struct{}
 
@@ -95,6 +98,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes), frames: make(map[*session]partialFrame)},
 		failed:  make(chan struct{}),
 		closing: make(chan struct{}),
+		peers:   make(chan *connection),
 	}
 	if s.m == nil {
 		m, err := metrics.New(nil)
@@ -112,6 +116,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	for _, l := range s.socket.listeners {
 		s.tasks.Go(func() { s.accept(l) })
 	}
+	s.tasks.Go(s.acceptPeers)
 	s.tasks.Go(s.watchPaths)
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.endLife = end
@@ -171,21 +176,24 @@ func (s *Server) accept(l transport.Listener) {
 		}
 		s.connLimiter.completed(link.Context())
 		s.m.Sessions.Accepted.Inc()
-		c := newConnection(s, link)
-		s.mu.Lock()
-		s.conns[c] = struct{}{}
-		s.mu.Unlock()
-		if s.draining.Load() { // looked at after it can be found: Close sets it before it looks
-			c.close(closeShutdown, "broker shutting down")
-		}
-		s.tasks.Add(1)
-		c.start(func() {
-			defer s.tasks.Done()
-			s.mu.Lock()
-			delete(s.conns, c)
-			s.mu.Unlock()
-		})
+		s.serve(newConnection(s, link))
 	}
+}
+
+func (s *Server) serve(c *connection) {
+	s.mu.Lock()
+	s.conns[c] = struct{}{}
+	s.mu.Unlock()
+	if s.draining.Load() { // looked at after it can be found: Close sets it before it looks
+		c.close(closeShutdown, "broker shutting down")
+	}
+	s.tasks.Add(1)
+	c.start(func() {
+		defer s.tasks.Done()
+		s.mu.Lock()
+		delete(s.conns, c)
+		s.mu.Unlock()
+	})
 }
 
 // Stats are what the server holds now.

@@ -75,8 +75,13 @@ func (s *session) shardOwners(m *wire.ShardOwners) error {
 			return nil
 		}
 		if st != nil {
+			hidden := s.alwaysProxied()
 			for i, p := range st.Places() {
-				view.Owners = append(view.Owners, s.srv.ownerOf(i, p))
+				owner := wire.ShardOwner{Shard: uint32(i)}
+				if !hidden {
+					owner = s.srv.ownerOf(i, p)
+				}
+				view.Owners = append(view.Owners, owner)
 			}
 		}
 	}

@@ -36,6 +36,9 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 		return nil
 	}
 	place, refusal := subscribedPlace(m, st)
+	if refusal == nil {
+		place, refusal = s.proxied(m, st, place)
+	}
 	if refusal != nil {
 		s.refuseRequest(refusal)
 		return nil
@@ -110,11 +113,15 @@ func (s *session) prepare(place stream.Place, o *stream.SubscribeOptions) error 
 	return nil
 }
 
-func subscribedPlace(m *wire.Subscribe, st *stream.Stream) (stream.Place, *stream.Error) {
-	var i uint32
-	if m.Shard != nil {
-		i = *m.Shard
+func subscribedShard(m *wire.Subscribe) uint32 {
+	if m.Shard == nil {
+		return 0
 	}
+	return *m.Shard
+}
+
+func subscribedPlace(m *wire.Subscribe, st *stream.Stream) (stream.Place, *stream.Error) {
+	i := subscribedShard(m)
 	place, ok := st.Place(i)
 	if !ok {
 		return nil, refuse(wire.CodeInvalidRequest, "there is no shard %d: the stream has %d", i, len(st.Places()))

@@ -40,6 +40,9 @@ type tenants struct {
 
 // join counts the connection against a tenant's limit, once, until leaveTenants.
 func (c *connection) join(name string) (*tenant, *stream.Error) {
+	if c.peer != nil {
+		return c.peer.usage, nil
+	}
 	t, ok := c.srv.tenants.join(c, name)
 	if !ok {
 		return nil, c.srv.tenantLimited(t, refuseAfter(wire.CodeLimitExceeded, wire.ReasonTenantConnections, tenantRetry,

@@ -10,7 +10,13 @@ import (
 // topology names the brokers that can serve, in another order each time: clients that have come in by an address which all of
 // them share go by it when they lose their broker, and would all come to the same one.
 func (s *session) topology() error {
-	all := s.srv.brokers()
+	var all []wire.Broker
+	if !s.alwaysProxied() {
+		all = s.srv.brokers()
+	}
+	for i, b := range all {
+		all[i].Addr = s.addrOf(b.NodeID, b.Addr)
+	}
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] }) //nolint:gosec // nothing is secret about it
 	s.answer(&wire.TopologyView{Brokers: all})
 	return nil

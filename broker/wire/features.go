@@ -55,6 +55,8 @@ const (
 	// FeatureHiResharding enables PinShards and ShardsChanged. It is an extension of this broker, so it uses a bit far
 	// from those that the protocol assigns.
 	FeatureHiResharding FeaturesHi = 0x4000_0000
+	// FeatureHiProxy enables Subscribe.ProxyFor. It is also an extension of this broker.
+	FeatureHiProxy FeaturesHi = 0x1000_0000
 )
 
 // Has reports whether all bits of want are set.

@@ -9,6 +9,9 @@ type Subscribe struct {
 	Start          *Start  `json:"start,omitempty"`          // nil: latest
 	Shard          *uint32 `json:"shard,omitempty"`          // nil: 0
 	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"` // needs FeatureSubscribeQueue
+	// ProxyFor is the node id of a broker that the client cannot reach. If that broker leads the shard, the receiver
+	// proxies the subscription instead of redirecting it. It requires FeatureHiProxy.
+	ProxyFor string `json:"proxy_for,omitempty"`
 }
 
 // MessageType is "subscribe".

@@ -3,12 +3,15 @@ package adminapi
 import (
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/relay"
 )
 
 // Metrics implements metrics.Source.
 type Metrics struct {
 	Registry *registry.Registry
 	Broker   func() metrics.State
+	// Proxy has the mirrors of proxied shards. It is nil outside a cluster.
+	Proxy *relay.Relay
 }
 
 // State implements metrics.Source.
@@ -41,7 +44,7 @@ func (m Metrics) Streams(yield func(metrics.StreamState) bool) {
 // Subscriptions implements metrics.Source.
 func (m Metrics) Subscriptions(yield func(metrics.SubscriptionState) bool) {
 	for _, v := range m.Registry.List() {
-		for _, k := range v.LocalShards() {
+		for _, k := range subscribable(v, m.Proxy) {
 			for _, i := range k.Subscriptions() {
 				if !yield(metrics.SubscriptionState{ID: i.ID, Stream: i.Stream.String(), State: i.State.String(), LagRecords: i.LagRecords}) {
 					return

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/metadata"
 	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/relay"
 )
 
 // Streams implements admin.Streams and admin.Subscriptions.
@@ -15,6 +16,8 @@ type Streams struct {
 	Registry *registry.Registry
 	// Peers is nil outside a cluster.
 	Peers *Peers
+	// Proxy has the mirrors of proxied shards. It is nil outside a cluster.
+	Proxy *relay.Relay
 }
 
 func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {

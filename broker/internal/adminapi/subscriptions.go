@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/relay"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -23,7 +24,7 @@ func (a Streams) Subscriptions(_ context.Context, of admin.Name) ([]admin.Subscr
 	}
 	var out []admin.Subscription
 	for _, v := range all {
-		for _, k := range v.LocalShards() {
+		for _, k := range subscribable(v, a.Proxy) {
 			for _, i := range k.Subscriptions() {
 				out = append(out, subscriptionView(&i))
 			}
@@ -49,13 +50,24 @@ func (a Streams) Subscription(ctx context.Context, id uint64) (admin.Subscriptio
 // EndSubscription ends a subscription. Its client may resubscribe.
 func (a Streams) EndSubscription(_ context.Context, id uint64) error {
 	for _, v := range a.Registry.List() {
-		for _, k := range v.LocalShards() {
+		for _, k := range subscribable(v, a.Proxy) {
 			if k.End(id) {
 				return nil
 			}
 		}
 	}
 	return noSubscription(id)
+}
+
+// subscribable returns a stream's local shards and the mirrors of its proxied shards.
+func subscribable(v *registry.Stream, proxy *relay.Relay) (shards []*stream.Shard) {
+	for _, k := range v.LocalShards() {
+		shards = append(shards, k.Shard)
+	}
+	if proxy != nil {
+		shards = append(shards, proxy.Mirrors(stream.Name(v.Entry.Spec.Name))...)
+	}
+	return shards
 }
 
 func noSubscription(id uint64) error {

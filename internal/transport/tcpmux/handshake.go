@@ -27,6 +27,30 @@ func Dial(ctx context.Context, addr string, tlsConf *tls.Config, cfg *Config) (*
 	return c, nil
 }
 
+// Client multiplexes a connection that is already encrypted and authenticated, and takes ownership of it. ctx limits only
+// the exchange of settings.
+func Client(ctx context.Context, secured net.Conn, cfg *Config) (*Conn, error) {
+	return multiplex(ctx, secured, clientSide, cfg)
+}
+
+// Server is the accepting side of Client.
+func Server(ctx context.Context, secured net.Conn, cfg *Config) (*Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	return multiplex(ctx, secured, serverSide, cfg)
+}
+
+func multiplex(ctx context.Context, secured net.Conn, side uint32, cfg *Config) (*Conn, error) {
+	c := newConn(context.WithoutCancel(ctx), secured, side, cfg)
+	peer, err := c.handshake(ctx, c.socket)
+	if err != nil {
+		return nil, err
+	}
+	c.rtt = c.socket.age()
+	c.start(peer, func() {})
+	return c, nil
+}
+
 // withProtocol returns a copy of base with the settings that this transport requires. They also apply to the result of
 // GetConfigForClient.
 func withProtocol(base *tls.Config) *tls.Config {
@@ -46,7 +70,7 @@ func withProtocol(base *tls.Config) *tls.Config {
 }
 
 // handshake returns the peer's settings. It closes the connection if it fails.
-func (c *Conn) handshake(ctx context.Context, secure *tls.Conn) (settings, error) {
+func (c *Conn) handshake(ctx context.Context, secure io.ReadWriter) (settings, error) {
 	c.secure = secure
 	stop := context.AfterFunc(ctx, func() { c.socket.expire(0) })
 	peer, err := exchangeSettings(ctx, secure, c.cfg.settings())
@@ -66,12 +90,14 @@ func (c *Conn) handshake(ctx context.Context, secure *tls.Conn) (settings, error
 
 var errRefused = errors.New("the peer closed the connection; it may be shutting down or at its connection limit")
 
-func exchangeSettings(ctx context.Context, secure *tls.Conn, own settings) (settings, error) {
-	if err := secure.HandshakeContext(ctx); err != nil {
-		return settings{}, err
-	}
-	if secure.ConnectionState().NegotiatedProtocol != ALPN {
-		return settings{}, fmt.Errorf("the peer does not support the protocol %s", ALPN)
+func exchangeSettings(ctx context.Context, secure io.ReadWriter, own settings) (settings, error) {
+	if t, ok := secure.(*tls.Conn); ok {
+		if err := t.HandshakeContext(ctx); err != nil {
+			return settings{}, err
+		}
+		if t.ConnectionState().NegotiatedProtocol != ALPN {
+			return settings{}, fmt.Errorf("the peer does not support the protocol %s", ALPN)
+		}
 	}
 	var buf [settingsLen]byte
 	if _, err := secure.Write(own.append(buf[:0])); err != nil {

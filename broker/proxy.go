@@ -1,0 +1,72 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"net"
+
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/relay"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/transport"
+)
+
+const (
+	// proxyCommandVersion is the catalog command version of the first release that accepts peer.KindProxy.
+	proxyCommandVersion = 5
+	// proxyProtocol is the target in the hello of those connections.
+	proxyProtocol = "1"
+	// proxyRingShare divides a relay's memory limit for tail rings, because a broker also has its own shards.
+	proxyRingShare = 4
+)
+
+// proxy is a relay whose upstream is the broker's own cluster. It implements server.Proxy.
+type proxy struct {
+	*relay.Relay
+
+	member *member
+}
+
+// Available implements server.Proxy.
+func (p proxy) Available() bool { return p.member.cluster.AllSupport(proxyCommandVersion) }
+
+// openProxy creates the relay, which connects on first use. It uses the peer port, so it needs no token or client
+// certificate and does not depend on the advertised addresses.
+func (m *member) openProxy() (err error) {
+	b := m.b
+	dialer := &transport.PeerDialer{Dial: func(ctx context.Context, node string) (net.Conn, error) {
+		return m.peers.Dial(ctx, node, peer.KindProxy, proxyProtocol)
+	}}
+	shard := b.cfg.shardConfig()
+	shard.Now = b.cfg.Now
+	m.mirrors, err = relay.New(relay.Config{
+		Client: func(tenant string) (client.Config, error) {
+			return client.Config{
+				Addrs: []string{transport.PeerAddr(m.self.Node)}, Transport: client.TransportTCP, Peers: dialer,
+				Tenant: tenant, Token: m.self.Node,
+			}, nil
+		},
+		// Mirrors are looked up for each subscription, so there is nothing to invalidate.
+		Gone: func(*relay.Stream) {}, Grown: func(*relay.Stream) {},
+		Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingShare, MaxStreams: b.cfg.Limits.MaxStreams,
+		Metrics: b.metrics, Log: b.log.With(slog.String("component", "proxy")),
+	})
+	b.api.Proxy = m.mirrors
+	return err
+}
+
+// serveProxies accepts the other brokers' proxy connections.
+func (b *Broker) serveProxies(context.Context) error {
+	if b.member == nil {
+		return nil
+	}
+	b.member.peers.Handle(peer.KindProxy, func(ctx context.Context, c *peer.Conn) {
+		if c.Target != proxyProtocol {
+			b.log.Warn("rejected a proxy connection: unknown version", slog.String("peer", c.Node), slog.String("version", c.Target))
+			_ = c.Close() // nothing was written
+			return
+		}
+		b.server.ServePeer(ctx, c, c.Node)
+	})
+	return nil
+}

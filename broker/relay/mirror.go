@@ -1,0 +1,43 @@
+package relay
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// Mirror returns one shard of a stream that the caller knows from upstream's catalog. An error is a *stream.Error.
+func (r *Relay) Mirror(ctx context.Context, of *stream.Stream, index uint32) (stream.Place, error) {
+	stale := &stream.Error{
+		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady,
+		Message: "the stream has just been created or changed",
+	}
+	s, err := r.Open(ctx, of.Name)
+	if err != nil {
+		if asError(err).Code == wire.CodeNotFound {
+			return nil, stale
+		}
+		return nil, err
+	}
+	s.incarnation.CompareAndSwap(nil, new(of.Incarnation))
+	if *s.incarnation.Load() != of.Incarnation {
+		s.retire(stream.EndShutdown, "the stream was recreated")
+		return nil, stale
+	}
+	if int(index) >= len(s.shards()) {
+		s.grow(uint32(len(of.Places())))
+	}
+	if shards := s.shards(); int(index) < len(shards) {
+		return shards[index], nil
+	}
+	return nil, stale
+}
+
+// Mirrors returns the shards of a stream, or nil if it is not open.
+func (r *Relay) Mirrors(name stream.Name) []*stream.Shard {
+	if s := r.opened(name); s != nil {
+		return s.Mirrors()
+	}
+	return nil
+}

@@ -1,0 +1,23 @@
+package transport
+
+import (
+	"context"
+	"net"
+	"strings"
+)
+
+// PeerDialer opens authenticated, encrypted connections to the other brokers of a cluster.
+type PeerDialer struct {
+	Dial func(ctx context.Context, node string) (net.Conn, error)
+}
+
+// peerPort gives a node id the form of an address.
+const peerPort = ":1"
+
+// PeerAddr returns the address that identifies a broker on peer connections. Advertised addresses need not be unique.
+func PeerAddr(node string) string { return node + peerPort }
+
+// DialAddr connects to the broker that a PeerAddr identifies.
+func (d *PeerDialer) DialAddr(ctx context.Context, addr string) (net.Conn, error) {
+	return d.Dial(ctx, strings.TrimSuffix(addr, peerPort))
+}
