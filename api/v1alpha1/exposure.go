@@ -2,7 +2,7 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// Listener is a QUIC (UDP) endpoint for clients.
+// Listener is an endpoint for clients.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.loadBalancerClass) || self.type == 'LoadBalancer'",message="loadBalancerClass requires type LoadBalancer"
 type Listener struct {
@@ -14,7 +14,7 @@ type Listener struct {
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
 
-	// UDP port, unique among the listeners. Brokers run unprivileged and cannot bind ports below 1024. With type
+	// Port, unique among the listeners. Brokers run unprivileged and cannot bind ports below 1024. With type
 	// NodePort, a port from 30000 to 32767 is also used as the node port. Changing the first listener's port restarts
 	// the brokers.
 	// +required
@@ -28,6 +28,12 @@ type Listener struct {
 	// +optional
 	// +kubebuilder:default=Internal
 	Type ListenerType `json:"type,omitempty"`
+
+	// Transports that the listener's Services expose. QUIC exposes the port for UDP, TCP for TCP, and Both for both, which
+	// some load balancers do not support. The Service named after the FelixBroker always includes UDP. If unset, QUIC is
+	// used. Can be changed without restarting the brokers.
+	// +optional
+	Transport ListenerTransport `json:"transport,omitempty"`
 
 	// External traffic policy of a NodePort or LoadBalancer Service. Local preserves client IP addresses. Cluster can
 	// route through any node and hides them. Defaults to Local. Can be changed.
@@ -57,6 +63,18 @@ type Listener struct {
 	// +kubebuilder:validation:MaxProperties=64
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
+
+// ListenerTransport specifies the network protocols of a listener.
+//
+// +kubebuilder:validation:Enum=QUIC;TCP;Both
+type ListenerTransport string
+
+// Listener transports.
+const (
+	TransportQUIC ListenerTransport = "QUIC"
+	TransportTCP  ListenerTransport = "TCP"
+	TransportBoth ListenerTransport = "Both"
+)
 
 // ListenerType specifies how a listener is exposed.
 //

@@ -123,7 +123,7 @@ type FelixBrokerSpec struct {
 	// +kubebuilder:default={}
 	Delivery Delivery `json:"delivery,omitzero"`
 
-	// QUIC (UDP) endpoints for clients. Brokers bind and advertise only the first listener. Each additional listener is
+	// Endpoints for clients. Brokers bind and advertise only the first listener. Each additional listener is
 	// a Service that forwards to the first listener's port. The admin API and metrics use a separate Service. Defaults
 	// to one Internal listener named quic on port 5000. Can be changed.
 	// +optional
@@ -134,6 +134,12 @@ type FelixBrokerSpec struct {
 	// +kubebuilder:validation:MaxItems=8
 	// +kubebuilder:validation:XValidation:rule="self.all(l, self.exists_one(o, o.port == l.port))",message="listener ports must be unique"
 	Listeners []Listener `json:"listeners,omitempty"`
+
+	// If true, any broker serves all shards to the Python and Rust clients instead of redirecting them, so one address is
+	// enough. It applies to all listeners. The Go client and the felix command do not need it, and relays ignore it.
+	// Defaults to false. Changing it restarts the brokers.
+	// +optional
+	AlwaysProxy bool `json:"alwaysProxy,omitempty"`
 
 	// Source and lifetime of certificates, and client certificate authentication. Defaults to certificates issued by the
 	// operator.

@@ -99,6 +99,8 @@ type (
 		Replicas int32    `json:"replicas,omitempty"`
 		Voters   int32    `json:"voters,omitempty"`
 
+		AlwaysProxy bool `json:"always_proxy,omitempty"`
+
 		Recover configRecover `json:"recover,omitzero"`
 	}
 	configRecover struct {
@@ -147,6 +149,8 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 			Groups:   b.Groups(),
 			Replicas: b.ReplicationFactor(),
 			Voters:   b.Voters(),
+
+			AlwaysProxy: b.Spec.AlwaysProxy,
 		},
 	}
 	c.Auth.OIDC, _ = oidcIssuers(b) // unsupported reports the problems

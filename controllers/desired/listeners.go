@@ -34,6 +34,16 @@ func first(b *v1alpha1.FelixBroker) v1alpha1.Listener { return listeners(b)[0] }
 // QUICPort is the UDP port that the brokers listen on.
 func QUICPort(b *v1alpha1.FelixBroker) int32 { return first(b).Port }
 
+func wantsTCP(l v1alpha1.Listener) bool {
+	return l.Transport == v1alpha1.TransportTCP || l.Transport == v1alpha1.TransportBoth
+}
+
+// servesTCP reports whether a listener exposes TCP. If the client port has the number of one of the broker's other
+// ports, doing so would expose that port.
+func servesTCP(b *v1alpha1.FelixBroker, l v1alpha1.Listener) bool {
+	return wantsTCP(l) && !slices.Contains([]int32{PortAdmin, PortPeer, PortHealth}, QUICPort(b))
+}
+
 // PodHost is the name of a pod inside the cluster. It has no cluster domain: the resolvers' search list has it.
 func PodHost(b *v1alpha1.FelixBroker, pod string) string {
 	return pod + "." + HeadlessServiceName(b) + "." + b.Namespace + ".svc"
@@ -119,18 +129,28 @@ const maxBrokers = 99
 // listenerProblem says what clients of a listener will miss.
 func listenerProblem(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string {
 	own := advertisesOutside(l)
+	// Every client that supports TCP can request proxying.
+	proxied := !b.IsRelay() && (b.Spec.AlwaysProxy || l.Transport == v1alpha1.TransportTCP)
+	remedy := ""
+	if !b.IsRelay() {
+		remedy = "; with spec.alwaysProxy, the Python and Rust clients need only one address, as the Go client does"
+	}
 	switch {
+	case wantsTCP(l) && !servesTCP(b, l):
+		return fmt.Sprintf("only QUIC is exposed because TCP port %d is reserved for admin, peer or health traffic; change the first listener's port", QUICPort(b))
 	case l.AdvertisedHostTemplate != "" && !external(l):
 		return "advertisedHostTemplate is ignored because it applies only to NodePort and LoadBalancer listeners"
-	case own && !marked(l.AdvertisedHostTemplate) && b.Replicas() > 1:
+	case own && !marked(l.AdvertisedHostTemplate) && b.Replicas() > 1 && !proxied:
 		return "advertisedHostTemplate contains neither {pod} nor {ordinal}, so all brokers advertise the same address"
 	case own && l.Type == v1alpha1.ListenerNodePort && nodePort(l) == 0:
 		return fmt.Sprintf("port %d is outside the node port range; a NodePort listener with advertisedHostTemplate requires a port from %d to %d",
 			l.Port, firstNodePort, lastNodePort)
+	case proxied:
+		return ""
 	case external(l) && i > 0:
-		return fmt.Sprintf("brokers advertise only the first listener (%s), so clients that bootstrap through this listener are redirected to the first listener's addresses", first(b).Name)
+		return fmt.Sprintf("brokers advertise only the first listener (%s), so clients that bootstrap through this listener are redirected to the first listener's addresses", first(b).Name) + remedy
 	case external(l) && !own:
-		return "external clients are redirected to pod DNS names that resolve only inside the Kubernetes cluster; set advertisedHostTemplate"
+		return "external clients are redirected to pod DNS names that resolve only inside the Kubernetes cluster; set advertisedHostTemplate" + remedy
 	}
 	return ""
 }

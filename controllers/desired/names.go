@@ -43,6 +43,7 @@ const (
 	PortHealth int32 = 8080
 
 	PortNameQUIC   = "quic"
+	PortNameTCP    = "tcp"
 	PortNameAdmin  = "admin"
 	PortNamePeer   = "peer"
 	PortNameHealth = "health"

@@ -1,6 +1,8 @@
 package desired
 
 import (
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -9,7 +11,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// NetworkPolicy says who may reach what of the pods: clients the UDP port, from anywhere, as they may be outside; the
+// NetworkPolicy says who may reach what of the pods: clients their port, from anywhere, as they may be outside; the
 // brokers' own port only the same broker's pods; the admin those, backup Jobs and the operator's namespace; health, which says
 // nothing secret, anybody, as kubelets and Prometheus are not pods or not of a known namespace.
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {
@@ -24,6 +26,9 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 		}
 	}
 	rules := []networkingv1.NetworkPolicyIngressRule{ingress(corev1.ProtocolUDP, QUICPort(b))}
+	if slices.ContainsFunc(listeners(b), func(l v1alpha1.Listener) bool { return servesTCP(b, l) }) {
+		rules = append(rules, ingress(corev1.ProtocolTCP, QUICPort(b)))
+	}
 	if !b.IsRelay() {
 		rules = append(rules, ingress(corev1.ProtocolTCP, PortPeer, own))
 	}

@@ -30,6 +30,9 @@ func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
 	s := service(b, ClientServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{quicPort(QUICPort(b))}
+	if servesTCP(b, first(b)) {
+		s.Spec.Ports = append(s.Spec.Ports, clientTCPPort(b, QUICPort(b)))
+	}
 	if l := first(b); !external(l) {
 		s.Labels[LabelListener] = l.Name
 		s.Annotations = plain(l.Annotations)
@@ -45,8 +48,7 @@ func AdminService(b *v1alpha1.FelixBroker) *corev1.Service {
 }
 
 // ListenerServices are the Services of the listeners that have their own: for all pods, and where clients are told an
-// address for each broker, for each of the pods that there are to be now. Each has UDP only: load balancers that mix
-// protocols fail in many ways.
+// address for each broker, for each of the pods that there are to be now.
 func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Problem) {
 	kept, problems := usable(b)
 	var services []*corev1.Service
@@ -70,9 +72,7 @@ func listenerService(b *v1alpha1.FelixBroker, l v1alpha1.Listener) *corev1.Servi
 	s := service(b, ListenerServiceName(b, l.Name))
 	s.Labels[LabelListener] = l.Name
 	s.Annotations = plain(l.Annotations)
-	p := quicPort(l.Port)
-	p.NodePort = nodePort(l)
-	s.Spec.Ports = []corev1.ServicePort{p}
+	s.Spec.Ports = listenerPorts(b, l)
 	expose(s, l)
 	return s
 }
@@ -90,7 +90,7 @@ func podService(b *v1alpha1.FelixBroker, l v1alpha1.Listener, ordinal int32) *co
 	}
 	s.Spec.Selector[LabelPodName] = pod
 	s.Spec.PublishNotReadyAddresses = true
-	s.Spec.Ports = []corev1.ServicePort{quicPort(l.Port)}
+	s.Spec.Ports = listenerPorts(b, l)
 	expose(s, l)
 	return s
 }
@@ -142,6 +142,26 @@ func service(b *v1alpha1.FelixBroker, name string) *corev1.Service {
 			IPFamilyPolicy: new(corev1.IPFamilyPolicyPreferDualStack),
 		},
 	}
+}
+
+// listenerPorts returns the ports of a listener's Services. TCP is opt-in, because many load balancers fail on a Service
+// that mixes protocols.
+func listenerPorts(b *v1alpha1.FelixBroker, l v1alpha1.Listener) (ports []corev1.ServicePort) {
+	if l.Transport != v1alpha1.TransportTCP || !servesTCP(b, l) {
+		ports = append(ports, quicPort(l.Port))
+	}
+	if servesTCP(b, l) {
+		ports = append(ports, clientTCPPort(b, l.Port))
+	}
+	for i := range ports {
+		ports[i].NodePort = nodePort(l)
+	}
+	return ports
+}
+
+// clientTCPPort targets the port by number. A named container port would change the pod template.
+func clientTCPPort(b *v1alpha1.FelixBroker, port int32) corev1.ServicePort {
+	return corev1.ServicePort{Name: PortNameTCP, Protocol: corev1.ProtocolTCP, Port: port, TargetPort: intstr.FromInt32(QUICPort(b))}
 }
 
 func quicPort(port int32) corev1.ServicePort {

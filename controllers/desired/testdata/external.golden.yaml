@@ -735,4 +735,4 @@ spec:
 status:
   availableReplicas: 0
   replicas: 0
-# Supported NotSupported spec.listeners[nodes]: brokers advertise only the first listener (public), so clients that bootstrap through this listener are redirected to the first listener's addresses
+# Supported NotSupported spec.listeners[nodes]: brokers advertise only the first listener (public), so clients that bootstrap through this listener are redirected to the first listener's addresses; with spec.alwaysProxy, the Python and Rust clients need only one address, as the Go client does

@@ -80,6 +80,12 @@ spec:
           spec:
             description: Desired state of the broker cluster or relay pool.
             properties:
+              alwaysProxy:
+                description: |-
+                  If true, any broker serves all shards to the Python and Rust clients instead of redirecting them, so one address is
+                  enough. It applies to all listeners. The Go client and the felix command do not need it, and relays ignore it.
+                  Defaults to false. Changing it restarts the brokers.
+                type: boolean
               assignedUID:
                 description: |-
                   If true, pods specify no runAsUser, runAsGroup or fsGroup, so that the platform can assign them, as OpenShift's
@@ -723,11 +729,11 @@ spec:
                   port: 5000
                   type: Internal
                 description: |-
-                  QUIC (UDP) endpoints for clients. Brokers bind and advertise only the first listener. Each additional listener is
+                  Endpoints for clients. Brokers bind and advertise only the first listener. Each additional listener is
                   a Service that forwards to the first listener's port. The admin API and metrics use a separate Service. Defaults
                   to one Internal listener named quic on port 5000. Can be changed.
                 items:
-                  description: Listener is a QUIC (UDP) endpoint for clients.
+                  description: Listener is an endpoint for clients.
                   properties:
                     advertisedHostTemplate:
                       description: |-
@@ -771,13 +777,23 @@ spec:
                       type: string
                     port:
                       description: |-
-                        UDP port, unique among the listeners. Brokers run unprivileged and cannot bind ports below 1024. With type
+                        Port, unique among the listeners. Brokers run unprivileged and cannot bind ports below 1024. With type
                         NodePort, a port from 30000 to 32767 is also used as the node port. Changing the first listener's port restarts
                         the brokers.
                       format: int32
                       maximum: 65535
                       minimum: 1024
                       type: integer
+                    transport:
+                      description: |-
+                        Transports that the listener's Services expose. QUIC exposes the port for UDP, TCP for TCP, and Both for both, which
+                        some load balancers do not support. The Service named after the FelixBroker always includes UDP. If unset, QUIC is
+                        used. Can be changed without restarting the brokers.
+                      enum:
+                      - QUIC
+                      - TCP
+                      - Both
+                      type: string
                     type:
                       default: Internal
                       description: |-
