@@ -1,0 +1,166 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	felixv1 "felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/wire"
+	felix "felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+// A client outside Kubernetes uses all shards of a Quorum stream through one address while a leader is replaced.
+func TestOneAddress(t *testing.T) {
+	long(t)
+	t.Run("port-forward", func(t *testing.T) {
+		b := shared(t).withStream(t, "forwarded")
+		// A port-forward ends with its pod, so it must not lead to the leader.
+		leader, entry := b.leader(t), b.name+"-0"
+		if entry == leader {
+			entry = b.name + "-1"
+		}
+		b.useAllShards(t, b.dial(t, b.portForward(t, entry)), leader)
+	})
+	t.Run("NodePort", func(t *testing.T) {
+		b := shared(t).withStream(t, "node-port")
+		b.useAllShards(t, b.dial(t, b.nodePort(t)), b.leader(t))
+	})
+}
+
+// withStream returns the same brokers with a new, sharded Quorum stream.
+func (b *broker) withStream(t *testing.T, name string) *broker {
+	t.Helper()
+	stream := b.streamObject(name, felixv1.DurabilityQuorum)
+	stream.Spec.Shards = shards
+	testkit.Must(t, world.apply(begun, stream))
+	t.Cleanup(func() { _ = world.Delete(context.WithoutCancel(begun), stream) })
+	eventually(t, time.Minute, "the stream is ready", func(ctx context.Context) error { return b.streamReady(ctx, name) })
+	return &broker{namespace: b.namespace, name: b.name, stream: name}
+}
+
+func (b *broker) portForward(t *testing.T, pod string) string {
+	t.Helper()
+	addr := testkit.FreeAddr(t)
+	host, port, err := net.SplitHostPort(addr)
+	testkit.Must(t, err)
+	r := &running{cmd: exec.CommandContext(begun, "kubectl", "--namespace", b.namespace, "port-forward", "--address", host, "pod/"+pod, port+":5000")}
+	r.cmd.Stdout, r.cmd.Stderr = r, r
+	testkit.Must(t, r.cmd.Start())
+	t.Cleanup(func() {
+		_ = r.cmd.Process.Kill()
+		_ = r.cmd.Wait()
+		t.Log(r.printed())
+	})
+	eventually(t, time.Minute, "the port-forward listens", func(context.Context) error { return says(r.printed(), "Forwarding from") })
+	return addr
+}
+
+// nodePort adds a TCP listener for the duration of the test and returns one of its addresses.
+func (b *broker) nodePort(t *testing.T) (addr string) {
+	t.Helper()
+	before := b.podIDs(t)
+	b.patch(t, `{"spec":{"listeners":[{"name":"quic","port":5000},
+		{"name":"outside","port":6000,"type":"NodePort","transport":"TCP","externalTrafficPolicy":"Cluster"}]}}`)
+	t.Cleanup(func() { b.patch(t, `{"spec":{"listeners":[{"name":"quic","port":5000}]}}`) })
+	eventually(t, time.Minute, "the listener has an address", func(ctx context.Context) error {
+		fb, err := b.get(ctx)
+		if err != nil {
+			return err
+		}
+		for _, l := range fb.Status.Listeners {
+			if l.Name == "outside" && len(l.Addresses) > 0 {
+				addr = l.Addresses[0]
+				return nil
+			}
+		}
+		return fmt.Errorf("listeners: %v", fb.Status.Listeners)
+	})
+	b.settled(t, 3, 4*time.Minute)
+	b.untouched(t, before)
+	return addr
+}
+
+func (b *broker) dial(t *testing.T, addr string) (c *felix.Client) {
+	t.Helper()
+	var bundle corev1.ConfigMap
+	testkit.Must(t, world.get(begun, b.namespace, b.name+"-ca", &bundle))
+	cfg := felix.Config{
+		Addrs: []string{addr}, Transport: felix.TransportTCP, Tenant: b.namespace, Token: b.token(t, "load"), RootCAs: x509.NewCertPool(),
+	}
+	if !cfg.RootCAs.AppendCertsFromPEM([]byte(bundle.Data["ca.crt"])) {
+		t.Fatal("the CA bundle has no certificate")
+	}
+	eventually(t, time.Minute, "a connection to "+addr, func(ctx context.Context) (err error) {
+		c, err = felix.Dial(ctx, cfg)
+		return err
+	})
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// useAllShards checks that every record arrives once and in order before, while and after the leader's pod is replaced.
+func (b *broker) useAllShards(t *testing.T, c *felix.Client, leader string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(begun, 6*time.Minute)
+	defer cancel()
+	stream := felix.Stream{Namespace: "default", Name: b.stream}
+	layout, err := c.Shards(ctx, stream)
+	testkit.Must(t, err)
+	var subs [shards]*felix.Subscription
+	for i := range subs {
+		subs[i], err = c.Subscribe(ctx, stream, felix.SubscribeConfig{Shard: uint32(i), Start: felix.Earliest()})
+		testkit.Must(t, err)
+	}
+	p, err := c.NewPublisher(stream, felix.PublisherConfig{Idempotent: true})
+	testkit.Must(t, err)
+	published := 0
+	round := func() {
+		for used := map[uint32]bool{}; len(used) < shards; published++ {
+			text := fmt.Append(nil, published)
+			pending, err := p.Publish(ctx, felix.Message{Payload: text, Key: text, Keyed: true})
+			testkit.Must(t, err)
+			_, err = pending.Wait(ctx)
+			testkit.Must(t, err)
+			shard := wire.ShardOf(text, true, layout.Count, layout.Routing)
+			if e, err := subs[shard].Next(ctx); err != nil || string(e.Payload) != string(text) || e.Gap != 0 {
+				t.Fatalf("shard %d: got %q with gap %d, %v; want %s", shard, e.Payload, e.Gap, err, text)
+			}
+			used[shard] = true
+		}
+	}
+	round()
+	before, err := c.ShardOwners(ctx, stream)
+	testkit.Must(t, err)
+	old := b.pods(t)[leader]
+	testkit.Must(t, world.Delete(ctx, &old))
+	eventually(t, 4*time.Minute, "the leader is replaced", func(context.Context) error {
+		round()
+		if pod := b.pods(t)[leader]; pod.UID == old.UID || !podReady(pod) {
+			return fmt.Errorf("pod %s has not been replaced", leader)
+		}
+		return nil
+	})
+	round()
+	after, err := c.ShardOwners(ctx, stream)
+	testkit.Must(t, err)
+	if slices.Equal(before, after) {
+		t.Errorf("no leader changed: %v", after)
+	}
+	for _, conn := range c.Connections() {
+		if strings.Contains(conn.Addr, ".svc") {
+			t.Errorf("the client reached the advertised address %s; run this test outside Kubernetes", conn.Addr)
+		}
+	}
+}
