@@ -181,6 +181,10 @@ func requireManage(ctx context.Context, p Principal, n Name) error {
 // requireOwning decides on the permission to say whose a stream is: permissions in Kubernetes are looked up on its owner,
 // so that whoever names one decides who may publish and read. To manage a stream is not enough for that.
 func requireOwning(ctx context.Context, p Principal) error {
+	return requireClusterChange(ctx, p, "setting a stream's owner")
+}
+
+func requireClusterChange(ctx context.Context, p Principal, action string) error {
 	if who, ok := p.(clusterPrincipal); ok {
 		if may, err := who.AllowsCluster(ctx, true); err != nil || may {
 			return err
@@ -188,6 +192,6 @@ func requireOwning(ctx context.Context, p Principal) error {
 	}
 	return &Error{
 		Status: http.StatusForbidden, Code: CodeForbidden, Retry: RetryFatal,
-		Message: "setting a stream's owner requires permission to change the cluster",
+		Message: action + " requires permission to change the cluster",
 	}
 }

@@ -215,6 +215,12 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 			return err
 		}
 	}
+	// A deleted stream's offsets eventually raise the first offset of every tenant's new streams.
+	if req.HighestOffset >= 1<<52 {
+		if err := requireClusterChange(r.Context(), p, "restoring offsets of 2^52 or more"); err != nil {
+			return err
+		}
+	}
 	st, err := s.cfg.Backups.BeginRestore(r.Context(), req)
 	if err != nil {
 		return err

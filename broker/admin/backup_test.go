@@ -30,20 +30,21 @@ func TestBackupPermissions(t *testing.T) {
 	name := named("orders")
 	for _, c := range []struct {
 		permissions []string
-		want        [5]bool // read, begin, begin with an owner, import, finish
+		want        [6]bool // read, begin, begin with an owner, import, finish, begin at a huge offset
 	}{
-		{[]string{"stream.subscribe:*"}, [5]bool{true}},
-		{[]string{"stream.publish:*"}, [5]bool{}},
-		{[]string{"stream.manage:*"}, [5]bool{4: true}},
-		{[]string{"stream.manage:*", "stream.publish:*"}, [5]bool{1: true, 3: true, 4: true}},
+		{[]string{"stream.subscribe:*"}, [6]bool{true}},
+		{[]string{"stream.publish:*"}, [6]bool{}},
+		{[]string{"stream.manage:*"}, [6]bool{4: true}},
+		{[]string{"stream.manage:*", "stream.publish:*"}, [6]bool{1: true, 3: true, 4: true}},
 	} {
 		client := h.client(name.Tenant, c.permissions...)
-		var errs [5]error
+		var errs [6]error
 		_, errs[0] = client.ReadLog(t.Context(), ShardRef{Name: name}, 0)
 		_, errs[1] = client.BeginRestore(t.Context(), RestoreRequest{Spec: StreamSpec{Name: name}})
 		_, errs[2] = client.BeginRestore(t.Context(), RestoreRequest{Spec: StreamSpec{Name: name, Owner: Owner{Name: "x"}}})
 		_, errs[3] = client.ImportLog(t.Context(), ShardRef{Name: name}, nil)
 		_, errs[4] = client.FinishRestore(t.Context(), name, FinishRestoreRequest{})
+		_, errs[5] = client.BeginRestore(t.Context(), RestoreRequest{Spec: StreamSpec{Name: name}, HighestOffset: 1 << 52})
 		for i, err := range errs {
 			if c.want[i] && err != nil || !c.want[i] && !errors.Is(err, &Error{Code: CodeForbidden}) {
 				t.Errorf("%v, request %d: %v", c.permissions, i, err)
