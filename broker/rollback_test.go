@@ -98,6 +98,11 @@ func TestBrokerRebuildsAfterMajorityRollback(t *testing.T) {
 	a.cfg.Registry = prometheus.NewRegistry()
 	startConcurrently(a, b)
 	publish("after")
+	for _, g := range groups { // a group that has not committed since the restore would adopt the newer history
+		testkit.Eventually(t, "a leader in the restored majority", func() bool {
+			return a.broker.member.node.Group(g.ID).Ready(ctx) == nil || b.broker.member.node.Group(g.ID).Ready(ctx) == nil
+		})
+	}
 	newer.start()
 	if _, err := newer.broker.Admin().Stream(ctx, named("lost")); err == nil {
 		t.Error("the broker serves the abandoned catalog")
