@@ -16,11 +16,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 	var err error
 	s.once.Do(func() {
 		q := &s.queue
-		stop := context.AfterFunc(ctx, func() {
-			q.mu.Lock()
-			defer q.mu.Unlock()
-			q.idle.Broadcast()
-		})
+		stop := context.AfterFunc(ctx, s.wakeIdleWaiters)
 		defer stop()
 		q.mu.Lock()
 		q.closed = closedError(reason)
@@ -85,4 +81,10 @@ func closedError(reason EndReason) *Error {
 		return &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonMoving, Message: "another broker serves the shard", Err: ErrNotLeader}
 	}
 	return &Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the broker is shutting down", Err: ErrClosed}
+}
+
+func (s *Shard) wakeIdleWaiters() {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	s.queue.idle.Broadcast()
 }

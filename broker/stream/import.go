@@ -82,11 +82,7 @@ func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) 
 // becomeSequencer waits until no write is in flight and takes the sequencer's role.
 func (s *Shard) becomeSequencer(ctx context.Context) error {
 	q := &s.queue
-	stop := context.AfterFunc(ctx, func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.idle.Broadcast()
-	})
+	stop := context.AfterFunc(ctx, s.wakeIdleWaiters)
 	defer stop()
 	q.mu.Lock()
 	defer q.mu.Unlock()
