@@ -60,7 +60,9 @@ type FelixBrokerList struct {
 // +kubebuilder:validation:XValidation:rule="quantity(string(self.delivery.fanoutBatch.maxBytes)).compareTo(quantity(string(self.delivery.subscriberQueue.maxBytes))) <= 0",message="fanoutBatch.maxBytes must be at most subscriberQueue.maxBytes",fieldPath=.delivery.fanoutBatch.maxBytes
 // +kubebuilder:validation:XValidation:rule="!has(self.autoscaling) || has(self.upstream) || !has(self.autoscaling.minReplicas) || self.autoscaling.minReplicas >= (has(self.voters) ? self.voters : 3)",message="autoscaling.minReplicas must be at least voters (default 3)",fieldPath=.autoscaling.minReplicas
 // +kubebuilder:validation:XValidation:rule="!has(self.autoscaling) || has(self.upstream) || self.autoscaling.maxReplicas >= (has(self.voters) ? self.voters : 3)",message="autoscaling.maxReplicas must be at least voters (default 3)",fieldPath=.autoscaling.maxReplicas
-// +kubebuilder:validation:XValidation:rule="has(self.storage) || !(has(self.backup) || has(self.restore) || has(self.recovery))",message="backup, restore and recovery require spec.storage"
+// +kubebuilder:validation:XValidation:rule="!has(self.backup) || has(self.storage)",message="backup, restore and recovery require spec.storage"
+// +kubebuilder:validation:XValidation:rule="!has(self.restore) || has(self.storage)",message="backup, restore and recovery require spec.storage"
+// +kubebuilder:validation:XValidation:rule="!has(self.recovery) || has(self.storage)",message="backup, restore and recovery require spec.storage"
 // +kubebuilder:validation:XValidation:rule="!has(self.restore) || has(oldSelf.restore)",message="restore cannot be added after creation; create a new FelixBroker, or run felix backup restore",fieldPath=.restore
 type FelixBrokerSpec struct {
 	// Container image of the brokers. Changing it restarts the brokers.

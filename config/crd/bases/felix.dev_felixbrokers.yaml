@@ -1769,8 +1769,11 @@ spec:
               rule: '!has(self.autoscaling) || has(self.upstream) || self.autoscaling.maxReplicas
                 >= (has(self.voters) ? self.voters : 3)'
             - message: backup, restore and recovery require spec.storage
-              rule: has(self.storage) || !(has(self.backup) || has(self.restore) ||
-                has(self.recovery))
+              rule: '!has(self.backup) || has(self.storage)'
+            - message: backup, restore and recovery require spec.storage
+              rule: '!has(self.restore) || has(self.storage)'
+            - message: backup, restore and recovery require spec.storage
+              rule: '!has(self.recovery) || has(self.storage)'
             - fieldPath: .restore
               message: restore cannot be added after creation; create a new FelixBroker,
                 or run felix backup restore
