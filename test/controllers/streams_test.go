@@ -204,11 +204,12 @@ func TestOlderFelixStreamWinsNameConflict(t *testing.T) {
 
 func TestUnsupportedStreamSettingIsReported(t *testing.T) {
 	l := newLab(t)
-	l.create(l.newBroker())
 	rejects := func(s *v1alpha1.FelixStream) {
 		s.Spec.Retention = v1alpha1.Retention{MaxBytes: new(resource.MustParse("1Gi")), OnFull: v1alpha1.RetentionRejectNew}
 	}
-	outside := l.createStream(l.newStream("outside", inDatabase, rejects))
+	outside := l.createStream(l.newStream("outside", inDatabase))
+	l.editStream(outside, rejects) // the CRD rejects this only at creation
+	l.create(l.newBroker())
 	l.streamUntil(outside, "Ready=False/NotSupported", "Supported=False/NotSupported")
 	if _, ok := l.made(outside); ok {
 		t.Error("another stream was made than was asked for")
