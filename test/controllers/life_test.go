@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -103,8 +104,10 @@ func TestABrokerThatIsNotProtectedGoesBeforeItsStreams(t *testing.T) {
 
 func TestUnsupportedBrokerSettingIsReported(t *testing.T) {
 	l := newLab(t)
-	racks := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Name, b.Spec.RackTopologyKey = "racks", "example.com/rack" }))
-	l.until(racks, "Supported=False/NotSupported")
+	delayed := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
+		b.Name, b.Spec.Delivery.FanoutBatch.FlushDelay = "delayed", &metav1.Duration{Duration: 500 * time.Microsecond}
+	}))
+	l.until(delayed, "Supported=False/NotSupported")
 	scaled := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.Autoscaling = &v1alpha1.Autoscaling{Mode: v1alpha1.AutoscalingOff, MaxReplicas: 5}
 		b.Spec.PodTemplate = &v1alpha1.PodTemplate{Labels: map[string]string{desired.LabelInstance: "other"}}

@@ -28,6 +28,7 @@ var kinds = []schema.GroupVersionKind{
 	{Version: "v1", Kind: "ConfigMap"},
 	{Group: "policy", Version: "v1", Kind: "PodDisruptionBudget"},
 	{Group: "networking.k8s.io", Version: "v1", Kind: "NetworkPolicy"},
+	{Group: "monitoring.coreos.com", Version: "v1", Kind: "PodMonitor"},
 }
 
 // collect deletes pods and claims that have lost their owner, and finishes StatefulSets deleted with orphans.
