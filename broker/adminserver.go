@@ -40,6 +40,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 		return err
 	}
 	api := b.api
+	api.Loading = func() bool { return !b.loaded.Load() }
 	cfg := admin.Config{
 		Streams: api, Subscriptions: api, Cluster: b.mode.clusterAPI(),
 		Authorizer: admin.TokenAuthorizer{Verifier: b.tokens(verifier), SystemTenant: b.cfg.Auth.SystemTenant},

@@ -60,6 +60,7 @@ type Broker struct {
 	adminCAs              *server.ClientCAs // nil: no client of the admin is known by its certificate
 	tasks                 sync.WaitGroup    // the HTTP servers, and who watches for failures
 
+	loaded   atomic.Bool // the streams of the catalog are known
 	opened   atomic.Bool // what readiness looks at is there
 	serving  atomic.Bool
 	once     sync.Once

@@ -52,7 +52,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openData, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
-		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.mode.start, b.openServer, b.serveProxies, b.openDev,
+		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
 			undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
@@ -64,6 +64,12 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b.log.Info("broker is serving", slog.String("addr", b.Addr().String()), slog.String("node", cfg.NodeID),
 		slog.String("version", cfg.Version), slog.Int("streams", len(b.streams.List())))
 	return b, nil
+}
+
+func (b *Broker) loadStreams(ctx context.Context) error {
+	err := b.mode.start(ctx)
+	b.loaded.Store(err == nil)
+	return err
 }
 
 func (b *Broker) openData(context.Context) (err error) {

@@ -18,9 +18,22 @@ type Streams struct {
 	Peers *Peers
 	// Proxy has the mirrors of proxied shards. It is nil outside a cluster.
 	Proxy *relay.Relay
+	// Loading reports whether the broker is still loading its catalog. It may be nil.
+	Loading func() bool
+}
+
+// requireCatalog keeps a starting broker from reporting that existing streams are missing.
+func (a Streams) requireCatalog() error {
+	if a.Loading != nil && a.Loading() {
+		return unavailable("the broker is starting and has not loaded its streams yet")
+	}
+	return nil
 }
 
 func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {
+	if err := a.requireCatalog(); err != nil {
+		return nil, err
+	}
 	if s := a.Registry.Get(name); s != nil {
 		return s, nil
 	}
@@ -47,6 +60,9 @@ func (a Streams) Stream(ctx context.Context, name admin.Name) (admin.Stream, err
 
 // Streams returns all streams.
 func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
+	if err := a.requireCatalog(); err != nil {
+		return nil, err
+	}
 	all := a.Registry.List()
 	out := make([]admin.Stream, 0, len(all))
 	for _, v := range all {
@@ -71,6 +87,9 @@ func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, reques
 
 // UpdateStream changes a stream.
 func (a Streams) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
+	if err := a.requireCatalog(); err != nil {
+		return admin.Stream{}, err
+	}
 	v, err := a.Registry.Update(ctx, name.CatalogName(), change.CatalogChange())
 	if err != nil {
 		return admin.Stream{}, adminError(err)
@@ -85,6 +104,9 @@ func (a Streams) DeleteStream(ctx context.Context, name admin.Name) error {
 
 // DeleteStreamIf removes a stream and its records if the precondition holds.
 func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
+	if err := a.requireCatalog(); err != nil {
+		return err
+	}
 	return adminError(a.Registry.Delete(ctx, name.CatalogName(), only.CatalogCondition()))
 }
 
