@@ -92,7 +92,8 @@ func addShards(s *liveStream) admin.StreamChange {
 	if s.durability != "Postgres" {
 		s.counts = append(s.counts, count)
 	}
-	return admin.StreamChange{Shards: &count}
+	// A stream that rejects records when full must keep the capacity of each shard.
+	return admin.StreamChange{Shards: &count, Retention: &admin.Retention{MaxBytes: int64(count) << 28}}
 }
 
 // endSubscriptions ends the subscriptions on the brokers that store the streams.

@@ -134,7 +134,7 @@ func disturb(w *crowd, rng *rand.Rand) {
 		p.terminate()
 	default:
 		c.startAll()
-		c.untilInSync()
+		c.untilSettled()
 		// Not the one that alone has a stream: that would be lost, as it should.
 		q := c.process(c.index(c.others(c.leader(streamQuorum, 0), c.leader(streamOwned, 0))[0]))
 		w.logf("empty %s", q.name)
