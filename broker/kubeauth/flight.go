@@ -25,7 +25,7 @@ type reviewCache[K comparable, V any] struct {
 	mu      sync.Mutex
 	good    *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
 	bad     *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
-	flights map[K]chan *reviewResult[V]         // guarded by mu; what is being asked: the channel holds its answer for ever
+	flights map[K]chan *reviewResult[V]         // guarded by mu; what is being asked: the channel keeps its result
 }
 
 func newReviewCache[K comparable, V any](limit int, now func() time.Time, start func(func(context.Context)) bool) *reviewCache[K, V] {

@@ -84,6 +84,8 @@ func (g *Group) AddLearner(ctx context.Context, s Server) error {
 		if _, ok := g.member(s); ok {
 			return nil, nil
 		}
+		// A response may have arrived after the server's removal, and it may have deleted its replica since.
+		g.trans.progress.keep(g.raft.GetConfiguration().Configuration())
 		return g.raft.AddNonvoter(raft.ServerID(s.String()), raft.ServerAddress(s.String()), 0, timeout), nil
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/internal/testkit"
 )
@@ -146,6 +147,22 @@ func TestPromoteTooEarly(t *testing.T) {
 		t.Errorf("transfer: %v, want ErrNotVoter", err)
 	}
 	c.put("after")
+}
+
+func TestReaddedLearnerMustCatchUpAgain(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, nil)
+	c.put("before")
+	removed := Server{Node: "removed", Instance: "x"}
+	c.change("add it", func(g *Group) error {
+		if _, added := g.member(removed); !added { // a response that arrives after the removal
+			g.trans.progress.matched(raft.ServerID(removed.String()), g.raft.CurrentTerm(), g.raft.LastIndex())
+		}
+		return g.AddLearner(t.Context(), removed)
+	})
+	if caughtUp, _ := c.leader().group.CaughtUp(removed); caughtUp {
+		t.Error("the learner counts as caught up")
+	}
 }
 
 // TestOneChangeAtATime: changes wait for each other, and not for ever.
