@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"time"
 
@@ -35,8 +34,7 @@ func newTokens(cfg *Config) *tokens {
 	case cfg.TokenFile != "":
 		t.file = true
 		t.source = func(context.Context) (string, error) {
-			b, err := usertext.ReadFile(cfg.TokenFile)
-			return strings.TrimSpace(string(b)), err
+			return usertext.ReadValue(cfg.TokenFile)
 		}
 	default:
 		t.current = cfg.Token

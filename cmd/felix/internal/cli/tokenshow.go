@@ -95,11 +95,11 @@ func (a *app) tokenToShow(args []string) (string, error) {
 		return strings.TrimSpace(string(text)), err
 	}
 	if name, ok := strings.CutPrefix(args[0], "@"); ok {
-		text, err := usertext.ReadFile(name)
+		token, err := usertext.ReadValue(name)
 		if err != nil {
 			return "", fmt.Errorf("token: %w", err)
 		}
-		return strings.TrimSpace(string(text)), nil
+		return token, nil
 	}
 	return args[0], nil
 }
