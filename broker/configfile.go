@@ -47,8 +47,10 @@ func normalizeSetting(field, text string) (string, error) {
 	if !pathSetting.MatchString(field) {
 		return text, nil
 	}
-	if former := yamlfile.Coerced(text); field == "data_dir" && !exists(text) && exists(former+"/lock") {
-		return former, nil
+	if field == "data_dir" && !exists(text) {
+		if former := yamlfile.Coerced(text); exists(former + "/lock") {
+			return former, nil
+		}
 	}
 	return parse.Path(text)
 }
