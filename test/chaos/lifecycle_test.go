@@ -67,7 +67,7 @@ func (c *cluster) untilSettled() {
 		s, err := c.status()
 		last = s
 		return err == nil && inSync(&s, len(c.members)) && len(s.Moves) == 0 &&
-			!slices.ContainsFunc(s.Groups, func(g admin.ClusterGroup) bool { return g.Next != "" })
+			!slices.ContainsFunc(s.Groups, func(g admin.ClusterGroup) bool { return g.Next != "" || slices.Index(g.Target, g.Leader) != 0 })
 	}, &last)
 }
 
