@@ -18,7 +18,13 @@ const keepAppendBuf = 4 << 20
 // the log or none is; after ErrDiskFull and ErrReadOnly none is, and the same
 // records may be appended again later. Records and frames are the caller's again
 // when it returns. It must not be called from two goroutines at once.
-func (l *Log) Append(recs []Record) error {
+func (l *Log) Append(recs []Record) error { return l.append(recs, false) }
+
+// AppendLogged is Append for records that are durable in a log of the caller, so they commit
+// without a flush. Until Sync has covered them, the caller must append them again after a crash.
+func (l *Log) AppendLogged(recs []Record) error { return l.append(recs, true) }
+
+func (l *Log) append(recs []Record, logged bool) error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
 	if len(recs) == 0 {
@@ -72,6 +78,13 @@ func (l *Log) Append(recs []Record) error {
 	l.next.Store(next)
 	l.appends.Add(1)
 	l.appended.Add(size)
+	if logged {
+		l.logged.Store(next)
+		l.direct.Store(false)
+		l.inJournal.Add(1)
+		l.onJournal(recs[0].Base, next, nil)
+		return nil
+	}
 	if l.journal(recs[0].Base, next, buf) {
 		l.direct.Store(false)
 		return nil

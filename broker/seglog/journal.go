@@ -32,6 +32,9 @@ func (l *Log) journal(from, next uint64, data []byte) bool {
 	if l.cfg.Journal == nil || l.policy.Load().mode != FsyncAlways || len(data) > l.cfg.JournalMax {
 		return false
 	}
+	if l.synced.Load() < l.logged.Load() { // recovery would find a gap before these records
+		return false
+	}
 	l.inJournal.Add(1)
 	if l.cfg.Journal.Append(from, next, data, l.journaled) {
 		return true

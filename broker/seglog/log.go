@@ -74,6 +74,9 @@ type Log struct {
 	inJournal atomic.Int64                       // appends that the journal has not answered for
 	direct    atomic.Bool                        // the last append was not for the journal
 
+	features [featureCount]atomic.Bool
+	logged   atomic.Uint64 // the end of the last AppendLogged
+
 	flusher  worker
 	keeper   worker
 	stopping chan struct{} // closed by Close, after the last append

@@ -38,6 +38,7 @@ type listing struct {
 	indexes  []uint64
 	states   []uint64
 	temps    []string // unfinished files: they hold nothing that was acknowledged
+	features [featureCount]bool
 	mark     bool
 	start    bool
 	other    []string
@@ -59,6 +60,8 @@ func list(fsys vfs.FS, dir string) (listing, error) {
 		switch {
 		case e.IsDir():
 			ls.other = append(ls.other, name)
+		case ok && suffix == segmentSuffix && base > featureCount.base():
+			ls.features[Feature(0).base()-base] = true
 		case ok && suffix == segmentSuffix:
 			ls.segments = append(ls.segments, base)
 		case ok && suffix == indexSuffix:

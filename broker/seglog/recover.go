@@ -16,6 +16,9 @@ func (l *Log) recover() (Recovery, error) {
 	if err != nil {
 		return rec, err
 	}
+	for f, required := range ls.features {
+		l.features[f].Store(required)
+	}
 	floor := uint64(0)
 	if ls.mark {
 		floor = readMark(l.fs, l.cfg.Dir, l.cfg.Incarnation)

@@ -43,6 +43,11 @@ func Remove(fsys vfs.FS, dir string) error {
 	for _, base := range slices.Backward(ls.segments) {
 		steps = append(steps, []string{segmentName(base)})
 	}
+	for f, required := range ls.features {
+		if required {
+			steps = append(steps, []string{segmentName(Feature(f).base())})
+		}
+	}
 	for _, names := range steps {
 		for _, name := range names {
 			if err := fsys.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -125,3 +125,7 @@ func (l *Log) bytesFrom(offset uint64) (total int64) {
 	}
 	return total
 }
+
+// DiscardBefore advances Oldest to offset. Like AdvanceOldest, it frees no space and must be
+// repeated after Open.
+func (l *Log) DiscardBefore(offset uint64) { raise(&l.oldest, min(offset, l.Next())) }

@@ -44,6 +44,8 @@ var level = map[string]int{
 	"broker/peer":    2,
 	"client":         2, // a relay reads and publishes with it
 
+	"internal/shardstate": 1,
+
 	"internal/inventory": 3,
 	"internal/logpage":   3,
 	"broker/kubeauth":    3,

@@ -1,0 +1,51 @@
+package seglog
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"math"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+// Feature is a part of the format that earlier releases would ignore or misread.
+type Feature uint8
+
+const (
+	// FeatureState means that the log is incomplete without its shard's state.
+	FeatureState Feature = iota
+	// FeatureMetadata means that records can have keys, headers and publishers.
+	FeatureMetadata
+	featureCount
+)
+
+// markerVersion is the segment version of a feature marker.
+const markerVersion = 3
+
+// base returns the offset that names the feature's marker. The marker looks like a segment of an
+// unsupported version, so a release that does not know the feature refuses to open the log.
+func (f Feature) base() uint64 { return math.MaxUint64 - uint64(f) }
+
+// Requires reports whether the log has a feature's marker.
+func (l *Log) Requires(f Feature) bool { return l.features[f].Load() }
+
+// Require durably marks the log as using a feature. Calls for one feature must not overlap.
+func (l *Log) Require(f Feature) error {
+	if l.Requires(f) {
+		return nil
+	}
+	b := encodeSegmentHeader(segmentHeader{base: f.base(), incarnation: l.cfg.Incarnation})
+	binary.BigEndian.PutUint16(b[8:], markerVersion)
+	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
+	if err := vfs.WriteFileAtomic(l.fs, l.path(f.base(), segmentSuffix), b, filePerm); err != nil {
+		return l.refuse("write feature marker", err)
+	}
+	l.features[f].Store(true)
+	return nil
+}
+
+// Requires reports whether the log in dir, which need not be open, has a feature's marker.
+func Requires(fsys vfs.FS, dir string, f Feature) (bool, error) {
+	ls, err := list(fsys, dir)
+	return ls.features[f], err
+}

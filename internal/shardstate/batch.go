@@ -1,0 +1,133 @@
+package shardstate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"felix.dev/felix/broker/wire"
+)
+
+var (
+	// ErrLimit rejects a command that exceeds a size limit of this package.
+	ErrLimit = errors.New("shard state limit exceeded")
+	// ErrLogFull rejects a command that appends records to a full shard.
+	ErrLogFull = errors.New("shardstate: the shard is full")
+)
+
+// Change sets or deletes a key.
+type Change struct {
+	Table Table
+	Key   string
+	Entry
+	Deleted bool
+}
+
+// Input is what a store decides for a command.
+type Input struct {
+	Next       uint64 // the shard's next offset
+	TimeMicros int64
+	Full       bool // the log accepts no events
+}
+
+// Outcome is the effect of a command. With Err, the command had no effect.
+type Outcome struct {
+	Result any
+	Err    error
+	// Records are to be appended at Input.Next.
+	Records wire.Records
+	// Control means that the command takes one offset without an event.
+	Control bool
+}
+
+// Batch derives a new state from an existing one. Abandoning a batch has no effect.
+type Batch struct {
+	state   *State
+	copied  [Tables]bool
+	changes []Change
+	tx      Tx
+}
+
+// Begin starts a batch. Batches of related states must not be used concurrently.
+func (s *State) Begin() *Batch {
+	b := &Batch{state: new(State)}
+	if s != nil {
+		*b.state = *s
+	}
+	return b
+}
+
+// Run executes a command.
+func (b *Batch) Run(c Command, in Input) Outcome {
+	if !c.Machine.Registered() {
+		return Outcome{Err: fmt.Errorf("shardstate: unknown machine %d", c.Machine)}
+	}
+	if !c.Appends {
+		in.Next = 0
+	}
+	tx, first := &b.tx, len(b.changes)
+	*tx = Tx{State: b.state, batch: b, in: in, replaced: tx.replaced[:0]}
+	result, err := machines[c.Machine](tx, c.Data)
+	if err == nil {
+		err = tx.validate(c, b.changes[first:])
+	}
+	if err != nil {
+		for i, change := range slices.Backward(b.changes[first:]) {
+			b.set(change.Table, change.Key, tx.replaced[i])
+		}
+		b.changes = b.changes[:first]
+		return Outcome{Err: err}
+	}
+	if len(b.changes) > first {
+		b.state.revision++
+	}
+	return Outcome{Result: result, Records: tx.records, Control: tx.control}
+}
+
+// Changes returns the changes of all commands so far, in order.
+func (b *Batch) Changes() []Change { return b.changes }
+
+// Load applies a stored change, and copies its value.
+func (b *Batch) Load(c Change) {
+	if c.Deleted {
+		b.set(c.Table, c.Key, nil)
+	} else {
+		b.set(c.Table, c.Key, newStored(c.Table, c.Key, c.Entry))
+	}
+}
+
+// SetRevision sets the revision of a loaded state.
+func (b *Batch) SetRevision(revision uint64) { b.state.revision = revision }
+
+// Finish ends the batch and returns the new state.
+func (b *Batch) Finish() *State { return b.state }
+
+func newStored(t Table, key string, e Entry) *stored {
+	e.Value = append(make([]byte, 0, len(e.Value)), e.Value...)
+	return &stored{e, hashEntry(t, key, e)}
+}
+
+// set replaces an entry and returns the previous one. Nil is an absent entry.
+func (b *Batch) set(id Table, key string, e *stored) (old *stored) {
+	t := &b.state.tables[id]
+	if t.tree == nil {
+		t.tree = btree.NewMap[string, *stored](treeDegree)
+	} else if !b.copied[id] {
+		t.tree = t.tree.Copy()
+	}
+	b.copied[id] = true
+	if e == nil {
+		old, _ = t.tree.Delete(key)
+	} else {
+		old, _ = t.tree.Set(key, e)
+		t.bytes += int64(len(key) + len(e.Value) + EntryOverhead)
+		b.state.sum += e.hash
+	}
+	if old != nil {
+		t.bytes -= int64(len(key) + len(old.Value) + EntryOverhead)
+		b.state.sum -= old.hash
+	}
+	return old
+}

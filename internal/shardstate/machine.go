@@ -1,0 +1,67 @@
+package shardstate
+
+import (
+	"context"
+	"fmt"
+)
+
+// MachineID identifies a machine in Raft entries. The values are part of the stored format.
+type MachineID uint8
+
+// The machines.
+const (
+	MachineLoad      MachineID = 1
+	MachineCommit    MachineID = 2
+	MachinePublishIf MachineID = 3
+	MachineTrim      MachineID = 4
+	MachineGroups    MachineID = 5
+	MachineCache     MachineID = 6
+)
+
+// Machine executes one command. Every replica runs it, also when it replays its log, so its
+// effect must depend only on tx and data and must be the same in every release. An error discards
+// the transaction. Only the submitter receives the result or error, which must not alias data.
+type Machine func(tx *Tx, data []byte) (result any, err error)
+
+var machines [256]Machine
+
+// Register installs a machine and returns id. Call it from a package-level variable declaration.
+func Register(id MachineID, m Machine) MachineID {
+	if id.Registered() {
+		panic(fmt.Sprintf("shardstate: machine %d is registered twice", id))
+	}
+	machines[id] = m
+	return id
+}
+
+// Registered reports whether this program has the machine.
+func (id MachineID) Registered() bool { return machines[id] != nil }
+
+// Command is the input of one transaction.
+type Command struct {
+	Machine MachineID
+	// Appends permits Tx.Append and Tx.Next. Only such commands are ordered with publishes.
+	Appends bool
+	// Data must not change until the command completes.
+	Data []byte
+}
+
+// View is a shard's committed state at one moment. It never changes and can be retained.
+type View struct {
+	*State
+	// Next is the committed mark. The state reflects exactly the records below it.
+	Next uint64
+	// Epoch changes whenever another broker may have executed commands. Memory that a leader
+	// derived from a view of the same store in another epoch is stale.
+	Epoch uint64
+}
+
+// Store executes the commands of one shard.
+type Store interface {
+	// Submit queues a command without blocking. Commands with equal Appends execute in submission
+	// order. done is called once, after the outcome is durable and visible to ReadState. It may
+	// run before Submit returns and must not block.
+	Submit(c Command, done func(result any, err error))
+	// ReadState returns a view that includes every command that completed before the call, on any broker.
+	ReadState(ctx context.Context) (View, error)
+}

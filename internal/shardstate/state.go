@@ -1,0 +1,153 @@
+package shardstate
+
+import (
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/tidwall/btree"
+)
+
+// Table identifies a key space. The values are part of the stored format.
+type Table uint8
+
+// The tables.
+const (
+	TableShard       Table = 0 // the newest trim and commit
+	TableCommits     Table = 1
+	TableGroups      Table = 2
+	TableGroupAcks   Table = 3
+	TableDeadLetters Table = 4
+	TableCache       Table = 5
+	TableCacheExpiry Table = 6
+	TableCounters    Table = 7
+	// Tables is the number of tables.
+	Tables Table = 8
+)
+
+func (t Table) String() string {
+	if t >= Tables {
+		return fmt.Sprintf("table %d", uint8(t))
+	}
+	return [Tables]string{"shard", "commits", "groups", "group_acks", "dead_letters", "cache", "cache_expiry", "counters"}[t]
+}
+
+// Replicas must agree on these limits, so they are part of the stored format.
+const (
+	MaxKeyBytes   = 32 << 10
+	MaxValueBytes = 13 << 20
+	// MaxBytes limits State.Size.
+	MaxBytes = 2 << 30
+	// EntryOverhead is the size of an entry beyond its key and value. It approximates memory use.
+	EntryOverhead = 96
+)
+
+// treeDegree is small because each batch copies the nodes that it changes.
+const treeDegree = 8
+
+// Entry is the value of a key.
+type Entry struct {
+	// Value must not be modified. It is not nil.
+	Value []byte
+	// Version is chosen by the machine, typically the offset of the record that wrote the value.
+	Version uint64
+}
+
+type stored struct {
+	Entry
+	hash uint64
+}
+
+type table struct {
+	tree  *btree.Map[string, *stored] // nil if it was never written
+	bytes int64
+}
+
+// State is an immutable set of tables that is safe for concurrent use. Nil is the empty state.
+type State struct {
+	tables   [Tables]table
+	revision uint64
+	sum      uint64
+}
+
+func (s *State) table(t Table) table {
+	if s == nil {
+		return table{}
+	}
+	return s.tables[t]
+}
+
+// Get returns the entry of a key.
+func (s *State) Get(t Table, key string) (Entry, bool) {
+	if tree := s.table(t).tree; tree != nil {
+		if e, ok := tree.Get(key); ok {
+			return e.Entry, true
+		}
+	}
+	return Entry{}, false
+}
+
+// From yields the entries whose keys are at least first, in byte order.
+func (s *State) From(t Table, first string) iter.Seq2[string, Entry] {
+	return func(yield func(string, Entry) bool) {
+		if tree := s.table(t).tree; tree != nil {
+			tree.Ascend(first, func(key string, e *stored) bool { return yield(key, e.Entry) })
+		}
+	}
+}
+
+// Prefix yields the entries whose keys start with prefix, in byte order.
+func (s *State) Prefix(t Table, prefix string) iter.Seq2[string, Entry] {
+	return func(yield func(string, Entry) bool) {
+		for key, e := range s.From(t, prefix) {
+			if !strings.HasPrefix(key, prefix) || !yield(key, e) {
+				return
+			}
+		}
+	}
+}
+
+// Len returns the number of keys in a table.
+func (s *State) Len(t Table) int {
+	if tree := s.table(t).tree; tree != nil {
+		return tree.Len()
+	}
+	return 0
+}
+
+// Bytes returns the size of a table: its keys and values, and EntryOverhead for each entry.
+func (s *State) Bytes(t Table) int64 { return s.table(t).bytes }
+
+// Size returns the sum of Bytes over all tables.
+func (s *State) Size() (n int64) {
+	for t := range Tables {
+		n += s.Bytes(t)
+	}
+	return n
+}
+
+// Revision counts the commands that have changed the state.
+func (s *State) Revision() uint64 {
+	if s == nil {
+		return 0
+	}
+	return s.revision
+}
+
+// Sum returns a checksum of the entries that does not depend on the order in which they were written.
+func (s *State) Sum() uint64 {
+	if s == nil {
+		return 0
+	}
+	return s.sum
+}
+
+func hashEntry(t Table, key string, e Entry) uint64 {
+	b := [25]byte{byte(t)}
+	binary.BigEndian.PutUint64(b[1:], xxhash.Sum64String(key))
+	binary.BigEndian.PutUint64(b[9:], xxhash.Sum64(e.Value))
+	binary.BigEndian.PutUint64(b[17:], e.Version)
+	return xxhash.Sum64(b[:])
+}

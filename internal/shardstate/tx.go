@@ -1,0 +1,76 @@
+package shardstate
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Tx is the transaction of one command. Reads see all earlier commands and the transaction's own
+// changes. A table must not be changed while it is being iterated.
+type Tx struct {
+	*State
+
+	batch    *Batch
+	in       Input
+	replaced []*stored // by each change
+	records  wire.Records
+	control  bool
+}
+
+// TimeMicros returns the leader's Unix time for the command. It can decrease between commands.
+func (tx *Tx) TimeMicros() int64 { return tx.in.TimeMicros }
+
+// Next returns the offset of the next appended record. It requires Command.Appends.
+func (tx *Tx) Next() uint64 { return tx.in.Next + uint64(tx.records.Count) }
+
+// Put sets a key. It copies value.
+func (tx *Tx) Put(t Table, key string, value []byte, version uint64) {
+	e := newStored(t, key, Entry{value, version})
+	tx.replaced = append(tx.replaced, tx.batch.set(t, key, e))
+	tx.batch.changes = append(tx.batch.changes, Change{Table: t, Key: key, Entry: e.Entry})
+}
+
+// Delete removes a key and reports whether it existed.
+func (tx *Tx) Delete(t Table, key string) bool {
+	old := tx.batch.set(t, key, nil)
+	if old != nil {
+		tx.replaced = append(tx.replaced, old)
+		tx.batch.changes = append(tx.batch.changes, Change{Table: t, Key: key, Deleted: true})
+	}
+	return old != nil
+}
+
+// Append adds a record to the shard and returns its offset. It copies payload and requires Command.Appends.
+func (tx *Tx) Append(payload []byte) (offset uint64) {
+	offset = tx.Next()
+	b := binary.BigEndian.AppendUint32(slices.Grow(tx.records.Bytes, 4+len(payload)), uint32(len(payload)))
+	tx.records.Bytes = append(b, payload...)
+	tx.records.Count++
+	return offset
+}
+
+// AppendControl takes the offset Next without an event. It cannot be combined with Append.
+func (tx *Tx) AppendControl() { tx.control = true }
+
+func (tx *Tx) validate(c Command, changes []Change) error {
+	switch events := tx.records.Count > 0; {
+	case !c.Appends && (events || tx.control), events && tx.control:
+		return errors.New("shardstate: the command is not permitted to append these records")
+	case events && tx.in.Full:
+		return ErrLogFull
+	case len(tx.records.Bytes) > wire.MaxRecordsBytes:
+		return fmt.Errorf("%w: the records of one command are limited to %d bytes", ErrLimit, wire.MaxRecordsBytes)
+	case tx.Size() > MaxBytes:
+		return fmt.Errorf("%w: a shard stores at most %d bytes of state", ErrLimit, int64(MaxBytes))
+	}
+	for i := range changes {
+		if len(changes[i].Key) > MaxKeyBytes || len(changes[i].Value) > MaxValueBytes {
+			return fmt.Errorf("%w: keys are limited to %d bytes and values to %d", ErrLimit, MaxKeyBytes, MaxValueBytes)
+		}
+	}
+	return nil
+}
