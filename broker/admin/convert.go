@@ -23,7 +23,7 @@ func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 	out := catalog.StreamSpec{
 		Name: s.CatalogName(), Shards: s.Shards, Durability: catalog.Durability(s.Durability),
 		Retention: s.Retention.catalog(), Queue: s.Queue.catalog(), TailBytes: s.TailBytes, Fsync: s.Fsync.catalog(),
-		Database: catalog.Database(s.Database),
+		Database: catalog.Database(s.Database), Compression: catalogCompression(s.Compression),
 	}
 	if s.Routing != "" {
 		var r wire.Routing
@@ -55,7 +55,7 @@ func SpecOf(s catalog.StreamSpec) StreamSpec {
 		Queue:     Queue{Entries: s.Queue.Entries, Bytes: s.Queue.Bytes, OnFull: string(s.Queue.OnFull)},
 		TailBytes: s.TailBytes,
 		Fsync:     Fsync{Mode: string(s.Fsync.Mode), Every: Duration(s.Fsync.Every)},
-		Database:  Database(s.Database),
+		Database:  Database(s.Database), Compression: string(s.Compression),
 	}
 }
 
@@ -76,10 +76,23 @@ func (c StreamChange) CatalogChange() catalog.Change {
 	if c.Queue != nil {
 		out.Queue = new(c.Queue.catalog())
 	}
+	if c.Compression != nil {
+		out.Compression = new(catalogCompression(*c.Compression))
+	}
 	if c.Fsync != nil {
 		out.Fsync = new(c.Fsync.catalog())
 	}
 	return out
+}
+
+// CompressionNone is the default compression of a stream. Brokers omit it from responses.
+const CompressionNone = "none"
+
+func catalogCompression(c string) catalog.Compression {
+	if c == CompressionNone {
+		return catalog.CompressionNone
+	}
+	return catalog.Compression(c)
 }
 
 // DropOldest is a Retention's OnFull that is the same as none: brokers leave it out.

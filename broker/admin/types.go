@@ -107,6 +107,9 @@ type StreamSpec struct {
 	Fsync Fsync `json:"fsync,omitzero"`
 	// Database location. Postgres streams only. Immutable.
 	Database Database `json:"database,omitzero"`
+	// Compression of delivered records. Defaults to none.
+	// One of none, zstd.
+	Compression string `json:"compression,omitempty"`
 	// Owning FelixStream. Setting it requires permission to change the cluster.
 	Owner Owner `json:"owner,omitzero"`
 }
@@ -123,6 +126,9 @@ type StreamChange struct {
 	TailBytes *int64 `json:"tail_bytes,omitempty"`
 	// New sync policy.
 	Fsync *Fsync `json:"fsync,omitempty"`
+	// New compression.
+	// One of none, zstd.
+	Compression *string `json:"compression,omitempty"`
 	// New owner. An empty value removes the owner.
 	Owner *Owner `json:"owner,omitempty"`
 	// Precondition for the update.

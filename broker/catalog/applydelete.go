@@ -18,7 +18,7 @@ func (c SealStream) apply(t *transition) error {
 		return nil
 	}
 	if err := c.If.Holds(have); err != nil {
-		return fmt.Errorf("catalog: delete stream %s: %w", c.Name, err)
+		return fmt.Errorf("catalog: delete %s: %w", c.Name.Describe(), err)
 	}
 	e := *have
 	e.Deleting = true
@@ -43,7 +43,7 @@ func (t *transition) dying(n Name, incarnation string) (*Entry, error) {
 	if incarnation != "" && t.old.Buried(incarnation) {
 		return nil, nil
 	}
-	return nil, fmt.Errorf("catalog: delete stream %s: %w", n, ErrNotFound)
+	return nil, fmt.Errorf("catalog: delete %s: %w", n.Describe(), ErrNotFound)
 }
 
 func (ReportEnds) kind() Kind { return "report_ends" }

@@ -19,15 +19,15 @@ func (c CreateStream) apply(t *transition) error {
 	if have := t.old.Lookup(spec.Name); have != nil {
 		switch {
 		case have.Deleting:
-			return fmt.Errorf("catalog: create stream %s: %w", spec.Name, ErrDeleting)
+			return fmt.Errorf("catalog: create %s: %w", spec.Name.Describe(), ErrDeleting)
 		case c.repeats(have):
 			t.answer(have)
 			return nil
 		}
-		return fmt.Errorf("catalog: create stream %s: %w", spec.Name, ErrExists)
+		return fmt.Errorf("catalog: create %s: %w", spec.Name.Describe(), ErrExists)
 	}
 	if t.old.Streams() >= t.limits.MaxStreams {
-		return fmt.Errorf("catalog: create stream %s: %w (%d)", spec.Name, ErrLimit, t.limits.MaxStreams)
+		return fmt.Errorf("catalog: create %s: %w (%d)", spec.Name.Describe(), ErrLimit, t.limits.MaxStreams)
 	}
 	switch {
 	case !incarnationPattern.MatchString(c.Incarnation):
@@ -116,16 +116,19 @@ func (c UpdateStream) apply(t *transition) error {
 	have := t.old.Lookup(c.Name)
 	switch {
 	case have == nil || c.Incarnation != "" && c.Incarnation != have.Incarnation:
-		return fmt.Errorf("catalog: update stream %s: %w", c.Name, ErrNotFound)
+		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), ErrNotFound)
 	case have.Deleting:
-		return fmt.Errorf("catalog: update stream %s: %w", c.Name, ErrDeleting)
+		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), ErrDeleting)
 	}
 	if err := c.Change.If.Holds(have); err != nil && !c.Change.gives(have) {
-		return fmt.Errorf("catalog: update stream %s: %w", c.Name, err)
+		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), err)
 	}
 	want, owner := c.Change.apply(have.Spec), have.Owner
 	if c.Change.Owner != nil {
 		owner = *c.Change.Owner
+	}
+	if c.Name.IsCache() && want.Shards != have.Spec.Shards {
+		return &InvalidError{Name: c.Name, Err: errors.New("the shard count of a cache cannot change")}
 	}
 	if want.Shards < have.Spec.Shards {
 		return &InvalidError{Name: c.Name, Err: fmt.Errorf("shards %d: the shard count is %d and can only increase", want.Shards, have.Spec.Shards)}

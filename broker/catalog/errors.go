@@ -107,7 +107,7 @@ type InvalidError struct {
 }
 
 // Error lists the problems.
-func (e *InvalidError) Error() string { return fmt.Sprintf("catalog: stream %s: %v", e.Name, e.Err) }
+func (e *InvalidError) Error() string { return fmt.Sprintf("catalog: %s: %v", e.Name.Describe(), e.Err) }
 
 // Unwrap returns the problems.
 func (e *InvalidError) Unwrap() error { return e.Err }

@@ -14,7 +14,7 @@ import (
 
 const (
 	formatName    = "felix-catalog"
-	formatVersion = 6
+	formatVersion = 7
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -69,6 +69,8 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 // covered by its checksum.
 func versionOf(s *State, cluster bool) int {
 	switch {
+	case s.any((*Entry).isCacheOrCompressed):
+		return 7
 	case s.any((*Entry).isRestored): // also keeps earlier releases away from gap records
 		return 6
 	case s.anyRejects():

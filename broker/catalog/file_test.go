@@ -168,9 +168,9 @@ func TestContentThatMakesNoSense(t *testing.T) {
 }
 
 func TestVersionOfALaterRelease(t *testing.T) {
-	_, err := decode("c", envelope(7, `{"anything":[]}`))
+	_, err := decode("c", envelope(8, `{"anything":[]}`))
 	var version *VersionError
-	if !errors.As(err, &version) || version.Version != 7 || version.Understood != 6 {
+	if !errors.As(err, &version) || version.Version != 8 || version.Understood != 7 {
 		t.Errorf("got %v", err)
 	}
 }

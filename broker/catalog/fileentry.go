@@ -32,6 +32,9 @@ type fileSettings struct {
 	Fsync      FsyncMode    `json:"fsync,omitempty"`
 	FsyncNS    int64        `json:"fsync_every_ns,omitempty"`
 	Database   Database     `json:"database,omitzero"` // version 4, like durability Postgres
+
+	Compression Compression `json:"compression,omitempty"` // version 7
+	Cache       CacheLimits `json:"cache,omitzero"`        // version 7
 }
 
 type fileSpec struct {
@@ -75,6 +78,7 @@ func specToFile(s StreamSpec) fileSpec {
 		MaxBytes: s.Retention.MaxBytes, MaxAgeNS: int64(s.Retention.MaxAge), WhenFull: s.Retention.OnFull,
 		Entries: s.Queue.Entries, Bytes: s.Queue.Bytes, OnFull: s.Queue.OnFull,
 		TailBytes: s.TailBytes, Fsync: s.Fsync.Mode, FsyncNS: int64(s.Fsync.Every), Database: s.Database,
+		Compression: s.Compression, Cache: s.Cache,
 	}}
 }
 
@@ -84,6 +88,7 @@ func specFromFile(n fileName, f *fileSettings) StreamSpec {
 		Retention: Retention{MaxBytes: f.MaxBytes, MaxAge: time.Duration(f.MaxAgeNS), OnFull: f.WhenFull},
 		Queue:     Queue{Entries: f.Entries, Bytes: f.Bytes, OnFull: f.OnFull},
 		TailBytes: f.TailBytes, Fsync: Fsync{Mode: f.Fsync, Every: time.Duration(f.FsyncNS)}, Database: f.Database,
+		Compression: f.Compression, Cache: f.Cache,
 	}
 }
 

@@ -43,7 +43,7 @@ func (c *Catalog) commit(old, next *State) error {
 // creations, so that streams can still be deleted.
 func (c *Catalog) persist(old, next *State) error {
 	j := &c.journal
-	if j.end == 0 {
+	if j.end == 0 || raisesVersion(old, next) {
 		return c.rewrite(old, next)
 	}
 	record, err := encodeRecord(j.seq+1, old, next)
@@ -60,6 +60,17 @@ func (c *Catalog) persist(old, next *State) error {
 		return c.appendRecord(record)
 	}
 	return err
+}
+
+// raisesVersion reports whether a change is the first to need file version 7. A journal record
+// cannot raise the version, and an earlier release would report the record as corruption.
+func raisesVersion(old, next *State) bool {
+	for c := range next.Changes(old) {
+		if c.New != nil && c.New.isCacheOrCompressed() {
+			return !old.any((*Entry).isCacheOrCompressed)
+		}
+	}
+	return false
 }
 
 // appendRecord opens the file for each record, so that a Catalog holds no descriptor.

@@ -46,6 +46,15 @@ const (
 	FsyncInterval FsyncMode = "Interval"
 )
 
+// Compression is how a stream's records are compressed for delivery.
+type Compression string
+
+// Compression settings.
+const (
+	CompressionNone Compression = ""
+	CompressionZstd Compression = "zstd"
+)
+
 // Limits of a stream's settings.
 const (
 	MaxShards       = 256
@@ -105,6 +114,9 @@ type StreamSpec struct {
 	TailBytes  int64 // 0: the broker's default
 	Fsync      Fsync
 	Database   Database // never changes
+
+	Compression Compression
+	Cache       CacheLimits // zero unless Name.IsCache
 }
 
 // Normalized fills in what does not depend on the broker's configuration.
@@ -121,6 +133,9 @@ func (s StreamSpec) Normalized() StreamSpec {
 	if s.Durability == Postgres && s.Database.Stream == "" {
 		s.Database.Stream = s.Name.Stream
 	}
+	if s.Name.IsCache() {
+		s.Cache = s.Cache.normalized()
+	}
 	return s
 }
 
@@ -133,12 +148,14 @@ func (s StreamSpec) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	if err := s.Name.Validate(); err != nil {
+	if err := s.Name.ValidateEntry(); err != nil {
 		errs = append(errs, err)
 	}
 	add(s.Shards > MaxShards, "shards %d: must be at most %d", s.Shards, MaxShards)
 	add(!slices.Contains([]Durability{Memory, Durable, Quorum, Postgres}, s.Durability), "durability %q: must be %s, %s, %s or %s", s.Durability, Memory, Durable, Quorum, Postgres)
 	add(s.Routing != wire.RoutingModulo && s.Routing != wire.RoutingJump, "unknown routing %v", s.Routing)
+	add(s.Compression != CompressionNone && s.Compression != CompressionZstd, "compression %q: must be none or %s", s.Compression, CompressionZstd)
+	errs = append(errs, s.cacheErrors()...)
 
 	r := s.Retention
 	add(r.MaxBytes < 0, "retention of %d bytes is negative", r.MaxBytes)

@@ -110,7 +110,7 @@ func (s *State) Groups() []Group {
 func (s *State) Get(n Name) (Entry, error) {
 	e := s.Lookup(n)
 	if e == nil {
-		return Entry{}, fmt.Errorf("catalog: stream %s: %w", n, ErrNotFound)
+		return Entry{}, fmt.Errorf("catalog: %s: %w", n.Describe(), ErrNotFound)
 	}
 	return *e, nil
 }

@@ -14,6 +14,9 @@ type Change struct {
 	If Condition `json:"if,omitzero"`
 	// FinishRestore clears Restore.Pending. It requires command version 5.
 	FinishRestore bool `json:"finish_restore,omitempty"`
+	// Compression and Cache require command version 6.
+	Compression *Compression `json:"compression,omitempty"`
+	Cache       *CacheLimits `json:"cache,omitempty"`
 }
 
 // gives says that a stream is the owner's already that it is to get: a change that is
@@ -38,6 +41,12 @@ func (ch Change) apply(s StreamSpec) StreamSpec {
 	}
 	if ch.Fsync != nil {
 		s.Fsync = *ch.Fsync
+	}
+	if ch.Compression != nil {
+		s.Compression = *ch.Compression
+	}
+	if ch.Cache != nil {
+		s.Cache = ch.Cache.normalized()
 	}
 	return s
 }

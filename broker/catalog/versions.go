@@ -7,17 +7,23 @@ import "slices"
 
 // latestVersion is the highest version of any command that this release knows, and
 // latestVersions of those of which there is more than one.
-const latestVersion = 5
+const latestVersion = VersionShardState
+
+// VersionShardState is the command version of the first release with caches, stream compression,
+// per-shard state and record metadata. A cluster uses their formats once all brokers support it.
+const VersionShardState = 6
 
 var latestVersions = map[Kind]int{
-	FoundCluster{}.kind(): 2, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 5,
-	CreateStream{}.kind(): 5, UpdateStream{}.kind(): 5, SealStream{}.kind(): 2,
+	FoundCluster{}.kind(): 2, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 6,
+	CreateStream{}.kind(): 6, UpdateStream{}.kind(): 6, SealStream{}.kind(): 2,
 }
 
 // CommandVersion is the version that a command is written in. One above 1 is not to be
 // proposed before all brokers of the cluster know it: see Knows.
 func CommandVersion(cmd Command) int {
 	switch {
+	case cachesOrCompresses(cmd):
+		return VersionShardState
 	case restores(cmd):
 		return 5
 	case rejects(cmd):
@@ -74,6 +80,23 @@ func rejects(cmd Command) bool {
 		return c.Change.Retention != nil && c.Change.Retention.OnFull == RejectNew
 	}
 	return false
+}
+
+// cachesOrCompresses reports whether a command uses the fields of version 6.
+func cachesOrCompresses(cmd Command) bool {
+	switch c := cmd.(type) {
+	case ImportStreams:
+		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.isCacheOrCompressed() })
+	case CreateStream:
+		return (&Entry{Spec: c.Spec}).isCacheOrCompressed()
+	case UpdateStream:
+		return c.Change.Compression != nil || c.Change.Cache != nil
+	}
+	return false
+}
+
+func (e *Entry) isCacheOrCompressed() bool {
+	return e.Spec.Name.IsCache() || e.Spec.Cache != CacheLimits{} || e.Spec.Compression != CompressionNone
 }
 
 // anyRejects says that a stream refuses what it has no room for.

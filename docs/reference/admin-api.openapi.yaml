@@ -584,6 +584,10 @@ components:
         database:
           description: Database location. Postgres streams only. Immutable.
           $ref: '#/components/schemas/Database'
+        compression:
+          description: Compression of delivered records. Defaults to none.
+          type: string
+          enum: [none, zstd]
         owner:
           description: Owning FelixStream. Setting it requires permission to change the cluster.
           $ref: '#/components/schemas/Owner'
@@ -675,6 +679,10 @@ components:
         fsync:
           description: New sync policy.
           $ref: '#/components/schemas/Fsync'
+        compression:
+          description: New compression.
+          type: string
+          enum: [none, zstd]
         owner:
           description: New owner. An empty value removes the owner.
           $ref: '#/components/schemas/Owner'

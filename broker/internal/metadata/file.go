@@ -132,7 +132,7 @@ func (f *File) Delete(ctx context.Context, name catalog.Name, only catalog.Condi
 			return NotFound(name)
 		}
 		if err := only.Holds(e); err != nil {
-			return fmt.Errorf("broker: delete stream %s: %w", name, err)
+			return fmt.Errorf("broker: delete %s: %w", name.Describe(), err)
 		}
 		f.deletions[name] = d
 		return nil
@@ -168,7 +168,7 @@ func (f *File) writeTombstone(e *catalog.Entry, ends []catalog.ShardEnd) error {
 	dir, onDisk := datadir.StreamDir(f.dataDir, e), e.Spec.Durability == catalog.Durable
 	if onDisk {
 		if err := f.reserve.Do(func() error { return datadir.MarkDeleted(dir) }); err != nil {
-			return fmt.Errorf("broker: delete stream %s: %w", e.Spec.Name, err)
+			return fmt.Errorf("broker: delete %s: %w", e.Spec.Name.Describe(), err)
 		}
 	}
 	offsets := make([]uint64, len(ends))
@@ -189,5 +189,5 @@ func (f *File) ReserveOffsets(name catalog.Name, shard uint32, upTo uint64) (uin
 
 // NotFound returns the error for a stream that does not exist.
 func NotFound(name catalog.Name) error {
-	return fmt.Errorf("broker: stream %s: %w", name, catalog.ErrNotFound)
+	return fmt.Errorf("broker: %s: %w", name.Describe(), catalog.ErrNotFound)
 }

@@ -2,7 +2,6 @@ package registry
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -42,13 +41,26 @@ func (r *Registry) List() []*Stream {
 
 // Stream implements server.Directory.
 func (r *Registry) Stream(name stream.Name) (*stream.Stream, error) {
-	v := r.Get(catalog.Name(name))
+	if catalog.Name(name).IsCache() {
+		return nil, notFound("stream " + name.String())
+	}
+	return r.serving(catalog.Name(name))
+}
+
+// Cache returns the shards of the cache that users call name. The result has the name of the cache's catalog entry.
+func (r *Registry) Cache(name stream.Name) (*stream.Stream, error) {
+	return r.serving(catalog.CacheName(name.Tenant, name.Namespace, name.Stream))
+}
+
+func notFound(what string) error {
+	return &stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "there is no " + what}
+}
+
+func (r *Registry) serving(name catalog.Name) (*stream.Stream, error) {
+	v := r.Get(name)
 	switch {
 	case v == nil:
-		return nil, &stream.Error{
-			Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second,
-			Message: fmt.Sprintf("there is no stream %s", name),
-		}
+		return nil, notFound(name.Describe())
 	case v.serving == nil:
 		return nil, v.Rejection
 	}

@@ -1,0 +1,89 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// A cache is an entry whose Name.Stream is the cache's name behind cachePrefix. No stream name
+// contains '~', so the two kinds cannot collide, and Name.Validate rejects a cache's entry name
+// wherever a stream is expected.
+const cachePrefix = "cache~"
+
+// Defaults and limits of a cache's settings.
+const (
+	DefaultCacheBytes        = 64 << 20
+	MinCacheShardBytes       = 4 << 10
+	MaxCacheShardBytes       = 256 << 20
+	DefaultCacheHistoryBytes = 8 << 20
+	MinCacheHistoryBytes     = 64 << 10
+	MaxCacheHistoryBytes     = 1 << 40
+)
+
+// CacheLimits are the settings that only a cache has.
+type CacheLimits struct {
+	// MaxBytes limits the size of the keys, values and counters. It is divided equally among the shards.
+	MaxBytes int64 `json:"max_bytes,omitempty"`
+	// HistoryBytes is how much of each shard's change log compaction retains for watches.
+	HistoryBytes int64 `json:"history_bytes,omitempty"`
+}
+
+func (l CacheLimits) normalized() CacheLimits {
+	if l.MaxBytes == 0 {
+		l.MaxBytes = DefaultCacheBytes
+	}
+	if l.HistoryBytes == 0 {
+		l.HistoryBytes = DefaultCacheHistoryBytes
+	}
+	return l
+}
+
+// CacheName returns the name of a cache's entry.
+func CacheName(tenant, namespace, cache string) Name {
+	return Name{Tenant: tenant, Namespace: namespace, Stream: cachePrefix + cache}
+}
+
+// IsCache reports whether n names a cache's entry.
+func (n Name) IsCache() bool { return strings.HasPrefix(n.Stream, cachePrefix) }
+
+// Base returns the name of the stream or cache within its namespace, as users write it.
+func (n Name) Base() string { return strings.TrimPrefix(n.Stream, cachePrefix) }
+
+// Describe returns "stream tenant/namespace/name" or "cache tenant/namespace/name".
+func (n Name) Describe() string {
+	if n.IsCache() {
+		return "cache " + n.Tenant + "/" + n.Namespace + "/" + n.Base()
+	}
+	return "stream " + n.String()
+}
+
+// ValidateEntry is Validate for a name that may be a stream's or a cache's.
+func (n Name) ValidateEntry() error {
+	if !n.IsCache() {
+		return n.Validate()
+	}
+	return errors.Join(checkPart("tenant", n.Tenant), checkPart("namespace", n.Namespace), checkPart("cache", n.Base()))
+}
+
+// cacheErrors returns the problems of normalized settings that concern caches.
+func (s *StreamSpec) cacheErrors() (errs []error) {
+	add := func(bad bool, format string, args ...any) {
+		if bad {
+			errs = append(errs, fmt.Errorf(format, args...))
+		}
+	}
+	if !s.Name.IsCache() {
+		add(s.Cache != CacheLimits{}, "cache limits cannot be set on a stream")
+		return errs
+	}
+	add(s.Durability != Durable && s.Durability != Quorum, "durability %q: a cache must be %s or %s", s.Durability, Durable, Quorum)
+	add(*s != StreamSpec{Name: s.Name, Shards: s.Shards, Durability: s.Durability, Cache: s.Cache},
+		"routing, retention, queue, tail size, fsync and compression cannot be set on a cache")
+	share := s.Cache.MaxBytes / int64(s.Shards)
+	add(share < MinCacheShardBytes || share > MaxCacheShardBytes,
+		"size limit of %d bytes per shard: must be between %d and %d; change the limit or the shard count", share, MinCacheShardBytes, MaxCacheShardBytes)
+	add(s.Cache.HistoryBytes < MinCacheHistoryBytes || s.Cache.HistoryBytes > MaxCacheHistoryBytes,
+		"history of %d bytes: must be between %d and %d", s.Cache.HistoryBytes, MinCacheHistoryBytes, int64(MaxCacheHistoryBytes))
+	return errs
+}
