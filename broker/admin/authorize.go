@@ -44,6 +44,10 @@ func (t tokenPrincipal) ID() string {
 
 // Allows checks the tenant, unless it is the system's, and the permission.
 func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) (bool, error) {
+	action = actionOn(s, action)
+	if t.everywhere && s.IsCache() {
+		return t.p.Allows(action, "cache:"+s.CacheName().String()), nil
+	}
 	if t.everywhere {
 		return t.p.Allows(action, auth.StreamResource(s.Tenant, s.Namespace, s.Stream)), nil
 	}
@@ -56,15 +60,29 @@ func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, name
 	if !t.p.Judged() {
 		return eachOf(ctx, t, action, names)
 	}
-	all := make([]auth.Stream, len(names))
+	byAction := make(map[auth.Action][]int) // streams and caches need different actions
 	for i, n := range names {
-		all[i] = n.authStream()
+		byAction[actionOn(n, action)] = append(byAction[actionOn(n, action)], i)
 	}
-	return t.p.DecideEach(ctx, action, all)
+	may := make([]bool, len(names))
+	for action, indexes := range byAction {
+		all := make([]auth.Stream, len(indexes))
+		for j, i := range indexes {
+			all[j] = names[i].authStream()
+		}
+		allowed, err := t.p.DecideEach(ctx, action, all)
+		if err != nil {
+			return nil, err
+		}
+		for j, i := range indexes {
+			may[i] = allowed[j]
+		}
+	}
+	return may, nil
 }
 
 func (n Name) authStream() auth.Stream {
-	return auth.Stream{Tenant: n.Tenant, Namespace: n.Namespace, Name: n.Stream}
+	return auth.Stream{Tenant: n.Tenant, Namespace: n.Namespace, Name: n.CatalogName().Base()}
 }
 
 // authenticated runs next for the operator, and for callers with a good token.
@@ -161,9 +179,12 @@ func mayReadEach(ctx context.Context, p Principal, names []Name) ([]bool, error)
 }
 
 func forbidden(actions string, n Name) *Error {
+	for action := range cacheActions {
+		actions = strings.ReplaceAll(actions, string(action), string(actionOn(n, action)))
+	}
 	return &Error{
 		Status: http.StatusForbidden, Code: CodeForbidden, Retry: RetryFatal,
-		Message: "requires permission " + actions + " on stream " + n.String(),
+		Message: "requires permission " + actions + " on " + n.CatalogName().Describe(),
 	}
 }
 

@@ -119,7 +119,7 @@ func (s *Server) bodyLimit(r *http.Request) int64 {
 // shardRequest parses and authorizes a request for a shard's log, and runs it in one of the slots.
 func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Request, ShardRef) error, actions ...auth.Action) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
-		name, err := pathName(r)
+		name, err := pathEntry(r)
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
-	if err := req.Spec.CatalogName().Validate(); err != nil {
+	if err := req.Spec.CatalogName().ValidateEntry(); err != nil {
 		return invalid("%v", err)
 	}
 	if err := requireAll(r.Context(), p, req.Spec.Name, auth.StreamManage, auth.StreamPublish); err != nil {
@@ -231,7 +231,7 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 }
 
 func (s *Server) finishRestore(w http.ResponseWriter, r *http.Request, p Principal) error {
-	name, err := pathName(r)
+	name, err := pathEntry(r)
 	if err != nil {
 		return err
 	}

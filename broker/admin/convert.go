@@ -23,7 +23,7 @@ func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 	out := catalog.StreamSpec{
 		Name: s.CatalogName(), Shards: s.Shards, Durability: catalog.Durability(s.Durability),
 		Retention: s.Retention.catalog(), Queue: s.Queue.catalog(), TailBytes: s.TailBytes, Fsync: s.Fsync.catalog(),
-		Database: catalog.Database(s.Database), Compression: catalogCompression(s.Compression),
+		Database: catalog.Database(s.Database), Compression: catalogCompression(s.Compression), Cache: catalog.CacheLimits(s.Cache),
 	}
 	if s.Routing != "" {
 		var r wire.Routing
@@ -55,7 +55,7 @@ func SpecOf(s catalog.StreamSpec) StreamSpec {
 		Queue:     Queue{Entries: s.Queue.Entries, Bytes: s.Queue.Bytes, OnFull: string(s.Queue.OnFull)},
 		TailBytes: s.TailBytes,
 		Fsync:     Fsync{Mode: string(s.Fsync.Mode), Every: Duration(s.Fsync.Every)},
-		Database:  Database(s.Database), Compression: string(s.Compression),
+		Database:  Database(s.Database), Compression: string(s.Compression), Cache: CacheLimits(s.Cache),
 	}
 }
 
@@ -66,7 +66,7 @@ func (s *Shard) SetPlace(p catalog.ShardPlace) {
 
 // CatalogChange is the change as the catalog has it.
 func (c StreamChange) CatalogChange() catalog.Change {
-	out := catalog.Change{Shards: c.Shards, TailBytes: c.TailBytes, If: c.If.CatalogCondition()}
+	out := catalog.Change{Shards: c.Shards, TailBytes: c.TailBytes, Cache: (*catalog.CacheLimits)(c.Cache), If: c.If.CatalogCondition()}
 	if c.Owner != nil {
 		out.Owner = new(c.Owner.CatalogOwner())
 	}

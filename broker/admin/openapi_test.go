@@ -77,6 +77,7 @@ func (a *apiType) UnmarshalJSON(b []byte) error {
 // bodyTypes are the types of whole request and response bodies.
 var bodyTypes = []reflect.Type{
 	reflect.TypeFor[Check](), reflect.TypeFor[Readiness](), reflect.TypeFor[Error](),
+	reflect.TypeFor[CreateCacheRequest](), reflect.TypeFor[CacheChange](), reflect.TypeFor[Cache](), reflect.TypeFor[CacheList](),
 	reflect.TypeFor[VerifyRequest](), reflect.TypeFor[Verification](),
 	reflect.TypeFor[CreateRequest](), reflect.TypeFor[StreamChange](), reflect.TypeFor[DeleteRequest](),
 	reflect.TypeFor[RestoreRequest](), reflect.TypeFor[FinishRestoreRequest](), reflect.TypeFor[ImportResult](),
@@ -196,6 +197,7 @@ func TestOpenAPIExamples(t *testing.T) {
 				h, _ := newClusterHouse(t)
 				orders := Name{Tenant: "shop", Namespace: "default", Stream: "orders"}
 				h.create(orders)
+				h.create(orders.CacheName().EntryName())
 				h.subs.subs = []Subscription{{ID: 7, Name: orders}}
 				request := string(op.RequestBody.Content["application/json"].Example)
 				checkBodyType(t, op.RequestBody, request)
@@ -204,7 +206,7 @@ func TestOpenAPIExamples(t *testing.T) {
 				if open := op.Security != nil && len(op.Security) == 0; open == (status == http.StatusUnauthorized) {
 					t.Errorf("status without a token is %d, documented as unauthenticated: %t", status, open)
 				}
-				status, _, body := h.request(method, target, h.token(systemTenant, "tenant.manage:*", "stream.manage:*", "stream.publish:*", "stream.subscribe:*"), request)
+				status, _, body := h.request(method, target, h.token(systemTenant, "tenant.manage:*", "cache.manage:*", "stream.manage:*", "stream.publish:*", "stream.subscribe:*"), request)
 				response, documented := op.Responses[strconv.Itoa(status)]
 				if !documented || status >= http.StatusMultipleChoices {
 					t.Fatalf("status %d is not a documented success: %s", status, body)

@@ -56,6 +56,7 @@ func (s *Server) apiRoutes(mux router) {
 		http.MethodDelete: s.authenticated(s.endSubscription),
 	}))
 	s.backupRoutes(mux)
+	s.cacheRoutes(mux)
 	s.clusterRoutes(mux)
 }
 

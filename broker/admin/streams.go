@@ -39,10 +39,22 @@ const maxRequestID = 128
 // namespaceDefault is the namespace of a stream that names none.
 const namespaceDefault = "default"
 
-// pathName reads the stream's name from the path.
+// pathName returns the catalog entry of the stream or cache in the path.
 func pathName(r *http.Request) (Name, error) {
+	n, err := pathEntry(r)
+	if err == nil && n.IsCache() && r.PathValue("cache") == "" {
+		return Name{}, invalid("%v", n.CatalogName().Validate())
+	}
+	return n, err
+}
+
+// pathEntry is pathName for the backup routes, where a stream's name may be that of a cache's entry.
+func pathEntry(r *http.Request) (Name, error) {
 	n := Name{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream")}
-	if err := n.CatalogName().Validate(); err != nil {
+	if cache := r.PathValue("cache"); cache != "" {
+		n = CacheName{Tenant: n.Tenant, Namespace: n.Namespace, Cache: cache}.EntryName()
+	}
+	if err := n.CatalogName().ValidateEntry(); err != nil {
 		return Name{}, invalid("%v", err)
 	}
 	return n, nil
@@ -53,11 +65,19 @@ func (s *Server) createStream(w http.ResponseWriter, r *http.Request, p Principa
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
+	if req.Spec.IsCache() {
+		return invalid("stream %q: must not contain '~'", req.Spec.Stream)
+	}
+	return s.create(w, r, p, req)
+}
+
+// create creates a stream or a cache.
+func (s *Server) create(w http.ResponseWriter, r *http.Request, p Principal, req CreateRequest) error {
 	if req.Spec.Namespace == "" {
 		req.Spec.Namespace = namespaceDefault // before the permission is looked up for it
 	}
 	name := req.Spec.Name
-	if err := name.CatalogName().Validate(); err != nil {
+	if err := name.CatalogName().ValidateEntry(); err != nil {
 		return invalid("%v", err)
 	}
 	if err := requireManage(r.Context(), p, name); err != nil {
@@ -80,33 +100,46 @@ func (s *Server) createStream(w http.ResponseWriter, r *http.Request, p Principa
 		status = http.StatusCreated
 		s.cfg.Log.Info("stream created", "stream", name.String(), "incarnation", st.Incarnation, "by", p.ID())
 	}
-	w.Header().Set("Location", "/v1/streams/"+name.String())
-	writeJSON(w, status, st)
+	location := streamPath(name)
+	if name.IsCache() {
+		location = cachePath(name.CacheName())
+	}
+	w.Header().Set("Location", location)
+	writeEntry(w, status, st)
 	return nil
 }
 
 // listStreams answers with a page of the streams that the caller may see.
 func (s *Server) listStreams(w http.ResponseWriter, r *http.Request, p Principal) error {
+	page, err := s.listEntries(r, p, false)
+	if err == nil {
+		writeJSON(w, http.StatusOK, page)
+	}
+	return err
+}
+
+// listEntries returns a page of either streams or caches.
+func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamList, error) {
 	q := r.URL.Query()
 	limit, err := limitOf(q, maxPage)
 	if err != nil {
-		return err
+		return StreamList{}, err
 	}
 	var after Name // the zero name comes before all others
 	if text := q.Get("after"); text != "" {
 		if after, err = parseName(text); err != nil {
-			return err
+			return StreamList{}, err
 		}
 	}
 	all, err := s.cfg.Streams.Streams(r.Context())
 	if err != nil {
-		return err
+		return StreamList{}, err
 	}
 	tenant, namespace := q.Get("tenant"), q.Get("namespace")
 	page := StreamList{Streams: []Stream{}}
 	all = slices.DeleteFunc(slices.Clone(all), func(st Stream) bool {
 		n := st.Spec.Name
-		return compareNames(n, after) <= 0 || tenant != "" && n.Tenant != tenant || namespace != "" && n.Namespace != namespace
+		return n.IsCache() != caches || compareNames(n, after) <= 0 || tenant != "" && n.Tenant != tenant || namespace != "" && n.Namespace != namespace
 	})
 	for len(all) > 0 && page.Next == "" {
 		next := all[:min(len(all), limit+1)] // as many as may be needed: permissions beyond a page are not asked for
@@ -117,7 +150,7 @@ func (s *Server) listStreams(w http.ResponseWriter, r *http.Request, p Principal
 		}
 		may, err := mayReadEach(r.Context(), p, names)
 		if err != nil {
-			return err
+			return StreamList{}, err
 		}
 		for i, st := range next {
 			if !may[i] {
@@ -130,8 +163,7 @@ func (s *Server) listStreams(w http.ResponseWriter, r *http.Request, p Principal
 			page.Streams = append(page.Streams, st)
 		}
 	}
-	writeJSON(w, http.StatusOK, page)
-	return nil
+	return page, nil
 }
 
 func (s *Server) stream(w http.ResponseWriter, r *http.Request, p Principal) error {
@@ -150,7 +182,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, p Principal) err
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, st)
+	writeEntry(w, http.StatusOK, st)
 	return nil
 }
 
@@ -162,8 +194,8 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 	if err := requireManage(r.Context(), p, name); err != nil {
 		return err
 	}
-	var change StreamChange
-	if err := readJSON(r, &change); err != nil {
+	change, err := readChange(r, name)
+	if err != nil {
 		return err
 	}
 	if change.Owner != nil {
@@ -181,7 +213,7 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 	}
 	st.Warnings = discardWarnings(&before, &st.Spec)
 	s.cfg.Log.Info("stream changed", "stream", name.String(), "by", p.ID())
-	writeJSON(w, http.StatusOK, st)
+	writeEntry(w, http.StatusOK, st)
 	return nil
 }
 

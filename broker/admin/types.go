@@ -110,6 +110,8 @@ type StreamSpec struct {
 	// Compression of delivered records. Defaults to none.
 	// One of none, zstd.
 	Compression string `json:"compression,omitempty"`
+	// Limits of a cache. Only in backups and restores, which name a cache "cache~NAME".
+	Cache CacheLimits `json:"cache,omitzero"`
 	// Owning FelixStream. Setting it requires permission to change the cluster.
 	Owner Owner `json:"owner,omitzero"`
 }
@@ -129,6 +131,8 @@ type StreamChange struct {
 	// New compression.
 	// One of none, zstd.
 	Compression *string `json:"compression,omitempty"`
+	// Cache is set only by CacheChange.Entry.
+	Cache *CacheLimits `json:"-"`
 	// New owner. An empty value removes the owner.
 	Owner *Owner `json:"owner,omitempty"`
 	// Precondition for the update.
@@ -175,6 +179,10 @@ type Shard struct {
 	TailBytes int64 `json:"tail_bytes"`
 	// Number of subscriptions.
 	Subscriptions int `json:"subscriptions"`
+	// Number of keys and counters. Caches only.
+	Keys int `json:"keys,omitempty"`
+	// Size that counts toward the limit. Caches only.
+	CacheBytes int64 `json:"cache_bytes,omitempty"`
 	// Quorum group of a replicated shard.
 	Group uint32 `json:"group,omitempty"`
 	// Node id of the group's leader, if known.

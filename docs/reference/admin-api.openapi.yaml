@@ -229,6 +229,113 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/ImportResult'}
         default: {$ref: '#/components/responses/Error'}
+  /v1/caches:
+    get:
+      operationId: listCaches
+      summary: List caches
+      parameters:
+        - name: tenant
+          in: query
+          description: Filter by tenant.
+          schema: {type: string}
+        - name: namespace
+          in: query
+          description: Filter by namespace.
+          schema: {type: string}
+        - name: after
+          in: query
+          description: The `next` value of the previous page.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum results. Larger values are reduced to 1000.
+          schema: {type: integer, minimum: 1, default: 1000}
+      responses:
+        '200':
+          description: A page of caches.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CacheList'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: createCache
+      summary: Create a cache
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CreateCacheRequest'}
+            example: {spec: {tenant: shop, cache: sessions}}
+      responses:
+        '200':
+          description: The cache already exists with the same request id, or the same settings and owner.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cache'}
+        '201':
+          description: The cache was created.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cache'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/caches/{tenant}/{namespace}/{cache}:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: cache
+        in: path
+        required: true
+        description: Cache name.
+        schema: {type: string}
+        example: orders
+    get:
+      operationId: getCache
+      summary: Get a cache and its shards
+      responses:
+        '200':
+          description: The cache.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cache'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      operationId: updateCache
+      summary: Update a cache
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CacheChange'}
+            example: {limits: {max_bytes: 134217728}}
+      responses:
+        '200':
+          description: The updated cache.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cache'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteCache
+      summary: Delete a cache
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DeleteRequest'}
+            example: {if: {owner: {}}}
+      responses:
+        '204':
+          description: The cache was deleted.
+        default: {$ref: '#/components/responses/Error'}
   /v1/restores:
     post:
       operationId: beginRestore
@@ -588,6 +695,9 @@ components:
           description: Compression of delivered records. Defaults to none.
           type: string
           enum: [none, zstd]
+        cache:
+          description: Limits of a cache. Only in backups and restores, which name a cache "cache~NAME".
+          $ref: '#/components/schemas/CacheLimits'
         owner:
           description: Owning FelixStream. Setting it requires permission to change the cluster.
           $ref: '#/components/schemas/Owner'
@@ -657,6 +767,99 @@ components:
           type: string
         uid:
           description: Object UID, which changes when the object is recreated.
+          type: string
+    CacheLimits:
+      description: A cache's size limits.
+      type: object
+      properties:
+        max_bytes:
+          description: Maximum size of keys, values and counters, divided equally among the shards. Defaults to 64 MiB.
+          type: integer
+          format: int64
+        history_bytes:
+          description: Bytes of changes that each shard retains for watches. Defaults to 8 MiB.
+          type: integer
+          format: int64
+    CacheSpec:
+      description: The name and settings of a cache.
+      type: object
+      properties:
+        tenant:
+          description: Tenant name.
+          type: string
+        namespace:
+          description: Namespace within the tenant. Defaults to "default" when creating a cache.
+          type: string
+        cache:
+          description: Cache name.
+          type: string
+        shards:
+          description: Number of shards, up to 256. Defaults to 1. Immutable.
+          type: integer
+          format: uint32
+        durability:
+          description: Storage mode, Durable or Quorum. Defaults to Durable. Immutable.
+          type: string
+        limits:
+          description: Size limits.
+          $ref: '#/components/schemas/CacheLimits'
+        owner:
+          description: Owning FelixCache. Setting it requires permission to change the cluster.
+          $ref: '#/components/schemas/Owner'
+    CacheChange:
+      description: An update to a cache. Each field that is set replaces that whole setting.
+      type: object
+      properties:
+        limits:
+          description: New size limits.
+          $ref: '#/components/schemas/CacheLimits'
+        owner:
+          description: New owner. An empty value removes the owner.
+          $ref: '#/components/schemas/Owner'
+        if:
+          description: Precondition for the update.
+          $ref: '#/components/schemas/StreamCondition'
+    Cache:
+      description: A cache's settings and state.
+      type: object
+      properties:
+        spec:
+          description: Current settings.
+          $ref: '#/components/schemas/CacheSpec'
+        incarnation:
+          description: Random id that changes when the cache is recreated.
+          type: string
+        created_at:
+          description: Creation time.
+          type: string
+          format: date-time
+        shards:
+          description: State of each shard. Its log holds the changes, and its subscriptions are watches.
+          type: array
+          items: {$ref: '#/components/schemas/Shard'}
+        restore:
+          description: Restore that created the cache, if any.
+          $ref: '#/components/schemas/Restore'
+    CreateCacheRequest:
+      description: A request to create a cache.
+      type: object
+      properties:
+        request_id:
+          description: Idempotency key of up to 128 bytes. Without it, a retry succeeds only if the settings match.
+          type: string
+        spec:
+          description: Settings of the new cache.
+          $ref: '#/components/schemas/CacheSpec'
+    CacheList:
+      description: One page of caches, ordered by tenant, namespace and name.
+      type: object
+      properties:
+        caches:
+          description: Caches visible to the caller.
+          type: array
+          items: {$ref: '#/components/schemas/Cache'}
+        next:
+          description: Value of the "after" parameter for the next page. Unset on the last page.
           type: string
     StreamChange:
       description: An update to a stream. Each field that is set replaces that whole setting.
@@ -816,6 +1019,14 @@ components:
           format: int64
         subscriptions:
           description: Number of subscriptions.
+          type: integer
+          format: int64
+        keys:
+          description: Number of keys and counters. Caches only.
+          type: integer
+          format: int64
+        cache_bytes:
+          description: Size that counts toward the limit. Caches only.
           type: integer
           format: int64
         group:

@@ -98,6 +98,7 @@ func (s *Peers) query(ctx context.Context, node string, keys []route.Key, at map
 			if got := known[key]; got != nil {
 				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
 				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
+				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
 				continue
 			}
 			k.Error = fmt.Sprintf("shard status is unknown: its broker %s did not report it", node)

@@ -24,7 +24,7 @@ const (
 // Broker is the part of the admin API that backups use.
 type Broker interface {
 	admin.Backups
-	Streams(ctx context.Context, tenant, namespace string) ([]admin.Stream, error)
+	Entries(ctx context.Context) ([]admin.Stream, error)
 	Readiness(ctx context.Context) (admin.Readiness, error)
 }
 
@@ -45,7 +45,7 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 			return nil, fmt.Errorf("the broker is not ready (%s: %s); try again later or use another broker", check.Name, check.Message)
 		}
 	}
-	return b.Streams(ctx, "", "")
+	return b.Entries(ctx)
 }
 
 // retry repeats an idempotent request while its failure is transient.

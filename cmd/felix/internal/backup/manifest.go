@@ -125,7 +125,7 @@ func (m *manifest) validate() error {
 	seen := make(map[admin.Name]bool)
 	for i := range m.Streams {
 		s := &m.Streams[i]
-		if err := s.Spec.CatalogName().Validate(); err != nil {
+		if err := s.Spec.CatalogName().ValidateEntry(); err != nil {
 			return err
 		}
 		if seen[s.Spec.Name] {

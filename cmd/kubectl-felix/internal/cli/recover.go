@@ -112,7 +112,7 @@ func (a *app) scene(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker)
 func owned(ctx context.Context, q *brokers) map[string][]string {
 	var all []admin.Stream
 	err := q.each(ctx, func(ctx context.Context, c *admin.Client) (err error) {
-		all, err = c.Streams(ctx, "", "")
+		all, err = c.Entries(ctx)
 		return err
 	})
 	if err != nil {

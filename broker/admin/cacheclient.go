@@ -1,0 +1,73 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+)
+
+func cachePath(n CacheName) string {
+	return "/v1/caches/" + url.PathEscape(n.Tenant) + "/" + url.PathEscape(n.Namespace) + "/" + url.PathEscape(n.Cache)
+}
+
+// CreateCache creates a cache. It is idempotent for the same request id or settings.
+func (c *Client) CreateCache(ctx context.Context, spec CacheSpec, requestID string) (cache Cache, created bool, err error) {
+	status, err := c.do(ctx, http.MethodPost, "/v1/caches", nil, CreateCacheRequest{RequestID: requestID, Spec: spec}, &cache)
+	if errors.Is(err, &Error{Code: CodeNotFound}) {
+		err = &Error{Status: status, Code: CodeRefused, Retry: RetryFatal, Message: "the broker does not support caches and must be upgraded"}
+	}
+	return cache, status == http.StatusCreated, err
+}
+
+// Cache returns one cache.
+func (c *Client) Cache(ctx context.Context, name CacheName) (cache Cache, err error) {
+	_, err = c.do(ctx, http.MethodGet, cachePath(name), nil, nil, &cache)
+	return cache, err
+}
+
+// Caches returns the caches that the caller may see. An empty tenant or namespace matches all.
+// A broker that predates caches has none.
+func (c *Client) Caches(ctx context.Context, tenant, namespace string) ([]Cache, error) {
+	all := []Cache{}
+	q := url.Values{"tenant": {tenant}, "namespace": {namespace}}
+	for {
+		var page CacheList
+		if _, err := c.do(ctx, http.MethodGet, "/v1/caches", q, nil, &page); err != nil && !errors.Is(err, &Error{Code: CodeNotFound}) {
+			return nil, err
+		}
+		all = append(all, page.Caches...)
+		if page.Next == "" || page.Next == q.Get("after") {
+			return all, nil
+		}
+		q.Set("after", page.Next)
+	}
+}
+
+// Entries returns the catalog entries of all streams and caches that the caller may see.
+func (c *Client) Entries(ctx context.Context) ([]Stream, error) {
+	entries, err := c.Streams(ctx, "", "")
+	if err != nil {
+		return nil, err
+	}
+	caches, err := c.Caches(ctx, "", "")
+	if err != nil {
+		return nil, err
+	}
+	for i := range caches {
+		entries = append(entries, caches[i].Entry())
+	}
+	return entries, nil
+}
+
+// UpdateCache changes settings of a cache.
+func (c *Client) UpdateCache(ctx context.Context, name CacheName, change CacheChange) (cache Cache, err error) {
+	_, err = c.do(ctx, http.MethodPatch, cachePath(name), nil, change, &cache)
+	return cache, err
+}
+
+// DeleteCache deletes a cache and its contents if it matches the condition, which may be zero.
+func (c *Client) DeleteCache(ctx context.Context, name CacheName, only StreamCondition) error {
+	_, err := c.do(ctx, http.MethodDelete, cachePath(name), nil, DeleteRequest{If: only}, nil)
+	return err
+}

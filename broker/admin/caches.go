@@ -1,0 +1,72 @@
+package admin
+
+import (
+	"net/http"
+
+	"felix.dev/felix/broker/auth"
+)
+
+func (s *Server) cacheRoutes(mux router) {
+	mux.Handle("/v1/caches", s.methods(map[string]handler{
+		http.MethodGet:  s.authenticated(s.listCaches),
+		http.MethodPost: s.authenticated(s.createCache),
+	}))
+	mux.Handle("/v1/caches/{tenant}/{namespace}/{cache}", s.methods(map[string]handler{
+		http.MethodGet:    s.authenticated(s.stream),
+		http.MethodPatch:  s.authenticated(s.updateStream),
+		http.MethodDelete: s.authenticated(s.deleteStream),
+	}))
+}
+
+func (s *Server) createCache(w http.ResponseWriter, r *http.Request, p Principal) error {
+	var req CreateCacheRequest
+	if err := readJSON(r, &req); err != nil {
+		return err
+	}
+	return s.create(w, r, p, CreateRequest{RequestID: req.RequestID, Spec: req.Spec.Entry()})
+}
+
+func (s *Server) listCaches(w http.ResponseWriter, r *http.Request, p Principal) error {
+	page, err := s.listEntries(r, p, true)
+	if err != nil {
+		return err
+	}
+	list := CacheList{Caches: make([]Cache, len(page.Streams)), Next: page.Next}
+	for i, entry := range page.Streams {
+		list.Caches[i] = CacheOf(entry)
+	}
+	writeJSON(w, http.StatusOK, list)
+	return nil
+}
+
+// readChange reads an update in the form that the named stream or cache takes.
+func readChange(r *http.Request, name Name) (change StreamChange, err error) {
+	if !name.IsCache() {
+		err = readJSON(r, &change)
+		return change, err
+	}
+	var c CacheChange
+	err = readJSON(r, &c)
+	return c.Entry(), err
+}
+
+// writeEntry responds with a Stream or a Cache.
+func writeEntry(w http.ResponseWriter, status int, entry Stream) {
+	if entry.Spec.IsCache() {
+		writeJSON(w, status, CacheOf(entry))
+		return
+	}
+	writeJSON(w, status, entry)
+}
+
+var cacheActions = map[auth.Action]auth.Action{
+	auth.StreamSubscribe: auth.CacheRead, auth.StreamPublish: auth.CacheWrite, auth.StreamManage: auth.CacheManage,
+}
+
+// actionOn returns the permission that a stream action requires on a catalog entry.
+func actionOn(n Name, action auth.Action) auth.Action {
+	if n.IsCache() {
+		return cacheActions[action]
+	}
+	return action
+}
