@@ -148,8 +148,8 @@ bench: ## Go benchmarks of the hot paths (COUNT, OLD=file to compare with)
 	hack/bench.sh
 
 .PHONY: bench-compare
-bench-compare: ## Compare QUIC and TCP with NATS; writes a table and a plot to dist/ (ARGS="-n 1 -idle 2000" is shorter)
-	test/bench/table.sh -only '^transports' -duration 2s $(ARGS)
+bench-compare: ## Compare QUIC and TCP with NATS; writes a table and a plot to dist/ (ARGS="-only quorum" selects rows)
+	NAME=bench-compare test/bench/table.sh -compare -keep $(ARGS)
 
 ##@ Source
 

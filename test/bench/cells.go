@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -12,7 +13,7 @@ type tool string
 const (
 	felix     tool = "felix"
 	quiclimit tool = "quiclimit"
-	natsbench tool = "natsbench"
+	peers     tool = "peers"
 )
 
 // command is one run in a group. Its name is unique there.
@@ -23,6 +24,8 @@ type command struct {
 	one  bool // GOMAXPROCS=1 for the load as well
 	// maxFiles limits the file descriptors of each process. If 0, the limit is inherited.
 	maxFiles int
+	// derive, if set, adds figures that are computed from the reported ones.
+	derive func(metrics)
 }
 
 // group is run together.
@@ -116,12 +119,9 @@ func (s settings) felix(args ...string) command {
 	return command{name: prod, tool: felix, args: append(args, "--json")}
 }
 
-func (s settings) nats(name string, args ...string) command {
-	args = append(args, "-tls")
-	if s.dir != "" {
-		args = append(args, "-dir", s.dir)
-	}
-	return command{name: name, tool: natsbench, args: args}
+// peer returns a command that runs a scenario of ./peers. args starts with the scenario's name.
+func (s settings) peer(name string, args ...string) command {
+	return command{name: name, tool: peers, args: slices.Concat(args[:1], s.timing(), []string{"--dir", s.dir}, args[1:])}
 }
 
 func (s settings) limit(name string, args ...string) command {
@@ -132,8 +132,6 @@ func (c command) withOneProc() command {
 	c.one = true
 	if c.tool == felix {
 		c.args = append(c.args, "--procs", "1")
-	} else {
-		c.args = append(c.args, "-procs", "1")
 	}
 	return c
 }
@@ -143,6 +141,14 @@ func size(n int) string {
 		return fmt.Sprintf("%d KiB", n/1024)
 	}
 	return fmt.Sprintf("%d B", n)
+}
+
+var caseSets []func(settings, *plan)
+
+// addCases adds a file's cases to the plan. The result allows a call at package level.
+func addCases(add func(settings, *plan)) bool {
+	caseSets = append(caseSets, add)
+	return true
 }
 
 // newPlan returns all benchmark cases.
@@ -160,6 +166,9 @@ func newPlan(s settings) *plan {
 	s.idleCluster(p)
 	s.manyStreams(p)
 	s.transportCases(p)
+	for _, add := range caseSets {
+		add(s, p)
+	}
 	return p
 }
 
@@ -186,8 +195,8 @@ func (s settings) fanout(fanout, bytes int, more ...string) command {
 }
 
 func (s settings) natsFanout(name string, fanout, bytes int, more ...string) command {
-	return s.nats(name, append([]string{
-		"-fanout", strconv.Itoa(fanout), "-size", strconv.Itoa(bytes), "-dur", s.duration.String(),
+	return s.peer(name, append([]string{
+		"fanout", "--fanout", strconv.Itoa(fanout), "--size", strconv.Itoa(bytes), "--warmup", "0s",
 	}, more...)...)
 }
 
@@ -240,7 +249,7 @@ func (s settings) jetStream(p *plan) {
 		name := fmt.Sprintf("10 x %s, durable", size(c.bytes))
 		p.group(name,
 			s.fanout(10, c.bytes, "--durability", "durable"),
-			s.natsFanout(js, 10, c.bytes, "-durable", "js"))
+			s.natsFanout(js, 10, c.bytes, "--jetstream", "--no-sync"))
 		p.compare(name, "fan-out "+name+", deliveries per CPU second", "1/s", perCPU(prod), perCPU(js), atLeast, c.limit)
 	}
 }
@@ -251,18 +260,17 @@ func (s settings) publishes(p *plan) {
 		publishers int
 		fsync      string
 		reference  string
-		durable    string
 		limit      float64
 	}{
-		{"acked durable publish, 64 publishers x 256 B", 64, "always", jsaw, "js-always", 8},
-		{"acked durable publish, 1 publisher x 256 B", 1, "always", jsaw, "js-always", 0.8},
-		{"acked publish without fsync, 64 publishers x 256 B", 64, "interval", js, "js", 1.5},
+		{"acked durable publish, 64 publishers x 256 B", 64, "always", jsaw, 8},
+		{"acked durable publish, 1 publisher x 256 B", 1, "always", jsaw, 0.8},
+		{"acked publish without fsync, 64 publishers x 256 B", 64, "interval", js, 1.5},
 	} {
 		n := strconv.Itoa(c.publishers)
 		p.group(c.name,
 			s.felix("publish", "--size", "256", "--publishers", n, "--inflight", "1",
 				"--durability", "durable", "--fsync", c.fsync, "--duration", s.duration.String(), "--warmup", "0s"),
-			s.nats(c.reference, "-mode", "pub", "-size", "256", "-inflight", n, "-durable", c.durable, "-dur", s.duration.String()))
+			s.peer(c.reference, "publish", "--size", "256", "--publishers", n, "--no-sync="+strconv.FormatBool(c.reference == js), "--warmup", "0s"))
 		p.compare(c.name, c.name, "1/s", rate(prod), rate(c.reference), atLeast, c.limit)
 	}
 }
@@ -270,13 +278,12 @@ func (s settings) publishes(p *plan) {
 func (s settings) ping(p *plan) {
 	const name = "ping 500/s, 256 B"
 	const perSecond = 500
-	count := int(2 * s.duration.Seconds() * perSecond)
 	p.group(name,
 		s.felix("latency", "--size", "256", "--rate", strconv.Itoa(perSecond), "--duration", (2*s.duration).String(), "--warmup", "0s"),
-		s.nats(nats, "-mode", "lat", "-size", "256", "-rate", strconv.Itoa(perSecond), "-count", strconv.Itoa(count)))
+		s.natsFanout(nats, 1, 256, "--rate", strconv.Itoa(perSecond), "--duration", (2*s.duration).String()))
 	for _, q := range []string{"p50", "p99"} {
 		// The reference counts from when a message was really sent.
-		p.compare(name, name+", "+q, "us", value{command: prod, key: q + "_from_send_us"}, value{command: nats, key: q + "_us"}, atMost, 1.25)
+		p.compare(name, name+", "+q, "us", value{command: prod, key: q + "_from_send_us"}, value{command: nats, key: q + "_from_send_us"}, atMost, 1.25)
 	}
 }
 

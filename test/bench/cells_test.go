@@ -53,10 +53,8 @@ func TestPlanPassesItsSettings(t *testing.T) {
 			case c.args[0] == "demo": // it keeps its data where it wants, and removes it
 			case c.tool == felix && !slices.Contains(c.args, "--json"):
 				t.Errorf("%s: no --json", g.name)
-			case c.tool == felix && !slices.Contains(c.args, "--dir"), c.tool == natsbench && !slices.Contains(c.args, "-dir"):
+			case c.tool == felix && !slices.Contains(c.args, "--dir"), c.tool == peers && !slices.Contains(c.args, "--dir"):
 				t.Errorf("%s: %s keeps its data elsewhere", g.name, c.name)
-			case c.tool == natsbench && !slices.Contains(c.args, "-tls"):
-				t.Errorf("%s: NATS without TLS is another product", g.name)
 			}
 		}
 	}

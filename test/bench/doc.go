@@ -2,12 +2,11 @@
 // `felix bench` and the reference programs, and prints a Markdown table of medians.
 //
 //	test/bench/table.sh    # builds the programs first
-//	go run ./test/bench -felix bin/felix -quiclimit PATH -natsbench PATH
+//	go run ./test/bench -felix bin/felix -peers PATH -only quorum
 //
-// `make bench-compare` runs the "transports" groups against ./natsfanout. The other
-// reference programs are not in this repository. quiclimit measures quic-go without a
-// broker, and natsbench applies the same load to an embedded NATS server. Comparisons
-// whose reference program is missing are skipped.
+// `make bench-compare` runs the groups named "compare: ..." against ./peers. To add rows, add a
+// file that calls addCases. The reference program quiclimit, which measures quic-go without a
+// broker, is not in this repository. Comparisons whose reference program is missing are skipped.
 //
 // # Method
 //
@@ -16,7 +15,7 @@
 // A cell is one row of the table and compares the two sides' medians. With -raw, the output
 // of every run is saved as a JSON line.
 //
-// The failover, idle cluster and streams groups take many samples and run only in the first round.
+// The failover, reconnect, idle cluster and streams groups take many samples and run only in the first round.
 //
 // A run that cannot account for every record fails its cell, regardless of its rate.
 package main

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -11,6 +12,7 @@ import (
 	"os/signal"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 )
@@ -32,15 +34,18 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	n := f.Int("n", 5, "number of rounds")
 	f.DurationVar(&s.duration, "duration", time.Second, "publishing time of a run")
 	f.StringVar(&s.dir, "dir", "", "data directory for Felix and the reference programs (default: the temporary directory)")
-	f.IntVar(&s.idle, "idle", 10000, "number of subscriptions in the idle case, and of connections in the largest transports case")
-	f.IntVar(&s.many, "many", 1000, "number of subscriptions in the case where 10% stall, and of connections in the paced transports case")
+	f.IntVar(&s.idle, "idle", 10000, "number of subscriptions in the idle case, and of connections in the largest fan-out and the reconnect case")
+	f.IntVar(&s.many, "many", 1000, "number of subscriptions in the case where 10% stall, and of connections in the paced fan-out")
 	f.IntVar(&s.streams, "streams", 10000, "number of streams in the many-streams cases, which are compared with a tenth as many")
 	only := f.String("only", "", "run only groups whose name matches this regular expression")
 	list := f.Bool("list", false, "print the commands without running them")
 	product := f.String("felix", "bin/felix", "path of the felix binary")
 	limit := f.String("quiclimit", os.Getenv("QUICLIMIT"), "reference program (also QUICLIMIT); if empty, its comparisons are skipped")
-	peer := f.String("natsbench", os.Getenv("NATSBENCH"), "reference program (also NATSBENCH); if empty, its comparisons are skipped")
-	fanout := f.String("natsfanout", "", "path of the natsfanout binary; if empty, its comparisons are skipped")
+	peer := f.String("peers", "", "path of the program built from test/bench/peers; if empty, its comparisons are skipped")
+	compare := f.Bool("compare", false, "limit the runs and the table to the groups of make bench-compare")
+	keep := f.Bool("keep", false, "also report the earlier runs in the -raw file; a group that runs again replaces its runs")
+	extend := f.Bool("append", false, "like -keep, but add the new rounds to a group's earlier ones")
+	skip := f.String("skip", "^$", "do not run groups whose name matches this regular expression")
 	svg := f.String("svg", "", "write a plot of the ratios to this file")
 	rawName := f.String("raw", "", "write a JSON line for each run to this file")
 	timeout := f.Duration("timeout", 15*time.Minute, "time limit for one run")
@@ -52,41 +57,60 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	p := newPlan(s).only(filter)
+	skipped, err := regexp.Compile(*skip)
+	if err != nil {
+		return err
+	}
+	all := newPlan(s)
+	if *compare {
+		all = all.only(regexp.MustCompile("^" + compared))
+	}
+	p := all.only(filter)
+	if p.groups = slices.DeleteFunc(p.groups, func(g group) bool { return skipped.MatchString(g.name) }); len(p.groups) == 0 {
+		return errors.New("no group matches; -list prints their names")
+	}
 	if *list {
 		p.print(stdout)
 		return nil
 	}
-	raw := io.Discard
+	r := &runner{
+		paths:   map[tool]string{felix: *product, quiclimit: *limit, peers: *peer},
+		timeout: *timeout, raw: io.Discard, log: stderr,
+	}
+	var earlier []result
 	if *rawName != "" {
-		file, err := os.Create(*rawName)
-		if err != nil {
+		var file *os.File
+		if file, earlier, err = openRaw(*rawName, *keep || *extend); err != nil {
 			return err
 		}
 		defer func() { _ = file.Close() }() // every line was written, or the run has failed
-		raw = file
+		r.raw = file
 	}
-	r := &runner{
-		paths:   map[tool]string{felix: *product, quiclimit: *limit, natsbench: *peer, natsfanout: *fanout},
-		timeout: *timeout, raw: raw, log: stderr,
+	if *extend {
+		r.done = roundsDone(current(earlier))
 	}
 	results, err := r.rounds(ctx, p.groups, *n)
-	if len(results) == 0 {
+	if results = current(append(earlier, results...)); len(results) == 0 {
 		return errors.Join(err, errors.New("nothing was run"))
 	}
+	h := header{date: time.Now().Format(time.DateOnly), version: versionOf(results), machine: machine(ctx), duration: s.duration.String()}
 	var rows []row
-	for _, c := range p.cells {
-		rows = append(rows, judge(c, results))
+	done := roundsDone(results)
+	for _, c := range all.cells {
+		if n := done[c.group]; n > 0 {
+			row := judge(c, results)
+			row.rounds, h.rounds = n, max(h.rounds, n)
+			rows = append(rows, row)
+		}
 	}
-	writeTable(stdout, header{
-		date: time.Now().Format(time.DateOnly), version: versionOf(results), machine: machine(ctx),
-		rounds: *n, duration: s.duration.String(),
-	}, rows)
+	writeTable(stdout, h, rows)
 	if *svg != "" {
 		err = errors.Join(err, os.WriteFile(*svg, plot(rows), 0o644))
 	}
-	if err == nil && *strict {
-		err = checkThresholds(rows)
+	if missed := checkThresholds(rows); *strict {
+		err = errors.Join(err, missed)
+	} else if missed != nil {
+		fmt.Fprintln(stderr, missed)
 	}
 	return err
 }
@@ -119,12 +143,13 @@ func (p *plan) print(w io.Writer) {
 var reportVersion = regexp.MustCompile(`"version":"([^"]*)"`)
 
 func versionOf(results []result) string {
+	var versions []string
 	for _, r := range results {
-		if m := reportVersion.FindSubmatch(r.Report); m != nil {
-			return string(m[1])
+		if m := reportVersion.FindSubmatch(r.Report); m != nil && !slices.Contains(versions, string(m[1])) {
+			versions = append(versions, string(m[1]))
 		}
 	}
-	return "unknown"
+	return cmp.Or(strings.Join(versions, " and "), "unknown")
 }
 
 // machine describes where the runs were made.

@@ -18,15 +18,9 @@ var pair = regexp.MustCompile(`(\S+?)=([-+0-9.eE]+)(?:\s|$)`)
 
 // alias are the reference programs' names for what the product calls otherwise.
 var alias = map[string]string{
-	"frames/s":            "msgs_per_s",
-	"deliveries/s":        "msgs_per_s",
-	"msgs/s":              "msgs_per_s",
-	"MB/s":                "mb_per_s",
-	"send_cpu_s/Mframe":   "broker_cpu_s_per_mdeliveries",
-	"server_cpu_s/Mdeliv": "broker_cpu_s_per_mdeliveries",
-	"server_cpu_us/msg":   "broker_cpu_s_per_mdeliveries",
-	"ack_p50_us":          "p50_us",
-	"ack_p99_us":          "p99_us",
+	"frames/s":          "msgs_per_s",
+	"MB/s":              "mb_per_s",
+	"send_cpu_s/Mframe": "broker_cpu_s_per_mdeliveries",
 }
 
 // parseLine reads the last line of a reference program.

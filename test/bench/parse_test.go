@@ -18,12 +18,12 @@ func TestParseLine(t *testing.T) {
 			want: metrics{"streams": 10, "msgs_per_s": 56804, "mb_per_s": 232.7, "broker_cpu_s_per_mdeliveries": 14.16, "lost%": 0.101},
 		},
 		{
-			name: "natsbench after a warning",
-			out:  "natsbench: slow\nnatsbench pub durable=js-always tls=true inflight=64 msgs/s=2000 server_cpu_us/msg=140\n",
+			name: "peers after a warning",
+			out:  "peers: slow\npeers pub durable=js-always tls=true inflight=64 msgs_per_s=2000 broker_cpu_s_per_mdeliveries=140\n",
 			want: metrics{"inflight": 64, "msgs_per_s": 2000, "broker_cpu_s_per_mdeliveries": 140},
 		},
 		{name: "nothing", out: "", bad: true},
-		{name: "only words", out: "natsbench: stalled\n", bad: true},
+		{name: "only words", out: "peers: stalled\n", bad: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := parseLine([]byte(c.out))

@@ -17,7 +17,7 @@ func (r *row) advantage() float64 {
 
 // plot returns an SVG bar chart of the rows that have a ratio with a known direction.
 func plot(rows []row) []byte {
-	const left, span, top, pitch = 400, 360, 36, 22
+	const left, span, top, pitch = 480, 360, 36, 22
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
 		return !r.measured() || r.relation == told || r.product <= 0 || r.reference <= 0
 	})

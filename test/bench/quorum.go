@@ -19,8 +19,7 @@ func (s settings) quorum(p *plan) {
 			}
 			p.group(name,
 				run(prod, "leader"),
-				s.nats(jsr3, "-mode", "pub", "-size", strconv.Itoa(bytes), "-inflight", strconv.Itoa(n),
-					"-durable", "js-always", "-replicas", "3", "-dur", s.duration.String()),
+				s.peer(jsr3, "publish", "--size", strconv.Itoa(bytes), "--publishers", strconv.Itoa(n), "--replicas", "3", "--warmup", "500ms"),
 				run(forwarded, "follower"))
 			reference := func(key string) *value { return &value{command: jsr3, key: key} }
 			if n == 64 && bytes == 256 {

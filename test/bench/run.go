@@ -16,6 +16,7 @@ import (
 // result is one run of one command, as it is kept.
 type result struct {
 	Round   int             `json:"round"`
+	Fresh   bool            `json:"fresh,omitempty"` // supersedes the group's earlier runs
 	Group   string          `json:"group"`
 	Command string          `json:"command"`
 	Line    string          `json:"line"` // the command line
@@ -34,6 +35,7 @@ type runner struct {
 	timeout time.Duration
 	raw     io.Writer // a JSON line for each run
 	log     io.Writer
+	done    map[string]int // earlier rounds of each group, which the new ones continue
 }
 
 // usable are the commands of a group whose tools are there.
@@ -53,17 +55,18 @@ func (r *runner) rounds(ctx context.Context, groups []group, n int) ([]result, e
 	var all []result
 	for round := range n {
 		for _, g := range groups {
-			if g.once && round > 0 {
+			number := r.done[g.name] + round
+			if g.once && number > 0 {
 				continue
 			}
 			cs := r.usable(g)
 			for i := range cs {
 				c := cs[i]
-				if round%2 == 1 {
+				if number%2 == 1 {
 					c = cs[len(cs)-1-i]
 				}
 				res := r.run(ctx, c)
-				res.Round, res.Group = round, g.name
+				res.Round, res.Group, res.Fresh = number, g.name, number == 0 && i == 0
 				if err := ctx.Err(); err != nil {
 					return all, err
 				}
@@ -111,6 +114,8 @@ func (r *runner) run(ctx context.Context, c command) result {
 		res.Error = fmt.Sprintf("%v: %s", err, lastLine(errOut.String()))
 	case perr != nil:
 		res.Error = perr.Error()
+	case c.derive != nil:
+		c.derive(res.Metrics)
 	}
 	return res
 }

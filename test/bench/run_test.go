@@ -45,7 +45,7 @@ func TestRoundsTurnAround(t *testing.T) {
 	var raw bytes.Buffer
 	r := &runner{paths: map[tool]string{quiclimit: self(t)}, timeout: time.Minute, raw: &raw, log: io.Discard}
 	groups := []group{
-		{name: "g", commands: []command{{name: "a", tool: quiclimit}, {name: "b", tool: quiclimit}, {name: "x", tool: natsbench}}},
+		{name: "g", commands: []command{{name: "a", tool: quiclimit}, {name: "b", tool: quiclimit}, {name: "x", tool: peers}}},
 		{name: "h", commands: []command{{name: "c", tool: quiclimit, args: []string{"fail"}}}},
 		{name: "once", commands: []command{{name: "d", tool: quiclimit}}, once: true},
 	}
@@ -83,7 +83,7 @@ func TestTableOfTheProductAlone(t *testing.T) {
 	t.Setenv("BENCH_TEST_PRINT", `{"scenario":"idle","version":"v9","idle":{"broker_rss_bytes_per_subscription":5120}}`)
 	rawName := filepath.Join(t.TempDir(), "raw.jsonl")
 	var out strings.Builder
-	args := []string{"-n", "2", "-felix", self(t), "-quiclimit", "", "-natsbench", "", "-only", "idle sub", "-raw", rawName, "-strict"}
+	args := []string{"-n", "2", "-felix", self(t), "-quiclimit", "", "-peers", "", "-only", "idle sub", "-raw", rawName, "-strict"}
 	if err := run(t.Context(), args, &out, io.Discard); err != nil {
 		t.Fatal(err)
 	}

@@ -44,6 +44,7 @@ type row struct {
 	product, reference float64 // medians
 	judged             float64 // the ratio, or the product's value
 	low, high          float64 // of what is judged, over single rounds
+	rounds             int
 	verdict            string
 	missing            bool // the cell could not be measured here
 	failed             bool // a Felix run failed, or the result is outside its threshold
@@ -108,7 +109,7 @@ func writeTable(w io.Writer, h header, rows []row) {
 	fmt.Fprintln(w, "| --- | --- | --- | --- | --- |")
 	for _, r := range rows {
 		fmt.Fprintf(w, "| %s |\n", strings.Join([]string{
-			r.name, r.productText(), r.referenceText(), r.ratioText(), r.noteText(),
+			r.name, r.productText(), r.referenceText(), r.ratioText(), r.noteText(h.rounds),
 		}, " | "))
 	}
 }
@@ -145,8 +146,11 @@ func (r *row) ratioText() string {
 	return fmt.Sprintf("%s [%s … %s]", quantity(r.judged, ""), quantity(r.low, ""), quantity(r.high, ""))
 }
 
-// noteText explains why a row has no figures.
-func (r *row) noteText() string {
+// noteText explains why a row has no figures, or fewer runs than the table's header states.
+func (r *row) noteText(rounds int) string {
+	if r.measured() && r.rounds > 0 && r.rounds < rounds {
+		return fmt.Sprintf("runs: %d", r.rounds)
+	}
 	if r.measured() {
 		return "–"
 	}

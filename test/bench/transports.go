@@ -1,14 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 )
 
 const (
-	// natsfanout is the reference program in the directory of that name.
-	natsfanout tool = "natsfanout"
+	// compared is the prefix of the groups of `make bench-compare`.
+	compared = "compare: "
 	// connectionsConfig is relative to the repository's root.
 	connectionsConfig = "test/bench/connections.yaml"
 )
@@ -18,7 +20,7 @@ var transports = [...]string{"tcp", "quic"}
 // workload is a fan-out with one connection per subscriber. A rate of 0 saturates the subscribers.
 type workload struct{ size, subscribers, rate int }
 
-// measure is a figure that both Felix and natsfanout report.
+// measure is a figure that both Felix and the peer report.
 type measure struct {
 	name, unit, key string
 	inverse         bool
@@ -27,14 +29,18 @@ type measure struct {
 
 var (
 	efficiency    = measure{"deliveries per CPU second", "1/s", "broker_cpu_s_per_mdeliveries", true, atLeast}
+	throughput    = measure{"throughput", "1/s", "msgs_per_s", false, atLeast}
 	residentSet   = measure{"server RSS", "bytes", "broker_rss_bytes", false, atMost}
 	medianLatency = measure{"median latency", "us", "p50_from_send_us", false, atMost}
 )
 
-// target is the factor by which Felix should be better than NATS, in the order of transports.
+// factors has a value for each of transports.
+type factors = [len(transports)]float64
+
+// target is the factor by which Felix should be better than the peer. A factor of 0 only reports the ratio.
 type target struct {
 	measure
-	factors [len(transports)]float64
+	factors factors
 }
 
 // transportCases adds the cases of `make bench-compare`.
@@ -44,10 +50,10 @@ func (s settings) transportCases(p *plan) {
 	p.againstNATS(s, workload{4 << 10, 100, 0}, target{efficiency, [...]float64{2, 0.8}})
 	p.againstNATS(s, workload{64 << 10, 10, 0}, target{efficiency, [...]float64{1.2, 0.45}})
 	p.againstNATS(s, workload{256, s.many, 10}, target{efficiency, [...]float64{1.2, 0.7}}, memory)
-	p.againstNATS(s, workload{256, s.idle, 1}, memory)
+	p.againstNATS(s, workload{256, s.idle, 1}, target{measure: efficiency}, memory)
 	p.againstNATS(s, workload{256, 1, 500}, target{medianLatency, [...]float64{1, 0.7}})
 
-	const name = "transports: half stalled"
+	const name = compared + "half stalled"
 	p.group(name, s.overEachTransport("slow", "--fanout", "100", "--stalled", "50", "--conns", "1")...)
 	for _, t := range transports {
 		p.judge(name, "50 of 100 subscriptions stalled on one connection: share of rate kept, "+t, "",
@@ -65,22 +71,34 @@ func (p *plan) againstNATS(s settings, w workload, targets ...target) {
 	window := min(4<<20, 200<<20/max(w.subscribers, 1))
 	load := []string{"--size", strconv.Itoa(w.size), "--fanout", n, "--rate", strconv.Itoa(w.rate), "--window", strconv.Itoa(window)}
 	commands := s.overEachTransport(append([]string{scenario, "--conns", n, "--config", connectionsConfig}, load...)...)
-	name := "transports: " + label
-	p.group(name, slices.Insert(commands, 1, command{name: nats, tool: natsfanout, args: slices.Concat(load, s.timing())})...)
+	name := compared + "fan-out " + label
+	p.versus(name, label, nats, targets...)
+	if w.rate > 0 && w.subscribers > 1 {
+		for i, t := range transports {
+			commands[i].derive = w.estimateRelays
+			p.tell(name, fmt.Sprintf("estimate: relays (4 cores, 8 GiB, half used) for 1M subscribers at %d/s, %s", w.rate, t), "",
+				value{command: t, key: relaysKey}, nil)
+		}
+	}
+	p.group(name, slices.Insert(commands, 1, s.peer(nats, append([]string{"fanout"}, load...)...))...)
+}
+
+// versus adds a row for each target and transport. The group has the commands of overEachTransport and one named peer.
+func (p *plan) versus(group, label, peer string, targets ...target) {
 	for _, want := range targets {
 		for i, t := range transports {
-			limit := want.factors[i]
+			limit := cmp.Or(want.factors[i], math.SmallestNonzeroFloat32)
 			if want.relation == atMost {
 				limit = 1 / limit
 			}
-			p.compare(name, fmt.Sprintf("%s: %s, %s", label, want.name, t), want.unit,
-				value{t, want.key, want.inverse}, value{nats, want.key, want.inverse}, want.relation, limit)
+			p.compare(group, fmt.Sprintf("%s: %s, %s", label, want.name, t), want.unit,
+				value{t, want.key, want.inverse}, value{peer, want.key, want.inverse}, want.relation, limit)
 		}
 	}
 }
 
 func (s settings) timing() []string {
-	return []string{"--duration", s.duration.String(), "--warmup", s.duration.String()}
+	return []string{"--duration", s.duration.String(), "--warmup", (s.duration / 4).String()}
 }
 
 func (s settings) overEachTransport(args ...string) []command {

@@ -231,12 +231,18 @@ func (m *member) syncs(ctx context.Context) (float64, error) {
 	return values[countCommits] + values[countLogSyncs], nil
 }
 
-// Close ends the processes and removes everything.
+// Close kills the processes and removes their data. A graceful shutdown would wait for leadership transfers that
+// cannot succeed when all brokers stop together.
 func (c *cluster) Close() error {
 	c.closeIdle()
-	var g errgroup.Group
 	for _, m := range c.members {
-		g.Go(m.Close)
+		_ = m.cmd.Process.Kill() // Wait reports a process that has already exited
 	}
-	return errors.Join(g.Wait(), os.RemoveAll(c.dir))
+	var errs []error
+	for _, m := range c.members {
+		if err := m.Close(); m.cmd.ProcessState.ExitCode() > 0 {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(append(errs, os.RemoveAll(c.dir))...)
 }

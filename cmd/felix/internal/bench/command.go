@@ -39,6 +39,12 @@ publisher is paced by the slowest healthy subscriber, the run also fails when a 
 			params{Size: 256, Fanout: 1, Rate: 500, Duration: seconds(2 * time.Second), Warmup: seconds(500 * time.Millisecond)}),
 		scenarioCommand(scenarioSlow, "Measure how stalled subscribers affect healthy subscribers",
 			params{Size: 4096, Fanout: 1000, Stalled: 100, Window: 512 << 10, Volume: 1 << 20, Baseline: true, Duration: seconds(2 * time.Second)}),
+		scenarioCommand(scenarioReplay, "Measure replay from disk after a broker restart",
+			params{Size: 1024, Fanout: 1, Durability: durabilityDurable, Volume: 64 << 20, Duration: seconds(time.Second)}),
+		scenarioCommand(scenarioReconnect, "Measure how long clients take to resume after a broker restart",
+			params{Size: 256, Fanout: 1000, Durability: durabilityDurable, Duration: seconds(time.Second)}),
+		scenarioCommand(scenarioFailover, "Measure the time from a leader's kill to the next record from felix pub to felix sub",
+			params{Size: 256, Fanout: 1, Rate: 200, Durability: durabilityQuorum, Duration: seconds(time.Second), Warmup: seconds(500 * time.Millisecond)}),
 		scenarioCommand(scenarioIdleCluster, "Measure the resource usage of a cluster with idle streams",
 			params{
 				Size: 256, Durability: durabilityQuorum, Streams: 1000,
@@ -123,6 +129,9 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	if o.Scenario == scenarioSlow {
 		f.BoolVar(&o.Baseline, "baseline", o.Baseline, "first measure a baseline without stalled subscribers")
 	}
+	if o.Scenario == scenarioFailover {
+		f.IntVar(&o.Kills, "kills", 5, "number of times to kill the leader")
+	}
 	f.IntVar(&o.Procs, "procs", 0, "GOMAXPROCS of the broker (default chosen by the Go runtime)")
 	f.Uint64Var(&o.Seed, "seed", 0, "seed for record payloads (default random)")
 
@@ -145,10 +154,13 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 	if o.Seed == 0 {
 		o.Seed = rand.Uint64() >> 11 //nolint:gosec // content of records; JSON numbers hold 53 bits
 	}
-	b := &bench{p: o.params, version: version(cmd), plot: o.plot, say: newProgress(os.Stderr)}
+	b := &bench{p: o.params, version: version(cmd), plot: o.plot, dir: o.broker.dir, say: newProgress(os.Stderr)}
 	// Only flags, and no variable or context file that happens to be there, may name
 	// a broker to put a load on.
 	if f := cmd.Flags(); f.Changed("addr") || f.Changed("context") {
+		if restartDurability[o.Scenario] != "" {
+			return &UsageError{fmt.Errorf("%s starts its own brokers and does not accept --addr or --context", o.Scenario)}
+		}
 		s, err := settings.Resolve(o.external.Flags, settings.SystemSources())
 		if err != nil {
 			return err

@@ -85,5 +85,9 @@ func (s *session) pace(ctx context.Context, d time.Duration, _ uint64) error {
 	if err != nil {
 		return err
 	}
+	// The last period counts too. At a low rate, keep-alives are much of its cost.
+	if err := sleep(ctx, start+d-s.clock.now()); err != nil {
+		return err
+	}
 	return s.drain(ctx)
 }

@@ -20,6 +20,9 @@ const (
 	scenarioStreams = "streams"
 
 	scenarioIdleCluster = "idle-cluster"
+	scenarioReplay      = "replay"
+	scenarioReconnect   = "reconnect"
+	scenarioFailover    = "failover"
 )
 
 // Names that flags accept.
@@ -38,6 +41,11 @@ const (
 	onFullBlock   = "block"
 	onFullCatchUp = "catch-up"
 )
+
+// restartDurability lists the scenarios that restart brokers, with the durability that each requires.
+var restartDurability = map[string]string{
+	scenarioReplay: durabilityDurable, scenarioReconnect: durabilityDurable, scenarioFailover: durabilityQuorum,
+}
 
 // seconds is a duration that JSON shows as a number of seconds.
 type seconds time.Duration
@@ -72,6 +80,7 @@ type params struct {
 	Stalled    int     `json:"stalled"`
 	Baseline   bool    `json:"baseline"`
 	Procs      int     `json:"procs"` // GOMAXPROCS of the broker; 0: default
+	Kills      int     `json:"kills,omitempty"`
 	Seed       uint64  `json:"seed"`
 
 	Transport client.Transport `json:"transport,omitempty"` // empty means QUIC
@@ -182,6 +191,12 @@ func (p *params) Validate() error {
 		}
 	} else if p.Scenario == scenarioIdleCluster {
 		fail("--durability %s: idle-cluster requires %s", p.Durability, durabilityQuorum)
+	}
+	if want := restartDurability[p.Scenario]; want != "" && p.Durability != want {
+		fail("--durability %s: %s requires %s", p.Durability, p.Scenario, want)
+	}
+	if p.Scenario == scenarioFailover && (p.Brokers < 3 || p.Kills < 1 || p.Rate < 1) {
+		fail("failover requires --brokers of at least 3, and --kills and --rate of at least 1")
 	}
 	if p.OnFull == onFullCatchUp && p.Durability == durabilityMemory {
 		fail("--on-full %s: a memory stream has no log to catch up from", onFullCatchUp)

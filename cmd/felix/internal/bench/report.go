@@ -64,6 +64,7 @@ type report struct {
 	Stalled *account    `json:"stalled_readers,omitempty"`
 	Idle    *idleReport `json:"idle,omitempty"`
 
+	Failover    *failoverReport    `json:"failover,omitempty"`
 	Cluster     *clusterReport     `json:"cluster,omitempty"`
 	IdleCluster *idleClusterReport `json:"idle_cluster,omitempty"`
 	Streams     *streamsReport     `json:"streams,omitempty"`

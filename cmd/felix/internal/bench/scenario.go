@@ -15,6 +15,7 @@ type bench struct {
 	start func(context.Context) (target, error)
 	say   *progress
 	plot  bool
+	dir   string // parent of temporary directories
 	// version of the program, for the report.
 	version string
 }
@@ -33,6 +34,12 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 		r, err = b.publish(ctx)
 	case scenarioFanout, scenarioLatency:
 		r, err = b.deliver(ctx, b.p.Stalled)
+	case scenarioReplay:
+		r, err = b.replay(ctx)
+	case scenarioReconnect:
+		r, err = b.reconnect(ctx)
+	case scenarioFailover:
+		r, err = b.failover(ctx)
 	case scenarioSlow:
 		r, err = b.slow(ctx)
 	case scenarioIdleCluster:

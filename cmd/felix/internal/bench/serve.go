@@ -31,6 +31,8 @@ type brokerOptions struct {
 	// member is the configuration of a broker of a cluster, which is used as it is.
 	member                 string
 	cpuProfile, memProfile string
+	// listen and adminListen are set for a restart.
+	listen, adminListen string
 }
 
 // args are the flags as the hidden command takes them.
@@ -73,10 +75,10 @@ func brokerCommand() *cobra.Command {
 func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Writer) (err error) {
 	var b *broker.Broker
 	var r *reach
+	var dir string
 	if o.member != "" {
 		b, r, err = o.startMember(ctx, log)
 	} else {
-		var dir string
 		if dir, err = os.MkdirTemp(o.dir, "felix-bench-"); err != nil {
 			return fmt.Errorf("bench: data directory: %w", err)
 		}
@@ -87,10 +89,31 @@ func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Wri
 		return err
 	}
 	obs := &observer{cpuProfile: o.cpuProfile, memProfile: o.memProfile}
-	err = serveCommands(r, in, out, obs.look)
+	err = serveCommands(r, in, out, func(m moment) (usage, error) {
+		if m != momentRestart {
+			return obs.look(m)
+		}
+		o.listen, o.adminListen = r.Addr, r.Admin
+		if err := shutDown(ctx, b); err != nil {
+			return usage{}, err
+		}
+		u, err := obs.look(momentBegin)
+		if err != nil {
+			return u, err
+		}
+		restarted, _, err := o.start(ctx, dir, log)
+		if err == nil {
+			b, u.RestartedAt = restarted, time.Now().UnixMicro()
+		}
+		return u, err
+	})
+	return errors.Join(err, obs.end(), shutDown(ctx, b))
+}
+
+func shutDown(ctx context.Context, b *broker.Broker) error {
 	ctx, cancel := context.WithTimeout(ctx, shutdownLimit)
 	defer cancel()
-	err = errors.Join(err, obs.end(), b.Shutdown(ctx))
+	err := b.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = nil // a reader did not go in time, and what it has missed does not matter any more
 	}
@@ -107,7 +130,7 @@ func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*
 		}
 	}
 	cfg.Dev, cfg.DataDir = true, dir
-	cfg.Listen, cfg.Admin.Listen = "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Listen, cfg.Admin.Listen = cmp.Or(o.listen, "127.0.0.1:0"), cmp.Or(o.adminListen, "127.0.0.1:0")
 	cfg.Limits.MaxStreams = cmp.Or(cfg.Limits.MaxStreams, maxStreams)
 	cfg.Log = onlyErrors(log)
 	b, err := broker.Start(ctx, cfg)

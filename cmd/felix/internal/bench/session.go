@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -27,6 +28,8 @@ type session struct {
 	// count is what a line of progress counts.
 	count func() int64
 
+	subscription client.SubscribeConfig
+
 	clients []*client.Client
 	readers []*reader
 	// windows and publishers have the order of streams.
@@ -45,6 +48,7 @@ func newSession(ctx context.Context, p *params, t target, say *progress) (*sessi
 	s := &session{
 		p: p, target: t, streams: streams,
 		pattern: newPattern(p.Seed, p.Size), clock: newRecorder(time.Now(), 0), say: say,
+		subscription: client.SubscribeConfig{NoReconnect: true},
 	}
 	s.count = s.delivered
 	return s, nil
@@ -52,25 +56,36 @@ func newSession(ctx context.Context, p *params, t target, say *progress) (*sessi
 
 // dial opens another connection to the broker.
 func (s *session) dial(ctx context.Context) (*client.Client, error) {
-	cfg := s.target.client()
-	cfg.Transport = s.p.Transport
-	c, err := client.Dial(ctx, cfg)
+	cs, err := s.dialMany(ctx, 1)
 	if err != nil {
-		return nil, fmt.Errorf("bench: %w", err)
+		return nil, err
 	}
-	s.clients = append(s.clients, c)
-	return c, nil
+	return cs[0], nil
 }
+
+// parallelDials is the number of connections that are opened or closed at a time.
+const parallelDials = 16
 
 // dialMany opens n connections, at least one.
 func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error) {
-	var cs []*client.Client
-	for range max(n, 1) {
-		c, err := s.dial(ctx)
-		if err != nil {
-			return nil, err
-		}
-		cs = append(cs, c)
+	cfg := s.target.client()
+	cfg.Transport = s.p.Transport
+	if s.p.Scenario == scenarioReconnect {
+		cfg.DialTimeout, cfg.RequestTimeout, cfg.IdleTimeout = reconnectLimit, reconnectLimit, reconnectLimit
+	}
+	cs := make([]*client.Client, max(n, 1))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelDials)
+	for i := range cs {
+		g.Go(func() (err error) {
+			cs[i], err = client.Dial(ctx, cfg)
+			return err
+		})
+	}
+	err := g.Wait()
+	s.clients = append(s.clients, slices.DeleteFunc(cs, func(c *client.Client) bool { return c == nil })...)
+	if err != nil {
+		return nil, fmt.Errorf("bench: %w", err)
 	}
 	return cs, nil
 }
@@ -95,7 +110,7 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 		s.readers[i] = r
 		c := clients[i%len(clients)]
 		g.Go(func() error {
-			sub, err := c.Subscribe(gctx, s.streams[at], client.SubscribeConfig{NoReconnect: true})
+			sub, err := c.Subscribe(gctx, s.streams[at], s.subscription)
 			if err != nil {
 				return fmt.Errorf("bench: subscription %d of %d: %w", i+1, len(s.readers), err)
 			}
@@ -230,13 +245,18 @@ func (s *session) close() error {
 		err = s.running.Wait()
 		s.running = nil
 	}
+	var closing errgroup.Group
+	closing.SetLimit(parallelDials)
 	for _, c := range s.clients {
-		if cerr := c.Close(); cerr != nil && !errors.Is(cerr, io.EOF) {
-			err = errors.Join(err, cerr)
-		}
+		closing.Go(func() error {
+			if err := c.Close(); !errors.Is(err, io.EOF) {
+				return err
+			}
+			return nil
+		})
 	}
 	s.clients = nil
-	return err
+	return errors.Join(err, closing.Wait())
 }
 
 // kept says why healthy readers were dropped, if they were.

@@ -17,6 +17,8 @@ func (r *report) writeSummary(w io.Writer) {
 		i.summarize(line)
 	} else if r.Streams != nil {
 		r.Streams.summarize(line)
+	} else if f := r.Failover; f != nil {
+		line("outage", "median %.0f ms; each kill: %.0f ms", f.Median, f.Kills)
 	} else if i := r.Idle; i != nil {
 		line("broker", "%d subscriptions: RSS %s -> %s, %.1f KiB and %.2f goroutines each",
 			i.Subscriptions, mib(i.Before), mib(i.After), i.Each/1024, i.Goroutines)
@@ -28,7 +30,9 @@ func (r *report) writeSummary(w io.Writer) {
 			what = "acknowledged"
 		}
 		line("rate", "%s %s/s, %.1f MB/s; %s published/s; in %.2f s", short(r.MsgsPerS), what, r.MBPerS, short(r.PublishedPer), r.ElapsedS)
-		line("latency", "p50 %s  p99 %s  p99.9 %s  max %s  (%d samples)", micros(r.P50), micros(r.P99), micros(r.P999), micros(r.Max), r.Timed)
+		if r.Timed > 0 {
+			line("latency", "p50 %s  p99 %s  p99.9 %s  max %s  (%d samples)", micros(r.P50), micros(r.P99), micros(r.P999), micros(r.Max), r.Timed)
+		}
 		r.summarizeCPU(line)
 	}
 	if c := r.Cluster; c != nil {

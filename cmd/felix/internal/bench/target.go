@@ -25,6 +25,7 @@ const (
 	momentCollect moment = "collect" // collect garbage first
 	momentTrim    moment = "trim"    // and give free memory back to the system
 	momentBegin   moment = "begin"   // the measured part begins: peak and profile start here
+	momentRestart moment = "restart" // restart with the same ports and data, then begin
 	momentEnd     moment = "end"     // the measured part is over
 )
 

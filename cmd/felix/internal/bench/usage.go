@@ -12,6 +12,9 @@ import (
 
 // usage is what a process has used and what it holds.
 type usage struct {
+	// RestartedAt is when the broker was ready again, in Unix microseconds. Only momentRestart sets it.
+	RestartedAt int64 `json:"restarted_at,omitempty"`
+
 	CPU         float64 `json:"cpu_s"`
 	Switches    int64   `json:"switches"` // context switches, of both kinds
 	RSS         int64   `json:"rss_bytes"`

@@ -1,4 +1,4 @@
-module felix.dev/felix/test/bench/natsfanout
+module felix.dev/felix/test/bench/peers
 
 go 1.26.0
 

@@ -1,0 +1,110 @@
+package bench
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// pipeline feeds numbered lines to a `felix pub` process, and verifies that a `felix sub` process prints each of them
+// once and in order.
+type pipeline struct {
+	p              *params
+	contextFile    string
+	sent, received atomic.Int64
+}
+
+// during runs both processes until f has returned and every line has arrived.
+func (l *pipeline) during(ctx context.Context, f func(context.Context) error) error {
+	exe, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	command := func(args ...string) *exec.Cmd {
+		args = append(args, failoverStream, "--quiet", "--context", l.contextFile, "--transport", string(l.p.Transport))
+		cmd := exec.CommandContext(ctx, exe, args...) //nolint:gosec // it is this program
+		// These variables would override the context file and could name another cluster.
+		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "FELIX_") })
+		cmd.Stderr = os.Stderr
+		return cmd
+	}
+	feeding, stopFeeding := context.WithTimeout(ctx, time.Duration(l.p.Kills)*killLimit)
+	defer stopFeeding()
+	var feeder sync.WaitGroup
+	running.Go(func() { fail(l.verify(command("sub", "--from", "earliest"))) })
+	feeder.Go(func() {
+		if err := l.feed(feeding, command("pub", "--idempotent")); err != nil {
+			fail(fmt.Errorf("felix pub: %w", err))
+		}
+	})
+	err = f(ctx)
+	stopFeeding()
+	feeder.Wait()
+	if err != nil {
+		return err
+	}
+	return l.await(ctx, l.sent.Load())
+}
+
+func (l *pipeline) line(n int64) string { return fmt.Sprintf("%0*d", l.p.Size, n) }
+
+func (l *pipeline) feed(ctx context.Context, pub *exec.Cmd) error {
+	in, err := pub.StdinPipe()
+	if err != nil {
+		return err
+	}
+	if err := pub.Start(); err != nil {
+		return err
+	}
+	for err == nil && sleep(ctx, time.Second/time.Duration(l.p.Rate)) == nil {
+		_, err = fmt.Fprintln(in, l.line(l.sent.Add(1)))
+	}
+	return errors.Join(err, in.Close(), pub.Wait())
+}
+
+// verify always returns an error, because the subscriber runs until it is killed.
+func (l *pipeline) verify(sub *exec.Cmd) error {
+	out, err := sub.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := sub.Start(); err != nil {
+		return err
+	}
+	defer func() { _, _ = sub.Process.Kill(), sub.Wait() }() // it prints its own errors
+	for lines := bufio.NewReader(out); ; l.received.Add(1) {
+		got, err := lines.ReadString('\n')
+		if err != nil {
+			return fmt.Errorf("felix sub exited: %w", err)
+		}
+		if want := l.received.Load() + 1; got != l.line(want)+"\n" {
+			return fmt.Errorf("felix sub printed %.30q instead of record %d", strings.TrimLeft(got, "0"), want)
+		}
+	}
+}
+
+// awaitNext waits for a line that is written after the call.
+func (l *pipeline) awaitNext(ctx context.Context) error { return l.await(ctx, l.sent.Load()+1) }
+
+func (l *pipeline) await(ctx context.Context, n int64) error {
+	ctx, cancel := context.WithTimeout(ctx, killLimit)
+	defer cancel()
+	for l.received.Load() < n {
+		if err := sleep(ctx, time.Millisecond); err != nil {
+			return fmt.Errorf("wait for record %d: %w", n, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/client"
+)
+
+// reconnectLimit replaces the client's timeouts in the reconnect scenario. Thousands of clients share the load
+// generator's CPU, so the defaults would expire because of the generator alone.
+const reconnectLimit = 2 * time.Minute
+
+// replay fills the streams, restarts the broker to empty its tail rings, and reads the streams from the start.
+func (b *bench) replay(ctx context.Context) (*report, error) {
+	b.p.Acked = true
+	return b.acrossRestart(ctx, func(s *session) error {
+		if err := s.publishOn(ctx, 1); err != nil {
+			return err
+		}
+		for _, p := range s.publishers {
+			p.window = newWindow(s.p.windowRecords(), nil, false)
+		}
+		return errors.Join(s.saturate(ctx, 0, uint64(s.p.Volume/int64(s.p.Size*s.p.Publishers))+1), s.close())
+	}, func(s *session) error {
+		s.subscription.Start = client.Earliest()
+		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
+			return err
+		}
+		for _, w := range s.windows {
+			w.sent.Store(s.published() / int64(len(s.streams)))
+		}
+		s.read(ctx, false)
+		return s.drain(ctx)
+	})
+}
+
+// reconnect restarts the broker and measures the time until every subscriber has resumed and received a new record.
+func (b *bench) reconnect(ctx context.Context) (*report, error) {
+	b.p.Acked = true
+	if b.p.Conns == 0 {
+		b.p.Conns = b.p.subscriptions()
+	}
+	return b.acrossRestart(ctx, func(s *session) error {
+		s.subscription = client.SubscribeConfig{ResumeTimeout: reconnectLimit}
+		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
+			return err
+		}
+		for _, w := range s.windows {
+			w.stallTimeout = reconnectLimit
+		}
+		s.read(ctx, false)
+		return nil
+	}, func(s *session) error {
+		// The publisher competes with the subscribers for a handshake.
+		for deadline := time.Now().Add(reconnectLimit); ; {
+			err := s.publishOn(ctx, 1)
+			if err == nil {
+				return s.saturate(ctx, 0, 1)
+			}
+			if time.Now().After(deadline) || sleep(ctx, 100*time.Millisecond) != nil {
+				return err
+			}
+		}
+	})
+}
+
+// acrossRestart runs prepare, restarts the broker, and measures work.
+func (b *bench) acrossRestart(ctx context.Context, prepare, work func(*session) error) (*report, error) {
+	return b.with(ctx, func(t target) (*report, error) {
+		s, err := newSession(ctx, &b.p, t, b.say)
+		if err != nil {
+			return nil, err
+		}
+		var m measured
+		if err = prepare(s); err == nil {
+			m, err = s.measureAfterRestart(ctx, work)
+		}
+		if err := errors.Join(err, s.close()); err != nil {
+			return nil, err
+		}
+		r := newReport(s, m)
+		all, _ := s.accounts()
+		r.count(all)
+		return r, errors.Join(s.kept(all), all.err())
+	})
+}
+
+func (s *session) measureAfterRestart(ctx context.Context, work func(*session) error) (m measured, err error) {
+	if m.begin, err = s.target.usage(ctx, momentRestart); err != nil {
+		return m, err
+	}
+	before, _ := ownCPU()
+	start := time.UnixMicro(m.begin.RestartedAt) // reconnecting clients delay this goroutine
+	if err := work(s); err != nil {
+		return m, err
+	}
+	after, _ := ownCPU()
+	m.idle, m.elapsed, m.clientCPU, m.delivered = m.begin, time.Since(start), after-before, s.delivered()
+	m.end, err = s.target.usage(ctx, momentEnd)
+	return m, err
+}

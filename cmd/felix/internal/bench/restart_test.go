@@ -1,0 +1,30 @@
+package bench
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRestartScenarios(t *testing.T) {
+	for args, want := range map[string]string{
+		"replay --size 100 --volume 9900 --fanout 2": "200 of 200 delivered",
+		"reconnect --fanout 5 --transport tcp":       "5 of 5 delivered",
+	} {
+		out, err := execute(t, append(strings.Fields(args), "--dir", t.TempDir())...)
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%s: want %q, got %v\n%s", args, want, err, out)
+		}
+	}
+}
+
+func TestRestartScenariosRejectOtherBrokers(t *testing.T) {
+	for args, want := range map[string]string{
+		"replay --durability memory":   "requires durable",
+		"reconnect --addr 127.0.0.1:1": "starts its own brokers",
+		"failover --brokers 2":         "at least 3",
+	} {
+		if _, err := execute(t, strings.Fields(args)...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", args, err, want)
+		}
+	}
+}

@@ -1,0 +1,17 @@
+package main
+
+import "math"
+
+// The estimate assumes relays with 4 cores and 8 GiB, and leaves half of each for failover and bursts.
+const (
+	usableCores = 2
+	usableBytes = 4 << 30
+	relaysKey   = "relays_per_million"
+)
+
+// estimateRelays extrapolates a paced fan-out linearly to a million subscribers.
+func (w workload) estimateRelays(m metrics) {
+	cores := m[efficiency.key] * float64(w.rate) // CPU seconds per million deliveries, times millions per second
+	memory := m[residentSet.key] / float64(w.subscribers) * 1e6
+	m[relaysKey] = math.Ceil(max(cores/usableCores, memory/usableBytes))
+}

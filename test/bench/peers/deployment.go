@@ -1,0 +1,103 @@
+package main
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nats.go"
+)
+
+// deployment is one NATS server or a cluster.
+type deployment struct {
+	processes []*process
+	tls       *tls.Config
+	addr      string // where new connections go
+	dir       string // empty without JetStream
+}
+
+// startServer starts core NATS.
+func startServer() (*deployment, error) { return deploy(1, "", false) }
+
+// deploy starts n servers, each named after its client address. It takes ownership of dir.
+func deploy(n int, dir string, syncAlways bool) (_ *deployment, err error) {
+	d := &deployment{dir: dir}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, d.stop())
+		}
+	}()
+	id, err := newIdentity()
+	if err != nil {
+		return nil, err
+	}
+	if d.tls, err = id.config(); err != nil {
+		return nil, err
+	}
+	ports, err := freePorts(2 * n)
+	if err != nil {
+		return nil, err
+	}
+	d.addr = localAddr(ports[0])
+	for i := range n {
+		cfg := serverConfig{Identity: id, Port: ports[i], SyncAlways: syncAlways}
+		if dir != "" {
+			cfg.StoreDir = filepath.Join(dir, fmt.Sprint(i))
+		}
+		if n > 1 {
+			cfg.ClusterPort, cfg.Routes = ports[n+i], ports[n:]
+		}
+		p, err := startProcess(cfg)
+		if err != nil {
+			return nil, err
+		}
+		d.processes = append(d.processes, p)
+	}
+	_, err = d.usage()
+	return d, err
+}
+
+func localAddr(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+
+func freePorts(n int) (ports []int, err error) {
+	for range n {
+		l, listenErr := net.Listen("tcp", localAddr(0))
+		if listenErr != nil {
+			return nil, listenErr
+		}
+		defer func() { err = errors.Join(err, l.Close()) }()
+		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
+	}
+	return ports, nil
+}
+
+// connect opens a connection, which lasts until the process exits.
+func (d *deployment) connect(more ...nats.Option) (*nats.Conn, error) {
+	return nats.Connect(d.addr, append([]nats.Option{nats.Secure(d.tls), nats.Timeout(timeout), nats.NoReconnect()}, more...)...)
+}
+
+// usage returns the sum over all servers.
+func (d *deployment) usage() (usage, error) { return d.ask(request{}) }
+
+func (d *deployment) ask(r request) (sum usage, _ error) {
+	for _, p := range d.processes {
+		u, err := p.ask(r)
+		if err != nil {
+			return sum, err
+		}
+		sum.CPU += u.CPU
+		sum.RSS += u.RSS
+		sum.At = u.At
+	}
+	return sum, nil
+}
+
+func (d *deployment) stop() error {
+	for _, p := range d.processes {
+		p.kill()
+	}
+	return os.RemoveAll(d.dir)
+}

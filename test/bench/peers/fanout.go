@@ -1,0 +1,157 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"flag"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	stampLen      = 8
+	parallelDials = 16
+)
+
+var _ = register("fanout", func(f *flag.FlagSet) scenario {
+	l := &load{epoch: time.Now()}
+	f.IntVar(&l.fanout, "fanout", 10, "number of subscribers")
+	f.IntVar(&l.rate, "rate", 0, "records per second; 0 follows the slowest subscriber")
+	f.IntVar(&l.window, "window", 4<<20, "maximum bytes published but not yet delivered, with --rate 0")
+	f.BoolVar(&l.stored, "jetstream", false, "deliver from a JetStream stream to ordered consumers")
+	return l.measure
+})
+
+type subscriber struct {
+	received  atomic.Int64
+	latencies []time.Duration // of a paced load
+}
+
+// load is a publisher and its subscribers, each with its own connection.
+type load struct {
+	options
+	fanout, rate, window int
+	stored               bool
+
+	epoch       time.Time
+	publisher   *nats.Conn
+	subscribers []*subscriber
+	sent        int64
+}
+
+func (l *load) measure(ctx context.Context, o options) (_ metrics, err error) {
+	if l.options = o; l.size < stampLen || l.fanout < 1 || l.rate < 0 {
+		return nil, fmt.Errorf("--size must be at least %d, --fanout positive, and --rate not negative", stampLen)
+	}
+	start := startServer
+	if l.stored {
+		start = func() (*deployment, error) { return startJetStream(ctx, o) }
+	}
+	srv, err := start()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, srv.stop()) }()
+	if l.stored {
+		if _, _, err := srv.createStream(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if l.publisher, err = srv.connect(); err != nil {
+		return nil, err
+	}
+	if err := l.subscribe(srv); err != nil {
+		return nil, err
+	}
+	warmup, err := l.run(o.warmup)
+	if err != nil {
+		return nil, err
+	}
+	m, err := srv.measure(request{}, func() (int, error) {
+		records, err := l.run(o.duration)
+		return records * l.fanout, err
+	})
+	if err == nil && l.rate > 0 {
+		var all []time.Duration
+		for _, s := range l.subscribers {
+			all = append(all, s.latencies[warmup:]...)
+		}
+		m.addPercentiles("_from_send_us", all)
+	}
+	return m, err
+}
+
+func (l *load) subscribe(srv *deployment, more ...nats.Option) error {
+	l.subscribers = make([]*subscriber, l.fanout)
+	return inParallel(parallelDials, func(worker int) error {
+		for i := worker; i < l.fanout; i += parallelDials {
+			l.subscribers[i] = &subscriber{}
+			conn, err := srv.connect(more...)
+			if err == nil {
+				err = l.attach(l.subscribers[i], conn)
+			}
+			if err != nil {
+				return fmt.Errorf("subscriber %d: %w", i, err)
+			}
+		}
+		return nil
+	})
+}
+
+func (l *load) attach(s *subscriber, conn *nats.Conn) error {
+	receive := func(m *nats.Msg) {
+		if l.rate > 0 {
+			s.latencies = append(s.latencies, time.Since(l.epoch)-time.Duration(binary.BigEndian.Uint64(m.Data)))
+		}
+		s.received.Add(1)
+	}
+	if !l.stored {
+		_, err := conn.Subscribe(subject, receive)
+		return errors.Join(err, conn.Flush())
+	}
+	js, err := conn.JetStream()
+	if err == nil {
+		_, err = js.Subscribe(subject, receive, nats.OrderedConsumer())
+	}
+	return err
+}
+
+// run publishes for d, waits for all deliveries and returns the number of records published.
+func (l *load) run(d time.Duration) (records int, err error) {
+	payload := l.payload()
+	step := int64(max(16, l.window/l.size) / 4)
+	for start := time.Now(); time.Since(start) < d; {
+		binary.BigEndian.PutUint64(payload, uint64(time.Since(l.epoch)))
+		if err := l.publisher.Publish(subject, payload); err != nil {
+			return 0, err
+		}
+		records++
+		l.sent++
+		if l.rate > 0 {
+			time.Sleep(min(d, time.Duration(records)*time.Second/time.Duration(l.rate)) - time.Since(start))
+		} else if l.sent%step == 0 {
+			if err := l.await(l.sent - 3*step); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return records, l.await(l.sent)
+}
+
+// await blocks until every subscriber has received n records.
+func (l *load) await(n int64) error {
+	deadline := time.Now().Add(timeout)
+	for i, s := range l.subscribers {
+		for s.received.Load() < n {
+			if time.Now().After(deadline) {
+				return fmt.Errorf("subscriber %d received %d of %d records", i, s.received.Load(), n)
+			}
+			time.Sleep(200 * time.Microsecond)
+		}
+	}
+	return nil
+}

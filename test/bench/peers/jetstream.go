@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const (
+	subject    = "bench"
+	streamName = "BENCH"
+)
+
+// startJetStream starts o.replicas servers with file storage, and waits until they can place that many replicas.
+func startJetStream(ctx context.Context, o options) (*deployment, error) {
+	dir, err := os.MkdirTemp(o.dir, "felix-peers-")
+	if err != nil {
+		return nil, err
+	}
+	d, err := deploy(o.replicas, dir, !o.noSync)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.awaitPlacement(ctx); err != nil {
+		return nil, errors.Join(err, d.stop())
+	}
+	return d, nil
+}
+
+func (d *deployment) awaitPlacement(ctx context.Context) error {
+	js, err := d.jetStream()
+	if err != nil {
+		return err
+	}
+	defer js.Conn().Close()
+	probe := jetstream.StreamConfig{Name: "PROBE", Storage: jetstream.MemoryStorage, Replicas: len(d.processes)}
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		attempt, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // a cluster without a leader does not respond
+		_, err = js.CreateStream(attempt, probe)
+		cancel()
+		if err == nil {
+			return js.DeleteStream(ctx, probe.Name)
+		}
+	}
+	return fmt.Errorf("wait for JetStream: %w", err)
+}
+
+// jetStream opens a new connection.
+func (d *deployment) jetStream() (jetstream.JetStream, error) {
+	conn, err := d.connect()
+	if err != nil {
+		return nil, err
+	}
+	return jetstream.New(conn, jetstream.WithPublishAsyncTimeout(timeout))
+}
+
+// createStream creates a stream for subject on all servers. The returned connection and all later ones go to the
+// stream's leader, as Felix's do.
+func (d *deployment) createStream(ctx context.Context) (jetstream.JetStream, jetstream.Stream, error) {
+	first, err := d.jetStream()
+	if err != nil {
+		return nil, nil, err
+	}
+	defer first.Conn().Close()
+	stream, err := first.CreateStream(ctx, jetstream.StreamConfig{Name: streamName, Subjects: []string{subject}, Replicas: len(d.processes)})
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(d.processes) > 1 {
+		d.addr = stream.CachedInfo().Cluster.Leader
+	}
+	js, err := d.jetStream()
+	if err != nil {
+		return nil, nil, err
+	}
+	stream, err = js.Stream(ctx, streamName)
+	return js, stream, err
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+)
+
+// process is a child that runs serve.
+type process struct {
+	cmd *exec.Cmd
+	in  io.Writer
+	out *json.Decoder
+}
+
+// startProcess does not wait for the server. The response to the first request shows that it is ready.
+func startProcess(cfg serverConfig) (*process, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	p := &process{cmd: exec.Command(self, serverCommand)}
+	p.cmd.Stderr = os.Stderr
+	if p.in, err = p.cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	out, err := p.cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	p.out = json.NewDecoder(out)
+	if err := json.NewEncoder(p.in).Encode(cfg); err != nil {
+		return nil, err
+	}
+	return p, p.cmd.Start()
+}
+
+func (p *process) ask(r request) (u usage, err error) {
+	if err = json.NewEncoder(p.in).Encode(r); err == nil {
+		err = p.out.Decode(&u)
+	}
+	if err != nil {
+		return u, fmt.Errorf("server process: %w", err)
+	}
+	return u, nil
+}
+
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill() // it may have exited
+	_ = p.cmd.Wait()         // reports the kill
+}

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// The replay scenario fills a stream, restarts the server to empty its caches, and reads the stream from the start.
+var _ = register("replay", func(f *flag.FlagSet) scenario {
+	volume := f.Int("volume", 64<<20, "bytes to store and replay")
+	return func(ctx context.Context, o options) (_ metrics, err error) {
+		o.noSync = true // writing is not measured
+		srv, err := startJetStream(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, srv.stop()) }()
+		js, _, err := srv.createStream(ctx)
+		if err != nil {
+			return nil, err
+		}
+		records, payload := *volume/o.size+1, o.payload()
+		for range records {
+			if _, err := js.PublishAsync(subject, payload, jetstream.WithStallWait(timeout)); err != nil {
+				return nil, err
+			}
+		}
+		<-js.PublishAsyncComplete() // each publish has a timeout
+		l := &load{options: o, fanout: 1, stored: true}
+		return srv.measure(request{Restart: true}, func() (int, error) {
+			if err := l.subscribe(srv); err != nil {
+				return 0, err
+			}
+			return records, l.await(int64(records))
+		})
+	}
+})
