@@ -78,6 +78,9 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 			return nil, err
 		}
 	}
+	if err := n.resumeRemoval(id); err != nil {
+		return nil, err
+	}
 	g := n.newGroup(id, cfg)
 	if err := g.quarantine(); err != nil {
 		return nil, fmt.Errorf("quorum: group %d: quarantine diverged replica: %w", id, err)

@@ -13,7 +13,8 @@ import (
 const removedSuffix = ".removed"
 
 // Remove deletes this server's state of a group, which must not be open. The group
-// must have removed the server from its members before.
+// must have removed the server from its members before. After an error, the next Remove
+// or Open finishes the removal.
 func (n *Node) Remove(id uint32) error {
 	if err := n.claim(id); err != nil {
 		return err
@@ -34,6 +35,22 @@ func (n *Node) Remove(id uint32) error {
 	return n.finishRemoval(id)
 }
 
+// resumeRemoval finishes a failed removal of a group that is about to be opened again. The remaining entries would
+// otherwise look like a replica that has lost its state store.
+func (n *Node) resumeRemoval(id uint32) error {
+	_, err := n.cfg.FS.Stat(n.groupDir(id) + removedSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = n.cfg.FS.SyncDir(n.cfg.Dir) // the rename must be durable before the entries are removed
+	}
+	if err != nil {
+		return fmt.Errorf("quorum: remove group %d: %w", id, err)
+	}
+	return n.finishRemoval(id)
+}
+
 // finishRemovals finishes what a crash interrupted.
 func (n *Node) finishRemovals() error {
 	list, err := n.cfg.FS.ReadDir(n.cfg.Dir)
@@ -46,8 +63,8 @@ func (n *Node) finishRemovals() error {
 		if !removed || err != nil {
 			continue
 		}
-		if err := n.finishRemoval(uint32(id)); err != nil {
-			return err
+		if err := n.resumeRemoval(uint32(id)); err != nil { // a full disk must not prevent the start
+			n.cfg.Log.Warn("cannot finish removing a replica; it is retried later", "err", err)
 		}
 	}
 	return nil
