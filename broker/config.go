@@ -181,7 +181,16 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
-	FlushDelay            Duration `json:"flush_delay,omitzero"`
+	// FlushDelay defaults to 200 µs. Zero disables the delay.
+	FlushDelay *Duration `json:"flush_delay,omitempty"`
+}
+
+// flushDelay applies the default. The operator relies on it being the same as FelixBroker's.
+func (e *Egress) flushDelay() time.Duration {
+	if e.FlushDelay == nil {
+		return 200 * time.Microsecond
+	}
+	return time.Duration(*e.FlushDelay)
 }
 
 func (c *Config) setDefaults() {
@@ -302,7 +311,7 @@ func (e Egress) config() egress.Config {
 		Lanes: e.Lanes, Policy: policy, SpreadConnections: e.SpreadConnections,
 		SlowConsumerTimeout:   time.Duration(e.SlowConsumerTimeout),
 		MaxBytesPerConnection: e.MaxBytesPerConnection, PieceBytes: e.PieceBytes,
-		FlushDelay: time.Duration(e.FlushDelay),
+		FlushDelay: e.flushDelay(),
 	}
 }
 

@@ -52,8 +52,7 @@ type Config struct {
 	// LaneBytes bounds what a lane's subscriptions have under way from the ring
 	// (64 MiB): with many subscriptions pieces get smaller, down to 4 KiB.
 	LaneBytes int64
-	// FlushDelay is the longest that the records of a busy shard wait to share a write (no delay). It must be
-	// from 1 ms to 1 s: the timers of an idle Go process cannot wait for less than a millisecond.
+	// FlushDelay is the longest that the records of a busy shard wait to share a write (no delay). The limit is 1 s.
 	FlushDelay time.Duration
 }
 
@@ -111,7 +110,7 @@ func (c *Config) Validate() error {
 	check(c.PieceBytes == 0 || c.PieceBytes >= minPiece, "piece bytes", c.PieceBytes)
 	check(c.LargeBytes >= 0, "bytes of large frames", c.LargeBytes)
 	check(c.LaneBytes >= 0, "lane bytes", c.LaneBytes)
-	check(c.FlushDelay == 0 || c.FlushDelay >= time.Millisecond && c.FlushDelay <= time.Second, "flush delay (0s, or 1ms to 1s)", c.FlushDelay)
+	check(c.FlushDelay >= 0 && c.FlushDelay <= time.Second, "flush delay (0s to 1s)", c.FlushDelay)
 	return errors.Join(errs...)
 }
 
@@ -124,6 +123,7 @@ type Engine struct {
 	large   *byteBudget
 	pages   shares
 	stats   counters
+	timers  timers
 }
 
 // shares are equal parts of what all subscriptions may read ahead.
@@ -172,6 +172,7 @@ func (e *Engine) wrote(bytes, records int) {
 // subscriptions stopped, and then stops the lanes.
 func (e *Engine) Close() {
 	e.feeders.Wait()
+	e.timers.close()
 	for _, l := range e.lanes {
 		l.close()
 	}

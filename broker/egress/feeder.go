@@ -28,8 +28,12 @@ type feeder struct {
 	waiting  context.CancelFunc // ends a wait for memory; guarded by group.mu
 	granted  int                // memory for a large frame that it holds
 	deadline time.Time          // the one that is set on w
-	flushAt  time.Time          // a partial batch may wait until then; guarded by group.mu while parked
+
+	// A record that arrives before busyUntil waits for more until flushAt. Guarded by group.mu while parked.
+	busyUntil, flushAt time.Time
 }
+
+func (f *feeder) pieceBytes() int { return f.lane.pieceBytes(&f.engine.cfg) }
 
 // run is the feeder's goroutine, from when there is something to do until it parks or
 // is over.
@@ -41,7 +45,6 @@ func (f *feeder) run() {
 
 // feed writes what there is; over says that there will be no more.
 func (f *feeder) feed() (e stream.End, over bool) {
-	cfg := &f.engine.cfg
 	for {
 		if ctx := f.w.Context(); ctx.Err() != nil {
 			return f.cut(stream.EndCancelled, context.Cause(ctx)), true
@@ -49,7 +52,7 @@ func (f *feeder) feed() (e stream.End, over bool) {
 		if f.batching() && f.park() {
 			return stream.End{}, false
 		}
-		piece := f.lane.pieceBytes(cfg)
+		piece := f.pieceBytes()
 		p, status := f.sub.Next(piece, max(f.conn.pageBytes(piece), f.granted))
 		switch status {
 		case stream.Ended:

@@ -6,18 +6,28 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// planFlush sets the time until which the records after p may wait. They wait only if p has several records, which
-// indicates a busy shard, and only if none of them is committed yet, so that no record waits longer than FlushDelay.
+// planFlush decides whether the records after p may wait for more. They do if p has several records, which indicates a
+// busy shard. A backlog has waited already, and a record after a pause of FlushDelay counts as a lone one.
 func (f *feeder) planFlush(p stream.Piece) {
-	f.flushAt = time.Time{}
+	f.busyUntil, f.flushAt = time.Time{}, time.Time{}
 	if delay := f.engine.cfg.FlushDelay; delay > 0 && p.Records > 1 && p.Next >= f.sub.Shard().Mark() {
-		f.flushAt = time.Now().Add(delay)
+		f.busyUntil = time.Now().Add(delay)
 	}
 }
 
-// batching reports whether the feeder has pending records that should wait for more.
+// batching reports whether the feeder has pending records that should wait for more. The first of them starts the delay.
 func (f *feeder) batching() bool {
-	return !f.flushAt.IsZero() && time.Until(f.flushAt) > 0 && f.sub.HasPartialBatch(f.lane.pieceBytes(&f.engine.cfg))
+	if f.busyUntil.IsZero() || !f.sub.HasPartialBatch(f.pieceBytes()) {
+		return false
+	}
+	now := time.Now()
+	if f.flushAt.IsZero() && now.Before(f.busyUntil) {
+		f.flushAt = now.Add(f.engine.cfg.FlushDelay)
+		if f.state == running { // the first record may have arrived at any time during the last write
+			f.flushAt = f.busyUntil
+		}
+	}
+	return now.Before(f.flushAt)
 }
 
 // deferFlush reports whether f is batching, and if so ensures that the group is flushed in time. The caller holds mu.
@@ -26,27 +36,25 @@ func (g *group) deferFlush(f *feeder) bool {
 		return false
 	}
 	if g.flushAt.IsZero() || f.flushAt.Before(g.flushAt) {
-		g.stopFlush()
-		g.flushAt, g.flushTimer = f.flushAt, time.AfterFunc(time.Until(f.flushAt), g.flush)
+		g.flushAt = f.flushAt
+		f.engine.timers.At(f.flushAt, g.flush)
 	}
 	return true
 }
 
-// flush ends the wait of all parked feeders, so that a group needs only one timer.
+// flush ends the wait of all parked feeders, so that they share one timer.
 func (g *group) flush() {
 	g.mu.Lock()
-	g.stopFlush()
+	if g.flushAt.IsZero() || time.Until(g.flushAt) > 0 { // an earlier timer has replaced this one
+		g.mu.Unlock()
+		return
+	}
+	g.flushAt = time.Time{}
 	for _, f := range g.parked {
-		f.flushAt = time.Time{}
+		if !f.flushAt.IsZero() {
+			f.busyUntil = time.Time{}
+		}
 	}
 	g.mu.Unlock()
 	g.Wake()
-}
-
-// stopFlush cancels the timer. The caller holds mu.
-func (g *group) stopFlush() {
-	if g.flushTimer != nil {
-		g.flushTimer.Stop()
-	}
-	g.flushAt, g.flushTimer = time.Time{}, nil
 }

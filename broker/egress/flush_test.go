@@ -101,9 +101,35 @@ func TestShutdownFlushesDelayedRecords(t *testing.T) {
 }
 
 func TestFlushDelayRange(t *testing.T) {
-	for delay, valid := range map[time.Duration]bool{-1: false, 0: true, time.Microsecond: false, time.Millisecond: true, time.Second: true, time.Minute: false} {
+	for delay, valid := range map[time.Duration]bool{-1: false, 0: true, time.Microsecond: true, time.Millisecond: true, time.Second: true, time.Minute: false} {
 		if err := (&Config{FlushDelay: delay}).Validate(); (err == nil) != valid {
 			t.Errorf("%v: got error %v", delay, err)
 		}
+	}
+}
+
+func TestFlushDelayStartsAtFirstRecord(t *testing.T) {
+	for _, delay := range []time.Duration{200 * time.Microsecond, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			x, _, received := busySubscriber(t, delay, stream.Config{})
+			time.Sleep(delay / 2)
+			x.publish(t, 10)
+			time.Sleep(delay - 1)
+			x.publish(t, 10)
+			received(0)
+			time.Sleep(1)
+			received(2)
+		})
+	}
+}
+
+// BenchmarkTimerPrecision reports the time that an idle process takes for a delay of 200 µs.
+func BenchmarkTimerPrecision(b *testing.B) {
+	var t timers
+	defer t.close()
+	fired := make(chan struct{})
+	for b.Loop() {
+		t.At(time.Now().Add(200*time.Microsecond), func() { fired <- struct{}{} })
+		<-fired
 	}
 }

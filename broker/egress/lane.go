@@ -60,10 +60,9 @@ type group struct {
 	queued  atomic.Bool  // in lane.dirty
 	last    atomic.Int64 // when feeders were last served, in ns since the epoch
 
-	mu         sync.Mutex // guards the fields below and each feeder's state
-	parked     []*feeder
-	flushAt    time.Time // when flushTimer fires; zero if it is nil
-	flushTimer *time.Timer
+	mu      sync.Mutex // guards the fields below and each feeder's state
+	parked  []*feeder
+	flushAt time.Time // the earliest pending flush; zero if there is none
 }
 
 func newLane() *lane {

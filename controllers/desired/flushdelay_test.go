@@ -10,7 +10,7 @@ import (
 )
 
 func TestFlushDelayReachesBrokers(t *testing.T) {
-	for delay, want := range map[time.Duration]string{0: "", defaultFlushDelay: "", time.Millisecond: "1ms", time.Second: "1s"} {
+	for delay, want := range map[time.Duration]string{0: "0s", time.Millisecond / 2: "500µs", defaultFlushDelay: "", time.Millisecond: "1ms", time.Second: "1s"} {
 		b := &v1alpha1.FelixBroker{}
 		b.Spec.Delivery.FanoutBatch.FlushDelay = &metav1.Duration{Duration: delay}
 		got := ""

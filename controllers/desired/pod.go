@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/big"
 	"strconv"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -12,6 +13,9 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 )
+
+// defaultFlushDelay is the default of both the CRD and the broker, so pods need no setting for it.
+const defaultFlushDelay = 200 * time.Microsecond
 
 // The user that brokers run as, which is the image's.
 const user int64 = 65532
@@ -131,7 +135,7 @@ func environment(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 		env = append(env, corev1.EnvVar{Name: envMemLimit, Value: goMemory(limit)})
 	}
 	// An older broker ignores this variable, whereas an unknown configuration key would stop it from starting.
-	if d := b.Spec.Delivery.FanoutBatch.FlushDelay; d != nil && d.Duration >= minFlushDelay {
+	if d := b.Spec.Delivery.FanoutBatch.FlushDelay; d != nil && d.Duration != defaultFlushDelay {
 		env = append(env, corev1.EnvVar{Name: "FELIX_FLUSH_DELAY", Value: d.Duration.String()})
 	}
 	return env

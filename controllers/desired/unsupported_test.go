@@ -24,7 +24,7 @@ func TestUnsupportedIsSaid(t *testing.T) {
 		}, nil},
 		"flush delay": {func(b *v1alpha1.FelixBroker) {
 			b.Spec.Delivery.FanoutBatch.FlushDelay = &metav1.Duration{Duration: time.Millisecond / 2}
-		}, []string{"spec.delivery.fanoutBatch.flushDelay"}},
+		}, nil},
 		"rack": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = "example.com/rack" }, nil},
 		"zone": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = zoneLabel }, nil},
 		"relays that hold up publishers": {func(b *v1alpha1.FelixBroker) {

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -104,10 +104,11 @@ func TestABrokerThatIsNotProtectedGoesBeforeItsStreams(t *testing.T) {
 
 func TestUnsupportedBrokerSettingIsReported(t *testing.T) {
 	l := newLab(t)
-	delayed := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
-		b.Name, b.Spec.Delivery.FanoutBatch.FlushDelay = "delayed", &metav1.Duration{Duration: 500 * time.Microsecond}
+	oversized := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
+		b.Name, b.Spec.Delivery.FanoutBatch.MaxBytes = "oversized", resource.MustParse("32Mi")
+		b.Spec.Delivery.SubscriberQueue.MaxBytes = resource.MustParse("64Mi")
 	}))
-	l.until(delayed, "Supported=False/NotSupported")
+	l.until(oversized, "Supported=False/NotSupported")
 	scaled := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.Autoscaling = &v1alpha1.Autoscaling{Mode: v1alpha1.AutoscalingOff, MaxReplicas: 5}
 		b.Spec.PodTemplate = &v1alpha1.PodTemplate{Labels: map[string]string{desired.LabelInstance: "other"}}

@@ -576,8 +576,7 @@ spec:
                         default: 200us
                         description: |-
                           Longest time that the records of a busy shard wait to share a write to a subscriber, up to 1s. A lone record is
-                          sent at once. Values below 1ms, the brokers' timer resolution, disable the wait. Defaults to 200us. Changing it
-                          to or from 1ms or more restarts the brokers.
+                          sent at once. 0s disables the wait. Defaults to 200us. Changing it restarts the brokers.
                         maxLength: 32
                         pattern: ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$|^0$
                         type: string

@@ -127,7 +127,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 		if err != nil {
 			return cfg, usagef("FELIX_FLUSH_DELAY: %q is not a duration such as 5ms", value)
 		}
-		cfg.Egress.FlushDelay = broker.Duration(delay)
+		cfg.Egress.FlushDelay = new(broker.Duration(delay))
 	}
 	cfg.Dev = cfg.Dev || o.dev
 	cfg.Listen = cmp.Or(o.listen, cfg.Listen)
