@@ -51,10 +51,13 @@ func devKey(dir string) (auth.SigningKey, error) {
 
 // devToken may do everything in the development tenant.
 func devToken(key auth.SigningKey, now time.Time) (string, error) {
-	const all = ":stream:" + devTenant + "/*"
+	const streams, caches = ":stream:" + devTenant + "/*", ":cache:" + devTenant + "/*"
 	return auth.Mint(key, auth.Claims{
 		Subject: "developer", Tenant: devTenant, IssuedAt: now, Expires: now.Add(devTokenFor),
-		Permissions: []string{"stream.publish" + all, "stream.subscribe" + all, "stream.manage" + all},
+		Permissions: []string{
+			"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams,
+			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*",
+		},
 	})
 }
 

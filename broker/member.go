@@ -241,6 +241,7 @@ func (m *member) brokers() []wire.Broker {
 
 func (m *member) configureServer(cfg *server.Config) {
 	cfg.Proxy, cfg.AlwaysProxy = proxy{m.mirrors, m}, m.b.cfg.Cluster.AlwaysProxy
+	cfg.Forward = m.mirrors.Forward
 }
 
 func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m.cluster} }

@@ -61,6 +61,7 @@ func (r *relayMode) start(context.Context) error {
 func (r *relayMode) configureServer(cfg *server.Config) {
 	cfg.Directory, cfg.RelayID = relayDirectory{r.b.streams, r.upstream}, r.id
 	cfg.Describe, cfg.Refresh = r.upstream.Describe, r.upstream.Relay.Refresh
+	cfg.Forward = r.upstream.Relay.Forward
 }
 
 func (r *relayMode) clusterAPI() admin.Cluster {

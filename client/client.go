@@ -26,6 +26,8 @@ type Client struct {
 	routes *routes
 	shared *sharedPublishers
 
+	requestRoutes requestRoutes
+
 	mu sync.Mutex
 	// Guarded by mu.
 	subs       map[*Subscription]struct{}

@@ -29,6 +29,8 @@ type conn struct {
 	events     *matcher
 	// token is the last token that the broker accepted on this connection.
 	token atomic.Pointer[string]
+	// requests is nil until the first shard request, and after the stream has failed.
+	requests atomic.Pointer[requestStream]
 
 	// Guarded by pool.mu: subs counts the subscriptions that use the connection or are about to; retiring says that the
 	// broker is shutting down, so that nothing new is begun here.

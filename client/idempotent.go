@@ -141,7 +141,7 @@ func (q *publishQueue) settleRefused(b *batch, m *wire.PublishRefused) error {
 		}
 		q.draining, b.held = true, true
 		return q.drained()
-	case wire.RefusedExpired, wire.RefusedReused:
+	case wire.RefusedExpired, wire.RefusedReused, wire.RefusedOffsetMismatch:
 	}
 	// What the broker has stored of this publish queue cannot be found out any more.
 	return q.newEpoch(refused)

@@ -14,7 +14,9 @@ type Action string
 const (
 	StreamPublish   Action = "stream.publish"
 	StreamSubscribe Action = "stream.subscribe" // implies group.consume
-	StreamManage    Action = "stream.manage"    // implies group.manage
+	StreamManage    Action = "stream.manage"    // implies group.manage and stream.trim
+	StreamTrim      Action = "stream.trim"
+	NodeView        Action = "node.view" // only on the literal resource cluster:*
 	CacheRead       Action = "cache.read"
 	CacheWrite      Action = "cache.write"
 	CacheManage     Action = "cache.manage"
@@ -29,12 +31,13 @@ const (
 var implied = map[Action]Action{
 	GroupConsume: StreamSubscribe,
 	GroupManage:  StreamManage,
+	StreamTrim:   StreamManage,
 }
 
 func known(a Action) bool {
 	switch a {
 	case StreamPublish, StreamSubscribe, StreamManage, CacheRead, CacheWrite, CacheManage,
-		GroupConsume, GroupManage, NamespaceManage, TenantManage:
+		GroupConsume, GroupManage, NamespaceManage, TenantManage, StreamTrim, NodeView:
 		return true
 	}
 	return false
@@ -56,12 +59,14 @@ func CheckPermission(s string) error {
 		return fmt.Errorf("permission %q: unknown action %q", s, action)
 	case resource == "":
 		return fmt.Errorf("permission %q: empty resource", s)
+	case Action(action) == NodeView && resource != clusterResource:
+		return fmt.Errorf("permission %q: the resource of %s must be %s", s, NodeView, clusterResource)
 	}
 	return nil
 }
 
 // grants are the compiled permissions of a principal; immutable once built.
-type grants map[Action][]pattern
+type grants map[Action][]grant
 
 func compile(perms []string) grants {
 	g := make(grants)
@@ -72,45 +77,22 @@ func compile(perms []string) grants {
 		}
 		seen[p] = struct{}{}
 		action, resource, _ := strings.Cut(p, ":")
-		g[Action(action)] = append(g[Action(action)], compilePattern(resource))
+		g[Action(action)] = append(g[Action(action)], compileGrant(resource))
 	}
 	return g
 }
 
-// allows answers for one action and one resource, implications included.
+// allows decides for one action and one resource, including implied actions.
 func (g grants) allows(action Action, resource string) bool {
-	if g.matches(action, resource) {
-		return true
+	via, isImplied := implied[action]
+	if isImplied && strings.HasPrefix(resource, "group:") {
+		return g.allowsGroup(action, resource)
 	}
-	via, ok := implied[action]
-	if !ok {
-		return false
-	}
-	if g.matches(via, resource) {
-		return true
-	}
-	// A consumer group belongs to a stream: what is granted on the stream holds
-	// for each of its groups.
-	stream, ok := streamOfGroup(resource)
-	return ok && (g.matches(action, stream) || g.matches(via, stream))
+	return g.matches(action, resource) || isImplied && g.matches(via, resource)
 }
 
 func (g grants) matches(action Action, resource string) bool {
-	return slices.ContainsFunc(g[action], func(p pattern) bool { return p.match(resource) })
-}
-
-// streamOfGroup turns group:tenant/namespace/stream/group into the name of the
-// group's stream.
-func streamOfGroup(resource string) (string, bool) {
-	rest, ok := strings.CutPrefix(resource, "group:")
-	if !ok {
-		return "", false
-	}
-	parts := strings.SplitN(rest, "/", 4)
-	if len(parts) < 4 {
-		return "", false
-	}
-	return StreamResource(parts[0], parts[1], parts[2]), true
+	return slices.ContainsFunc(g[action], func(p grant) bool { return p.match(resource) })
 }
 
 // pattern is a resource pattern cut at its stars: the resource must begin with

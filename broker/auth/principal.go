@@ -32,7 +32,14 @@ func (p *Principal) Allows(action Action, resource string) bool {
 	return p != nil && p.grants.allows(action, resource)
 }
 
-// AllowsStream is Allows for a stream, with the check of the tenant in front.
+// AllowsStream is Allows for a stream, with the check of the tenant in front. For a cache action, it
+// decides for the whole cache of that name.
 func (p *Principal) AllowsStream(action Action, tenant, namespace, stream string) bool {
-	return p != nil && p.Tenant == tenant && p.grants.allows(action, StreamResource(tenant, namespace, stream))
+	if p == nil || p.Tenant != tenant {
+		return false
+	}
+	if action.OnCache() {
+		return p.grants.allowsKey(action, CacheResource(tenant, namespace, stream), "", true)
+	}
+	return p.grants.allows(action, StreamResource(tenant, namespace, stream))
 }

@@ -59,9 +59,13 @@ func (o objectName) possible() bool {
 	return o.namespace != "" && o.name != "" && len(o.namespace) <= maxName && len(o.name) <= maxName
 }
 
-// object is the FelixStream that stands for a stream.
-func (a *Authenticator) object(ctx context.Context, s auth.Stream) (o objectName, err error) {
-	if o.namespace, o.name, err = a.cfg.Object(ctx, s.Tenant, s.Namespace, s.Name); err != nil {
+// object returns the FelixStream of a stream, or the FelixCache of a cache.
+func (a *Authenticator) object(ctx context.Context, resource string, s auth.Stream) (o objectName, err error) {
+	find := a.cfg.Object
+	if resource == cacheResource {
+		find = a.cfg.CacheObject
+	}
+	if o.namespace, o.name, err = find(ctx, s.Tenant, s.Namespace, s.Name); err != nil {
 		return objectName{}, undecided(ctx, "permission", err)
 	}
 	return o, nil
@@ -76,15 +80,23 @@ type authorizer struct {
 // verbOf is the verb that an action needs; empty: none grants it.
 func verbOf(action auth.Action) string {
 	switch action {
-	case auth.StreamPublish:
+	case auth.StreamPublish, auth.CacheWrite:
 		return verbPublish
-	case auth.StreamSubscribe, auth.GroupConsume:
+	case auth.StreamSubscribe, auth.GroupConsume, auth.CacheRead:
 		return verbSubscribe
-	case auth.StreamManage, auth.GroupManage:
+	case auth.StreamManage, auth.GroupManage, auth.StreamTrim, auth.CacheManage:
 		return verbManage
-	case auth.CacheRead, auth.CacheWrite, auth.CacheManage, auth.NamespaceManage, auth.TenantManage:
+	case auth.NodeView, auth.NamespaceManage, auth.TenantManage:
 	}
 	return ""
+}
+
+// resourceOf returns the Kubernetes resource on which an action is granted.
+func resourceOf(action auth.Action) string {
+	if action.OnCache() {
+		return cacheResource
+	}
+	return streamResource
 }
 
 // JudgeStream implements auth.Judge.
@@ -93,11 +105,11 @@ func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth
 	if verb == "" {
 		return auth.Decision{}, nil
 	}
-	o, err := j.a.object(ctx, s)
+	o, err := j.a.object(ctx, resourceOf(action), s)
 	if err != nil || !o.possible() {
 		return auth.Decision{}, err
 	}
-	return j.a.decide(ctx, j.u, verb, streamResource, o.namespace, o.name)
+	return j.a.decide(ctx, j.u, verb, resourceOf(action), o.namespace, o.name)
 }
 
 // JudgeCluster implements auth.Judge: who may get the FelixBroker may look.

@@ -63,7 +63,7 @@ func TestDecide(t *testing.T) {
 		}
 	})
 	p := w.principal(w.userToken(app), "shop")
-	for _, allowed := range []string{"publish shop/orders", "subscribe shop/orders", "manage shop/orders", "publish team/their-name"} {
+	for _, allowed := range []string{"publish shop/orders", "subscribe shop/orders", "manage shop/orders", "publish team/their-name", "publish shop/orders cache"} {
 		w.api.allowed[app+" "+allowed] = true
 	}
 	long := strings.Repeat("x", 300)
@@ -78,7 +78,9 @@ func TestDecide(t *testing.T) {
 		{auth.GroupConsume, orders, true},
 		{auth.GroupManage, orders, true},
 		{auth.TenantManage, orders, false},
+		{auth.StreamTrim, orders, true},
 		{auth.CacheRead, orders, false},
+		{auth.CacheWrite, orders, true},
 		{auth.Action("made.up"), orders, false},
 		{auth.StreamPublish, auth.Stream{Tenant: "shop", Namespace: "default", Name: "owned"}, true},
 		{auth.StreamSubscribe, auth.Stream{Tenant: "shop", Namespace: "default", Name: "owned"}, false},
@@ -102,6 +104,7 @@ func TestDecide(t *testing.T) {
 	}
 	want := []string{
 		app + " publish shop/orders", app + " subscribe shop/orders", app + " manage shop/orders",
+		app + " subscribe shop/orders cache", app + " publish shop/orders cache",
 		app + " publish team/their-name", app + " subscribe team/their-name", app + " publish other/orders",
 	}
 	if d := cmp.Diff(want, w.api.access); d != "" {

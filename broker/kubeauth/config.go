@@ -30,6 +30,8 @@ type Config struct {
 	// says that it is not known, and nothing is decided then. Nil: the object is named
 	// like the stream, in the namespace that is named like the tenant.
 	Object func(ctx context.Context, tenant, namespace, stream string) (objectNamespace, object string, err error)
+	// CacheObject is Object for the FelixCache of a cache, with the same default.
+	CacheObject func(ctx context.Context, tenant, namespace, cache string) (objectNamespace, object string, err error)
 	// BrokerNamespace and Broker name the FelixBroker that permissions on the cluster
 	// are looked up on. Empty: nobody has any.
 	BrokerNamespace, Broker string
@@ -93,8 +95,12 @@ func (c *Config) setDefaults() {
 	or(&c.MaxDecisions, 16384)
 	or(&c.MaxAsking, 32)
 	or(&c.MaxWaiting, 2048)
+	sameName := func(_ context.Context, tenant, _, name string) (string, string, error) { return tenant, name, nil }
 	if c.Object == nil {
-		c.Object = func(_ context.Context, tenant, _, stream string) (string, string, error) { return tenant, stream, nil }
+		c.Object = sameName
+	}
+	if c.CacheObject == nil {
+		c.CacheObject = sameName
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -79,6 +79,9 @@ func (f *fakeReviews) Access(ctx context.Context, spec authorizationv1.SubjectAc
 	defer f.mu.Unlock()
 	r := spec.ResourceAttributes
 	key := fmt.Sprintf("%s %s %s/%s", spec.User, r.Verb, r.Namespace, r.Name)
+	if r.Resource == cacheResource {
+		key += " cache"
+	}
 	f.access = append(f.access, key)
 	if r.Group != group || spec.UID != "uid of "+spec.User || len(spec.Groups) != 1 || len(spec.Extra) != 2 {
 		return authorizationv1.SubjectAccessReviewStatus{}, fmt.Errorf("wrong question: %+v", spec)

@@ -20,7 +20,7 @@ const (
 // once; who may not, for each object.
 func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all []auth.Stream) ([]bool, error) {
 	may := make([]bool, len(all))
-	verb := verbOf(action)
+	verb, resource := verbOf(action), resourceOf(action)
 	if verb == "" {
 		return may, nil
 	}
@@ -28,7 +28,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 	everywhere := make(map[string]bool)
 	for i, s := range all {
 		var err error
-		if objects[i], err = j.a.object(ctx, s); err != nil {
+		if objects[i], err = j.a.object(ctx, resource, s); err != nil {
 			return nil, err
 		}
 		if objects[i].possible() {
@@ -36,7 +36,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 		}
 	}
 	for namespace := range everywhere {
-		d, err := j.a.decide(ctx, j.u, verb, streamResource, namespace, "")
+		d, err := j.a.decide(ctx, j.u, verb, resource, namespace, "")
 		if err != nil {
 			return nil, err
 		}
@@ -51,7 +51,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 	if len(single) > maxSingle {
 		return nil, auth.ErrTooManyStreams
 	}
-	if err := j.ask(ctx, verb, single); err != nil {
+	if err := j.ask(ctx, verb, resource, single); err != nil {
 		return nil, err
 	}
 	for i, o := range objects {
@@ -65,12 +65,12 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 }
 
 // ask fills in what is allowed of single objects.
-func (j *authorizer) ask(ctx context.Context, verb string, single map[objectName]*bool) error {
+func (j *authorizer) ask(ctx context.Context, verb, resource string, single map[objectName]*bool) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce)
 	for o, allowed := range single {
 		g.Go(func() error {
-			d, err := j.a.decide(ctx, j.u, verb, streamResource, o.namespace, o.name)
+			d, err := j.a.decide(ctx, j.u, verb, resource, o.namespace, o.name)
 			*allowed = d.Allowed
 			return err
 		})

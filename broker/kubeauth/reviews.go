@@ -17,6 +17,7 @@ type Reviews interface {
 // What permissions are about.
 const (
 	group          = "felix.dev"
+	cacheResource  = "felixcaches"
 	streamResource = "felixstreams"
 	brokerResource = "felixbrokers"
 

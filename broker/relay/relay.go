@@ -27,7 +27,7 @@ type Relay struct {
 	closed    bool                     // guarded by mu: nothing is opened any more
 	upstreams map[string]*upstream     // guarded by mu; by tenant
 	streams   map[stream.Name]*opening // guarded by mu
-	tenants   map[string]int           // guarded by mu; how many of streams are whose
+	tenants   map[string]int           // guarded by mu; open streams and forwarded requests by tenant
 	known     map[stream.Name]*lookup  // guarded by mu; of open streams and others
 	asking    int                      // guarded by mu; questions under way
 	askingOf  map[string]int           // guarded by mu; the same by tenant

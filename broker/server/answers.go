@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -130,7 +131,28 @@ func (a *answers) settled() {
 }
 
 // send writes an answer that was not reserved for and waits until QUIC has it.
-func (a *answers) send(m wire.Message) error {
+func (a *answers) send(m wire.Message) error { return a.sendFrame(wire.AppendMessage(nil, m)) }
+
+// queue copies a response that was not reserved for, and does not wait.
+func (a *answers) queue(frame []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.err != nil {
+		return
+	}
+	a.pending = append(a.pending, frame...)
+	a.appended++
+	if !a.flushing {
+		a.flushing = true
+		go func() {
+			runtime.Gosched() // lets the requests that completed together share one write
+			a.writeOut()
+		}()
+	}
+}
+
+// sendFrame is send for an encoded frame.
+func (a *answers) sendFrame(frame []byte) error {
 	if a == nil {
 		return nil
 	}
@@ -139,7 +161,7 @@ func (a *answers) send(m wire.Message) error {
 	if a.err != nil {
 		return a.err
 	}
-	a.pending = wire.AppendMessage(a.pending, m)
+	a.pending = append(a.pending, frame...)
 	a.appended++
 	mine := a.appended
 	if !a.flushing {

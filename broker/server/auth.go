@@ -41,7 +41,7 @@ func (s *session) authenticate(m *wire.Auth) error {
 		s.answer(&wire.OK{})
 		return nil
 	}
-	ok := &wire.AuthOK{ServerFlags: s.srv.flags(), ServerFeatures: serverFeatures, ServerFeaturesHi: s.srv.featuresHi() & s.offer.FeaturesHi}
+	ok := &wire.AuthOK{ServerFlags: s.srv.flags(), ServerFeatures: serverFeatures | handlers.features, ServerFeaturesHi: s.srv.featuresHi() & s.offer.FeaturesHi}
 	if ok.ServerFeaturesHi != 0 {
 		ok.ServerFeatures |= wire.FeatureExtended
 	}

@@ -101,6 +101,9 @@ type Config struct {
 	Proxy Proxy
 	// AlwaysProxy uses Proxy for all clients that cannot request it, and sends them no broker addresses (false).
 	AlwaysProxy bool
+	// Forward sends a shard request to its leader, or upstream from a relay. An error is a *stream.Error. If Forward is
+	// nil, clients are always redirected.
+	Forward func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
 
 	// MaxConnections counts connections, handshakes included (8192), and
 	// MaxConnectionsPerAddress those of one IPv4 address or IPv6 /64 (half of

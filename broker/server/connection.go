@@ -47,6 +47,11 @@ type connection struct {
 	arriving *budget       // large frames on their way
 	path     udp.PathWatch // of whoever runs Server.watchPaths
 
+	// order ranks connections by age, also across brokers as far as their clocks agree.
+	order       uint64
+	requests    requestBudgets
+	multiplexed atomic.Int32 // streams
+
 	authenticated chan struct{} // closed when the first stream has
 	authOnce      sync.Once
 	// unauthenticated has a token for each stream that is read before that, and early
@@ -70,6 +75,8 @@ type connection struct {
 func newConnection(s *Server, link transport.Conn) *connection {
 	return &connection{
 		srv: s, link: link, ctx: link.Context(), id: s.connections.Add(1), remote: link.RemoteAddr().String(),
+		order:           uint64(time.Now().UnixNano()),
+		requests:        newRequestBudgets(requestBytes / 4),
 		ingress:         newBudget(s.cfg.ConnectionIngressBytes),
 		arriving:        newBudget(s.cfg.ConnectionIngressBytes),
 		authenticated:   make(chan struct{}),

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"fmt"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -11,23 +10,22 @@ import (
 // sendElsewhere answers a request for a shard that another broker serves, or nobody.
 // Only somebody who is known, with an address, is named: a client goes there and does
 // not come back.
-func (s *session) sendElsewhere(e *stream.Elsewhere) {
+func (s *session) sendElsewhere(e *stream.Elsewhere) { s.answer(s.redirect(e)) }
+
+func (s *session) redirect(e *stream.Elsewhere) wire.Message {
 	switch {
 	case e.Lost:
-		s.refuseRequest(stream.LostShardError())
+		return errorMessage(stream.LostShardError(), s.codes())
 	case e.Addr == "" || s.alwaysProxied():
-		s.refuseRequest(&stream.Error{
-			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reasonOf(e),
-			Message: "no broker serves the shard at the moment",
-		})
+		return errorMessage(noLeader(reasonOf(e)), s.codes())
 	case s.offer.Features.Has(wire.FeatureRedirect):
-		s.answer(&wire.NotLeader{NodeID: e.NodeID, Addr: s.addrOf(e.NodeID, e.Addr), Generation: e.Generation})
-	default:
-		s.refuseRequest(&stream.Error{
-			Code: wire.CodeNotLeader, Retry: wire.RetryRedirect,
-			Message: fmt.Sprintf("the shard is served by broker %s at %s", e.NodeID, e.Addr),
-		})
+		return &wire.NotLeader{NodeID: e.NodeID, Addr: s.addrOf(e.NodeID, e.Addr), Generation: e.Generation}
 	}
+	return errorMessage(refuse(wire.CodeNotLeader, "the shard is served by broker %s at %s", e.NodeID, e.Addr), s.codes())
+}
+
+func noLeader(reason string) *stream.Error {
+	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reason, Message: "no broker serves the shard at the moment"}
 }
 
 // gone says where a shard is that would not take a subscription because it does not

@@ -96,7 +96,7 @@ func TestClusterIsAdvertised(t *testing.T) {
 		k := start(t, func(c *Config) { c.Cluster = cluster }).dial().open()
 		flags := allFlags
 		k.send(&wire.Auth{TenantID: testTenant, Token: "good", ClientFlags: &flags, ClientFeatures: allFeatures})
-		want := &wire.AuthOK{ServerFlags: 7807 | wire.IdempotentFlags, ServerFeatures: wire.ClusterFeatures | wire.IdempotentFeatures}
+		want := &wire.AuthOK{ServerFlags: 7807 | wire.IdempotentFlags, ServerFeatures: serverFeatures | handlers.features}
 		if cluster {
 			want.ServerFlags = 7935 | wire.IdempotentFlags
 		}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -152,7 +153,24 @@ func authStream(n stream.Name) auth.Stream {
 
 // decide says whether the session's principal may do action on a stream of its tenant.
 func (s *session) decide(action auth.Action, name stream.Name) (auth.Decision, *stream.Error) {
-	if name.Tenant != s.principal.Tenant {
+	return s.authorize(action, wire.Target{Tenant: name.Tenant, Namespace: name.Namespace, Name: name.Stream}, false)
+}
+
+// decideTarget decides for a stream, a group or a cache key. With prefix, the key stands for all keys that begin with it.
+func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t *wire.Target, prefix bool) (auth.Decision, error) {
+	object := auth.Stream{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name}
+	switch {
+	case t.Cache:
+		return p.DecideCache(ctx, action, object, t.Key, prefix)
+	case t.Group != "":
+		return p.DecideGroup(ctx, action, object, t.Group)
+	}
+	return p.Decide(ctx, action, object)
+}
+
+// authorize is decideTarget for the session's principal. It returns an error unless the action is allowed.
+func (s *session) authorize(action auth.Action, t wire.Target, prefix bool) (auth.Decision, *stream.Error) {
+	if t.Tenant != s.principal.Tenant {
 		return auth.Decision{}, forbiddenTenant()
 	}
 	ctx := s.conn.ctx
@@ -164,7 +182,7 @@ func (s *session) decide(action auth.Action, name stream.Name) (auth.Decision, *
 		ctx, cancel = context.WithTimeout(ctx, grantRefreshTimeout)
 		defer cancel()
 	}
-	d, err := s.principal.Decide(ctx, action, authStream(name))
+	d, err := decideTarget(ctx, s.principal, action, &t, prefix)
 	switch {
 	case err != nil:
 		if own, ok := errors.AsType[*stream.Error](err); ok { // of this stream, not of who decides
@@ -173,9 +191,20 @@ func (s *session) decide(action auth.Action, name stream.Name) (auth.Decision, *
 		s.undecided = time.Now().Add(undecidedFor)
 		return d, undecided()
 	case !d.Allowed:
-		return d, refuse(wire.CodeForbidden, "%s on %s is not granted", action, name)
+		return d, refuse(wire.CodeForbidden, "%s on %s is not granted", action, describeTarget(&t))
 	}
 	return d, s.joinTenant()
+}
+
+func describeTarget(t *wire.Target) string {
+	name := t.Tenant + "/" + t.Namespace + "/" + t.Name
+	switch {
+	case t.Cache:
+		return fmt.Sprintf("key %q of cache %s", clip(t.Key, 64), name)
+	case t.Group != "":
+		return fmt.Sprintf("group %q of stream %s", clip(t.Group, 64), name)
+	}
+	return name
 }
 
 // undecided refuses what nobody has decided: nothing was written, and another broker,

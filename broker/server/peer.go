@@ -13,7 +13,7 @@ import (
 // which replication needs.
 const maxPeerConnections = 256
 
-// peerBroker is a broker of this cluster that proxies subscriptions.
+// peerBroker is a broker of this cluster that proxies subscriptions and shard requests.
 type peerBroker struct {
 	node string
 	// usage has no limits, because the proxying broker applies the tenant's limits to its own clients.
@@ -21,7 +21,7 @@ type peerBroker struct {
 }
 
 // ServePeer serves another broker's Proxy, and returns once conn is closed. The caller must have authenticated node
-// as a member of the cluster: the connection may subscribe to any stream without a token.
+// as a member of the cluster: the connection may use any stream or cache without a token.
 func (s *Server) ServePeer(ctx context.Context, conn net.Conn, node string) {
 	defer s.peerConnections.Add(-1)
 	if s.peerConnections.Add(1) > maxPeerConnections {
@@ -35,7 +35,7 @@ func (s *Server) ServePeer(ctx context.Context, conn net.Conn, node string) {
 		return
 	}
 	c := newConnection(s, link)
-	c.peer = &peerBroker{node: node, usage: &tenant{name: node, partial: newFrameBudgets(s.cfg.PartialFrameBytes / 2)}}
+	c.peer = &peerBroker{node: node, usage: s.newTenant(node, TenantLimit{})}
 	select {
 	case s.peers <- c:
 	case <-s.closing:
@@ -56,10 +56,13 @@ func (s *Server) acceptPeers() {
 	}
 }
 
-// verify returns the principal of a token, or a read-only one for another broker.
+// peerPermissions cover the requests that another broker forwards after authorizing its client.
+var peerPermissions = []string{"stream.subscribe:*", "stream.publish:*", "stream.manage:*", "cache.read:*", "cache.write:*"}
+
+// verify returns the principal of a token, or of another broker.
 func (c *connection) verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
 	if c.peer != nil {
-		return auth.NewPrincipal("broker:"+c.peer.node, tenant, []string{string(auth.StreamSubscribe) + ":*"}), nil
+		return auth.NewPrincipal("broker:"+c.peer.node, tenant, peerPermissions), nil
 	}
 	return c.srv.cfg.Auth.Verify(ctx, tenant, token)
 }

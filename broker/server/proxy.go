@@ -19,9 +19,9 @@ type Proxy interface {
 // featuresHi returns the second feature word of this broker.
 func (s *Server) featuresHi() wire.FeaturesHi {
 	if s.cfg.Proxy != nil {
-		return serverFeaturesHi | wire.FeatureHiProxy
+		return serverFeaturesHi | handlers.featuresHi | wire.FeatureHiProxy
 	}
-	return serverFeaturesHi
+	return serverFeaturesHi | handlers.featuresHi
 }
 
 // alwaysProxied reports whether the client must stay at the address that it connected to.

@@ -112,3 +112,7 @@ func clip(s string, most int) string {
 	}
 	return s[:most] + "..."
 }
+
+func cursorError(e *stream.CursorError) *wire.SubscribeCursorError {
+	return &wire.SubscribeCursorError{Reason: string(e.Reason), Requested: e.Requested, Available: e.Available}
+}

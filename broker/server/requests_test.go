@@ -46,21 +46,17 @@ func TestUnservedRequests(t *testing.T) {
 	raw := func(json string) []byte { return append(wire.AppendHeader(nil, 0, len(json)), json...) }
 
 	k := c.authed()
-	k.write(raw(`{"type":"group_poll","request_id":7,"tenant_id":"t1"}`))
-	k.want(&wire.Unsupported{RequestType: "group_poll", RequestID: new(uint64(7))})
+	k.write(raw(`{"type":"future_request","request_id":7,"tenant_id":"t1"}`))
+	k.want(&wire.Unsupported{RequestType: "future_request", RequestID: new(uint64(7))})
 	k.send(&wire.Extension{Name: "x-test", RequestID: new(uint64(8))})
 	k.want(&wire.Unsupported{RequestType: "extension", Extension: "x-test", RequestID: new(uint64(8))})
-	k.write(raw(`{"type":"cache_get","key":"k"}`))
-	k.want(&wire.Unsupported{RequestType: "cache_get"})
+	k.write(raw(`{"type":"future_request","key":"k"}`))
+	k.want(&wire.Unsupported{RequestType: "future_request"})
 	k.alive()
 
-	// To a client that cannot read that an unknown request is the end, but for the
-	// cache requests that it sends to any broker.
+	// To a client that cannot read that an unknown request is the end.
 	old := c.authedAs("good", allFlags, allFeatures&^wire.FeatureUnsupported)
-	old.write(raw(`{"type":"cache_get","key":"k"}`))
-	old.wantError(wire.CodeInvalidRequest)
-	old.alive()
-	old.write(raw(`{"type":"group_poll","request_id":7}`))
+	old.write(raw(`{"type":"future_request","request_id":7}`))
 	old.wantError(wire.CodeInvalidRequest)
 	old.wantEnd()
 }

@@ -66,6 +66,11 @@ type Server struct {
 	partial         partialFrames
 	fixed           fixedSubscriptions
 
+	requests    requestBudgets
+	idleWorkers atomic.Int64
+	polls       context.Context // ends long polls when the shutdown begins
+	endPolls    context.CancelFunc
+
 	peers           chan *connection // from ServePeer
 	peerConnections atomic.Int64
 
@@ -113,6 +118,8 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s.network = s.socket.network
+	s.requests = newRequestBudgets(requestBytes)
+	s.polls, s.endPolls = context.WithCancel(context.WithoutCancel(ctx))
 	for _, l := range s.socket.listeners {
 		s.tasks.Go(func() { s.accept(l) })
 	}
@@ -221,12 +228,13 @@ func (s *Server) Drain(ctx context.Context) error {
 	if !s.draining.Swap(true) {
 		s.socket.stopAccepting()
 	}
+	s.endPolls()
 	if !poll(ctx, s.ingress.idle) {
 		return fmt.Errorf("server: %d publishes left unacknowledged: %w", s.owed.Load(), context.Cause(ctx))
 	}
 	ctx, cancel := context.WithTimeout(ctx, answersEnd)
 	defer cancel()
-	if !poll(ctx, func() bool { return s.owed.Load() == 0 }) {
+	if !poll(ctx, func() bool { return s.owed.Load() == 0 && s.requests.requests.idle() }) {
 		s.log.Warn("clients did not read all publish acknowledgements", slog.Int64("answers", s.owed.Load()))
 	}
 	return nil
@@ -254,6 +262,7 @@ func poll(ctx context.Context, done func() bool) bool {
 func (s *Server) Close(ctx context.Context) {
 	s.once.Do(func() {
 		s.draining.Store(true)
+		s.endPolls()
 		s.socket.stopAccepting()
 		conns := s.open()
 		readers, cancel := context.WithTimeout(ctx, readersEnd)

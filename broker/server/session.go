@@ -49,6 +49,7 @@ type session struct {
 	cachedGrants map[stream.Name]*cachedGrant // to publish; nil without an external authorizer
 	undecided    time.Time                    // until then no authorizer is asked
 	waitBudget   waitBudget
+	messageBytes uint32 // of the request being admitted
 
 	home            *tenant // that the principal belongs to; nil until authenticated
 	tenant          *tenant // that the principal works in; nil until a request is authorized
@@ -215,15 +216,29 @@ func (s *session) request(m wire.Message) error {
 	case *wire.Extension, *wire.Unknown:
 		return s.unsupported(m)
 	}
+	if serve := handlers.session[m.MessageType()]; serve != nil {
+		return serve(s, m)
+	}
 	return fatal(wire.CodeInvalidRequest, "clients must not send %s", m.MessageType())
 }
 
-func (s *session) readMessage(h wire.Header) (wire.Message, error) {
+func (s *session) readMessage(h wire.Header) (m wire.Message, malformed error) {
+	if err := s.readRequest(h, func(payload []byte) { m, malformed = wire.DecodeMessage(payload) }); err != nil {
+		return nil, err
+	}
+	if malformed != nil {
+		return nil, fatal(wire.CodeInvalidRequest, "%v", malformed)
+	}
+	return m, nil
+}
+
+// readRequest reads a payload within the memory limits and lends it to decode.
+func (s *session) readRequest(h wire.Header, decode func(payload []byte)) error {
 	if h.Length > smallMessage {
 		cost := frameCost(h.Length)
 		forever := waitBudget{gone: s.conn.ctx.Done()}
 		if !s.conn.arriving.acquire(cost, &forever) {
-			return nil, context.Cause(s.conn.ctx)
+			return context.Cause(s.conn.ctx)
 		}
 		defer s.conn.arriving.release(cost)
 	}
@@ -231,16 +246,13 @@ func (s *session) readMessage(h wire.Header) (wire.Message, error) {
 	buf, err := s.readPayload(h)
 	defer buf.Give()
 	if errors.Is(err, errNoFrameMemory) { // the request id is in the unread payload
-		return nil, &fatalError{s.overloaded(metrics.ShedPartialFrames)}
+		return &fatalError{s.overloaded(metrics.ShedPartialFrames)}
 	}
-	if err != nil {
-		return nil, err
+	if err == nil {
+		s.messageBytes = h.Length
+		decode(buf.B)
 	}
-	m, err := wire.DecodeMessage(buf.B)
-	if err != nil {
-		return nil, fatal(wire.CodeInvalidRequest, "%v", err)
-	}
-	return m, nil
+	return err
 }
 
 // answer writes the answer to a request. A client that is done with the stream

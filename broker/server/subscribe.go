@@ -124,7 +124,7 @@ func subscribedPlace(m *wire.Subscribe, st *stream.Stream) (stream.Place, *strea
 	i := subscribedShard(m)
 	place, ok := st.Place(i)
 	if !ok {
-		return nil, refuse(wire.CodeInvalidRequest, "there is no shard %d: the stream has %d", i, len(st.Places()))
+		return nil, noSuchShard(i, st)
 	}
 	return place, nil
 }
@@ -153,9 +153,7 @@ func (s *session) refuseSubscribe(p stream.Place, err error) {
 		return
 	}
 	if cursor, ok := errors.AsType[*stream.CursorError](err); ok {
-		s.answer(&wire.SubscribeCursorError{
-			Reason: string(cursor.Reason), Requested: cursor.Requested, Available: cursor.Available,
-		})
+		s.answer(cursorError(cursor))
 		return
 	}
 	s.refuseRequest(asRefusal(err))

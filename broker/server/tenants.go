@@ -25,11 +25,16 @@ type tenant struct {
 	name        string
 	limit       TenantLimit
 	partial     frameBudgets
+	requests    requestBudgets
 	connections int // guarded by tenants.mu
 
 	mu            sync.Mutex
 	subscriptions int
 	rate          byteRate
+}
+
+func (s *Server) newTenant(name string, limit TenantLimit) *tenant {
+	return &tenant{name: name, limit: limit, partial: newFrameBudgets(s.cfg.PartialFrameBytes / 2), requests: newRequestBudgets(requestBytes / 2)}
 }
 
 // tenants tracks the tenants that have connections or have recently published.
@@ -61,7 +66,7 @@ func (ts *tenants) join(c *connection, name string) (*tenant, bool) {
 		} else if len(ts.byName) >= keepTenants {
 			maps.DeleteFunc(ts.byName, func(_ string, t *tenant) bool { return t.idle() })
 		}
-		t = &tenant{name: name, limit: c.srv.cfg.TenantLimits.of(name), partial: newFrameBudgets(c.srv.cfg.PartialFrameBytes / 2)}
+		t = c.srv.newTenant(name, c.srv.cfg.TenantLimits.of(name))
 		ts.byName[name] = t
 	}
 	if slices.Contains(c.tenants, t) {

@@ -22,6 +22,11 @@ const (
 	CodeInternal         Code = 13
 	CodeStorage          Code = 14
 	CodeStaleClaim       Code = 15
+
+	CodeRevoked           Code = 16
+	CodeStaleWidth        Code = 17
+	CodeFeatureNotEnabled Code = 18
+	CodeStreamHasCommits  Code = 19
 )
 
 // codes is indexed by Code.
@@ -44,6 +49,11 @@ var codes = [...]struct {
 	CodeInternal:         {"internal", RetryOutcomeUnknown},
 	CodeStorage:          {"storage", RetryOutcomeUnknown},
 	CodeStaleClaim:       {"stale_claim", RetryNow},
+
+	CodeRevoked:           {"revoked", RetryFatal},
+	CodeStaleWidth:        {"stale_width", RetryNow},
+	CodeFeatureNotEnabled: {"feature_not_enabled", RetryFatal},
+	CodeStreamHasCommits:  {"stream_has_commits", RetryFatal},
 }
 
 func (c Code) known() bool { return c > 0 && int(c) < len(codes) }

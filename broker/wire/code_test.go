@@ -10,6 +10,7 @@ func TestCodes(t *testing.T) {
 		9: {"unacknowledged", "outcome_unknown"}, 10: {"overloaded", "retry_after"}, 11: {"limit_exceeded", "fatal"},
 		12: {"draining", "retry"}, 13: {"internal", "outcome_unknown"}, 14: {"storage", "outcome_unknown"},
 		15: {"stale_claim", "retry"},
+		16: {"revoked", "fatal"}, 17: {"stale_width", "retry"}, 18: {"feature_not_enabled", "fatal"}, 19: {"stream_has_commits", "fatal"},
 	}
 	for c, w := range want {
 		if c.String() != w.name || c.DefaultRetry().String() != w.retry {
@@ -22,7 +23,7 @@ func TestCodes(t *testing.T) {
 			t.Errorf("ParseRetry(%q) = %d", w.retry, got)
 		}
 	}
-	for _, name := range []string{"", "revoked"} {
+	for _, name := range []string{"", "future_code"} {
 		if c, ok := ParseCode(name); ok {
 			t.Errorf("ParseCode(%q) = %d", name, c)
 		}
@@ -30,7 +31,7 @@ func TestCodes(t *testing.T) {
 			t.Errorf("ParseRetry(%q) = %v", name, r)
 		}
 	}
-	for _, c := range []Code{0, 16, 65535} {
+	for _, c := range []Code{0, 20, 65535} {
 		if c.DefaultRetry() != RetryFatal {
 			t.Errorf("code %d retries", c)
 		}

@@ -52,6 +52,9 @@ const (
 	FeatureHiStreamDeleted FeaturesHi = 0x2
 	FeatureHiPublishWidth  FeaturesHi = 0x4
 	FeatureHiExplicitShard FeaturesHi = 0x8
+	FeatureHiHeadTrim      FeaturesHi = 0x10
+	// FeatureHiMultiplex enables Multiplex. It is an extension of this broker.
+	FeatureHiMultiplex FeaturesHi = 0x0800_0000
 	// FeatureHiResharding enables PinShards and ShardsChanged. It is an extension of this broker, so it uses a bit far
 	// from those that the protocol assigns.
 	FeatureHiResharding FeaturesHi = 0x4000_0000

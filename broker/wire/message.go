@@ -15,14 +15,14 @@ import (
 // In the structs, a field without omitempty or omitzero must be there when the
 // message is decoded (absent and null are the same); a pointer, or a slice
 // marked omitzero, tells "absent" from "zero"; the other optional fields mean
-// the same absent and zero.
+// the same absent and zero. A field tagged wire:"nullable" is always written and may be null.
 type Message interface {
 	// MessageType is the value of the "type" field.
 	MessageType() string
 }
 
-// Unknown is a message of a type that is not implemented here, the cache and
-// consumer group ones among them. The stream can go on: answer UnsupportedFor.
+// Unknown is a message of a type that is not implemented here. The stream can
+// continue: respond with UnsupportedFor.
 type Unknown struct {
 	Type      string  `json:"-"`
 	RequestID *uint64 `json:"request_id,omitempty"` // if it had a numeric one
@@ -49,7 +49,10 @@ type listShape struct {
 	element objectShape
 }
 
-var messageKinds = kindsOf(
+// messageKinds is written only during package initialization.
+var messageKinds = map[string]messageKind{}
+
+var _ = register(
 	func() Message { return new(Auth) },
 	func() Message { return new(OK) },
 	func() Message { return new(AuthOK) },
@@ -85,12 +88,20 @@ var messageKinds = kindsOf(
 	func() Message { return new(ShardOwnersView) },
 )
 
-func kindsOf(news ...func() Message) map[string]messageKind {
-	kinds := make(map[string]messageKind, len(news))
+// register adds message types. Call it from a package-level variable declaration.
+func register(news ...func() Message) struct{} {
 	for _, n := range news {
-		kinds[n().MessageType()] = messageKind{new: n, fields: shapeOf(reflect.TypeOf(n()).Elem())}
+		messageKinds[n().MessageType()] = messageKind{new: n, fields: shapeOf(reflect.TypeOf(n()).Elem())}
 	}
-	return kinds
+	return struct{}{}
+}
+
+// NewMessage returns an empty message of a type, or nil if the type is unknown.
+func NewMessage(messageType string) Message {
+	if kind, ok := messageKinds[messageType]; ok {
+		return kind.new()
+	}
+	return nil
 }
 
 // shapeOf takes the required fields of a struct from its tags.
@@ -98,7 +109,12 @@ func shapeOf(t reflect.Type) objectShape {
 	var s objectShape
 	for f := range t.Fields() {
 		name, opts, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if opts == "" {
+		if f.Anonymous && name == "" {
+			embedded := shapeOf(f.Type)
+			s.required, s.lists = append(s.required, embedded.required...), append(s.lists, embedded.lists...)
+			continue
+		}
+		if opts == "" && f.Tag.Get("wire") != "nullable" {
 			s.required = append(s.required, name)
 		}
 		if f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct {

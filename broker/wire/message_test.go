@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -74,6 +75,16 @@ func roundTrip(t *testing.T, m Message) Message {
 	return got
 }
 
+// examples adds to messages. Call it from a package-level variable declaration.
+func examples(all ...Message) struct{} {
+	for _, m := range all {
+		messages[m.MessageType()] = m
+	}
+	return struct{}{}
+}
+
+var _ = examples(&CacheOK{RequestID: bigID}, &Multiplex{}, &ShardRedirect{Addr: "b:5000", Shards: 3, Routing: RoutingJump})
+
 func TestEveryMessage(t *testing.T) {
 	for typ := range messageKinds {
 		m, ok := messages[typ]
@@ -87,7 +98,13 @@ func TestEveryMessage(t *testing.T) {
 		// At its emptiest: what is nil is empty on the wire, never null.
 		empty := messageKinds[typ].new()
 		frame := AppendMessage(nil, empty)
-		if typ != "extension" && strings.Contains(string(frame), "null") {
+		nullable := 0
+		for f := range reflect.TypeOf(empty).Elem().Fields() {
+			if f.Tag.Get("wire") == "nullable" {
+				nullable++
+			}
+		}
+		if typ != "extension" && strings.Count(string(frame), "null") != nullable {
 			t.Errorf("%s: %s", typ, frame[HeaderLen:])
 		}
 		roundTrip(t, empty)
@@ -139,13 +156,13 @@ func TestDecodeMessageForms(t *testing.T) {
 		"a key twice":            {`{"type":"producer_init","request_id":1,"request_id":2}`, &ProducerInit{RequestID: 2}},
 		"escaped key":            {`{"t\u0079pe":"producer_init","request\u005fid":2}`, &ProducerInit{RequestID: 2}},
 		"modulo by name":         {`{"type":"stream_shards_view","shards":2,"request_id":1,"routing":"modulo"}`, &StreamShardsView{Shards: 2, RequestID: 1}},
-		"unknown":                {`{"type":"cache_watch","request_id":18446744073709551615}`, &Unknown{Type: "cache_watch", RequestID: new(bigID)}},
+		"unknown":                {`{"type":"future_request","request_id":18446744073709551615}`, &Unknown{Type: "future_request", RequestID: new(bigID)}},
 		"unknown, no id":         {`{"type":"x"}`, &Unknown{Type: "x"}},
 		"unknown, null id":       {`{"type":"x","request_id":null}`, &Unknown{Type: "x"}},
 		"unknown, text id":       {`{"type":"x","request_id":"1"}`, &Unknown{Type: "x"}},
 		"unknown, negative id":   {`{"type":"x","request_id":-1}`, &Unknown{Type: "x"}},
 		"type of no name":        {`{"type":""}`, &Unknown{}},
-		"unknown reason":         {`{"type":"publish_refused","request_id":1,"reason":{"offset_mismatch":{"tail":3}},"message":""}`, &PublishRefused{RequestID: 1, Reason: RefusedReason{Kind: "offset_mismatch"}}},
+		"unknown reason":         {`{"type":"publish_refused","request_id":1,"reason":{"future_reason":{"tail":3}},"message":""}`, &PublishRefused{RequestID: 1, Reason: RefusedReason{Kind: "future_reason"}}},
 		"reused":                 {`{"type":"publish_refused","request_id":1,"reason":"sequence_reused","message":""}`, &PublishRefused{RequestID: 1, Reason: RefusedReason{Kind: RefusedReused}}},
 		"not leader, no address": {`{"type":"publish_refused","request_id":1,"reason":{"not_leader":{"node_id":"b"}},"message":""}`, &PublishRefused{RequestID: 1, Reason: RefusedReason{Kind: RefusedNotLeader, NodeID: "b"}}},
 		"extension, no body":     {`{"type":"extension","name":"x"}`, &Extension{Name: "x"}},

@@ -145,6 +145,9 @@ const (
 	RefusedReused    RefusedKind = "sequence_reused"  // only to a client that offered FeatureSequenceReused
 	RefusedUnknown   RefusedKind = "unknown_producer"
 	RefusedNotLeader RefusedKind = "not_leader" // NodeID and perhaps Addr are set
+
+	// RefusedOffsetMismatch rejects a conditional write. Expected is the shard's next offset.
+	RefusedOffsetMismatch RefusedKind = "offset_mismatch"
 )
 
 // RefusedReason is a refusal with its data.
@@ -159,6 +162,10 @@ type refusedGap struct {
 	Expected uint64 `json:"expected"`
 }
 
+type refusedOffset struct {
+	Tail uint64 `json:"tail"`
+}
+
 type refusedNotLeader struct {
 	NodeID string `json:"node_id"`
 	Addr   string `json:"addr,omitempty"`
@@ -169,6 +176,8 @@ func (r RefusedReason) MarshalJSON() ([]byte, error) {
 	switch r.Kind {
 	case RefusedGap:
 		return json.Marshal(map[RefusedKind]refusedGap{r.Kind: {Expected: r.Expected}})
+	case RefusedOffsetMismatch:
+		return json.Marshal(map[RefusedKind]refusedOffset{r.Kind: {Tail: r.Expected}})
 	case RefusedNotLeader:
 		return json.Marshal(map[RefusedKind]refusedNotLeader{r.Kind: {NodeID: r.NodeID, Addr: r.Addr}})
 	case RefusedExpired, RefusedReused, RefusedUnknown:
@@ -188,6 +197,10 @@ func (r *RefusedReason) UnmarshalJSON(b []byte) error {
 		var gap refusedGap
 		err = json.Unmarshal(data, &gap)
 		r.Expected = gap.Expected
+	case RefusedOffsetMismatch:
+		var offset refusedOffset
+		err = json.Unmarshal(data, &offset)
+		r.Expected = offset.Tail
 	case RefusedNotLeader:
 		var nl refusedNotLeader
 		err = json.Unmarshal(data, &nl)

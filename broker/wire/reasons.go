@@ -13,3 +13,6 @@ const (
 	ReasonTenantSubscriptions = "tenant_subscriptions"
 	ReasonTenantPublishRate   = "tenant_publish_rate"
 )
+
+// ReasonNotDurable is the reason for rejecting a request that needs a log on a Memory stream.
+const ReasonNotDurable = "not_durable"

@@ -36,6 +36,7 @@ var level = map[string]int{
 	"broker/peer/faultnet": 1,
 
 	"broker/internal/filecache": 1,
+	"internal/multiplex":        1,
 
 	"broker/wal":     2,
 	"broker/seglog":  2,
@@ -106,7 +107,7 @@ var inputPackages = []string{"internal/flagparse", "internal/parse", "internal/u
 
 // only narrows a package further than its level does: it may import only these Felix packages.
 var only = map[string][]string{
-	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/transport"},
+	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
 	"broker/udp":          {},

@@ -101,10 +101,13 @@ func (c *Cluster) writeKeys(now time.Time) (jwks string, err error) {
 	if err := auth.WriteJWKS(vfs.OS, jwks, set); err != nil {
 		return "", err
 	}
-	const all = ":stream:" + Tenant + "/*"
+	const streams, caches = ":stream:" + Tenant + "/*", ":cache:" + Tenant + "/*"
 	c.Token, err = auth.Mint(key, auth.Claims{
 		Subject: "developer", Tenant: Tenant, IssuedAt: now, Expires: now.Add(tokenFor),
-		Permissions: []string{"stream.publish" + all, "stream.subscribe" + all, "stream.manage" + all, "tenant.manage:cluster"},
+		Permissions: []string{
+			"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams, "tenant.manage:cluster",
+			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*",
+		},
 	})
 	return jwks, err
 }

@@ -1,0 +1,109 @@
+package auth
+
+import (
+	"context"
+	"slices"
+	"strings"
+)
+
+// clusterResource is the only resource of NodeView. No pattern matches it.
+const clusterResource = "cluster:*"
+
+// CacheResource names a cache the way permissions do.
+func CacheResource(tenant, namespace, cache string) string {
+	return "cache:" + tenant + "/" + namespace + "/" + cache
+}
+
+// OnCache reports whether the action applies to a cache.
+func (a Action) OnCache() bool { return a == CacheRead || a == CacheWrite || a == CacheManage }
+
+// grant is one permission's resource pattern.
+type grant struct {
+	pattern
+
+	// scoped reports that the resource is a cache key or a group. The parent and the item are then matched separately,
+	// so that a slash in a key cannot make it match the pattern of another cache.
+	scoped bool
+	parent pattern
+	item   string
+}
+
+func compileGrant(resource string) grant {
+	g := grant{pattern: compilePattern(resource)}
+	if parent, item, ok := cutItem(resource); ok {
+		g.scoped, g.parent, g.item = true, compilePattern(parent), item
+	}
+	return g
+}
+
+// cutItem splits a resource at its third slash.
+func cutItem(resource string) (parent, item string, ok bool) {
+	parts := strings.SplitN(resource, "/", 4)
+	if len(parts) < 4 {
+		return "", "", false
+	}
+	return resource[:len(resource)-len(parts[3])-1], parts[3], true
+}
+
+// allowsGroup decides for group:tenant/namespace/stream/group. A grant on some groups of a stream overrides the
+// grants on the stream itself.
+func (g grants) allowsGroup(action Action, resource string) bool {
+	parent, group, ok := cutItem(resource)
+	if !ok {
+		return g.matches(action, resource)
+	}
+	narrowed := false
+	for _, p := range g[action] {
+		switch {
+		case !p.scoped:
+			if p.match(resource) {
+				return true
+			}
+			narrowed = narrowed || !p.exact && strings.HasPrefix(p.first, "group:") && strings.HasPrefix(parent, p.first)
+		case p.parent.match(parent):
+			if compilePattern(p.item).match(group) {
+				return true
+			}
+			narrowed = true
+		}
+	}
+	return !narrowed && g.allows(action, "stream:"+strings.TrimPrefix(parent, "group:"))
+}
+
+// allowsKey decides for one key of a cache or, with prefix, for all keys that begin with key.
+func (g grants) allowsKey(action Action, cache, key string, prefix bool) bool {
+	return slices.ContainsFunc(g[action], func(p grant) bool {
+		if !p.scoped {
+			return p.match(cache)
+		}
+		granted, isPrefix := strings.CutSuffix(p.item, "*")
+		return p.parent.match(cache) && (isPrefix && strings.HasPrefix(key, granted) || !prefix && key == p.item)
+	})
+}
+
+// DecideCache is Decide for a key of a cache or, with prefix, for all keys that begin with key. The empty prefix is
+// the whole cache. An external authorizer always decides for the whole cache.
+func (p *Principal) DecideCache(ctx context.Context, action Action, cache Stream, key string, prefix bool) (Decision, error) {
+	if p.Judged() {
+		return p.judge.JudgeStream(ctx, action, cache)
+	}
+	resource := CacheResource(cache.Tenant, cache.Namespace, cache.Name)
+	return Decision{Allowed: p != nil && p.Tenant == cache.Tenant && p.grants.allowsKey(action, resource, key, prefix)}, nil
+}
+
+// DecideGroup is Decide for a consumer group. An external authorizer decides for all groups of the stream.
+func (p *Principal) DecideGroup(ctx context.Context, action Action, s Stream, group string) (Decision, error) {
+	if p.Judged() {
+		return p.judge.JudgeStream(ctx, action, s)
+	}
+	resource := "group:" + s.Tenant + "/" + s.Namespace + "/" + s.Name + "/" + group
+	return Decision{Allowed: p.Allows(action, resource) && p.Tenant == s.Tenant}, nil
+}
+
+// DecideNodeView reports whether the principal may inspect shards and subscriptions.
+func (p *Principal) DecideNodeView(ctx context.Context) (Decision, error) {
+	if p.Judged() {
+		return p.judge.JudgeCluster(ctx, false)
+	}
+	return Decision{Allowed: p.Allows(NodeView, clusterResource)}, nil
+}

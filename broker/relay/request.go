@@ -1,0 +1,45 @@
+package relay
+
+import (
+	"context"
+	"errors"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+)
+
+// Forward sends a shard request upstream and returns the leader's response. An error is a *stream.Error.
+func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.Origin) (wire.Message, error) {
+	tenant := m.Target().Tenant
+	defer r.retain(tenant)()
+	c, err := r.client(ctx, tenant)
+	if err != nil {
+		return nil, asError(err)
+	}
+	response, err := c.Request(ctx, m, origin)
+	if _, old := errors.AsType[*client.UnsupportedError](err); old {
+		return nil, &stream.Error{
+			Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: m.MessageType(), Err: err,
+			Message: "the shard's leader does not support " + m.MessageType() + "; upgrade all brokers",
+		}
+	}
+	if err != nil {
+		return nil, asError(err)
+	}
+	return response, nil
+}
+
+// retain keeps a tenant's upstream client open until release is called.
+func (r *Relay) retain(tenant string) (release func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tenants[tenant]++
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.tenants[tenant]--; r.tenants[tenant] == 0 {
+			delete(r.tenants, tenant)
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package server
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	goclient "felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+var callStream = wire.StreamRef{TenantID: testTenant, Namespace: "default", Stream: "s"}
+
+// replaceHandler serves a request type with serve until the test ends. The test must not be parallel.
+func replaceHandler[M wire.ShardRequest](t *testing.T, serve func(context.Context, *call, M) (wire.Message, error)) {
+	var m M
+	typ := m.MessageType()
+	shard, session := handlers.shard[typ], handlers.session[typ]
+	t.Cleanup(func() { handlers.shard[typ], handlers.session[typ] = shard, session })
+	handleShard(shardHandler[M]{action: auth.StreamPublish, serve: serve})
+}
+
+func (h *harness) goClient(transport goclient.Transport) *goclient.Client {
+	h.t.Helper()
+	pair, err := certificates()
+	testkit.Must(h.t, err)
+	roots := x509.NewCertPool()
+	roots.AddCert(pair.Leaf)
+	c, err := goclient.Dial(h.t.Context(), goclient.Config{
+		Addrs: []string{h.server.Addr().String()}, Transport: transport, Tenant: testTenant, Token: "good", RootCAs: roots,
+		DialTimeout: testWait, DialStagger: testWait, RequestTimeout: testWait, IdleTimeout: testWait, SilenceTimeout: testWait,
+	})
+	testkit.Must(h.t, err)
+	h.t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func (h *harness) placeCallStream(p stream.Place) {
+	h.dir.mu.Lock()
+	defer h.dir.mu.Unlock()
+	h.dir.streams[streamName("s")] = stream.NewStream(streamName("s"), "1", stream.Quorum, wire.RoutingModulo, []stream.Place{p})
+}
+
+func echoKey(_ context.Context, _ *call, m *wire.StateGet) (wire.Message, error) {
+	return &wire.StateValue{RequestID: m.RequestID, Value: []byte(m.Key)}, nil
+}
+
+func wantEcho(t *testing.T, c *goclient.Client, key string) {
+	t.Helper()
+	m, err := c.Request(t.Context(), &wire.StateGet{StreamRef: callStream, Key: key}, nil)
+	if v, ok := m.(*wire.StateValue); !ok || string(v.Value) != key {
+		t.Errorf("got %T, %v", m, err)
+	}
+}
+
+func TestMultiplexedRequestsRunConcurrently(t *testing.T) {
+	const n = 200
+	var arrived sync.WaitGroup
+	replaceHandler(t, func(ctx context.Context, c *call, m *wire.StateGet) (wire.Message, error) {
+		arrived.Done()
+		arrived.Wait()
+		return echoKey(ctx, c, m)
+	})
+	h := start(t, nil)
+	h.memory("s", 1, nil)
+	for _, transport := range []goclient.Transport{goclient.TransportQUIC, goclient.TransportTCP} {
+		c := h.goClient(transport)
+		arrived.Add(n)
+		var callers sync.WaitGroup
+		for i := range n {
+			callers.Go(func() { wantEcho(t, c, strconv.Itoa(i)+string(make([]byte, 50*i))) })
+		}
+		callers.Wait()
+	}
+	testkit.Eventually(t, "the budgets are released", func() bool {
+		return h.server.requests.requests.idle() && h.server.requests.responses.idle()
+	})
+}
+
+func TestShardRequestErrorsKeepTheStreamOpen(t *testing.T) {
+	replaceHandler(t, echoKey)
+	h := start(t, nil)
+	c := h.dial()
+	k := c.authed()
+	k.send(&wire.StateGet{StreamRef: callStream})
+	k.wantError(wire.CodeNotFound)
+	h.memory("s", 1, nil)
+	k.send(&wire.StateGet{StreamRef: callStream, Shard: new(uint32(1))})
+	k.wantError(wire.CodeInvalidRequest)
+	k.send(&wire.StateGet{StreamRef: callStream, Key: "k", RequestID: 4})
+	k.want(&wire.StateValue{RequestID: 4, Value: []byte("k")})
+
+	k = c.authedAs("reader", allFlags, allFeatures)
+	k.send(&wire.StateGet{StreamRef: callStream})
+	k.wantError(wire.CodeForbidden)
+	k.alive()
+
+	goClient := h.goClient(goclient.TransportTCP)
+	_, err := goClient.Request(t.Context(), &wire.StateGet{StreamRef: callStream, Key: "\xff"}, nil)
+	if e, ok := errors.AsType[*goclient.Error](err); !ok || e.Code != wire.CodeInvalidRequest {
+		t.Errorf("invalid UTF-8: %v", err)
+	}
+	wantEcho(t, goClient, "k")
+}
+
+func TestShardRequestWaitsForALeader(t *testing.T) {
+	var attempts atomic.Int32
+	replaceHandler(t, func(context.Context, *call, *wire.Commit) (wire.Message, error) {
+		if attempts.Add(1) == 1 {
+			return nil, stream.ErrNotLeader
+		}
+		return &wire.CommitOK{Offset: 9}, nil
+	})
+	h := start(t, nil)
+	shard := shardsOf(h.memory("s", 1, nil))[0]
+	h.placeCallStream(&fakePlace{here: []*stream.Shard{nil, shard, nil, shard}})
+	k := h.dial().authed()
+	k.send(&wire.Commit{StreamRef: callStream})
+	k.want(&wire.CommitOK{Offset: 9})
+}
+
+func TestShardRequestsReachTheLeader(t *testing.T) {
+	replaceHandler(t, echoKey)
+	leader := start(t, nil)
+	leader.memory("s", 1, nil)
+	addr := leader.server.Addr().String()
+	upstream := leader.goClient(goclient.TransportTCP)
+	var forwarded atomic.Int32
+	h := start(t, func(cfg *Config) {
+		cfg.Forward = func(ctx context.Context, m wire.ShardRequest, o *wire.Origin) (wire.Message, error) {
+			forwarded.Add(1)
+			return upstream.Request(ctx, m, o)
+		}
+	})
+	h.placeCallStream(&fakePlace{elsewhere: stream.Elsewhere{NodeID: "b", Addr: addr}})
+	k := h.dial().authed()
+	k.send(&wire.StateGet{StreamRef: callStream})
+	k.want(&wire.NotLeader{NodeID: "b", Addr: addr})
+	wantEcho(t, h.goClient(goclient.TransportQUIC), "redirected")
+
+	k = h.dial().authedAs("good", allFlags, allFeatures&^wire.FeatureRedirect)
+	k.send(&wire.StateGet{StreamRef: callStream, Key: "k", RequestID: 4})
+	k.want(&wire.StateValue{RequestID: 4, Value: []byte("k")})
+	h.placeCallStream(&fakePlace{elsewhere: stream.Elsewhere{NodeID: "b", Addr: h.server.Addr().String()}})
+	wantEcho(t, h.goClient(goclient.TransportTCP), "shared address")
+	if n := forwarded.Load(); n != 2 {
+		t.Errorf("forwarded %d requests, want 2", n)
+	}
+}
+
+func TestOnlyReadsAreResentAfterALostConnection(t *testing.T) {
+	var reads, writes atomic.Int32
+	replaceHandler(t, func(ctx context.Context, c *call, m *wire.StateGet) (wire.Message, error) {
+		if reads.Add(1) == 1 {
+			c.session.conn.close(closeShutdown, "test")
+		}
+		return echoKey(ctx, c, m)
+	})
+	replaceHandler(t, func(_ context.Context, c *call, _ *wire.Commit) (wire.Message, error) {
+		if writes.Add(1) == 1 {
+			c.session.conn.close(closeShutdown, "test")
+		}
+		return nil, context.DeadlineExceeded
+	})
+	h := start(t, nil)
+	h.memory("s", 1, nil)
+	c := h.goClient(goclient.TransportQUIC)
+	wantEcho(t, c, "k")
+	for i := range int32(2) {
+		_, err := c.Request(t.Context(), &wire.Commit{StreamRef: callStream}, nil)
+		if !errors.Is(err, goclient.ErrOutcomeUnknown) || errors.Is(err, goclient.ErrRetryable) || writes.Load() != i+1 {
+			t.Errorf("write %d: %d attempts, %v", i, writes.Load(), err)
+		}
+	}
+}
+
+func TestFullRequestBudgetRejectsWithoutServing(t *testing.T) {
+	replaceHandler(t, echoKey)
+	h := start(t, func(cfg *Config) { cfg.PublishIngressWait = time.Millisecond })
+	h.memory("s", 1, nil)
+	k := h.dial().authed()
+	for _, b := range []*budget{h.server.requests.requests, h.server.requests.responses} {
+		b.try(requestBytes)
+		k.send(&wire.StateGet{StreamRef: callStream, Key: string(make([]byte, requestOverhead))})
+		k.wantError(wire.CodeOverloaded)
+		b.release(requestBytes)
+	}
+	k.send(&wire.StateGet{StreamRef: callStream, Key: "k"})
+	k.want(&wire.StateValue{Value: []byte("k")})
+}

@@ -1,0 +1,153 @@
+package wire
+
+var _ = register(
+	func() Message { return new(Commit) },
+	func() Message { return new(CommitOK) },
+	func() Message { return new(StateGet) },
+	func() Message { return new(StateValue) },
+	func() Message { return new(PublishIf) },
+	func() Message { return new(TrimBefore) },
+	func() Message { return new(TrimOK) },
+)
+
+// keyedTarget routes by an explicit shard if there is one, and otherwise by the key. A nil key selects shard 0.
+func (r StreamRef) keyedTarget(key []byte, shard *uint32) Target {
+	if shard != nil {
+		return r.target(*shard)
+	}
+	t := r.target(0)
+	t.Keyed, t.Key = key != nil, string(key)
+	return t
+}
+
+// Operations of a StateChange.
+const (
+	StatePut    = "put"
+	StateDelete = "delete"
+)
+
+// StateChange sets or deletes one key of a shard's state.
+type StateChange struct {
+	Op    string `json:"op"`
+	Key   string `json:"key"`
+	Value []byte `json:"value,omitzero"`
+}
+
+// Commit appends an event and changes the shard's state atomically. It requires FeatureAtomicCommit.
+type Commit struct {
+	StreamRef
+
+	EntityKey      []byte        `json:"entity_key"`
+	Event          []byte        `json:"event"`
+	Changes        []StateChange `json:"changes,omitempty"`
+	ExpectedOffset *uint64       `json:"expected_offset,omitempty"`
+	Shard          *uint32       `json:"shard,omitempty"`
+	RequestID      uint64        `json:"request_id"`
+}
+
+// MessageType is "commit".
+func (*Commit) MessageType() string { return "commit" }
+
+// Target implements ShardRequest.
+func (m *Commit) Target() Target { return m.keyedTarget(orEmpty(m.EntityKey), m.Shard) }
+
+func (m *Commit) withDefaults() Message {
+	c := *m
+	c.EntityKey, c.Event = orEmpty(c.EntityKey), orEmpty(c.Event)
+	return &c
+}
+
+// CommitOK is the response to Commit.
+type CommitOK struct {
+	RequestID uint64 `json:"request_id"`
+	Offset    uint64 `json:"offset"`
+}
+
+// MessageType is "commit_ok".
+func (*CommitOK) MessageType() string { return "commit_ok" }
+
+// StateGet reads one key of a shard's state. It requires FeatureAtomicCommit.
+type StateGet struct {
+	StreamRef
+
+	EntityKey []byte  `json:"entity_key"`
+	Key       string  `json:"key"`
+	Shard     *uint32 `json:"shard,omitempty"`
+	RequestID uint64  `json:"request_id"`
+}
+
+// MessageType is "state_get".
+func (*StateGet) MessageType() string { return "state_get" }
+
+// Target implements ShardRequest.
+func (m *StateGet) Target() Target {
+	t := m.keyedTarget(orEmpty(m.EntityKey), m.Shard)
+	t.Repeatable = true
+	return t
+}
+
+func (m *StateGet) withDefaults() Message {
+	c := *m
+	c.EntityKey = orEmpty(c.EntityKey)
+	return &c
+}
+
+// StateValue is the response to StateGet.
+type StateValue struct {
+	RequestID uint64 `json:"request_id"`
+	// Value is nil if the key is absent.
+	Value []byte `json:"value" wire:"nullable"`
+	// Version is the offset of the commit that wrote Value, and AsOf is the offset of the shard's newest commit.
+	Version *uint64 `json:"version,omitempty"`
+	AsOf    *uint64 `json:"as_of,omitempty"`
+}
+
+// MessageType is "state_value".
+func (*StateValue) MessageType() string { return "state_value" }
+
+// PublishIf appends records only if the first one receives ExpectedOffset. It requires FeaturePublishConditional.
+type PublishIf struct {
+	StreamRef
+
+	Records        Records `json:"payloads"`
+	Key            []byte  `json:"key,omitzero"`
+	Shard          *uint32 `json:"shard,omitempty"`
+	ExpectedOffset uint64  `json:"expected_offset"`
+	RequestID      uint64  `json:"request_id"`
+}
+
+// MessageType is "publish_if".
+func (*PublishIf) MessageType() string { return "publish_if" }
+
+// Target implements ShardRequest.
+func (m *PublishIf) Target() Target { return m.keyedTarget(m.Key, m.Shard) }
+
+// TrimBefore raises a shard's first readable offset. It requires FeatureHiHeadTrim.
+type TrimBefore struct {
+	StreamRef
+
+	Shard          uint32 `json:"shard"`
+	Before         uint64 `json:"before"`
+	ExpectedOffset uint64 `json:"expected_offset"`
+	// Unconditional ignores ExpectedOffset. It is an extension of this broker.
+	Unconditional bool   `json:"unconditional,omitempty"`
+	Headers       []byte `json:"headers,omitzero"`
+	RequestID     uint64 `json:"request_id"`
+}
+
+// MessageType is "trim_before".
+func (*TrimBefore) MessageType() string { return "trim_before" }
+
+// Target implements ShardRequest.
+func (m *TrimBefore) Target() Target { return m.target(m.Shard) }
+
+// TrimOK is the response to TrimBefore.
+type TrimOK struct {
+	RequestID uint64 `json:"request_id"`
+	// Offset is the offset that the trim occupies, or nil if there was nothing to trim.
+	Offset *uint64 `json:"offset,omitempty"`
+	Oldest uint64  `json:"oldest"`
+}
+
+// MessageType is "trim_ok".
+func (*TrimOK) MessageType() string { return "trim_ok" }

@@ -1,0 +1,102 @@
+package wire
+
+import "time"
+
+// MaxWait is the longest time that a broker holds a long poll.
+const MaxWait = 30 * time.Second
+
+// ShardRequest is a request that the leader of one shard serves.
+type ShardRequest interface {
+	Message
+	// Target returns what is needed to authorize, route and retry the request.
+	Target() Target
+}
+
+// Target identifies the shard and the object of a ShardRequest.
+type Target struct {
+	Tenant, Namespace, Name string
+	// Cache reports whether Name is a cache instead of a stream.
+	Cache bool
+	// Key selects the shard if Keyed is set. Otherwise Shard does.
+	Shard uint32
+	Keyed bool
+	Key   string
+	// Group is the consumer group, if the request has one.
+	Group string
+	// Repeatable reports whether the request may be resent after an unknown outcome.
+	Repeatable bool
+	// Wait is how long the request may wait for records. Brokers limit it to MaxWait.
+	Wait time.Duration
+}
+
+// ShardOf returns the number of the target's shard, which may be out of range.
+func (t *Target) ShardOf(shards uint32, routing Routing) uint32 {
+	if !t.Keyed {
+		return t.Shard
+	}
+	return ShardOf([]byte(t.Key), true, shards, routing)
+}
+
+// StreamRef names the stream of a message.
+type StreamRef struct {
+	TenantID  string `json:"tenant_id"`
+	Namespace string `json:"namespace"`
+	Stream    string `json:"stream"`
+}
+
+func (r StreamRef) target(shard uint32) Target {
+	return Target{Tenant: r.TenantID, Namespace: r.Namespace, Name: r.Stream, Shard: shard}
+}
+
+// CacheRef names the cache of a message.
+type CacheRef struct {
+	TenantID  string `json:"tenant_id"`
+	Namespace string `json:"namespace"`
+	Cache     string `json:"cache"`
+}
+
+func (r CacheRef) target(key string) Target {
+	return Target{Tenant: r.TenantID, Namespace: r.Namespace, Name: r.Cache, Cache: true, Keyed: true, Key: key}
+}
+
+// Origin describes the client of a forwarded request. It never grants a permission.
+type Origin struct {
+	Subject string `json:"subject"`
+	// Connection is higher for a newer client connection.
+	Connection uint64     `json:"connection"`
+	Flags      Flags      `json:"flags"`
+	Features   Features   `json:"features"`
+	FeaturesHi FeaturesHi `json:"features_hi"`
+	// Hops counts the brokers that have forwarded the request.
+	Hops uint8 `json:"hops"`
+}
+
+var _ = register(
+	func() Message { return new(CacheOK) },
+	func() Message { return new(Multiplex) },
+	func() Message { return new(ShardRedirect) },
+)
+
+// CacheOK acknowledges a cache or consumer group request that has no result.
+type CacheOK struct {
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "cache_ok".
+func (*CacheOK) MessageType() string { return "cache_ok" }
+
+// Multiplex switches a stream to concurrent shard requests. It has no response and requires FeatureHiMultiplex.
+type Multiplex struct{}
+
+// MessageType is "multiplex".
+func (*Multiplex) MessageType() string { return "multiplex" }
+
+// ShardRedirect replaces NotLeader on a multiplexed stream. It includes what a client needs to route other keys.
+type ShardRedirect struct {
+	Addr    string  `json:"addr"`
+	Shards  uint32  `json:"shards"`
+	Routing Routing `json:"routing,omitempty"`
+}
+
+// MessageType is "shard_redirect".
+func (*ShardRedirect) MessageType() string { return "shard_redirect" }

@@ -1,0 +1,129 @@
+package multiplex
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	version = 1
+	// prefixLen covers the version, the flags, the ID and the length of the type.
+	prefixLen = 11
+
+	flagProxy  = 1
+	flagOrigin = 2
+
+	// maxRequestList limits the elements of a list in a request, because an empty element takes one byte to send.
+	maxRequestList  = 16384
+	maxResponseList = 1 << 20
+)
+
+// ErrTooLarge reports a message that does not fit a frame.
+var ErrTooLarge = errors.New("the message exceeds the frame limit of 16 MiB")
+
+var (
+	encoder   = must(cbor.EncOptions{OmitEmpty: cbor.OmitEmptyGoValue}.UserBufferEncMode())
+	requests  = must(cbor.DecOptions{MaxArrayElements: maxRequestList, TagsMd: cbor.TagsForbidden}.DecMode())
+	responses = must(cbor.DecOptions{MaxArrayElements: maxResponseList, TagsMd: cbor.TagsForbidden, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
+)
+
+func must[T any](mode T, err error) T {
+	if err != nil {
+		panic("multiplex: invariant: the CBOR options are valid: " + err.Error())
+	}
+	return mode
+}
+
+// Frame is a request, a response or a cancellation.
+type Frame struct {
+	// ID pairs a response with its request. It is never 0.
+	ID uint64
+	// Proxy asks a broker that does not lead the shard to forward the request.
+	Proxy bool
+	// Origin is set on a forwarded request.
+	Origin *wire.Origin
+	// Message is nil for the cancellation of a long poll.
+	Message wire.Message
+}
+
+// Append appends the whole frame. After an error, it returns dst unchanged.
+func Append(dst []byte, f *Frame) ([]byte, error) {
+	var flags byte
+	if f.Proxy {
+		flags |= flagProxy
+	}
+	if f.Origin != nil {
+		flags |= flagOrigin
+	}
+	var typ string
+	if f.Message != nil {
+		typ = f.Message.MessageType()
+	}
+	b := append(wire.AppendHeader(dst, 0, 0), version, flags)
+	b = binary.BigEndian.AppendUint64(b, f.ID)
+	buf := bytes.NewBuffer(append(append(b, byte(len(typ))), typ...))
+	if f.Origin != nil {
+		if err := encoder.MarshalToBuffer(f.Origin, buf); err != nil {
+			return dst, err
+		}
+	}
+	if f.Message != nil {
+		if err := encoder.MarshalToBuffer(f.Message, buf); err != nil {
+			return dst, err
+		}
+	}
+	b = buf.Bytes()
+	n := len(b) - len(dst) - wire.HeaderLen
+	if n > wire.MaxPayload {
+		return dst, ErrTooLarge
+	}
+	wire.AppendHeader(b[:len(dst)], 0, n)
+	return b, nil
+}
+
+// IsFrame reports whether a payload is a Frame. The error that ends a stream is a JSON message instead.
+func IsFrame(payload []byte) bool { return len(payload) >= prefixLen && payload[0] == version }
+
+// DecodeRequest decodes a client's frame. A message that is not a wire.ShardRequest becomes a *wire.Unknown. The ID
+// is also returned with an error, if it could be read.
+func DecodeRequest(payload []byte) (Frame, error) { return decode(payload, requests) }
+
+// DecodeResponse decodes a broker's frame.
+func DecodeResponse(payload []byte) (Frame, error) { return decode(payload, responses) }
+
+func decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {
+	if !IsFrame(payload) {
+		return f, fmt.Errorf("%w: not a multiplexed frame", wire.ErrMalformed)
+	}
+	flags, n, body := payload[1], int(payload[prefixLen-1]), payload[prefixLen:]
+	f.ID, f.Proxy = binary.BigEndian.Uint64(payload[2:]), flags&flagProxy != 0
+	if f.ID == 0 || flags&^(flagProxy|flagOrigin) != 0 || n > len(body) {
+		return f, fmt.Errorf("%w: invalid ID, flags or type length", wire.ErrMalformed)
+	}
+	if n == 0 {
+		return f, nil
+	}
+	typ, body := body[:n], body[n:]
+	f.Message = wire.NewMessage(string(typ))
+	if _, isRequest := f.Message.(wire.ShardRequest); f.Message == nil || mode == requests && !isRequest {
+		f.Message = &wire.Unknown{Type: string(typ)}
+		return f, nil
+	}
+	if flags&flagOrigin != 0 {
+		f.Origin = new(wire.Origin)
+		body, err = mode.UnmarshalFirst(body, f.Origin)
+	}
+	if err == nil {
+		err = mode.Unmarshal(body, f.Message)
+	}
+	if err != nil {
+		return f, fmt.Errorf("%w: %s: %w", wire.ErrMalformed, typ, err)
+	}
+	return f, nil
+}
