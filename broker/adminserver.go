@@ -51,6 +51,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	}
 	if b.member != nil {
 		cfg.Consistency = b.member.consistency
+		cfg.ClusterSubscriptions = adminapi.ClusterSubscriptions{Streams: api}
 	}
 	if cfg.TLS, err = b.adminTLS(); err != nil {
 		return err

@@ -117,6 +117,7 @@ func (m *member) open(ctx context.Context) error {
 	})
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
 	b.api.Peers.Register(b.streams)
+	adminapi.ClusterSubscriptions{Streams: b.api}.Register()
 	return nil
 }
 

@@ -93,6 +93,8 @@ type SubscriptionQuery struct {
 	Stream Name   // zero: of all streams
 	Sort   string // SortID, SortLag, SortDropped
 	Limit  int    // 0: as many as the broker gives
+	// Cluster includes the subscriptions on the other brokers of a cluster.
+	Cluster bool
 }
 
 // Subscriptions lists the broker's subscriptions and their total count.
@@ -106,6 +108,9 @@ func (c *Client) Subscriptions(ctx context.Context, query SubscriptionQuery) (Su
 	}
 	if query.Limit != 0 {
 		q.Set("limit", strconv.Itoa(query.Limit))
+	}
+	if query.Cluster {
+		q.Set("scope", "cluster")
 	}
 	var list SubscriptionList
 	_, err := c.do(ctx, http.MethodGet, "/v1/subscriptions", q, nil, &list)

@@ -175,6 +175,8 @@ func newHouse(t *testing.T, change ...func(*Config)) *house {
 	h.cfg = Config{
 		Streams: h.streams, Subscriptions: h.subs, Gatherer: prometheus.NewRegistry(),
 		Authorizer: TokenAuthorizer{Verifier: verifier, SystemTenant: systemTenant},
+
+		ClusterSubscriptions: remoteSubscription{Node: "broker-2", ID: 7, Name: named("orders")},
 	}
 	for _, c := range change {
 		c(&h.cfg)

@@ -55,6 +55,9 @@ func (s *Server) apiRoutes(mux router) {
 	mux.Handle("/v1/subscriptions/{id}", s.methods(map[string]handler{
 		http.MethodDelete: s.authenticated(s.endSubscription),
 	}))
+	mux.Handle("/v1/cluster/brokers/{node}/subscriptions/{id}", s.methods(map[string]handler{
+		http.MethodDelete: s.authenticated(s.endClusterSubscription),
+	}))
 	s.backupRoutes(mux)
 	s.cacheRoutes(mux)
 	s.clusterRoutes(mux)

@@ -27,6 +27,8 @@ type Config struct {
 	Backups Backups
 	// Consistency is nil unless the broker is a cluster member.
 	Consistency Consistency
+	// ClusterSubscriptions is nil unless the broker is a cluster member.
+	ClusterSubscriptions ClusterSubscriptions
 	// HealthOnly serves /healthz, /readyz and /metrics and nothing else, for a port that
 	// probes reach without TLS. Streams, Subscriptions and Authorizer may be nil.
 	HealthOnly bool

@@ -18,12 +18,25 @@ const (
 	SortDropped = "dropped" // most records dropped first
 )
 
-// SubscriptionList is a list of subscriptions on one broker.
+// SubscriptionList is a list of subscriptions on one broker or in a cluster.
 type SubscriptionList struct {
 	// Subscriptions in the requested order.
 	Subscriptions []Subscription `json:"subscriptions"`
 	// Number of matching subscriptions visible to the caller, before the limit.
 	Total int `json:"total"`
+	// Brokers whose subscriptions are not listed, because they are unreachable or run an older release.
+	MissingBrokers []string `json:"missing_brokers,omitempty"`
+}
+
+// Rank sorts the subscriptions by SortID, SortLag or SortDropped and retains the first limit. Total is unchanged.
+func (l *SubscriptionList) Rank(sort string, limit int) error {
+	order, err := orderOf(sort)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(l.Subscriptions, order)
+	l.Subscriptions = append([]Subscription{}, l.Subscriptions[:min(max(limit, 0), len(l.Subscriptions))]...)
+	return nil
 }
 
 // maxSubscriptions bounds what one list answers with.
@@ -36,9 +49,12 @@ func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Pri
 	if err != nil {
 		return err
 	}
-	order, err := orderOf(q.Get("sort"))
-	if err != nil {
+	sort, scope := q.Get("sort"), cmp.Or(q.Get("scope"), "broker")
+	if _, err := orderOf(sort); err != nil {
 		return err
+	}
+	if scope != "broker" && scope != "cluster" {
+		return invalid("scope %q: want broker or cluster", scope)
 	}
 	var of Name
 	if text := q.Get("stream"); text != "" {
@@ -49,18 +65,28 @@ func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Pri
 			return err
 		}
 	}
-	all, err := s.cfg.Subscriptions.Subscriptions(r.Context(), of)
+	list, err := s.subscriptions(r.Context(), p, SubscriptionQuery{Stream: of, Sort: sort, Limit: limit, Cluster: scope == "cluster"})
 	if err != nil {
 		return err
 	}
-	visible, err := visibleOf(r.Context(), p, all)
-	if err != nil {
-		return err
-	}
-	slices.SortFunc(visible, order)
-	page := SubscriptionList{Subscriptions: append([]Subscription{}, visible[:min(limit, len(visible))]...), Total: len(visible)}
-	writeJSON(w, http.StatusOK, page)
+	writeJSON(w, http.StatusOK, list)
 	return nil
+}
+
+func (s *Server) subscriptions(ctx context.Context, p Principal, query SubscriptionQuery) (list SubscriptionList, err error) {
+	if query.Cluster && s.cfg.ClusterSubscriptions != nil {
+		return s.cfg.ClusterSubscriptions.List(ctx, query, managedBy(p))
+	}
+	all, err := s.cfg.Subscriptions.Subscriptions(ctx, query.Stream)
+	if err != nil {
+		return list, err
+	}
+	if list.Subscriptions, err = visibleOf(ctx, p, all); err != nil {
+		return list, err
+	}
+	list.Total = len(list.Subscriptions)
+	err = list.Rank(query.Sort, query.Limit)
+	return list, err
 }
 
 // visibleOf are those of the readers whose streams the caller may manage. Readers of
@@ -83,9 +109,9 @@ func visibleOf(ctx context.Context, p Principal, all []Subscription) ([]Subscrip
 
 // endSubscription ends one reader. To who may not, it is as if it were not there.
 func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Principal) error {
-	id, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
+	id, err := subscriptionID(r)
 	if err != nil {
-		return invalid("subscription %q: want a number", r.PathValue("id"))
+		return err
 	}
 	sub, err := s.cfg.Subscriptions.Subscription(r.Context(), id)
 	if err != nil && toError(err).Code != CodeNotFound {
@@ -109,10 +135,18 @@ func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Princ
 	return nil
 }
 
+func subscriptionID(r *http.Request) (uint64, error) {
+	id, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
+	if err != nil {
+		return 0, invalid("subscription %q: want a number", r.PathValue("id"))
+	}
+	return id, nil
+}
+
 func noSubscription(id uint64) *Error { return notFound("no subscription %d", id) }
 
 func orderOf(sort string) (func(a, b Subscription) int, error) {
-	byID := func(a, b Subscription) int { return cmp.Compare(a.ID, b.ID) }
+	byID := func(a, b Subscription) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID)) }
 	switch sort {
 	case "", SortID:
 		return byID, nil

@@ -234,6 +234,8 @@ type Subscription struct {
 	Dropped uint64 `json:"dropped"`
 	// Start time.
 	Since time.Time `json:"since"`
+	// Node id of the broker that serves the subscription. Only in a cluster-wide list.
+	Node string `json:"node,omitempty"`
 }
 
 // Check is the result of one health check.

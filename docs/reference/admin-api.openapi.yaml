@@ -392,8 +392,12 @@ paths:
   /v1/subscriptions:
     get:
       operationId: listSubscriptions
-      summary: List this broker's subscriptions
+      summary: List subscriptions
       parameters:
+        - name: scope
+          in: query
+          description: List this broker's subscriptions or those of the whole cluster. Outside a cluster, both are the same.
+          schema: {type: string, enum: [broker, cluster], default: broker}
         - name: stream
           in: query
           description: Filter by `TENANT/NAMESPACE/STREAM`.
@@ -424,6 +428,27 @@ paths:
     delete:
       operationId: endSubscription
       summary: End a subscription
+      responses:
+        '204':
+          description: The event stream was reset. The connection stays open, and the client may resubscribe.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/brokers/{node}/subscriptions/{id}:
+    parameters:
+      - name: node
+        in: path
+        required: true
+        description: Node id of a broker.
+        schema: {type: string}
+        example: broker-2
+      - name: id
+        in: path
+        required: true
+        description: Subscription id on that broker.
+        schema: {type: integer, format: uint64}
+        example: 7
+    delete:
+      operationId: endClusterSubscription
+      summary: End a subscription on any broker
       responses:
         '204':
           description: The event stream was reset. The connection stays open, and the client may resubscribe.
@@ -1060,7 +1085,7 @@ components:
           description: Warning about a shard that is still usable.
           type: string
     SubscriptionList:
-      description: A list of subscriptions on one broker.
+      description: A list of subscriptions on one broker or in a cluster.
       type: object
       properties:
         subscriptions:
@@ -1071,10 +1096,17 @@ components:
           description: Number of matching subscriptions visible to the caller, before the limit.
           type: integer
           format: int64
+        missing_brokers:
+          description: Brokers whose subscriptions are not listed, because they are unreachable or run an older release.
+          type: array
+          items: {type: string}
     Subscription:
       description: The delivery state of one subscription.
       type: object
       properties:
+        node:
+          description: Node id of the broker that serves the subscription. Only in a cluster-wide list.
+          type: string
         id:
           description: Identifier on this broker, as used in logs.
           type: integer

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"path"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +21,8 @@ type subsOptions struct {
 	watch    bool
 	interval time.Duration
 	end      uint64
+	broker   string
+	local    bool
 }
 
 func (a *app) subsCommand() *cobra.Command {
@@ -36,8 +40,8 @@ func (a *app) subsCommand() *cobra.Command {
 LAG is the number of committed records not yet sent to the subscriber. BATCHES and BYTES show the lag that counts
 towards the stream's queue limits, or "-" while the subscriber replays history. Press q or Ctrl-C to leave --watch.
 
-In a cluster, each broker lists only the subscribers of the shards it leads. Find the leader with
-'felix stream describe' and select it with --admin. Use the same broker for --end.`,
+In a cluster, the list covers all brokers. Each broker numbers its own subscriptions, so they are shown as BROKER/ID.
+To end b/42, pass --broker b --end 42.`,
 		Example: `  felix subs
   felix subs orders --watch
   felix subs --sort dropped -o json
@@ -52,16 +56,21 @@ In a cluster, each broker lists only the subscribers of the shards it leads. Fin
 	f.IntVar(&o.limit, "limit", 0, "maximum number of subscribers to show (default all)")
 	f.BoolVarP(&o.watch, "watch", "w", false, "refresh the list continuously")
 	f.DurationVar(&o.interval, "interval", time.Second, "refresh interval for --watch")
+	f.BoolVar(&o.local, "local", false, "list only the subscribers of the broker selected by --admin")
+	f.StringVar(&o.broker, "broker", "", "broker of the subscription to --end (default the broker selected by --admin)")
 	f.Uint64Var(&o.end, "end", 0, "end the subscription with this ID")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.interval < 100*time.Millisecond || o.limit < 0 {
 			return usagef("--interval must be at least 100ms and --limit cannot be negative")
 		}
+		if o.broker != "" && !cmd.Flags().Changed("end") {
+			return usagef("--broker requires --end")
+		}
 		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
 			if cmd.Flags().Changed("end") {
-				return a.endReader(ctx, q, o.end)
+				return a.endSubscription(ctx, q, o.broker, o.end)
 			}
-			query := admin.SubscriptionQuery{Sort: o.sort.value, Limit: o.limit}
+			query := admin.SubscriptionQuery{Sort: o.sort.value, Limit: o.limit, Cluster: !o.local}
 			if len(args) > 0 {
 				name, err := q.name(args[0])
 				if err != nil {
@@ -91,20 +100,40 @@ In a cluster, each broker lists only the subscribers of the shards it leads. Fin
 	return cmd
 }
 
-func (a *app) endReader(ctx context.Context, q asking, id uint64) error {
+// endSubscription ends a subscription on node, or on the queried broker if node is empty.
+func (a *app) endSubscription(ctx context.Context, q asking, node string, id uint64) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
-	if err := q.EndSubscription(ctx, id); err != nil {
-		return fmt.Errorf("end subscription %d: %w", id, err)
+	if node == "" {
+		err = q.EndSubscription(ctx, id)
+	} else {
+		err = q.EndSubscriptionOn(ctx, node, id)
 	}
-	_, err := fmt.Fprintf(a.env.Stdout, "ended subscription %d\n", id)
+	if err != nil {
+		return fmt.Errorf("end subscription %s: %w", subscriptionID(node, id), err)
+	}
+	_, err = fmt.Fprintf(a.env.Stdout, "ended subscription %s\n", subscriptionID(node, id))
 	return err
+}
+
+// subscriptionID returns NODE/ID, or ID if node is empty.
+func subscriptionID(node string, id uint64) string {
+	return path.Join(node, strconv.FormatUint(id, 10))
+}
+
+// missingBrokers returns a line of warning if the list is incomplete.
+func missingBrokers(list admin.SubscriptionList) string {
+	if len(list.MissingBrokers) == 0 {
+		return ""
+	}
+	return "warning: the list omits brokers that are unreachable or run an older release: " + strings.Join(list.MissingBrokers, ", ") + "\n"
 }
 
 func (a *app) printReaders(o *subsOptions, list admin.SubscriptionList) error {
 	if o.output.value != "table" {
 		return printAs(a.env.Stdout, o.output.value, list, nil)
 	}
+	fmt.Fprint(a.env.Stderr, missingBrokers(list))
 	if len(list.Subscriptions) == 0 {
 		fmt.Fprintln(a.env.Stderr, "no subscribers are visible to this token")
 		return nil
@@ -131,7 +160,7 @@ func readerTable(list admin.SubscriptionList, style term.Style) *term.Table {
 		if s.LagRecords > 0 && s.LagEntries == 0 {
 			batches, bytes = "-", "-"
 		}
-		t.Row(showStream(s.Namespace, s.Stream), s.Shard, s.ID, term.Painted(paintState(style, s.State)), s.LagRecords,
+		t.Row(showStream(s.Namespace, s.Stream), s.Shard, subscriptionID(s.Node, s.ID), term.Painted(paintState(style, s.State)), s.LagRecords,
 			term.Painted(dropped), s.Principal, s.Remote,
 			batches, bytes, s.NextOffset, s.Delivered, s.OnFull, age(s.Since))
 	}
@@ -161,7 +190,7 @@ func readersText(list admin.SubscriptionList, err error, at time.Time, width int
 			fmt.Fprintf(&b, ", %d %s", n, paintState(style, state))
 		}
 	}
-	b.WriteString("\n\n")
+	b.WriteString("\n" + missingBrokers(list) + "\n")
 	if err != nil {
 		b.WriteString(style.Bad(describe(err)) + "\n\n")
 	}
