@@ -55,6 +55,8 @@ type page struct {
 	Recovering bool `json:"recovering,omitempty"`
 	// SupersededBy is the id of a cluster that was recovered without this broker.
 	SupersededBy string `json:"superseded_by,omitempty"`
+	// Enabled is the catalog command version that all brokers were last known to support.
+	Enabled int `json:"enabled,omitempty"`
 	// Since is of the broker's last start.
 	Since   int64               `json:"since,omitempty"`
 	Brokers map[string]position `json:"brokers,omitempty"` // by node

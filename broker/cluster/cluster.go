@@ -19,6 +19,7 @@ type Cluster struct {
 	machine *stateMachine
 	meta    atomic.Pointer[quorum.Group] // nil before it is open
 	known   atomic.Bool                  // Start is done: the catalog is known
+	enabled atomic.Int64                 // the command version that Enabled remembers
 
 	catalog *notifier // another catalog
 	leaders *notifier // another leader of some group, as far as it is known here
@@ -71,6 +72,7 @@ func New(cfg Config) (*Cluster, error) {
 		committed: newKick(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.enabled.Store(int64(min(cfg.Book.written().Enabled, catalog.Knows())))
 	c.machine = newMachine(c.catalogChanged, c.fail)
 	c.around = newPeerMonitor(c)
 	c.replicas = newReplicas(c)
@@ -109,6 +111,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 		return fmt.Errorf("cluster: start broker %s: %w", c.cfg.Self.Node, err)
 	}
 	c.known.Store(true)
+	c.updateEnabled()
 	c.replicas.start()
 	c.placementController.start()
 	c.moves.start()

@@ -60,6 +60,7 @@ type report struct {
 	Peer     string                      `json:"peer"`
 	Since    int64                       `json:"since"`              // which start of the broker this is
 	Commands int                         `json:"commands,omitempty"` // catalog.Knows; 0: 1
+	Enabled  int                         `json:"enabled,omitempty"`  // see Cluster.Enabled
 	Heard    map[string]reportedPosition `json:"heard,omitempty"`
 	Groups   []groupReport               `json:"groups,omitempty"`
 	Moves    []moveReport                `json:"moves,omitempty"`

@@ -14,6 +14,7 @@ func (c *Cluster) report() report {
 		Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Peer: c.cfg.Broker.Peer, Since: c.since, Commands: catalog.Knows(),
 		Heard: c.cfg.Book.tell(), Moves: c.moves.report(), Quarantined: c.cfg.Node.Quarantined(),
 	}
+	out.Enabled = int(c.enabled.Load())
 	out.DiskFull = c.diskFull()
 	if c.cfg.Facts != nil {
 		out.Facts = c.cfg.Facts()

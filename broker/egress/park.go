@@ -100,7 +100,7 @@ func (g *group) serve() {
 // and says whether nothing is left to do.
 func (f *feeder) writeDirect() bool {
 	p, ok := f.sub.Direct(directBytes)
-	if !ok || f.w.TryWriteAll(p.Bytes) != nil {
+	if !ok || len(p.Bytes) > 0 && f.w.TryWriteAll(p.Bytes) != nil {
 		return false
 	}
 	f.planFlush(p)

@@ -110,7 +110,7 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 		m.Records.Add(float64(f.Records.Count))
 		m.Bytes.Add(float64(f.Records.PayloadBytes()))
 		if f.Base < k.backfill.to {
-			if k.backfill.left -= int64(len(f.Records.Bytes)); k.backfill.left < 0 {
+			if k.backfill.left -= int64(f.Records.Size()); k.backfill.left < 0 {
 				return errBackfilled
 			}
 		}

@@ -17,7 +17,7 @@ type Digest struct {
 	End     uint64 `json:"committed"` // the replica's committed mark
 	Next    uint64 `json:"next"`      // offset after the digested range
 	Records uint64 `json:"records"`
-	Sum     uint64 `json:"sum"` // of the records' offsets and payloads
+	Sum     uint64 `json:"sum"` // of the records' offsets, payloads, publishers, keys and headers
 }
 
 // Digest reads the records in [from, to) and stops after the record that reaches maxBytes.
@@ -70,7 +70,11 @@ func (h *digester) done() bool { return h.Next >= h.to || h.budget <= 0 }
 func (h *digester) add(r *seglog.Record) {
 	if r.Kind == seglog.KindEvents {
 		var head [12]byte
-		for i, payload := range (wire.Records{Count: r.Count, Bytes: r.Frame[wire.OffsetFrameOverhead:]}).All() {
+		var run wire.Metadata
+		records, _ := wire.FrameRecords(r.Frame) // a malformed frame shows as missing records
+		attributes := records.Meta.Reader(0)
+		for i, payload := range records.All() {
+			a := attributes.Next()
 			if r.Base+uint64(i) < h.Next {
 				continue
 			}
@@ -78,6 +82,14 @@ func (h *digester) add(r *seglog.Record) {
 			binary.BigEndian.PutUint32(head[8:], uint32(len(payload)))
 			_, _ = h.hash.Write(head[:]) // never fails
 			_, _ = h.hash.Write(payload)
+			if len(a.Publisher) == 0 {
+				a.Publisher = nil
+			}
+			if a.Keyed || a.Publisher != nil || len(a.Headers) > 0 {
+				run = run[:0].Append(1, a)
+				_, _ = h.hash.Write(run)
+				h.budget -= len(run)
+			}
 			h.Next++
 			h.Records++
 			if h.budget -= len(head) + len(payload); h.done() {

@@ -31,6 +31,7 @@ const (
 
 	flagProducer = 1
 	flagNoRoom   = 2
+	flagMetadata = 4
 )
 
 var errBadEntry = errors.New("replica: entry cannot be read")
@@ -90,7 +91,7 @@ func (r *reader) end(what string) error {
 }
 
 func itemSize(p *stream.Publish) int {
-	n := itemHeader + len(p.Records.Bytes)
+	n := itemHeader + p.Records.Size()
 	if p.HasProducer {
 		n += itemID
 	}
@@ -112,14 +113,17 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, noRoom bool) []byte {
 	if noRoom {
 		flags |= flagNoRoom
 	}
+	if len(p.Records.Meta) > 0 {
+		flags |= flagMetadata
+	}
 	b = append(b, flags)
 	b = binary.BigEndian.AppendUint32(b, p.Records.Count)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(p.Records.Bytes)))
+	b = binary.BigEndian.AppendUint32(b, uint32(p.Records.Size()))
 	if p.HasProducer {
 		b = binary.BigEndian.AppendUint64(b, p.Producer)
 		b = binary.BigEndian.AppendUint64(b, p.Sequence)
 	}
-	return append(b, p.Records.Bytes...)
+	return p.Records.AppendRegion(b)
 }
 
 // readItem reads one batch; its bytes are the entry's.
@@ -131,10 +135,10 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 		b.HasProducer, b.Producer, b.Sequence = true, r.u64(), r.u64()
 	}
 	b.NoRoom = flags&flagNoRoom != 0
-	if r.short || flags&^(flagProducer|flagNoRoom) != 0 || uint64(n) > uint64(len(r.b)) {
+	if r.short || flags&^(flagProducer|flagNoRoom|flagMetadata) != 0 || uint64(n) > uint64(len(r.b)) {
 		return 0, b, fmt.Errorf("%w: truncated batch", errBadEntry)
 	}
-	if b.Records, err = wire.ParseRecords(count, r.bytes(int(n))); err != nil || count == 0 {
+	if b.Records, err = wire.ParseRegion(count, r.bytes(int(n)), flags&flagMetadata != 0); err != nil || count == 0 {
 		return 0, b, fmt.Errorf("%w: a batch of %d records: %w", errBadEntry, count, err)
 	}
 	return slot, b, nil

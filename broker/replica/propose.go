@@ -61,7 +61,7 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	switch {
 	case w.closed != nil:
 		err = w.closed
-	case len(w.waiting) > 0 && w.bytes+len(p.Records.Bytes) > w.g.cfg.QueueBytes:
+	case len(w.waiting) > 0 && w.bytes+p.Records.Size() > w.g.cfg.QueueBytes:
 		err = busy("too many publishes are waiting for replication; nothing was written", nil)
 	}
 	if err != nil {
@@ -90,7 +90,7 @@ func (w *proposer) refuse(s *shard, p *stream.Publish) error {
 		return storageRefusal(err)
 	}
 	if size := batchHeader + itemSize(p); size > quorum.MaxEntryBytes {
-		return tooLarge(len(p.Records.Bytes), quorum.MaxEntryBytes-batchHeader-itemHeader-itemID)
+		return tooLarge(p.Records.Size(), quorum.MaxEntryBytes-batchHeader-itemHeader-itemID)
 	}
 	return w.g.cfg.Admit(s.key)
 }

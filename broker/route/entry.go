@@ -48,7 +48,7 @@ func newEntry(p *Place, pub *stream.Publish) *entry {
 // size is what an entry counts for: its records and what surrounds them.
 func (e *entry) size() int64 {
 	const around = 256
-	return int64(len(e.pub.Records.Bytes)) + around
+	return int64(e.pub.Records.Size()) + around
 }
 
 // resultLabel is what a publish came to, for those who count.

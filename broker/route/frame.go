@@ -17,6 +17,7 @@ const (
 	kindPing    = 2
 
 	flagIdempotent = 1
+	flagMetadata   = 0x80
 
 	// headLen is the fixed part of a frame: all of a ping. The incarnation and the
 	// records of a publish follow.
@@ -30,6 +31,7 @@ var errFrame = errors.New("route: malformed frame on a forwarding connection")
 type head struct {
 	kind        byte
 	idempotent  bool
+	metadata    bool
 	incarnation int          // bytes
 	records     wire.Records // Count; of Bytes only the length is known
 	length      int          // bytes of records
@@ -47,15 +49,18 @@ func appendPublish(dst []byte, e *entry, round uint32) []byte {
 	if pub.HasProducer {
 		flags = flagIdempotent
 	}
+	if len(pub.Records.Meta) > 0 {
+		flags |= flagMetadata
+	}
 	dst = append(dst, kindPublish, flags, byte(len(inc)), 0)
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(pub.Records.Bytes)))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(pub.Records.Size()))
 	dst = binary.BigEndian.AppendUint32(dst, pub.Records.Count)
 	dst = binary.BigEndian.AppendUint32(dst, round)
 	dst = binary.BigEndian.AppendUint64(dst, e.id)
 	dst = binary.BigEndian.AppendUint64(dst, pub.Producer)
 	dst = binary.BigEndian.AppendUint64(dst, pub.Sequence)
 	dst = binary.BigEndian.AppendUint32(dst, e.place.key.Shard)
-	return append(dst, inc...)
+	return wire.Records{Meta: pub.Records.Meta}.AppendRegion(append(dst, inc...))
 }
 
 func appendPing(dst []byte) []byte {
@@ -68,7 +73,7 @@ func readHead(r io.Reader, b *[headLen]byte) (head, error) {
 		return head{}, err
 	}
 	h := head{
-		kind: b[0], idempotent: b[1] == flagIdempotent, incarnation: int(b[2]),
+		kind: b[0], idempotent: b[1]&flagIdempotent != 0, metadata: b[1]&flagMetadata != 0, incarnation: int(b[2]),
 		length:  int(binary.BigEndian.Uint32(b[4:])),
 		records: wire.Records{Count: binary.BigEndian.Uint32(b[8:])},
 		round:   binary.BigEndian.Uint32(b[12:]), id: binary.BigEndian.Uint64(b[16:]),
@@ -78,7 +83,7 @@ func readHead(r io.Reader, b *[headLen]byte) (head, error) {
 	switch {
 	case h.kind != kindPublish && h.kind != kindPing:
 		return h, fmt.Errorf("%w: kind %d", errFrame, h.kind)
-	case b[1] > flagIdempotent || b[3] != 0:
+	case b[1]&^(flagIdempotent|flagMetadata) != 0 || b[3] != 0:
 		return h, fmt.Errorf("%w: unknown flags", errFrame)
 	case h.length > wire.MaxRecordsBytes:
 		return h, fmt.Errorf("%w: %d bytes of records", errFrame, h.length)

@@ -107,7 +107,7 @@ func (in *incoming) publish(h *head) error {
 	buf := bufpool.Take(h.length)
 	buf.B = buf.B[:h.length]
 	if _, err = io.ReadFull(in.in, buf.B); err == nil {
-		h.records, err = wire.ParseRecords(h.records.Count, buf.B)
+		h.records, err = wire.ParseRegion(h.records.Count, buf.B, h.metadata)
 	}
 	if err == nil && h.records.Count == 0 {
 		err = fmt.Errorf("%w: no records", errFrame)

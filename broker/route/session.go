@@ -149,7 +149,7 @@ func (s *session) take() (ping, more bool) {
 		e.id = l.id
 		l.sent[e.id] = e
 		s.batch = append(s.batch, e)
-		bytes += headLen + len(e.pub.Records.Bytes)
+		bytes += headLen + e.pub.Records.Size()
 		n++
 	}
 	rest := copy(l.out, l.out[n:])
@@ -166,7 +166,7 @@ func (s *session) send(ping bool) error {
 	for _, e := range s.batch {
 		s.buf = appendPublish(s.buf, e, e.round)
 		last = e.id
-		if len(e.pub.Records.Bytes) < copyBelow {
+		if e.pub.Records.Size() < copyBelow {
 			s.buf = append(s.buf, e.pub.Records.Bytes...)
 			continue
 		}

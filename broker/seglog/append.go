@@ -39,6 +39,11 @@ func (l *Log) append(recs []Record, logged bool) error {
 		if err := checkRecord(r, next); err != nil {
 			return err
 		}
+		if r.HasMetadata() {
+			if err := l.Require(FeatureMetadata); err != nil {
+				return err
+			}
+		}
 		next = r.Next()
 		size += recordHeaderLen + int64(len(r.Frame))
 		if r.HasProducer {
@@ -75,6 +80,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 		l.noteGap(&recs[i])
 	}
 	w.seg.end.Store(at)
+	l.newestTime.Store(max(l.newestTime.Load(), w.seg.idx.newest))
 	l.next.Store(next)
 	l.appends.Add(1)
 	l.appended.Add(size)

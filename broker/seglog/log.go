@@ -49,6 +49,8 @@ type Log struct {
 	sealed atomic.Pointer[sealedBytes] // of the list as it was at the last look
 	gaps   atomic.Pointer[Gaps]
 
+	newestTime atomic.Int64 // see Stats.NewestMicros
+
 	next    atomic.Uint64 // first offset not written
 	synced  atomic.Uint64 // first offset that the segments are not known to have on disk
 	durable atomic.Uint64 // first offset not known to be on disk, here or in the journal; from synced to next
@@ -152,6 +154,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		return nil, rec, err
 	}
 	l.flushing.committed = l.next.Load()
+	l.findNewestTime()
 	l.scheduleAgeCheck()
 	l.flusher.enable(l.runFlusher)
 	l.keeper.enable(l.runKeeper)
@@ -274,6 +277,7 @@ type Stats struct {
 	DamagedReads          uint64
 	Err                   error // as Log.Err
 	Gaps                  *Gaps
+	NewestMicros          int64 // the latest append time of a record; 0 if there is none
 }
 
 // Stats returns a snapshot; its values may be from slightly different moments.
@@ -291,6 +295,7 @@ func (l *Log) Stats() Stats {
 		DamagedReads:    l.damaged.Load(),
 		Err:             l.Err(),
 		Gaps:            l.gaps.Load(),
+		NewestMicros:    l.newestTime.Load(),
 	}
 }
 

@@ -30,6 +30,8 @@ type Page struct {
 	// Need is set, without Frames, if the next frame is large and the reader wants to
 	// be asked: it is read with a maxBytes of Need.
 	Need int
+	// Times dates the frames, if Cursor.WithTimes is set. It is valid until the next Read.
+	Times Times
 }
 
 // Cursor reads a log in order. It remembers where it is, so that reading on costs
@@ -40,6 +42,8 @@ type Cursor struct {
 	// AskAbove is the largest frame, in bytes, that is read although it is above the
 	// maxBytes of a Read. 0: any is. Set it before the first Read.
 	AskAbove int
+	// WithTimes makes Read fill Page.Times.
+	WithTimes bool
 
 	l    *Log
 	next uint64 // offset to deliver next
@@ -47,6 +51,8 @@ type Cursor struct {
 	seg *segment // nil: to be searched
 	pos int64    // of the record in seg that begins at at
 	at  uint64   // never above next
+
+	times *Times // reused by each Read; a pointer keeps Cursor comparable
 }
 
 // NewCursor returns a cursor that begins at the given offset.
@@ -83,6 +89,13 @@ func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 	if oldest := c.l.Oldest(); start < oldest && start < limit {
 		c.seg = nil
 		return page, &TooOldError{Requested: start, Oldest: oldest}
+	}
+	if c.WithTimes {
+		if c.times == nil {
+			c.times = new(Times)
+		}
+		page.Times = (*c.times)[:0]
+		defer func() { *c.times = page.Times }()
 	}
 	for c.next < limit && page.Records == 0 {
 		if c.seg != nil {
@@ -276,6 +289,9 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		default:
 			w += copy(raw[w:], body)
 			page.Records++
+		}
+		if c.WithTimes {
+			page.Times = page.Times.Set(h.base, h.time)
 		}
 		r += size
 		c.at, c.next = h.next(), h.next()

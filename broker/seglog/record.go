@@ -38,6 +38,15 @@ type Record struct {
 // Next returns the offset after the record.
 func (r *Record) Next() uint64 { return nextOffset(r.Kind, r.Base, r.Count) }
 
+// HasMetadata reports whether the record is a batch with keys, headers or publishers.
+func (r *Record) HasMetadata() bool {
+	if r.Kind != KindEvents {
+		return false
+	}
+	info, err := wire.PeekOffsetFrame(r.Frame)
+	return err == nil && info.HasMetadata
+}
+
 // Validate reports why a log that ends at r.Base would reject the record.
 func (r *Record) Validate() error { return checkRecord(r, r.Base) }
 

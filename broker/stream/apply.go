@@ -36,6 +36,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		s.tail.clear()
 		s.staging = staging{end: s.next, at: s.tail.position()}
 	}
+	at = s.appendTime(at)
 	from, place := s.next, s.staging
 	for i := 0; i < len(c.publishes); {
 		i = s.stage(c, i, at, ring)

@@ -35,7 +35,7 @@ func (s *Shard) hand(p *Publish) {
 	}
 	p.since = s.cfg.Now()
 	q.waiting = append(q.waiting, p)
-	q.bytes += len(p.Records.Bytes)
+	q.bytes += p.Records.Size()
 	start := !q.running
 	q.running = true
 	q.mu.Unlock()
@@ -71,7 +71,7 @@ func (s *Shard) handWaiting() {
 // count has a publish count as lag of blocking readers until it is answered: nobody
 // sees it in the ring before.
 func (r *external) count(p *Publish) *Publish {
-	done, bytes := p.Done, int64(len(p.Records.Bytes)+wire.OffsetFrameOverhead)
+	done, bytes := p.Done, int64(p.Records.Size()+wire.OffsetFrameOverhead)
 	r.flight.entries.Add(1)
 	r.flight.bytes.Add(bytes)
 	p.Done = func(res Result) {

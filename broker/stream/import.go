@@ -129,6 +129,7 @@ func (s *Shard) appendImport(in Import, done func(Result)) {
 
 // imported advances the sequencer's state past records that are now in the log.
 func (s *Shard) imported(records []seglog.Record) {
+	s.lastTime = 0
 	for _, r := range records {
 		s.recovered(r)
 		s.next = r.Next()

@@ -34,7 +34,7 @@ type segments struct{ *seglog.Log }
 
 func (s segments) Reader(from uint64) Reader {
 	c := s.NewCursor(from)
-	c.AskAbove = largePiece
+	c.AskAbove, c.WithTimes = largePiece, true
 	return c
 }
 

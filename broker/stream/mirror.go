@@ -156,7 +156,8 @@ func (s *Shard) Jump(next uint64) error {
 	if next < s.next {
 		return fmt.Errorf("%w: %s shard %d is at offset %d and cannot rewind to %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, next)
 	}
-	s.tail.clear() // before the mark moves: at the ring's end a reader takes what follows for hidden
+	s.tail.clear()   // before the mark moves: at the ring's end a reader takes what follows for hidden
+	s.shapes.clear() // a restored database may hold other records at the same offsets
 	s.next = next
 	s.staging = staging{end: next, at: s.tail.position()}
 	s.mark.Store(next)
@@ -164,9 +165,14 @@ func (s *Shard) Jump(next uint64) error {
 	return nil
 }
 
-// RingBytes is what the ring holds.
-func (s *Shard) RingBytes() int64 { return s.tail.bytes() }
+// RingBytes returns the memory of the ring and of its encodings in other shapes.
+func (s *Shard) RingBytes() int64 { return s.tail.bytes() + s.shapes.bytes.Load() }
 
 // TrimRing has the ring of a mirror hold at most limit bytes for now, or little more:
 // what was in it is read from the history.
-func (s *Shard) TrimRing(limit int64) { s.tail.trim(limit) }
+func (s *Shard) TrimRing(limit int64) {
+	if s.RingBytes() > limit && s.shapes.bytes.Load() > limit/shapeShare {
+		s.shapes.clear()
+	}
+	s.tail.trim(limit - s.shapes.bytes.Load())
+}

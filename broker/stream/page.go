@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 )
 
 // pages are the buffers of readers of history. A reader holds one only while it is
@@ -38,7 +39,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	// One grant covers both a large page and its re-encoded copy. A feeder that waited for a second
 	// grant would keep the page outside every limit.
 	copies := 1
-	if !s.opts.Offsets || s.needsOwnPiece() {
+	if !s.opts.Offsets || s.opts.Shape != nil || s.needsOwnPiece() {
 		copies = 2
 	}
 	if pageBytes > largePiece {
@@ -55,10 +56,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		case errors.As(err, &old):
 			return s.ended(EndTooOld, err), true
 		case errors.As(err, &bad):
-			s.shard.damaged.Store(&corruption{s.next.Load(), err})
-			if r := s.shard.rep; r != nil && r.Damaged != nil {
-				r.Damaged(err)
-			}
+			s.shard.noteCorruption(s.next.Load(), err)
 			return s.ended(EndCorrupt, err), true
 		case errors.Is(err, seglog.ErrClosed):
 			return s.ended(EndShutdown, err), true
@@ -77,8 +75,25 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		s.pass(p.Next)
 		return 0, false
 	}
-	s.page, s.rest = p.Frames, p.Frames
+	if copies == 1 && len(p.Frames) > largePiece {
+		p.Frames = stripMetadata(p.Frames)
+	}
+	s.page, s.rest, s.times = p.Frames, p.Frames, p.Times
 	return 0, false
+}
+
+// stripMetadata removes the metadata of a page's first frame in place, so that a large frame needs no copy.
+func stripMetadata(frames []byte) []byte {
+	f, err := wire.PeekOffsetFrame(frames)
+	if err != nil || !f.HasMetadata {
+		return frames
+	}
+	r, err := wire.FrameRecords(frames[:f.Size])
+	if err != nil {
+		return frames // piece reports it
+	}
+	r.Meta = nil
+	return append(wire.AppendOffsetFrame(frames[:0], f.Base, r), frames[f.Size:]...)
 }
 
 var errEmptyPage = errors.New("stream: the log returned an empty page below the committed mark")

@@ -5,7 +5,7 @@ import (
 )
 
 // Piece is what a reader writes next: whole frames, in one Write. Bytes are shared
-// and valid until Next is called again.
+// and valid until Next is called again. They are empty if the Shape omitted every record.
 type Piece struct {
 	Bytes   []byte
 	Next    uint64 // offset after it
@@ -30,6 +30,9 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 		s.lose()
 		return Piece{}, false
 	}
+	if s.opts.Shape != nil || first.HasMetadata {
+		return s.shapedPiece(b, first, mark, maxBytes)
+	}
 	alone := s.needsOwnPiece()
 	if (alone || !s.opts.Offsets) && s.wants(first.Size) {
 		return Piece{}, false
@@ -40,7 +43,7 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 	p := Piece{size: first.Size, entries: 1, Records: int(first.Count), Next: first.Base + uint64(first.Count)}
 	for p.size < len(b) && p.Next < mark {
 		f, err := wire.PeekOffsetFrame(b[p.size:])
-		if err != nil || p.size+f.Size > maxBytes || f.Base != p.Next || !s.owed(p.entries+1, p.size+f.Size) {
+		if err != nil || f.HasMetadata || !s.continues(&p, f, maxBytes) {
 			break
 		}
 		p.size += f.Size
@@ -53,6 +56,11 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 		p.Bytes = s.plain(p.Bytes)
 	}
 	return p, true
+}
+
+// continues reports whether the frame f may be added to p.
+func (s *Subscription) continues(p *Piece, f wire.FrameInfo, maxBytes int) bool {
+	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.owed(p.entries+1, p.size+f.Size)
 }
 
 // needsOwnPiece reports whether the next frame must be rewritten, because the cursor is inside it or

@@ -32,8 +32,8 @@ func (s *Shard) holds() bool {
 // take cuts the next write group off the queue. The caller holds mu.
 func (q *queue) take() *writeGroup {
 	n, bytes := 0, 0
-	for n < len(q.waiting) && n < writeGroupPublishes && (n == 0 || bytes+len(q.waiting[n].Records.Bytes) <= writeGroupBytes) {
-		bytes += len(q.waiting[n].Records.Bytes)
+	for n < len(q.waiting) && n < writeGroupPublishes && (n == 0 || bytes+q.waiting[n].Records.Size() <= writeGroupBytes) {
+		bytes += q.waiting[n].Records.Size()
 		n++
 	}
 	c := newWriteGroup()

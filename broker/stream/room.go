@@ -13,7 +13,7 @@ import (
 const fullRetry = 5 * time.Second
 
 // Room is what a batch takes of a shard's MaxBytes, or little less.
-func (p *Publish) Room() int64 { return int64(len(p.Records.Bytes) + wire.OffsetFrameOverhead) }
+func (p *Publish) Room() int64 { return int64(p.Records.Size() + wire.OffsetFrameOverhead) }
 
 // NoRoom refuses a publish to a shard that has all the bytes that it may have.
 func NoRoom(maxBytes int64) *Error {

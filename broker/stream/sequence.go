@@ -33,7 +33,7 @@ func (s *Shard) Publish(p *Publish) {
 		return
 	}
 	q.waiting = append(q.waiting, p)
-	q.bytes += len(p.Records.Bytes)
+	q.bytes += p.Records.Size()
 	start := !q.running && !s.holds()
 	if start {
 		q.running = true
@@ -100,7 +100,7 @@ func (s *Shard) append(c *writeGroup) {
 		c.fail(err)
 		return
 	}
-	now := s.cfg.Now().UnixMicro()
+	now := s.appendTime(s.cfg.Now().UnixMicro())
 	for i := 0; i < len(c.publishes); {
 		i = s.stage(c, i, now, true)
 	}

@@ -21,6 +21,7 @@ type Shard struct {
 	failed  atomic.Pointer[Error]      // the log is poisoned
 	damaged atomic.Pointer[corruption] // the last place where the log could not be read
 	tail    *tail
+	shapes  shapeCaches
 
 	queue queue
 
@@ -34,6 +35,7 @@ type Shard struct {
 	// The sequencer's own: whoever holds queue.running.
 	next      uint64 // offset of the next record
 	reserved  uint64 // memory: offsets below may be handed out
+	lastTime  int64  // of the newest record; 0 if it must be read from the log
 	staging   staging
 	producers *producers
 
@@ -98,10 +100,13 @@ func newShard(cfg Config) *Shard {
 
 // recovered rebuilds what the log remembers of idempotent producers.
 func (s *Shard) recovered(r seglog.Record) {
-	if !r.HasProducer || len(r.Frame) < wire.OffsetFrameOverhead {
+	if !r.HasProducer {
 		return
 	}
-	records := wire.Records{Count: r.Count, Bytes: r.Frame[wire.OffsetFrameOverhead:]}
+	records, err := wire.FrameRecords(r.Frame)
+	if err != nil {
+		return
+	}
 	s.producers.record(r.Producer, r.Sequence, batchMark{r.Base, r.Count, digestOf(records)})
 }
 
@@ -157,7 +162,7 @@ type ShardInfo struct {
 
 // Info describes the shard.
 func (s *Shard) Info() ShardInfo {
-	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.tail.bytes(), Blocked: s.blocked.Load(), Dropped: s.dropped.Load()}
+	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blocked.Load(), Dropped: s.dropped.Load()}
 	if s.log != nil {
 		i.LogBytes = s.log.Stats().Bytes
 	}

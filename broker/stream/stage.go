@@ -27,24 +27,34 @@ func (s *Shard) stage(c *writeGroup, i int, now int64, ring bool) (after int) {
 		return i + 1
 	}
 	count, bytes := first.Records.Count, len(first.Records.Bytes)
+	metaBytes := len(first.Records.Meta)
 	j := i + 1
 	for ; j < len(c.publishes) && !first.HasProducer; j++ {
 		p := c.publishes[j]
 		if p.HasProducer || p.hidden || int(count+p.Records.Count) > s.cfg.BatchEvents || bytes+len(p.Records.Bytes) > s.cfg.BatchBytes {
 			break
 		}
+		if n := metaBytes + len(p.Records.Meta); n > 0 && n+bytes+len(p.Records.Bytes) > min(s.cfg.BatchBytes, maxJoinedBytes) {
+			break
+		}
+		metaBytes += len(p.Records.Meta)
 		count += p.Records.Count
 		bytes += len(p.Records.Bytes)
 	}
-	size := wire.OffsetFrameOverhead + bytes
+	var meta wire.Metadata
+	appended := now
+	if metaBytes > 0 {
+		meta, appended = c.joinMetadata(c.publishes[i:j], now)
+	}
+	size := wire.OffsetFrameOverhead + wire.Records{Meta: meta}.Size() + bytes
 	var k *chunk
 	var b []byte
 	if ring {
-		k, b = s.tail.room(s.next, size, s.staging, now)
+		k, b = s.tail.room(s.next, size, s.staging, now, appended)
 	} else {
 		b = c.room(size)
 	}
-	b = wire.BeginOffsetFrame(b, s.next, count, bytes)
+	b = wire.BeginMetadataFrame(b, s.next, count, meta, bytes)
 	for _, p := range c.publishes[i:j] {
 		b = append(b, p.Records.Bytes...)
 	}
@@ -65,4 +75,39 @@ func (s *Shard) stage(c *writeGroup, i int, now int64, ring bool) (after int) {
 		c.frames = append(c.frames, staged{k, k.staged, 1})
 	}
 	return j
+}
+
+// maxJoinedBytes limits publishes with metadata that share a frame, because joining adds runs.
+const maxJoinedBytes = wire.MaxPayload / 4
+
+// joinMetadata returns the metadata and the append time of a frame of publishes. The metadata is
+// valid until the next call.
+func (c *writeGroup) joinMetadata(publishes []*Publish, now int64) (wire.Metadata, int64) {
+	// A mirror's batches carry their times. If that is all, most subscribers need no re-encoding.
+	first, uniform := publishes[0].Records.Meta.OnlyTime()
+	for i := 1; uniform && i < len(publishes); i++ {
+		micros, ok := publishes[i].Records.Meta.OnlyTime()
+		uniform = ok && micros == first
+	}
+	switch {
+	case uniform:
+		return nil, first
+	case len(publishes) == 1:
+		return publishes[0].Records.Meta, now
+	}
+	c.meta = c.meta[:0]
+	for _, p := range publishes {
+		c.meta = c.meta.Join(p.Records)
+	}
+	return c.meta, now
+}
+
+// appendTime returns the time for the next records: clock, unless an earlier record has a later time.
+func (s *Shard) appendTime(clock int64) int64 {
+	// A replica's log also grows by repair and catch-up.
+	if s.log != nil && (s.rep != nil || s.lastTime == 0) {
+		s.lastTime = s.log.Stats().NewestMicros
+	}
+	s.lastTime = max(s.lastTime, clock)
+	return s.lastTime
 }

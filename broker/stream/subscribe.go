@@ -16,6 +16,8 @@ type SubscribeOptions struct {
 	// subscription_lagged and shard_moved notices.
 	Offsets, Skips, Lagged, Moved bool
 	QueueEntries                  int // 0: the shard's
+	// Shape encodes the batches. If it is nil, the subscription gets event frames without metadata.
+	Shape Shape
 	// Deleted is set if the client offered the stream_deleted notice.
 	Deleted bool
 	// Live is the readable end if that is known to be beyond the shard's mark, which
@@ -63,6 +65,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	}
 	s.subs.byID[o.ID] = sub
 	sub.bindReader()
+	if o.Shape != nil {
+		sub.encodings = s.shapes.acquire(o.Shape)
+	}
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
 		at := s.tail.position() // not before mark, but perhaps behind a commit under way
 		if s.history == nil && sub.queue.Load().OnFull == Block {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -77,6 +78,9 @@ type Subscription struct {
 	over   bool   // the bound was passed: limit is what is still owed
 	limit  position
 	end    End
+
+	times     seglog.Times // of the frames in rest
+	encodings *shapeCache  // nil until a batch needs encoding
 }
 
 // ID is the process-wide id.
@@ -106,6 +110,10 @@ func (s *Subscription) Close() {
 	s.endReader(EndCancelled) // also of one that was stopped before and was to read on
 	s.shard.unregister(s)
 	s.releasePage()
+	if s.encodings != nil {
+		s.shard.shapes.release(s.encodings)
+		s.encodings = nil
+	}
 }
 
 // doing is what the subscription is at, for people. A piece that was handed out a

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -39,15 +40,15 @@ type chunk struct {
 	next    atomic.Pointer[chunk] // set after visible is final; cut when evicted
 	evicted atomic.Bool           // set before next is cut
 
-	arrivals []arrival // of a timed ring; guarded by tail.mu
+	times    seglog.Times // guarded by tail.mu
+	arrivals []arrival    // of a timed ring; guarded by tail.mu
 
 	staged int // bytes written; owner only
 }
 
 // tail is the ring of a shard's newest batches, encoded once as wire frames with
 // offsets. The sequencer stages, the committer shows; readers are lock-free once
-// they hold a chunk. Readers that want another shape convert their piece: a copy
-// costs a hundredth of what sending it costs, a second ring costs its memory.
+// they hold a chunk. Readers that want another shape share a shapeCache.
 type tail struct {
 	timed   bool          // chunks record their arrivals; constant once the shard is open
 	removed atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
@@ -68,7 +69,7 @@ func (t *tail) position() position {
 
 // room gives n writable bytes for the frame whose first record is at base, in the
 // newest chunk if it continues there and fits, else in a new one.
-func (t *tail) room(base uint64, n int, s staging, micros int64) (*chunk, []byte) {
+func (t *tail) room(base uint64, n int, s staging, arrived, appended int64) (*chunk, []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var last *chunk
@@ -83,13 +84,17 @@ func (t *tail) room(base uint64, n int, s staging, micros int64) (*chunk, []byte
 			size = min(max(1<<bits.Len(uint(n)), smallChunk), firstChunk)
 		}
 		fresh := &chunk{from: s.end, base: base, at: s.at, buf: make([]byte, max(size, n))}
+		if last != nil {
+			fresh.times = make(seglog.Times, 0, len(last.times))
+		}
 		t.chunks = append(t.chunks, fresh)
 		t.held += int64(len(fresh.buf))
 		last = fresh
 	}
 	if t.timed {
-		last.noteArrival(s.end, micros)
+		last.noteArrival(s.end, arrived)
 	}
+	last.times = last.times.Set(base, appended)
 	b := last.buf[last.staged : last.staged : last.staged+n]
 	last.staged += n
 	return last, b
@@ -224,6 +229,20 @@ func (t *tail) bytes() int64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.held
+}
+
+// timeAt returns the append time of the frame at base in c.
+func (t *tail) timeAt(c *chunk, base uint64) int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return c.times.At(base)
+}
+
+// shapeLimit returns the memory limit of the shard's shape caches.
+func (t *tail) shapeLimit() int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.limit / shapeShare
 }
 
 // cursor is a reader's place in a ring: a frame boundary in a chunk.

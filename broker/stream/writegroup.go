@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 )
 
 // writeGroup is the unit of group commit: the publishes of one log append, encoded as
@@ -16,7 +17,8 @@ type writeGroup struct {
 	frames    []staged
 	end       uint64
 	records   []seglog.Record
-	buf       []byte // of frames that do not go into the ring
+	buf       []byte        // of frames that do not go into the ring
+	meta      wire.Metadata // scratch of joinMetadata
 }
 
 // staged is how far a chunk goes once the write group is committed.

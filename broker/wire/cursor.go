@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"math"
 	"strings"
 	"unicode/utf8"
 )
@@ -92,4 +93,24 @@ func clip(s string, n int) string {
 		n--
 	}
 	return s[:n]
+}
+
+// uvarint reads an unsigned LEB128 number of at most 31 bits.
+func (c *cursor) uvarint(field string) uint32 {
+	v, n := binary.Uvarint(c.b)
+	if c.bad == "" && (n <= 0 || v > math.MaxInt32) {
+		c.bad = field
+	}
+	if c.take(n, field) == nil {
+		return 0
+	}
+	return uint32(v)
+}
+
+// bytesVar reads a byte string behind its uvarint length.
+func (c *cursor) bytesVar(field string) []byte { return c.take(int(c.uvarint(field)), field) }
+
+// appendVar appends s behind its uvarint length.
+func appendVar[T ~string | ~[]byte](dst []byte, s T) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }

@@ -80,7 +80,12 @@ func DecodeEvents(f Flags, payload []byte) (Events, error) {
 	case e.Skipped > e.Base:
 		return Events{}, malformed("events", "more offsets skipped than there are before the batch")
 	}
-	if err := checkRecords(e.Records.Count, c.b, overhead); err != nil {
+	if f.Has(FlagEventMetadata) {
+		e.Records, err = ParseRegion(e.Records.Count, c.b, true)
+	} else {
+		err = checkRecords(e.Records.Count, c.b, overhead)
+	}
+	if err != nil {
 		return Events{}, err
 	}
 	return e, nil
@@ -118,10 +123,11 @@ func AppendTimedRecord(dst []byte, micros uint64, payload []byte) []byte {
 }
 
 // AppendEvents appends the whole frame. HasSkipped without HasOffsets is left
-// out, as no peer accepts it.
+// out, as no peer accepts it. Records.Meta requires HasOffsets, and excludes Legacy,
+// HasPublisher and HasTimes.
 func AppendEvents(dst []byte, e *Events) []byte {
 	f := FlagEvents
-	n := 4 + len(e.Records.Bytes)
+	n := 4 + e.Records.Size()
 	publisher := ""
 	if e.Legacy {
 		f = FlagEventsLegacy
@@ -143,6 +149,9 @@ func AppendEvents(dst []byte, e *Events) []byte {
 	if e.HasTimes {
 		f |= FlagEventTimes
 	}
+	if len(e.Records.Meta) > 0 {
+		f |= FlagEventMetadata
+	}
 	dst = AppendHeader(dst, f, n)
 	if e.Legacy {
 		dst = binary.BigEndian.AppendUint64(dst, e.SubscriptionID)
@@ -158,5 +167,5 @@ func AppendEvents(dst []byte, e *Events) []byte {
 		dst = append(dst, publisher...)
 	}
 	dst = binary.BigEndian.AppendUint32(dst, e.Records.Count)
-	return append(dst, e.Records.Bytes...)
+	return e.Records.AppendRegion(dst)
 }

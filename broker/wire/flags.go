@@ -33,7 +33,7 @@ func (f Flags) Has(want Flags) bool { return f&want == want }
 
 // Modifiers that may stand beside each leading bit.
 const (
-	publishModifiers = FlagPublishAcked | FlagPublishKeyed | FlagPublishIdempotent
+	publishModifiers = FlagPublishAcked | FlagPublishKeyed | FlagPublishIdempotent | FlagPublishMetadata
 	ackModifiers     = FlagAckOwner | FlagAckCode | FlagAckDetail | FlagAckOffset
 	eventModifiers   = FlagEventOffsets | FlagEventSkipped | FlagEventPublisher | FlagEventTimes
 )
@@ -81,6 +81,9 @@ func (f Flags) Kind() (Kind, error) {
 		kind, allowed = KindEventsLegacy, lead|eventModifiers
 	case FlagEvents:
 		kind, allowed = KindEvents, lead|eventModifiers
+		if f&^FlagEventSkipped == offsetFrameFlags|FlagEventMetadata {
+			allowed |= FlagEventMetadata
+		}
 	case FlagAck:
 		kind, allowed = KindAck, lead|ackModifiers
 	default:

@@ -79,9 +79,9 @@ func TestEveryFlagCombination(t *testing.T) {
 	}
 	want := map[Kind]int{
 		KindMessage:      1,
-		KindPublish:      2 * 3,       // keyed or not; unacked, acked, idempotent
+		KindPublish:      4 * 3,       // keyed, metadata; unacked, acked, idempotent
 		KindAck:          2 * (2 + 2), // owner or not; plain, offset, code, code and detail
-		KindEvents:       4 * 3,       // publisher, times; plain, offsets, skipped
+		KindEvents:       4*3 + 2,     // publisher, times; plain, offsets, skipped; metadata with the last two
 		KindEventsLegacy: 4 * 3,
 	}
 	if fmt.Sprint(counts) != fmt.Sprint(want) {

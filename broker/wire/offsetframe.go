@@ -10,6 +10,8 @@ import (
 //
 //	offset frame (flags 0x0024): header | u64 base | u32 count | records
 //	plain frame  (flags 0x0004): header | u32 count | records
+//
+// An offset frame may have metadata before its records (flags 0x0064).
 const (
 	OffsetFrameOverhead = HeaderLen + 12
 	PlainFrameOverhead  = HeaderLen + 4
@@ -26,6 +28,33 @@ func BeginOffsetFrame(dst []byte, base uint64, count uint32, recordBytes int) []
 	return binary.BigEndian.AppendUint32(dst, count)
 }
 
+// BeginMetadataFrame is BeginOffsetFrame for records with metadata, which may be empty.
+func BeginMetadataFrame(dst []byte, base uint64, count uint32, meta Metadata, recordBytes int) []byte {
+	if len(meta) == 0 {
+		return BeginOffsetFrame(dst, base, count, recordBytes)
+	}
+	dst = AppendHeader(dst, offsetFrameFlags|FlagEventMetadata, OffsetFrameOverhead-HeaderLen+recordOverhead+len(meta)+recordBytes)
+	dst = binary.BigEndian.AppendUint64(dst, base)
+	return AppendRecord(binary.BigEndian.AppendUint32(dst, count), meta)
+}
+
+// AppendOffsetFrame appends a whole offset frame.
+func AppendOffsetFrame(dst []byte, base uint64, r Records) []byte {
+	return append(BeginMetadataFrame(dst, base, r.Count, r.Meta, len(r.Bytes)), r.Bytes...)
+}
+
+// FrameRecords validates one whole offset frame and returns its records, which alias it.
+func FrameRecords(offsetFrame []byte) (Records, error) {
+	fi, err := PeekOffsetFrame(offsetFrame)
+	if err != nil {
+		return Records{}, err
+	}
+	if fi.Size != len(offsetFrame) {
+		return Records{}, malformed("offset frame", "not one whole frame")
+	}
+	return ParseRegion(fi.Count, offsetFrame[OffsetFrameOverhead:], fi.HasMetadata)
+}
+
 // BeginPlainFrame appends everything of a plain frame but its records; the
 // caller appends recordBytes of them.
 func BeginPlainFrame(dst []byte, count uint32, recordBytes int) []byte {
@@ -38,6 +67,8 @@ type FrameInfo struct {
 	Base  uint64 // 0 for a plain frame
 	Count uint32 // at least 1
 	Size  int    // of the whole frame
+
+	HasMetadata bool
 }
 
 // PeekOffsetFrame reads the fixed part of the offset frame that b starts with.
@@ -74,8 +105,9 @@ func peekFrame(b []byte, want Flags, overhead int) (FrameInfo, error) {
 		return FrameInfo{}, err
 	}
 	fixed := overhead - HeaderLen
+	hasMetadata := want == offsetFrameFlags && h.Flags == want|FlagEventMetadata
 	switch {
-	case h.Flags != want:
+	case h.Flags != want && !hasMetadata:
 		return FrameInfo{}, flagsErr(h.Flags, "not the expected event frame")
 	case h.Length < uint32(fixed) || h.Length > MaxPayload:
 		return FrameInfo{}, malformed("event frame", "invalid length")
@@ -84,11 +116,11 @@ func peekFrame(b []byte, want Flags, overhead int) (FrameInfo, error) {
 	if count == 0 || uint64(count)*recordOverhead > uint64(h.Length)-uint64(fixed) {
 		return FrameInfo{}, malformed("event frame", "invalid count")
 	}
-	return FrameInfo{Count: count, Size: HeaderLen + int(h.Length)}, nil
+	return FrameInfo{Count: count, Size: HeaderLen + int(h.Length), HasMetadata: hasMetadata}, nil
 }
 
 // AppendWithSkip appends the offset frame in its form with skipped offsets
-// (flags 0x0824). offsetFrame must be one whole frame.
+// (flags 0x0824). offsetFrame must be one whole frame without metadata.
 func AppendWithSkip(dst, offsetFrame []byte, skipped uint64) []byte {
 	mustBeOffsetFrame(offsetFrame)
 	dst = AppendHeader(dst, offsetFrameFlags|FlagEventSkipped, len(offsetFrame)-HeaderLen+8)
@@ -98,7 +130,7 @@ func AppendWithSkip(dst, offsetFrame []byte, skipped uint64) []byte {
 }
 
 // AppendAsPlain appends the offset frame without its offset (flags 0x0004).
-// offsetFrame must be one whole frame.
+// offsetFrame must be one whole frame without metadata.
 func AppendAsPlain(dst, offsetFrame []byte) []byte {
 	mustBeOffsetFrame(offsetFrame)
 	dst = AppendHeader(dst, plainFrameFlags, len(offsetFrame)-HeaderLen-8)
@@ -121,20 +153,11 @@ func AppendFrom(dst, offsetFrame []byte, from uint64) ([]byte, error) {
 	case from-fi.Base >= uint64(fi.Count):
 		return dst, malformed("offset frame", "frame ends before the requested offset")
 	}
-	skip := uint32(from - fi.Base)
-	rest := offsetFrame[OffsetFrameOverhead:]
-	for range skip {
-		_, after, ok := cutRecord(rest, recordOverhead)
-		if !ok {
-			return dst, malformed("offset frame", "record length runs past the frame")
-		}
-		rest = after
-	}
-	if err := checkRecords(fi.Count-skip, rest, recordOverhead); err != nil {
+	r, err := FrameRecords(offsetFrame)
+	if err != nil {
 		return dst, err
 	}
-	dst = BeginOffsetFrame(dst, from, fi.Count-skip, len(rest))
-	return append(dst, rest...), nil
+	return AppendOffsetFrame(dst, from, r.Slice(uint32(from-fi.Base), r.Count)), nil
 }
 
 // mustBeOffsetFrame guards the functions that cannot report an error: their

@@ -105,7 +105,7 @@ func DecodePublish(f Flags, payload []byte) (Publish, error) {
 	if c.bad != "" {
 		return failedPublish(p), publishErr(c.bad)
 	}
-	if p.Records, err = ParseRecords(count, c.b); err != nil {
+	if p.Records, err = ParseRegion(count, c.b, f.Has(FlagPublishMetadata)); err != nil {
 		return failedPublish(p), err
 	}
 	return p, nil
@@ -130,12 +130,15 @@ func (p *Publish) flags() Flags {
 	if p.Keyed {
 		f |= FlagPublishKeyed
 	}
+	if len(p.Records.Meta) > 0 {
+		f |= FlagPublishMetadata
+	}
 	return f
 }
 
 // payloadLen is the size of the frame's payload.
 func (p *Publish) payloadLen() int {
-	n := 6 + len(p.Tenant) + len(p.Namespace) + len(p.Stream) + 4 + len(p.Records.Bytes)
+	n := 6 + len(p.Tenant) + len(p.Namespace) + len(p.Stream) + 4 + p.Records.Size()
 	if p.Acked {
 		n += 9
 	}
@@ -187,5 +190,5 @@ func AppendPublish(dst []byte, p *Publish) []byte {
 	dst = append16(dst, p.Namespace)
 	dst = append16(dst, p.Stream)
 	dst = binary.BigEndian.AppendUint32(dst, p.Records.Count)
-	return append(dst, p.Records.Bytes...)
+	return p.Records.AppendRegion(dst)
 }

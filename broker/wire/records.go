@@ -18,6 +18,58 @@ const (
 type Records struct {
 	Count uint32
 	Bytes []byte
+	// Meta holds the attributes of the records. It is not part of the JSON form.
+	Meta Metadata
+}
+
+// Size returns the length of the region that AppendRegion appends.
+func (r Records) Size() int {
+	if len(r.Meta) == 0 {
+		return len(r.Bytes)
+	}
+	return recordOverhead + len(r.Meta) + len(r.Bytes)
+}
+
+// AppendRegion appends the metadata behind its u32 length, if there is any, and then the records.
+func (r Records) AppendRegion(dst []byte) []byte {
+	if len(r.Meta) > 0 {
+		dst = AppendRecord(dst, r.Meta)
+	}
+	return append(dst, r.Bytes...)
+}
+
+// ParseRegion is ParseRecords for the output of AppendRegion.
+func ParseRegion(count uint32, b []byte, hasMetadata bool) (Records, error) {
+	var meta Metadata
+	if hasMetadata {
+		var ok bool
+		if meta, b, ok = cutRecord(b, recordOverhead); !ok {
+			return Records{}, malformed("metadata", "length runs past the frame")
+		}
+		if err := meta.check(count); err != nil {
+			return Records{}, err
+		}
+	}
+	if err := checkRecords(count, b, recordOverhead); err != nil {
+		return Records{}, err
+	}
+	return Records{Count: count, Bytes: b, Meta: meta}, nil
+}
+
+// Slice returns the records [from, to) of a well-formed region, with their metadata.
+func (r Records) Slice(from, to uint32) Records {
+	if from == 0 && to == r.Count {
+		return r
+	}
+	begin := r.Bytes
+	for range from {
+		_, begin, _ = cutRecord(begin, recordOverhead)
+	}
+	rest := begin
+	for range to - from {
+		_, rest, _ = cutRecord(rest, recordOverhead)
+	}
+	return Records{Count: to - from, Bytes: begin[:len(begin)-len(rest)], Meta: r.Meta.slice(from, to)}
 }
 
 // ParseRecords checks that b is exactly count records. It allocates nothing.

@@ -83,7 +83,7 @@ func Events(r *seglog.Record) (wire.Records, error) {
 	if len(r.Frame) < wire.OffsetFrameOverhead {
 		return wire.Records{}, errTruncated
 	}
-	return wire.ParseRecords(r.Count, r.Frame[wire.OffsetFrameOverhead:])
+	return wire.FrameRecords(r.Frame)
 }
 
 func cut(b []byte) (r seglog.Record, rest []byte, err error) {

@@ -1,0 +1,51 @@
+package seglog
+
+import (
+	"slices"
+	"sort"
+)
+
+// Times maps the offsets of a run of batches to their append times.
+type Times []timeChange
+
+type timeChange struct {
+	base   uint64
+	micros int64
+}
+
+// Set returns t with micros as the time of all offsets from base on.
+func (t Times) Set(base uint64, micros int64) Times {
+	for len(t) > 0 && t[len(t)-1].base >= base {
+		t = t[:len(t)-1]
+	}
+	if len(t) > 0 && t[len(t)-1].micros == micros {
+		return t
+	}
+	return append(t, timeChange{base, micros})
+}
+
+// At returns the time of offset in Unix microseconds, or 0 if it is unknown.
+func (t Times) At(offset uint64) int64 {
+	i := sort.Search(len(t), func(i int) bool { return t[i].base > offset })
+	if i == 0 {
+		return 0
+	}
+	return t[i-1].micros
+}
+
+// findNewestTime sets newestTime after recovery, from the newest segment that has records.
+func (l *Log) findNewestTime() {
+	for _, s := range slices.Backward(*l.segs.Load()) {
+		x := s.idx
+		if x == nil {
+			var err error
+			if x, err = readIndex(l.fs, l.path(s.base, indexSuffix), s.base, l.cfg.Incarnation); err != nil {
+				continue // an older segment still gives a lower bound
+			}
+		}
+		if x.records > 0 {
+			l.newestTime.Store(x.newest)
+			return
+		}
+	}
+}

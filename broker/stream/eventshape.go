@@ -1,0 +1,77 @@
+package stream
+
+import (
+	"bytes"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/wire"
+)
+
+// EventShape is the Shape of the client protocol's event frames.
+type EventShape struct {
+	Offsets bool
+	// Times and Publishers select the protocol's optional fields.
+	Times, Publishers bool
+	// Metadata selects the record metadata extension instead. It implies Offsets.
+	Metadata bool
+}
+
+// Append implements Shape. It omits the time of a record that would not fit a frame with it.
+func (s EventShape) Append(dst []byte, f *Frame) ([]byte, error) {
+	e := wire.Events{HasOffsets: s.Offsets || s.Metadata, Base: f.Base, HasSkipped: f.Skipped > 0, Skipped: f.Skipped, Records: f.Records}
+	switch {
+	case s.Metadata:
+		return appendWithMetadata(dst, e, f.TimeMicros), nil
+	case s.Times, s.Publishers && len(f.Records.Meta) > 0:
+		return s.appendByPublisher(dst, e, f), nil
+	}
+	e.Records.Meta = nil
+	return wire.AppendEvents(dst, &e), nil
+}
+
+func appendWithMetadata(dst []byte, e wire.Events, micros int64) []byte {
+	r := e.Records
+	if len(r.Meta) == 0 {
+		e.Records.Meta = wire.Metadata(nil).AppendTime(r.Count, micros)
+	} else {
+		e.Records.Meta = append(wire.Metadata(nil).AppendTime(0, micros), r.Meta...)
+	}
+	switch {
+	case e.Records.Size() <= wire.MaxRecordsBytes:
+	case r.Count == 1:
+		e.Records = r
+	default:
+		half := r.Count / 2
+		e.Records = r.Slice(0, half)
+		rest := wire.Events{HasOffsets: true, Base: e.Base + uint64(half), Records: r.Slice(half, r.Count)}
+		return appendWithMetadata(appendWithMetadata(dst, e, micros), rest, micros)
+	}
+	return wire.AppendEvents(dst, &e)
+}
+
+// appendByPublisher starts a frame whenever the publisher changes or the times have filled one.
+func (s EventShape) appendByPublisher(dst []byte, e wire.Events, f *Frame) []byte {
+	const timeBytes, lengthBytes = 8, 4
+	region := bufpool.Take(min(len(f.Records.Bytes)+timeBytes*int(f.Records.Count), wire.MaxRecordsBytes))
+	defer region.Give()
+	e.Records = wire.Records{Bytes: region.B[:0]}
+	for r := range f.All() {
+		if !s.Publishers {
+			r.Publisher = nil
+		}
+		size := 1 + len(r.Publisher) + timeBytes + lengthBytes + len(r.Payload)
+		timed := s.Times && r.TimeMicros != 0 && size <= wire.MaxRecordsBytes
+		if e.Records.Count > 0 && (timed != e.HasTimes || !bytes.Equal(r.Publisher, e.Publisher) || len(e.Records.Bytes)+size > wire.MaxRecordsBytes) {
+			dst = wire.AppendEvents(dst, &e)
+			e.Base, e.HasSkipped, e.Records = r.Offset, false, wire.Records{Bytes: e.Records.Bytes[:0]}
+		}
+		e.HasTimes, e.HasPublisher, e.Publisher = timed, len(r.Publisher) > 0, r.Publisher
+		e.Records.Count++
+		if timed {
+			e.Records.Bytes = wire.AppendTimedRecord(e.Records.Bytes, uint64(r.TimeMicros), r.Payload)
+		} else {
+			e.Records.Bytes = wire.AppendRecord(e.Records.Bytes, r.Payload)
+		}
+	}
+	return wire.AppendEvents(dst, &e)
+}

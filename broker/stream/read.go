@@ -1,0 +1,202 @@
+package stream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+)
+
+// readPageBytes is the most that Read takes from the log at once, unless one batch is larger.
+const readPageBytes = 256 << 10
+
+// ReadOptions selects a page of records. A zero limit is no limit.
+type ReadOptions struct {
+	From, End  uint64 // End is exclusive
+	MaxRecords int
+	// MaxBytes limits the sum of Record.Size. The first record is returned even if it is larger.
+	MaxBytes int
+}
+
+// Size returns the bytes of the payload, key and headers.
+func (r *Record) Size() int { return len(r.Payload) + len(r.Key) + len(r.Headers) }
+
+// Read returns committed records in order, and the offset at which to continue, which steps over
+// offsets without an event. It does not wait for new records. The records stay valid. The error is
+// a *CursorError if From is outside the log.
+func (s *Shard) Read(ctx context.Context, o ReadOptions) (records []Record, next uint64, err error) {
+	mark := s.Mark()
+	if _, err := s.resolve(wire.StartAt(o.From), mark); err != nil {
+		return nil, o.From, err
+	}
+	return s.read(ctx, o, mark)
+}
+
+func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record, uint64, error) {
+	r := pageReader{
+		shard: s, mark: mark, next: o.From, end: min(cmp.Or(o.End, mark), mark),
+		maxRecords: cmp.Or(o.MaxRecords, math.MaxInt), bytesLeft: cmp.Or(o.MaxBytes, math.MaxInt),
+	}
+	defer r.release()
+	for r.next < r.end {
+		err := context.Cause(ctx)
+		if err == nil {
+			err = r.step(ctx)
+		}
+		if err != nil && len(r.records) == 0 {
+			return nil, o.From, err
+		}
+		if err != nil { // the next Read reports it
+			break
+		}
+	}
+	return r.records, r.next, nil
+}
+
+// OffsetForTime returns the offset of the first committed record appended at or after micros.
+func (s *Shard) OffsetForTime(ctx context.Context, micros int64) (offset uint64, found bool, err error) {
+	mark := s.Mark()
+	for lo, hi := s.Oldest(), mark; lo < hi; {
+		mid := lo + (hi-lo)/2
+		records, _, err := s.read(ctx, ReadOptions{From: mid, End: hi, MaxRecords: 1, MaxBytes: 1}, mark)
+		trimmed, isTrimmed := errors.AsType[*CursorError](err)
+		switch {
+		case isTrimmed: // by retention during the search
+			lo, hi, offset, found = max(trimmed.Available, mid+1), mark, 0, false
+		case err != nil:
+			return 0, false, err
+		case len(records) == 0:
+			hi = mid
+		case records[0].TimeMicros >= micros:
+			hi, offset, found = mid, records[0].Offset, true
+		default:
+			lo = records[0].Offset + 1
+		}
+	}
+	return offset, found, nil
+}
+
+// pageReader is the state of one Read.
+type pageReader struct {
+	shard                 *Shard
+	log                   Reader
+	mark, next, end       uint64
+	maxRecords, bytesLeft int
+	records               []Record
+}
+
+// step advances next or lowers end.
+func (r *pageReader) step(ctx context.Context) error {
+	s := r.shard
+	cur, _, _, inRing := s.tail.seek(r.next)
+	if inRing = inRing && r.next >= s.expired.Load(); inRing {
+		if frames := cur.c.buf[cur.at:cur.c.visible.Load()]; len(frames) > 0 {
+			return r.take(frames, func(base uint64) int64 { return s.tail.timeAt(cur.c, base) })
+		}
+	}
+	if s.history != nil {
+		return r.readLog(ctx)
+	}
+	if oldest := s.Oldest(); r.next < oldest {
+		return &CursorError{TooOld, r.next, oldest}
+	}
+	r.next = r.end // the remaining offsets have no events
+	return nil
+}
+
+func (r *pageReader) readLog(ctx context.Context) error {
+	if r.log == nil {
+		r.log = r.shard.history.Reader(r.next)
+		if h, ok := r.log.(Held); ok {
+			h.Bind(ctx)
+		}
+	}
+	// The records keep the page alive, so a read of a few records takes a small one.
+	wanted := min(r.end-r.next, uint64(r.maxRecords-len(r.records)), readPageBytes)
+	size := min(r.bytesLeft, int(wanted)<<10, readPageBytes)
+	r.log.Seek(r.next)
+	page, err := r.log.Read(r.mark, size, nil)
+	if err == nil && page.Need > 0 {
+		r.log.Seek(page.Next)
+		page, err = r.log.Read(r.mark, page.Need, nil)
+	}
+	switch {
+	case err != nil:
+		return r.shard.readError(r.next, err)
+	case len(page.Frames) > 0:
+		return r.take(page.Frames, page.Times.At)
+	case page.Next <= r.next:
+		return r.shard.readError(r.next, errEmptyPage)
+	}
+	r.next = min(page.Next, r.end)
+	return nil
+}
+
+// take adds the records of stored frames until the page is full.
+func (r *pageReader) take(frames []byte, timeAt func(base uint64) int64) error {
+	if r.records == nil {
+		r.records = make([]Record, 0, min(r.end-r.next, uint64(r.maxRecords), 1024))
+	}
+	for len(frames) > 0 && r.next < r.end {
+		info, err := wire.PeekOffsetFrame(frames)
+		if err != nil {
+			return err
+		}
+		f := Frame{Base: info.Base, TimeMicros: timeAt(info.Base)}
+		if f.Records, err = wire.FrameRecords(frames[:info.Size]); err != nil {
+			return err
+		}
+		for record := range f.All() {
+			if record.Offset >= r.next && !r.add(&record) {
+				return nil
+			}
+		}
+		frames = frames[info.Size:]
+	}
+	return nil
+}
+
+// add reports whether the page can take more records after this one.
+func (r *pageReader) add(record *Record) bool {
+	r.next = min(record.Offset, r.end)
+	fits := r.next < r.end && (len(r.records) == 0 || record.Size() <= r.bytesLeft)
+	if fits {
+		r.records = append(r.records, *record)
+		r.bytesLeft -= record.Size()
+		r.next++
+	}
+	if !fits || len(r.records) >= r.maxRecords || r.bytesLeft <= 0 {
+		r.end = r.next
+	}
+	return r.next < r.end
+}
+
+func (r *pageReader) release() {
+	if h, ok := r.log.(Held); ok {
+		h.Release()
+	}
+}
+
+// readError converts an error of the history into one for clients.
+func (s *Shard) readError(offset uint64, err error) error {
+	if old, ok := errors.AsType[*seglog.TooOldError](err); ok {
+		return &CursorError{TooOld, offset, old.Oldest}
+	}
+	if _, ok := errors.AsType[*seglog.CorruptionError](err); ok {
+		return s.noteCorruption(offset, err).refusal()
+	}
+	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log cannot be read at the moment", Err: err}
+}
+
+// noteCorruption records that the log is corrupt at offset, and has a replica repaired.
+func (s *Shard) noteCorruption(offset uint64, err error) *corruption {
+	c := &corruption{offset, err}
+	s.damaged.Store(c)
+	if r := s.rep; r != nil && r.Damaged != nil {
+		r.Damaged(err)
+	}
+	return c
+}

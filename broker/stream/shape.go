@@ -1,0 +1,116 @@
+package stream
+
+import (
+	"iter"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Shape encodes batches for delivery. Its values must be comparable: the subscriptions of a shard
+// that have equal shapes share each encoding.
+type Shape interface {
+	// Append appends the encoding of f, which may be empty, and depends only on the shape and f. It
+	// must not block or retain its arguments. An error ends the subscription with EndFailed.
+	Append(dst []byte, f *Frame) ([]byte, error)
+}
+
+// Frame is a committed batch, or the end of one.
+type Frame struct {
+	Base uint64
+	// Skipped counts the offsets without an event directly before Base. It needs SubscribeOptions.Skips.
+	Skipped uint64
+	// TimeMicros is the append time of records for which Records.Meta has none.
+	TimeMicros int64
+	Records    wire.Records
+}
+
+// Record is a committed record. Its slices are shared and must not be modified.
+type Record struct {
+	Offset  uint64
+	Payload []byte
+	wire.Attributes
+}
+
+// All yields the records of the frame.
+func (f *Frame) All() iter.Seq[Record] {
+	return func(yield func(Record) bool) {
+		attributes := f.Records.Meta.Reader(f.TimeMicros)
+		for i, payload := range f.Records.All() {
+			if !yield(Record{f.Base + uint64(i), payload, attributes.Next()}) {
+				return
+			}
+		}
+	}
+}
+
+// EffectiveShape returns Shape, or the shape that the subscription has without one.
+func (o *SubscribeOptions) EffectiveShape() Shape {
+	if o.Shape != nil {
+		return o.Shape
+	}
+	return EventShape{Offsets: o.Offsets}
+}
+
+// shapedPiece is piece for frames that are not delivered as they are stored.
+func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxBytes int) (Piece, bool) {
+	if s.wants(f.Size) { // a stalled subscriber pins the encoding after the cache has dropped it
+		return Piece{}, false
+	}
+	if s.encodings == nil {
+		s.encodings = s.shard.shapes.acquire(s.opts.EffectiveShape())
+	}
+	key := span{from: max(f.Base, s.next.Load())}
+	if s.opts.Skips {
+		key.skipped = s.skip
+	}
+	c := s.encodings
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var p Piece
+	var first, last encoding
+	for {
+		key.to = f.Base + uint64(f.Count)
+		e, err := s.encode(b[p.size:p.size+f.Size], f.Base, key, last)
+		if p.entries == 0 {
+			if err != nil {
+				s.ended(EndFailed, err)
+				return Piece{}, false
+			}
+			first = e
+		} else if err != nil || e != last.following() || len(first.through(e)) > maxBytes {
+			break
+		}
+		if len(e.through(e)) > 0 {
+			p.Records += int(key.to - key.from)
+		}
+		last, p.Next, p.size, p.entries = e, key.to, p.size+f.Size, p.entries+1
+		if p.size == len(b) || p.Next >= mark {
+			break
+		}
+		if f, err = wire.PeekOffsetFrame(b[p.size:]); err != nil || !s.continues(&p, f, maxBytes) {
+			break
+		}
+		key = span{from: f.Base}
+	}
+	p.Bytes = first.through(last)
+	return p, true
+}
+
+// encode returns the encoding of a span of the stored frame at base. The caller holds the cache's lock.
+func (s *Subscription) encode(stored []byte, base uint64, key span, previous encoding) (encoding, error) {
+	c := s.encodings
+	if e, ok := c.find(key, previous); ok {
+		return e, nil
+	}
+	records, err := wire.FrameRecords(stored)
+	if err != nil {
+		return encoding{}, err
+	}
+	f := Frame{Base: key.from, Skipped: key.skipped, Records: records.Slice(uint32(key.from-base), records.Count)}
+	if len(s.rest) > 0 {
+		f.TimeMicros = s.times.At(base)
+	} else {
+		f.TimeMicros = s.shard.tail.timeAt(s.cur.c, base)
+	}
+	return c.add(key, &f, s.shard.tail.shapeLimit())
+}

@@ -1,0 +1,180 @@
+package stream
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// shapeShare is the tail ring's limit divided by the limit of all shape caches of a shard.
+	shapeShare = 4
+	// blockEntries limits the encodings in a block, which may all be empty.
+	blockEntries = 256
+	// entryBytes is the approximate size of an encoding's index entries.
+	entryBytes = 96
+)
+
+// shapeCaches holds a cache for each shape that a shard's subscriptions use.
+type shapeCaches struct {
+	bytes  atomic.Int64 // of all caches
+	shared atomic.Int64 // caches with several subscriptions, which divide the limit
+
+	mu      sync.Mutex // guards byShape and changes of shapeCache.users
+	byShape map[Shape]*shapeCache
+}
+
+// shapeCache holds the most recent encodings in one shape. They are indexed by offset, so readers
+// of the ring and of the log share them.
+type shapeCache struct {
+	all   *shapeCaches
+	shape Shape
+	users atomic.Int64
+
+	mu     sync.Mutex // guards the fields below and the blocks; held while encoding
+	index  map[span]encoding
+	blocks []*block // oldest first
+	bytes  int64
+}
+
+// span identifies the input of an encoding.
+type span struct{ from, to, skipped uint64 }
+
+// block holds encodings back to back, so that consecutive batches form a piece without a copy.
+// Its bytes are never overwritten.
+type block struct {
+	buf     []byte
+	entries []blockEntry
+}
+
+type blockEntry struct {
+	span       span
+	begin, end int
+}
+
+// encoding is an entry of a block.
+type encoding struct {
+	block *block
+	i     int
+}
+
+func (e encoding) following() encoding { return encoding{e.block, e.i + 1} }
+
+// through returns the bytes from e to the end of last, which is in the same block.
+func (e encoding) through(last encoding) []byte {
+	end := e.block.entries[last.i].end
+	return e.block.buf[e.block.entries[e.i].begin:end:end]
+}
+
+func (cs *shapeCaches) acquire(shape Shape) *shapeCache {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c := cs.byShape[shape]
+	if c == nil {
+		if cs.byShape == nil {
+			cs.byShape = make(map[Shape]*shapeCache)
+		}
+		c = &shapeCache{all: cs, shape: shape, index: make(map[span]encoding)}
+		cs.byShape[shape] = c
+	}
+	if c.users.Add(1) == 2 {
+		cs.shared.Add(1)
+	}
+	return c
+}
+
+func (cs *shapeCaches) release(c *shapeCache) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	switch c.users.Add(-1) {
+	case 1:
+		cs.shared.Add(-1)
+	case 0:
+		delete(cs.byShape, c.shape)
+		c.clear()
+	}
+}
+
+// clear drops every encoding.
+func (cs *shapeCaches) clear() {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, c := range cs.byShape {
+		c.clear()
+	}
+}
+
+func (c *shapeCache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for len(c.blocks) > 0 {
+		c.evictOldest()
+	}
+}
+
+// find looks for key, which usually follows previous. The caller holds mu.
+func (c *shapeCache) find(key span, previous encoding) (encoding, bool) {
+	if e := previous.following(); e.block != nil && e.i < len(e.block.entries) && e.block.entries[e.i].span == key {
+		return e, true
+	}
+	e, ok := c.index[key]
+	return e, ok
+}
+
+// add encodes f and stores the result. limit is for all caches of the shard, each of which may
+// exceed it by one block of at most largestChunk bytes. The caller holds mu.
+func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
+	scratch := bufpool.Take(min(2*f.Records.Size()+smallChunk, wire.MaxPayload))
+	defer scratch.Give()
+	encoded, err := c.shape.Append(scratch.B[:0], f)
+	if err != nil {
+		return encoding{}, err
+	}
+	b := c.blockFor(len(encoded))
+	e := encoding{b, len(b.entries)}
+	b.entries = append(b.entries, blockEntry{key, len(b.buf), len(b.buf) + len(encoded)})
+	b.buf = append(b.buf, encoded...)
+	c.index[key] = e
+	c.account(entryBytes)
+
+	if limit /= max(c.all.shared.Load(), 1); c.users.Load() == 1 {
+		limit = 0
+	}
+	for c.bytes > limit && (len(c.blocks) > 1 || cap(b.buf) > largestChunk) {
+		c.evictOldest()
+	}
+	return e, nil
+}
+
+// blockFor returns the newest block, with capacity for n more bytes.
+func (c *shapeCache) blockFor(n int) *block {
+	size := smallChunk
+	if len(c.blocks) > 0 {
+		last := c.blocks[len(c.blocks)-1]
+		if len(last.buf)+n <= cap(last.buf) && len(last.entries) < blockEntries {
+			return last
+		}
+		size = min(2*(len(last.buf)+n), largestChunk)
+	}
+	b := &block{buf: make([]byte, 0, max(size, n))}
+	c.blocks = append(c.blocks, b)
+	c.account(cap(b.buf))
+	return b
+}
+
+func (c *shapeCache) evictOldest() {
+	b := c.blocks[0]
+	c.blocks = slices.Delete(c.blocks, 0, 1)
+	for _, e := range b.entries {
+		delete(c.index, e.span)
+	}
+	c.account(-cap(b.buf) - entryBytes*len(b.entries))
+}
+
+func (c *shapeCache) account(bytes int) {
+	c.bytes += int64(bytes)
+	c.all.bytes.Add(int64(bytes))
+}

@@ -1,0 +1,235 @@
+package wire
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+)
+
+// The record metadata extension, described in docs/internals/formats/metadata.md. Its flags reuse
+// bits that the protocol defines only for the other kind of frame.
+const (
+	// FeatureHiRecordMetadata enables FlagPublishMetadata and Subscribe.Metadata.
+	FeatureHiRecordMetadata FeaturesHi = 0x0400_0000
+	// FlagPublishMetadata marks a publish frame whose records are preceded by Metadata.
+	FlagPublishMetadata Flags = 0x2000
+	// FlagEventMetadata does the same for an event frame. It requires FlagEventOffsets.
+	FlagEventMetadata Flags = 0x0040
+
+	// MaxRecordsWithMetadata limits Records.Size of a publish with metadata. It leaves space for the
+	// publisher and the time, which brokers add.
+	MaxRecordsWithMetadata = MaxPayload - 1024
+
+	// ReasonRecordMetadata is the reason of an error about keys or headers.
+	ReasonRecordMetadata = "record_metadata"
+)
+
+// Attributes is the metadata of one record.
+type Attributes struct {
+	TimeMicros int64  // append time since the Unix epoch; 0 if it is unknown
+	Publisher  []byte // empty if it was not recorded
+	Keyed      bool   // an empty key is a key
+	Key        []byte
+	Headers    Headers
+}
+
+// Metadata is the encoded attributes of a batch: a list of runs that together cover every record.
+// A key and headers apply to the records of their run. A time and a publisher also apply to later
+// runs, so that a run of no records can set them for a batch. Empty means no attributes.
+type Metadata []byte
+
+// The fields of a run.
+const (
+	runTime = 1 << iota
+	runPublisher
+	runKey
+	runHeaders
+
+	runFields = runTime | runPublisher | runKey | runHeaders
+)
+
+// Append adds a run of count records. A zero time and a nil publisher keep those of the previous
+// run, and an empty non-nil publisher clears it.
+func (m Metadata) Append(count uint32, a Attributes) Metadata {
+	var fields byte
+	if a.TimeMicros != 0 {
+		fields |= runTime
+	}
+	if a.Publisher != nil {
+		fields |= runPublisher
+	}
+	if a.Keyed {
+		fields |= runKey
+	}
+	if len(a.Headers) > 0 {
+		fields |= runHeaders
+	}
+	return m.appendRun(count, fields, &a)
+}
+
+func (m Metadata) appendRun(count uint32, fields byte, a *Attributes) Metadata {
+	m = binary.AppendUvarint(append(m, fields), uint64(count))
+	if fields&runTime != 0 {
+		m = binary.BigEndian.AppendUint64(m, uint64(a.TimeMicros))
+	}
+	if fields&runPublisher != 0 {
+		m = appendVar(m, a.Publisher)
+	}
+	if fields&runKey != 0 {
+		m = appendVar(m, a.Key)
+	}
+	if fields&runHeaders != 0 {
+		m = appendVar(m, a.Headers)
+	}
+	return m
+}
+
+// AppendTime adds a run of count records that sets the time, even to zero.
+func (m Metadata) AppendTime(count uint32, micros int64) Metadata {
+	return m.appendRun(count, runTime, &Attributes{TimeMicros: micros})
+}
+
+// Join adds the runs of the batch r, which does not inherit a publisher from m.
+func (m Metadata) Join(r Records) Metadata {
+	var none Attributes
+	if len(m) > 0 {
+		none.Publisher = []byte{}
+	}
+	if len(r.Meta) == 0 {
+		return m.Append(r.Count, none)
+	}
+	if len(m) > 0 && r.Meta[0]&runPublisher == 0 {
+		m = m.Append(0, none)
+	}
+	return append(m, r.Meta...)
+}
+
+// OnlyTime returns the time of the records, if one time is all that m holds.
+func (m Metadata) OnlyTime() (micros int64, ok bool) {
+	if len(m) == 0 {
+		return 0, false
+	}
+	var a Attributes
+	c := cursor{b: m}
+	_, fields := c.run(&a)
+	return a.TimeMicros, fields == runTime && len(c.b) == 0
+}
+
+// HasHeaders reports whether any record has headers.
+func (m Metadata) HasHeaders() bool {
+	var a Attributes
+	for c := (cursor{b: m}); len(c.b) > 0 && c.bad == ""; {
+		if c.run(&a); len(a.Headers) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// run reads a run into a, which holds the attributes of the previous run.
+func (c *cursor) run(a *Attributes) (count uint32, fields byte) {
+	if fields = c.u8("fields"); fields&^runFields != 0 {
+		c.bad = "fields"
+	}
+	count = c.uvarint("count")
+	a.Keyed, a.Key, a.Headers = fields&runKey != 0, nil, nil
+	if fields&runTime != 0 {
+		a.TimeMicros = int64(c.u64("time"))
+	}
+	if fields&runPublisher != 0 {
+		a.Publisher = c.bytesVar("publisher")
+	}
+	if a.Keyed {
+		a.Key = c.bytesVar("key")
+	}
+	if fields&runHeaders != 0 {
+		a.Headers = c.bytesVar("headers")
+	}
+	return count, fields
+}
+
+// check verifies that m is well formed and covers exactly count records.
+func (m Metadata) check(count uint32) error {
+	var a Attributes
+	total := uint64(0)
+	for c := (cursor{b: m}); len(c.b) > 0; {
+		n, fields := c.run(&a)
+		if fields&runPublisher != 0 && (len(a.Publisher) > MaxPublisher || !utf8.Valid(a.Publisher)) {
+			c.bad = "publisher"
+		}
+		if c.bad != "" {
+			return malformed("metadata", "bad "+c.bad)
+		}
+		total += uint64(n)
+	}
+	if total != uint64(count) || len(m) == 0 {
+		return malformed("metadata", "the runs do not match the record count")
+	}
+	return nil
+}
+
+// CheckMetadata reports why a client may not publish the metadata of r.
+func (r Records) CheckMetadata() error {
+	if len(r.Meta) == 0 {
+		return nil
+	}
+	var a Attributes
+	expanded := int64(len(r.Bytes)) // JSON and SQL repeat the attributes of a run for each record
+	for c := (cursor{b: r.Meta}); len(c.b) > 0; {
+		n, fields := c.run(&a)
+		switch {
+		case c.bad != "":
+			return malformed("metadata", "bad "+c.bad)
+		case fields&(runTime|runPublisher) != 0:
+			return errors.New("only the broker sets the time and the publisher of a record")
+		case len(a.Key) > MaxKey:
+			return fmt.Errorf("%w: a key has %d bytes, the limit is %d", ErrMetadataLimit, len(a.Key), MaxKey)
+		}
+		if err := a.Headers.Check(); err != nil {
+			return err
+		}
+		expanded += int64(n) * int64(len(a.Key)+len(a.Headers))
+	}
+	if size := max(expanded, int64(r.Size())); size > MaxRecordsWithMetadata {
+		return fmt.Errorf("%w: the batch has %d bytes with its keys and headers, the limit is %d", ErrMetadataLimit, size, MaxRecordsWithMetadata)
+	}
+	return nil
+}
+
+// AttributeReader returns the attributes of a batch's records in order.
+type AttributeReader struct {
+	c       cursor
+	left    uint32 // records of the current run
+	current Attributes
+}
+
+// Reader returns a reader of m. micros is the time of records for which m sets none.
+func (m Metadata) Reader(micros int64) AttributeReader {
+	return AttributeReader{c: cursor{b: m}, current: Attributes{TimeMicros: micros}}
+}
+
+// Next returns the attributes of the next record. They alias the metadata.
+func (r *AttributeReader) Next() Attributes {
+	for r.left == 0 && len(r.c.b) > 0 && r.c.bad == "" {
+		r.left, _ = r.c.run(&r.current)
+	}
+	r.left--
+	return r.current
+}
+
+// slice returns the metadata of the records [from, to). It is never longer than m.
+func (m Metadata) slice(from, to uint32) Metadata {
+	var out Metadata
+	var a Attributes
+	var set byte // fields set since the last run of out
+	for c, at := (cursor{b: m}), uint32(0); len(c.b) > 0 && c.bad == "" && at < to; {
+		n, fields := c.run(&a)
+		set |= fields
+		if lo, hi := max(at, from), min(at+n, to); lo < hi {
+			out, set = out.appendRun(hi-lo, fields|set&(runTime|runPublisher), &a), 0
+		}
+		at += n
+	}
+	return out
+}
