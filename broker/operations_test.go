@@ -33,6 +33,8 @@ func settings(v reflect.Value, prefix string, yield func(name string, v reflect.
 			settings(f, prefix+name+".", yield)
 		case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct:
 			settings(reflect.Zero(f.Type().Elem()), prefix+name+".", yield)
+		case f.Kind() == reflect.Pointer && f.Type().Elem().Kind() != reflect.Struct:
+			yield(prefix+name, f.Elem())
 		case f.Kind() == reflect.Pointer:
 			yield(prefix+name, f)
 			settings(f.Elem(), prefix+name+".", yield)
