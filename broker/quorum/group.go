@@ -42,6 +42,8 @@ type Group struct {
 	snapped  time.Time     // when the node last began one; the ticker's
 	election electionTrigger
 
+	confirmations confirmations
+
 	transferring atomic.Bool // a leadership transfer is in progress
 
 	members chan struct{} // holds one token: who has it changes members

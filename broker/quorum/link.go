@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/peer"
@@ -13,6 +14,8 @@ import (
 
 // link is all of this broker's connections to one other server.
 type link struct {
+	termRequests atomic.Int32 // see askTerm
+
 	node    *Node
 	to      Server
 	name    []byte // of to, as raft's messages carry it

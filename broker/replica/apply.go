@@ -98,7 +98,7 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 			s.results = make([]stream.Result, len(s.batches))
 		}
 		results := s.results[:len(s.batches)]
-		if !g.applyTo(s, term, at, results) {
+		if !g.applyTo(s, index, term, at, results) {
 			return nil
 		}
 		for i, k := range s.at {
@@ -119,11 +119,40 @@ func (g *Group) forget() {
 }
 
 // applyTo applies a shard's part of an entry, however often it takes; false: interrupted.
-func (g *Group) applyTo(s *shard, term uint64, at int64, results []stream.Result) bool {
+func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream.Result) bool {
+	return s.write(func() error {
+		if index <= s.applied.Load() { // a checkpoint included the entry
+			for i := range results {
+				results[i] = stream.Result{Err: unknownOutcome(nil)}
+			}
+			return nil
+		}
+		before := s.Tables()
+		if err := s.Apply(term, at, s.batches, results); err != nil {
+			return err
+		}
+		s.applied.Store(index)
+		if s.Tables() != before && s.Oldest() > s.log.Oldest() {
+			s.trimDue.Store(true)
+			wake(g.trimmed)
+		}
+		return nil
+	})
+}
+
+// write repeats apply until storage accepts it. It returns false if it was interrupted.
+func (s *shard) write(apply func() error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return g.insist(func() error {
-		err := s.Apply(term, at, s.batches, results)
+	return s.g.insist(func() error {
+		if s.lostState.Load() {
+			if err := s.repair(s.g.ctx); err != nil {
+				return err
+			}
+		}
+		s.positionMu.Lock()
+		err := apply()
+		s.positionMu.Unlock()
 		if err != nil {
 			return s.recover(err)
 		}

@@ -106,6 +106,8 @@ func (g *Group) applyChange(c *change) any {
 	case kindConfigure:
 		g.configure(s, c.Spec)
 	case kindSeal:
+		s.positionMu.Lock()
+		defer s.positionMu.Unlock()
 		s.sealed.Store(true)
 		return changed{end: s.Seal()}
 	case kindDrop:
@@ -166,7 +168,7 @@ func (g *Group) remove(s *shard) {
 		if err := s.shut(ctx, stream.EndDeleted); err != nil {
 			g.cfg.Log.Warn("failed to close a dropped shard", "shard", s.key, "err", err)
 		}
-		if err := g.cfg.RemoveLog(s.key); err != nil {
+		if err := s.removeFiles(); err != nil {
 			g.cfg.Log.Warn("failed to remove data of a dropped shard", "shard", s.key, "err", err)
 		}
 	})

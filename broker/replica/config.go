@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/statelog"
 )
 
 // Opening is what a shard is opened with.
@@ -35,6 +36,9 @@ type Config struct {
 	OpenLog func(o Opening) (Log, error)
 	// RemoveLog removes the data of a shard whose log is closed; none there is no error.
 	RemoveLog func(key ShardKey) error
+	// StateDir locates a shard's state, which RemoveLog and QuarantineLogs must include. It may be
+	// nil if no commands are submitted.
+	StateDir func(o Opening) (statelog.Dir, error)
 	// QuarantineLogs durably moves the closed logs of a diverged replica into dir. It skips
 	// missing logs. If it is nil, a diverged replica stays closed.
 	QuarantineLogs func(dir string, keys []ShardKey) error

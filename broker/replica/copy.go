@@ -41,7 +41,7 @@ func (f *Fetches) readOwned(q *request) *page {
 func FetchOwned(ctx context.Context, c net.Conn, key ShardKey, from uint64, maxBytes int) (Page, error) {
 	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer unhook()
-	p, _, err := exchange(ctx, c, request{ownedGroup, key, from, uint32(maxBytes)}, nil)
+	p, _, err := exchange(ctx, c, request{group: ownedGroup, key: key, from: from, maxBytes: uint32(maxBytes)}, nil)
 	switch {
 	case err != nil:
 		return Page{}, err

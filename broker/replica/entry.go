@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // Entries, big-endian. docs/internals/formats/quorum.md has the same; changing one is changing
@@ -31,6 +32,11 @@ const (
 
 	flagProducer = 1
 	flagNoRoom   = 2
+	flagCommand  = 0x40
+
+	// commandAppends accompanies the machine in the count field of a command.
+	commandAppends = 0x100
+
 	flagMetadata = 4
 )
 
@@ -116,8 +122,15 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, noRoom bool) []byte {
 	if len(p.Records.Meta) > 0 {
 		flags |= flagMetadata
 	}
+	count := p.Records.Count
+	if c := p.Command; c != nil {
+		flags, count = flags|flagCommand, uint32(c.Machine)
+		if c.Appends {
+			count |= commandAppends
+		}
+	}
 	b = append(b, flags)
-	b = binary.BigEndian.AppendUint32(b, p.Records.Count)
+	b = binary.BigEndian.AppendUint32(b, count)
 	b = binary.BigEndian.AppendUint32(b, uint32(p.Records.Size()))
 	if p.HasProducer {
 		b = binary.BigEndian.AppendUint64(b, p.Producer)
@@ -135,6 +148,13 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 		b.HasProducer, b.Producer, b.Sequence = true, r.u64(), r.u64()
 	}
 	b.NoRoom = flags&flagNoRoom != 0
+	if flags&^flagNoRoom == flagCommand {
+		b.Command = &shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&commandAppends != 0, Data: r.bytes(int(n))}
+		if r.short || count >= 2*commandAppends || !b.Command.Machine.Registered() {
+			return 0, b, fmt.Errorf("%w: truncated or unknown command %#x", errBadEntry, count)
+		}
+		return slot, b, nil
+	}
 	if r.short || flags&^(flagProducer|flagNoRoom|flagMetadata) != 0 || uint64(n) > uint64(len(r.b)) {
 		return 0, b, fmt.Errorf("%w: truncated batch", errBadEntry)
 	}

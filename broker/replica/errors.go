@@ -14,7 +14,8 @@ var (
 	// ErrNoShard is a shard that the group does not have, or does not have here yet.
 	ErrNoShard = errors.New("replica: the group has no such shard")
 	// ErrClosed is a group that is closed.
-	ErrClosed = errors.New("replica: the group is closed")
+	ErrClosed    = errors.New("replica: the group is closed")
+	errStateLost = errors.New("replica: the shard's state is missing or corrupt and must be fetched from another broker")
 	// errLacking is a log that ends before the records that its shard is known to have.
 	errLacking = errors.New("replica: records are missing and must be fetched from another broker")
 )

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/shardstate"
 )
 
 const (
@@ -24,6 +25,8 @@ type Fetches struct {
 	groups map[uint32]*Group
 	turns  chan struct{}
 	owned  func(key ShardKey, from uint64, maxBytes int) (Page, error) // set by ServeOwned
+
+	ownedState func(key ShardKey) (*shardstate.State, bool)
 }
 
 // NewFetches serves no group yet.
@@ -66,8 +69,12 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 		case <-ctx.Done():
 			return
 		}
-		out, frames = f.read(&q, out[:0], frames)
-		_, err = c.Write(out)
+		if q.state {
+			err = f.sendState(ctx, c, &q)
+		} else {
+			out, frames = f.read(&q, out[:0], frames)
+			_, err = c.Write(out)
+		}
 		<-f.turns
 		if err != nil {
 			return
@@ -83,17 +90,11 @@ func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 	if q.group == ownedGroup && f.owned != nil {
 		return f.readOwned(q).append(out), frames
 	}
-	f.mu.RLock()
-	g := f.groups[q.group]
-	f.mu.RUnlock()
-	if g == nil || !g.verified() {
-		return (&page{status: statusNoGroup}).append(out), frames
-	}
-	applied := g.appliedUpTo() // before it is looked for: one that is missing was dropped by then
-	s := g.find(q.key)
+	s, missing := f.find(q)
 	if s == nil {
-		return (&page{status: statusNoShard, next: applied}).append(out), frames
+		return missing.append(out), frames
 	}
+	g := s.g
 	p := page{status: statusOK, oldest: s.Oldest(), next: min(s.Mark(), s.log.Next())}
 	switch {
 	case s.broken() != nil:
@@ -115,4 +116,16 @@ func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 	}
 	g.cfg.Metrics.Sent(len(frames))
 	return p.append(out), frames
+}
+
+// find returns the replica that a request names, or nil and the response.
+func (f *Fetches) find(q *request) (*shard, page) {
+	f.mu.RLock()
+	g := f.groups[q.group]
+	f.mu.RUnlock()
+	if g == nil || !g.verified() {
+		return nil, page{status: statusNoGroup}
+	}
+	applied := g.appliedUpTo() // before the lookup: a missing shard was dropped by then
+	return g.find(q.key), page{status: statusNoShard, next: applied}
 }

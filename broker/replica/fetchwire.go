@@ -21,6 +21,7 @@ import (
 //	          u32 length, with flag 1: u64 producer, u64 sequence; the frame
 const (
 	fetchVersion  = 1
+	stateVersion  = 2 // requests a shard's state
 	requestLen    = 1 + 4 + keyLen + 8 + 4
 	responseLen   = 1 + 8 + 8 + 4 + 4 + 4
 	recordHeader  = 1 + 1 + 4 + 8 + 8 + 4
@@ -42,6 +43,7 @@ type request struct {
 	key      ShardKey
 	from     uint64
 	maxBytes uint32
+	state    bool
 }
 
 func (q *request) append(b []byte) ([]byte, error) {
@@ -49,7 +51,11 @@ func (q *request) append(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b = binary.BigEndian.AppendUint32(append(b, fetchVersion), q.group)
+	version := byte(fetchVersion)
+	if q.state {
+		version = stateVersion
+	}
+	b = binary.BigEndian.AppendUint32(append(b, version), q.group)
 	b = binary.BigEndian.AppendUint32(append(b, inc[:]...), q.key.Shard)
 	b = binary.BigEndian.AppendUint64(b, q.from)
 	return binary.BigEndian.AppendUint32(b, q.maxBytes), nil
@@ -60,11 +66,11 @@ func readRequest(in io.Reader) (request, error) {
 	if _, err := io.ReadFull(in, b[:]); err != nil {
 		return request{}, err
 	}
-	if b[0] != fetchVersion {
+	if b[0] != fetchVersion && b[0] != stateVersion {
 		return request{}, fmt.Errorf("%w: version %d", errFetchProtocol, b[0])
 	}
 	r := reader{b: b[1:]}
-	q := request{group: r.u32()}
+	q := request{group: r.u32(), state: b[0] == stateVersion}
 	q.key, q.from, q.maxBytes = r.key(), r.u64(), min(r.u32(), maxFetchBytes)
 	return q, nil
 }

@@ -123,7 +123,7 @@ func (f *filling) step(ctx context.Context, c net.Conn) error {
 	if f.rebuild {
 		at = f.oldest
 	}
-	q := request{f.s.g.cfg.Group, f.s.key, at, uint32(f.s.g.cfg.FetchBytes)}
+	q := request{group: f.s.g.cfg.Group, key: f.s.key, from: at, maxBytes: uint32(f.s.g.cfg.FetchBytes)}
 	p, buf, err := exchange(ctx, c, q, f.buf)
 	if f.buf = buf; err != nil {
 		return err
@@ -160,7 +160,7 @@ func (f *filling) reset(base uint64) error {
 	if err := f.s.anew(func() error {
 		err := log.Reset(base)
 		if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged { // it takes nothing at all
-			if err = log.again(func() error { return f.s.g.cfg.RemoveLog(f.s.key) }); err == nil {
+			if err = log.again(f.s.removeFiles); err == nil {
 				err = log.Reset(base)
 			}
 		}

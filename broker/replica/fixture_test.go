@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/statelog"
 )
 
 const patience = 2 * time.Minute
@@ -126,7 +127,10 @@ func (b *fixture) config(k *node) Config {
 			}
 			return Segments(l), nil
 		},
-		RemoveLog: func(key ShardKey) error { return seglog.Remove(k.fs, shardPath(key)) },
+		RemoveLog: func(key ShardKey) error {
+			return errors.Join(statelog.Dir{FS: k.fs, Shard: shardPath(key)}.Remove(), seglog.Remove(k.fs, shardPath(key)))
+		},
+		StateDir: func(o Opening) (statelog.Dir, error) { return statelog.Dir{FS: k.fs, Shard: shardPath(o.Key)}, nil },
 		Shard: func(o Opening) (stream.Config, error) {
 			q, err := queueOf(o.Spec)
 			return stream.Config{Name: stream.Name{Tenant: "t", Namespace: "n", Stream: "s"}, Shard: o.Key.Shard, Queue: q}, err

@@ -111,8 +111,8 @@ func TestGoldenEntries(t *testing.T) {
 
 func goldenManifest() *manifest {
 	return &manifest{group: 3, nextSlot: 9, shards: []manifestEntry{
-		{1, Opening{testKey(0), 5, []byte(`{"x":1}`)}, stream.ReplicaState{First: 5, Next: 90, Oldest: 40, Term: 6, Producers: []byte{1, 2, 3}}},
-		{8, Opening{testKey(1), 0, []byte{}}, stream.ReplicaState{Sealed: true, Producers: []byte{}}},
+		{1, Opening{testKey(0), 5, []byte(`{"x":1}`)}, stream.ReplicaState{First: 5, Next: 90, Oldest: 40, Term: 6, Producers: []byte{1, 2, 3}}, 0, 0},
+		{8, Opening{testKey(1), 0, []byte{}}, stream.ReplicaState{Sealed: true, Producers: []byte{}}, 0, 0},
 	}}
 }
 
@@ -203,7 +203,7 @@ func TestPages(t *testing.T) {
 			t.Errorf("a page that is damaged at %d was taken", i)
 		}
 	}
-	q := request{3, testKey(2), 99, 1 << 20}
+	q := request{3, testKey(2), 99, 1 << 20, false}
 	raw, err := q.append(nil)
 	if err != nil {
 		t.Fatal(err)

@@ -27,6 +27,9 @@ type Group struct {
 	nextSlot uint32 // the applying goroutine's
 	serving  atomic.Bool
 
+	servingTerm atomic.Uint64
+	confirm     func(ctx context.Context, term uint64) error // quorum.Group.ConfirmLeader
+
 	// Entries up to applied are in the shards, those up to begun may be. 0: it is not known.
 	begun, applied atomic.Uint64
 
@@ -65,7 +68,10 @@ func New(cfg Config) (*Group, error) {
 
 // Start begins to propose and to serve through the group that was opened with g as its
 // machine.
-func (g *Group) Start(q *quorum.Group) { g.start(raftGroup{q}) }
+func (g *Group) Start(q *quorum.Group) {
+	g.confirm = q.ConfirmLeader
+	g.start(raftGroup{q})
+}
 
 func (g *Group) start(r raft) {
 	g.raft = r

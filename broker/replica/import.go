@@ -54,15 +54,16 @@ func (g *Group) applyImport(index uint64, body []byte) any {
 	if s == nil {
 		return changed{err: ErrNoShard}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	var result stream.Result
-	if !g.insist(func() (err error) {
-		if result, err = s.ApplyImport(in); err != nil {
-			return s.recover(err)
+	if !s.write(func() (err error) {
+		// Imports are idempotent, so none is skipped. The gap of a forced recovery lowers the
+		// index of a checkpoint whose entries were lost.
+		before := s.Mark()
+		if result, err = s.ApplyImport(in); s.Mark() > before {
+			s.applied.Store(index)
 		}
-		return nil
-	}, "shard", key) {
+		return err
+	}) {
 		return nil
 	}
 	return changed{end: result.Offset, err: result.Err}

@@ -53,7 +53,7 @@ func (g *Group) lead() {
 	for {
 		l, ctx, cancel := g.leadership.take(g.ctx)
 		if l.Leading {
-			g.begin(ctx)
+			g.begin(ctx, l.Term)
 		} else {
 			g.end(ctx)
 		}
@@ -70,11 +70,11 @@ func (g *Group) lead() {
 
 // begin serves once everything that earlier leaders have committed is applied. Without
 // leadership there is nothing to wait for.
-func (g *Group) begin(ctx context.Context) {
+func (g *Group) begin(ctx context.Context, term uint64) {
 	for ctx.Err() == nil {
 		err := g.Ready(ctx)
 		if err == nil {
-			g.serve(ctx)
+			g.serve(ctx, term)
 			return
 		}
 		if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
@@ -88,7 +88,7 @@ func (g *Group) begin(ctx context.Context) {
 }
 
 // serve lets publishers and readers in, unless another word has come.
-func (g *Group) serve(ctx context.Context) {
+func (g *Group) serve(ctx context.Context, term uint64) {
 	g.mu.Lock()
 	// OnLeader pauses behind a new word, under the same lock: so either it finds what is
 	// done here, or this finds the word.
@@ -101,6 +101,7 @@ func (g *Group) serve(ctx context.Context) {
 		for _, s := range g.bySlot {
 			s.lead()
 		}
+		g.servingTerm.Store(term)
 	}
 	n := len(g.bySlot)
 	g.mu.Unlock()

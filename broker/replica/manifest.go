@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // A manifest is what a snapshot says: where every shard stands, without its records.
@@ -17,6 +18,10 @@ const (
 	manifestHeader  = 8 + 2 + 2 + 4 + 4 + 4
 	manifestShard   = 4 + keyLen + 1 + 4*8 + 4 + 4
 	flagSealed      = 1
+
+	// manifestStateVersion is written only if a shard has flagState.
+	manifestStateVersion = 2
+	flagState            = 2
 )
 
 var (
@@ -34,6 +39,14 @@ type manifestEntry struct {
 	slot uint32
 	Opening
 	state stream.ReplicaState
+	// revision is that of the shard's tables. If it is not 0, applied is as in a checkpoint.
+	revision, applied uint64
+}
+
+func (e *manifestEntry) checkpoint(tables *shardstate.State) checkpoint {
+	c := checkpoint{e.state, e.applied}
+	c.Tables = tables
+	return c
 }
 
 func (m *manifest) encode() ([]byte, error) {
@@ -60,7 +73,13 @@ func (m *manifest) encode() ([]byte, error) {
 		if e.state.Sealed {
 			flags = flagSealed
 		}
-		b = append(b, flags)
+		if e.revision == 0 {
+			b = append(b, flags)
+		} else {
+			binary.BigEndian.PutUint16(b[len(manifestMagic):], manifestStateVersion)
+			b = binary.BigEndian.AppendUint64(append(b, flags|flagState), e.revision)
+			b = binary.BigEndian.AppendUint64(b, e.applied)
+		}
 		for _, v := range []uint64{e.state.First, e.state.Next, e.state.Oldest, e.state.Term} {
 			b = binary.BigEndian.AppendUint64(b, v)
 		}
@@ -73,7 +92,11 @@ func (m *manifest) encode() ([]byte, error) {
 }
 
 func parseManifest(group uint32, b []byte) (*manifest, error) {
-	if len(b) < manifestHeader+4 || string(b[:8]) != manifestMagic || binary.BigEndian.Uint16(b[8:]) != manifestVersion {
+	if len(b) < manifestHeader+4 || string(b[:8]) != manifestMagic {
+		return nil, errBadManifest
+	}
+	version := binary.BigEndian.Uint16(b[8:])
+	if version != manifestVersion && version != manifestStateVersion {
 		return nil, errBadManifest
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
@@ -92,7 +115,11 @@ func parseManifest(group uint32, b []byte) (*manifest, error) {
 	for range n {
 		e := manifestEntry{slot: r.u32()}
 		e.Key = r.key()
-		e.state.Sealed = r.u8()&flagSealed != 0
+		flags := r.u8()
+		e.state.Sealed = flags&flagSealed != 0
+		if version == manifestStateVersion && flags&flagState != 0 {
+			e.revision, e.applied = r.u64(), r.u64()
+		}
 		e.state.First, e.state.Next, e.state.Oldest, e.state.Term = r.u64(), r.u64(), r.u64(), r.u64()
 		e.First = e.state.First
 		e.Spec = append([]byte(nil), r.block()...)

@@ -52,7 +52,7 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 		return
 	}
 	i := s.take(p)
-	if i.full != nil && !p.HasProducer {
+	if i.full != nil && !p.HasProducer && p.Command == nil {
 		i.done(stream.Result{Err: i.full})
 		return
 	}

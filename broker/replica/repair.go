@@ -79,6 +79,9 @@ func (s *shard) repair(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
+	if err := s.repairState(ctx); err != nil {
+		return err
+	}
 	// What is behind damage is asked for as well. A log that lacks records may hold less than its shard has.
 	_, damaged := errors.AsType[*seglog.CorruptionError](err)
 	f := filling{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: damaged, peers: s.g.cfg.Peers()}
@@ -86,6 +89,9 @@ func (s *shard) repair(ctx context.Context) error {
 		return err
 	}
 	if err := s.sync(s.Mark()); err != nil { // a manifest may say that they are on disk
+		return err
+	}
+	if err := s.saveCurrent(); err != nil {
 		return err
 	}
 	s.trouble.Store(nil)

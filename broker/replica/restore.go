@@ -34,7 +34,10 @@ func (g *Group) Recover(b []byte) error {
 	for i := range m.shards {
 		all.Go(func() (err error) {
 			e := &m.shards[i]
-			if shards[i], err = g.open(e.Opening, e.slot, e.state); err != nil {
+			if shards[i], err = g.open(e.Opening, e.slot, e.state); err == nil {
+				err = shards[i].loadState(e)
+			}
+			if err != nil {
 				return fmt.Errorf("replica: group %d: open shard %s: %w", g.cfg.Group, e.Key, err)
 			}
 			shards[i].trimLog()
@@ -77,7 +80,7 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 			}
 		}
 		if err == nil {
-			err = s.install(g.ctx, &e.state, index, from.Node)
+			err = s.install(g.ctx, e, index, from.Node)
 		}
 		if err != nil {
 			for _, s := range fresh { // nobody has seen them
@@ -96,18 +99,27 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 	return nil
 }
 
-// install brings the log to where the state is, which is that of an entry.
-func (s *shard) install(ctx context.Context, st *stream.ReplicaState, index uint64, from string) error {
+// install stores the records and state of a manifest entry. It advances e if it obtains a later checkpoint.
+func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, from string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	peers := append([]string{from}, s.g.cfg.Peers()...) // the others in case it cannot read its own
+	st, err := s.target(ctx, e, peers)
+	if err != nil {
+		return err
+	}
+	st.Oldest, st.Sealed = max(st.Oldest, e.state.Oldest), st.Sealed || e.state.Sealed
+	e.state, e.applied = st.ReplicaState, st.applied
 	// What a reader has found damaged counts as whole afterwards: it is fetched as well.
 	_, damaged := errors.AsType[*seglog.CorruptionError](s.broken())
 	f := filling{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
 	if err := f.run(ctx); err != nil {
 		return err
 	}
-	return s.sync(st.Next)
+	if err := s.sync(st.Next); err != nil {
+		return err
+	}
+	return s.save(st)
 }
 
 // adopt makes the shards of the manifest those of the group.
@@ -115,10 +127,9 @@ func (g *Group) adopt(m *manifest, shards []*shard) error {
 	next := make(map[ShardKey]*shard, len(shards))
 	for i, s := range shards {
 		e := &m.shards[i]
-		if err := s.Restore(e.state); err != nil {
+		if err := s.moveTo(e.checkpoint(e.state.Tables)); err != nil {
 			return err
 		}
-		s.sealed.Store(e.state.Sealed)
 		g.configure(s, e.Spec)
 		s.trouble.Store(nil)
 		s.Repaired()

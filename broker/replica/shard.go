@@ -35,6 +35,14 @@ type shard struct {
 	// waits for the repair. Disk and network I/O.
 	mu sync.Mutex
 
+	// positionMu guards what a checkpoint contains. Unlike mu, it is not held across retries or network I/O.
+	positionMu sync.Mutex
+	applied    atomic.Uint64 // see checkpoint
+	lostState  atomic.Bool
+
+	saveMu sync.Mutex // guards the state file
+	saved  uint64     // its revision is at least this
+
 	// The applying goroutine's, of one entry.
 	batches []stream.Batch
 	at      []int // places in the entry
@@ -129,7 +137,7 @@ func (s *shard) damaged(err error) { s.fail(err) }
 
 // lead lets readers in if the group serves. The caller holds g.mu.
 func (s *shard) lead() {
-	if s.g.serving.Load() && s.log.Next() >= s.Mark() {
+	if s.g.serving.Load() && !s.lostState.Load() && s.log.Next() >= s.Mark() {
 		s.Lead()
 	}
 }

@@ -22,7 +22,11 @@ func (g *Group) Snapshot() (quorum.Snapshot, error) {
 	all := g.all()
 	s := &snapshot{g: g, shards: all, manifest: manifest{group: g.cfg.Group, nextSlot: g.nextSlot}}
 	for _, k := range all {
-		s.manifest.shards = append(s.manifest.shards, manifestEntry{slot: k.slot, Opening: k.opening(), state: k.State()})
+		c, err := k.checkpoint()
+		if err != nil {
+			return nil, fmt.Errorf("replica: group %d: snapshot: shard %s: %w", g.cfg.Group, k.key, err)
+		}
+		s.manifest.shards = append(s.manifest.shards, manifestEntry{slot: k.slot, Opening: k.opening(), state: c.ReplicaState, revision: c.Tables.Revision(), applied: c.applied})
 	}
 	return s, nil
 }
@@ -33,12 +37,17 @@ func (s *snapshot) Persist() ([]byte, error) {
 	var all errgroup.Group
 	all.SetLimit(openAtOnce)
 	for i, k := range s.shards {
-		next := s.manifest.shards[i].state.Next
-		if p := k.synced.Load(); p != nil && p.epoch == k.epoch.Load() && p.next >= next {
+		e := &s.manifest.shards[i]
+		next := e.state.Next
+		if p := k.synced.Load(); e.revision == 0 && p != nil && p.epoch == k.epoch.Load() && p.next >= next {
 			continue
 		}
 		all.Go(func() error {
-			if err := k.sync(next); err != nil {
+			err := k.sync(next)
+			if err == nil {
+				err = k.save(e.checkpoint(e.state.Tables))
+			}
+			if err != nil {
 				k.mend()
 				return fmt.Errorf("replica: group %d: snapshot: shard %s: %w", s.g.cfg.Group, k.key, err)
 			}

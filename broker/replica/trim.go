@@ -90,7 +90,9 @@ func (g *Group) applyTrims(trims []trim) {
 		if s == nil {
 			continue
 		}
+		s.positionMu.Lock()
 		s.TrimBefore(t.oldest)
+		s.positionMu.Unlock()
 		s.trimDue.Store(true)
 	}
 	wake(g.trimmed)

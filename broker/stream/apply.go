@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // Apply appends what the replicas agreed on, in their order, and says for each batch
@@ -27,8 +28,9 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	}
 	c := newWriteGroup()
 	defer c.release()
-	s.admitBatches(c, term, batches, results)
+	s.admitBatches(c, term, at, batches, results)
 	if len(c.publishes) == 0 {
+		s.advance(s.next, c.batch)
 		return nil
 	}
 	ring := s.rep.serving.Load()
@@ -55,14 +57,14 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	for _, f := range c.frames {
 		s.tail.show(f.c, f.upTo, f.entries)
 	}
-	s.mark.Store(s.next)
+	s.advance(s.next, c.batch)
 	s.watchers.wake()
 	return nil
 }
 
 // admitBatches answers batches that were sent again, refuses wrong ones and gives the
 // others their offsets: they are the write group's publishes.
-func (s *Shard) admitBatches(c *writeGroup, term uint64, batches []Batch, results []Result) {
+func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
 	r := s.rep
 	if cap(r.publishes) < len(batches)+1 {
 		r.publishes = make([]Publish, len(batches)+1)
@@ -79,6 +81,17 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, batches []Batch, result
 	for i := range batches {
 		b, p := &batches[i], &r.publishes[i]
 		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence}
+		if b.Command != nil {
+			if c.batch == nil {
+				c.batch = s.Tables().Begin()
+			}
+			results[i] = runCommand(c.batch, b.Command, shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom}, p)
+			if p.Records.Count > 0 {
+				next += uint64(p.Records.Count)
+				c.publishes = append(c.publishes, p)
+			}
+			continue
+		}
 		if p.HasProducer {
 			p.digest = digestOf(p.Records)
 			first, err := s.producers.check(p)

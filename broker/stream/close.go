@@ -21,6 +21,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 		q.mu.Lock()
 		q.closed = closedError(reason)
 		close(s.closing)
+		q.idle.Broadcast()
 		var late []*Publish
 		for q.running || len(q.waiting) > 0 || (len(q.inflight) > 0 && ctx.Err() == nil) {
 			switch {

@@ -41,7 +41,7 @@ func (s *Shard) commit(cs ...*writeGroup) {
 			s.tail.show(f.c, f.upTo, f.entries)
 		}
 	}
-	s.mark.Store(cs[len(cs)-1].end)
+	s.advance(cs[len(cs)-1].end, cs[0].batch) // commands wait for all earlier write groups
 	s.watchers.wake()
 	for _, c := range cs {
 		for _, p := range c.publishes {

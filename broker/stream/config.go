@@ -46,6 +46,9 @@ type Config struct {
 	// again, however the broker ends, and gives the mark up to which that now holds.
 	// It is called before the first offset at a mark is handed out.
 	Reserve func(upTo uint64) (mark uint64, err error)
+	// StateEnabled reports whether a shard without state may accept commands. Nil means that it may.
+	StateEnabled func() bool
+
 	// Now and Jitter (in [0,1)) are the clock and the randomness.
 	Now    func() time.Time
 	Jitter func() float64

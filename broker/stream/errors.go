@@ -101,3 +101,11 @@ func (e *RefusedError) Error() string {
 	}
 	return fmt.Sprintf("stream: idempotent publish refused: %s", e.Reason)
 }
+
+func invalidRequest(reason, format string, args ...any) *Error {
+	return &Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Reason: reason, Message: fmt.Sprintf(format, args...)}
+}
+
+func limitExceeded(format string, args ...any) *Error {
+	return &Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: fmt.Sprintf(format, args...)}
+}

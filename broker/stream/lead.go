@@ -9,11 +9,13 @@ func (s *Shard) Lead() {
 		s.tail.clear() // what was left in it does not end where the log does
 		s.ext.serving.Store(true)
 	}
+	s.state.epoch.Add(1)
 	s.subs.leads = true
 }
 
 // Pause lets no more subscriptions in, and keeps those that are here. Lead undoes it.
 func (s *Shard) Pause() {
+	defer s.watchers.wake()
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	s.subs.leads = false

@@ -43,6 +43,8 @@ func (s segments) Reader(from uint64) Reader {
 // nobody knows what the failed write left on the disk.
 func appendError(err error) *Error {
 	switch {
+	case errors.Is(err, ErrOutcomeUnknown):
+		return commitError(err)
 	case errors.Is(err, seglog.ErrDiskFull):
 		return DiskFull(err)
 	case errors.Is(err, seglog.ErrReadOnly), errors.Is(err, seglog.ErrNoDescriptors):

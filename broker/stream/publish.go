@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // Publish is one publisher's batch on its way into a shard.
@@ -22,6 +23,9 @@ type Publish struct {
 	// whichever goroutine commits. It must neither block nor call the shard.
 	Done func(Result)
 
+	// Command is set by Submit. Records then holds the command's data, for accounting.
+	Command *shardstate.Command
+
 	hidden bool      // a generation start: takes one offset, is never delivered
 	digest uint64    // of Records, with HasProducer
 	offset uint64    // of the first record, once sequenced
@@ -34,4 +38,5 @@ type Result struct {
 	Offset uint64
 	Err    error
 	Owner  *Owner
+	Value  any // the result of a command
 }

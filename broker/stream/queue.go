@@ -18,6 +18,7 @@ type queue struct {
 	waiting  []*Publish
 	bytes    int
 	running  bool
+	commands commandQueue
 	closed   error         // non-nil: refuse
 	inflight []*writeGroup // appended, not committed; oldest first
 }
@@ -26,7 +27,7 @@ type queue struct {
 // The caller holds queue.mu.
 func (s *Shard) holds() bool {
 	q := &s.queue
-	return len(q.inflight) > 0 && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
+	return q.commands.wanted && q.commands.ahead <= 0 || len(q.inflight) > 0 && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
 }
 
 // take cuts the next write group off the queue. The caller holds mu.
@@ -42,6 +43,7 @@ func (q *queue) take() *writeGroup {
 	clear(q.waiting[rest:])
 	q.waiting = q.waiting[:rest]
 	q.bytes -= bytes
+	q.commands.ahead -= n
 	return c
 }
 

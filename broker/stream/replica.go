@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // Proposer takes the publishes of a replicated shard on their way to the replicas.
@@ -36,6 +37,7 @@ type ReplicaState struct {
 	Term      uint64 // of the newest record; 0: there is none
 	Sealed    bool   // nothing is appended any more
 	Producers []byte // what is remembered of idempotent producers; nil: nothing
+	Tables    *shardstate.State
 }
 
 // Batch is one publish as the replicas agreed on it.
@@ -46,6 +48,8 @@ type Batch struct {
 	// NoRoom says that the leader has no room for it: it is answered if it was written
 	// before, and else refused with ErrNoRoom.
 	NoRoom bool
+	// Command, if set, is executed instead of appending Records.
+	Command *shardstate.Command
 }
 
 // replica is what a replicated shard has beside others. Of the fields without a comment
@@ -89,7 +93,7 @@ func (s *Shard) State() ReplicaState {
 	r := s.rep
 	return ReplicaState{
 		First: r.State.First, Next: s.next, Oldest: r.oldest.Load(),
-		Term: r.term, Sealed: r.sealed, Producers: r.encode(s.producers),
+		Term: r.term, Sealed: r.sealed, Producers: r.encode(s.producers), Tables: s.Tables(),
 	}
 }
 
@@ -125,6 +129,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 	r.oldest.Store(max(st.Oldest, st.First))
 	r.term = st.Term
 	s.producers, s.next, r.encoded = producers, st.Next, nil
+	s.state.current.Store(st.Tables)
 	s.mark.Store(st.Next)
 	s.watchers.wake()
 	if st.Sealed {

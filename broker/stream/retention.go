@@ -55,6 +55,7 @@ func (r *retention) appended() {
 // shard's own log. Oldest reflects the limits when Retain returns, and space is freed in the
 // background. failed receives the first error of each run of failed checks.
 func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(error)) {
+	defer s.reclaimTrimmed()
 	r := &s.retention
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -105,6 +105,11 @@ func (s *Shard) append(c *writeGroup) {
 		i = s.stage(c, i, now, true)
 	}
 	c.end = s.next
+	s.write(c, from, place)
+}
+
+// write passes a staged write group to the log. from and place are the positions before it.
+func (s *Shard) write(c *writeGroup, from uint64, place staging) {
 	if s.log == nil {
 		s.producers.keep()
 		s.commit(c)
@@ -115,24 +120,39 @@ func (s *Shard) append(c *writeGroup) {
 	s.queue.mu.Lock()
 	s.queue.inflight = append(s.queue.inflight, c)
 	s.queue.mu.Unlock()
-	if err := s.appendToLog(c.records); err != nil {
-		failure := appendError(err)
-		if errors.Is(err, seglog.ErrPoisoned) { // before the log's own word
-			s.failed.Store(failure)
-		}
+	if err := s.appendToLog(c, from); err != nil {
+		failure := s.appendFailed(err)
 		if s.queue.remove(c) { // else the log was poisoned and the write group is answered
-			s.tail.unstage(place.c, place.n)
-			s.next, s.staging = from, place
+			s.unstage(from, place)
 			c.fail(failure)
 		}
 	}
 }
 
+func (s *Shard) unstage(from uint64, place staging) {
+	s.tail.unstage(place.c, place.n)
+	s.next, s.staging = from, place
+}
+
+// appendFailed returns the error for a failed write, and fails the shard if its log is poisoned.
+func (s *Shard) appendFailed(err error) *Error {
+	failure := appendError(err)
+	if errors.Is(err, seglog.ErrPoisoned) { // the log may not have reported it yet
+		s.failed.Store(failure)
+	}
+	return failure
+}
+
 // appendToLog writes records and updates the producer state to match.
-func (s *Shard) appendToLog(records []seglog.Record) error {
+func (s *Shard) appendToLog(c *writeGroup, from uint64) (err error) {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.log.Append(records); err != nil {
+	if c.batch != nil && len(c.batch.Changes()) > 0 {
+		err = s.state.log.CommitState(c.batch.Finish(), c.batch.Changes(), c.records, from)
+	} else {
+		err = s.log.Append(c.records)
+	}
+	if err != nil {
 		s.producers.forget()
 		return err
 	}

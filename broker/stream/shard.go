@@ -24,6 +24,7 @@ type Shard struct {
 	shapes  shapeCaches
 
 	queue queue
+	state committedState
 
 	retention retention
 	maxBytes  atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
@@ -77,6 +78,10 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 			return nil, err
 		}
 		s.log, s.history, s.next = log, log, log.Next()
+		if l, ok := log.(StateLog); ok {
+			s.state.log = l
+			s.state.current.Store(l.TakeState())
+		}
 	}
 	s.staging.end = s.next
 	s.mark.Store(s.next)
@@ -139,10 +144,10 @@ func (s *Shard) Written() uint64 {
 // Oldest is the first offset that can still be read.
 func (s *Shard) Oldest() uint64 {
 	if s.ext != nil {
-		return max(s.ext.oldest.Load(), s.history.Oldest())
+		return max(s.ext.oldest.Load(), s.history.Oldest(), s.trimmed())
 	}
 	if s.log != nil {
-		return s.log.Oldest()
+		return max(s.log.Oldest(), s.trimmed())
 	}
 	if o, ok := s.tail.oldest(); ok {
 		return max(o, s.expired.Load())

@@ -137,6 +137,7 @@ func (s *Shard) endSubscriptions(reason EndReason) {
 	for _, sub := range all {
 		sub.Stop(reason)
 	}
+	s.watchers.wake()
 }
 
 // End ends the subscription with that id, as its client were told nothing; false if

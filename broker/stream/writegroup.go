@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // writeGroup is the unit of group commit: the publishes of one log append, encoded as
@@ -16,6 +17,7 @@ type writeGroup struct {
 	echoes    []*Publish // re-sent batches, answered with the first one's commit
 	frames    []staged
 	end       uint64
+	batch     *shardstate.Batch // of the commands in the write group, if any
 	records   []seglog.Record
 	buf       []byte        // of frames that do not go into the ring
 	meta      wire.Metadata // scratch of joinMetadata
@@ -57,6 +59,7 @@ func (c *writeGroup) release() {
 	if c.users.Add(-1) > 0 {
 		return
 	}
+	c.batch = nil
 	clear(c.publishes)
 	clear(c.echoes)
 	clear(c.frames)

@@ -49,6 +49,7 @@ var level = map[string]int{
 
 	"internal/inventory": 3,
 	"internal/logpage":   3,
+	"internal/statelog":  3,
 	"broker/kubeauth":    3,
 	"broker/quorum":      3,
 	"broker/stream":      3,
@@ -115,7 +116,7 @@ var only = map[string][]string{
 	"broker/metrics":      {},
 	// The command line speaks to a broker through the assembly, the admin client and the Go client, like
 	// anyone. It reads logs and makes keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/inventory", "broker/wal", "internal/buildinfo"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo"},
 	"broker/placement": {"broker/catalog"},
 
 	"api/v1alpha1":            {},

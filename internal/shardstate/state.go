@@ -27,6 +27,14 @@ const (
 	Tables Table = 8
 )
 
+// The keys of TableShard.
+const (
+	// KeyCommit has the offset of the newest commit as its version.
+	KeyCommit = "commit"
+	// KeyTrim has the first offset that the newest trim retained as its version, and its headers as its value.
+	KeyTrim = "trim"
+)
+
 func (t Table) String() string {
 	if t >= Tables {
 		return fmt.Sprintf("table %d", uint8(t))

@@ -44,6 +44,22 @@ func (tx *Tx) Delete(t Table, key string) bool {
 	return old != nil
 }
 
+// Apply is Put or Delete.
+func (tx *Tx) Apply(c Change) {
+	if c.Deleted {
+		tx.Delete(c.Table, c.Key)
+	} else {
+		tx.Put(c.Table, c.Key, c.Value, c.Version)
+	}
+}
+
+// SetRecords appends a batch with its metadata and returns its offset. The batch may alias the
+// command's data. It cannot be combined with Append.
+func (tx *Tx) SetRecords(r wire.Records) (offset uint64) {
+	tx.records = r
+	return tx.in.Next
+}
+
 // Append adds a record to the shard and returns its offset. It copies payload and requires Command.Appends.
 func (tx *Tx) Append(payload []byte) (offset uint64) {
 	offset = tx.Next()
@@ -62,8 +78,8 @@ func (tx *Tx) validate(c Command, changes []Change) error {
 		return errors.New("shardstate: the command is not permitted to append these records")
 	case events && tx.in.Full:
 		return ErrLogFull
-	case len(tx.records.Bytes) > wire.MaxRecordsBytes:
-		return fmt.Errorf("%w: the records of one command are limited to %d bytes", ErrLimit, wire.MaxRecordsBytes)
+	case tx.records.Size() > wire.MaxRecordsWithMetadata:
+		return fmt.Errorf("%w: the records of one command are limited to %d bytes", ErrLimit, wire.MaxRecordsWithMetadata)
 	case tx.Size() > MaxBytes:
 		return fmt.Errorf("%w: a shard stores at most %d bytes of state", ErrLimit, int64(MaxBytes))
 	}

@@ -160,17 +160,22 @@ func (w monitoredLog) Close() error {
 // Append implements stream.Log.
 func (w monitoredLog) Append(records []seglog.Record) error {
 	err := w.Log.Append(records)
+	w.health.Appended(err)
+	return err
+}
+
+// Appended records the outcome of an append.
+func (h *Health) Appended(err error) {
 	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
 	switch {
 	case err == nil:
-		w.health.m.Log.Appends.Inc()
-		w.health.WriteSucceeded()
+		h.m.Log.Appends.Inc()
+		h.WriteSucceeded()
 	case corrupt, errors.Is(err, seglog.ErrPoisoned), errors.Is(err, seglog.ErrClosed): // reported elsewhere
 	default:
-		w.health.m.Log.Errors.With(metrics.LogErrorKind(writeErrorKind(err))).Inc()
-		w.health.WriteFailed(err)
+		h.m.Log.Errors.With(metrics.LogErrorKind(writeErrorKind(err))).Inc()
+		h.WriteFailed(err)
 	}
-	return err
 }
 
 // Reader implements stream.Log.

@@ -22,7 +22,9 @@ type Env struct {
 	FS      vfs.FS // holds the logs
 	// MayPunch reports whether logs may write version 2 segments.
 	MayPunch func() bool
-	Reserve  *datadir.Reserve
+	// StateEnabled reports whether every broker supports shard state. It is nil on a standalone broker.
+	StateEnabled func() bool
+	Reserve      *datadir.Reserve
 
 	// Defaults for streams that do not override them.
 	Shard        stream.Config
@@ -45,6 +47,9 @@ func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
 func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	cfg := env.Shard
 	cfg.Name, cfg.Shard, cfg.Now = stream.Name(spec.Name), uint32(shard), env.Now
+	if !spec.Name.IsCache() { // creating a cache required that support
+		cfg.StateEnabled = env.StateEnabled
+	}
 	cfg.TailBytes = cmp.Or(spec.TailBytes, cfg.TailBytes)
 	cfg.Queue.Entries = cmp.Or(spec.Queue.Entries, cfg.Queue.Entries)
 	cfg.Queue.Bytes = cmp.Or(spec.Queue.Bytes, cfg.Queue.Bytes)

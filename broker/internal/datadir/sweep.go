@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/statelog"
 )
 
 // Sweep completes a standalone broker's interrupted deletions before its streams are opened.
@@ -59,9 +60,12 @@ func SweepTombstoned(logs vfs.FS, dataDir string, deleted func(incarnation strin
 	return err
 }
 
-// RemoveLog removes a shard's log and its inventory entry. It leaves unrelated files in place.
+// RemoveLog removes a shard's log, state and inventory entry. It leaves unrelated files in place.
 func RemoveLog(logs vfs.FS, dir string) error {
 	if err := (inventory.Log{FS: logs, Dir: dir}).Forget(); err != nil {
+		return fmt.Errorf("broker: remove data: %w", err)
+	}
+	if err := (statelog.Dir{FS: logs, Shard: dir}).Remove(); err != nil {
 		return fmt.Errorf("broker: remove data: %w", err)
 	}
 	if err := seglog.Remove(logs, dir); !errors.Is(err, seglog.ErrUnrelatedFiles) {

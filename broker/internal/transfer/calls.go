@@ -19,6 +19,8 @@ type pageRequest struct {
 	Shard       uint32 `json:"shard"`
 	Epoch       uint64 `json:"epoch"`
 	From        uint64 `json:"from"`
+	// State reports that the destination copies shard state.
+	State bool `json:"state,omitempty"`
 }
 
 func (r *pageRequest) key() route.Key { return route.Key{Incarnation: r.Incarnation, Shard: r.Shard} }
@@ -27,6 +29,8 @@ type pageResponse struct {
 	Oldest  uint64        `json:"oldest"`
 	End     uint64        `json:"end"`
 	Records []movedRecord `json:"records,omitempty"`
+	// State reports that the shard has state.
+	State bool `json:"state,omitempty"`
 }
 
 type movedRecord struct {

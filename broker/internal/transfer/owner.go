@@ -11,11 +11,18 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // Register serves this broker's shards to destinations.
 func (s *Service) Register(fetches *replica.Fetches) {
 	fetches.ServeOwned(s.read)
+	fetches.ServeOwnedState(func(key replica.ShardKey) (*shardstate.State, bool) {
+		if k := s.Local.Shard(route.Key(key)); k != nil {
+			return k.Tables(), true
+		}
+		return nil, false
+	})
 	for _, method := range []string{methodPage, methodFence} {
 		s.Peers.HandleCall(method, func(ctx context.Context, from string, body json.RawMessage) (any, error) {
 			var req pageRequest
@@ -25,8 +32,12 @@ func (s *Service) Register(fetches *replica.Fetches) {
 			if err := s.Sync(ctx); err != nil {
 				return nil, err
 			}
-			if k := s.Local.Shard(req.key()); k == nil || k.Epoch != req.Epoch || k.Segments == nil {
+			k := s.Local.Shard(req.key())
+			if k == nil || k.Epoch != req.Epoch || k.Segments == nil {
 				return nil, backend.NotReady("the shard is not on this broker", nil)
+			}
+			if k.Tables().Revision() > 0 && !req.State {
+				return nil, fmt.Errorf("broker: %s runs a release that cannot store the shard's state", from)
 			}
 			if method == methodFence {
 				if err := s.Local.Fence(ctx, req.key(), from); err != nil {
@@ -34,7 +45,9 @@ func (s *Service) Register(fetches *replica.Fetches) {
 				}
 			}
 			page, err := s.read(replica.ShardKey(req.key()), req.From, pageBytes)
-			return encodePage(page), err
+			response := encodePage(page)
+			response.State = k.Tables().Revision() > 0
+			return response, err
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/replica"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // source is the destination's connection to a shard's owner.
@@ -16,6 +17,7 @@ type source struct {
 	move   *cluster.ShardMove
 	conn   net.Conn
 	legacy bool // the owner supports only methodPage
+	state  bool // the last call reported that the shard has state
 }
 
 func (s *source) read(ctx context.Context, from uint64) (replica.Page, error) {
@@ -37,6 +39,15 @@ func (s *source) fence(ctx context.Context) (uint64, error) {
 func (s *source) call(ctx context.Context, method string, from uint64) (replica.Page, error) {
 	m := s.move
 	var response pageResponse
-	err := s.peers.Call(ctx, m.From, method, pageRequest{Incarnation: m.Entry.Incarnation, Shard: m.Shard, Epoch: m.Epoch, From: from}, &response)
+	err := s.peers.Call(ctx, m.From, method, pageRequest{Incarnation: m.Entry.Incarnation, Shard: m.Shard, Epoch: m.Epoch, From: from, State: true}, &response)
+	s.state = response.State
 	return response.page(), err
+}
+
+// readState returns the state of the fenced shard.
+func (s *source) readState(ctx context.Context) (*shardstate.State, error) {
+	if !s.state {
+		return new(shardstate.State), nil
+	}
+	return replica.FetchOwnedState(ctx, s.conn, replica.ShardKey{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard})
 }

@@ -154,7 +154,11 @@ func (s *Service) copyShard(ctx context.Context, src *source, log *seglog.Log) e
 			return err
 		}
 		if log.Next() >= end {
-			return log.Sync()
+			state, err := src.readState(ctx)
+			if err != nil {
+				return err
+			}
+			return errors.Join(log.Sync(), s.Local.InstallState(&src.move.Entry, int(src.move.Shard), log, state))
 		}
 	}
 }

@@ -53,7 +53,11 @@ func journalKey(e *catalog.Entry, shard int) string {
 
 // use attaches a shard's journal until end is called.
 func (j *Journals) use(e *catalog.Entry, shard int) (*journalUse, error) {
-	u := &journalUse{of: j, key: journalKey(e, shard)}
+	return j.attach(journalKey(e, shard))
+}
+
+func (j *Journals) attach(key string) (*journalUse, error) {
+	u := &journalUse{of: j, key: key}
 	j.carrying.Lock()
 	defer j.carrying.Unlock()
 	var err error

@@ -123,7 +123,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 			journal.end()
 			k.Health.InventoryUpdated(listed.Closed())
 		})
-		return admittingLog{k.Health.Monitor(k.Segments, closed), k.Health}, nil
+		return b.withState(admittingLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k.Segments)
 	})
 	if err != nil {
 		return err

@@ -84,7 +84,7 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 	g := &group{}
 	var err error
 	g.Group, err = replica.New(replica.Config{
-		Group: id, OpenLog: b.openLog, Shard: b.shardConfig, Settings: settingsOf, RemoveLog: b.removeLog,
+		Group: id, OpenLog: b.openLog, Shard: b.shardConfig, Settings: settingsOf, RemoveLog: b.removeLog, StateDir: b.stateDir,
 		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect,
 		QuarantineLogs: func(dir string, keys []replica.ShardKey) error { return b.quarantineLogs(id, dir, keys) },
 		Admit:          func(key replica.ShardKey) error { return b.admitPublish(id, key) },

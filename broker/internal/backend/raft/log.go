@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/statelog"
 )
 
 // logState is what the backend tracks for an open replica log.
@@ -87,6 +88,14 @@ func (b *Backend) openLog(o replica.Opening) (replica.Log, error) {
 	health.InventoryUpdated(listed.Opened())
 	closed := sync.OnceFunc(func() { health.InventoryUpdated(listed.Closed()) })
 	return replicaLog{Log: health.Monitor(l, closed), segments: l, health: health}, nil
+}
+
+func (b *Backend) stateDir(o replica.Opening) (statelog.Dir, error) {
+	e, err := entryOf(o)
+	if err != nil {
+		return statelog.Dir{}, err
+	}
+	return statelog.Dir{FS: b.cfg.FS, Shard: datadir.ShardDir(b.cfg.DataDir, e, int(o.Key.Shard))}, nil
 }
 
 // removeLog removes a replica's log. If the log was never opened, it scans the data directory for it.

@@ -1,0 +1,105 @@
+package local
+
+import (
+	"errors"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/statelog"
+)
+
+// statefulLog adds a Durable shard's state to its log.
+type statefulLog struct {
+	admittingLog
+	state     *statelog.Log
+	recovered *shardstate.State
+	detach    func()
+}
+
+var _ stream.StateLog = (*statefulLog)(nil)
+
+// stateConfig returns the configuration of a shard's state log, and a function that detaches its journal.
+func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ statelog.Config, detach func(), _ error) {
+	logCfg, err := b.cfg.LogConfig(e, i)
+	key := journalKey(e, i) + "/" + statelog.DirName
+	var journal *journalUse
+	detach = func() {
+		if journal != nil {
+			journal.end()
+		}
+	}
+	open := func(cfg seglog.Config, fresh bool) (l *seglog.Log, err error) {
+		if journal, err = b.cfg.Journals.attach(key); err == nil && fresh {
+			err = journal.Discard()
+		}
+		if err == nil {
+			cfg.Journal = journal
+			l, _, err = seglog.Open(cfg)
+		}
+		if err != nil {
+			detach()
+			return nil, err
+		}
+		journal.opened(l)
+		return l, nil
+	}
+	return statelog.Config{
+		Dir: statelog.Dir{FS: logCfg.FS, Shard: logCfg.Dir}, Incarnation: logCfg.Incarnation, SegmentBytes: logCfg.SegmentBytes,
+		Records: records, Open: open, Log: logCfg.Log,
+	}, detach, err
+}
+
+// withState recovers the state of an open log. After an error the log is closed.
+func (b *Backend) withState(log admittingLog, e *catalog.Entry, i int, records *seglog.Log) (stream.Log, error) {
+	cfg, detach, err := b.stateConfig(e, i, records)
+	l := &statefulLog{admittingLog: log, detach: detach}
+	if err == nil {
+		l.state, l.recovered, err = statelog.Open(cfg)
+	}
+	if err != nil {
+		detach()
+		return nil, errors.Join(err, log.Close())
+	}
+	return l, nil
+}
+
+// InstallState replaces the state of a shard that is moving to this broker. records is its copied log.
+func (b *Backend) InstallState(e *catalog.Entry, shard int, records *seglog.Log, state *shardstate.State) error {
+	cfg, detach, err := b.stateConfig(e, shard, records)
+	if err != nil {
+		return err
+	}
+	defer detach()
+	return statelog.Install(cfg, state)
+}
+
+func (l *statefulLog) TakeState() (state *shardstate.State) {
+	state, l.recovered = l.recovered, nil
+	return state
+}
+
+func (l *statefulLog) CommitState(state *shardstate.State, changes []shardstate.Change, records []seglog.Record, mark uint64) error {
+	if err := l.health.CheckSpace(); err != nil {
+		return err
+	}
+	err := l.state.Commit(state, changes, records, mark)
+	l.health.Appended(err)
+	if errors.Is(err, statelog.ErrInDoubt) {
+		return errors.Join(stream.ErrOutcomeUnknown, err)
+	}
+	return err
+}
+
+func (l *statefulLog) Append(records []seglog.Record) error {
+	if err := l.state.Settle(); err != nil {
+		return err
+	}
+	return l.admittingLog.Append(records)
+}
+
+func (l *statefulLog) Close() error {
+	defer l.detach()
+	return errors.Join(l.state.Close(), l.admittingLog.Close())
+}

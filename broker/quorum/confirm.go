@@ -1,0 +1,116 @@
+package quorum
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// confirmations batches ConfirmLeader calls. One round is in flight, and later calls share the next.
+type confirmations struct {
+	mu      sync.Mutex
+	next    *confirmation
+	running bool
+}
+
+type confirmation struct {
+	done chan struct{}
+	term uint64 // 0 if the round failed
+}
+
+var errUnconfirmed = fmt.Errorf("%w: no majority confirmed the leadership", ErrNotLeader)
+
+// ConfirmLeader returns nil if this server led the group in term at some moment during the call.
+// It exchanges heartbeats with a majority, writes nothing and does not depend on clocks.
+// raft.VerifyLeader is unsuitable, because the transport gives raft cached heartbeat responses.
+func (g *Group) ConfirmLeader(ctx context.Context, term uint64) error {
+	c := &g.confirmations
+	c.mu.Lock()
+	if c.next == nil {
+		c.next = &confirmation{done: make(chan struct{})}
+	}
+	c.running = c.running || g.run(g.confirmRounds)
+	round := c.next
+	c.mu.Unlock()
+	select {
+	case <-round.done:
+	case <-g.closing:
+		return ErrClosed
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if round.term == 0 || round.term != term {
+		return errUnconfirmed
+	}
+	return nil
+}
+
+func (g *Group) confirmRounds() {
+	c := &g.confirmations
+	for {
+		c.mu.Lock()
+		round := c.next
+		c.next, c.running = nil, round != nil
+		c.mu.Unlock()
+		if round == nil {
+			return
+		}
+		if term := g.raft.CurrentTerm(); g.trans.leads(term) && g.majorityInTerm(term) {
+			round.term = term
+		}
+		close(round.done)
+	}
+}
+
+// majorityInTerm reports whether a majority of the voters has not moved beyond term.
+func (g *Group) majorityInTerm(term uint64) bool {
+	servers := g.raft.GetConfiguration().Configuration().Servers
+	votes, voters := make(chan bool, len(servers)), 0
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if s.Address == g.trans.LocalAddr() {
+			votes <- true
+		} else if !g.askTerm(s.Address, term, votes) {
+			votes <- false
+		}
+	}
+	agreed := 0
+	for range voters {
+		select {
+		case ok := <-votes:
+			if ok {
+				agreed++
+			}
+		case <-g.closing:
+			return false
+		}
+		if agreed > voters/2 {
+			return true
+		}
+	}
+	return false
+}
+
+// maxTermRequests limits the unanswered requests to one server. Rounds do not wait for a minority.
+const maxTermRequests = 1024
+
+// askTerm sends a heartbeat in the background. Unless it returns false, votes receives the outcome.
+func (g *Group) askTerm(addr raft.ServerAddress, term uint64, votes chan<- bool) bool {
+	l, err := g.trans.link(addr)
+	if err != nil || l.termRequests.Load() >= maxTermRequests {
+		return false
+	}
+	return g.n.run(func() {
+		l.termRequests.Add(1)
+		defer l.termRequests.Add(-1)
+		f, err := l.senders[connControl].ask(g.n.cfg.Timings.beatTimeout(), frameHeartbeats, 0, appendUints(nil, uint64(g.id), term))
+		d := decoder{b: f.body}
+		_, _, current, _, flags := d.uint(), d.uint(), d.uint(), d.uint(), d.uint()
+		votes <- err == nil && !d.bad && current == term && flags&flagSuccess != 0
+	})
+}

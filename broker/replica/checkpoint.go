@@ -1,0 +1,143 @@
+package replica
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/statelog"
+)
+
+var errNoStateDir = errors.New("replica: config: StateDir is required for shards with state")
+
+// checkpoint is everything about a shard except its records, after one entry. It can be ahead of
+// the group: the shard then skips the batch entries that the checkpoint includes.
+type checkpoint struct {
+	stream.ReplicaState
+	applied uint64 // index of the last entry that wrote to the shard
+}
+
+func (c *checkpoint) snapshot() shardstate.Snapshot {
+	b := []byte{0}
+	if c.Sealed {
+		b[0] = flagSealed
+	}
+	for _, v := range []uint64{c.applied, c.First, c.Next, c.Oldest, c.Term} {
+		b = binary.BigEndian.AppendUint64(b, v)
+	}
+	return shardstate.Snapshot{State: c.Tables, Position: append(b, c.Producers...)}
+}
+
+func checkpointOf(s shardstate.Snapshot) (c checkpoint, _ error) {
+	r := reader{b: s.Position}
+	c.Sealed = r.u8()&flagSealed != 0
+	c.applied, c.First, c.Next, c.Oldest, c.Term = r.u64(), r.u64(), r.u64(), r.u64(), r.u64()
+	c.Producers, c.Tables = r.b, s.State
+	if r.short {
+		return c, fmt.Errorf("%w: the snapshot does not belong to a replica", shardstate.ErrCorrupt)
+	}
+	return c, nil
+}
+
+// checkpoint fails while the shard's state is lost.
+func (s *shard) checkpoint() (checkpoint, error) {
+	s.positionMu.Lock()
+	defer s.positionMu.Unlock()
+	if s.lostState.Load() {
+		return checkpoint{}, errStateLost
+	}
+	return checkpoint{s.State(), s.applied.Load()}, nil
+}
+
+// moveTo makes c the shard's position.
+func (s *shard) moveTo(c checkpoint) error {
+	s.positionMu.Lock()
+	defer s.positionMu.Unlock()
+	if c.Tables != nil { // c may come from a replica that has applied fewer trim entries
+		c.Oldest = min(max(c.Oldest, s.State().Oldest), c.Next)
+	}
+	if err := s.Restore(c.ReplicaState); err != nil {
+		return err
+	}
+	s.sealed.Store(s.State().Sealed)
+	s.applied.Store(c.applied)
+	s.lostState.Store(false)
+	return nil
+}
+
+func (s *shard) stateDir() (statelog.Dir, error) {
+	if s.g.cfg.StateDir == nil {
+		return statelog.Dir{}, errNoStateDir
+	}
+	return s.g.cfg.StateDir(s.opening())
+}
+
+// save stores a checkpoint, unless the file has the same or a later revision.
+func (s *shard) save(c checkpoint) error {
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
+	if s.saved >= c.Tables.Revision() || s.gone.Load() {
+		return nil
+	}
+	dir, err := s.stateDir()
+	if err == nil {
+		err = s.sync(c.Next)
+	}
+	if err == nil {
+		err = dir.Save(c.snapshot())
+	}
+	if err != nil {
+		return fmt.Errorf("store state: %w", err)
+	}
+	s.saved = c.Tables.Revision()
+	return nil
+}
+
+func (s *shard) saveCurrent() error {
+	c, err := s.checkpoint()
+	if err != nil {
+		return err
+	}
+	return s.save(c)
+}
+
+// removeFiles removes the closed log and the state file.
+func (s *shard) removeFiles() error {
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
+	s.saved = 0
+	return s.g.cfg.RemoveLog(s.key)
+}
+
+// loadState reads the state of a shard that was opened from a manifest. If it is missing or
+// corrupt, the shard is repaired in the background.
+func (s *shard) loadState(e *manifestEntry) error {
+	if e.revision == 0 {
+		return nil
+	}
+	dir, err := s.stateDir()
+	if err != nil {
+		return err
+	}
+	var c checkpoint
+	file, err := dir.Load()
+	if err == nil {
+		c, err = checkpointOf(file)
+	}
+	switch revision := file.State.Revision(); {
+	case err != nil && !statelog.Lost(err):
+		return err
+	case err != nil || revision < e.revision:
+		s.applied.Store(e.applied)
+		s.lostState.Store(true)
+		s.fail(errors.Join(errStateLost, err))
+		return nil
+	case revision == e.revision: // records may have followed the last change
+		c = e.checkpoint(file.State)
+	}
+	s.saved = e.revision // a later file may not have a durable name yet
+	defer s.check()
+	return s.moveTo(c)
+}

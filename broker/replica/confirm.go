@@ -1,0 +1,21 @@
+package replica
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/stream"
+)
+
+var _ stream.LeaderConfirmer = (*shard)(nil)
+
+// ConfirmLeader implements stream.LeaderConfirmer. A serving leader has applied all entries of
+// earlier terms, and applies its own before it acknowledges them, so it need not wait for an index.
+func (s *shard) ConfirmLeader(ctx context.Context) error {
+	if !s.g.Serving() {
+		return notLeading(nil)
+	}
+	if err := s.g.confirm(ctx, s.g.servingTerm.Load()); err != nil {
+		return notLeading(err)
+	}
+	return nil
+}

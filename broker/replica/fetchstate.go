@@ -1,0 +1,141 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"time"
+
+	"felix.dev/felix/internal/shardstate"
+)
+
+// ServeOwnedState also serves the state of unreplicated shards. Call it before Serve.
+func (f *Fetches) ServeOwnedState(read func(key ShardKey) (*shardstate.State, bool)) {
+	f.ownedState = read
+}
+
+// sendState responds to a state request with a page header and, on success, a snapshot.
+func (f *Fetches) sendState(ctx context.Context, c net.Conn, q *request) error {
+	p, state := f.readState(q)
+	out := pacedConn{c, ctx}
+	if _, err := out.Write(p.append(nil)); err != nil || p.status != statusOK {
+		return err
+	}
+	return state.Encode(out)
+}
+
+func (f *Fetches) readState(q *request) (p page, state shardstate.Snapshot) {
+	if q.group == ownedGroup && f.ownedState != nil {
+		var ok bool
+		if state.State, ok = f.ownedState(q.key); !ok {
+			p.status = statusNoShard
+		}
+		return p, state
+	}
+	s, missing := f.find(q)
+	if s == nil {
+		return missing, state
+	}
+	c, err := s.checkpoint()
+	if err != nil || c.applied < q.from {
+		return page{status: statusUnreadable}, state
+	}
+	return p, c.snapshot()
+}
+
+// pacedConn renews the deadline for each read and write, so a long transfer fails only if it stalls.
+type pacedConn struct {
+	conn net.Conn
+	ctx  context.Context //nolint:containedctx // lives for one transfer
+}
+
+func (c pacedConn) Read(b []byte) (int, error)  { return c.do(c.conn.Read, b) }
+func (c pacedConn) Write(b []byte) (int, error) { return c.do(c.conn.Write, b) }
+
+func (c pacedConn) do(op func([]byte) (int, error), b []byte) (int, error) {
+	if err := c.conn.SetDeadline(time.Now().Add(fetchTimeout)); err != nil || c.ctx.Err() != nil {
+		return 0, errors.Join(err, context.Cause(c.ctx))
+	}
+	return op(b)
+}
+
+func exchangeState(ctx context.Context, c net.Conn, q request) (page, shardstate.Snapshot, error) {
+	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
+	defer unhook()
+	q.state = true
+	p, _, err := exchange(ctx, c, q, nil)
+	if err == nil && p.status != statusOK {
+		err = errors.New("replica: fetch: the peer does not have the shard's state")
+	}
+	if err != nil {
+		return p, shardstate.Snapshot{}, err
+	}
+	state, err := shardstate.DecodeSnapshot(pacedConn{c, ctx})
+	return p, state, err
+}
+
+// FetchOwnedState reads the state of an unreplicated shard over a connection of peer.KindFetch.
+func FetchOwnedState(ctx context.Context, c net.Conn, key ShardKey) (*shardstate.State, error) {
+	_, s, err := exchangeState(ctx, c, request{group: ownedGroup, key: key})
+	return s.State, err
+}
+
+// fetchCheckpoint returns a peer's current checkpoint, which is not behind least.
+func (s *shard) fetchCheckpoint(ctx context.Context, peers []string, least checkpoint) (c checkpoint, err error) {
+	err = errStateLost
+	for _, node := range peers {
+		if c, err = s.checkpointFrom(ctx, node, least); err == nil {
+			return c, nil
+		}
+		err = fmt.Errorf("fetch state from %s: %w", node, err)
+	}
+	return c, err
+}
+
+func (s *shard) checkpointFrom(ctx context.Context, node string, least checkpoint) (checkpoint, error) {
+	dial, cancel := context.WithTimeout(ctx, fetchTimeout)
+	c, err := s.g.cfg.Dial(dial, node)
+	cancel()
+	if err != nil {
+		return checkpoint{}, err
+	}
+	defer func() { _ = c.Close() }() // only read from
+	p, state, err := exchangeState(ctx, c, request{group: s.g.cfg.Group, key: s.key, from: least.applied})
+	if p.status == statusNoShard && p.next >= least.applied { // a later entry drops the shard
+		least.applied = math.MaxUint64
+		return least, nil
+	}
+	if err != nil {
+		return checkpoint{}, err
+	}
+	return checkpointOf(state)
+}
+
+// repairState replaces lost state. The log can then lack records. The caller holds s.mu.
+func (s *shard) repairState(ctx context.Context) error {
+	if !s.lostState.Load() {
+		return nil
+	}
+	s.positionMu.Lock()
+	least := checkpoint{s.State(), s.applied.Load()}
+	s.positionMu.Unlock()
+	c, err := s.fetchCheckpoint(ctx, s.g.cfg.Peers(), least)
+	if err != nil {
+		return err
+	}
+	return s.moveTo(c)
+}
+
+// target returns the checkpoint that installs a manifest entry, which may be beyond that entry.
+func (s *shard) target(ctx context.Context, e *manifestEntry, peers []string) (checkpoint, error) {
+	own, err := s.checkpoint()
+	switch revision := own.Tables.Revision(); {
+	case err != nil || revision < e.revision:
+		return s.fetchCheckpoint(ctx, peers, e.checkpoint(nil))
+	case revision == e.revision:
+		return e.checkpoint(own.Tables), nil
+	}
+	return own, nil
+}

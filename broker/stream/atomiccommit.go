@@ -1,0 +1,105 @@
+package stream
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// The limits of commits.
+const (
+	MaxCommitChanges   = 1024
+	MaxStateKeyBytes   = 1 << 10
+	MaxStateValueBytes = 1 << 20
+	// MaxCommitBytes limits the event, keys and values of one commit.
+	MaxCommitBytes = 8 << 20
+	// MaxStateBytes limits a shard's state map. Replicas must agree on it, so it is part of the stored format.
+	MaxStateBytes = 256 << 20
+)
+
+// StateChange sets or deletes a key of a shard's state map.
+type StateChange struct {
+	Key    string
+	Value  []byte
+	Delete bool
+}
+
+// Commit is an event together with changes to the shard's state map.
+type Commit struct {
+	Event   []byte
+	Changes []StateChange
+	// Expected, if set, is the only offset at which the event may be appended.
+	Expected *uint64
+	// Key and Publisher are stored with the event. Nil is no key.
+	Key       []byte
+	Publisher string
+}
+
+// Commit atomically appends an event and applies its changes in order. It returns the event's offset.
+func (s *Shard) Commit(ctx context.Context, c Commit) (uint64, error) {
+	if len(c.Changes) > MaxCommitChanges {
+		return 0, limitExceeded("a commit is limited to %d changes, got %d", MaxCommitChanges, len(c.Changes))
+	}
+	w := conditionalWrite{expected: c.Expected, records: withOrigin(wire.RecordsOf(c.Event), c.Key, c.Publisher)}
+	size := len(c.Event)
+	for _, change := range c.Changes {
+		switch {
+		case len(change.Key) > MaxStateKeyBytes:
+			return 0, limitExceeded("a state key is limited to %d bytes, got %d", MaxStateKeyBytes, len(change.Key))
+		case len(change.Value) > MaxStateValueBytes:
+			return 0, limitExceeded("a state value is limited to %d bytes, got %d", MaxStateValueBytes, len(change.Value))
+		}
+		size += len(change.Key) + len(change.Value)
+		w.rest = shardstate.AppendChanges(w.rest, shardstate.Change{Key: change.Key, Entry: shardstate.Entry{Value: change.Value}, Deleted: change.Delete})
+	}
+	if size > MaxCommitBytes {
+		return 0, limitExceeded("the event and changes of a commit are limited to %d bytes, got %d", MaxCommitBytes, size)
+	}
+	return s.writeIf(ctx, commitMachine, w)
+}
+
+var commitMachine = registerConditional(shardstate.MachineCommit, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
+	changes, err := shardstate.ParseChanges(w.rest)
+	if err != nil || w.records.Count != 1 {
+		return nil, invalidRequest("", "malformed commit")
+	}
+	if err := w.checkOffset(tx); err != nil {
+		return nil, err
+	}
+	for _, c := range changes {
+		c.Table, c.Version = shardstate.TableCommits, tx.Next()
+		tx.Apply(c)
+	}
+	if tx.Bytes(shardstate.TableCommits) > MaxStateBytes {
+		return nil, limitExceeded("the state map of a shard is limited to %d bytes; nothing was written; delete keys first", MaxStateBytes)
+	}
+	tx.Put(shardstate.TableShard, shardstate.KeyCommit, nil, tx.Next())
+	return tx.SetRecords(w.records), nil
+})
+
+// StateValue is the result of StateGet.
+type StateValue struct {
+	// Value is nil if the key is absent. It must not be modified.
+	Value []byte
+	// Version is the offset of the commit that wrote the value, and AsOf the offset of the newest commit.
+	Version, AsOf *uint64
+}
+
+// StateGet is a linearizable read of the shard's state map.
+func (s *Shard) StateGet(ctx context.Context, key string) (v StateValue, _ error) {
+	if s.history == nil {
+		return v, notDurable()
+	}
+	view, err := s.ReadState(ctx)
+	if err != nil {
+		return v, err
+	}
+	if e, ok := view.Get(shardstate.TableCommits, key); ok {
+		v.Value, v.Version = e.Value, &e.Version
+	}
+	if e, ok := view.Get(shardstate.TableShard, shardstate.KeyCommit); ok {
+		v.AsOf = &e.Version
+	}
+	return v, nil
+}

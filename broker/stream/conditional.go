@@ -1,0 +1,112 @@
+package stream
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// OffsetMismatchError rejects a conditional write. Nothing was written.
+type OffsetMismatchError struct {
+	// Tail is the offset that the write would have received.
+	Tail uint64
+}
+
+func (e *OffsetMismatchError) Error() string {
+	return fmt.Sprintf("stream: the shard's next offset is %d, not the expected offset", e.Tail)
+}
+
+// ConditionalPublish is a batch that is appended only at the offset Expected.
+type ConditionalPublish struct {
+	Records  wire.Records
+	Expected uint64
+	// Key and Publisher are stored with records that have no metadata of their own. Nil is no key.
+	Key       []byte
+	Publisher string
+}
+
+// PublishIf appends all of a batch or none of it, and returns its first offset.
+func (s *Shard) PublishIf(ctx context.Context, p ConditionalPublish) (uint64, error) {
+	if p.Records.Count == 0 {
+		return 0, invalidRequest("", "a conditional publish needs at least one record")
+	}
+	return s.writeIf(ctx, publishIfMachine, conditionalWrite{expected: &p.Expected, records: withOrigin(p.Records, p.Key, p.Publisher)})
+}
+
+var publishIfMachine = registerConditional(shardstate.MachinePublishIf, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
+	if err := w.checkOffset(tx); err != nil {
+		return nil, err
+	}
+	return tx.SetRecords(w.records), nil
+})
+
+func withOrigin(r wire.Records, key []byte, publisher string) wire.Records {
+	if len(r.Meta) == 0 && (key != nil || publisher != "") {
+		r.Meta = r.Meta.Append(r.Count, wire.Attributes{Keyed: key != nil, Key: key, Publisher: []byte(publisher)})
+	}
+	return r
+}
+
+// conditionalWrite is the command of a commit, a conditional publish or a trim.
+type conditionalWrite struct {
+	expected *uint64
+	records  wire.Records
+	rest     []byte // specific to the machine
+}
+
+const (
+	conditionalHeader = 1 + 8 + 4
+	flagExpected      = 1
+	flagRecordMeta    = 2
+)
+
+func (w *conditionalWrite) encode() []byte {
+	b := make([]byte, conditionalHeader, conditionalHeader+binary.MaxVarintLen32+len(w.rest)+w.records.Size())
+	if w.expected != nil {
+		b[0] |= flagExpected
+		binary.BigEndian.PutUint64(b[1:], *w.expected)
+	}
+	if len(w.records.Meta) > 0 {
+		b[0] |= flagRecordMeta
+	}
+	binary.BigEndian.PutUint32(b[9:], w.records.Count)
+	return w.records.AppendRegion(shardstate.AppendField(b, w.rest))
+}
+
+func registerConditional(id shardstate.MachineID, run func(*shardstate.Tx, conditionalWrite) (any, error)) shardstate.MachineID {
+	return shardstate.Register(id, func(tx *shardstate.Tx, b []byte) (any, error) {
+		rest, region, ok := shardstate.CutField(b[min(conditionalHeader, len(b)):])
+		if !ok {
+			return nil, invalidRequest("", "truncated command")
+		}
+		records, err := wire.ParseRegion(binary.BigEndian.Uint32(b[9:]), region, b[0]&flagRecordMeta != 0)
+		if err != nil {
+			return nil, invalidRequest("", "%v", err)
+		}
+		w := conditionalWrite{records: records, rest: rest}
+		if b[0]&flagExpected != 0 {
+			w.expected = new(binary.BigEndian.Uint64(b[1:]))
+		}
+		return run(tx, w)
+	})
+}
+
+func (w *conditionalWrite) checkOffset(tx *shardstate.Tx) error {
+	if w.expected != nil && *w.expected != tx.Next() {
+		return &OffsetMismatchError{Tail: tx.Next()}
+	}
+	return nil
+}
+
+// writeIf executes a conditional write and returns the offset that its machine reports.
+func (s *Shard) writeIf(ctx context.Context, machine shardstate.MachineID, w conditionalWrite) (uint64, error) {
+	if s.history == nil {
+		return 0, notDurable()
+	}
+	result, err := s.Execute(ctx, shardstate.Command{Machine: machine, Appends: true, Data: w.encode()})
+	offset, _ := result.(uint64)
+	return offset, err
+}

@@ -1,0 +1,157 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// ReasonShardState is the Reason of a command in a cluster whose brokers do not all support shard state.
+const ReasonShardState = "shard_state"
+
+// ReasonNotDurable is the Reason of an operation that the stream's durability does not support.
+const ReasonNotDurable = "not_durable"
+
+var _ shardstate.Store = (*Shard)(nil)
+
+// committedState holds a shard's tables.
+type committedState struct {
+	mu      sync.RWMutex // makes current and the committed mark change together
+	current atomic.Pointer[shardstate.State]
+	epoch   atomic.Uint64
+	store   atomic.Pointer[shardstate.Store] // of a mirror
+	log     StateLog                         // nil unless the shard is Durable
+}
+
+// LeaderConfirmer is a Proposer that supports linearizable reads.
+type LeaderConfirmer interface {
+	// ConfirmLeader returns nil if this replica has applied every write that completed before the call.
+	ConfirmLeader(ctx context.Context) error
+}
+
+// SetStateStore makes a mirror pass Submit and ReadState to store.
+func (s *Shard) SetStateStore(store shardstate.Store) { s.state.store.Store(&store) }
+
+// StateStore returns the store of SetStateStore, or nil.
+func (s *Shard) StateStore() shardstate.Store {
+	if store := s.state.store.Load(); store != nil {
+		return *store
+	}
+	return nil
+}
+
+// Tables returns this copy's state, even if the shard is closed or a follower.
+func (s *Shard) Tables() *shardstate.State { return s.state.current.Load() }
+
+// LocalState returns the committed state without contacting other brokers, so a deposed leader can
+// return a stale view. It fails if this broker is known not to serve the shard.
+func (s *Shard) LocalState() (shardstate.View, error) {
+	if s.isMirror() {
+		return shardstate.View{}, notDurable()
+	}
+	epoch := s.state.epoch.Load()
+	s.subs.mu.Lock()
+	end, leads := s.subs.end, s.subs.leads
+	s.subs.mu.Unlock()
+	switch {
+	case end != 0:
+		return shardstate.View{}, closedError(end)
+	case s.rep != nil && !leads:
+		return shardstate.View{}, notLeading()
+	}
+	s.state.mu.RLock()
+	defer s.state.mu.RUnlock()
+	return shardstate.View{State: s.Tables(), Next: s.Mark(), Epoch: epoch}, nil
+}
+
+// ReadState implements shardstate.Store.
+func (s *Shard) ReadState(ctx context.Context) (shardstate.View, error) {
+	if store := s.StateStore(); store != nil {
+		return store.ReadState(ctx)
+	}
+	if s.rep != nil {
+		c, ok := s.rep.Proposer.(LeaderConfirmer)
+		if !ok {
+			return shardstate.View{}, notLeading()
+		}
+		if err := c.ConfirmLeader(ctx); err != nil {
+			return shardstate.View{}, err
+		}
+	}
+	return s.LocalState()
+}
+
+// Submit implements shardstate.Store. Errors other than the machine's own are of type *Error.
+func (s *Shard) Submit(c shardstate.Command, done func(result any, err error)) {
+	p := &Publish{Command: &c, Records: wire.Records{Bytes: c.Data}, Done: func(r Result) { done(r.Value, r.Err) }}
+	switch {
+	case s.StateStore() != nil:
+		s.StateStore().Submit(c, done)
+	case s.isMirror():
+		done(nil, notDurable())
+	case !c.Machine.Registered(): // it would stop every replica
+		done(nil, invalidRequest("", "unknown state machine %d", c.Machine))
+	case s.Tables().Revision() == 0 && s.cfg.StateEnabled != nil && !s.cfg.StateEnabled():
+		done(nil, &Error{
+			Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: ReasonShardState,
+			Message: "the operation is unavailable until every broker of the cluster has reported support for it; upgrade and start all brokers",
+		})
+	case s.rep == nil:
+		s.queueCommand(p)
+	case c.Appends:
+		s.hand(p)
+	default:
+		s.rep.Proposer.Propose(s, p)
+	}
+}
+
+// Execute submits a command and waits for its result. If ctx ends first, the error wraps
+// ErrOutcomeUnknown, and the shard can still read c.Data.
+func (s *Shard) Execute(ctx context.Context, c shardstate.Command) (any, error) {
+	done := make(chan Result, 1)
+	s.Submit(c, func(result any, err error) { done <- Result{Value: result, Err: err} })
+	select {
+	case r := <-done:
+		return r.Value, r.Err
+	case <-ctx.Done():
+		return nil, &Error{
+			Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "the write was not confirmed in time",
+			Err: errors.Join(ErrOutcomeUnknown, context.Cause(ctx)),
+		}
+	}
+}
+
+// runCommand executes a command and stores the records that it appends, if any, in p.
+func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.Input, p *Publish) Result {
+	out := batch.Run(*c, in)
+	p.Records, p.hidden = out.Records, out.Control
+	switch {
+	case out.Control:
+		p.Records.Count = 1
+	case errors.Is(out.Err, shardstate.ErrLogFull):
+		out.Err = ErrNoRoom
+	case errors.Is(out.Err, shardstate.ErrLimit):
+		out.Err = limitExceeded("%v", out.Err)
+	}
+	return Result{Value: out.Result, Err: out.Err}
+}
+
+// advance moves the committed mark, together with the state of batch unless that is nil.
+func (s *Shard) advance(mark uint64, batch *shardstate.Batch) {
+	if batch == nil || len(batch.Changes()) == 0 {
+		s.mark.Store(mark)
+		return
+	}
+	s.state.mu.Lock()
+	defer s.state.mu.Unlock()
+	s.state.current.Store(batch.Finish())
+	s.mark.Store(mark)
+}
+
+func notDurable() *Error {
+	return invalidRequest(ReasonNotDurable, "the operation requires a Durable or Quorum stream")
+}

@@ -1,0 +1,70 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/testkit"
+)
+
+var appendAndStore = shardstate.Command{Appends: true, Machine: shardstate.Register(200, func(tx *shardstate.Tx, _ []byte) (any, error) {
+	tx.Put(shardstate.TableCache, "last", nil, tx.Append(nil))
+	return tx.Next(), nil
+})}
+
+func TestViewsMatchTheCommittedMark(t *testing.T) {
+	s, err := Open(Config{}, nil)
+	testkit.Must(t, err)
+	var writers sync.WaitGroup
+	for range 4 {
+		writers.Go(func() {
+			for range 200 {
+				result, err := s.Execute(t.Context(), appendAndStore)
+				view, readErr := s.ReadState(t.Context())
+				last, _ := view.Get(shardstate.TableCache, "last")
+				if end, _ := result.(uint64); err != nil || readErr != nil || view.Next < end || last.Version != view.Next-1 {
+					t.Errorf("wrote up to %d, read version %d at mark %d: %v, %v", end, last.Version, view.Next, err, readErr)
+				}
+			}
+		})
+	}
+	writers.Wait()
+	testkit.Must(t, s.Close(t.Context(), EndMoved))
+	_, err = s.Execute(t.Context(), appendAndStore)
+	if _, readErr := s.ReadState(t.Context()); !errors.Is(err, ErrNotLeader) || !errors.Is(readErr, ErrNotLeader) {
+		t.Errorf("after a move: %v, %v", err, readErr)
+	}
+}
+
+func TestFirstCommandNeedsClusterSupport(t *testing.T) {
+	enabled := false
+	s, err := Open(Config{StateEnabled: func() bool { return enabled }}, nil)
+	testkit.Must(t, err)
+	defer func() { testkit.Must(t, s.Close(context.Background(), EndShutdown)) }()
+	_, err = s.Execute(t.Context(), appendAndStore)
+	if e, ok := errors.AsType[*Error](err); !ok || e.Code != wire.CodeFeatureNotEnabled || s.Mark() != 0 {
+		t.Fatalf("got %v at mark %d", err, s.Mark())
+	}
+	for _, enabled = range []bool{true, false} { // a broker that is down must not disable existing state
+		_, err = s.Execute(t.Context(), appendAndStore)
+		testkit.Must(t, err)
+	}
+}
+
+func FuzzConditionalCommands(f *testing.F) {
+	f.Add((&conditionalWrite{records: withOrigin(wire.RecordsOf(nil), nil, "p"), rest: shardstate.AppendChanges(nil, shardstate.Change{Key: "k"})}).encode())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, machine := range []shardstate.MachineID{commitMachine, publishIfMachine, trimMachine} {
+			batch := new(shardstate.State).Begin()
+			out := batch.Run(shardstate.Command{Machine: machine, Appends: true, Data: data}, shardstate.Input{})
+			_, err := wire.ParseRegion(out.Records.Count, out.Records.AppendRegion(nil), len(out.Records.Meta) > 0)
+			if err != nil || out.Err != nil && batch.Finish().Size() > 0 {
+				t.Fatalf("machine %d: %+v, %v", machine, out, err)
+			}
+		}
+	})
+}

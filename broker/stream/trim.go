@@ -1,0 +1,116 @@
+package stream
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// MaxTrimHeaderBytes limits Trim.Headers.
+const MaxTrimHeaderBytes = 64 << 10
+
+// Reasons of errors from Trim.
+const (
+	ReasonTrimPastTail = "trim_past_tail"
+	ReasonHeadTrim     = "head_trim"
+	ReasonTrimTimedOut = "trim_timed_out"
+)
+
+// Trim removes the records below Before if the shard's next offset is Expected.
+type Trim struct {
+	Before, Expected uint64
+	// Unconditional ignores Expected.
+	Unconditional bool
+	// Headers are returned to subscribers that request a trimmed offset.
+	Headers []byte
+}
+
+// Trimmed is the result of a trim.
+type Trimmed struct {
+	// Offset is the offset that the trim took, or nil if there was nothing to remove.
+	Offset *uint64
+	Oldest uint64
+}
+
+var errAlreadyTrimmed = errors.New("stream: the records are already removed")
+
+// Trim durably raises the shard's oldest offset.
+func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
+	expected := &t.Expected
+	if t.Unconditional {
+		expected, t.Expected = nil, s.Mark()
+	}
+	switch {
+	case s.log == nil:
+		return Trimmed{}, notDurable()
+	case t.Before > t.Expected:
+		return Trimmed{}, invalidRequest(ReasonTrimPastTail, "cannot trim before offset %d, which is beyond the next offset %d", t.Before, t.Expected)
+	case len(t.Headers) > MaxTrimHeaderBytes:
+		return Trimmed{}, limitExceeded("the headers of a trim are limited to %d bytes, got %d", MaxTrimHeaderBytes, len(t.Headers))
+	case t.Before <= s.Oldest(): // replicas can differ in what retention has removed, so the leader decides
+		t.Before = 0
+	}
+	offset, err := s.writeIf(ctx, trimMachine, conditionalWrite{expected: expected, rest: append(binary.BigEndian.AppendUint64(nil, t.Before), t.Headers...)})
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeFeatureNotEnabled {
+		e.Reason = ReasonHeadTrim
+	} else if ok && e.Code == wire.CodeUnacknowledged {
+		e.Reason = ReasonTrimTimedOut
+	}
+	switch {
+	case errors.Is(err, errAlreadyTrimmed):
+		return Trimmed{Oldest: s.Oldest()}, nil
+	case err != nil:
+		return Trimmed{}, err
+	}
+	return Trimmed{Offset: &offset, Oldest: s.Oldest()}, nil
+}
+
+var trimMachine = registerConditional(shardstate.MachineTrim, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
+	if len(w.rest) < 8 {
+		return nil, invalidRequest("", "malformed trim")
+	}
+	if _, ok := tx.Get(shardstate.TableShard, shardstate.KeyCommit); ok {
+		return nil, &Error{Code: wire.CodeStreamHasCommits, Retry: wire.RetryFatal, Message: "a shard that holds commits cannot be trimmed; use retention instead"}
+	}
+	if err := w.checkOffset(tx); err != nil {
+		return nil, err
+	}
+	before := binary.BigEndian.Uint64(w.rest)
+	if last, _ := tx.Get(shardstate.TableShard, shardstate.KeyTrim); before <= last.Version {
+		return nil, errAlreadyTrimmed
+	}
+	tx.Put(shardstate.TableShard, shardstate.KeyTrim, w.rest[8:], before)
+	tx.AppendControl()
+	return tx.Next(), nil
+})
+
+// TrimHeaders returns the headers of the newest trim, or nil if it had none. They must not be modified.
+func (s *Shard) TrimHeaders() []byte {
+	if e, _ := s.Tables().Get(shardstate.TableShard, shardstate.KeyTrim); len(e.Value) > 0 {
+		return e.Value
+	}
+	return nil
+}
+
+// trimmed returns the offset below which trims have removed the records.
+func (s *Shard) trimmed() uint64 {
+	e, _ := s.Tables().Get(shardstate.TableShard, shardstate.KeyTrim)
+	return min(e.Version, s.Mark())
+}
+
+// reclaimTrimmed schedules the removal of trimmed records from an unreplicated shard's log.
+func (s *Shard) reclaimTrimmed() {
+	if s.log == nil || s.trimmed() <= s.log.Oldest() {
+		return
+	}
+	r := &s.retention
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.log != nil && !r.stopped {
+		r.log.DiscardBefore(s.trimmed())
+		r.schedule(0, s.checkRetention)
+	}
+}

@@ -1,0 +1,99 @@
+package statelog
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// DirName is the name of the state directory in a shard's directory.
+const DirName = "state"
+
+// Dir locates the state of a shard.
+type Dir struct {
+	FS vfs.FS
+	// Shard is the directory of the shard's log.
+	Shard string
+}
+
+func (d Dir) path() string         { return filepath.Join(d.Shard, DirName) }
+func (d Dir) snapshotPath() string { return filepath.Join(d.path(), "snapshot") }
+
+// Save durably replaces the snapshot. Calls must not overlap.
+func (d Dir) Save(s shardstate.Snapshot) error {
+	if err := vfs.MkdirAllSync(d.FS, d.path(), 0o750); err != nil {
+		return err
+	}
+	temp := d.snapshotPath() + vfs.TempSuffix
+	f, err := d.FS.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o640)
+	if err != nil {
+		return err
+	}
+	if err = s.Encode(io.NewOffsetWriter(f, 0)); err == nil {
+		err = f.Datasync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = d.FS.Rename(temp, d.snapshotPath())
+	}
+	if err != nil {
+		_ = d.FS.Remove(temp) // the next attempt truncates it
+		return err
+	}
+	return d.FS.SyncDir(d.path())
+}
+
+// Load reads the snapshot.
+func (d Dir) Load() (s shardstate.Snapshot, err error) {
+	err = d.read(func(r io.Reader) (err error) {
+		s, err = shardstate.DecodeSnapshot(r)
+		return err
+	})
+	return s, err
+}
+
+// Verify checks the snapshot without loading it into memory.
+func (d Dir) Verify() error {
+	return d.read(func(r io.Reader) error {
+		_, _, err := shardstate.ScanSnapshot(r, func(shardstate.Change) {})
+		return err
+	})
+}
+
+func (d Dir) read(decode func(io.Reader) error) error {
+	f, err := d.FS.OpenFile(d.snapshotPath(), os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // only read
+	if err := decode(io.NewSectionReader(f, 0, math.MaxInt64)); err != nil {
+		return fmt.Errorf("%s: %w", d.snapshotPath(), err)
+	}
+	return nil
+}
+
+// Lost reports whether an error means that the stored state is missing or corrupt.
+func Lost(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, shardstate.ErrCorrupt)
+}
+
+// Remove deletes the state of a closed shard, if it has any. It leaves unrelated files in place.
+func (d Dir) Remove() error {
+	if _, err := d.FS.Stat(d.path()); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := d.FS.Remove(d.snapshotPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := seglog.Remove(d.FS, d.path()); !errors.Is(err, seglog.ErrUnrelatedFiles) {
+		return err
+	}
+	return nil
+}

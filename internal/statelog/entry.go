@@ -1,0 +1,61 @@
+package statelog
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/shardstate"
+)
+
+const (
+	entryHeader = 8 + 8
+	// An entry can exceed the size limit of a log record, so it is stored in fragments.
+	fragmentBytes = 1 << 20
+	flagFirst     = 1
+	flagLast      = 2
+)
+
+// entry is the effect of a batch of commands.
+type entry struct {
+	revision uint64
+	changes  []shardstate.Change
+	records  []seglog.Record
+}
+
+func (e *entry) append(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, e.revision), 0)
+	start := len(b)
+	b = shardstate.AppendChanges(b, e.changes...)
+	binary.BigEndian.PutUint64(b[start-8:], uint64(len(b)-start))
+	return logpage.Append(b, e.records...)
+}
+
+func parseEntry(b []byte) (*entry, error) {
+	if len(b) < entryHeader || binary.BigEndian.Uint64(b[8:]) > uint64(len(b)-entryHeader) {
+		return nil, fmt.Errorf("%w: truncated log entry", shardstate.ErrCorrupt)
+	}
+	end := entryHeader + binary.BigEndian.Uint64(b[8:])
+	records, err := logpage.Parse(b[end:])
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", shardstate.ErrCorrupt, err)
+	}
+	changes, err := shardstate.ParseChanges(b[entryHeader:end])
+	return &entry{binary.BigEndian.Uint64(b), changes, records}, err
+}
+
+// fragments splits an encoded entry into log records that start at base.
+func fragments(b []byte, base uint64) (out []seglog.Record) {
+	for flags := byte(flagFirst); len(b) > 0; flags, base = 0, base+1 {
+		n := min(len(b), fragmentBytes)
+		if n == len(b) {
+			flags |= flagLast
+		}
+		frame := wire.BeginOffsetFrame(make([]byte, 0, wire.OffsetFrameOverhead+5+n), base, 1, 5+n)
+		frame = append(append(binary.BigEndian.AppendUint32(frame, uint32(1+n)), flags), b[:n]...)
+		out, b = append(out, seglog.Record{Kind: seglog.KindEvents, Base: base, Count: 1, Frame: frame}), b[n:]
+	}
+	return out
+}

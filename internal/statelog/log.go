@@ -1,0 +1,153 @@
+package statelog
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// Log is the write-ahead log of a Durable shard's state. An entry contains the changes of a batch
+// of commands and the records that they append, so one flush commits both.
+type Log struct {
+	cfg Config
+
+	mu        sync.Mutex // serializes Commit, Settle and Close
+	log       *seglog.Log
+	unsaved   int64 // bytes logged since the last snapshot began
+	failure   error // permanent
+	unsettled atomic.Bool
+
+	flushed chan struct{} // capacity 1
+	saving  atomic.Bool
+	tasks   sync.WaitGroup
+}
+
+// ErrInDoubt reports a failed commit that takes effect if the broker restarts before Settle succeeds.
+var ErrInDoubt = errors.New("statelog: a failed write could not be cancelled")
+
+// Commit durably stores the changes that produced state, and then appends records to the shard's
+// log. changes must not be empty. If there are records, no other append may be in flight.
+// An error other than ErrInDoubt or seglog.ErrPoisoned means that nothing was written.
+func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, records []seglog.Record, mark uint64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.prepare(mark); err != nil {
+		return err
+	}
+	if err := l.write(&entry{state.Revision(), changes, records}); err != nil {
+		return err
+	}
+	if len(records) > 0 {
+		if err := l.cfg.Records.AppendLogged(records); err != nil {
+			l.notePoison(err)
+			l.unsettled.Store(true)
+			if cancelErr := l.settle(); cancelErr != nil {
+				return errors.Join(ErrInDoubt, err, cancelErr)
+			}
+			return err
+		}
+	}
+	if l.unsaved >= max(l.cfg.SegmentBytes, state.Size()) && !l.saving.Swap(true) {
+		l.unsaved = 0
+		next := l.log.Next()
+		l.tasks.Go(func() {
+			defer l.saving.Store(false)
+			if err := l.compact(state, next); err != nil {
+				l.cfg.Log.Warn("failed to snapshot the shard's state; retrying after further writes", "dir", l.cfg.Shard, "err", err)
+			}
+		})
+	}
+	return nil
+}
+
+func (l *Log) prepare(mark uint64) error {
+	if err := errors.Join(l.settle(), l.cfg.Records.Err()); err != nil {
+		return err
+	}
+	if err := l.create(); err != nil {
+		return err
+	}
+	// With fsync Interval, a power failure must not leave state that refers to lost records.
+	if l.cfg.Records.Durable() < mark {
+		return l.cfg.Records.Sync()
+	}
+	return nil
+}
+
+var entryBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// write appends an entry and waits until it is durable.
+func (l *Log) write(e *entry) error {
+	buf := entryBuffers.Get().(*[]byte) //nolint:errcheck // the pool holds nothing else
+	*buf = e.append((*buf)[:0])
+	before := l.log.Stats().AppendedBytes
+	err := l.log.Append(fragments(*buf, l.log.Next()))
+	if cap(*buf) <= fragmentBytes {
+		entryBuffers.Put(buf)
+	}
+	for err == nil && l.log.Durable() < l.log.Next() {
+		<-l.flushed
+		err = l.log.Err()
+	}
+	l.unsaved += l.log.Stats().AppendedBytes - before
+	l.notePoison(err)
+	return err
+}
+
+func (l *Log) notePoison(err error) {
+	if errors.Is(err, seglog.ErrPoisoned) {
+		l.failure = err
+		l.unsettled.Store(true)
+	}
+}
+
+// Settle cancels the entry of a failed commit, if that is still due. It must succeed before other
+// records are appended to the shard's log, because they take the offsets of that entry.
+func (l *Log) Settle() error {
+	if !l.unsettled.Load() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.settle()
+}
+
+func (l *Log) settle() error {
+	if l.failure != nil || !l.unsettled.Load() {
+		return l.failure
+	}
+	if err := l.write(&entry{}); err != nil {
+		return fmt.Errorf("statelog: cancel a failed write: %w", err)
+	}
+	l.unsettled.Store(false)
+	return nil
+}
+
+// compact stores a snapshot and removes the log below next.
+func (l *Log) compact(state *shardstate.State, next uint64) error {
+	if err := l.cfg.Records.Sync(); err != nil { // the entries may be the only durable copy of records
+		return err
+	}
+	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: position(next)}); err != nil {
+		return err
+	}
+	l.log.DiscardBefore(next)
+	_, err := l.log.Trim()
+	return err
+}
+
+// Close waits for a snapshot in progress and closes the log. Close the shard's log afterwards.
+func (l *Log) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.tasks.Wait()
+	l.failure = seglog.ErrClosed
+	if l.log == nil {
+		return nil
+	}
+	return l.log.Close()
+}

@@ -1,0 +1,148 @@
+package statelog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/shardstate"
+)
+
+const maxSegmentBytes = 2 << 20
+
+// Config configures a Log.
+type Config struct {
+	Dir
+	Incarnation [16]byte
+	// Records is the shard's open log.
+	Records *seglog.Log
+	// Open opens the segments, and may add a journal. With fresh, it must discard the journal's contents.
+	Open func(cfg seglog.Config, fresh bool) (*seglog.Log, error)
+	// SegmentBytes is also the least amount of log between two snapshots. The default and maximum is 2 MiB.
+	SegmentBytes int64
+	Log          *slog.Logger
+}
+
+// Open recovers a shard's state, and restores the records that its log lost in a crash. For a
+// shard without state it does no I/O: the first Commit creates the files.
+func Open(cfg Config) (*Log, *shardstate.State, error) {
+	cfg.SegmentBytes = min(cmp.Or(cfg.SegmentBytes, maxSegmentBytes), maxSegmentBytes)
+	l := &Log{cfg: cfg}
+	if !cfg.Records.Requires(seglog.FeatureState) {
+		return l, nil, nil
+	}
+	state, err := l.recover()
+	if err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("recover the state in %s: %w", cfg.path(), err), l.Close())
+	}
+	return l, state, nil
+}
+
+func (l *Log) recover() (*shardstate.State, error) {
+	r, err := l.cfg.startReplay(l.redo)
+	if err != nil {
+		return nil, err
+	}
+	if extent, err := seglog.Survey(l.cfg.FS, l.cfg.path()); err != nil {
+		return nil, err
+	} else if extent.Segments == 0 {
+		return nil, errNoSegments
+	}
+	// The previous process may have died before it synced the name of the marker or the snapshot.
+	if err := errors.Join(l.cfg.FS.SyncDir(l.cfg.Shard), l.cfg.FS.SyncDir(l.cfg.path())); err != nil && !vfs.IsReadOnly(err) {
+		return nil, err
+	}
+	if l.log, err = l.openSegments(false); err != nil {
+		return nil, err
+	}
+	if err := l.log.Sync(); err != nil { // records must not be redone from an entry that can still be lost
+		return nil, err
+	}
+	for r.next != l.log.Next() {
+		records, page, err := l.log.Records(r.next, fragmentBytes, nil)
+		if len(records) == 0 {
+			return nil, fmt.Errorf("record %d of the state log: %w", r.next, cmp.Or(err, shardstate.ErrCorrupt))
+		}
+		l.unsaved += int64(len(page))
+		for _, record := range records {
+			if err := r.add(record); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return r.batch.Finish(), r.flush()
+}
+
+var errNoSegments = fmt.Errorf("%w: the state log is missing", shardstate.ErrCorrupt)
+
+func (l *Log) redo(records []seglog.Record) error {
+	if _, corrupt := errors.AsType[*seglog.CorruptionError](l.cfg.Records.Err()); corrupt {
+		return nil // the shard stays read-only
+	}
+	records, err := seglog.RecordsFrom(records, l.cfg.Records.Next())
+	if err != nil {
+		return err
+	}
+	return l.cfg.Records.AppendLogged(records)
+}
+
+func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {
+	flushed := make(chan struct{}, 1)
+	l.flushed = flushed
+	return l.cfg.Open(seglog.Config{
+		FS: l.cfg.FS, Dir: l.cfg.path(), Incarnation: l.cfg.Incarnation, SegmentBytes: l.cfg.SegmentBytes, Prefill: true, Log: l.cfg.Log,
+		Committed: func(uint64, error) {
+			select {
+			case flushed <- struct{}{}:
+			default:
+			}
+		},
+	}, fresh)
+}
+
+// create prepares the first commit. It does not repeat the removal after a failure to write the
+// marker, which may exist nevertheless.
+func (l *Log) create() (err error) {
+	if l.log == nil {
+		if l.log, err = l.reset(nil); vfs.IsFull(err) {
+			return fmt.Errorf("%w: %w", seglog.ErrDiskFull, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return l.cfg.Records.Require(seglog.FeatureState)
+}
+
+// reset replaces the files with a snapshot of state and an empty log.
+func (l *Log) reset(state *shardstate.State) (*seglog.Log, error) {
+	if err := l.cfg.Remove(); err != nil {
+		return nil, err
+	}
+	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: position(0)}); err != nil {
+		return nil, err
+	}
+	log, err := l.openSegments(true)
+	if err != nil {
+		return nil, err
+	}
+	if err := log.Sync(); err != nil { // reports a failure to create the first segment
+		return nil, errors.Join(err, log.Close())
+	}
+	return log, nil
+}
+
+// Install replaces the state of a shard that is being copied to this broker. After an error or a
+// crash it must be repeated.
+func Install(cfg Config, state *shardstate.State) (err error) {
+	if state.Revision() == 0 && !cfg.Records.Requires(seglog.FeatureState) {
+		return nil
+	}
+	l := &Log{cfg: cfg}
+	if l.log, err = l.reset(state); err != nil {
+		return err
+	}
+	return errors.Join(l.create(), l.Close())
+}
