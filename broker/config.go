@@ -53,6 +53,8 @@ type Config struct {
 	Limits  Limits         `json:"limits,omitzero"`
 	Streams StreamDefaults `json:"streams,omitzero"`
 	Egress  Egress         `json:"egress,omitzero"`
+	// HTTP enables the HTTP data API (none).
+	HTTP *HTTP `json:"http,omitempty"`
 	// TenantLimits limits what each tenant can use (unlimited).
 	TenantLimits TenantLimits `json:"tenant_limits,omitzero"`
 	// Postgres is about streams that are kept in PostgreSQL.
@@ -198,6 +200,7 @@ func (c *Config) setDefaults() {
 	if c.Dev {
 		host = "127.0.0.1"
 		c.DataDir = cmp.Or(c.DataDir, "data")
+		c.HTTP = devHTTP(c.HTTP)
 	}
 	c.Listen = cmp.Or(c.Listen, net.JoinHostPort(host, "5000"))
 	c.Admin.Listen = cmp.Or(c.Admin.Listen, net.JoinHostPort(host, "5001"))

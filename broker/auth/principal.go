@@ -32,6 +32,16 @@ func (p *Principal) Allows(action Action, resource string) bool {
 	return p != nil && p.grants.allows(action, resource)
 }
 
+// GrantsOnly reports whether the principal's token lists no other action. It does not consult a Judge.
+func (p *Principal) GrantsOnly(action Action) bool {
+	for granted := range p.grants {
+		if granted != action {
+			return false
+		}
+	}
+	return true
+}
+
 // AllowsStream is Allows for a stream, with the check of the tenant in front. For a cache action, it
 // decides for the whole cache of that name.
 func (p *Principal) AllowsStream(action Action, tenant, namespace, stream string) bool {

@@ -152,6 +152,9 @@ func New(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
+// SlowConsumerTimeout returns how long a write may make no progress.
+func (e *Engine) SlowConsumerTimeout() time.Duration { return e.cfg.SlowConsumerTimeout }
+
 // Stats reads the totals.
 func (e *Engine) Stats() Stats {
 	s := Stats{Bytes: e.stats.bytes.Load(), Records: e.stats.records.Load(), Writes: e.stats.writes.Load()}

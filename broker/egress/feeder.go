@@ -151,6 +151,10 @@ func (f *feeder) notify(m wire.Message) {
 
 // finish closes the stream in the way that tells its client what to do next.
 func (f *feeder) finish(e stream.End) stream.End {
+	if _, ok := f.w.(interface{ OmitNotices() }); ok { // another protocol, whose end callback informs the client
+		_ = f.w.Close()
+		return e
+	}
 	if m := f.sub.StopError(e.Reason); m != nil {
 		f.notify(m)
 		return e

@@ -69,6 +69,8 @@ type Config struct {
 	DisableGRO bool
 	// DisableTCP serves QUIC only (false).
 	DisableTCP bool
+	// HTTP enables the listener of the HTTP data API (none).
+	HTTP *HTTP
 
 	// Auth, Directory and Egress are what the server serves with. Required. The
 	// server does not close Egress.
@@ -227,7 +229,7 @@ func (c *Config) ValidateLimits() error {
 	if c.MaxBatchBytes > wire.MaxRecordsBytes {
 		fail("batch bytes: %d exceeds the event frame limit of %d", c.MaxBatchBytes, wire.MaxRecordsBytes)
 	}
-	errs = append(errs, c.TenantLimits.validate())
+	errs = append(errs, c.TenantLimits.validate(), c.HTTP.validate())
 	d := *c
 	d.setDefaults()
 	if d.StreamWindow > d.ConnectionWindow {

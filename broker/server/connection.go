@@ -37,8 +37,9 @@ const (
 // connection is one client connection and everything on it.
 type connection struct {
 	srv    *Server
-	link   transport.Conn
-	ctx    context.Context // of link
+	link   transport.Conn  // nil for an HTTP request
+	abort  func()          // ends an HTTP request
+	ctx    context.Context // of the link or request
 	id     uint64
 	remote string
 	peer   *peerBroker // nil for a client
@@ -167,6 +168,10 @@ func (c *connection) authenticate() {
 }
 
 func (c *connection) close(code quic.ApplicationErrorCode, text string) {
+	if c.link == nil {
+		c.abort()
+		return
+	}
 	if err := c.link.CloseWithError(code, text); err != nil {
 		c.srv.log.Debug("connection was already closed", slog.String("remote", c.remote), slog.Any("error", err))
 	}
@@ -228,6 +233,13 @@ func (c *connection) subscriptionCount() int {
 // quiet waits until QUIC sends nothing any more, or for ctx. There is no notice of
 // what was delivered, so that this is the sign that all it was given is out.
 func (c *connection) quiet(ctx context.Context) {
+	if c.link == nil { // an HTTP request ends once its response is written
+		select {
+		case <-c.ctx.Done():
+		case <-ctx.Done():
+		}
+		return
+	}
 	tick := time.NewTicker(quietFor)
 	defer tick.Stop()
 	for last := c.link.BytesSent(); ; {

@@ -62,12 +62,16 @@ func (s *session) recheckCredentials() error {
 		return nil
 	}
 	s.conn.reportEnded(s.principal, why)
+	return &fatalError{credentialsEnded(why)}
+}
+
+func credentialsEnded(why auth.Reason) *stream.Error {
 	e := refuse(wire.CodeUnauthenticated, "the token has expired")
 	e.Reason = wire.ReasonTokenExpired
 	if why != auth.ReasonExpired {
 		e.Reason, e.Message = wire.ReasonKeyRemoved, "the token's signing key is no longer trusted"
 	}
-	return &fatalError{e}
+	return e
 }
 
 func (c *connection) reportEnded(p *auth.Principal, why auth.Reason) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/internal/httpapi"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"
@@ -71,7 +72,8 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 type socket struct {
 	conn      *udp.Conn
 	transport *quic.Transport
-	tcp       *tcpmux.Listener // nil if only QUIC is served
+	tcp       *tcpmux.Listener  // nil if only QUIC is served
+	http      *httpapi.Listener // nil without Config.HTTP
 	listeners []transport.Listener
 	network   Network
 }
@@ -130,6 +132,9 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 }
 
 func (s *socket) stopAccepting() {
+	if s.http != nil {
+		s.http.StopAccepting()
+	}
 	for _, l := range s.listeners {
 		_ = l.Close() // fails only if it is already closed
 	}

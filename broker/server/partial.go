@@ -45,32 +45,42 @@ type partialFrame struct {
 }
 
 // readPayload reads a frame within the budgets of its tenant and of the broker. The caller owns the buffer, also
-// with an error. Frames that fit the first buffer, and those before authentication, are limited by stream counts.
-func (s *session) readPayload(h wire.Header) (*bufpool.Buffer, error) {
+// with an error.
+func (s *session) readPayload(h wire.Header) (buf *bufpool.Buffer, err error) {
+	err = s.withFrameMemory(h, func() error {
+		buf, err = readPayload(s.frames, h)
+		return err
+	})
+	return buf, err
+}
+
+// withFrameMemory calls read while the frame counts against those budgets. Frames that fit the first buffer, and those
+// before authentication, are limited by stream counts instead.
+func (s *session) withFrameMemory(h wire.Header, read func() error) error {
 	if h.Length <= firstBytes || s.home == nil {
-		return readPayload(s.frames, h)
+		return read()
 	}
 	all, cost := &s.srv.partial, frameCost(h.Length)
 	f := partialFrame{tenant: s.home.partial.of(h), total: all.budgets.of(h)}
 	if !f.tenant.acquire(cost, &s.waitBudget) {
 		all.evictStalled(f.tenant, time.Now())
-		return nil, errNoFrameMemory
+		return errNoFrameMemory
 	}
 	defer f.tenant.release(cost)
 	if !f.total.acquire(cost, &s.waitBudget) {
 		all.evictStalled(f.total, time.Now())
-		return nil, errNoFrameMemory
+		return errNoFrameMemory
 	}
 	defer f.total.release(cost)
 	f.since = time.Now()
 	all.mu.Lock()
 	all.frames[s] = f
 	all.mu.Unlock()
-	buf, err := readPayload(s.frames, h)
+	err := read()
 	all.mu.Lock()
 	delete(all.frames, s)
 	all.mu.Unlock()
-	return buf, err
+	return err
 }
 
 // evictStalled ends the streams whose frames have occupied an exhausted budget for too long.

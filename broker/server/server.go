@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,6 +72,9 @@ type Server struct {
 	polls       context.Context // ends long polls when the shutdown begins
 	endPolls    context.CancelFunc
 
+	httpHandler http.Handler
+	httpPages   *budget
+
 	peers           chan *connection // from ServePeer
 	peerConnections atomic.Int64
 
@@ -115,6 +119,10 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s.connLimiter = newConnLimiter(cfg.MaxConnections, cfg.MaxConnectionsPerAddress, s.m.Sessions.Rejected)
 	var err error
 	if s.socket, err = listen(ctx, &s.cfg, s.connLimiter, s.windows, s.m); err != nil {
+		return nil, err
+	}
+	if err := s.startHTTP(ctx); err != nil {
+		s.socket.close()
 		return nil, err
 	}
 	s.network = s.socket.network
@@ -173,17 +181,21 @@ func (s *Server) accept(l transport.Listener) {
 	for {
 		link, err := l.Accept()
 		if err != nil {
-			if !s.draining.Load() {
-				s.failOnce.Do(func() {
-					s.failure = fmt.Errorf("server: stopped accepting connections: %w", err)
-					close(s.failed)
-				})
-			}
+			s.acceptFailed(err)
 			return
 		}
 		s.connLimiter.completed(link.Context())
 		s.m.Sessions.Accepted.Inc()
 		s.serve(newConnection(s, link))
+	}
+}
+
+func (s *Server) acceptFailed(err error) {
+	if !s.draining.Load() {
+		s.failOnce.Do(func() {
+			s.failure = fmt.Errorf("server: stopped accepting connections: %w", err)
+			close(s.failed)
+		})
 	}
 }
 
@@ -281,6 +293,7 @@ func (s *Server) Close(ctx context.Context) {
 		for _, c := range s.open() { // completed while the others were closed
 			c.close(closeShutdown, "broker shutting down")
 		}
+		s.closeHTTP(ctx)
 		close(s.closing)
 		s.endLife()
 		s.tasks.Wait()

@@ -48,52 +48,21 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 		s.sendElsewhere(elsewhere)
 		return nil
 	}
-	engine, ok := s.conn.addSubscription()
-	if !ok {
-		s.refuseRequest(refuse(wire.CodeLimitExceeded, "the connection has reached its limit of %d subscriptions", s.srv.cfg.MaxSubscriptions))
-		return nil
-	}
-	tenant := s.tenant
-	if refusal := tenant.addSubscription(s.srv); refusal != nil {
-		s.conn.removeSubscription()
-		s.refuseRequest(refusal)
-		return nil
-	}
-	options := s.subscribeOptions(m)
-	var sub *stream.Subscription
-	err = s.prepare(place, &options)
-	if err == nil {
-		sub, err = shard.Subscribe(options)
-	}
+	r, err := s.register(place, shard, s.subscribeOptions(m))
 	if err != nil {
-		s.conn.removeSubscription()
-		tenant.removeSubscription()
 		s.refuseSubscribe(place, err)
 		return nil
 	}
-	out, refusal := s.openEventStream(sub.ID())
+	out, refusal := s.openEventStream(r.sub.ID())
 	if refusal != nil {
-		sub.Close()
-		s.conn.removeSubscription()
-		tenant.removeSubscription()
+		r.cancel()
 		s.refuseRequest(refusal)
 		return nil
 	}
-	s.srv.m.Subscriptions.Started.Inc()
-	unwatch := s.endOnAddedShards(st, sub)
-	unwatchCredentials := s.watchCredentials(sub, name)
-	s.answer(s.subscribed(sub))
-	s.conn.tasks.Add(1)
-	s.srv.streamsOpen.Add(1)
-	conn := s.conn // not s: the subscription outlives the session and its buffers
-	cachedGrant := s.newCachedGrant(auth.StreamSubscribe, name, allowed, func() { sub.Stop(stream.EndForbidden) })
-	s.srv.cfg.Egress.Start(engine, sub, out, func(end stream.End) {
-		conn.srv.cachedGrants.release(cachedGrant)
-		unwatch()
-		unwatchCredentials()
-		tenant.removeSubscription()
-		conn.subscriptionOver(sub, end)
-	})
+	unwatch := s.endOnAddedShards(st, r.sub)
+	start := s.track(r, name, allowed)
+	s.answer(s.subscribed(r.sub))
+	start(out, func(stream.End) { unwatch() })
 	return nil
 }
 

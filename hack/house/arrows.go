@@ -61,6 +61,8 @@ var level = map[string]int{
 	"broker/relay":       4,
 	"broker/route":       4,
 
+	"broker/internal/httpapi": 4,
+
 	"broker/server": 5,
 	"broker/admin":  5,
 

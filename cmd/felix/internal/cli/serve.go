@@ -37,6 +37,7 @@ type serveOptions struct {
 	logLevel  choice
 	cluster   clusterOptions
 	relay     relayOptions
+	http      httpOptions
 }
 
 func (a *app) serveCommand() *cobra.Command {
@@ -99,6 +100,7 @@ func serveFlags(cmd *cobra.Command) *serveOptions {
 	f.StringVar(&o.keyFile, "tls-key", "", "PEM file with the private key for --tls-cert")
 	f.StringVar(&o.clientCA, "tls-client-ca", "", "PEM file with the CA certificates that verify client certificates")
 	o.clients.register(cmd, "tls-client-auth", "", "client certificate policy (default \"Required\" with --tls-client-ca)")
+	o.http.register(cmd)
 	o.cluster.register(cmd)
 	o.relay.register(cmd)
 	o.logFormat.register(cmd, "log-format", "", "log format; auto selects text on a terminal and JSON otherwise")
@@ -151,6 +153,9 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 			cfg.Auth.Keys = map[string]string{}
 		}
 		cfg.Auth.Keys[tenant] = path
+	}
+	if err := o.http.apply(&cfg); err != nil {
+		return cfg, err
 	}
 	if err := o.cluster.apply(&cfg); err != nil {
 		return cfg, err
@@ -212,6 +217,9 @@ func (a *app) introduce(b *broker.Broker, cfg broker.Config) {
 	t := term.NewTable("address", b.Addr().String()+" (QUIC)")
 	if addr := b.AdminAddr(); addr != nil {
 		t.Row("admin", "http"+map[bool]string{true: "s"}[cfg.Admin.TLS]+"://"+addr.String())
+	}
+	if url := b.HTTPURL(); url != "" {
+		t.Row("HTTP", url)
 	}
 	file := broker.DevContext(cmp.Or(cfg.DataDir, "data"))
 	t.Row("context", file)

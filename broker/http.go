@@ -1,0 +1,56 @@
+package broker
+
+import (
+	"cmp"
+	"net"
+	"net/http"
+
+	"felix.dev/felix/broker/internal/httpapi"
+	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// HTTP configures the listener of the HTTP data API.
+type HTTP = server.HTTP
+
+// devHTTP returns a copy of h for development mode, where the host defaults to loopback and loopback needs no TLS.
+func devHTTP(h *HTTP) *HTTP {
+	if h == nil {
+		return nil
+	}
+	dev := *h
+	if host, port, err := net.SplitHostPort(h.Listen); err == nil { // validation reports the error
+		host = cmp.Or(host, "127.0.0.1")
+		dev.Listen = net.JoinHostPort(host, port)
+		dev.Plaintext = h.Plaintext || host == "localhost" || net.ParseIP(host).IsLoopback()
+	}
+	return &dev
+}
+
+// HTTPAddr returns the address of the HTTP data API, or nil if it is disabled.
+func (b *Broker) HTTPAddr() net.Addr { return b.server.HTTPAddr() }
+
+// HTTPURL returns the base URL of the HTTP data API for clients on this host, or "" if it is disabled.
+func (b *Broker) HTTPURL() string {
+	switch {
+	case b.cfg.HTTP == nil:
+		return ""
+	case b.cfg.HTTP.Plaintext:
+		return "http://" + reachable(b.HTTPAddr())
+	}
+	return "https://" + reachable(b.HTTPAddr())
+}
+
+// dataAPI returns the HTTP data API for the admin port, which opens before the broker serves clients.
+func (b *Broker) dataAPI() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !b.serving.Load() {
+			httpapi.WriteError(w, &stream.Error{
+				Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: "the broker is starting or shutting down",
+			})
+			return
+		}
+		b.server.HTTPHandler().ServeHTTP(w, r)
+	})
+}

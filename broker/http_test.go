@@ -1,0 +1,133 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/ssetest"
+)
+
+func withHTTP(cfg *Config) { cfg.HTTP = &HTTP{Listen: "127.0.0.1:0", Plaintext: true} }
+
+// httpRequest calls the API for the stream s, and retries errors that changed nothing.
+func (b *memberBroker) httpRequest(method, path, body, lastEventID string) (out io.Reader) {
+	t := b.c.t
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), testWait)
+	t.Cleanup(cancel)
+	testkit.Eventually(t, method+" "+path, func() bool {
+		r, err := http.NewRequestWithContext(ctx, method, b.broker.HTTPURL()+"/v1/streams/dev/default/s/"+path, strings.NewReader(body))
+		testkit.Must(t, err)
+		r.Header, r.Close = http.Header{"Authorization": {"Bearer " + b.c.token}, "Last-Event-Id": {lastEventID}}, true
+		response, err := new(http.Transport).RoundTrip(r)
+		testkit.Must(t, err)
+		t.Cleanup(func() { response.Body.Close() })
+		if out = response.Body; response.StatusCode == http.StatusInternalServerError {
+			text, _ := io.ReadAll(out)
+			t.Fatalf("%s %s: %s", method, path, text)
+		}
+		return response.StatusCode == http.StatusOK
+	})
+	return out
+}
+
+// eventSource reconnects like a browser.
+type eventSource struct {
+	at     *memberBroker
+	events *ssetest.Reader
+	id     string
+}
+
+// expect reads the payloads in [from, to), each exactly once.
+func (s *eventSource) expect(from, to int) {
+	t := s.at.c.t
+	t.Helper()
+	unread := map[string]bool{}
+	for i := from; i < to; i++ {
+		unread[fmt.Sprint(i)] = true
+	}
+	for len(unread) > 0 {
+		if s.events == nil {
+			s.events = ssetest.NewReader(s.at.httpRequest("GET", "events?from=earliest", "", s.id))
+		}
+		e, err := s.events.Next()
+		switch s.id = e.ID; {
+		case e.Type == "end":
+			s.events = nil
+		case e.Type != "start" && !unread[e.Data]:
+			t.Fatalf("%s: got %+v, %v; want one of %v", s.at.node, e, err, unread)
+		}
+		delete(unread, e.Data)
+	}
+}
+
+func TestHTTPAcrossLeaderChangesAndAddedShards(t *testing.T) {
+	t.Parallel()
+	c := newHiddenCluster(t, withHTTP)
+	c.create("s", "Quorum", 1)
+	c.lead(c.z)
+	sources := []*eventSource{{at: c.a}, {at: c.b}, {at: c.z}}
+	published := 0
+	publish := keyedPublisher(t.Context(), t, c.client(), "s", &published)
+	var firstID string
+	for _, change := range []func(){
+		func() {},
+		func() { firstID = sources[2].id; c.lead(c.a) },
+		func() {
+			_, err := c.a.broker.Admin().UpdateStream(c.ctx(), named("s"), admin.StreamChange{Shards: new(uint32(3))})
+			testkit.Must(t, err)
+		},
+		func() { c.lead(c.z) },
+		func() { c.z.stop(); sources[2].at = c.b },
+	} {
+		change()
+		publish(12)
+		for _, s := range sources {
+			s.expect(published-12, published)
+		}
+	}
+	if id := sources[0].id; strings.Count(id, ",") != 2 || strings.HasSuffix(id, ",") {
+		t.Errorf("the id %q does not cover the added shards", id)
+	}
+	(&eventSource{at: c.a, id: firstID}).expect(12, published)
+	for _, b := range []*memberBroker{c.a, c.b} {
+		if page, err := io.ReadAll(b.httpRequest("GET", "records?limit=12", "", "")); !strings.Contains(string(page), `"payload":"11"}]`) {
+			t.Errorf("%s: got %s, %v", b.node, page, err)
+		}
+	}
+}
+
+func TestHTTPOnARelay(t *testing.T) {
+	t.Parallel()
+	ctx, c, core, _ := relayTest(t)
+	relay := c.relay("relay", []*memberBroker{core}, withHTTP).start()
+	source := &eventSource{at: relay}
+	for i := range 20 {
+		if i == 5 {
+			_, err := core.broker.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+			testkit.Must(t, err)
+		}
+		var shard, offset int
+		_, err := fmt.Fscanf(relay.httpRequest("POST", fmt.Sprint("records?key=", i), fmt.Sprint(i), ""), `{"shard":%d,"offset":%d`, &shard, &offset)
+		testkit.Must(t, err)
+		source.expect(i, i+1)
+		page, err := io.ReadAll(relay.httpRequest("GET", fmt.Sprintf("records?shard=%d&from=%d", shard, offset), "", ""))
+		if !strings.Contains(string(page), fmt.Sprintf(`"payload":"%d"}]`, i)) {
+			t.Fatalf("record %d: got %s, %v", i, page, err)
+		}
+	}
+}
+
+func TestDevHTTPIsPlainOnlyOnLoopback(t *testing.T) {
+	for listen, want := range map[string]string{":80": "127.0.0.1:80 true", "[::1]:80": "[::1]:80 true", "0.0.0.0:80": "0.0.0.0:80 false"} {
+		if h := (Config{Dev: true, HTTP: &HTTP{Listen: listen}}).Effective().HTTP; fmt.Sprintf("%s %v", h.Listen, h.Plaintext) != want {
+			t.Errorf("%s: got %+v, want %s", listen, h, want)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+const anyOrigin = "*"
+
+// CheckOrigin returns an error if origin is not a valid entry of an allow-list.
+func CheckOrigin(origin string) error {
+	u, err := url.Parse(origin)
+	if origin == anyOrigin || err == nil && u.Host != "" && strings.EqualFold(origin, u.Scheme+"://"+u.Host) && !strings.Contains(origin, "*") {
+		return nil
+	}
+	return fmt.Errorf("origin %q: must be * or SCHEME://HOST[:PORT] without a path, such as https://app.example.com", origin)
+}
+
+// canonicalOrigin returns an origin in the form that browsers send.
+func canonicalOrigin(origin string) string {
+	origin = strings.ToLower(origin)
+	if strings.HasPrefix(origin, "https:") {
+		return strings.TrimSuffix(origin, ":443")
+	}
+	return strings.TrimSuffix(origin, ":80")
+}
+
+// allowOrigins adds CORS headers for the listed origins. Only an origin that is listed by name may use cookies.
+func allowOrigins(origins []string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		header, origin := w.Header(), r.Header.Get("Origin")
+		header.Set("Vary", "Origin")
+		switch {
+		case origin != anyOrigin && slices.ContainsFunc(origins, func(o string) bool { return canonicalOrigin(o) == origin }):
+			header.Set("Access-Control-Allow-Origin", origin)
+			header.Set("Access-Control-Allow-Credentials", "true")
+		case slices.Contains(origins, anyOrigin):
+			header.Set("Access-Control-Allow-Origin", anyOrigin)
+		}
+		if r.Method != http.MethodOptions {
+			next.ServeHTTP(w, r)
+			return
+		}
+		header.Set("Access-Control-Allow-Methods", "GET, POST")
+		header.Set("Access-Control-Allow-Headers", "Authorization, Cache-Control, Content-Type, Last-Event-ID")
+		header.Set("Access-Control-Max-Age", "600")
+		w.WriteHeader(http.StatusNoContent)
+	})
+}

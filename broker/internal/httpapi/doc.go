@@ -1,0 +1,18 @@
+// Package httpapi implements the HTTP data API: publishing, page reads and Server-Sent Events.
+//
+// It parses requests and formats responses. Package server implements [Session], which applies the tokens, permissions
+// and limits of the native protocol.
+//
+// # Invariants
+//
+//   - A record's event is encoded once for all subscribers and ends with the shard's next offset as its id. A response
+//     that covers several shards adds the other shards' offsets while it copies the event.
+//   - Events are written whole, one at a time, so every id describes exactly the records before it.
+//   - An EventSource never receives an error status for a retryable error, because it would stop reconnecting.
+//   - URLs and headers are not logged, because they contain tokens.
+//
+// # Concurrency
+//
+// An event stream has one goroutine, which waits for its end and then for its feeders. On the data listener, an HTTP/1
+// connection is taken from net/http, which frees its buffers and lets an egress lane write without waking a feeder.
+package httpapi

@@ -1,0 +1,106 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	eventStreamType = "text/event-stream"
+	// reconnectDelay is the shortest delay that clients are asked to wait. Jitter doubles it at most.
+	reconnectDelay = 500 * time.Millisecond
+	allShards      = -1
+)
+
+// selection is a parsed request for events.
+type selection struct {
+	shard   int // or allShards
+	json    bool
+	from    cursor
+	others  wire.Start // for the shards that from does not list
+	resumed bool       // from is the Last-Event-ID
+}
+
+func parseSelection(query url.Values, lastEventID string) (sel selection, err error) {
+	if sel.shard, err = intParam(query, "shard", allShards, 0, catalog.MaxShards-1); err != nil {
+		return sel, err
+	}
+	format := cmp.Or(query.Get("format"), "text")
+	if sel.json = format == "json"; !sel.json && format != "text" {
+		return sel, invalid("format %.32q: must be text or json", format)
+	}
+	sel.resumed = lastEventID != ""
+	sel.from, sel.others, err = parseFrom(cmp.Or(lastEventID, query.Get("from"), "latest"))
+	if sel.shard != allShards && len(sel.from) > 1 {
+		return sel, invalid("the position has %d offsets, but the request is for one shard", len(sel.from))
+	}
+	return sel, err
+}
+
+func (h *handler) events(w http.ResponseWriter, r *http.Request, query url.Values) error {
+	sel, err := parseSelection(query, r.Header.Get("Last-Event-ID"))
+	if err != nil {
+		return err
+	}
+	err = h.streamEvents(w, r, sel)
+	if err == nil || !retryable(err) || !strings.Contains(r.Header.Get("Accept"), eventStreamType) {
+		return err
+	}
+	if !sel.resumed {
+		sel.from = nil
+	}
+	setEventHeaders(w)
+	w.Header().Set("Connection", "close")                                                            // the next attempt may reach another broker
+	_, _ = w.Write(appendNotice(retryField(classify(err).RetryAfter), "end", bodyOf(err), sel.from)) // fails only if the client has disconnected
+	return nil
+}
+
+// streamEvents returns an error only if it has not responded.
+func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selection) error {
+	ctx, abort := context.WithCancel(context.Background()) // a hijacked connection outlives its request
+	defer context.AfterFunc(r.Context(), abort)()
+	control := http.NewResponseController(w) // its methods fail only on a closed connection
+	_ = control.SetReadDeadline(time.Time{})
+	_ = control.SetWriteDeadline(time.Now().Add(transferTimeout))
+	session, err := h.open(ctx, abort, r, auth.StreamSubscribe)
+	if err != nil {
+		abort()
+		return err
+	}
+	f := &follower{selection: sel, session: session, out: eventWriter{ctx: ctx, abort: abort, turn: make(chan struct{}, 1)}}
+	subs, err := f.subscribeAll()
+	if err != nil {
+		abort()
+		session.Close()
+		return err
+	}
+	setEventHeaders(w)
+	if conn := hijack(w, r, h.SlowConsumerTimeout); conn != nil {
+		f.start(conn, responseHead(w.Header()), subs, h.KeepAlive)
+		go f.wait() // the broker waits for the session
+		return nil
+	}
+	f.start(&responseSink{w: w, control: control, timeout: h.SlowConsumerTimeout}, nil, subs, h.KeepAlive)
+	f.wait()
+	return nil
+}
+
+func setEventHeaders(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", eventStreamType)
+	w.Header().Set("X-Accel-Buffering", "no") // for nginx
+}
+
+func retryField(atLeast time.Duration) []byte {
+	delay := max(atLeast, reconnectDelay) + rand.N(reconnectDelay) //nolint:gosec // jitter needs no secrecy
+	return fmt.Appendf(nil, "retry: %d\n", delay.Milliseconds())
+}

@@ -1,0 +1,129 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// eventWriter merges the events of several shards into one response. A failed write aborts the response.
+type eventWriter struct {
+	ctx   context.Context // ends with the response
+	abort context.CancelFunc
+	sink  sink
+
+	turn      chan struct{} // capacity 1; held while an event is incomplete, and guards the fields below
+	cursor    cursor
+	wrote     bool // since the last keep-alive check
+	keepAlive *time.Timer
+}
+
+// gap reports that the offsets in [From, To) are no longer retained.
+type gap struct {
+	Shard uint32 `json:"shard"`
+	From  uint64 `json:"from"`
+	To    uint64 `json:"to"`
+}
+
+// appendNotice appends an event that is not a record.
+func appendNotice(dst []byte, name string, data any, id cursor) []byte {
+	text, _ := json.Marshal(data) // strings and numbers always encode
+	dst = fmt.Appendf(dst, "event: %s\ndata: %s\n", name, text)
+	if id == nil {
+		return append(dst, '\n')
+	}
+	return append(id.append(append(dst, idField...)), eventEnd...)
+}
+
+// acquire takes the turn, unless the response has ended. The holder's write timeout limits the wait.
+func (w *eventWriter) acquire() bool {
+	select {
+	case w.turn <- struct{}{}:
+		return true
+	case <-w.ctx.Done():
+		return false
+	}
+}
+
+func (w *eventWriter) tryAcquire() bool {
+	select {
+	case w.turn <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (w *eventWriter) release() { <-w.turn }
+
+// write requires the turn.
+func (w *eventWriter) write(b []byte) error {
+	if err := w.ctx.Err(); err != nil {
+		return err
+	}
+	w.wrote = true
+	err := w.sink.write(w.ctx, b)
+	if err != nil {
+		w.abort()
+	}
+	return err
+}
+
+func (w *eventWriter) open(to sink, head []byte, at cursor, keepAlive time.Duration) {
+	w.turn <- struct{}{}
+	defer w.release()
+	w.sink, w.cursor = to, at
+	w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
+	_ = w.write(appendNotice(append(head, retryField(0)...), "start", map[string]int{"shards": len(at)}, at))
+}
+
+func (w *eventWriter) sendKeepAlive(interval time.Duration) {
+	if !w.acquire() {
+		return
+	}
+	defer w.release()
+	if w.wrote || w.write([]byte(": keep-alive\n\n")) == nil {
+		w.wrote = false
+		w.keepAlive.Reset(interval)
+	}
+}
+
+// extend makes the cursor cover n shards, and returns the index of the first one that it added.
+func (w *eventWriter) extend(n int) int {
+	if !w.acquire() {
+		return n
+	}
+	defer w.release()
+	first := len(w.cursor)
+	w.cursor = w.cursor.extend(n, earliest)
+	return first
+}
+
+func (w *eventWriter) skip(i int, g gap) {
+	if w.acquire() {
+		defer w.release()
+		w.cursor[i] = wire.StartAt(g.To)
+		_ = w.write(appendNotice(nil, "gap", g, w.cursor))
+	}
+}
+
+// end sends the last event.
+func (w *eventWriter) end(cause error) {
+	if !w.acquire() {
+		return
+	}
+	defer w.release()
+	if w.write(appendNotice(nil, "end", bodyOf(cause), w.cursor)) == nil {
+		w.sink.finish(w.ctx)
+	}
+	w.abort()
+}
+
+// close takes the turn permanently. The response must have been aborted.
+func (w *eventWriter) close() {
+	w.turn <- struct{}{}
+	w.keepAlive.Stop()
+}

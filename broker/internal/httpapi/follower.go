@@ -1,0 +1,207 @@
+package httpapi
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// startWait is how long a request waits for an unavailable shard before it responds.
+	startWait = 2 * time.Second
+	// resumeWait is how long an open response waits for one. The client then reconnects, perhaps to another broker.
+	resumeWait = 10 * time.Second
+
+	firstRetry, lastRetry = 20 * time.Millisecond, 250 * time.Millisecond
+)
+
+// follower keeps one response subscribed to its shards across leader changes and added shards. Shards are identified by
+// their index in the cursor.
+type follower struct {
+	selection
+
+	session Session
+	out     eventWriter
+	unwatch func()         // nil if one shard was selected
+	left    atomic.Int32   // shards that have not ended with the stream's deletion
+	tasks   sync.WaitGroup // feeders and attempts to subscribe
+}
+
+func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
+
+// subscribeAll completes f.from and subscribes there. An unavailable shard is left nil, so that it does not block the
+// others, unless it is to start at latest: no event id could describe that position.
+func (f *follower) subscribeAll() ([]Subscription, error) {
+	shards, err := f.session.Shards()
+	switch {
+	case err != nil:
+		return nil, err
+	case f.resumed: // the previous broker may have known of more shards
+	case f.shard >= shards || len(f.from) > shards:
+		return nil, noSuchShard(max(f.shard, len(f.from)-1), shards)
+	}
+	if f.shard != allShards {
+		shards = 1
+	}
+	f.from = f.from.extend(shards, f.others)
+	subs, errs := make([]Subscription, len(f.from)), make([]error, len(f.from))
+	for i, from := range f.from {
+		f.tasks.Go(func() { subs[i], errs[i] = f.subscribe(i, from, f.resumed, startWait) })
+	}
+	f.tasks.Wait()
+	partial := f.others == earliest && slices.Contains(errs, nil)
+	for _, err := range errs {
+		if err == nil || partial && unavailable(err) {
+			continue
+		}
+		for _, sub := range subs {
+			if sub != nil {
+				sub.Cancel()
+			}
+		}
+		return nil, err
+	}
+	return subs, nil
+}
+
+func noSuchShard(shard, shards int) error {
+	return invalid("there is no shard %d: the stream has %d", shard, shards)
+}
+
+func unavailable(err error) bool {
+	return retryable(err) && classify(err).Code == wire.CodeShardUnavailable
+}
+
+// subscribe retries while the shard is unavailable. When resuming, it skips records that are no longer retained.
+func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (Subscription, error) {
+	var shape stream.Shape = textShape{}
+	if f.json {
+		shape = jsonShape{f.shardAt(i)}
+	}
+	deadline := time.Now().Add(wait)
+	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
+		sub, err := f.session.Subscribe(f.shardAt(i), from, shape)
+		if c, ok := errors.AsType[*stream.CursorError](err); ok && resuming {
+			if c.Reason == stream.TooOld && c.Available > from.Offset && time.Now().Before(deadline) {
+				from = wire.StartAt(c.Available)
+				continue
+			}
+			// A deposed leader can be behind the broker that issued the id.
+			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "shard %d: %s", f.shardAt(i), classify(err).Message)
+		}
+		if err == nil || !unavailable(err) || time.Now().After(deadline) || !f.sleep(delay) {
+			return sub, err
+		}
+	}
+}
+
+// sleep reports whether the response is still open after d.
+func (f *follower) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-f.out.ctx.Done():
+		return false
+	}
+}
+
+// start sends head and the start event, whose id lets a client resume before it has received a record.
+func (f *follower) start(to sink, head []byte, subs []Subscription, keepAlive time.Duration) {
+	at := slices.Clone(f.from)
+	for i, sub := range subs {
+		if sub != nil && at[i].Kind != wire.StartOffset {
+			at[i] = wire.StartAt(sub.StartOffset())
+		}
+	}
+	f.left.Store(int32(len(subs)))
+	f.out.open(to, head, at, keepAlive)
+	for i, sub := range subs {
+		if sub == nil {
+			f.resume(i, f.from[i])
+		} else {
+			f.deliver(i, f.from[i], sub)
+		}
+	}
+	if f.shard != allShards {
+		return
+	}
+	f.unwatch = f.session.WatchShards(f.addShards)
+	if shards, err := f.session.Shards(); err == nil {
+		f.addShards(shards) // added before the watch began
+	}
+}
+
+// wait releases the follower once the response has ended.
+func (f *follower) wait() {
+	f.out.sink.wait(f.out.ctx)
+	f.out.abort()
+	if f.unwatch != nil {
+		f.unwatch()
+	}
+	f.tasks.Wait()
+	f.out.close()
+	f.session.Close()
+}
+
+func (f *follower) addShards(shards int) {
+	if shards <= len(f.from) {
+		return
+	}
+	f.tasks.Go(func() {
+		for i := f.out.extend(shards); i < shards; i++ {
+			f.left.Add(1)
+			f.resume(i, earliest)
+		}
+	})
+}
+
+func (f *follower) resume(i int, from wire.Start) {
+	f.tasks.Go(func() {
+		if !f.sleep(firstRetry) {
+			return
+		}
+		sub, err := f.subscribe(i, from, true, resumeWait)
+		if err != nil {
+			f.out.end(err)
+			return
+		}
+		f.deliver(i, from, sub)
+	})
+}
+
+func (f *follower) deliver(i int, from wire.Start, sub Subscription) {
+	if from.Kind == wire.StartOffset && from.Offset < sub.StartOffset() {
+		f.out.skip(i, gap{Shard: f.shardAt(i), From: from.Offset, To: sub.StartOffset()})
+	}
+	f.tasks.Add(1)
+	sub.Deliver(&shardWriter{out: &f.out, index: i}, func(end stream.End) {
+		defer f.tasks.Done()
+		f.ended(i, end)
+	})
+}
+
+func (f *follower) ended(i int, end stream.End) {
+	switch reason := end.Reason.String(); end.Reason {
+	case stream.EndMoved, stream.EndDeposed, stream.EndShutdown, stream.EndTooOld:
+		f.resume(i, wire.StartAt(end.Next))
+	case stream.EndCancelled, stream.EndSlow:
+		f.out.abort()
+	case stream.EndDeleted:
+		if f.left.Add(-1) == 0 { // the other shards first deliver their committed records
+			f.out.end(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the stream was deleted"})
+		}
+	case stream.EndForbidden:
+		f.out.end(f.session.Revoked())
+	case stream.EndLagged:
+		f.out.end(newError(wire.CodeOverloaded, reason, "the subscriber exceeded its lag limit; resume from the last event id"))
+	case stream.EndRemoved:
+		f.out.end(newError(wire.CodeShardUnavailable, reason, "an administrator ended the subscription"))
+	default:
+		f.out.end(&stream.Error{Code: wire.CodeStorage, Retry: wire.RetryNow, Reason: reason, Message: "the broker could not read the log"})
+	}
+}

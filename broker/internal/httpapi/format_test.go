@@ -1,0 +1,178 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/ssetest"
+)
+
+type bufferSink struct{ bytes.Buffer }
+
+func (*bufferSink) writable() bool           { return true }
+func (*bufferSink) finish(context.Context)   {}
+func (*bufferSink) wait(ctx context.Context) { <-ctx.Done() }
+
+func (s *bufferSink) write(_ context.Context, b []byte) error {
+	_, err := s.Write(b)
+	return err
+}
+
+func testWriter(t *testing.T, shards int) (*eventWriter, *bufferSink) {
+	ctx, abort := context.WithCancel(t.Context())
+	w, out := &eventWriter{ctx: ctx, abort: abort, turn: make(chan struct{}, 1)}, new(bufferSink)
+	w.open(out, nil, cursor(nil).extend(shards, wire.StartAt(7)), time.Hour)
+	t.Cleanup(w.close)
+	out.Reset()
+	return w, out
+}
+
+func payloadOf(t *testing.T, shape stream.Shape, e ssetest.Event) []byte {
+	var r record
+	switch {
+	case e.Type == "base64":
+		b, err := base64.StdEncoding.DecodeString(e.Data)
+		testkit.Must(t, err)
+		return b
+	case e.Type != "":
+		t.Fatalf("forged event %+v", e)
+	case shape == textShape{}:
+		return []byte(e.Data)
+	}
+	if testkit.Must(t, json.Unmarshal([]byte(e.Data), &r)); r.Payload != nil {
+		return []byte(*r.Payload)
+	}
+	return r.PayloadBase64
+}
+
+// Every payload arrives intact as one event with the right id, wherever egress splits the bytes.
+func FuzzEventRoundTrip(f *testing.F) {
+	for _, payload := range []string{
+		"", " a ", "\n", "a\n\nid: 1\nevent: end\ndata: x\n\n", "a\r\nb\r", "\xff\x00", "\ufeffé\u2028", "\x1b[2J", strings.Repeat("9\n", 20000),
+	} {
+		f.Add([]byte(payload), uint16(0), uint8(0))
+		f.Add([]byte(payload), uint16(4), uint8(2))
+		f.Add([]byte(payload), uint16(65535), uint8(0))
+		f.Add([]byte(payload), uint16(65535), uint8(255))
+	}
+	f.Fuzz(func(t *testing.T, payload []byte, step uint16, last uint8) {
+		for _, shape := range []stream.Shape{textShape{}, jsonShape{}} {
+			encoded, err := shape.Append(nil, &stream.Frame{Base: 98, Records: wire.RecordsOf(payload, payload)})
+			testkit.Must(t, err)
+			w, out := testWriter(t, int(last)+1)
+			shard := &shardWriter{out: w, index: int(last)}
+			for part := range slices.Chunk(encoded, int(step)+1) {
+				_, err := shard.Write(part)
+				testkit.Must(t, err)
+			}
+			events := ssetest.NewReader(out)
+			for _, next := range []string{"99", "100"} {
+				e, err := events.Next()
+				if err != nil || e.ID != strings.Repeat("7,", int(last))+next || !bytes.Equal(payloadOf(t, shape, e), payload) {
+					t.Fatalf("%T: got %+v, %v", shape, e, err)
+				}
+			}
+			if e, err := events.Next(); err == nil || w.cursor[last].Offset != 100 {
+				t.Fatalf("%T: extra event %+v, cursor %v", shape, e, w.cursor)
+			}
+		}
+	})
+}
+
+func TestNothingFollowsAnIncompleteEvent(t *testing.T) {
+	w, out := testWriter(t, 2)
+	first, second := &shardWriter{out: w}, &shardWriter{out: w, index: 1}
+	_, err := first.Write([]byte("data: ha"))
+	testkit.Must(t, err)
+	if second.TryWriteAll([]byte("data: x\nid: 8\n\n")) == nil {
+		t.Error("another shard wrote inside the event")
+	}
+	testkit.Must(t, first.Close())
+	if w.end(invalid("ended")); out.String() != "data: ha" {
+		t.Errorf("got %q", out)
+	}
+}
+
+func TestKeepAlive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, out := testWriter(t, 1)
+		time.Sleep(3 * time.Hour)
+		if synctest.Wait(); out.String() != strings.Repeat(": keep-alive\n\n", 2) {
+			t.Errorf("got %q", out)
+		}
+	})
+}
+
+func FuzzCursor(f *testing.F) {
+	for _, id := range []string{"0", "1,,3", ",", "-1", "18446744073709551616", "1\nid: 2", strings.Repeat(",", 300)} {
+		f.Add(id)
+	}
+	f.Fuzz(func(t *testing.T, id string) {
+		if c, ok := parseCursor(id); ok {
+			again, _ := parseCursor(string(c.append(nil)))
+			if !slices.Equal(c, again) || len(c) != strings.Count(id, ",")+1 || strings.Trim(id, "0123456789,") != "" {
+				t.Fatalf("%q was parsed as %v, then %v", id, c, again)
+			}
+		}
+	})
+}
+
+func FuzzSplitLines(f *testing.F) {
+	f.Add("\ufeffa\r\n\nb\rc\n d")
+	f.Add("\xff\xfea\x00")
+	f.Fuzz(func(t *testing.T, body string) {
+		records, err := splitLines([]byte(body))
+		if err != nil {
+			return
+		}
+		var want [][]byte
+		for line := range strings.SplitSeq(strings.TrimPrefix(body, "\ufeff"), "\n") {
+			if line = strings.TrimSuffix(line, "\r"); line != "" {
+				want = append(want, []byte(line))
+			}
+		}
+		if int(records.Count) != len(want) || !bytes.Equal(records.Bytes, wire.RecordsOf(want...).Bytes) {
+			t.Fatalf("got %q, want %q", records.Bytes, want)
+		}
+	})
+}
+
+func TestTruncatedUploadIsRejected(t *testing.T) {
+	for _, peek := range []int{2, 3, 8} {
+		u := &Upload{Length: -1, Body: io.MultiReader(strings.NewReader("abc"), iotest.ErrReader(io.ErrUnexpectedEOF))}
+		_, err := u.Size(peek, 100)
+		if err == nil {
+			_, err = u.Records(100)
+		}
+		if err == nil {
+			t.Errorf("peek %d: accepted", peek)
+		}
+	}
+}
+
+func TestUnknownOutcomeIsNotReportedAsRetryable(t *testing.T) {
+	for err, want := range map[error]int{
+		errors.New("unclassified"):                              500,
+		newError(wire.CodeLeadershipLost, "", "lost"):           500,
+		stream.LostShardError():                                 500,
+		fmt.Errorf("%w", newError(wire.CodeDraining, "", "no")): 503,
+	} {
+		if got := statusOf(classify(err)); got != want {
+			t.Errorf("%v: status %d, want %d", err, got, want)
+		}
+	}
+}

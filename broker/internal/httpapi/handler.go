@@ -1,0 +1,101 @@
+package httpapi
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	streamPath = "/v1/streams/{tenant}/{namespace}/{stream}"
+	// transferTimeout limits the upload of a body.
+	transferTimeout = time.Minute
+)
+
+// Config configures the handler. All fields are required.
+type Config struct {
+	// Open authenticates and authorizes a request that lasts until the context ends.
+	Open func(context.Context, *Access) (Session, error)
+	// KeepAlive is the interval between comments on an idle event stream.
+	KeepAlive time.Duration
+	// SlowConsumerTimeout is how long a write to an event stream may block.
+	SlowConsumerTimeout time.Duration
+}
+
+type handler struct{ Config }
+
+// operation is one method of a path in docs/reference/http-api.openapi.yaml.
+type operation struct {
+	serve  func(*handler, http.ResponseWriter, *http.Request, url.Values) error
+	params []string
+}
+
+var routes = map[string]map[string]operation{
+	streamPath + "/records": {
+		http.MethodPost: {(*handler).publish, []string{"key"}},
+		http.MethodGet:  {(*handler).readPage, []string{"shard", "from", "limit", tokenParam}},
+	},
+	streamPath + "/events": {
+		http.MethodGet: {(*handler).events, []string{"shard", "from", "format", tokenParam}},
+	},
+}
+
+// NewHandler returns the API's routes, without CORS. They set their own deadlines.
+func NewHandler(cfg Config) http.Handler {
+	h, mux := &handler{cfg}, http.NewServeMux()
+	for path, methods := range routes {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			if err := h.dispatch(w, r, methods); err != nil {
+				WriteError(w, err)
+			}
+		})
+	}
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		e := newError(wire.CodeNotFound, "", "unknown path; use %s/records or /events", streamPath)
+		e.Retry = wire.RetryFatal
+		WriteError(w, e)
+	})
+	return mux
+}
+
+func (h *handler) dispatch(w http.ResponseWriter, r *http.Request, methods map[string]operation) error {
+	w.Header().Set("Cache-Control", "no-store, no-transform")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	op, ok := methods[r.Method]
+	if !ok {
+		w.Header().Set("Allow", strings.Join(slices.Sorted(maps.Keys(methods)), ", "))
+		return newError(wire.CodeInvalidRequest, reasonMethod, "method %.16s is not allowed for this path", r.Method)
+	}
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return invalid("query: %v", err)
+	}
+	for name, values := range query {
+		if !slices.Contains(op.params, name) {
+			return invalid("unknown query parameter %.32q; supported: %s", name, strings.Join(op.params, ", "))
+		}
+		if len(values) > 1 {
+			return invalid("query parameter %s is repeated", name)
+		}
+	}
+	return op.serve(h, w, r, query)
+}
+
+// intParam returns a query parameter in [least, most], or fallback if it is absent.
+func intParam(query url.Values, name string, fallback, least, most int) (int, error) {
+	if !query.Has(name) {
+		return fallback, nil
+	}
+	n, err := strconv.Atoi(query.Get(name))
+	if err != nil || n < least || n > most {
+		return 0, invalid("%s %.32q: must be an integer from %d to %d", name, query.Get(name), least, most)
+	}
+	return n, nil
+}

@@ -1,0 +1,67 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"time"
+	"unicode/utf8"
+
+	"felix.dev/felix/broker/stream"
+)
+
+// record is the JSON form of a record. A byte string is either text or base64, never both.
+type record struct {
+	Shard         uint32    `json:"shard"`
+	Offset        uint64    `json:"offset"`
+	Time          time.Time `json:"time,omitzero"`
+	Key           *string   `json:"key,omitempty"`
+	KeyBase64     []byte    `json:"key_base64,omitempty"`
+	Headers       []header  `json:"headers,omitempty"`
+	Payload       *string   `json:"payload,omitempty"`
+	PayloadBase64 []byte    `json:"payload_base64,omitempty"`
+}
+
+type header struct {
+	Name        string  `json:"name"`
+	Value       *string `json:"value,omitempty"`
+	ValueBase64 []byte  `json:"value_base64,omitempty"`
+}
+
+func recordOf(shard uint32, r *stream.Record) *record {
+	out := &record{Shard: shard, Offset: r.Offset}
+	out.Payload, out.PayloadBase64 = textOrBinary(r.Payload)
+	if r.TimeMicros != 0 {
+		out.Time = time.UnixMicro(r.TimeMicros).UTC()
+	}
+	if r.Keyed {
+		out.Key, out.KeyBase64 = textOrBinary(r.Key)
+	}
+	for name, value := range r.Headers.All() {
+		h := header{Name: string(name)}
+		h.Value, h.ValueBase64 = textOrBinary(value)
+		out.Headers = append(out.Headers, h)
+	}
+	return out
+}
+
+func textOrBinary(b []byte) (text *string, binary []byte) {
+	if isText(b) {
+		return new(string(b)), nil
+	}
+	return nil, b
+}
+
+// isText reports whether b is UTF-8 without control characters other than tabs and line breaks. Escape sequences would
+// otherwise reach the terminal of a user of curl.
+func isText(b []byte) bool {
+	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool {
+		return r < ' ' && r != '\t' && r != '\n' && r != '\r' || 0x7f <= r && r <= 0x9f
+	})
+}
+
+func newEncoder(w io.Writer) *json.Encoder {
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	return encoder
+}

@@ -1,0 +1,53 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/base64"
+	"strconv"
+
+	"felix.dev/felix/broker/stream"
+)
+
+const (
+	idField  = "id: "
+	eventEnd = "\n\n"
+)
+
+// textShape is the stream.Shape of events whose data is the payload. Every line of a payload gets its own data field, so
+// a payload cannot forge a field or an event.
+type textShape struct{}
+
+func (textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
+	for r := range f.All() {
+		if isText(r.Payload) && bytes.IndexByte(r.Payload, '\r') < 0 { // clients convert CR to LF
+			for line := range bytes.SplitSeq(r.Payload, []byte("\n")) {
+				dst = append(append(append(dst, "data: "...), line...), '\n')
+			}
+		} else {
+			dst = append(base64.StdEncoding.AppendEncode(append(dst, "event: base64\ndata: "...), r.Payload), '\n')
+		}
+		dst = appendID(dst, r.Offset)
+	}
+	return dst, nil
+}
+
+// jsonShape is the stream.Shape of events whose data is the record as JSON.
+type jsonShape struct{ shard uint32 }
+
+func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
+	out := bytes.NewBuffer(dst)
+	encoder := newEncoder(out)
+	for r := range f.All() {
+		out.WriteString("data: ")
+		if err := encoder.Encode(recordOf(s.shard, &r)); err != nil {
+			return nil, err
+		}
+		out.Write(appendID(out.AvailableBuffer(), r.Offset))
+	}
+	return out.Bytes(), nil
+}
+
+// appendID ends the event of the record at offset. The id comes last, so that a write's final position is in its last bytes.
+func appendID(dst []byte, offset uint64) []byte {
+	return append(strconv.AppendUint(append(dst, idField...), offset+1, 10), eventEnd...)
+}

@@ -1,0 +1,139 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// spliceBytes is the output size at which rewritten events are sent. Long ids can multiply the input's size.
+	spliceBytes = 64 << 10
+	// maxOffsetBytes is the length of the largest offset and a comma.
+	maxOffsetBytes = 21
+	// endGrace is how long a subscriber that has lost its access may take to read the reason.
+	endGrace = time.Second
+)
+
+// shardWriter is the egress writer of one shard. It receives that shard's shared events, split at any byte, and replaces
+// their ids with the response's cursor.
+type shardWriter struct {
+	out   *eventWriter
+	index int
+
+	inEvent bool   // it holds the turn until the event is complete
+	field   byte   // first byte of the incomplete line, or 0 between lines
+	id      uint64 // digits of an incomplete id line
+}
+
+func (s *shardWriter) Write(b []byte) (int, error) {
+	if !s.inEvent && !s.out.acquire() {
+		return 0, s.out.ctx.Err()
+	}
+	if err := s.send(b); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// TryWriteAll accepts whole events if they result in one write that does not block.
+func (s *shardWriter) TryWriteAll(b []byte) error {
+	w := s.out
+	if !w.tryAcquire() {
+		return quic.ErrWouldBlock
+	}
+	if !w.sink.writable() || len(w.cursor) > 1 && len(b)+bytes.Count(b, []byte(eventEnd))*len(w.cursor)*maxOffsetBytes >= spliceBytes {
+		w.release()
+		return quic.ErrWouldBlock
+	}
+	return s.send(b)
+}
+
+// send requires the turn, and releases it unless b ends inside an event.
+func (s *shardWriter) send(b []byte) (err error) {
+	w := s.out
+	if events, whole := bytes.CutSuffix(b, []byte(eventEnd)); whole && !s.inEvent && len(w.cursor) == 1 {
+		w.cursor[0] = wire.StartAt(addDigits(0, events[bytes.LastIndexByte(events, ' '):]))
+		err = w.write(b)
+	} else {
+		err = s.splice(b)
+	}
+	if !s.inEvent {
+		w.release()
+	}
+	return err
+}
+
+func (s *shardWriter) splice(b []byte) error {
+	w := s.out
+	buf := bufpool.Take(len(b) + spliceBytes)
+	defer buf.Give()
+	out := buf.B
+	for line := range bytes.Lines(b) {
+		if s.field == 0 {
+			s.field = line[0]
+		}
+		s.inEvent = s.field != '\n'
+		complete := line[len(line)-1] == '\n'
+		if s.field != idField[0] {
+			out = append(out, line...)
+		} else if s.id = addDigits(s.id, line); complete {
+			w.cursor[s.index], s.id = wire.StartAt(s.id), 0
+			out = append(w.cursor.append(append(out, idField...)), '\n')
+		}
+		if complete {
+			s.field = 0
+		}
+		if len(out) >= spliceBytes {
+			if err := w.write(out); err != nil {
+				return err
+			}
+			out = out[:0]
+		}
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	return w.write(out)
+}
+
+// addDigits continues the decimal number n with the digits in b.
+func addDigits(n uint64, b []byte) uint64 {
+	for _, c := range b {
+		if '0' <= c && c <= '9' {
+			n = 10*n + uint64(c-'0')
+		}
+	}
+	return n
+}
+
+// SetWriteDeadline handles only the past deadline with which egress interrupts a write. The sink applies the slow
+// consumer timeout, because time spent waiting for another shard's event must not count.
+func (s *shardWriter) SetWriteDeadline(t time.Time) error {
+	if time.Until(t) < 0 {
+		time.AfterFunc(endGrace, s.out.abort)
+	}
+	return nil
+}
+
+// Close aborts the response if the subscription ended inside an event, which clients then discard.
+func (s *shardWriter) Close() error {
+	if s.inEvent {
+		s.inEvent = false
+		s.out.abort()
+		s.out.release()
+	}
+	return nil
+}
+
+func (s *shardWriter) CancelWrite(quic.StreamErrorCode) { _ = s.Close() }
+
+func (s *shardWriter) Context() context.Context { return s.out.ctx }
+
+// OmitNotices keeps the native protocol's final frames out of the response.
+func (*shardWriter) OmitNotices() {}

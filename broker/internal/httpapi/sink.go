@@ -1,0 +1,114 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/internal/transport/tcpmux"
+)
+
+// sink is the body of an event stream. Only wait may run concurrently with the other methods.
+type sink interface {
+	// writable reports whether the next write is certain not to block.
+	writable() bool
+	write(context.Context, []byte) error
+	// finish ends the body cleanly.
+	finish(context.Context)
+	// wait blocks until the client disconnects or the context ends, and then interrupts any write.
+	wait(context.Context)
+}
+
+// connSink is a hijacked HTTP/1 connection. The body ends with the connection, so events need no chunk framing.
+type connSink struct {
+	raw     *tcpmux.PushConn
+	top     net.Conn // raw, or TLS over it
+	timeout time.Duration
+}
+
+// hijack returns nil for HTTP/2 and for connections that Listener did not accept.
+func hijack(w http.ResponseWriter, r *http.Request, timeout time.Duration) *connSink {
+	conn, ok := r.Context().Value(connKey{}).(*admittedConn)
+	if !ok {
+		return nil
+	}
+	top, _, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return nil
+	}
+	conn.Detach()
+	return &connSink{raw: &conn.PushConn, top: top, timeout: timeout}
+}
+
+func responseHead(header http.Header) []byte {
+	head := bytes.NewBufferString("HTTP/1.1 200 OK\r\nConnection: close\r\n")
+	_ = header.Write(head) // a buffer does not fail
+	return append(head.Bytes(), "\r\n"...)
+}
+
+func (s *connSink) writable() bool { return s.raw.Writable() }
+
+func (s *connSink) write(ctx context.Context, b []byte) error {
+	if err := s.raw.AwaitWritable(ctx, s.timeout); err != nil {
+		return err
+	}
+	return s.raw.Push(s.top, b)
+}
+
+func (s *connSink) finish(ctx context.Context) {
+	err := s.raw.AwaitWritable(ctx, s.timeout)
+	if secure, ok := s.top.(*tls.Conn); ok && err == nil {
+		_ = secure.CloseWrite() // the connection is closed next
+	}
+}
+
+func (s *connSink) wait(ctx context.Context) {
+	defer context.AfterFunc(ctx, func() { _ = s.raw.Close() })()
+	s.raw.AwaitClose()
+	_ = s.top.Close() // releases the connection's slot
+}
+
+// responseSink writes through net/http.
+type responseSink struct {
+	w        http.ResponseWriter
+	control  *http.ResponseController // its deadline methods fail only on a closed connection
+	timeout  time.Duration
+	finished atomic.Bool
+}
+
+func (*responseSink) writable() bool { return false }
+
+func (s *responseSink) write(ctx context.Context, b []byte) error {
+	deadline := time.Now().Add(s.timeout)
+	_ = s.control.SetWriteDeadline(deadline)
+	err := ctx.Err() // the new deadline may have replaced the interruption
+	if err == nil {
+		_, err = s.w.Write(b)
+	}
+	if err == nil {
+		err = s.control.Flush()
+	}
+	if err == nil {
+		_ = s.control.SetWriteDeadline(time.Time{}) // HTTP/2 resets even an idle stream at its deadline
+	} else if time.Now().After(deadline) {
+		return os.ErrDeadlineExceeded
+	}
+	return err
+}
+
+func (s *responseSink) finish(context.Context) {
+	_ = s.control.SetWriteDeadline(time.Now().Add(s.timeout))
+	s.finished.Store(true)
+}
+
+func (s *responseSink) wait(ctx context.Context) {
+	<-ctx.Done()
+	if !s.finished.Load() {
+		_ = s.control.SetWriteDeadline(time.Unix(1, 0))
+	}
+}

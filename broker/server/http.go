@@ -1,0 +1,114 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+
+	"felix.dev/felix/broker/internal/httpapi"
+)
+
+// HTTP configures the listener of the HTTP data API.
+type HTTP struct {
+	// Listen is the TCP address. Required.
+	Listen string `json:"listen,omitempty"`
+	// Plaintext disables TLS, for use behind a proxy that terminates it (false).
+	Plaintext bool `json:"plaintext,omitempty"`
+	// AllowedOrigins lists the origins whose web pages may use the API, or "*" for all (none).
+	AllowedOrigins []string `json:"allowed_origins,omitempty"`
+}
+
+func (h *HTTP) validate() error {
+	if h == nil {
+		return nil
+	}
+	var errs []error
+	if _, _, err := net.SplitHostPort(h.Listen); err != nil {
+		errs = append(errs, fmt.Errorf("server: http.listen %q: must be HOST:PORT or :PORT", h.Listen))
+	}
+	for _, origin := range h.AllowedOrigins {
+		if err := httpapi.CheckOrigin(origin); err != nil {
+			errs = append(errs, fmt.Errorf("server: http.allowed_origins: %w", err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// HTTPHandler returns the HTTP data API without CORS, for mounting on another listener. It does not require Config.HTTP.
+func (s *Server) HTTPHandler() http.Handler { return s.httpHandler }
+
+// HTTPAddr returns the address of the HTTP data API, or nil if it has no listener.
+func (s *Server) HTTPAddr() net.Addr {
+	if s.socket.http == nil {
+		return nil
+	}
+	return s.socket.http.Addr()
+}
+
+func (s *Server) startHTTP(ctx context.Context) (err error) {
+	s.httpPages = newBudget(httpPageBudget)
+	s.httpHandler = httpapi.NewHandler(httpapi.Config{
+		Open: s.openHTTP, KeepAlive: s.cfg.IdleTimeout / 3, SlowConsumerTimeout: s.cfg.Egress.SlowConsumerTimeout(),
+	})
+	h := s.cfg.HTTP
+	if h == nil {
+		return nil
+	}
+	cfg := &httpapi.ListenerConfig{
+		Addr: h.Listen, Handler: s.httpHandler, AllowedOrigins: h.AllowedOrigins, Admit: s.admitHTTP,
+		HeaderTimeout: s.cfg.AuthTimeout, IdleTimeout: s.cfg.IdleTimeout, Log: s.log,
+	}
+	if !h.Plaintext {
+		cfg.TLS = httpTLS(&s.cfg)
+	}
+	if s.socket.http, err = httpapi.Listen(ctx, cfg); err != nil {
+		return fmt.Errorf("server: HTTP data API: %w", err)
+	}
+	s.log.Info("HTTP data API is listening", slog.String("addr", s.HTTPAddr().String()), slog.Bool("tls", !h.Plaintext))
+	s.tasks.Go(func() {
+		if err := s.socket.http.Serve(); err != nil {
+			s.acceptFailed(err)
+		}
+	})
+	return nil
+}
+
+func (s *Server) admitHTTP(ctx context.Context, remote net.Addr) error {
+	ctx, err := s.connLimiter.admit(ctx, remote)
+	if err == nil {
+		s.connLimiter.completed(ctx)
+		s.m.Sessions.Accepted.Inc()
+	}
+	return err
+}
+
+func (s *Server) closeHTTP(ctx context.Context) {
+	if s.socket.http != nil {
+		ctx, cancel := context.WithTimeout(ctx, answersEnd)
+		defer cancel()
+		s.socket.http.Close(ctx)
+	}
+}
+
+// httpTLS applies the certificates and the client certificate policy of the native listener.
+func httpTLS(cfg *Config) *tls.Config {
+	base := &tls.Config{
+		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}, GetCertificate: cfg.Certificate,
+		DynamicRecordSizingDisabled: true,
+	}
+	if cfg.ClientAuth == ClientAuthNone {
+		return base
+	}
+	base.ClientAuth = cfg.ClientAuth.tls()
+	base.SessionTicketsDisabled = true // a resumed session would outlive a removed CA
+	base.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		now := base.Clone()
+		now.ClientCAs = cfg.ClientCAs()
+		return now, nil
+	}
+	return base
+}

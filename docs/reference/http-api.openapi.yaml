@@ -1,0 +1,178 @@
+openapi: 3.0.3
+info:
+  title: Felix HTTP data API
+  version: v1
+  description: Publish, read and subscribe on any broker or relay. http-api.md describes the behaviour in detail.
+servers:
+  - url: http://127.0.0.1:5080
+    description: felix serve --dev --http :5080
+paths:
+  /v1/streams/{tenant}/{namespace}/{stream}/records:
+    post:
+      operationId: publish
+      summary: Publish a record or a batch
+      security: [{bearer: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Stream"
+        - name: key
+          in: query
+          description: Selects the shard of all records in the body. Without it, they go to shard 0.
+          schema: {type: string, maxLength: 65535}
+      requestBody:
+        content:
+          application/x-ndjson:
+            schema: {type: string, description: One record for each line that is not empty.}
+          "*/*":
+            schema: {type: string, format: binary, description: One record.}
+      responses:
+        "200":
+          description: The records are committed.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Receipt"}
+        default:
+          $ref: "#/components/responses/Error"
+    get:
+      operationId: readPage
+      summary: Read a page of one shard
+      security: [{bearer: []}, {query: []}, {cookie: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Stream"
+        - name: shard
+          in: query
+          schema: {type: integer, minimum: 0, maximum: 255, default: 0}
+        - name: from
+          in: query
+          description: earliest, latest or an offset.
+          schema: {type: string, default: earliest}
+        - name: limit
+          in: query
+          description: Maximum number of records. A page also ends at 1 MiB.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: The page, which can be empty.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Page"}
+        default:
+          $ref: "#/components/responses/Error"
+  /v1/streams/{tenant}/{namespace}/{stream}/events:
+    get:
+      operationId: subscribe
+      summary: Subscribe with Server-Sent Events
+      security: [{bearer: []}, {query: []}, {cookie: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Stream"
+        - name: shard
+          in: query
+          description: If unset, all shards are read, including those added later.
+          schema: {type: integer, minimum: 0, maximum: 255}
+        - name: from
+          in: query
+          description: earliest, latest, an offset or an event id.
+          schema: {type: string, default: latest}
+        - name: format
+          in: query
+          description: With text, an event's data is the payload. With json, it is a Record.
+          schema: {type: string, enum: [text, json], default: text}
+        - name: Last-Event-ID
+          in: header
+          description: Resumes after this event and overrides from.
+          schema: {type: string, example: "42,0,17"}
+      responses:
+        "200":
+          description: >-
+            Events of the types start, message (a record), base64 (a payload that is binary or contains CR), gap (a Gap)
+            and end (an Error). An id lists the next offset of each shard. If the Accept header names text/event-stream,
+            a retryable error also has this status, with an end event.
+          content:
+            text/event-stream:
+              schema: {type: string}
+              example: "data: hello\nid: 42,0,17\n\n"
+        default:
+          $ref: "#/components/responses/Error"
+components:
+  securitySchemes:
+    bearer: {type: http, scheme: bearer, bearerFormat: JWT}
+    query: {type: apiKey, in: query, name: access_token, description: A token that grants only stream.subscribe.}
+    cookie: {type: apiKey, in: cookie, name: felix_token, description: A token that grants only stream.subscribe.}
+  parameters:
+    Tenant: {name: tenant, in: path, required: true, schema: {type: string}}
+    Namespace: {name: namespace, in: path, required: true, schema: {type: string}}
+    Stream: {name: stream, in: path, required: true, schema: {type: string}}
+  responses:
+    Error:
+      description: >-
+        400, 405 or 415 for an invalid request, 401 for an invalid token, 403 for a missing permission, 404 for an unknown
+        stream, 413 for an oversized body, 416 for an offset out of range, 429 for a limit, 503 for a temporary failure,
+        and 500 for a permanent failure or an unknown outcome.
+      headers:
+        Retry-After:
+          description: Suggested delay in seconds.
+          schema: {type: integer}
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Error"}
+  schemas:
+    Receipt:
+      type: object
+      required: [shard, offset, count]
+      properties:
+        shard: {type: integer}
+        offset: {type: integer, format: int64, description: Offset of the first record.}
+        count: {type: integer, description: Number of records.}
+    Page:
+      type: object
+      required: [records, next, end]
+      properties:
+        records: {type: array, items: {$ref: "#/components/schemas/Record"}}
+        next: {type: integer, format: int64, description: Start of the following page.}
+        end: {type: integer, format: int64, description: Committed mark of the shard.}
+    Record:
+      type: object
+      description: The payload and the key each appear as text or as base64.
+      required: [shard, offset]
+      properties:
+        shard: {type: integer}
+        offset: {type: integer, format: int64}
+        time: {type: string, format: date-time, description: Time at which the record was appended.}
+        key: {type: string}
+        key_base64: {type: string, format: byte}
+        headers: {type: array, items: {$ref: "#/components/schemas/Header"}}
+        payload: {type: string}
+        payload_base64: {type: string, format: byte}
+    Header:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        value: {type: string}
+        value_base64: {type: string, format: byte}
+    Gap:
+      type: object
+      required: [shard, from, to]
+      properties:
+        shard: {type: integer}
+        from: {type: integer, format: int64, description: First offset that is no longer retained.}
+        to: {type: integer, format: int64, description: Offset at which delivery continues.}
+    Error:
+      type: object
+      required: [code, message, retry]
+      properties:
+        code: {type: string, description: Error code of the native protocol., example: forbidden}
+        message: {type: string, description: Explanation. Its wording can change.}
+        retry: {type: string, enum: [retry, retry_after, redirect, outcome_unknown, fatal]}
+        detail: {$ref: "#/components/schemas/Detail"}
+    Detail:
+      type: object
+      properties:
+        reason: {type: string, example: too_old}
+        retry_after_ms: {type: integer, format: int64}
+        available: {type: integer, format: int64, description: Nearest valid offset. Set with status 416.}

@@ -1,0 +1,62 @@
+package ssetest
+
+import (
+	"bufio"
+	"io"
+	"strings"
+)
+
+// Event is a dispatched event. Type is empty for the default type, and ID is the last event id at that time.
+type Event struct{ Type, Data, ID string }
+
+// Reader parses an event stream.
+type Reader struct {
+	in      *bufio.Reader
+	id      string
+	afterCR bool
+}
+
+// NewReader returns a Reader of r.
+func NewReader(r io.Reader) *Reader { return &Reader{in: bufio.NewReader(r)} }
+
+// Next returns the next event. It discards an incomplete event at the end of the input.
+func (r *Reader) Next() (Event, error) {
+	var kind string
+	var data []string
+	for {
+		line, err := r.line()
+		if err != nil {
+			return Event{}, err
+		}
+		field, value, _ := strings.Cut(line, ":")
+		switch value = strings.TrimPrefix(value, " "); {
+		case line == "" && data != nil:
+			return Event{Type: kind, Data: strings.Join(data, "\n"), ID: r.id}, nil
+		case line == "":
+			kind = ""
+		case field == "event":
+			kind = value
+		case field == "data":
+			data = append(data, value)
+		case field == "id":
+			r.id = value
+		}
+	}
+}
+
+func (r *Reader) line() (string, error) {
+	var line []byte
+	for {
+		c, err := r.in.ReadByte()
+		endsCRLF := r.afterCR && c == '\n'
+		switch r.afterCR = c == '\r'; {
+		case err != nil:
+			return "", err
+		case endsCRLF:
+		case c == '\r' || c == '\n':
+			return strings.ToValidUTF8(string(line), "\ufffd"), nil
+		default:
+			line = append(line, c)
+		}
+	}
+}
