@@ -52,6 +52,11 @@ func brokerExamples() []example {
 	)
 	return []example{
 		{name: "the least", to: "image: felix"},
+		{name: "HTTP", to: relay + "http: {allowedOrigins: ['*', 'http://localhost:3000']}"},
+		{name: "HTTP on the health port", to: relay + "http: {port: 8080}", want: "reserved"},
+		{name: "HTTP on the client port", to: relay + "http: {port: 5000}", want: "no listener may"},
+		{name: "HTTP origin with a path", to: relay + "http: {allowedOrigins: ['https://a/']}", want: "allowedOrigins"},
+		{name: "a listener named http", to: relay + "listeners: [{name: http, port: 5080}]"},
 		{name: "no image", to: "replicas: 3", want: "spec.image"},
 		{name: "an empty image", to: "image: ''", want: "spec.image"},
 

@@ -64,6 +64,7 @@ type FelixBrokerList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.restore) || has(self.storage)",message="backup, restore and recovery require spec.storage"
 // +kubebuilder:validation:XValidation:rule="!has(self.recovery) || has(self.storage)",message="backup, restore and recovery require spec.storage"
 // +kubebuilder:validation:XValidation:rule="!has(self.restore) || has(oldSelf.restore)",message="restore cannot be added after creation; create a new FelixBroker, or run felix backup restore",fieldPath=.restore
+// +kubebuilder:validation:XValidation:rule="!has(self.http) || self.listeners.all(l, l.name != 'http' && l.port != self.http.port)",message="with spec.http, no listener may be named http or use http.port",fieldPath=.http
 type FelixBrokerSpec struct {
 	// Container image of the brokers. Changing it restarts the brokers.
 	// +required
@@ -136,6 +137,11 @@ type FelixBrokerSpec struct {
 	// +kubebuilder:validation:MaxItems=8
 	// +kubebuilder:validation:XValidation:rule="self.all(l, self.exists_one(o, o.port == l.port))",message="listener ports must be unique"
 	Listeners []Listener `json:"listeners,omitempty"`
+
+	// HTTP data API for curl, browsers and languages without a Felix client. If unset, it is disabled. Adding, changing
+	// or removing it restarts the brokers.
+	// +optional
+	HTTP *HTTPListener `json:"http,omitempty"`
 
 	// If true, any broker serves all shards to the Python and Rust clients instead of redirecting them, so one address is
 	// enough. It applies to all listeners. The Go client and the felix command do not need it, and relays ignore it.

@@ -36,6 +36,7 @@ type (
 		Auth            configAuth         `json:"auth"`
 		Admin           configAdmin        `json:"admin"`
 		Health          configHealth       `json:"health"`
+		HTTP            *configHTTP        `json:"http,omitempty"`
 		Streams         configStreams      `json:"streams"`
 		Egress          configEgress       `json:"egress"`
 		Postgres        configPostgres     `json:"postgres,omitzero"`
@@ -121,6 +122,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		// The operator's certificate is always of the operator's authority, also when the server's is of another.
 		Admin:  configAdmin{Listen: port(PortAdmin), TLS: true, ClientCAFile: peerTLSDir + "/ca.crt"},
 		Health: configHealth{Listen: port(PortHealth)},
+		HTTP:   httpConfig(b.Spec.HTTP),
 		Streams: configStreams{
 			TailBytes:    v1alpha1.Bytes(d.ReplayRingMaxBytes),
 			QueueEntries: d.SubscriberQueue.Capacity,

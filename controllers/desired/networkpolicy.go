@@ -29,6 +29,9 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 	if slices.ContainsFunc(listeners(b), func(l v1alpha1.Listener) bool { return servesTCP(b, l) }) {
 		rules = append(rules, ingress(corev1.ProtocolTCP, QUICPort(b)))
 	}
+	if h := b.Spec.HTTP; h != nil {
+		rules = append(rules, ingress(corev1.ProtocolTCP, h.Port))
+	}
 	if !b.IsRelay() {
 		rules = append(rules, ingress(corev1.ProtocolTCP, PortPeer, own))
 	}

@@ -35,6 +35,9 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 		ServiceAccount(b), ClusterRoleBinding(b), cm,
 		HeadlessService(b), ClientService(b), AdminService(b),
 	}
+	if b.Spec.HTTP != nil {
+		objects = append(objects, httpService(b))
+	}
 	if !b.Spec.NetworkPolicy.Disabled {
 		objects = append(objects, NetworkPolicy(b, f))
 	}

@@ -161,6 +161,9 @@ func ports(b *v1alpha1.FelixBroker) []corev1.ContainerPort {
 	if !b.IsRelay() {
 		p = append(p, corev1.ContainerPort{Name: PortNamePeer, ContainerPort: PortPeer, Protocol: corev1.ProtocolTCP})
 	}
+	if h := b.Spec.HTTP; h != nil {
+		p = append(p, corev1.ContainerPort{Name: portNameHTTP, ContainerPort: h.Port, Protocol: corev1.ProtocolTCP})
+	}
 	return append(p, corev1.ContainerPort{Name: PortNameHealth, ContainerPort: PortHealth, Protocol: corev1.ProtocolTCP})
 }
 

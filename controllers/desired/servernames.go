@@ -17,6 +17,9 @@ func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 	n.service(b, ClientServiceName(b))
 	n.service(b, AdminServiceName(b))
 	n.dns("*."+HeadlessServiceName(b)+"."+b.Namespace+".svc", "*."+HeadlessServiceName(b)+"."+b.Namespace+".svc.cluster.local")
+	if b.Spec.HTTP != nil {
+		n.service(b, httpServiceName(b))
+	}
 	for i, l := range listeners(b) {
 		if hasOwnService(i, l) {
 			n.service(b, ListenerServiceName(b, l.Name))

@@ -44,7 +44,7 @@ func TestEverySampleIsApplied(t *testing.T) {
 	}
 	var files []string
 	for _, e := range entries {
-		if e.Name() != "kustomization.yaml" {
+		if e.Name() != "kustomization.yaml" && e.Name() != "http" { // those are alternatives, and need other controllers
 			files = append(files, e.Name())
 		}
 	}

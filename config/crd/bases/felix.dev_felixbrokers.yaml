@@ -715,6 +715,41 @@ spec:
                         type: string
                     type: object
                 type: object
+              http:
+                description: |-
+                  HTTP data API for curl, browsers and languages without a Felix client. If unset, it is disabled. Adding, changing
+                  or removing it restarts the brokers.
+                properties:
+                  allowedOrigins:
+                    description: |-
+                      Origins whose web pages may use the API (CORS), such as https://app.example.com, or * for all. If unset, only
+                      pages of the API's own origin may. Changing them restarts the brokers.
+                    items:
+                      maxLength: 300
+                      pattern: ^(\*|[a-z][-a-z0-9+.]*://[-A-Za-z0-9._]+(:[0-9]+)?)$
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: set
+                  plaintext:
+                    description: |-
+                      If true, the port serves plain HTTP, for an Ingress or Gateway that terminates TLS. Tokens are then unencrypted
+                      inside the cluster, and tls.clientAuth does not apply to the port. Defaults to false. Changing it restarts the
+                      brokers.
+                    type: boolean
+                  port:
+                    default: 5080
+                    description: TCP port of the pods and of the ClusterIP Service
+                      BROKER-http. Defaults to 5080. Changing it restarts the brokers.
+                    format: int32
+                    maximum: 65535
+                    minimum: 1024
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: ports 5001, 5002 and 8080 are reserved for admin, peer
+                        and health traffic
+                      rule: '!(self in [5001, 5002, 8080])'
+                type: object
               image:
                 description: Container image of the brokers. Changing it restarts
                   the brokers.
@@ -1777,6 +1812,10 @@ spec:
               message: restore cannot be added after creation; create a new FelixBroker,
                 or run felix backup restore
               rule: '!has(self.restore) || has(oldSelf.restore)'
+            - fieldPath: .http
+              message: with spec.http, no listener may be named http or use http.port
+              rule: '!has(self.http) || self.listeners.all(l, l.name != ''http'' &&
+                l.port != self.http.port)'
           status:
             description: Most recently observed state of the broker cluster or relay
               pool. Set by the operator.
