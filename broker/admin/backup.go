@@ -38,6 +38,8 @@ type LogPage struct {
 	OldestOffset, NextOffset uint64
 	// Records is encoded as described in docs/internals/formats/backup.md.
 	Records []byte
+	// HasState reports that the shard also has state. See StateBackups.
+	HasState bool
 }
 
 // RestoreRequest is a request to begin or resume the restore of a stream.
@@ -104,13 +106,17 @@ func (s *Server) backupRoutes(mux router) {
 		http.MethodGet:  route(shardRequest(slots, s.readLog, auth.StreamSubscribe)),
 		http.MethodPost: route(shardRequest(slots, s.importLog, auth.StreamManage, auth.StreamPublish)),
 	}))
+	mux.Handle(statePattern, s.methods(map[string]handler{
+		http.MethodGet:  route(shardRequest(slots, s.readState, auth.StreamSubscribe)),
+		http.MethodPost: route(shardRequest(slots, s.importState, auth.StreamManage, auth.StreamPublish)),
+	}))
 	mux.Handle("/v1/restores", s.methods(map[string]handler{http.MethodPost: route(s.beginRestore)}))
 	mux.Handle("/v1/restores/{tenant}/{namespace}/{stream}/finish", s.methods(map[string]handler{http.MethodPost: route(s.finishRestore)}))
 }
 
 // bodyLimit returns the largest body that the request's route accepts.
 func (s *Server) bodyLimit(r *http.Request) int64 {
-	if r.Pattern == logPattern {
+	if r.Pattern == logPattern || r.Pattern == statePattern {
 		return maxLogBody
 	}
 	return s.cfg.MaxBodyBytes
@@ -163,18 +169,29 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 	if err != nil {
 		return err
 	}
-	h := w.Header()
-	h.Set("Content-Type", logContentType)
-	h.Set("Content-Length", strconv.Itoa(len(page.Records)))
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set(oldestHeader, strconv.FormatUint(page.OldestOffset, 10))
-	h.Set(nextHeader, strconv.FormatUint(page.NextOffset, 10))
-	_, _ = w.Write(page.Records) // the client detects a short body
+	w.Header().Set(oldestHeader, strconv.FormatUint(page.OldestOffset, 10))
+	if page.HasState {
+		w.Header().Set(stateHeader, "true")
+	}
+	writePage(w, page.NextOffset, page.Records)
 	return nil
 }
 
+func writePage(w http.ResponseWriter, next uint64, body []byte) {
+	h := w.Header()
+	h.Set("Content-Type", logContentType)
+	h.Set("Content-Length", strconv.Itoa(len(body)))
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set(nextHeader, strconv.FormatUint(next, 10))
+	_, _ = w.Write(body) // the client detects a short body
+}
+
 func (s *Server) importLog(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
+	return importPage(w, r, shard, s.cfg.Backups.ImportLog)
+}
+
+func importPage(w http.ResponseWriter, r *http.Request, shard ShardRef, store func(context.Context, ShardRef, []byte) (ImportResult, error)) error {
 	if ct := r.Header.Get("Content-Type"); ct != logContentType && r.ContentLength != 0 {
 		e := invalid("content type %q: want %s", ct, logContentType)
 		e.Status = http.StatusUnsupportedMediaType
@@ -191,7 +208,7 @@ func (s *Server) importLog(w http.ResponseWriter, r *http.Request, shard ShardRe
 		}
 		return e
 	}
-	result, err := s.cfg.Backups.ImportLog(r.Context(), shard, records)
+	result, err := store(r.Context(), shard, records)
 	if err != nil {
 		return err
 	}

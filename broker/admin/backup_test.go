@@ -52,3 +52,11 @@ func TestBackupPermissions(t *testing.T) {
 		}
 	}
 }
+
+func (echoBackups) ReadState(_ context.Context, _ ShardRef, cursor string) (StatePage, error) {
+	return StatePage{Entries: []byte(cursor)}, nil
+}
+
+func (echoBackups) ImportState(_ context.Context, _ ShardRef, entries []byte) (ImportResult, error) {
+	return ImportResult{NextOffset: uint64(len(entries))}, nil
+}

@@ -15,31 +15,44 @@ import (
 // logBody is a request body of encoded log records.
 type logBody []byte
 
-func (s ShardRef) path() string { return fmt.Sprintf("%s/shards/%d/log", streamPath(s.Name), s.Shard) }
+func (s ShardRef) path(part string) string {
+	return fmt.Sprintf("%s/shards/%d/%s", streamPath(s.Name), s.Shard, part)
+}
 
 // ReadLog returns committed records from an offset, or from the oldest one if that is higher.
 func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error) {
-	q := url.Values{"incarnation": {shard.Incarnation}, "from": {strconv.FormatUint(from, 10)}}
-	resp, err := c.send(ctx, http.MethodGet, shard.path(), q, nil)
+	h, body, err := c.readPage(ctx, shard, "log", url.Values{"from": {strconv.FormatUint(from, 10)}})
 	if err != nil {
 		return LogPage{}, err
 	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return LogPage{}, answerError(resp)
-	}
-	if ct := resp.Header.Get("Content-Type"); ct != logContentType {
-		return LogPage{}, fmt.Errorf("admin: read log: the response has content type %q, want %s", ct, logContentType)
-	}
-	oldest, oldestErr := strconv.ParseUint(resp.Header.Get(oldestHeader), 10, 64)
-	next, nextErr := strconv.ParseUint(resp.Header.Get(nextHeader), 10, 64)
-	var body bytes.Buffer
-	body.Grow(int(min(resp.ContentLength, maxLogBody)) + bytes.MinRead)
-	_, err = body.ReadFrom(io.LimitReader(resp.Body, maxLogBody))
-	if err := errors.Join(err, oldestErr, nextErr); err != nil {
+	oldest, oldestErr := strconv.ParseUint(h.Get(oldestHeader), 10, 64)
+	next, nextErr := strconv.ParseUint(h.Get(nextHeader), 10, 64)
+	if err := errors.Join(oldestErr, nextErr); err != nil {
 		return LogPage{}, fmt.Errorf("admin: read log: %w", err)
 	}
-	return LogPage{OldestOffset: oldest, NextOffset: next, Records: body.Bytes()}, nil
+	return LogPage{OldestOffset: oldest, NextOffset: next, Records: body, HasState: h.Get(stateHeader) == "true"}, nil
+}
+
+// readPage reads a page of a shard's log or state.
+func (c *Client) readPage(ctx context.Context, shard ShardRef, part string, q url.Values) (http.Header, []byte, error) {
+	q.Set("incarnation", shard.Incarnation)
+	resp, err := c.send(ctx, http.MethodGet, shard.path(part), q, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, nil, answerError(resp)
+	}
+	if ct := resp.Header.Get("Content-Type"); ct != logContentType {
+		return nil, nil, fmt.Errorf("admin: read %s: the response has content type %q, want %s", part, ct, logContentType)
+	}
+	var body bytes.Buffer
+	body.Grow(int(min(resp.ContentLength, maxLogBody)) + bytes.MinRead)
+	if _, err := body.ReadFrom(io.LimitReader(resp.Body, maxLogBody)); err != nil {
+		return nil, nil, fmt.Errorf("admin: read %s: %w", part, err)
+	}
+	return resp.Header, body.Bytes(), nil
 }
 
 // BeginRestore creates a stream that rejects clients until FinishRestore. It is idempotent for the same source.
@@ -52,7 +65,7 @@ func (c *Client) BeginRestore(ctx context.Context, req RestoreRequest) (Stream, 
 // ImportLog appends encoded records to a stream that is being restored. Records that the shard already has are ignored.
 func (c *Client) ImportLog(ctx context.Context, shard ShardRef, records []byte) (ImportResult, error) {
 	var result ImportResult
-	_, err := c.do(ctx, http.MethodPost, shard.path(), url.Values{"incarnation": {shard.Incarnation}}, logBody(records), &result)
+	_, err := c.do(ctx, http.MethodPost, shard.path("log"), url.Values{"incarnation": {shard.Incarnation}}, logBody(records), &result)
 	return result, err
 }
 

@@ -132,7 +132,11 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 			return err
 		}
 		s.applied.Store(index)
-		if s.Tables() != before && s.Oldest() > s.log.Oldest() {
+		if s.Tables() == before {
+			return nil
+		}
+		s.remember(before)
+		if s.Oldest() > s.log.Oldest() {
 			s.trimDue.Store(true)
 			wake(g.trimmed)
 		}

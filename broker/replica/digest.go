@@ -13,11 +13,12 @@ import (
 
 // Digest summarizes a range of a shard. It does not depend on how a replica batched the records.
 type Digest struct {
-	Oldest  uint64 `json:"oldest"`    // oldest retained offset; nothing was read if the range starts before it
-	End     uint64 `json:"committed"` // the replica's committed mark
-	Next    uint64 `json:"next"`      // offset after the digested range
-	Records uint64 `json:"records"`
-	Sum     uint64 `json:"sum"` // of the records' offsets, payloads, publishers, keys and headers
+	Oldest   uint64 `json:"oldest"`    // oldest retained offset; nothing was read if the range starts before it
+	End      uint64 `json:"committed"` // the replica's committed mark
+	Next     uint64 `json:"next"`      // offset after the digested range
+	Records  uint64 `json:"records"`
+	Sum      uint64 `json:"sum"` // of the records' offsets, payloads, publishers, keys and headers
+	HasState bool   `json:"has_state,omitempty"`
 }
 
 // Digest reads the records in [from, to) and stops after the record that reaches maxBytes.
@@ -27,7 +28,7 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 	if s == nil {
 		return Digest{}, ErrNoShard
 	}
-	d := Digest{Oldest: s.Oldest(), End: s.Mark(), Next: from}
+	d := Digest{Oldest: s.Oldest(), End: s.Mark(), Next: from, HasState: s.Tables().Revision() > 0}
 	if err := s.broken(); err != nil || from < d.Oldest {
 		return d, err
 	}

@@ -38,6 +38,7 @@ type shard struct {
 	// positionMu guards what a checkpoint contains. Unlike mu, it is not held across retries or network I/O.
 	positionMu sync.Mutex
 	applied    atomic.Uint64 // see checkpoint
+	sums       []StateSum    // of earlier revisions
 	lostState  atomic.Bool
 
 	saveMu sync.Mutex // guards the state file

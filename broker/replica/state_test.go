@@ -182,3 +182,34 @@ func FuzzCheckpoint(f *testing.F) {
 		}
 	})
 }
+
+func TestStateDigestFindsDifferencesAndCorruption(t *testing.T) {
+	b := newFixture(t, 2, nil)
+	a, f := b.lead(0), b.nodes[1]
+	key := b.openShard(a, 0, Opening{})
+	compare := func(want bool) {
+		t.Helper()
+		x, xErr := a.g.StateDigest(key)
+		y, yErr := f.g.StateDigest(key)
+		if equal, ok := x.Compare(y); equal != want || !ok || xErr != nil || yErr != nil {
+			t.Errorf("%+v, %v and %+v, %v: equal %v, comparable %v", x, xErr, y, yErr, equal, ok)
+		}
+	}
+	a.increment(key, false)
+	b.settle()
+	f.pause(true)
+	a.increment(key, false)
+	f.snapshot()
+	f.corruptState(key)
+	if _, err := f.g.StateDigest(key); !errors.Is(err, shardstate.ErrCorrupt) {
+		t.Errorf("with a corrupt file: %v", err)
+	}
+	compare(true) // the file was rewritten, and lag is no difference
+
+	c, err := f.g.find(key).checkpoint()
+	batch := c.Tables.Begin()
+	batch.Load(shardstate.Change{Key: "extra"})
+	c.Tables = batch.Finish()
+	testkit.Must(t, errors.Join(err, f.g.find(key).moveTo(c)))
+	compare(false)
+}

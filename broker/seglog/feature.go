@@ -19,6 +19,9 @@ const (
 	featureCount
 )
 
+// StateDirName is the subdirectory of a log that holds its shard's state.
+const StateDirName = "state"
+
 // markerVersion is the segment version of a feature marker.
 const markerVersion = 3
 

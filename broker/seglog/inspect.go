@@ -231,7 +231,9 @@ func (in *inspector) leftovers() {
 		in.note("%s is incomplete", name)
 	}
 	for _, name := range in.ls.other {
-		in.note("%s is not part of the log", name)
+		if name != StateDirName {
+			in.note("%s is not part of the log", name)
+		}
 	}
 	slices.Sort(in.rep.Notes)
 }

@@ -18,6 +18,9 @@ const (
 	MaxStateBytes = 256 << 20
 )
 
+// maxUndoBytes limits the replaced values that a commit stores in its record for point-in-time restores.
+const maxUndoBytes = 4 << 20
+
 // StateChange sets or deletes a key of a shard's state map.
 type StateChange struct {
 	Key    string
@@ -75,6 +78,10 @@ var commitMachine = registerConditional(shardstate.MachineCommit, func(tx *shard
 		return nil, limitExceeded("the state map of a shard is limited to %d bytes; nothing was written; delete keys first", MaxStateBytes)
 	}
 	tx.Put(shardstate.TableShard, shardstate.KeyCommit, nil, tx.Next())
+	attributes := w.records.Meta.Reader(0)
+	a := attributes.Next()
+	a.Private = tx.Undo(maxUndoBytes)
+	w.records.Meta = wire.Metadata(nil).Append(1, a)
 	return tx.SetRecords(w.records), nil
 })
 

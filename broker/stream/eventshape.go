@@ -34,7 +34,7 @@ func appendWithMetadata(dst []byte, e wire.Events, micros int64) []byte {
 	if len(r.Meta) == 0 {
 		e.Records.Meta = wire.Metadata(nil).AppendTime(r.Count, micros)
 	} else {
-		e.Records.Meta = append(wire.Metadata(nil).AppendTime(0, micros), r.Meta...)
+		e.Records.Meta = wire.Metadata(nil).AppendTime(0, micros).AppendPublic(r.Meta)
 	}
 	switch {
 	case e.Records.Size() <= wire.MaxRecordsBytes:

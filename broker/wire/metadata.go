@@ -32,6 +32,8 @@ type Attributes struct {
 	Keyed      bool   // an empty key is a key
 	Key        []byte
 	Headers    Headers
+	// Private is stored by the broker for its own use, and never sent to or accepted from a client.
+	Private []byte
 }
 
 // Metadata is the encoded attributes of a batch: a list of runs that together cover every record.
@@ -45,8 +47,9 @@ const (
 	runPublisher
 	runKey
 	runHeaders
+	runPrivate
 
-	runFields = runTime | runPublisher | runKey | runHeaders
+	runFields = runTime | runPublisher | runKey | runHeaders | runPrivate
 )
 
 // Append adds a run of count records. A zero time and a nil publisher keep those of the previous
@@ -65,6 +68,9 @@ func (m Metadata) Append(count uint32, a Attributes) Metadata {
 	if len(a.Headers) > 0 {
 		fields |= runHeaders
 	}
+	if len(a.Private) > 0 {
+		fields |= runPrivate
+	}
 	return m.appendRun(count, fields, &a)
 }
 
@@ -81,6 +87,9 @@ func (m Metadata) appendRun(count uint32, fields byte, a *Attributes) Metadata {
 	}
 	if fields&runHeaders != 0 {
 		m = appendVar(m, a.Headers)
+	}
+	if fields&runPrivate != 0 {
+		m = appendVar(m, a.Private)
 	}
 	return m
 }
@@ -103,6 +112,16 @@ func (m Metadata) Join(r Records) Metadata {
 		m = m.Append(0, none)
 	}
 	return append(m, r.Meta...)
+}
+
+// AppendPublic adds the runs of from without their private fields.
+func (m Metadata) AppendPublic(from Metadata) Metadata {
+	var a Attributes
+	for c := (cursor{b: from}); len(c.b) > 0 && c.bad == ""; {
+		n, fields := c.run(&a)
+		m = m.appendRun(n, fields&^runPrivate, &a)
+	}
+	return m
 }
 
 // OnlyTime returns the time of the records, if one time is all that m holds.
@@ -133,7 +152,7 @@ func (c *cursor) run(a *Attributes) (count uint32, fields byte) {
 		c.bad = "fields"
 	}
 	count = c.uvarint("count")
-	a.Keyed, a.Key, a.Headers = fields&runKey != 0, nil, nil
+	a.Keyed, a.Key, a.Headers, a.Private = fields&runKey != 0, nil, nil, nil
 	if fields&runTime != 0 {
 		a.TimeMicros = int64(c.u64("time"))
 	}
@@ -145,6 +164,9 @@ func (c *cursor) run(a *Attributes) (count uint32, fields byte) {
 	}
 	if fields&runHeaders != 0 {
 		a.Headers = c.bytesVar("headers")
+	}
+	if fields&runPrivate != 0 {
+		a.Private = c.bytesVar("private")
 	}
 	return count, fields
 }
@@ -181,6 +203,8 @@ func (r Records) CheckMetadata() error {
 		switch {
 		case c.bad != "":
 			return malformed("metadata", "bad "+c.bad)
+		case fields&runPrivate != 0:
+			return malformed("metadata", "bad fields")
 		case fields&(runTime|runPublisher) != 0:
 			return errors.New("only the broker sets the time and the publisher of a record")
 		case len(a.Key) > MaxKey:

@@ -209,6 +209,9 @@ paths:
             Felix-Oldest-Offset:
               description: Oldest retained offset.
               schema: {type: integer, format: uint64}
+            Felix-Has-State:
+              description: Present if the shard also has state.
+              schema: {type: boolean}
             Felix-Next-Offset:
               description: Committed mark.
               schema: {type: integer, format: uint64}
@@ -225,6 +228,72 @@ paths:
       responses:
         '200':
           description: The records are durable.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ImportResult'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/state:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+      - name: shard
+        in: path
+        required: true
+        description: Shard index, from 0.
+        schema: {type: integer, format: uint32}
+        example: 0
+      - name: incarnation
+        in: query
+        required: true
+        description: Incarnation of the stream.
+        schema: {type: string}
+    get:
+      operationId: readState
+      summary: Read a page of a snapshot of a shard's state
+      parameters:
+        - name: cursor
+          in: query
+          description: Cursor of the previous page. Omit it to take a new snapshot. An expired cursor is a conflict.
+          schema: {type: string}
+      responses:
+        '200':
+          description: About 1 MiB of entries in the backup format.
+          headers:
+            Felix-Cursor:
+              description: Selects the next page. Absent on the last page.
+              schema: {type: string}
+            Felix-Next-Offset:
+              description: End of the records that the snapshot reflects.
+              schema: {type: integer, format: uint64}
+          content:
+            application/vnd.felix.log.v1: {}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: importState
+      summary: Add shard state to a stream that is being restored
+      requestBody:
+        description: A page of entries in the backup format.
+        content:
+          application/vnd.felix.log.v1: {}
+      responses:
+        '200':
+          description: The entries are durable.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ImportResult'}

@@ -2,11 +2,14 @@ package shardstate
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"felix.dev/felix/internal/testkit"
 )
@@ -123,6 +126,33 @@ func FuzzDecode(f *testing.F) {
 		again, err := DecodeSnapshot(bytes.NewReader(encode(t, Snapshot{State: batch.Finish()})))
 		if err != nil || !maps.Equal(contents(again.State), contents(batch.Finish())) {
 			t.Fatalf("accepted input does not survive a snapshot: %v", err)
+		}
+	})
+}
+
+type fixedStore struct {
+	Store
+	view View
+}
+
+func (s fixedStore) ReadState(context.Context) (View, error) { return s.view, nil }
+
+func TestExportReadsOneSnapshotUntilItExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		large := string(make([]byte, PageBytes))
+		var x Exports
+		first, err := x.Read(t.Context(), fixedStore{view: View{State: stateOf(put(1, "a", large), put(1, "b", large), put(2, "", "")), Next: 5}}, "")
+		testkit.Must(t, err)
+		var page ExportPage
+		for range 2 { // the store has changed, and a response was lost
+			page, err = x.Read(t.Context(), fixedStore{}, first.Cursor)
+			if err != nil || page.Next != 5 || !bytes.Equal(page.Entries, AppendChanges(nil, put(1, "b", large))) {
+				t.Fatalf("%d bytes at offset %d, %v", len(page.Entries), page.Next, err)
+			}
+		}
+		time.Sleep(2 * exportIdle)
+		if _, err := x.Read(t.Context(), fixedStore{}, page.Cursor); !errors.Is(err, ErrCursor) {
+			t.Errorf("idle cursor: %v", err)
 		}
 	})
 }

@@ -53,6 +53,19 @@ func (tx *Tx) Apply(c Change) {
 	}
 }
 
+// Undo returns encoded changes that revert the transaction so far, or nil if they exceed limit bytes.
+func (tx *Tx) Undo(limit int) (undo []byte) {
+	for i, c := range slices.Backward(tx.batch.changes[len(tx.batch.changes)-len(tx.replaced):]) {
+		if c.Deleted = tx.replaced[i] == nil; !c.Deleted {
+			c.Entry = tx.replaced[i].Entry
+		}
+		if undo = AppendChanges(undo, c); len(undo) > limit {
+			return nil
+		}
+	}
+	return undo
+}
+
 // SetRecords appends a batch with its metadata and returns its offset. The batch may alias the
 // command's data. It cannot be combined with Append.
 func (tx *Tx) SetRecords(r wire.Records) (offset uint64) {

@@ -15,7 +15,7 @@ import (
 )
 
 // DirName is the name of the state directory in a shard's directory.
-const DirName = "state"
+const DirName = seglog.StateDirName
 
 // Dir locates the state of a shard.
 type Dir struct {

@@ -58,7 +58,8 @@ func (l *Log) recover() (*shardstate.State, error) {
 	if l.log, err = l.openSegments(false); err != nil {
 		return nil, err
 	}
-	if err := l.log.Sync(); err != nil { // records must not be redone from an entry that can still be lost
+	// Records must not be redone from an entry that can still be lost.
+	if err := l.log.Sync(); err != nil && !errors.Is(err, seglog.ErrReadOnly) {
 		return nil, err
 	}
 	for r.next != l.log.Next() {

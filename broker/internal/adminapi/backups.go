@@ -23,7 +23,7 @@ func (a Backups) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64)
 	}
 	req.Offset = from
 	resp, err := a.route(ctx, req)
-	return admin.LogPage{OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records}, err
+	return admin.LogPage{OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State}, err
 }
 
 // ImportLog implements admin.Backups.

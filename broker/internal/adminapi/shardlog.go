@@ -32,6 +32,9 @@ const (
 	opRead   logOp = "read"   // from Offset
 	opImport logOp = "import" // Records
 	opFinish logOp = "finish" // the shard must have reached Offset
+
+	opReadState   logOp = "read_state"   // at Cursor
+	opImportState logOp = "import_state" // the entries in Records
 )
 
 // logRequest is an idempotent operation on a shard's log, run by the broker that serves the shard.
@@ -41,12 +44,15 @@ type logRequest struct {
 	Incarnation string     `json:"incarnation"`
 	Shard       uint32     `json:"shard"`
 	Offset      uint64     `json:"offset,omitempty"`
+	Cursor      string     `json:"cursor,omitempty"`
 	Records     []byte     `json:"records,omitempty"`
 }
 
 type logResponse struct {
 	Oldest  uint64       `json:"oldest"`
 	Next    uint64       `json:"next"`
+	State   bool         `json:"state,omitempty"`
+	Cursor  string       `json:"cursor,omitempty"`
 	Records []byte       `json:"records,omitempty"`
 	Error   *admin.Error `json:"error,omitempty"`
 }
@@ -94,10 +100,14 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		err = fatal(admin.CodeStorage, "%s", st.Problem)
 	case st.Route.Local == nil || st.Shard.Archive == nil:
 		err = unavailable("the shard has no available leader or owner")
-	case req.Op == opRead && e.Restore.Pending:
+	case (req.Op == opRead || req.Op == opReadState) && e.Restore.Pending:
 		err = unavailable("the restore of the stream is incomplete")
 	case req.Op == opRead:
 		resp, err = readLog(st.Shard, req.Offset)
+	case req.Op == opReadState:
+		resp, err = readState(ctx, st.Shard, req.Cursor)
+	case req.Op == opImportState:
+		resp, err = importState(ctx, e, st.Shard, req.Records)
 	default:
 		var in stream.Import
 		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark()); err == nil {
@@ -140,7 +150,7 @@ func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64) (stream
 
 func readLog(s *backend.Shard, from uint64) (logResponse, error) {
 	oldest, mark := s.Oldest(), s.Mark()
-	resp := logResponse{Oldest: min(oldest, mark), Next: mark}
+	resp := logResponse{Oldest: min(oldest, mark), Next: mark, State: s.Tables().Revision() > 0}
 	if from = max(from, oldest); from >= mark {
 		return resp, nil
 	}

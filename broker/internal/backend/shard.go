@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardstate"
 )
 
 const subscriberPoll = 5 * time.Millisecond
@@ -21,6 +22,8 @@ type Shard struct {
 	Remote Remote
 	// Archive is nil unless the shard is Durable or Quorum.
 	Archive Archive
+	// Exports holds the snapshots of the shard's state that backups are reading.
+	Exports shardstate.Exports
 	// OpenedAt is the committed mark when the shard was opened.
 	OpenedAt uint64
 	// Skipped, if set, counts the offsets since OpenedAt that hold no record.

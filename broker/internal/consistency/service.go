@@ -18,6 +18,7 @@ import (
 const (
 	methodHistory = "consistency.history"
 	methodDigest  = "consistency.digest"
+	methodState   = "consistency.state"
 	methodDelete  = "consistency.delete"
 )
 
@@ -44,6 +45,7 @@ type Service struct {
 
 	history           method[uint32, []byte]
 	digest            method[digestRequest, replica.Digest]
+	state             method[digestRequest, replica.StateDigest]
 	deleteQuarantined method[struct{}, struct{}]
 }
 
@@ -74,6 +76,12 @@ func New(cfg Config) *Service {
 			return g.Digest(ctx, replica.ShardKey{Incarnation: q.Incarnation, Shard: q.Shard}, q.From, q.To, digestBytes)
 		}
 		return replica.Digest{}, errNotOpen
+	})
+	s.state = register(cfg, methodState, func(_ context.Context, q digestRequest) (replica.StateDigest, error) {
+		if g := cfg.Replica(q.Group); g != nil {
+			return g.StateDigest(replica.ShardKey{Incarnation: q.Incarnation, Shard: q.Shard})
+		}
+		return replica.StateDigest{}, errNotOpen
 	})
 	s.deleteQuarantined = register(cfg, methodDelete, func(context.Context, struct{}) (struct{}, error) {
 		return struct{}{}, cfg.Node.DeleteQuarantined()

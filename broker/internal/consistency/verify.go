@@ -163,6 +163,9 @@ func (v *verification) step(ctx context.Context, r *shardRange) (finished bool) 
 		return true
 	case r.To == 0:
 		r.From, r.To = oldest, end
+		if slices.ContainsFunc(digests, func(d replica.Digest) bool { return d.HasState }) {
+			v.compareState(ctx, name, r.digestRequest)
+		}
 	case oldest > r.From: // retention overtook the comparison
 		r.From = oldest
 	case len(sets) > 1:
@@ -174,6 +177,20 @@ func (v *verification) step(ctx context.Context, r *shardRange) (finished bool) 
 		r.From = digests[0].Next
 	}
 	return r.From >= r.To
+}
+
+func (v *verification) compareState(ctx context.Context, name string, shard digestRequest) {
+	nodes, digests := gather(ctx, v, "state of "+name, v.state, shard)
+	for i := range digests {
+		for k := range i {
+			switch equal, ok := digests[k].Compare(digests[i]); {
+			case !ok:
+				v.result.Skipped = append(v.result.Skipped, fmt.Sprintf("state of %s: %s and %s are too far apart to compare", name, nodes[k], nodes[i]))
+			case !equal:
+				v.result.Differences = append(v.result.Differences, fmt.Sprintf("%s: state differs between %s and %s", name, nodes[k], nodes[i]))
+			}
+		}
+	}
 }
 
 // agreeing formats the sets of nodes that have equal digests.

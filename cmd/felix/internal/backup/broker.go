@@ -24,6 +24,7 @@ const (
 // Broker is the part of the admin API that backups use.
 type Broker interface {
 	admin.Backups
+	admin.StateBackups
 	Entries(ctx context.Context) ([]admin.Stream, error)
 	Readiness(ctx context.Context) (admin.Readiness, error)
 }

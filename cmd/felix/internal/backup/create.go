@@ -132,6 +132,9 @@ func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
 			g.Go(func() error {
 				w := shardCopy{creation: c, ref: admin.ShardRef{Name: s.Spec.Name, Incarnation: s.Incarnation, Shard: uint32(j)}}
 				err := w.run(ctx)
+				if err == nil && w.hasState {
+					err = w.copyState(ctx)
+				}
 				if streamDeleted(err) {
 					deleted.Store(s.Incarnation, true)
 					return nil

@@ -55,8 +55,8 @@ type shardBackup struct {
 	Next   uint64  `json:"next_offset"`
 	Tail   string  `json:"tail,omitempty"` // see tailDigest
 	Chunks []chunk `json:"chunks,omitempty"`
-	// State is shard state that cannot be derived from the records, by kind. No kind is defined
-	// in this version, so such objects are verified and retained but not restored.
+	// State is shard state that cannot be derived from the records, by kind. See stateKind.
+	// Objects of an unknown kind are verified and retained but not restored.
 	State map[string]object `json:"state,omitempty"`
 }
 
@@ -200,6 +200,9 @@ func (m *manifest) summary() Summary {
 			for _, c := range shard.Chunks {
 				sum.Records += c.Records
 				sum.Bytes += c.Bytes
+			}
+			for _, o := range shard.State {
+				sum.Bytes += o.Bytes
 			}
 		}
 	}

@@ -78,6 +78,9 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	result := Restored{Backup: m.ID, Created: m.Created}
 	for i := range plan {
 		w := &restoration{Repository: r, broker: b, stream: streams[i], until: o.Until}
+		if w.stream.Spec.CatalogName().IsCache() { // its changes cannot be undone
+			w.until = time.Time{}
+		}
 		if w.stream.Restore.Pending {
 			if err := w.run(ctx, plan[i].shards); err != nil {
 				return Restored{}, fmt.Errorf("%w; unfinished streams reject clients until you repeat the restore or delete them", err)
@@ -100,6 +103,9 @@ func (w *restoration) run(ctx context.Context, shards []shardBackup) error {
 		g.Go(func() (err error) {
 			ref := admin.ShardRef{Name: name, Incarnation: w.stream.Incarnation, Shard: uint32(i)}
 			finish.NextOffsets[i], err = w.copyShard(shardCtx, ref, &shards[i])
+			if err == nil {
+				err = w.restoreState(shardCtx, ref, &shards[i], finish.NextOffsets[i])
+			}
 			return shardError(name, i, err)
 		})
 	}

@@ -84,7 +84,7 @@ func planRestore(m *manifest, existing []admin.Stream, o *RestoreOptions) ([]str
 	plan := make([]streamRestore, len(m.Streams))
 	for i := range m.Streams {
 		s, p := &m.Streams[i], &plan[i]
-		if slices.ContainsFunc(s.Shards, func(shard shardBackup) bool { return len(shard.State) > 0 }) {
+		if slices.ContainsFunc(s.Shards, func(shard shardBackup) bool { return shard.hasUnknownState() }) {
 			return nil, fmt.Errorf("%w: stream %s has shard state of an unknown kind", ErrNewer, s.Spec.Name)
 		}
 		p.request, p.shards = restoreRequest(m.ID, s, o), s.Shards

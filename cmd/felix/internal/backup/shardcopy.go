@@ -23,10 +23,11 @@ const (
 type shardCopy struct {
 	*creation
 
-	ref    admin.ShardRef
-	result shardBackup
-	open   chunk  // describes buf
-	buf    []byte // the chunk being filled
+	ref      admin.ShardRef
+	result   shardBackup
+	open     chunk  // describes buf
+	buf      []byte // the chunk being filled
+	hasState bool
 }
 
 type page struct {
@@ -39,6 +40,7 @@ func (w *shardCopy) read(ctx context.Context, from uint64) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
+	w.hasState = w.hasState || p.HasState
 	records, err := logpage.Parse(p.Records)
 	return page{oldest: p.OldestOffset, next: p.NextOffset, records: records}, err
 }
@@ -64,7 +66,7 @@ func (w *shardCopy) run(ctx context.Context) error {
 			end = p.next
 		}
 		if w.result.Next < end {
-			// A page can end with a generation-start record, but a committed mark never follows one.
+			// A committed mark never lies inside a record.
 			records := slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })
 			if err := w.add(ctx, records); err != nil {
 				return err
@@ -143,13 +145,21 @@ func (w *shardCopy) flush(ctx context.Context) error {
 	if len(w.buf) == 0 {
 		return nil
 	}
-	w.open.object, w.open.Next = object{SHA256: digest(w.buf), Bytes: int64(len(w.buf))}, w.result.Next
-	if !w.stored.has(w.open.object) {
-		if err := w.Store.Put(ctx, w.open.key(), w.buf); err != nil {
-			return err
-		}
-		w.uploaded.Add(w.open.Bytes)
+	o, err := w.upload(ctx, w.buf)
+	if err != nil {
+		return err
 	}
+	w.open.object, w.open.Next = o, w.result.Next
 	w.result.Chunks, w.buf = append(w.result.Chunks, w.open), w.buf[:0]
 	return nil
+}
+
+// upload stores an object unless the target already has it.
+func (w *shardCopy) upload(ctx context.Context, data []byte) (object, error) {
+	o := object{SHA256: digest(data), Bytes: int64(len(data))}
+	if w.stored.has(o) {
+		return o, nil
+	}
+	w.uploaded.Add(o.Bytes)
+	return o, w.Store.Put(ctx, o.key(), data)
 }

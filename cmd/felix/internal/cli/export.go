@@ -25,6 +25,7 @@ type exportOptions struct {
 	shard       int
 	from        uint64
 	output      choice
+	state       bool
 }
 
 func (a *app) exportCommand() *cobra.Command {
@@ -45,6 +46,8 @@ missing, the command prints the readable records and exits with status 1.`,
 	f.StringVar(&o.incarnation, "incarnation", "", "incarnation to read, if the directory has several")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	f.Uint64Var(&o.from, "from", 0, "first offset to print (default the oldest)")
+	f.BoolVar(&o.state, "state", false, "print the shards' state (commits, groups, cache entries) as JSON lines instead of records")
+	cmd.MarkFlagsMutuallyExclusive("state", "from")
 	o.output.register(cmd, "output", "o", "output format")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if o.name, err = parseQualified(args[0], ""); err != nil {
@@ -73,16 +76,20 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 		errs = append(errs, fmt.Errorf("%s: %w", f.Path, f.Err))
 	}
 	out := bufio.NewWriter(a.env.Stdout)
+	printShard, unit := o.printShard, "record"
+	if o.state {
+		printShard, unit = printState, "key"
+	}
 	for i := range shards {
 		s := &shards[i]
-		n, err := o.printShard(ctx, out, dir, s)
+		n, err := printShard(ctx, out, dir, s)
 		if err := errors.Join(out.Flush(), context.Cause(ctx)); err != nil {
 			return err
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("shard %d: %w", s.Index, err))
 		}
-		fmt.Fprintf(a.env.Stderr, "shard %d: %s\n", s.Index, term.Plural(n, "record"))
+		fmt.Fprintf(a.env.Stderr, "shard %d: %s\n", s.Index, term.Plural(n, unit))
 	}
 	if len(errs) > 0 {
 		return fmt.Errorf("the export may be incomplete: %w", errors.Join(errs...))

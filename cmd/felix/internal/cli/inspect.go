@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/cmd/felix/internal/offline"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/statelog"
 )
 
 func (a *app) inspectCommand() *cobra.Command {
@@ -84,15 +85,20 @@ func (a *app) inspectTree(root string) (logs []inspected, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() && isSegment(e.Name()) }) {
+	isLog := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() && isSegment(e.Name()) })
+	if isLog {
 		report, err := seglog.Inspect(vfs.OS, root)
 		if err != nil {
 			return nil, err
 		}
-		logs = append(logs, inspectedOf(filepath.Clean(root), report))
+		log := inspectedOf(filepath.Clean(root), report)
+		if err := log.addState(statelog.Dir{FS: vfs.OS, Shard: root}.Scan(nil, func([]seglog.Record) error { return nil })); err != nil {
+			return nil, err
+		}
+		logs = append(logs, log)
 	}
 	for _, e := range entries {
-		if e.IsDir() && e.Name() != "lost+found" {
+		if e.IsDir() && e.Name() != "lost+found" && (!isLog || e.Name() != statelog.DirName) {
 			below, err := a.inspectTree(filepath.Join(root, e.Name()))
 			if err != nil {
 				return nil, err
@@ -121,6 +127,8 @@ type inspected struct {
 	Problem      string             `json:"problem,omitempty"`
 	Notes        []string           `json:"notes,omitempty"`
 	Segments     []inspectedSegment `json:"segments"`
+	// StateKeys counts the keys of the shard's state by table.
+	StateKeys map[string]int `json:"state_keys,omitempty"`
 }
 
 type inspectedSegment struct {

@@ -8,6 +8,8 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/cmd/felix/internal/offline"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/statelog"
 )
 
 // verdictIncomplete is the verdict of a log whose files were removed.
@@ -48,7 +50,27 @@ func (a *app) inspectDataDir(root string) ([]inspected, error) {
 			log.Verdict, log.Problem = seglog.VerdictRefused.String(), "the segments belong to another stream, incarnation "+log.Incarnation
 		}
 		log.Incarnation = s.Incarnation
+		if err := log.addState(dir.State(&s)); err != nil {
+			return nil, err
+		}
 		logs = append(logs, log)
 	}
 	return logs, nil
+}
+
+// addState adds the result of reading a shard's state. It returns the errors that are not about the data.
+func (log *inspected) addState(state *shardstate.State, err error) error {
+	if err != nil && !statelog.Lost(err) {
+		return err
+	}
+	if err != nil && verdictStatus[log.Verdict] != exitRefused {
+		log.Verdict, log.Problem = seglog.VerdictRefused.String(), oneLine(err)
+	}
+	log.StateKeys = make(map[string]int)
+	for t := range shardstate.Tables {
+		if n := state.Len(t); n > 0 {
+			log.StateKeys[t.String()] = n
+		}
+	}
+	return nil
 }

@@ -18,6 +18,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/statelog"
 )
 
 // DataDir is a broker's data directory, or a quarantined part of one.
@@ -197,23 +199,61 @@ func (d *DataDir) addShard(path string, state *catalog.State, expected bool) err
 }
 
 // Scan calls visit for every readable record of a shard, including those that are only in the
-// write-ahead log. It then reports any records that are corrupt or missing.
+// write-ahead log or the state log. It then reports any records that are corrupt or missing.
 func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
-	var journal seglog.Journal
-	if d.wal != nil {
-		j, err := d.wal.Journal(fmt.Sprintf("shard/%s/%d", s.Incarnation, s.Index))
-		if err != nil {
-			return err
-		}
-		journal = j
+	var next uint64
+	track := func(r seglog.Record) error {
+		next = r.Next()
+		return visit(r)
 	}
-	switch report, err := seglog.Scan(vfs.OS, s.Dir, journal, visit); {
-	case s.Loss != nil && (err == nil || errors.Is(err, fs.ErrNotExist)):
-		return s.Loss
-	case err != nil:
+	end, err := d.scanLog(s, track)
+	if err != nil {
 		return err
-	case report.Verdict == seglog.VerdictRefused:
-		return errors.New(report.Problem.String())
 	}
-	return nil
+	next = max(next, end)
+	_, err = d.scanState(s, func(records []seglog.Record) error {
+		records, err := seglog.RecordsFrom(records, next)
+		for i := 0; err == nil && i < len(records); i++ {
+			err = track(records[i])
+		}
+		return err
+	})
+	return err
+}
+
+// State returns a shard's state, or nil if it has none. For a Quorum shard it returns the last snapshot.
+func (d *DataDir) State(s *Shard) (*shardstate.State, error) {
+	return d.scanState(s, func([]seglog.Record) error { return nil })
+}
+
+func (d *DataDir) scanState(s *Shard, redo func([]seglog.Record) error) (*shardstate.State, error) {
+	journal, err := d.journal(s, "/"+statelog.DirName)
+	if err != nil {
+		return nil, err
+	}
+	return statelog.Dir{FS: vfs.OS, Shard: s.Dir}.Scan(journal, redo)
+}
+
+// journal returns nil if the write-ahead log is unreadable.
+func (d *DataDir) journal(s *Shard, suffix string) (j seglog.Journal, err error) {
+	if d.wal != nil {
+		j, err = d.wal.Journal(fmt.Sprintf("shard/%s/%d%s", s.Incarnation, s.Index, suffix))
+	}
+	return j, err
+}
+
+// scanLog returns the end of the segments.
+func (d *DataDir) scanLog(s *Shard, visit func(seglog.Record) error) (uint64, error) {
+	journal, err := d.journal(s, "")
+	if err != nil {
+		return 0, err
+	}
+	report, err := seglog.Scan(vfs.OS, s.Dir, journal, visit)
+	switch {
+	case s.Loss != nil && (err == nil || errors.Is(err, fs.ErrNotExist)):
+		err = s.Loss
+	case err == nil && report.Verdict == seglog.VerdictRefused:
+		err = errors.New(report.Problem.String())
+	}
+	return report.Next, err
 }

@@ -11,7 +11,10 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/statelog"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -62,4 +65,35 @@ func contents(t *testing.T, dir string) map[string]string {
 		return err
 	}))
 	return files
+}
+
+func TestScanReadsRecordsThatOnlyTheStateLogHas(t *testing.T) {
+	live, crashed, shard := t.TempDir(), t.TempDir(), "streams/a/b/c/"+strings.Repeat("0", 32)+"/0"
+	open := func(cfg seglog.Config, _ bool) (*seglog.Log, error) {
+		l, _, err := seglog.Open(cfg)
+		return l, err
+	}
+	records, err := open(seglog.Config{Dir: filepath.Join(live, shard)}, false)
+	testkit.Must(t, err)
+	l, _, err := statelog.Open(statelog.Config{Dir: statelog.Dir{FS: vfs.OS, Shard: filepath.Join(live, shard)}, Records: records, Open: open})
+	testkit.Must(t, err)
+	for offset := range uint64(2) {
+		changes := []shardstate.Change{{Key: "k", Entry: shardstate.Entry{Version: offset}}}
+		testkit.Must(t, l.Commit(nil, changes, []seglog.Record{{Kind: seglog.KindGenerationStart, Base: offset, Count: 1}}, offset))
+	}
+	testkit.Must(t, errors.Join(os.CopyFS(crashed, os.DirFS(live)), l.Close(), records.Close()))
+	testkit.Must(t, os.Truncate(filepath.Join(crashed, shard, "00000000000000000000.log"), 64+44))
+
+	d, err := Open(crashed)
+	testkit.Must(t, err)
+	defer d.Close()
+	var offsets []uint64
+	testkit.Must(t, d.Scan(&d.Shards[0], func(r seglog.Record) error {
+		offsets = append(offsets, r.Base)
+		return nil
+	}))
+	state, err := d.State(&d.Shards[0])
+	if e, _ := state.Get(shardstate.TableShard, "k"); err != nil || e.Version != 1 || !slices.Equal(offsets, []uint64{0, 1}) {
+		t.Errorf("offsets %v, version %d: %v", offsets, e.Version, err)
+	}
 }

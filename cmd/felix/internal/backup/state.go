@@ -1,0 +1,112 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// stateHeader starts an object that holds a page of shard state.
+const stateHeader = "FELIXBST\x00\x01"
+
+// stateKind is the key of a page in shardBackup.State.
+func stateKind(page int) string { return "tables/" + strconv.Itoa(page) }
+
+// hasUnknownState reports whether State contains anything but consecutive pages.
+func (s *shardBackup) hasUnknownState() bool {
+	for i := range len(s.State) {
+		if _, ok := s.State[stateKind(i)]; !ok {
+			return true
+		}
+	}
+	return false
+}
+
+// copyState stores a snapshot of the shard's state, and the records up to that snapshot.
+func (w *shardCopy) copyState(ctx context.Context) error {
+	pages, end, err := w.uploadState(ctx)
+	for restarts := 0; restarts < maxRestarts; restarts++ {
+		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeConflict {
+			break
+		}
+		pages, end, err = w.uploadState(ctx) // the snapshot was lost with its leader
+	}
+	if err != nil {
+		return err
+	}
+	if end < w.result.Next {
+		return fmt.Errorf("the log changed during the backup and now ends at offset %d", end)
+	}
+	for w.result.Next < end {
+		p, err := w.read(ctx, w.result.Next)
+		if err != nil {
+			return err
+		}
+		if first := min(p.oldest, end); first > w.result.Next { // the records copied so far have expired
+			w.result, w.buf = shardBackup{First: first, Next: first}, w.buf[:0]
+		} else if err := w.add(ctx, slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })); err != nil {
+			return err
+		}
+	}
+	w.result.State = pages
+	return w.flush(ctx)
+}
+
+func (w *shardCopy) uploadState(ctx context.Context) (pages map[string]object, end uint64, _ error) {
+	pages = make(map[string]object)
+	for cursor := ""; ; {
+		p, err := retry(ctx, func(ctx context.Context) (admin.StatePage, error) { return w.broker.ReadState(ctx, w.ref, cursor) })
+		if err != nil {
+			return nil, 0, err
+		}
+		o, err := w.upload(ctx, append([]byte(stateHeader), p.Entries...))
+		pages[stateKind(len(pages))] = o
+		if cursor = p.Cursor; err != nil || cursor == "" {
+			return pages, p.NextOffset, err
+		}
+	}
+}
+
+func (r *Repository) readState(ctx context.Context, o object) ([]shardstate.Change, error) {
+	data, err := r.readObject(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	page, ok := bytes.CutPrefix(data, []byte(stateHeader))
+	entries, err := shardstate.ParseChanges(page)
+	if !ok || err != nil {
+		return nil, fmt.Errorf("%w: %s is not a page of shard state", ErrCorrupt, o.key())
+	}
+	return entries, nil
+}
+
+// restoreState imports the state of a shard whose restored records end at next.
+func (w *restoration) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
+	if len(shard.State) == 0 || next > shard.Next { // an earlier run has finished the shard
+		return nil
+	}
+	batch := new(shardstate.State).Begin()
+	for i := range len(shard.State) {
+		entries, err := w.readState(ctx, shard.State[stateKind(i)])
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			batch.Load(e)
+		}
+	}
+	state, err := w.rewind(ctx, batch.Finish(), shard, next)
+	for cursor, more := "", true; more && err == nil; more = cursor != "" {
+		var page []byte
+		page, cursor = state.Page(nil, cursor)
+		_, err = retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return w.broker.ImportState(ctx, ref, page) })
+	}
+	return err
+}

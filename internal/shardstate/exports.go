@@ -1,0 +1,82 @@
+package shardstate
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxExports limits retained snapshots, each of which can keep a whole earlier state in memory.
+	maxExports = 2
+	exportIdle = 2 * time.Minute
+)
+
+// ErrCursor reports a cursor whose snapshot is no longer retained.
+var ErrCursor = errors.New("the snapshot of the shard's state has expired; read it again from the start")
+
+// Exports serves consistent snapshots of one store in pages. The zero value is ready for use.
+type Exports struct {
+	mu   sync.Mutex
+	open []*export // oldest first
+}
+
+type export struct {
+	view  View
+	pages map[string]string // from a cursor to its position in the view
+	timer *time.Timer
+}
+
+// ExportPage is a page of encoded changes. Next is that of the View, and Cursor is empty on the last page.
+type ExportPage struct {
+	Entries []byte
+	Next    uint64
+	Cursor  string
+}
+
+// Read returns the page at cursor, or the first page of a new snapshot. The newest read of a
+// snapshot can be repeated, unless it returned the last page.
+func (x *Exports) Read(ctx context.Context, store Store, cursor string) (ExportPage, error) {
+	view, err := store.ReadState(ctx)
+	if err != nil {
+		return ExportPage{}, err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	e := &export{view: view}
+	if cursor != "" {
+		i := slices.IndexFunc(x.open, func(e *export) bool { return e.pages[cursor] != "" })
+		if i < 0 {
+			return ExportPage{}, ErrCursor
+		}
+		e = x.open[i]
+		x.release(e)
+	}
+	entries, position := e.view.Page(nil, e.pages[cursor])
+	page := ExportPage{Entries: entries, Next: e.view.Next}
+	if position != "" {
+		page.Cursor = rand.Text()
+		x.retain(&export{view: e.view, pages: map[string]string{cursor: e.pages[cursor], page.Cursor: position}})
+	}
+	return page, nil
+}
+
+func (x *Exports) retain(e *export) {
+	if len(x.open) == maxExports {
+		x.release(x.open[0])
+	}
+	x.open = append(x.open, e)
+	e.timer = time.AfterFunc(exportIdle, func() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.release(e)
+	})
+}
+
+func (x *Exports) release(e *export) {
+	e.timer.Stop()
+	x.open = slices.DeleteFunc(x.open, func(other *export) bool { return other == e })
+}
