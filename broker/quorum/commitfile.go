@@ -16,7 +16,8 @@ const (
 	commitName  = "commit"
 	commitMagic = "FLXQCM01"
 	// These intervals limit how far the file lags after a process crash and a power failure.
-	commitWriteEvery = 10 * time.Millisecond
+	// The write delays the apply path, so it must be rare.
+	commitWriteEvery = 100 * time.Millisecond
 	commitSyncEvery  = 5 * time.Second
 )
 
