@@ -11,7 +11,8 @@ import (
 // Conn is a UDP socket for quic-go. See the package comment for what may be
 // called from where.
 type Conn struct {
-	c *net.UDPConn
+	c   *net.UDPConn
+	raw syscall.RawConn
 
 	batch *ipv4.PacketConn // reads without GRO
 	gro   *receiver        // nil: GRO is off
@@ -40,7 +41,7 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	if err != nil {
 		return nil, Report{}, err
 	}
-	conn := &Conn{c: c, batch: ipv4.NewPacketConn(c)}
+	conn := &Conn{c: c, raw: rc, batch: ipv4.NewPacketConn(c)}
 	conn.writeMsg = conn.writeMsgUDP
 	if o.LargeHandshakes {
 		conn.large, conn.scatter = &handshakeBuffers{}, &scatterReader{}
@@ -50,7 +51,7 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	report.GSO = gsoEnabled(rc)
 	if o.GRO && enableGRO(rc) {
 		report.GRO = true
-		conn.gro = newReceiver(c)
+		conn.gro = newReceiver(rc)
 	}
 	return conn, report, nil
 }
@@ -108,6 +109,9 @@ func (c *Conn) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err e
 // writeMsgUDP goes through netip: with a UDPAddr each send would allocate.
 func (c *Conn) writeMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error) {
 	if ap := addr.AddrPort(); ap.Addr().IsValid() {
+		if trySend(c.raw, b, oob, ap) {
+			return len(b), len(oob), nil
+		}
 		return c.c.WriteMsgUDPAddrPort(b, oob, ap)
 	}
 	return c.c.WriteMsgUDP(b, oob, addr) // no IP: this host

@@ -4,6 +4,7 @@ package udp
 
 import (
 	"net"
+	"net/netip"
 	"syscall"
 
 	"golang.org/x/net/ipv4"
@@ -12,7 +13,9 @@ import (
 // receiver does not exist where the kernel has no UDP_GRO.
 type receiver struct{}
 
-func newReceiver(*net.UDPConn) *receiver { return nil }
+func trySend(syscall.RawConn, []byte, []byte, netip.AddrPort) bool { return false }
+
+func newReceiver(syscall.RawConn) *receiver { return nil }
 
 func (*receiver) readBatch([]ipv4.Message, *handshakeBuffers) (int, error) { return 0, net.ErrClosed }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"net"
 	"net/netip"
+	"syscall"
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
@@ -88,15 +89,16 @@ func wholeMessages(dst, oob []byte) int {
 
 // receiver reads trains from a socket with UDP_GRO.
 type receiver struct {
-	c    *net.UDPConn
-	buf  []byte
-	oob  []byte
-	t    train
-	from netip.AddrPort // of t.addr, which is used again while it is the same
+	socket syscall.RawConn
+	call   *datagram
+	buf    []byte
+	oob    []byte
+	t      train
+	from   netip.AddrPort // of t.addr, which is used again while it is the same
 }
 
-func newReceiver(c *net.UDPConn) *receiver {
-	return &receiver{c: c, buf: make([]byte, maxTrain), oob: make([]byte, oobSpace)}
+func newReceiver(socket syscall.RawConn) *receiver {
+	return &receiver{socket: socket, call: newDatagram(), buf: make([]byte, maxTrain), oob: make([]byte, oobSpace)}
 }
 
 // readBatch delivers from the train at hand, or waits for the next one. It
@@ -106,7 +108,7 @@ func (r *receiver) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, e
 		return 0, nil
 	}
 	if r.t.done() {
-		n, oobn, _, from, err := r.c.ReadMsgUDPAddrPort(r.buf, r.oob)
+		n, oobn, from, err := r.call.receive(r.socket, r.buf, r.oob)
 		if err != nil {
 			return 0, err
 		}

@@ -2,6 +2,7 @@ package tcpmux
 
 import (
 	"errors"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,7 @@ var errBacklog = errors.New("the peer does not read control frames")
 type socket struct {
 	net.Conn
 	direct  directWriter
+	reader  io.Reader
 	drained signal // notified when congested becomes false
 	opened  time.Time
 
@@ -39,7 +41,7 @@ type socket struct {
 }
 
 func newSocket(conn net.Conn) *socket {
-	s := &socket{Conn: conn, drained: newSignal(), opened: time.Now()}
+	s := &socket{Conn: conn, reader: readerOf(conn), drained: newSignal(), opened: time.Now()}
 	s.direct.init(conn)
 	return s
 }
@@ -51,7 +53,7 @@ func (s *socket) since(event *atomic.Int64) time.Duration {
 }
 
 func (s *socket) Read(p []byte) (int, error) {
-	n, err := s.Conn.Read(p)
+	n, err := s.reader.Read(p)
 	if n > 0 {
 		s.reads.Add(1)
 		s.lastRead.Store(int64(s.age()))

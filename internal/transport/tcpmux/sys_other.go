@@ -3,6 +3,7 @@
 package tcpmux
 
 import (
+	"io"
 	"math"
 	"net"
 )
@@ -12,6 +13,8 @@ type directWriter struct{}
 
 func (*directWriter) init(net.Conn)    {}
 func (*directWriter) write([]byte) int { return 0 }
+
+func readerOf(conn net.Conn) io.Reader { return conn }
 
 // OpenFileLimit returns math.MaxInt32, because the limit is unknown on this platform.
 func OpenFileLimit() int { return math.MaxInt32 }

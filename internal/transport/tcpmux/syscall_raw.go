@@ -1,0 +1,22 @@
+//go:build linux && !race
+
+package tcpmux
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+func sysRead(fd uintptr, p []byte) (int, error)  { return rawCall(unix.SYS_READ, fd, p) }
+func sysWrite(fd uintptr, p []byte) (int, error) { return rawCall(unix.SYS_WRITE, fd, p) }
+
+// rawCall bypasses the scheduler, which is safe on a non-blocking socket. An ordinary system call wakes the scheduler's
+// monitor thread, which then hands the processor to another thread during a long write.
+func rawCall(trap, fd uintptr, p []byte) (int, error) {
+	n, _, errno := unix.RawSyscall(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), nil
+}
