@@ -1,6 +1,7 @@
 package controllers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ func (c Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Setup registers both controllers with the manager, which must have been made with Scheme and ManagerCache.
+// Setup registers the controllers with the manager, which must have been made with Scheme and ManagerCache.
 func Setup(mgr ctrl.Manager, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("set up controllers: %w", err)
@@ -105,17 +106,18 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 	if err := broker.SetupWithManager(mgr, secrets); err != nil {
 		return fmt.Errorf("controllers: register FelixBroker controller: %w", err)
 	}
-	stream, err := felixstream.New(felixstream.Config{
+	streams := felixstream.Config{
 		Client: mgr.GetClient(), Secrets: secrets, Dialer: cfg.Dialer, Recorder: mgr.GetEventRecorder("felix-operator"),
 		Clock: cfg.Clock, PollInterval: cfg.StreamPollInterval, Workers: cfg.Workers,
-	})
+	}
+	stream, err := felixstream.New(streams)
 	if err != nil {
 		return err
 	}
 	if err := stream.SetupWithManager(mgr, secrets); err != nil {
 		return fmt.Errorf("controllers: register FelixStream controller: %w", err)
 	}
-	return nil
+	return felixstream.SetupCaches(mgr, streams, cmp.Or(cfg.Namespaces...))
 }
 
 // secretsFor gives the manager a cache of the Secrets that people let FelixStreams use.

@@ -12,7 +12,7 @@ import (
 
 // TestFieldDescriptions verifies that `kubectl explain` describes every field, with its default and enum values.
 func TestFieldDescriptions(t *testing.T) {
-	for _, plural := range []string{"felixbrokers", "felixstreams"} {
+	for _, plural := range []string{"felixbrokers", "felixstreams", "felixcaches"} {
 		root := crdtest.Load(t, plural).Structural
 		for _, name := range []string{"spec", "status"} {
 			checkDescription(t, plural+"."+name, root.Properties[name])

@@ -18,13 +18,14 @@ var GroupVersion = schema.GroupVersion{Group: "felix.dev", Version: "v1alpha1"}
 const (
 	BrokerKind = "FelixBroker"
 	StreamKind = "FelixStream"
+	CacheKind  = "FelixCache"
 )
 
 var builder = runtime.NewSchemeBuilder(func(scheme *runtime.Scheme) error {
-	scheme.AddKnownTypes(GroupVersion, &FelixBroker{}, &FelixBrokerList{}, &FelixStream{}, &FelixStreamList{})
+	scheme.AddKnownTypes(GroupVersion, &FelixBroker{}, &FelixBrokerList{}, &FelixStream{}, &FelixStreamList{}, &FelixCache{}, &FelixCacheList{})
 	metav1.AddToGroupVersion(scheme, GroupVersion)
 	return nil
 })
 
-// AddToScheme registers FelixBroker, FelixStream and their list types with scheme.
+// AddToScheme registers FelixBroker, FelixStream, FelixCache and their list types with scheme.
 func AddToScheme(scheme *runtime.Scheme) error { return builder.AddToScheme(scheme) }

@@ -43,6 +43,12 @@ retention: {maxBytes: 1Gi, maxAge: 24h}
 replayRingMaxBytes: 1Mi
 subscriberQueue: {capacity: 10, maxBytes: 1Mi}
 `, func() any { return new(v1alpha1.FelixStream) }},
+		{"FelixCache", "felixcaches", `
+brokerRef: {name: felix}
+shards: 1
+maxBytes: 1Mi
+historyBytes: 1Mi
+`, func() any { return new(v1alpha1.FelixCache) }},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
 			a := crdtest.Load(t, kind.plural)

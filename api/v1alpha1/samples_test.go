@@ -12,7 +12,7 @@ import (
 
 // TestSamples: what people begin with is admitted.
 func TestSamples(t *testing.T) {
-	kinds := map[any]*crdtest.Admission{v1alpha1.BrokerKind: crdtest.Load(t, "felixbrokers"), v1alpha1.StreamKind: crdtest.Load(t, "felixstreams")}
+	kinds := map[any]*crdtest.Admission{v1alpha1.BrokerKind: crdtest.Load(t, "felixbrokers"), v1alpha1.StreamKind: crdtest.Load(t, "felixstreams"), v1alpha1.CacheKind: crdtest.Load(t, "felixcaches")}
 	files, err := filepath.Glob("../../config/samples/felix*.yaml")
 	if err != nil || len(files) < 2 {
 		t.Fatalf("%d samples, %v", len(files), err)

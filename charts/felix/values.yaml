@@ -116,9 +116,11 @@ namespace: ""
 brokers: {}
 # FelixStreams to apply, as NAME: {spec, annotations}.
 streams: {}
+# FelixCaches to apply, as NAME: {spec, annotations}.
+caches: {}
 # Stream permissions. Each entry creates a Role and RoleBinding that grant verbs (publish, subscribe, manage) to
-# serviceAccount. Optional keys are streams (defaults to all), namespace (of the ServiceAccount) and name (of the
-# Role).
+# serviceAccount. Optional keys are caches, streams (defaults to all unless caches is set), namespace (of the
+# ServiceAccount) and name (of the Role).
 access: []
 
 test:

@@ -1,4 +1,4 @@
-// Command felix-operator runs the FelixBroker and FelixStream controllers against a Kubernetes API server.
+// Command felix-operator runs the FelixBroker, FelixStream and FelixCache controllers against a Kubernetes API server.
 //
 // This package contains only the process wiring: flags, logging, leader election, metrics, probes and the RBAC markers
 // from which config/rbac is generated. The reconciliation logic is in package controllers. The apply subcommand lets

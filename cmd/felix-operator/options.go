@@ -57,7 +57,7 @@ func (o *options) flags() *pflag.FlagSet {
 
 // usage is what --help prints.
 func usage() string {
-	return "Usage: felix-operator [flags]\n       felix-operator apply [flags] FILE...\n\nRun the FelixBroker and FelixStream controllers, using KUBECONFIG or the in-cluster configuration.\n\nFlags:\n" +
+	return "Usage: felix-operator [flags]\n       felix-operator apply [flags] FILE...\n\nRun the FelixBroker, FelixStream and FelixCache controllers, using KUBECONFIG or the in-cluster configuration.\n\nFlags:\n" +
 		new(options).flags().FlagUsages()
 }
 

@@ -8,9 +8,9 @@ package main
 //
 // Its own kinds: the finalizer is a patch of the object; objects that belong to one block its deletion.
 //
-// +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers;felixstreams,verbs=get;list;watch;patch
-// +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/status;felixstreams/status,verbs=patch
-// +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/finalizers;felixstreams/finalizers,verbs=update
+// +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers;felixstreams;felixcaches,verbs=get;list;watch;patch
+// +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/status;felixstreams/status;felixcaches/status,verbs=patch
+// +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/finalizers;felixstreams/finalizers;felixcaches/finalizers,verbs=update
 //
 // What it makes for a FelixBroker, by server-side apply (create and patch). What it never takes away itself goes with
 // its owner. The last two kinds may not be there, so they are not watched.
@@ -46,7 +46,7 @@ package main
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups=storage.k8s.io,resources=storageclasses,verbs=get
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups="",resources=namespaces;persistentvolumes,verbs=get
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups="",resources=nodes,verbs=list
-// +kubebuilder:rbac:roleName=felix-operator-cluster,groups=felix.dev,resources=felixbrokers;felixstreams,verbs=patch
+// +kubebuilder:rbac:roleName=felix-operator-cluster,groups=felix.dev,resources=felixbrokers;felixstreams;felixcaches,verbs=patch
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups=rbac.authorization.k8s.io,resources=clusterrolebindings,verbs=get;create;patch;delete
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups=rbac.authorization.k8s.io,resources=clusterroles,resourceNames=felix-broker,verbs=bind
 

@@ -3,4 +3,5 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - bases/felix.dev_felixbrokers.yaml
+  - bases/felix.dev_felixcaches.yaml
   - bases/felix.dev_felixstreams.yaml

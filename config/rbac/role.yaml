@@ -121,6 +121,7 @@ rules:
   - felix.dev
   resources:
   - felixbrokers
+  - felixcaches
   - felixstreams
   verbs:
   - get
@@ -131,6 +132,7 @@ rules:
   - felix.dev
   resources:
   - felixbrokers/finalizers
+  - felixcaches/finalizers
   - felixstreams/finalizers
   verbs:
   - update
@@ -138,6 +140,7 @@ rules:
   - felix.dev
   resources:
   - felixbrokers/status
+  - felixcaches/status
   - felixstreams/status
   verbs:
   - patch
@@ -196,6 +199,7 @@ rules:
   - felix.dev
   resources:
   - felixbrokers
+  - felixcaches
   - felixstreams
   verbs:
   - patch

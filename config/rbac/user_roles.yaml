@@ -1,4 +1,4 @@
-# These roles add FelixBroker and FelixStream permissions to the built-in view, edit and admin roles.
+# These roles add FelixBroker, FelixStream and FelixCache permissions to the built-in view, edit and admin roles.
 # Grant applications the publish and subscribe verbs separately, as in config/samples/access.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -8,7 +8,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixbrokers, felixbrokers/status, felixstreams, felixstreams/status]
+    resources: [felixbrokers, felixbrokers/status, felixstreams, felixstreams/status, felixcaches, felixcaches/status]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -20,7 +20,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixbrokers, felixstreams]
+    resources: [felixbrokers, felixstreams, felixcaches]
     verbs: [create, update, patch, delete]
   - apiGroups: [felix.dev]
     resources: [felixbrokers/scale]
@@ -35,7 +35,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixstreams]
+    resources: [felixstreams, felixcaches]
     verbs: [publish, subscribe, manage]
   - apiGroups: [felix.dev]
     resources: [felixbrokers]

@@ -1,4 +1,4 @@
-# Allows the relays in felixbroker-relays.yaml to publish and subscribe to every stream in the namespace.
+# Allows the relays in felixbroker-relays.yaml to publish and subscribe to every stream and cache in the namespace.
 # The operator does not grant this automatically. Relays also authorize each client individually.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -6,7 +6,7 @@ metadata:
   name: edge-relays
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixstreams]
+    resources: [felixstreams, felixcaches]
     verbs: [publish, subscribe]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

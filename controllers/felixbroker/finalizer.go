@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -49,8 +50,15 @@ func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (prote
 		if err != nil {
 			return "", err
 		}
+		kind := v1alpha1.StreamKind
+		if len(streams) == 0 {
+			kind = v1alpha1.CacheKind
+			if streams, err = r.cachesOf(ctx, b); err != nil {
+				return "", err
+			}
+		}
 		if len(streams) > 0 {
-			return inUse(streams), r.inBackground(ctx, b)
+			return inUse(kind, streams), r.inBackground(ctx, b)
 		}
 	}
 	if !going {
@@ -127,13 +135,29 @@ func (r *Reconciler) streamsOf(ctx context.Context, b *v1alpha1.FelixBroker) ([]
 	return nil, nil
 }
 
-func inUse(streams []string) string {
+// cachesOf returns the FelixCaches that reference a FelixBroker. After an upgrade, their CRD or the
+// permission to list them may be missing, in which case the operator manages none.
+func (r *Reconciler) cachesOf(ctx context.Context, b *v1alpha1.FelixBroker) (names []string, _ error) {
+	var all v1alpha1.FelixCacheList
+	err := r.cfg.Live.List(ctx, &all, client.InNamespace(b.Namespace))
+	if client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) && !apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("list FelixCaches: %w", err)
+	}
+	for i := range all.Items {
+		if all.Items[i].Spec.BrokerRef.Name == b.Name {
+			names = append(names, all.Items[i].Name)
+		}
+	}
+	return names, nil
+}
+
+func inUse(kind string, streams []string) string {
 	const shown = 3
 	names := strings.Join(streams[:min(shown, len(streams))], ", ")
 	if more := len(streams) - shown; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	return "deletion is blocked by FelixStreams that reference this FelixBroker (" + names + "); delete them first, or set spec.deletionPolicy to Delete"
+	return "deletion is blocked by " + kind + "s that reference this FelixBroker (" + names + "); delete them first, or set spec.deletionPolicy to Delete"
 }
 
 // deleteClaims is for storage.whenDeleted: Delete. Each goes when the pod that has it is gone.

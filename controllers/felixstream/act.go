@@ -91,7 +91,7 @@ func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {
 	if n.warning {
 		kind = corev1.EventTypeWarning
 	}
-	r.cfg.Recorder.Eventf(s, nil, kind, n.reason, n.action, "%s", n.text)
+	r.cfg.Recorder.Eventf(r.kind.object(s), nil, kind, r.kind.reword(n.reason), n.action, "%s", r.kind.reword(n.text))
 }
 
 // finalize has the finalizer be on the object, or not.
@@ -102,16 +102,17 @@ func (r *Reconciler) finalize(ctx context.Context, s *v1alpha1.FelixStream, want
 	if wanted && s.DeletionTimestamp != nil {
 		return nil // the API server takes none any more
 	}
-	before := s.DeepCopy()
+	before, after := r.kind.object(s), r.kind.object(s)
 	if wanted {
-		controllerutil.AddFinalizer(s, Finalizer)
+		controllerutil.AddFinalizer(after, Finalizer)
 	} else {
-		controllerutil.RemoveFinalizer(s, Finalizer)
+		controllerutil.RemoveFinalizer(after, Finalizer)
 	}
 	// Finalizers are one list for all who have some: it is only replaced if it is the one that was seen.
 	patch := client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})
-	if err := r.cfg.Client.Patch(ctx, s, patch, client.FieldOwner(fieldManager)); err != nil {
+	if err := r.cfg.Client.Patch(ctx, after, patch, client.FieldOwner(fieldManager)); err != nil {
 		return fmt.Errorf("felixstream: update finalizers of %s: %w", s.Name, err)
 	}
+	*s = *viewOf(after)
 	return nil
 }

@@ -82,9 +82,10 @@ func orDefault(d *time.Duration, value time.Duration) {
 	}
 }
 
-// Reconciler looks after FelixStreams.
+// Reconciler manages FelixStreams or, for SetupCaches, FelixCaches.
 type Reconciler struct {
 	cfg     Config
+	kind    resourceKind
 	polls   *polls
 	numbers *numbers
 }
@@ -95,5 +96,5 @@ func New(cfg Config) (*Reconciler, error) {
 		return nil, fmt.Errorf("felixstream: %w", err)
 	}
 	cfg = cfg.withDefaults()
-	return &Reconciler{cfg: cfg, polls: newPolls(cfg.Clock), numbers: newNumbers()}, nil
+	return &Reconciler{cfg: cfg, kind: streamKind{}, polls: newPolls(cfg.Clock), numbers: newNumbers()}, nil
 }

@@ -7,7 +7,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
@@ -31,14 +30,13 @@ func (r *Reconciler) read(ctx context.Context, s *v1alpha1.FelixStream) (*situat
 	if out.database, err = r.readDatabase(ctx, s, out.broker); err != nil {
 		return nil, err
 	}
-	var list v1alpha1.FelixStreamList
-	err = r.cfg.Client.List(ctx, &list, client.InNamespace(s.Namespace), client.MatchingFields{indexName: nameKey(s)})
+	named, err := r.listViews(ctx, s.Namespace, indexName, nameKey(s))
 	if err != nil {
 		return nil, fmt.Errorf("felixstream: list streams named %s: %w", s.WireName(), err)
 	}
-	for i := range list.Items {
-		if list.Items[i].UID != s.UID {
-			out.rivals = append(out.rivals, list.Items[i])
+	for i := range named {
+		if named[i].UID != s.UID {
+			out.rivals = append(out.rivals, named[i])
 		}
 	}
 	// The others count until they are gone: as long as one may still delete the stream, nobody else has it.

@@ -20,14 +20,15 @@ var _ reconcile.Reconciler = (*Reconciler)(nil)
 
 // Reconcile looks at one FelixStream. Errors are the API server's; what the brokers do not do is in the status.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	stream := &v1alpha1.FelixStream{}
-	if err := r.cfg.Client.Get(ctx, req.NamespacedName, stream); err != nil {
+	object := r.kind.newObject()
+	if err := r.cfg.Client.Get(ctx, req.NamespacedName, object); err != nil {
 		if apierrors.IsNotFound(err) {
 			r.numbers.forget(req.NamespacedName)
 			return ctrl.Result{}, nil
 		}
 		return ctrl.Result{}, fmt.Errorf("felixstream: read %s: %w", req.NamespacedName, err)
 	}
+	stream := viewOf(object)
 	s, err := r.read(ctx, stream)
 	if err != nil {
 		return ctrl.Result{}, err
@@ -56,6 +57,9 @@ func (r *Reconciler) reach(ctx context.Context, s *situation) fleet.Cluster {
 		return nil
 	}
 	cluster, err := r.dial(ctx, s.broker)
+	if err == nil && wireName(s.stream).IsCache() {
+		cluster, err = fleet.CacheEntries(cluster)
+	}
 	if err != nil {
 		ctrl.LoggerFrom(ctx).V(1).Info("cannot create admin API client", "broker", s.broker.Name, "error", err.Error())
 		s.silent = unavailable(s.broker, err)

@@ -46,6 +46,12 @@ func observation(s *situation, d decision) status.StreamObservation {
 // report writes the status if it says something new. It tells whether everything is as it is to be.
 func (r *Reconciler) report(ctx context.Context, s *situation, d decision) (settled bool, err error) {
 	next := status.Stream(s.stream, observation(s, d))
+	if name := wireName(s.stream); name.IsCache() {
+		next.WireName = name.CacheName().String()
+	}
+	for i := range next.Conditions {
+		next.Conditions[i].Message = r.kind.reword(next.Conditions[i].Message)
+	}
 	settled = isSettled(next.Conditions)
 	old := &s.stream.Status
 	if status.SameStream(old, &next) {
@@ -54,9 +60,9 @@ func (r *Reconciler) report(ctx context.Context, s *situation, d decision) (sett
 	if status.SameButNumbers(old, &next) && !r.numbers.due(client.ObjectKeyFromObject(s.stream), s.now, r.cfg.NumbersInterval) {
 		return settled, nil
 	}
-	before := s.stream.DeepCopy()
+	before := r.kind.object(s.stream)
 	s.stream.Status = next
-	err = r.cfg.Client.Status().Patch(ctx, s.stream, client.MergeFrom(before), client.FieldOwner(fieldManager))
+	err = r.cfg.Client.Status().Patch(ctx, r.kind.object(s.stream), client.MergeFrom(before), client.FieldOwner(fieldManager))
 	if client.IgnoreNotFound(err) != nil {
 		return settled, fmt.Errorf("felixstream: write the status of %s: %w", s.stream.Name, err)
 	}

@@ -32,6 +32,10 @@ func wanted(s *v1alpha1.FelixStream) admin.StreamSpec {
 	spec := admin.StreamSpec{
 		Name: wireName(s), Owner: ownerOf(s), Shards: uint32(max(s.Spec.Shards, 1)), Durability: string(durability(s)),
 	}
+	if spec.IsCache() {
+		spec.Cache = cacheLimits(s)
+		return spec
+	}
 	if p := s.Spec.Postgres; p != nil {
 		spec.Database = admin.Database{DSNFile: desired.DSNName(s), Stream: cmp.Or(p.Stream, spec.Stream)}
 	}
@@ -78,7 +82,11 @@ func difference(want, have admin.StreamSpec) (change admin.StreamChange, words [
 	note := func(what string, want, have any) {
 		words = append(words, fmt.Sprintf("%s %v instead of %v", what, have, want))
 	}
-	if want.Shards > have.Shards {
+	if want.Cache != have.Cache {
+		change.Cache = new(want.Cache)
+		note("maxBytes and historyBytes", want.Cache, have.Cache)
+	}
+	if want.Shards > have.Shards && !want.IsCache() {
 		change.Shards = new(want.Shards)
 		note("shards", want.Shards, have.Shards)
 	}
@@ -107,6 +115,9 @@ func impossible(want, have admin.StreamSpec) string {
 		words = append(words, fmt.Sprintf("database stream %s (connection string file %s) instead of %s (%s)",
 			have.Database.Stream, have.Database.DSNFile, want.Database.Stream, want.Database.DSNFile))
 	}
+	if want.Shards > have.Shards && want.IsCache() {
+		words = append(words, fmt.Sprintf("%d shards instead of %d (the shard count cannot change)", have.Shards, want.Shards))
+	}
 	if want.Shards < have.Shards {
 		words = append(words, fmt.Sprintf("%d shards instead of %d (the shard count cannot be reduced)", have.Shards, want.Shards))
 	}
@@ -129,6 +140,9 @@ func queue(q admin.Queue) string {
 // change.
 func hash(want admin.StreamSpec) string {
 	text := fmt.Sprintf("%d %s %s %d", want.Shards, retention(want.Retention), queue(want.Queue), want.TailBytes)
+	if want.IsCache() {
+		text = fmt.Sprint(want.Cache.MaxBytes, want.Cache.HistoryBytes)
+	}
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:12])
 }

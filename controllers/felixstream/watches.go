@@ -35,18 +35,20 @@ const slowestRetry = 30 * time.Second
 // FelixStreams use.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
 	for field, of := range indexes() {
-		if err := mgr.GetFieldIndexer().IndexField(context.Background(), &v1alpha1.FelixStream{}, field, of); err != nil {
+		if err := mgr.GetFieldIndexer().IndexField(context.Background(), r.kind.newObject(), field, of); err != nil {
 			return err
 		}
 	}
-	return ctrl.NewControllerManagedBy(mgr).
-		Named("felixstream").
-		For(&v1alpha1.FelixStream{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
-		Watches(&v1alpha1.FelixStream{}, handler.EnqueueRequestsFromMapFunc(r.rivals), builder.WithPredicates(comeOrGone())).
+	b := ctrl.NewControllerManagedBy(mgr)
+	if secrets != nil {
+		b = b.WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.namedBy)))
+	}
+	return b.Named(r.kind.name()).
+		For(r.kind.newObject(), builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+		Watches(r.kind.newObject(), handler.EnqueueRequestsFromMapFunc(r.rivals), builder.WithPredicates(comeOrGone())).
 		// A deletion and each change of a spec is another generation; a change of the status alone is none.
 		Watches(&v1alpha1.FelixBroker{}, handler.EnqueueRequestsFromMapFunc(r.streamsOf),
 			builder.WithPredicates(predicate.GenerationChangedPredicate{})).
-		WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.namedBy))).
 		WithOptions(controller.Options{
 			MaxConcurrentReconciles: r.cfg.Workers,
 			RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
@@ -58,19 +60,19 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 func indexes() map[string]client.IndexerFunc {
 	return map[string]client.IndexerFunc{
 		indexBroker: func(o client.Object) []string {
-			if s, ok := o.(*v1alpha1.FelixStream); ok {
+			if s := viewOf(o); s != nil {
 				return []string{s.Spec.BrokerRef.Name}
 			}
 			return nil
 		},
 		indexName: func(o client.Object) []string {
-			if s, ok := o.(*v1alpha1.FelixStream); ok {
+			if s := viewOf(o); s != nil {
 				return []string{nameKey(s)}
 			}
 			return nil
 		},
 		indexSecret: func(o client.Object) []string {
-			if s, ok := o.(*v1alpha1.FelixStream); ok && s.Spec.Postgres != nil {
+			if s := viewOf(o); s != nil && s.Spec.Postgres != nil {
 				return []string{s.Spec.Postgres.SecretRef.Name}
 			}
 			return nil
@@ -94,8 +96,8 @@ func comeOrGone() predicate.Predicate {
 
 // rivals are the other FelixStreams that want the name of one.
 func (r *Reconciler) rivals(ctx context.Context, o client.Object) []reconcile.Request {
-	s, ok := o.(*v1alpha1.FelixStream)
-	if !ok {
+	s := viewOf(o)
+	if s == nil {
 		return nil
 	}
 	all := r.list(ctx, s.Namespace, indexName, nameKey(s))
@@ -110,11 +112,11 @@ func (r *Reconciler) streamsOf(ctx context.Context, o client.Object) []reconcile
 // list reads from the cache. An error cannot happen there but before it is filled, and then every FelixStream is queued
 // anyway.
 func (r *Reconciler) list(ctx context.Context, namespace, field, value string) []v1alpha1.FelixStream {
-	var list v1alpha1.FelixStreamList
-	if err := r.cfg.Client.List(ctx, &list, client.InNamespace(namespace), client.MatchingFields{field: value}); err != nil {
+	views, err := r.listViews(ctx, namespace, field, value)
+	if err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "cannot list FelixStreams", "namespace", namespace, "field", field, "value", value)
 	}
-	return list.Items
+	return views
 }
 
 func requests(streams []v1alpha1.FelixStream, except string) []reconcile.Request {

@@ -59,7 +59,7 @@ func kind(t *testing.T, c client.Client, plural string) *apiextensions.CustomRes
 // removeKinds leaves the API server as it was at the start.
 func removeKinds(t *testing.T, c client.Client) {
 	t.Helper()
-	for _, plural := range []string{"felixbrokers", "felixstreams"} {
+	for _, plural := range []string{"felixbrokers", "felixstreams", "felixcaches"} {
 		crd := &apiextensions.CustomResourceDefinition{ObjectMeta: metav1.ObjectMeta{Name: plural + ".felix.dev"}}
 		if err := client.IgnoreNotFound(c.Delete(t.Context(), crd)); err != nil {
 			t.Error(err)

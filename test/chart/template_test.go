@@ -99,7 +99,7 @@ func TestObjects(t *testing.T) {
 	common := []string{
 		"ClusterRole /felix-broker", "ClusterRole /felix-edit", "ClusterRole /felix-operator", "ClusterRole /felix-operator-cluster",
 		"ClusterRole /felix-view", "ClusterRole /felix-namespace-admin", "ClusterRoleBinding /felix-operator-cluster",
-		"CustomResourceDefinition /felixbrokers.felix.dev", "CustomResourceDefinition /felixstreams.felix.dev",
+		"CustomResourceDefinition /felixbrokers.felix.dev", "CustomResourceDefinition /felixstreams.felix.dev", "CustomResourceDefinition /felixcaches.felix.dev",
 		"Deployment fx/felix-operator", "Role fx/felix-operator-lease", "RoleBinding fx/felix-operator-lease",
 		"Service fx/felix-operator-metrics", "ServiceAccount fx/felix-operator",
 	}
@@ -116,7 +116,7 @@ func TestObjects(t *testing.T) {
 		"as it is": {want: slices.Concat(common, tests("fx"), []string{"ClusterRoleBinding /felix-operator", "FelixBroker fx/felix-test"})},
 		"everything": {values: read(t, "testdata/everything.yaml"), want: slices.Concat(common, tests("shop"), []string{
 			"ConfigMap fx/felix-dashboard", "ConfigMap shop/felix-resources", "FelixBroker shop/felix", "FelixBroker shop/other",
-			"FelixStream shop/orders", "FelixStream shop/ticks", "Job shop/felix-objects", "PodMonitor fx/felix-operator", "PrometheusRule fx/felix",
+			"FelixStream shop/orders", "FelixStream shop/ticks", "FelixCache shop/sessions", "Job shop/felix-objects", "PodMonitor fx/felix-operator", "PrometheusRule fx/felix",
 			"Role shop/desk-reads", "Role shop/felix-objects", "Role shop/felix-shop-publish-subscribe",
 			"RoleBinding fx/felix-operator", "RoleBinding shop/desk-reads", "RoleBinding shop/felix-objects", "RoleBinding shop/felix-operator",
 			"RoleBinding shop/felix-shop-publish-subscribe", "ServiceAccount shop/felix-objects",
@@ -190,7 +190,7 @@ func TestSameAsConfig(t *testing.T) {
 func TestKindsStay(t *testing.T) {
 	r := render(t, "")
 	const keep = "helm.sh/resource-policy"
-	for _, plural := range []string{"felixbrokers", "felixstreams"} {
+	for _, plural := range []string{"felixbrokers", "felixstreams", "felixcaches"} {
 		got := get[*apiextensions.CustomResourceDefinition](t, r, "CustomResourceDefinition /"+plural+".felix.dev")
 		if got.Annotations[keep] != "keep" {
 			t.Errorf("%s goes with the release", plural)

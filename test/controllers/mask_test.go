@@ -56,11 +56,14 @@ func (m *mask) Dial(ctx context.Context, target fleet.Target) (fleet.Cluster, er
 	if err != nil {
 		return nil, err
 	}
-	return &masked{Cluster: c, mask: m}, nil
+	return &masked{Cluster: c, cacheAPI: m.Sim(target.Broker), mask: m}, nil
 }
+
+type cacheAPI = fleet.Caches
 
 type masked struct {
 	fleet.Cluster
+	cacheAPI
 	mask *mask
 }
 

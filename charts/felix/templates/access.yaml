@@ -12,12 +12,20 @@ metadata:
   labels:
     {{- include "felix.labels" $ | nindent 4 }}
 rules:
+  {{- with $a.caches }}
+  - apiGroups: [felix.dev]
+    resources: [felixcaches]
+    resourceNames: {{ toJson . }}
+    verbs: {{ toJson $a.verbs }}
+  {{- end }}
+  {{- if or $streams (not $a.caches) }}
   - apiGroups: [felix.dev]
     resources: [felixstreams]
     {{- with $streams }}
     resourceNames: {{ toJson . }}
     {{- end }}
     verbs: {{ toJson $a.verbs }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

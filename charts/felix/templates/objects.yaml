@@ -1,9 +1,9 @@
 {{- /*
-FelixBrokers and FelixStreams from the values. Helm resolves every kind before it creates any resource, so it cannot
+FelixBrokers, FelixStreams and FelixCaches from the values. Helm resolves every kind before it creates any resource, so it cannot
 install these together with their CRDs. A hook Job applies them instead. Neither removing an entry from the values
 nor uninstalling the release deletes them.
 */ -}}
-{{- if or .Values.brokers .Values.streams }}
+{{- if or .Values.brokers .Values.streams .Values.caches }}
 {{- $namespace := include "felix.namespace" . }}
 {{- $name := printf "%s-objects" (include "felix.fullname" .) }}
 {{- $hook := dict "helm.sh/hook" "post-install,post-upgrade,post-rollback" "helm.sh/hook-weight" "-5" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
@@ -28,7 +28,7 @@ metadata:
     {{- toYaml $hook | nindent 4 }}
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixbrokers, felixstreams]
+    resources: [felixbrokers, felixstreams, felixcaches]
     verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -81,6 +81,22 @@ data:
     kind: FelixStream
     metadata:
       name: {{ $stream }}
+      namespace: {{ $namespace }}
+      labels:
+        {{- include "felix.labels" $ | nindent 8 }}
+      {{- with $s.annotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- toYaml $s.spec | nindent 6 }}
+    {{- end }}
+    {{- range $cache, $s := .Values.caches }}
+    ---
+    apiVersion: felix.dev/v1alpha1
+    kind: FelixCache
+    metadata:
+      name: {{ $cache }}
       namespace: {{ $namespace }}
       labels:
         {{- include "felix.labels" $ | nindent 8 }}

@@ -116,7 +116,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixbrokers, felixbrokers/status, felixstreams, felixstreams/status]
+    resources: [felixbrokers, felixbrokers/status, felixstreams, felixstreams/status, felixcaches, felixcaches/status]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -129,7 +129,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixbrokers, felixstreams]
+    resources: [felixbrokers, felixstreams, felixcaches]
     verbs: [create, update, patch, delete]
   - apiGroups: [felix.dev]
     resources: [felixbrokers/scale]
@@ -145,7 +145,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [felix.dev]
-    resources: [felixstreams]
+    resources: [felixstreams, felixcaches]
     verbs: [publish, subscribe, manage]
   - apiGroups: [felix.dev]
     resources: [felixbrokers]

@@ -24,6 +24,10 @@ const inDatabase = "Postgres"
 
 // Streams returns all streams, or those of a tenant and a namespace.
 func (s *Sim) Streams(_ context.Context, tenant, namespace string) ([]admin.Stream, error) {
+	return s.entries(tenant, namespace, false)
+}
+
+func (s *Sim) entries(tenant, namespace string, caches bool) ([]admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.read("Streams"); err != nil {
@@ -32,7 +36,7 @@ func (s *Sim) Streams(_ context.Context, tenant, namespace string) ([]admin.Stre
 	var out []admin.Stream
 	for _, name := range slices.Sorted(maps.Keys(s.streams)) {
 		x := s.streams[name]
-		if (tenant == "" || x.spec.Tenant == tenant) && (namespace == "" || x.spec.Namespace == namespace) {
+		if x.spec.IsCache() == caches && (tenant == "" || x.spec.Tenant == tenant) && (namespace == "" || x.spec.Namespace == namespace) {
 			out = append(out, s.shown(x))
 		}
 	}
@@ -101,6 +105,7 @@ func (s *Sim) update(name admin.Name, change admin.StreamChange) (admin.Stream, 
 		return admin.Stream{}, err
 	}
 	spec := x.spec
+	set(&spec.Cache, change.Cache)
 	set(&spec.Shards, change.Shards)
 	set(&spec.Retention, change.Retention)
 	set(&spec.Queue, change.Queue)

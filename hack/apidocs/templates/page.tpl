@@ -2,7 +2,7 @@
 <!-- Generated from api/v1alpha1 by `make manifests`. Do not edit. -->
 # CRD reference
 
-This page lists the fields, defaults and validation rules of FelixBroker and FelixStream. `kubectl explain felixbroker.spec`
+This page lists the fields, defaults and validation rules of FelixBroker, FelixStream and FelixCache. `kubectl explain felixbroker.spec`
 shows the same descriptions. See also the [Kubernetes guide](../guides/kubernetes.md) and the [samples](../../config/samples).
 
 Fields are optional unless marked as required. A change that restarts the brokers is rolled out according to `spec.updateStrategy`.

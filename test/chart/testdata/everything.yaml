@@ -34,6 +34,9 @@ brokers:
       resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 1Gi}}
   other:
     spec: {image: "registry.example.com/felix:1.1", replicas: 1, voters: 1, quorum: {replicationFactor: 1}}
+caches:
+  sessions:
+    spec: {brokerRef: {name: felix}, durability: Quorum}
 streams:
   orders:
     spec: {brokerRef: {name: felix}, durability: Quorum, shards: 4, retention: {maxAge: 24h, maxBytes: 1Gi}}

@@ -18,6 +18,7 @@ import (
 // kinds are all that a namespace of these tests can hold, owners before what they own.
 var kinds = []schema.GroupVersionKind{
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixStream"},
+	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixCache"},
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixBroker"},
 	{Group: "apps", Version: "v1", Kind: "StatefulSet"},
 	{Version: "v1", Kind: "Pod"},
