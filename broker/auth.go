@@ -104,7 +104,7 @@ func (b *Broker) openKubernetes() error {
 	}
 	namespace, name, _ := kubeauth.CutObject(k.Broker)
 	a, err := kubeauth.New(kubeauth.Config{
-		Reviews: api, Audience: k.Audience, Object: b.streamObject, BrokerNamespace: namespace, Broker: name,
+		Reviews: api, Audience: k.Audience, Object: b.streamObject, CacheObject: b.cacheObject, BrokerNamespace: namespace, Broker: name,
 		AllowFor: time.Duration(k.AllowTTL), DenyFor: time.Duration(k.DenyTTL), Timeout: time.Duration(k.Timeout),
 		Now: b.cfg.Now, Metrics: &b.metrics.Kubernetes, Log: b.log,
 	})
@@ -149,7 +149,12 @@ func (b *Broker) streamObject(ctx context.Context, tenant, namespace, name strin
 	if v != nil && v.Entry.Owner.Name != "" {
 		return v.Entry.Owner.Namespace, v.Entry.Owner.Name, nil
 	}
-	return tenant, name, nil
+	return tenant, catalog.Name{Stream: name}.Base(), nil
+}
+
+// cacheObject is streamObject for the FelixCache of a cache.
+func (b *Broker) cacheObject(ctx context.Context, tenant, namespace, name string) (objectNamespace, object string, err error) {
+	return b.streamObject(ctx, tenant, namespace, catalog.CacheName(tenant, namespace, name).Stream)
 }
 
 // keys combines the key files with the key of development mode.

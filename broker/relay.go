@@ -95,13 +95,25 @@ type relayDirectory struct {
 
 // Stream implements server.Directory.
 func (d relayDirectory) Stream(name stream.Name) (*stream.Stream, error) {
-	if s, err := d.Registry.Stream(name); err == nil {
+	if catalog.Name(name).IsCache() {
+		return d.Registry.Stream(name)
+	}
+	return d.open(name)
+}
+
+// Cache implements server.CacheDirectory. A relay mirrors only the change log.
+func (d relayDirectory) Cache(name stream.Name) (*stream.Stream, error) {
+	return d.open(stream.Name(catalog.CacheName(name.Tenant, name.Namespace, name.Stream)))
+}
+
+func (d relayDirectory) open(name stream.Name) (*stream.Stream, error) {
+	if s, err := d.Entry(name); err == nil {
 		return s, nil
 	}
 	if err := d.upstream.Request(name); err != nil {
 		return nil, err
 	}
-	if s, err := d.Registry.Stream(name); err == nil {
+	if s, err := d.Entry(name); err == nil {
 		return s, nil
 	}
 	return nil, backend.NotReady("the relay is reopening the stream", nil)

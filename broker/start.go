@@ -180,13 +180,13 @@ func (b *Broker) openServer(ctx context.Context) error {
 
 // describe returns what a relay needs to serve a stream as this broker does.
 func (b *Broker) describe(name stream.Name, _ []string) (server.Description, error) {
-	st, err := b.streams.Stream(name)
+	st, err := b.streams.Entry(name)
 	if err != nil {
 		return server.Description{}, err
 	}
 	out := server.Description{Shards: uint32(len(st.Places())), Routing: st.Routing}
 	if s := b.streams.Get(catalog.Name(name)); s != nil {
-		spec := &s.Entry.Spec
+		spec := new(s.Entry.Spec.WithLogSettings())
 		out.Details = wire.StreamDetails{
 			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(),

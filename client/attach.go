@@ -15,6 +15,8 @@ const maxHops = 3
 type target struct {
 	stream Stream
 	shard  uint32
+	// cacheFilter selects records if stream is a cache's change log.
+	cacheFilter wire.CacheFilter
 	// proxyFor is the node id of a leader that the client cannot reach.
 	proxyFor string
 	// direct disables the fallback to a proxy.
@@ -135,7 +137,7 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventStream, error
 }
 
 func subscribeRequest(tenant string, t target, start Start) *wire.Subscribe {
-	m := &wire.Subscribe{TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor}
+	m := &wire.Subscribe{TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter}
 	if t.shard != 0 {
 		m.Shard = &t.shard
 	}

@@ -36,6 +36,8 @@ type SubscribeConfig struct {
 	OnResumed func(r Resumed)
 	// OnGap is called when the subscriber has missed the records at offsets [from, to). See Event.Gap.
 	OnGap func(from, to uint64)
+
+	cacheFilter wire.CacheFilter
 }
 
 // Resumed describes a subscription's recovery from an interruption.
@@ -58,7 +60,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		return nil, err
 	}
 	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
-	t := target{stream: s, shard: cfg.Shard}
+	t := target{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter}
 	a, err := c.attachPatiently(ctx, t, cfg)
 	if err != nil {
 		return nil, err

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // A cache is an entry whose Name.Stream is the cache's name behind cachePrefix. No stream name
 // contains '~', so the two kinds cannot collide, and Name.Validate rejects a cache's entry name
 // wherever a stream is expected.
-const cachePrefix = "cache~"
+const cachePrefix = wire.CacheLogPrefix
 
 // Defaults and limits of a cache's settings.
 const (
@@ -37,6 +39,17 @@ func (l CacheLimits) normalized() CacheLimits {
 		l.HistoryBytes = DefaultCacheHistoryBytes
 	}
 	return l
+}
+
+// WithLogSettings adds the stream settings of a cache's change log. It leaves a stream's unchanged.
+func (s StreamSpec) WithLogSettings() StreamSpec {
+	const maxWatchLag, tailBytes = 64 << 20, 4 << 20
+	if s.Name.IsCache() {
+		s.Retention.MaxBytes = s.Cache.HistoryBytes * int64(s.Shards)
+		s.Queue, s.TailBytes = Queue{Entries: MaxQueueEntries, Bytes: maxWatchLag, OnFull: DropNew}, tailBytes
+		s.Fsync.Mode = FsyncAlways
+	}
+	return s
 }
 
 // CacheName returns the name of a cache's entry.

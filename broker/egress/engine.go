@@ -225,5 +225,5 @@ func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(str
 		}
 		f.poke()
 	})
-	go f.run()
+	go f.start()
 }

@@ -155,7 +155,7 @@ func (f *feeder) finish(e stream.End) stream.End {
 		_ = f.w.Close()
 		return e
 	}
-	if m := f.sub.StopError(e.Reason); m != nil {
+	if m := f.lastFrame(e); m != nil {
 		f.notify(m)
 		return e
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -164,7 +165,7 @@ func (r *Relay) Object(ctx context.Context, name stream.Name) (namespace, object
 		details = d.Details
 	}
 	if details == nil || details.Object == "" { // upstream is older, or knows no such stream
-		return name.Tenant, name.Stream, nil
+		return name.Tenant, strings.TrimPrefix(name.Stream, wire.CacheLogPrefix), nil
 	}
 	return details.ObjectNamespace, details.Object, nil
 }

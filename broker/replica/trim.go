@@ -43,6 +43,10 @@ func (g *Group) proposeTrims() {
 		}
 		byAge, ageErr := s.log.TrimPoint(0, set.MaxAge, true)
 		bySize, sizeErr := s.log.TrimPoint(maxBytes, 0, false)
+		if pinned, extra := s.LogPin(); extra > 0 && bySize > pinned {
+			bySize, sizeErr = s.log.TrimPoint(maxBytes+extra, 0, false)
+			bySize = max(bySize, pinned)
+		}
 		if err := errors.Join(ageErr, sizeErr); err != nil { // the offsets reached so far are valid
 			g.cfg.Log.Warn("failed to check shard retention", "shard", s.key, "err", err)
 		}

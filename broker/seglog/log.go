@@ -101,8 +101,9 @@ type Log struct {
 
 	limits      atomic.Pointer[Retention]
 	ownerLimits atomic.Pointer[Retention] // FsyncManual: enforced by the owner, never by Trim
-	expired     atomic.Uint64             // see Expired
-	earlyRoll   atomic.Int64              // when RollTrimmed last rolled, in Unix microseconds
+	pin         atomic.Pointer[pin]
+	expired     atomic.Uint64 // see Expired
+	earlyRoll   atomic.Int64  // when RollTrimmed last rolled, in Unix microseconds
 	// ageLowered is set from a reduction of the age limit until its space has been freed.
 	ageLowered  atomic.Bool
 	rollBlocked atomic.Bool // retention's last roll failed on a full disk

@@ -27,7 +27,7 @@ func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (ui
 	if point > oldest {
 		raise(&l.expired, point)
 	}
-	bySize, sizeErr := l.sizePoint(maxBytes)
+	bySize, sizeErr := l.pinnedSizePoint(maxBytes)
 	return max(point, bySize), cmp.Or(err, sizeErr)
 }
 

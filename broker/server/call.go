@@ -69,14 +69,19 @@ func (s *session) responseContext() context.Context {
 	return s.conn.ctx
 }
 
-// begin admits a request on the read loop. It returns nil if it has responded; otherwise the caller must run the call.
-func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest, f *multiplex.Frame) *call {
-	c := &call{
+func (s *session) newCall(h *shardHandler[wire.ShardRequest], m wire.ShardRequest) *call {
+	return &call{
 		srv: s.srv, offer: s.offer, subject: s.principal.Subject, connection: s.conn.order,
-		session: s, handler: h, request: m, target: m.Target(), id: f.ID, proxy: f.Proxy,
+		session: s, handler: h, request: m, target: m.Target(),
 		budgets: [...]requestBudgets{s.conn.requests, s.home.requests, s.srv.requests},
 		cost:    int64(s.messageBytes) + requestOverhead + h.responseBytes,
 	}
+}
+
+// begin admits a request on the read loop. It returns nil if it has responded; otherwise the caller must run the call.
+func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest, f *multiplex.Frame) *call {
+	c := s.newCall(h, m)
+	c.id, c.proxy = f.ID, f.Proxy
 	if f.Origin != nil {
 		c.setOrigin(f.Origin)
 	}
@@ -111,7 +116,7 @@ func (s *session) checkCall(c *call) error {
 	if s.srv.draining.Load() {
 		return draining()
 	}
-	if _, refusal := s.authorize(h.action, c.target, false); refusal != nil {
+	if _, refusal := s.authorize(h.action, c.target); refusal != nil {
 		return refusal
 	}
 	if h.validate != nil {

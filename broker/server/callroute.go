@@ -44,9 +44,7 @@ func (s *Server) lookup(t wire.Target) (*stream.Stream, error) {
 	if !t.Cache {
 		return s.cfg.Directory.Stream(name)
 	}
-	if caches, ok := s.cfg.Directory.(interface {
-		Cache(stream.Name) (*stream.Stream, error)
-	}); ok {
+	if caches := s.cacheDirectory(); caches != nil {
 		return caches.Cache(name)
 	}
 	return nil, refuse(wire.CodeNotFound, "cache %s not found", name)

@@ -83,13 +83,13 @@ func (c *connection) reportEnded(p *auth.Principal, why auth.Reason) {
 // subscriber is the credential of an open subscription.
 type subscriber struct {
 	sub       *stream.Subscription
-	name      stream.Name
+	object    wire.Target
 	principal *auth.Principal // owned by Server.checkCredentials once registered
 }
 
 // watchCredentials ends sub when the session's credentials end. The caller must call stop after the subscription.
-func (s *session) watchCredentials(sub *stream.Subscription, name stream.Name) (stop func()) {
-	c, w := s.conn, &subscriber{sub, name, s.principal}
+func (s *session) watchCredentials(sub *stream.Subscription, object wire.Target) (stop func()) {
+	c, w := s.conn, &subscriber{sub, object, s.principal}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.subscribers == nil {
@@ -135,10 +135,15 @@ func (s *Server) checkCredentials() {
 	}
 }
 
+func (w *subscriber) permitted(ctx context.Context, p *auth.Principal) bool {
+	d, err := decideTarget(ctx, p, readAction(&w.object), &w.object)
+	return err == nil && d.Allowed
+}
+
 func (c *connection) renewOrEnd(w *subscriber, why auth.Reason) {
 	// refreshGrants keeps checking the permissions that an external authorizer decides.
 	next := c.successor(w.principal)
-	if next.Judged() || next.AllowsStream(auth.StreamSubscribe, w.name.Tenant, w.name.Namespace, w.name.Stream) {
+	if next.Judged() || next != nil && w.permitted(c.ctx, next) {
 		w.principal = next
 		return
 	}

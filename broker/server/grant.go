@@ -153,15 +153,15 @@ func authStream(n stream.Name) auth.Stream {
 
 // decide says whether the session's principal may do action on a stream of its tenant.
 func (s *session) decide(action auth.Action, name stream.Name) (auth.Decision, *stream.Error) {
-	return s.authorize(action, wire.Target{Tenant: name.Tenant, Namespace: name.Namespace, Name: name.Stream}, false)
+	return s.authorize(action, wire.Target{Tenant: name.Tenant, Namespace: name.Namespace, Name: name.Stream})
 }
 
-// decideTarget decides for a stream, a group or a cache key. With prefix, the key stands for all keys that begin with it.
-func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t *wire.Target, prefix bool) (auth.Decision, error) {
+// decideTarget decides for a stream, a group or a cache key.
+func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t *wire.Target) (auth.Decision, error) {
 	object := auth.Stream{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name}
 	switch {
 	case t.Cache:
-		return p.DecideCache(ctx, action, object, t.Key, prefix)
+		return p.DecideCache(ctx, action, object, t.Key, t.Prefix)
 	case t.Group != "":
 		return p.DecideGroup(ctx, action, object, t.Group)
 	}
@@ -169,7 +169,7 @@ func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t 
 }
 
 // authorize is decideTarget for the session's principal. It returns an error unless the action is allowed.
-func (s *session) authorize(action auth.Action, t wire.Target, prefix bool) (auth.Decision, *stream.Error) {
+func (s *session) authorize(action auth.Action, t wire.Target) (auth.Decision, *stream.Error) {
 	if t.Tenant != s.principal.Tenant {
 		return auth.Decision{}, forbiddenTenant()
 	}
@@ -182,7 +182,7 @@ func (s *session) authorize(action auth.Action, t wire.Target, prefix bool) (aut
 		ctx, cancel = context.WithTimeout(ctx, grantRefreshTimeout)
 		defer cancel()
 	}
-	d, err := decideTarget(ctx, s.principal, action, &t, prefix)
+	d, err := decideTarget(ctx, s.principal, action, &t)
 	switch {
 	case err != nil:
 		if own, ok := errors.AsType[*stream.Error](err); ok { // of this stream, not of who decides

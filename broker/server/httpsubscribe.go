@@ -99,6 +99,6 @@ func (s httpSubscription) StartOffset() uint64 { return s.r.sub.StartOffset() }
 func (s httpSubscription) Cancel()             { s.r.cancel() }
 
 func (s httpSubscription) Deliver(out transport.SendStream, done func(stream.End)) {
-	start := s.of.session().track(s.r, s.of.name, s.of.allowed)
+	start := s.of.session().track(s.r, logObject(s.of.name), s.of.allowed)
 	start(out, done)
 }

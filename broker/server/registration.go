@@ -47,13 +47,14 @@ func (r *registration) cancel() {
 
 // track ties a subscription to the session's access. The caller must call start, which runs the feeder. The
 // subscription does not retain the session.
-func (s *session) track(r *registration, name stream.Name, allowed auth.Decision) (start func(out egress.Writer, done func(stream.End))) {
+func (s *session) track(r *registration, object wire.Target, allowed auth.Decision) (start func(out egress.Writer, done func(stream.End))) {
 	srv := s.srv
 	srv.m.Subscriptions.Started.Inc()
 	s.conn.tasks.Add(1)
 	srv.streamsOpen.Add(1)
-	unwatch := s.watchCredentials(r.sub, name)
-	grant := s.newCachedGrant(auth.StreamSubscribe, name, allowed, func() { r.sub.Stop(stream.EndForbidden) })
+	unwatch := s.watchCredentials(r.sub, object)
+	name := stream.Name{Tenant: object.Tenant, Namespace: object.Namespace, Stream: object.Name}
+	grant := s.newCachedGrant(readAction(&object), name, allowed, func() { r.sub.Stop(stream.EndForbidden) })
 	return func(out egress.Writer, done func(stream.End)) {
 		srv.cfg.Egress.Start(r.engine, r.sub, out, func(end stream.End) {
 			srv.cachedGrants.release(grant)

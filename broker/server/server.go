@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/cache"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
@@ -62,6 +63,7 @@ type Server struct {
 
 	draining        atomic.Bool
 	cachedGrants    cachedGrants
+	caches          cache.Manager
 	credentialRound atomic.Uint64 // counts calls of checkCredentials
 	tenants         tenants
 	partial         partialFrames
@@ -136,6 +138,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.endLife = end
 	s.tasks.Go(func() { s.refreshGrants(life) })
+	if caches := s.cacheDirectory(); caches != nil {
+		s.tasks.Go(func() { s.caches.Run(life, caches.CacheShards) })
+	}
 	if !cfg.KeepExpiredSessions {
 		s.tasks.Go(func() { s.enforceCredentials(life) })
 	}

@@ -68,8 +68,12 @@ const loopRetry = 5 * time.Second
 // shardOwners lists the shards of a stream and who serves them.
 func (s *session) shardOwners(m *wire.ShardOwners) error {
 	view := &wire.ShardOwnersView{RequestID: m.RequestID}
-	if m.Kind == wire.OwnersOfStream {
-		st, refusal := s.known(stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Name})
+	name := m.Name
+	if m.Kind == wire.OwnersOfCache {
+		name = wire.CacheLogPrefix + name
+	}
+	if m.Kind == wire.OwnersOfStream || m.Kind == wire.OwnersOfCache {
+		st, refusal := s.known(stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: name})
 		if refusal != nil {
 			s.refuseRequest(refusal)
 			return nil
@@ -89,6 +93,11 @@ func (s *session) shardOwners(m *wire.ShardOwners) error {
 	return nil
 }
 
+// logObject returns the stream or the whole cache whose log has a name.
+func logObject(name stream.Name) wire.Target {
+	return (&wire.Subscribe{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}).Object()
+}
+
 func isNotFound(err error) bool {
 	e, ok := errors.AsType[*stream.Error](err)
 	return ok && e.Code == wire.CodeNotFound
@@ -103,9 +112,13 @@ func (s *session) mayKnowOf(name stream.Name) *stream.Error {
 	if s.principal.AtHome() {
 		return nil
 	}
-	_, refusal := s.decide(auth.StreamSubscribe, name)
+	object, write := logObject(name), auth.StreamPublish
+	if object.Cache {
+		write = auth.CacheWrite
+	}
+	_, refusal := s.authorize(readAction(&object), object)
 	if refusal != nil && refusal.Code == wire.CodeForbidden {
-		_, refusal = s.decide(auth.StreamPublish, name)
+		_, refusal = s.authorize(write, object)
 	}
 	return refusal
 }
@@ -115,7 +128,7 @@ func (s *session) known(name stream.Name) (*stream.Stream, *stream.Error) {
 	if refusal := s.mayKnowOf(name); refusal != nil {
 		return nil, refusal
 	}
-	st, err := s.srv.cfg.Directory.Stream(name)
+	st, err := s.srv.lookup(logObject(name))
 	if isNotFound(err) {
 		return nil, nil //nolint:nilnil // documented: no such stream
 	}

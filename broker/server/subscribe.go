@@ -15,22 +15,32 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// subscribe sets a subscription up in the order that the client relies on:
+func (s *session) subscribe(m *wire.Subscribe) error { return s.startSubscription(m, nil) }
+
+// readAction returns the permission to subscribe to a stream or watch a cache.
+func readAction(object *wire.Target) auth.Action {
+	if object.Cache {
+		return auth.CacheRead
+	}
+	return auth.StreamSubscribe
+}
+
+// startSubscription sets a subscription up in the order that the client relies on:
 // register, open the event stream and write its hello, answer on the control
 // stream, and only then let events flow. From the registration on the subscription
-// is independent of the control stream.
-func (s *session) subscribe(m *wire.Subscribe) error {
+// is independent of the control stream. watch is nil unless the request was a cache_watch.
+func (s *session) startSubscription(m *wire.Subscribe, watch *cacheWatch) error {
 	if s.srv.draining.Load() {
 		s.refuseRequest(draining())
 		return nil
 	}
-	name := stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}
-	allowed, refusal := s.decide(auth.StreamSubscribe, name)
+	object := m.Object()
+	allowed, refusal := s.authorize(readAction(&object), object)
 	if refusal != nil {
 		s.refuseRequest(refusal)
 		return nil
 	}
-	st, err := s.srv.cfg.Directory.Stream(name)
+	st, err := s.srv.lookup(object)
 	if err != nil {
 		s.refuseRequest(asRefusal(err))
 		return nil
@@ -48,21 +58,37 @@ func (s *session) subscribe(m *wire.Subscribe) error {
 		s.sendElsewhere(elsewhere)
 		return nil
 	}
-	r, err := s.register(place, shard, s.subscribeOptions(m))
+	var r *registration
+	if object.Cache {
+		r, err = s.registerWatch(place, shard, s.subscribeOptions(m), m.CacheFilter, watch)
+	} else {
+		r, err = s.register(place, shard, s.subscribeOptions(m))
+	}
 	if err != nil {
+		watch.release()
 		s.refuseSubscribe(place, err)
 		return nil
 	}
 	out, refusal := s.openEventStream(r.sub.ID())
 	if refusal != nil {
+		watch.release()
 		r.cancel()
 		s.refuseRequest(refusal)
 		return nil
 	}
 	unwatch := s.endOnAddedShards(st, r.sub)
-	start := s.track(r, name, allowed)
-	s.answer(s.subscribed(r.sub))
-	start(out, func(stream.End) { unwatch() })
+	start := s.track(r, object, allowed)
+	var writer egress.Writer = out
+	if watch == nil {
+		s.answer(s.subscribed(r.sub))
+	} else {
+		watch.Writer, writer = out, watch
+		s.answer(&watch.started)
+	}
+	start(writer, func(stream.End) {
+		unwatch()
+		watch.release()
+	})
 	return nil
 }
 

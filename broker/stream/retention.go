@@ -29,6 +29,7 @@ type retention struct {
 	// storeOldest is set from a change of the limits until the log has stored its oldest offset.
 	storeOldest bool
 
+	pin     logPin
 	tailAge atomic.Int64 // Config.MaxAge
 	// onAppend is set while the next append must schedule a check of the size limit.
 	onAppend atomic.Bool
@@ -65,6 +66,7 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 	changed := r.log != nil
 	r.log, r.failed, r.bySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
 	r.onAppend.Store(false)
+	r.pin.log.Store(log)
 	log.SetRetention(limits)
 	r.storeOldest = changed && log.StoreOldest() != nil // the check retries and reports errors
 	capacity := int64(0)

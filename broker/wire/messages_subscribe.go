@@ -12,6 +12,8 @@ type Subscribe struct {
 	// ProxyFor is the node id of a broker that the client cannot reach. If that broker leads the shard, the receiver
 	// proxies the subscription instead of redirecting it. It requires FeatureHiProxy.
 	ProxyFor string `json:"proxy_for,omitempty"`
+	// CacheFilter selects records of a cache's change log. It requires FeatureHiCacheLog.
+	CacheFilter CacheFilter `json:"cache_filter,omitzero"`
 }
 
 // MessageType is "subscribe".

@@ -21,6 +21,8 @@ type Target struct {
 	Shard uint32
 	Keyed bool
 	Key   string
+	// Prefix makes Key stand for all cache keys that begin with it.
+	Prefix bool
 	// Group is the consumer group, if the request has one.
 	Group string
 	// Repeatable reports whether the request may be resent after an unknown outcome.
@@ -80,6 +82,8 @@ var _ = register(
 // CacheOK acknowledges a cache or consumer group request that has no result.
 type CacheOK struct {
 	RequestID uint64 `json:"request_id"`
+	// Version is that of a put. It requires FeatureHiCacheLog.
+	Version *uint64 `json:"version,omitempty"`
 }
 
 // MessageType is "cache_ok".

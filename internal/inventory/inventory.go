@@ -17,7 +17,7 @@ const Dir = "inventory"
 
 const version = 1
 
-var logPattern = regexp.MustCompile(`^streams(?:/\w[\w.-]*){3}/[0-9a-f]{32}/(?:0|[1-9]\d{0,2})$`)
+var logPattern = regexp.MustCompile(`^streams(?:/\w[\w.~-]*){3}/[0-9a-f]{32}/(?:0|[1-9]\d{0,2})$`)
 
 // IsLogPath reports whether a path relative to a data directory has the form of a shard's log.
 func IsLogPath(rel string) bool { return logPattern.MatchString(filepath.ToSlash(rel)) }

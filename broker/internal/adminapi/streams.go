@@ -6,6 +6,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/cache"
 	"felix.dev/felix/broker/internal/metadata"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/relay"
@@ -136,6 +137,7 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 		k.OldestOffset, k.NextOffset = info.Oldest, info.Mark
 		k.GapOffsets = info.Mark - min(info.Oldest, info.Mark) - s.Between(info.Oldest, info.Mark)
 		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
+		k.Keys, k.CacheBytes = cache.Usage(s.Tables())
 		if s.Remote != nil {
 			k.LogBytes, k.Note = s.Remote.Bytes(), s.Remote.Note()
 		}

@@ -45,6 +45,7 @@ func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
 
 // ShardConfig combines a stream's settings with the defaults.
 func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
+	spec = new(spec.WithLogSettings())
 	cfg := env.Shard
 	cfg.Name, cfg.Shard, cfg.Now = stream.Name(spec.Name), uint32(shard), env.Now
 	if !spec.Name.IsCache() { // creating a cache required that support
@@ -73,7 +74,7 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 
 // LogConfig returns the configuration of a shard's log.
 func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
-	spec := &e.Spec
+	spec := new(e.Spec.WithLogSettings())
 	cfg := seglog.Config{
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
 		First: e.FirstOffsets[i], Now: env.Now, Log: env.Log, MayPunch: env.MayPunch,
@@ -105,6 +106,7 @@ func (env *Env) CopyConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 
 // ShardRetention returns one shard's share of a stream's retention limits.
 func ShardRetention(spec *catalog.StreamSpec) seglog.Retention {
+	spec = new(spec.WithLogSettings())
 	r := seglog.Retention{MaxAge: spec.Retention.MaxAge}
 	if spec.Retention.MaxBytes > 0 {
 		r.MaxBytes = PerShard(spec.Retention.MaxBytes, spec.Shards)

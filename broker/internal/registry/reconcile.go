@@ -87,6 +87,9 @@ func (r *Registry) publish(previous, next *Stream) {
 	if r.cfg.Cluster != nil {
 		r.byIncarnation.Store(next.Entry.Incarnation, next)
 	}
+	if name := next.Entry.Spec.Name; name.IsCache() {
+		r.caches.Store(name, next)
+	}
 	r.byName.Store(next.Entry.Spec.Name, next)
 	if previous == nil || previous.serving != next.serving || previous.Entry != next.Entry {
 		r.generation.Add(1)
@@ -98,6 +101,7 @@ func (r *Registry) publish(previous, next *Stream) {
 // remove stops serving a stream and deletes it in the background, so that its name can be reused immediately.
 func (r *Registry) remove(s *Stream) {
 	e := s.Entry
+	r.caches.Delete(e.Spec.Name)
 	r.byName.Delete(e.Spec.Name)
 	r.generation.Add(1)
 	if r.cfg.Cluster != nil {

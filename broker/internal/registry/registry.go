@@ -58,6 +58,7 @@ type Registry struct {
 	queue *queue
 
 	byName        sync.Map // catalog.Name to *Stream
+	caches        sync.Map // the caches in byName
 	byIncarnation sync.Map // string to *Stream, in a cluster
 	generation    atomic.Uint64
 	watchers      streamWatchers

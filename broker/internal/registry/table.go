@@ -44,23 +44,19 @@ func (r *Registry) Stream(name stream.Name) (*stream.Stream, error) {
 	if catalog.Name(name).IsCache() {
 		return nil, notFound("stream " + name.String())
 	}
-	return r.serving(catalog.Name(name))
-}
-
-// Cache returns the shards of the cache that users call name. The result has the name of the cache's catalog entry.
-func (r *Registry) Cache(name stream.Name) (*stream.Stream, error) {
-	return r.serving(catalog.CacheName(name.Tenant, name.Namespace, name.Stream))
+	return r.Entry(name)
 }
 
 func notFound(what string) error {
 	return &stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "there is no " + what}
 }
 
-func (r *Registry) serving(name catalog.Name) (*stream.Stream, error) {
-	v := r.Get(name)
+// Entry is Stream for a name that may also be a cache's entry.
+func (r *Registry) Entry(name stream.Name) (*stream.Stream, error) {
+	v := r.Get(catalog.Name(name))
 	switch {
 	case v == nil:
-		return nil, notFound(name.Describe())
+		return nil, notFound(catalog.Name(name).Describe())
 	case v.serving == nil:
 		return nil, v.Rejection
 	}

@@ -144,6 +144,8 @@ func remedy(err error) string {
 		return "check --ca-file and --server-name"
 	case errors.As(err, &lookup) && lookup.IsNotFound:
 		return "check the host name"
+	case errors.As(err, new(cacheError)) && cacheRemedy(err) != "":
+		return cacheRemedy(err)
 	case errors.As(err, &cursor):
 		return fmt.Sprintf("use --from %d", cursor.Available)
 	case errors.As(err, &lagged):

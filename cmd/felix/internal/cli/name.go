@@ -8,13 +8,15 @@ import (
 )
 
 // parseStream reads a stream's name as people write it: "orders" in the default namespace, or "shop/orders".
-func parseStream(s string) (client.Stream, error) {
+func parseStream(s string) (client.Stream, error) { return parseName("stream", s) }
+
+func parseName(kind, s string) (client.Stream, error) {
 	namespace, name, found := strings.Cut(s, "/")
 	if !found {
 		namespace, name = catalog.DefaultNamespace, s
 	}
 	if namespace == "" || name == "" || strings.ContainsAny(name, "/:*") || strings.ContainsAny(namespace, ":*") {
-		return client.Stream{}, usagef("stream %q: expected NAME or NAMESPACE/NAME, without ':' and '*'", s)
+		return client.Stream{}, usagef("%s %q: expected NAME or NAMESPACE/NAME, without ':' and '*'", kind, s)
 	}
 	return client.Stream{Namespace: namespace, Name: name}, nil
 }

@@ -25,7 +25,7 @@ func (a *app) tokenMint() *cobra.Command {
 		Short: "Issue a signed token",
 		Long: `Issue a signed token and print it. Grant permissions with --publish, --subscribe and --manage, which take stream
 patterns (NAME or NAMESPACE/NAME, with * as a wildcard), or with --perm. Without these flags, the token grants publish,
-subscribe and manage on all of the tenant's streams.
+subscribe and manage on all of the tenant's streams, and read, write and manage on all of its caches.
 
 The default key belongs to a development broker started in the current directory. If you pass --key, you must also
 pass --tenant, because a key file does not identify its tenant.`,
@@ -62,6 +62,9 @@ pass --tenant, because a key file does not identify its tenant.`,
 		if len(all) == 0 {
 			for _, action := range []auth.Action{auth.StreamPublish, auth.StreamSubscribe, auth.StreamManage} {
 				all = append(all, permission(action, *tenant, "*/*"))
+			}
+			for _, action := range []auth.Action{auth.CacheRead, auth.CacheWrite, auth.CacheManage} {
+				all = append(all, string(action)+":cache:"+*tenant+"/*/*")
 			}
 		}
 		for _, p := range all {

@@ -1,0 +1,205 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+func cacheSpec(name, durability string, shards uint32) admin.StreamSpec {
+	return admin.CacheSpec{CacheName: named(name).CacheName(), Durability: durability, Shards: shards}.Entry()
+}
+
+// testWatch is a watch that stalls until the test reads its next event.
+type testWatch struct {
+	t      *testing.T
+	events chan client.CacheEvent
+	err    error // set before events is closed
+}
+
+func startWatch(t *testing.T, c *client.Cache, cfg client.WatchConfig) *testWatch {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), testWait)
+	w := &testWatch{t: t, events: make(chan client.CacheEvent)}
+	go func() {
+		defer close(w.events)
+		w.err = c.Watch(ctx, cfg, func(e client.CacheEvent) error {
+			e.Value = bytes.Clone(e.Value[:min(len(e.Value), 16)])
+			w.events <- e
+			return nil
+		})
+	}()
+	t.Cleanup(func() {
+		cancel()
+		for open := true; open; {
+			_, open = <-w.events
+		}
+	})
+	return w
+}
+
+func (w *testWatch) expect(events ...string) {
+	w.t.Helper()
+	for _, want := range events {
+		e, open := <-w.events
+		if !open {
+			w.t.Fatalf("want %q, but the watch ended: %v", want, w.err)
+		}
+		if got := strings.TrimSpace(fmt.Sprintf("%s %s %s", e.Kind, e.Key, e.Value)); got != want {
+			w.t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func putKey(t *testing.T, c *client.Cache, key, value string) uint64 {
+	t.Helper()
+	version, err := c.Put(t.Context(), key, []byte(value), 0)
+	testkit.Must(t, err)
+	return version
+}
+
+func expectKey(t *testing.T, c *client.Cache, key, value string, version uint64) {
+	t.Helper()
+	if e, found, err := c.Get(t.Context(), key); !found || string(e.Value) != value || e.Version != version {
+		t.Fatalf("get %s: %.20q at version %d, %t, %v; want %.20q at %d", key, e.Value, e.Version, found, err, value, version)
+	}
+}
+
+// exerciseCache uses every operation on the keys below p, and leaves p+"a" set to "2".
+func exerciseCache(t *testing.T, c *client.Cache, p string) (version uint64) {
+	t.Helper()
+	ctx := t.Context()
+	first := putKey(t, c, p+"a", "")
+	expectKey(t, c, p+"a", "", first)
+	w := startWatch(t, c, client.WatchConfig{Prefix: p, Snapshot: true})
+	w.expect("put "+p+"a", "ready")
+	putKey(t, c, "unwatched", "x")
+	_, err := c.PutIfAbsent(ctx, p+"a", nil, 0)
+	if conflict, ok := errors.AsType[*client.CacheConflictError](err); !ok || !conflict.Exists || conflict.Version != first {
+		t.Fatalf("put if absent: %v", err)
+	}
+	version, err = c.PutIfVersion(ctx, p+"a", []byte("2"), 0, first)
+	testkit.Must(t, err)
+	w.expect("put " + p + "a 2")
+	testkit.Must(t, c.DeleteIfVersion(ctx, p+"b", putKey(t, c, p+"b", "3")))
+	w.expect("put "+p+"b 3", "delete "+p+"b")
+	_, err = c.Add(ctx, p+"b", -4)
+	testkit.Must(t, err)
+	if _, found, err := c.Delete(ctx, p+"b"); found || err != nil {
+		t.Fatalf("delete an absent key: %t, %v", found, err)
+	}
+	if n, found, err := c.Counter(ctx, p+"b"); n != -4 || !found {
+		t.Fatalf("counter: %d, %t, %v", n, found, err)
+	}
+	_, err = c.Put(ctx, p+"c", nil, time.Millisecond)
+	testkit.Must(t, err)
+	w.expect("put "+p+"c", "delete "+p+"c")
+	return version
+}
+
+func TestCacheStandaloneAndRelayed(t *testing.T) {
+	t.Parallel()
+	ctx, c, core, _ := relayTest(t)
+	spec := cacheSpec("s", "Durable", 3)
+	core.create(spec)
+	relay := c.relay("relay", []*memberBroker{core}).start()
+	direct := core.client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }).Cache("default", "s")
+	relayed := relay.client().Cache("default", "s")
+	version := exerciseCache(t, direct, "direct/")
+	exerciseCache(t, relayed, "relayed/")
+	for reason, size := range map[string][2]int{wire.ReasonCacheKeyTooLarge: {wire.MaxCacheKey + 1, 0}, wire.ReasonCacheValueTooLarge: {1, wire.MaxCacheValue + 1}} {
+		_, err := direct.Put(ctx, strings.Repeat("k", size[0]), make([]byte, size[1]), 0)
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeLimitExceeded || e.Reason != reason {
+			t.Errorf("want %s, got %v", reason, err)
+		}
+	}
+
+	w := startWatch(t, relayed, client.WatchConfig{Key: "k"})
+	w.expect("ready")
+	core.stop()
+	core.start()
+	expectKey(t, direct, "direct/a", "2", version)
+	putKey(t, direct, "k", "restarted")
+	w.expect("put k restarted")
+	testkit.Must(t, core.broker.Admin().DeleteStream(ctx, spec.Name))
+	if e, open := <-w.events; open || !errors.Is(w.err, io.EOF) {
+		t.Errorf("after the deletion: %+v, %v", e, w.err)
+	}
+}
+
+func TestCacheInClusterBehindOneAddress(t *testing.T) {
+	t.Parallel()
+	c := newHiddenCluster(t)
+	c.lead(c.z)
+	c.a.create(cacheSpec("quorum", "Quorum", 2))
+	c.a.create(cacheSpec("durable", "Durable", 3))
+	quorum, durable := c.client().Cache("default", "quorum"), c.client().Cache("default", "durable")
+	version := exerciseCache(t, quorum, "q/")
+	versions := map[string]uint64{}
+	for _, key := range strings.Fields("a b c d e f g h i j") {
+		versions[key] = putKey(t, durable, key, key)
+	}
+	w := startWatch(t, quorum, client.WatchConfig{Key: "k"})
+	w.expect("ready")
+
+	testkit.Must(t, c.a.broker.member.clusterAPI().SetDraining(c.ctx(), "z", true))
+	testkit.Eventually(t, "the Durable shard moves", func() bool { return c.a.broker.member.cluster.State().ShardsOwnedBy("z") == 0 })
+	c.z.stop()
+	expectKey(t, quorum, "q/a", "2", version)
+	for key, version := range versions {
+		expectKey(t, durable, key, key, version)
+	}
+	putKey(t, quorum, "k", "moved")
+	w.expect("put k moved")
+}
+
+func TestCacheCompactionKeepsValuesAndResetsOldWatches(t *testing.T) {
+	t.Parallel()
+	ctx, _, core, _ := relayTest(t)
+	spec := cacheSpec("c", "Durable", 1)
+	spec.Cache.HistoryBytes = 64 << 10
+	core.create(spec)
+	c := core.client().Cache("default", "c")
+	putKey(t, c, "cold", "1")
+	for range 20 {
+		putKey(t, c, "hot", strings.Repeat(" ", 32<<10))
+	}
+	core.stop()
+	core.start()
+	testkit.Eventually(t, "compaction", func() bool {
+		st, err := core.broker.Admin().Stream(ctx, spec.Name)
+		return err == nil && st.Shards[0].OldestOffset > 10
+	})
+	expectKey(t, c, "cold", "1", 0)
+	startWatch(t, c, client.WatchConfig{From: map[uint32]uint64{0: 0}}).expect("reset", "put cold 1", "put hot", "ready")
+}
+
+func TestLaggedWatchResumesWithoutLoss(t *testing.T) {
+	t.Parallel()
+	core := newTestCluster(t).lone("core", func(cfg *Config) { cfg.Egress.SlowConsumerTimeout = Duration(testWait) }).start()
+	core.create(cacheSpec("c", "Durable", 1))
+	c := core.client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }).Cache("default", "c")
+	lagged := 0
+	w := startWatch(t, c, client.WatchConfig{OnLagged: func(uint32) { lagged++ }})
+	w.expect("ready")
+	const puts = 80
+	for i := range puts {
+		putKey(t, c, "k", fmt.Sprint(i, strings.Repeat(" ", 1<<20)))
+	}
+	for i := range puts {
+		w.expect(fmt.Sprint("put k ", i))
+	}
+	if lagged != 1 {
+		t.Errorf("lagged %d times", lagged)
+	}
+}

@@ -1,0 +1,91 @@
+package cache
+
+import (
+	"encoding/binary"
+	"math"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// expireBatch is the most keys that one command expires. Replicas must agree on it.
+const expireBatch = 1024
+
+var machine = shardstate.Register(shardstate.MachineCache, apply)
+
+func apply(tx *shardstate.Tx, data []byte) (any, error) {
+	c, err := parseCommand(data)
+	if err != nil {
+		return nil, err
+	}
+	now, before := uint64(max(tx.TimeMicros()/1000, 1)), tx.Size()
+	var result Result
+	switch c.op {
+	case Add:
+		result, err = add(tx, string(c.change.Key), int64(c.operand))
+	case expire:
+		removeExpired(tx, now)
+	default:
+		result = write(tx, &c, now)
+	}
+	if tx.Size() > max(before, c.maxBytes) {
+		return nil, reject(wire.CodeLimitExceeded, wire.ReasonCacheFull,
+			"the write would exceed the cache's size limit of %d bytes per shard; delete keys or raise the limit", c.maxBytes)
+	}
+	return result, err
+}
+
+func write(tx *shardstate.Tx, c *command, now uint64) Result {
+	key := string(c.change.Key)
+	stored, exists := tx.Get(shardstate.TableCache, key)
+	old := eventOf(key, stored)
+	live := exists && !expired(old.ExpiresAtMillis, now)
+	switch versioned := c.op == PutIfVersion || c.op == DeleteIfVersion; {
+	case live && (c.op == PutIfAbsent || versioned && old.Offset != c.operand):
+		return Result{Version: new(old.Offset)}
+	case !live && (versioned || c.op == Delete):
+		return Result{}
+	}
+	if old.ExpiresAtMillis != 0 {
+		tx.Delete(shardstate.TableCacheExpiry, expiryKey(old.ExpiresAtMillis, key))
+	}
+	if c.op == Delete || c.op == DeleteIfVersion {
+		remove(tx, key)
+		return Result{Applied: true, Removed: old.Value}
+	}
+	if ttl := c.change.ExpiresAtMillis; ttl != 0 {
+		c.change.ExpiresAtMillis = now + min(ttl-1, math.MaxInt64-now)
+		c.record = wire.AppendCacheChange(make([]byte, 0, len(c.record)), c.change)
+		tx.Put(shardstate.TableCacheExpiry, expiryKey(c.change.ExpiresAtMillis, key), nil, 0)
+	}
+	version := tx.Append(c.record)
+	tx.Put(shardstate.TableCache, key, c.record[len(c.record)-len(c.change.Value)-8:], version) // expiry and value
+	return Result{Applied: true, Version: &version}
+}
+
+func remove(tx *shardstate.Tx, key string) {
+	if tx.Delete(shardstate.TableCache, key) {
+		tx.Append(wire.AppendCacheChange(nil, wire.CacheChange{Deleted: true, Key: []byte(key)}))
+	}
+}
+
+func removeExpired(tx *shardstate.Tx, now uint64) {
+	for range expireBatch {
+		indexed, ok := firstExpired(tx.State, now)
+		if !ok {
+			return
+		}
+		tx.Delete(shardstate.TableCacheExpiry, indexed)
+		remove(tx, indexed[min(8, len(indexed)):])
+	}
+}
+
+func add(tx *shardstate.Tx, key string, delta int64) (Result, error) {
+	old, _ := Counter(tx.State, key)
+	sum := old + delta
+	if (sum < old) != (delta < 0) {
+		return Result{}, reject(wire.CodeInvalidRequest, wire.ReasonCounterOverflow, "adding %d would overflow the 64-bit counter", delta)
+	}
+	tx.Put(shardstate.TableCounters, key, binary.BigEndian.AppendUint64(nil, uint64(sum)), 0)
+	return Result{Applied: true, Sum: sum}, nil
+}

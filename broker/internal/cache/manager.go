@@ -1,0 +1,204 @@
+package cache
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+const (
+	tickEvery = time.Second
+	// pinBytes limits the changes that a shard retains for readers beyond its history. It also
+	// limits the overwritten values that snapshots keep in memory. It exceeds twice the lag limit,
+	// because a watch learns that it lagged only after it has read up to that limit.
+	pinBytes = 256 << 20
+	// pinTicks is the minimum time for which a watch's position is retained, so that it can resume.
+	pinTicks = 10
+	// A shard holds up to maxSnapshots for scans of several pages, each for snapshotTicks after its last use.
+	maxSnapshots  = 256
+	snapshotTicks = 60
+
+	unpinned = math.MaxUint64
+)
+
+// Manager expires keys, holds the snapshots of scans, and delays compaction for watches. The zero
+// value is ready to use.
+type Manager struct {
+	mu     sync.Mutex // guards the fields below and each shardReaders
+	shards map[*stream.Shard]*shardReaders
+	ticks  uint64
+}
+
+// shardReaders is a shard's volatile state.
+type shardReaders struct {
+	seen      uint64               // tick
+	pins      [2]uint64            // lowest offset in use in this and the previous period of pinTicks
+	snapshots map[uint64]*snapshot // by offset
+	expiring  atomic.Bool
+}
+
+type snapshot struct {
+	state    *shardstate.State
+	scans    int
+	used     uint64 // tick
+	appended uint64 // Shard.AppendedBytes when it was taken
+}
+
+// Now returns a shard's time in Unix milliseconds.
+func Now(shard *stream.Shard) uint64 { return uint64(max(shard.Now().UnixMilli(), 1)) }
+
+// readers requires mu.
+func (m *Manager) readers(shard *stream.Shard) *shardReaders {
+	r := m.shards[shard]
+	if r == nil {
+		if m.shards == nil {
+			m.shards = make(map[*stream.Shard]*shardReaders)
+		}
+		r = &shardReaders{pins: [2]uint64{unpinned, unpinned}, snapshots: make(map[uint64]*snapshot)}
+		m.shards[shard] = r
+	}
+	r.seen = m.ticks
+	return r
+}
+
+// Pin delays the compaction of changes from offset on, until the next tick finds their reader.
+func (m *Manager) Pin(shard *stream.Shard, offset uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.readers(shard).pin(shard, offset)
+}
+
+func (r *shardReaders) pin(shard *stream.Shard, offset uint64) {
+	r.pins[0] = min(r.pins[0], offset)
+	shard.PinLog(min(r.pins[0], r.pins[1]), pinBytes)
+}
+
+// Run maintains the broker's cache shards until ctx ends.
+func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
+	ticker := time.NewTicker(tickEvery)
+	defer ticker.Stop()
+	var expirations sync.WaitGroup
+	defer expirations.Wait()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		for shard := range shards {
+			if r := m.maintain(shard); expiryDue(shard) && !r.expiring.Swap(true) {
+				expirations.Go(func() {
+					defer r.expiring.Store(false)
+					expireAll(ctx, shard)
+				})
+			}
+		}
+		m.mu.Lock()
+		maps.DeleteFunc(m.shards, func(_ *stream.Shard, r *shardReaders) bool { return r.seen+1 < m.ticks })
+		m.ticks++
+		m.mu.Unlock()
+	}
+}
+
+// maintain drops old snapshots and moves the pin to the slowest reader.
+func (m *Manager) maintain(shard *stream.Shard) *shardReaders {
+	lowest := shard.SlowestSubscription()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.readers(shard)
+	for offset, s := range r.snapshots {
+		if m.ticks-s.used > snapshotTicks || shard.AppendedBytes()-s.appended > pinBytes {
+			delete(r.snapshots, offset)
+		} else {
+			lowest = min(lowest, offset)
+		}
+	}
+	if m.ticks%pinTicks == 0 {
+		r.pins = [2]uint64{unpinned, r.pins[0]}
+	}
+	r.pin(shard, lowest)
+	return r
+}
+
+func expiryDue(shard *stream.Shard) bool {
+	view, err := shard.LocalState()
+	_, due := firstExpired(view.State, Now(shard))
+	return err == nil && due
+}
+
+// expireAll deletes the expired keys. After a failure, the next tick continues.
+func expireAll(ctx context.Context, shard *stream.Shard) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for ctx.Err() == nil && expiryDue(shard) {
+		if _, err := (Write{Op: expire}).Execute(ctx, shard, 0); err != nil {
+			return
+		}
+	}
+}
+
+// Scan returns a page of a snapshot. Without a cursor it takes a linearizable snapshot.
+func (m *Manager) Scan(ctx context.Context, shard *stream.Shard, f wire.CacheFilter, cursor *wire.CacheCursor) (*wire.CachePage, error) {
+	view, err := shard.ReadState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if cursor != nil {
+		return m.continueScan(shard, view, f, *cursor)
+	}
+	at := wire.CacheCursor{Offset: view.Next, AtMillis: Now(shard)}
+	page := readPage(view.State, f, at)
+	for range matching(view.State, f, at) {
+		page.Total++
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.readers(shard)
+	r.pin(shard, at.Offset)
+	if page.Next == nil {
+		return page, nil
+	}
+	s := r.snapshots[at.Offset]
+	if s == nil {
+		if len(r.snapshots) >= maxSnapshots {
+			return nil, &stream.Error{
+				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: tickEvery, Reason: "cache_snapshots",
+				Message: "too many snapshots of the shard are being read",
+			}
+		}
+		s = &snapshot{state: view.State, appended: shard.AppendedBytes()}
+		r.snapshots[at.Offset] = s
+	}
+	s.scans, s.used = s.scans+1, m.ticks
+	return page, nil
+}
+
+func (m *Manager) continueScan(shard *stream.Shard, view shardstate.View, f wire.CacheFilter, at wire.CacheCursor) (*wire.CachePage, error) {
+	m.mu.Lock()
+	r := m.readers(shard)
+	s := r.snapshots[at.Offset]
+	m.mu.Unlock()
+	switch {
+	case s == nil && at.Offset == view.Next: // nothing has changed
+		return readPage(view.State, f, at), nil
+	case s == nil:
+		return nil, &stream.CursorError{Reason: stream.TooOld, Requested: at.Offset, Available: view.Next}
+	}
+	page := readPage(s.state, f, at)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s.used = m.ticks; page.Next == nil {
+		if s.scans--; s.scans == 0 {
+			delete(r.snapshots, at.Offset)
+		}
+	}
+	return page, nil
+}

@@ -1,0 +1,109 @@
+package cache
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"unicode/utf8"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// Op is the kind of a write. The values are part of the stored format.
+type Op uint8
+
+// The operations.
+const (
+	Put Op = iota + 1
+	PutIfAbsent
+	PutIfVersion
+	Delete
+	DeleteIfVersion
+	Add
+	expire
+)
+
+// Write is a change to a key or a counter.
+type Write struct {
+	Op        Op
+	Key       string
+	Value     []byte
+	TTLMillis *uint64 // nil if the value does not expire
+	// Operand is the expected version, or the delta of Add in two's complement.
+	Operand uint64
+}
+
+// Result is the outcome of a Write.
+type Result struct {
+	Applied bool
+	// Version is the key's version afterwards, or nil if the key is absent.
+	Version *uint64
+	// Removed is the value that a delete removed, or nil.
+	Removed []byte
+	// Sum is the counter after Add.
+	Sum int64
+}
+
+// Validate checks a key and a value against the limits.
+func Validate(key string, value []byte) error {
+	switch {
+	case len(key) > wire.MaxCacheKey:
+		return reject(wire.CodeLimitExceeded, wire.ReasonCacheKeyTooLarge, "the key has %d bytes; the limit is %d", len(key), wire.MaxCacheKey)
+	case len(value) > wire.MaxCacheValue:
+		return reject(wire.CodeLimitExceeded, wire.ReasonCacheValueTooLarge, "the value has %d bytes; the limit is %d", len(value), wire.MaxCacheValue)
+	case !utf8.ValidString(key):
+		return reject(wire.CodeInvalidRequest, "", "the key is not valid UTF-8")
+	}
+	return nil
+}
+
+func reject(code wire.Code, reason, format string, args ...any) error {
+	return &stream.Error{Code: code, Retry: wire.RetryFatal, Reason: reason, Message: fmt.Sprintf(format, args...)}
+}
+
+// Execute commits a validated write to a shard that may hold maxBytes.
+func (w Write) Execute(ctx context.Context, shard *stream.Shard, maxBytes int64) (Result, error) {
+	v, err := shard.Execute(ctx, w.command(maxBytes))
+	result, _ := v.(Result)
+	return result, err
+}
+
+const commandHeader = 17
+
+// command encodes u8 op, u64 operand, u64 size limit and a change. The change's expiry field holds
+// the TTL plus 1, so a change without a TTL is appended to the log as it is.
+func (w Write) command(maxBytes int64) shardstate.Command {
+	change := wire.CacheChange{Key: []byte(w.Key), Value: w.Value}
+	if w.TTLMillis != nil {
+		change.ExpiresAtMillis = min(*w.TTLMillis, math.MaxInt64) + 1
+	}
+	b := append(make([]byte, 0, commandHeader+wire.CacheChangeOverhead+len(w.Key)+len(w.Value)), byte(w.Op))
+	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, w.Operand), uint64(maxBytes))
+	return shardstate.Command{Machine: machine, Appends: w.Op != Add, Data: wire.AppendCacheChange(b, change)}
+}
+
+// command is a decoded Write.
+type command struct {
+	op       Op
+	operand  uint64
+	maxBytes int64
+	change   wire.CacheChange
+	record   []byte // the encoding of change
+}
+
+var errMalformed = errors.New("cache: malformed command")
+
+func parseCommand(b []byte) (c command, err error) {
+	if len(b) < commandHeader || Op(b[0]) < Put || Op(b[0]) > expire {
+		return c, errMalformed
+	}
+	c = command{op: Op(b[0]), operand: binary.BigEndian.Uint64(b[1:]), maxBytes: int64(binary.BigEndian.Uint64(b[9:])), record: b[commandHeader:]}
+	if c.change, err = wire.ParseCacheChange(c.record); err != nil || c.change.Deleted {
+		return c, errMalformed
+	}
+	return c, nil
+}

@@ -1,0 +1,27 @@
+package seglog
+
+// pin exempts records from the size limit.
+type pin struct {
+	offset     uint64
+	extraBytes int64
+}
+
+// Pin lets the log exceed its size limit by up to extraBytes to retain the records from offset on.
+// It replaces the previous pin and is not stored.
+func (l *Log) Pin(offset uint64, extraBytes int64) { l.pin.Store(&pin{offset, extraBytes}) }
+
+// pinnedSizePoint is sizePoint, limited by the pin.
+func (l *Log) pinnedSizePoint(maxBytes int64) (uint64, error) {
+	point, err := l.sizePoint(maxBytes)
+	p := l.pin.Load()
+	if p == nil || point <= p.offset {
+		return point, err
+	}
+	point, err = l.sizePoint(maxBytes + p.extraBytes)
+	for _, s := range *l.segs.Load() {
+		if s.base <= p.offset {
+			point = max(point, s.base)
+		}
+	}
+	return point, err
+}

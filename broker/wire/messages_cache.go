@@ -1,0 +1,236 @@
+package wire
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+)
+
+// FeatureHiCacheLog is an extension: subscriptions to a cache's change log, CacheScan, the version
+// in CacheOK and the expiry in CacheValue.
+const FeatureHiCacheLog FeaturesHi = 0x0100_0000
+
+// Reasons of cache errors.
+const (
+	ReasonCacheFull          = "cache_full"
+	ReasonCacheKeyTooLarge   = "key_too_large"
+	ReasonCacheValueTooLarge = "value_too_large"
+	ReasonCounterOverflow    = "counter_overflow"
+)
+
+var _ = register(
+	func() Message { return new(CachePut) },
+	func() Message { return new(CacheGet) },
+	func() Message { return new(CacheDelete) },
+	func() Message { return new(CacheValue) },
+	func() Message { return new(CachePutIf) },
+	func() Message { return new(CacheDeleteIf) },
+	func() Message { return new(CacheConditionResult) },
+	func() Message { return new(CounterAdd) },
+	func() Message { return new(CounterGet) },
+	func() Message { return new(CounterValue) },
+	func() Message { return new(CacheShards) },
+	func() Message { return new(CacheShardsView) },
+)
+
+// CachePut sets a key. The response is CacheOK, or OK without a request id.
+type CachePut struct {
+	CacheRef
+
+	Key       string  `json:"key"`
+	Value     []byte  `json:"value"`
+	RequestID *uint64 `json:"request_id,omitempty"`
+	TTLMillis *uint64 `json:"ttl_ms" wire:"nullable"`
+}
+
+// MessageType is "cache_put".
+func (*CachePut) MessageType() string { return "cache_put" }
+
+// Target implements ShardRequest.
+func (m *CachePut) Target() Target { return m.target(m.Key) }
+
+// CacheGet reads a key. The response is CacheValue.
+type CacheGet struct {
+	CacheRef
+
+	Key       string  `json:"key"`
+	RequestID *uint64 `json:"request_id,omitempty"`
+}
+
+// MessageType is "cache_get".
+func (*CacheGet) MessageType() string { return "cache_get" }
+
+// Target implements ShardRequest.
+func (m *CacheGet) Target() Target { return m.readTarget(m.Key) }
+
+// CacheDelete removes a key. The response is a CacheValue with the removed value.
+type CacheDelete struct {
+	CacheRef
+
+	Key       string  `json:"key"`
+	RequestID *uint64 `json:"request_id,omitempty"`
+}
+
+// MessageType is "cache_delete".
+func (*CacheDelete) MessageType() string { return "cache_delete" }
+
+// Target implements ShardRequest.
+func (m *CacheDelete) Target() Target { return m.target(m.Key) }
+
+// CacheValue is the value of a key, which is nil if the key is absent. ExpiresAtMillis requires FeatureHiCacheLog.
+type CacheValue struct {
+	CacheRef
+
+	Key             string  `json:"key"`
+	Value           []byte  `json:"value" wire:"nullable"`
+	Version         *uint64 `json:"version,omitempty"`
+	ExpiresAtMillis uint64  `json:"expires_at_millis,omitempty"`
+	RequestID       *uint64 `json:"request_id,omitempty"`
+}
+
+// MessageType is "cache_value".
+func (*CacheValue) MessageType() string { return "cache_value" }
+
+// CachePutIf sets a key if a condition holds. The response is CacheConditionResult.
+type CachePutIf struct {
+	CacheRef
+
+	Key       string         `json:"key"`
+	Value     []byte         `json:"value"`
+	TTLMillis *uint64        `json:"ttl_ms,omitempty"`
+	Condition CacheCondition `json:"condition"`
+	RequestID uint64         `json:"request_id"`
+}
+
+// MessageType is "cache_put_if".
+func (*CachePutIf) MessageType() string { return "cache_put_if" }
+
+// Target implements ShardRequest.
+func (m *CachePutIf) Target() Target { return m.target(m.Key) }
+
+// CacheDeleteIf removes a key that has a version. The response is CacheConditionResult.
+type CacheDeleteIf struct {
+	CacheRef
+
+	Key       string `json:"key"`
+	Version   uint64 `json:"version"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "cache_delete_if".
+func (*CacheDeleteIf) MessageType() string { return "cache_delete_if" }
+
+// Target implements ShardRequest.
+func (m *CacheDeleteIf) Target() Target { return m.target(m.Key) }
+
+// CacheConditionResult is the outcome of a conditional write. Version is the key's afterwards, or nil if it is absent.
+type CacheConditionResult struct {
+	Applied   bool    `json:"applied"`
+	Version   *uint64 `json:"version,omitempty"`
+	RequestID uint64  `json:"request_id"`
+}
+
+// MessageType is "cache_condition_result".
+func (*CacheConditionResult) MessageType() string { return "cache_condition_result" }
+
+// CounterAdd adds to a counter. The response is CounterValue.
+type CounterAdd struct {
+	CacheRef
+
+	Key       string `json:"key"`
+	Delta     int64  `json:"delta"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "counter_add".
+func (*CounterAdd) MessageType() string { return "counter_add" }
+
+// Target implements ShardRequest.
+func (m *CounterAdd) Target() Target { return m.target(m.Key) }
+
+// CounterGet reads a counter. The response is CounterValue.
+type CounterGet struct {
+	CacheRef
+
+	Key       string `json:"key"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "counter_get".
+func (*CounterGet) MessageType() string { return "counter_get" }
+
+// Target implements ShardRequest.
+func (m *CounterGet) Target() Target { return m.readTarget(m.Key) }
+
+// CounterValue is the value of a counter, which is nil if nothing was ever added.
+type CounterValue struct {
+	Value     *int64 `json:"value,omitempty"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "counter_value".
+func (*CounterValue) MessageType() string { return "counter_value" }
+
+// CacheShards asks for a cache's shard count. The response is CacheShardsView.
+type CacheShards struct {
+	CacheRef
+
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "cache_shards".
+func (*CacheShards) MessageType() string { return "cache_shards" }
+
+// CacheShardsView is a shard count, which is 0 for an unknown cache.
+type CacheShardsView struct {
+	Shards    uint32 `json:"shards"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "cache_shards_view".
+func (*CacheShardsView) MessageType() string { return "cache_shards_view" }
+
+func (m *CachePut) withDefaults() Message {
+	c := *m
+	if c.Value == nil {
+		c.Value = []byte{}
+	}
+	return &c
+}
+
+func (m *CachePutIf) withDefaults() Message {
+	c := *m
+	if c.Value == nil {
+		c.Value = []byte{}
+	}
+	return &c
+}
+
+func (r CacheRef) readTarget(key string) Target {
+	t := r.target(key)
+	t.Repeatable = true
+	return t
+}
+
+// CacheCondition requires a key to have a version or, if Version is nil, to be absent.
+type CacheCondition struct {
+	Version *uint64 `json:"version,omitempty"`
+}
+
+// MarshalJSON writes "absent" or {"version":n}.
+func (c CacheCondition) MarshalJSON() ([]byte, error) {
+	if c.Version == nil {
+		return []byte(`"absent"`), nil
+	}
+	return fmt.Appendf(nil, `{"version":%d}`, *c.Version), nil
+}
+
+// UnmarshalJSON reads what MarshalJSON writes.
+func (c *CacheCondition) UnmarshalJSON(b []byte) error {
+	type object CacheCondition
+	*c = CacheCondition{}
+	if string(b) != `"absent"` && (json.Unmarshal(b, (*object)(c)) != nil || c.Version == nil) {
+		return errors.New(`condition must be "absent" or {"version":n}`)
+	}
+	return nil
+}

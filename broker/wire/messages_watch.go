@@ -1,0 +1,97 @@
+package wire
+
+var _ = register(
+	func() Message { return new(CacheWatch) },
+	func() Message { return new(CacheWatchStarted) },
+	func() Message { return new(CacheEvent) },
+	func() Message { return new(CacheWatchLagged) },
+	func() Message { return new(CacheScan) },
+	func() Message { return new(CachePage) },
+)
+
+// CacheWatch asks for the changes of a key, or of a prefix in one shard.
+type CacheWatch struct {
+	CacheRef
+
+	Key        *string `json:"key,omitempty"`
+	Prefix     *string `json:"prefix,omitempty"`
+	Shard      *uint32 `json:"shard,omitempty"`
+	FromOffset *uint64 `json:"from_offset,omitempty"`
+	Retained   bool    `json:"retained,omitempty"`
+}
+
+// MessageType is "cache_watch".
+func (*CacheWatch) MessageType() string { return "cache_watch" }
+
+// CacheWatchStarted confirms a CacheWatch. Resnapshot means that current values replace the requested history.
+type CacheWatchStarted struct {
+	SubscriptionID uint64  `json:"subscription_id"`
+	ResumeOffset   uint64  `json:"resume_offset"`
+	Resnapshot     bool    `json:"resnapshot,omitempty"`
+	RetainedCount  *uint64 `json:"retained_count,omitempty"`
+}
+
+// MessageType is "cache_watch_started".
+func (*CacheWatchStarted) MessageType() string { return "cache_watch_started" }
+
+// CacheEvent is a change or a current value. Value is nil for a delete.
+type CacheEvent struct {
+	Key             string `json:"key"`
+	Value           []byte `json:"value,omitzero"`
+	Offset          uint64 `json:"offset"`
+	ExpiresAtMillis uint64 `json:"expires_at_millis,omitempty"`
+}
+
+// MessageType is "cache_event".
+func (*CacheEvent) MessageType() string { return "cache_event" }
+
+// CacheWatchLagged ends a watch that fell too far behind.
+type CacheWatchLagged struct {
+	ResumeFrom uint64 `json:"resume_from"`
+}
+
+// MessageType is "cache_watch_lagged".
+func (*CacheWatchLagged) MessageType() string { return "cache_watch_lagged" }
+
+// CacheScan reads a page of a shard's snapshot, in key order. Without Cursor it takes a new snapshot.
+// It requires FeatureHiCacheLog, and the response is CachePage.
+type CacheScan struct {
+	CacheRef
+
+	Shard     uint32       `json:"shard"`
+	Filter    CacheFilter  `json:"filter,omitzero"`
+	Cursor    *CacheCursor `json:"cursor,omitempty"`
+	RequestID uint64       `json:"request_id"`
+}
+
+// MessageType is "cache_scan".
+func (*CacheScan) MessageType() string { return "cache_scan" }
+
+// CachePage is part of a snapshot of the changes below Offset. Only the first page has Total, the
+// number of entries on all pages. The last page has no Next.
+type CachePage struct {
+	Entries   []CacheEvent `json:"entries,omitempty"`
+	Offset    uint64       `json:"offset"`
+	Total     uint64       `json:"total,omitempty"`
+	Next      *CacheCursor `json:"next,omitempty"`
+	RequestID uint64       `json:"request_id"`
+}
+
+// MessageType is "cache_page".
+func (*CachePage) MessageType() string { return "cache_page" }
+
+// Target implements ShardRequest.
+func (m *CacheScan) Target() Target {
+	t := m.readTarget(m.Filter.Prefix)
+	t.Keyed, t.Prefix, t.Shard = m.Filter.Exact, !m.Filter.Exact, m.Shard
+	return t
+}
+
+// CacheCursor is a position in a snapshot. If the leader no longer has the snapshot, CacheScan
+// returns SubscribeCursorError.
+type CacheCursor struct {
+	Offset uint64 `json:"offset"`
+	// AtMillis is the time at which expiry is evaluated.
+	AtMillis uint64 `json:"at_millis"`
+	Key      string `json:"key"`
+}

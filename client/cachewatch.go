@@ -1,0 +1,194 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// WatchConfig configures Cache.Watch. The zero value watches future changes of all keys.
+type WatchConfig struct {
+	// Key selects one key, and Prefix the keys that start with it. At most one may be set.
+	Key, Prefix string
+	// Snapshot delivers the current values before the changes.
+	Snapshot bool
+	// From maps shards to the first version to deliver, and overrides Snapshot for them.
+	From map[uint32]uint64
+	// ResumeTimeout is how long an interrupted watch tries to resume. Defaults to 30s.
+	ResumeTimeout time.Duration
+	// OnLagged is called when a broker ends the watch of a shard for being too slow. The watch then resumes.
+	OnLagged func(shard uint32)
+}
+
+// CacheEventKind is the kind of a CacheEvent.
+type CacheEventKind string
+
+// The kinds of cache events.
+const (
+	// CachePut is a new value, or a current one in a snapshot.
+	CachePut CacheEventKind = "put"
+	// CacheDelete is a key that was deleted or has expired.
+	CacheDelete CacheEventKind = "delete"
+	// CacheReset means that changes of a shard were compacted before the watch read them. Discard
+	// the values received from that shard; its current values follow.
+	CacheReset CacheEventKind = "reset"
+	// CacheReady means that every shard is being watched and every snapshot is complete. It occurs
+	// at the start and after a CacheReset.
+	CacheReady CacheEventKind = "ready"
+)
+
+// CacheEvent is an event of a watch. Its Value is valid only until the handler returns.
+type CacheEvent struct {
+	CacheEntry
+
+	Kind  CacheEventKind
+	Shard uint32
+}
+
+// Watch calls handle for each event, one at a time, until ctx ends or handle returns an error. The
+// changes of a shard arrive in version order. The watch resumes where it stopped after a lost
+// connection, a change of leader or lagging. It returns io.EOF if the cache is deleted.
+func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEvent) error) error {
+	filter := wire.CacheFilter{Prefix: cfg.Key + cfg.Prefix, Exact: cfg.Key != ""}
+	switch {
+	case cfg.Key != "" && cfg.Prefix != "":
+		return errors.New("felix: WatchConfig.Key and Prefix cannot both be set")
+	case !utf8.ValidString(filter.Prefix):
+		return errCacheKey
+	}
+	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
+	count, err := c.shards(ctx)
+	if err != nil {
+		return err
+	}
+	var first uint32
+	if filter.Exact {
+		first, count = wire.ShardOf([]byte(cfg.Key), true, count, wire.RoutingModulo), 1
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	w := &cacheWatcher{cache: c, cfg: cfg, filter: filter, shards: count, handle: handle, stop: stop, ready: make(map[uint32]bool)}
+	var readers sync.WaitGroup
+	for i := range count {
+		readers.Go(func() { stop(w.watchShard(ctx, first+i)) })
+	}
+	readers.Wait()
+	return context.Cause(ctx)
+}
+
+// cacheWatcher is the state of one call of Cache.Watch.
+type cacheWatcher struct {
+	cache  *Cache
+	cfg    WatchConfig
+	filter wire.CacheFilter
+	shards uint32
+	stop   context.CancelCauseFunc
+
+	mu     sync.Mutex // held while handle runs
+	handle func(CacheEvent) error
+	failed error
+	ready  map[uint32]bool
+}
+
+// deliver passes an event on, but CacheReady only for the last shard to become ready.
+func (w *cacheWatcher) deliver(e CacheEvent) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if e.Kind == CacheReset {
+		delete(w.ready, e.Shard)
+	}
+	if e.Kind == CacheReady {
+		if w.ready[e.Shard] = true; len(w.ready) < int(w.shards) {
+			return nil
+		}
+	}
+	if w.failed == nil {
+		if w.failed = w.handle(e); w.failed != nil {
+			w.stop(w.failed)
+		}
+	}
+	return w.failed
+}
+
+// watchShard takes a new snapshot whenever its position is no longer retained.
+func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
+	var err error
+	switch from, resumes := w.cfg.From[shard]; {
+	case resumes:
+		err = w.follow(ctx, shard, At(from))
+		if cursor, ok := errors.AsType[*CursorError](err); ok && cursor.Reason == wire.CursorInFuture && cursor.Requested == from {
+			return err
+		}
+	case w.cfg.Snapshot:
+		err = w.followSnapshot(ctx, shard)
+	default:
+		err = w.follow(ctx, shard, Latest())
+	}
+	var deadline time.Time
+	for r := newRetry(); ; err = w.followSnapshot(ctx, shard) {
+		if isA[*CursorError](err) {
+			deadline = time.Now().Add(w.cfg.ResumeTimeout)
+		} else if time.Now().After(deadline) || !resendable(err) {
+			return err
+		}
+		if err := r.wait(ctx, askedWait(err)); err != nil {
+			return err
+		}
+		if err := w.deliver(CacheEvent{Kind: CacheReset, Shard: shard}); err != nil {
+			return err
+		}
+	}
+}
+
+func (w *cacheWatcher) followSnapshot(ctx context.Context, shard uint32) error {
+	next, err := w.cache.scanShard(ctx, shard, w.filter, func(e CacheEntry) error {
+		return w.deliver(CacheEvent{CacheEntry: e, Kind: CachePut, Shard: shard})
+	})
+	if err != nil {
+		return err
+	}
+	return w.follow(ctx, shard, At(next))
+}
+
+// follow delivers a shard's changes until an error occurs.
+func (w *cacheWatcher) follow(ctx context.Context, shard uint32, start Start) error {
+	cfg := SubscribeConfig{Start: start, Shard: shard, ResumeTimeout: w.cfg.ResumeTimeout, cacheFilter: w.filter}
+	if w.cfg.OnLagged != nil {
+		cfg.OnLagged = func(uint64, uint64) { w.cfg.OnLagged(shard) }
+	}
+	sub, err := w.cache.client.Subscribe(ctx, w.cache.changeLog(), cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = sub.Close() }() // it has no error
+	err = w.deliver(CacheEvent{Kind: CacheReady, Shard: shard})
+	for err == nil {
+		var frames []Frame
+		frames, err = sub.NextFrames(ctx)
+		for i := 0; i < len(frames) && err == nil; i++ {
+			err = w.deliverFrame(shard, &frames[i])
+		}
+	}
+	return err
+}
+
+func (w *cacheWatcher) deliverFrame(shard uint32, f *Frame) error {
+	for i, record := range f.Records.All() {
+		c, err := wire.ParseCacheChange(record)
+		if err != nil {
+			return eventError(err)
+		}
+		e := CacheEvent{CacheEntry{string(c.Key), c.Value, f.Base + uint64(i), expiresAt(c.ExpiresAtMillis)}, CachePut, shard}
+		if c.Deleted {
+			e.Kind, e.Value = CacheDelete, nil
+		}
+		if err := w.deliver(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
