@@ -41,6 +41,8 @@ type Config struct {
 	RequireALPN bool `json:"require_alpn,omitempty"`
 	// DisableTCP serves clients over QUIC only (false).
 	DisableTCP bool `json:"disable_tcp,omitempty"`
+	// RecordPublishers stores the subject of the publisher's token with each record. Relays ignore it (false).
+	RecordPublishers bool `json:"record_publishers,omitempty"`
 	// Dev makes a broker that is ready to use: a key, a token that may do everything
 	// in the tenant "dev", the stream dev/default/demo, and a context file for the
 	// command line, all under DataDir (false).

@@ -242,6 +242,7 @@ func (m *member) brokers() []wire.Broker {
 }
 
 func (m *member) configureServer(cfg *server.Config) {
+	cfg.MetadataEnabled = func() bool { return m.cluster.Enabled(catalog.VersionShardState) }
 	cfg.Proxy, cfg.AlwaysProxy = proxy{m.mirrors, m}, m.b.cfg.Cluster.AlwaysProxy
 	cfg.Forward = m.mirrors.Forward
 }

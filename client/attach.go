@@ -21,6 +21,8 @@ type target struct {
 	proxyFor string
 	// direct disables the fallback to a proxy.
 	direct bool
+	// metadata requests record metadata.
+	metadata bool
 }
 
 // attachment is one event stream of a subscription: a subscription that resumes has several, one after another.
@@ -96,6 +98,7 @@ func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachme
 	if !cn.featuresHi.Has(wire.FeatureHiProxy) {
 		t.proxyFor = ""
 	}
+	t.metadata = t.metadata && cn.featuresHi.Has(wire.FeatureHiRecordMetadata)
 	m, err := cn.ask(ctx, subscribeRequest(cn.client.cfg.Tenant, t, start))
 	if err != nil {
 		return nil, nil, err
@@ -137,7 +140,10 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventStream, error
 }
 
 func subscribeRequest(tenant string, t target, start Start) *wire.Subscribe {
-	m := &wire.Subscribe{TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter}
+	m := &wire.Subscribe{
+		TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter,
+		Metadata: t.metadata,
+	}
 	if t.shard != 0 {
 		m.Shard = &t.shard
 	}

@@ -19,6 +19,7 @@ type batch struct {
 	size  int // of the records
 	// records are as on the wire. The buffer is given back as soon as it will not be needed any more.
 	records []byte
+	meta    batchMetadata
 	created time.Time
 	// full says that nothing is added any more.
 	full bool
@@ -69,5 +70,5 @@ func (p *Publisher) recycle(b *batch) {
 	if b.records != nil && len(p.free) < maxFree && cap(b.records) <= keepRecords {
 		p.free = append(p.free, b.records)
 	}
-	b.records = nil
+	b.records, b.meta = nil, batchMetadata{}
 }

@@ -200,5 +200,6 @@ const (
 	offeredFeatures = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |
 		wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused | wire.FeatureExtended |
 		wire.FeatureCacheConditional
-	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog
+	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
+		wire.FeatureHiRecordMetadata
 )

@@ -21,6 +21,10 @@ type decoder struct {
 	left uint32
 	// next is what the first event of rest gets, but for its payload.
 	next Event
+
+	metadata   bool                 // events get Metadata
+	meta       wire.Metadata        // of the whole frame
+	attributes wire.AttributeReader // of rest
 }
 
 // ending is the last frame of an event stream.
@@ -76,15 +80,26 @@ func (d *decoder) cut(dst []Event, limit int) []Event {
 		n := 4 + int(binary.BigEndian.Uint32(d.rest))
 		e := d.next
 		e.Payload = d.rest[4:n:n]
+		if d.metadata {
+			e.Metadata = NewMetadata(d.attributes.Next())
+		}
 		dst = append(dst, e)
 		d.rest = d.rest[n:]
 		d.left--
 		d.next = Event{Offset: e.Offset + 1, HasOffset: e.HasOffset}
 	}
 	if d.left == 0 {
-		d.rest = nil
+		d.endFrame()
 	}
 	return dst
+}
+
+// endFrame drops the references to the frame buffer.
+func (d *decoder) endFrame() {
+	d.rest, d.left = nil, 0
+	if d.metadata {
+		d.meta, d.attributes = nil, wire.AttributeReader{}
+	}
 }
 
 // frame begins a binary event batch.
@@ -124,6 +139,9 @@ func (d *decoder) begin(r wire.Records, base uint64, hasOffsets bool, skipped ui
 		d.known, d.want = true, base+uint64(r.Count)
 	}
 	d.rest, d.left, d.next = r.Bytes, r.Count, next
+	if d.metadata {
+		d.meta, d.attributes = r.Meta, r.Meta.Reader(0)
+	}
 	return nil
 }
 

@@ -127,7 +127,7 @@ func (f *Forwarder) rouse() {
 }
 
 // take encodes what may be sent behind out.
-func (f *Forwarder) take(out []byte) []byte {
+func (f *Forwarder) take(out []byte, hasMetadata bool) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for f.leaving == nil && f.next < len(f.queue) && f.inflight < maxForwards {
@@ -136,8 +136,15 @@ func (f *Forwarder) take(out []byte) []byte {
 			f.next++
 			continue
 		}
-		if len(out) > 0 && len(out)+len(b.Records.Bytes) > maxWrite {
+		if len(out) > 0 && len(out)+b.Records.Size() > maxWrite {
 			break
+		}
+		records := b.Records
+		if !hasMetadata {
+			if records.Meta.HasHeaders() { // the writer fails it in its next round
+				break
+			}
+			records.Meta = nil
 		}
 		if b.Keyed || b.Shards.Count != 0 {
 			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards)
@@ -145,7 +152,7 @@ func (f *Forwarder) take(out []byte) []byte {
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: true, RequestID: b.id, AckMode: wire.AckPerBatch,
 			Idempotent: b.Idempotent, ProducerID: b.Producer, Sequence: b.Sequence,
-			Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: b.Records,
+			Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: records,
 		})
 		b.tried, b.held = true, false
 		f.next++

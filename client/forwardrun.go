@@ -111,7 +111,10 @@ func (f *Forwarder) write(st *publishStream) error {
 	worked := time.Now()
 	var out []byte
 	for {
-		if out = f.take(out[:0]); len(out) > 0 {
+		if !st.hasMetadata {
+			f.finish(func(b *Forward) bool { return b.Records.Meta.HasHeaders() }, errNoHeaders)
+		}
+		if out = f.take(out[:0], st.hasMetadata); len(out) > 0 {
 			worked = time.Now()
 			_ = st.s.SetWriteDeadline(worked.Add(timeout)) // fails only on a stream that is closed already
 			if _, err := st.s.Write(out); err != nil {

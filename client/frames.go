@@ -90,9 +90,9 @@ func (d *decoder) frames(dst []Frame, f *frameBuf, gap func(from, to uint64)) ([
 				return dst, nil, errNoOffsets
 			}
 			dst = append(dst, Frame{
-				Base: d.next.Offset, Records: wire.Records{Count: d.left, Bytes: d.rest}, Skipped: d.next.Skipped, Gap: d.next.Gap,
+				Base: d.next.Offset, Records: wire.Records{Count: d.left, Bytes: d.rest, Meta: d.meta}, Skipped: d.next.Skipped, Gap: d.next.Gap,
 			})
-			d.rest, d.left = nil, 0
+			d.endFrame()
 		}
 	}
 	return dst, nil, nil

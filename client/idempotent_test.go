@@ -274,7 +274,7 @@ func TestIdempotentProducerLostWhileConnecting(t *testing.T) {
 	p := newPublisher(t, dial(t, configFor(b)), demo, PublisherConfig{Idempotent: true})
 	q := newPublishQueue(p, 0)
 	p.mu.Lock()
-	q.add(&Message{Payload: []byte("r0")})
+	q.add(&Message{Payload: []byte("r0")}, new(wire.Attributes))
 	p.mu.Unlock()
 	st, err := q.connect(testContext(t))
 	if err != nil {

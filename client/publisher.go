@@ -87,7 +87,7 @@ func (c *PublisherConfig) resends() bool { return c.Idempotent || c.AtLeastOnce 
 // methods are safe for concurrent use.
 //
 // Each batch is sent to one shard as one frame. The client maps keys to shards, so records with different keys can
-// share a batch, and keys are not sent for a single-shard stream. If the broker does not support shard lookups,
+// share a batch. If the broker does not support shard lookups,
 // each batch contains records with the same key.
 type Publisher struct {
 	client *Client
@@ -142,7 +142,14 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 	if err := p.checkSize(&m); err != nil {
 		return nil, err
 	}
-	size := recordSize(&m)
+	var attributes wire.Attributes
+	if m.keyed() || len(m.Headers) > 0 {
+		var err error
+		if attributes, err = p.attributes(&m); err != nil {
+			return nil, err
+		}
+	}
+	size := recordSize(&m, &attributes)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -158,11 +165,13 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 			return nil, err
 		}
 	}
-	return p.queueFor(&m).add(&m), nil
+	return p.queueFor(&m).add(&m, &attributes), nil
 }
 
-// recordSize is what a record costs: its payload and the length in front of it.
-func recordSize(m *Message) int { return 4 + len(m.Payload) }
+// recordSize is what a record costs: its length, payload, key and headers.
+func recordSize(m *Message, a *wire.Attributes) int {
+	return 4 + len(m.Payload) + len(a.Key) + len(a.Headers)
+}
 
 // checkSize refuses what cannot fit a frame.
 func (p *Publisher) checkSize(m *Message) error {

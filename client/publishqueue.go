@@ -80,10 +80,11 @@ func newPublishQueue(p *Publisher, shard uint32) *publishQueue {
 }
 
 // add appends a record, for which room was taken, to the batch that it belongs to.
-func (q *publishQueue) add(m *Message) *Pending {
+func (q *publishQueue) add(m *Message, a *wire.Attributes) *Pending {
+	size := recordSize(m, a)
 	slot, keyed := q.slot(m)
 	b := q.open[slot]
-	if b != nil && !q.accepts(b, m, keyed) {
+	if b != nil && !q.accepts(b, m, size, keyed) {
 		b.full = true
 		b = nil
 	}
@@ -106,9 +107,10 @@ func (q *publishQueue) add(m *Message) *Pending {
 		q.p.arm()
 	}
 	b.records = wire.AppendRecord(b.records, m.Payload)
-	b.size = len(b.records)
+	b.meta.add(b.count, a)
+	b.size += size
 	b.count++
-	if int(b.count) >= q.p.cfg.MaxBatchRecords || len(b.records) >= q.p.cfg.MaxBatchBytes {
+	if int(b.count) >= q.p.cfg.MaxBatchRecords || b.size >= q.p.cfg.MaxBatchBytes {
 		b.full = true
 		q.open[slot] = nil
 	}
@@ -137,8 +139,8 @@ func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 }
 
 // accepts says whether a batch of the right slot can take one more record.
-func (q *publishQueue) accepts(b *batch, m *Message, keyed bool) bool {
-	if len(b.records)+recordSize(m) > q.p.cfg.MaxBatchBytes {
+func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool {
+	if b.size+size > q.p.cfg.MaxBatchBytes {
 		return false
 	}
 	if r := q.p.routing; r != nil && !r.known {
@@ -187,8 +189,18 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 	p := q.p
 	for q.wait(now) == 0 {
 		b := q.batches[q.next]
-		if len(out) > 0 && len(out)+len(b.records) > maxWrite {
+		if len(out) > 0 && len(out)+b.size > maxWrite {
 			break
+		}
+		meta := b.meta.encoded
+		if len(meta) > 0 && !q.stream.hasMetadata {
+			if meta.HasHeaders() {
+				if !q.rejectHeaders(b) {
+					return out[:0]
+				}
+				continue
+			}
+			meta = nil
 		}
 		q.detach(b)
 		if p.cfg.Idempotent && !b.numbered {
@@ -201,7 +213,7 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 			Idempotent: p.cfg.Idempotent, ProducerID: q.producer, Sequence: b.sequence,
 			Keyed: b.keyed, Key: b.key,
 			Tenant: p.tenant, Namespace: p.namespace, Stream: p.name,
-			Records: wire.Records{Count: b.count, Bytes: b.records},
+			Records: wire.Records{Count: b.count, Bytes: b.records, Meta: meta},
 		})
 		b.sent++
 		q.next++

@@ -22,10 +22,15 @@ type publishStream struct {
 	finishing atomic.Bool
 	// canPin reports whether the broker accepts pin_shards.
 	canPin bool
+	// hasMetadata reports whether the broker accepts keys and headers of records.
+	hasMetadata bool
 }
 
 func newPublishStream(cn *conn, st *control) *publishStream {
-	return &publishStream{control: st, addr: cn.addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding)}
+	return &publishStream{
+		control: st, addr: cn.addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
+		hasMetadata: cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
+	}
 }
 
 // fail gives the stream up. The first reason counts.

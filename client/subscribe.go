@@ -18,6 +18,9 @@ type SubscribeConfig struct {
 	Start Start
 	// Shard is the index of the shard to read.
 	Shard uint32
+	// Metadata requests each record's time, publisher, key and headers in Event.Metadata. The fields are empty if the
+	// broker is too old to send them.
+	Metadata bool
 	// NoReconnect disables retries and automatic resumption. After an interruption, Next returns a *LaggedError or a
 	// *LostError.
 	NoReconnect bool
@@ -60,7 +63,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		return nil, err
 	}
 	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
-	t := target{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter}
+	t := target{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter, metadata: cfg.Metadata}
 	a, err := c.attachPatiently(ctx, t, cfg)
 	if err != nil {
 		return nil, err
@@ -69,7 +72,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	sub := &Subscription{
 		client: c, target: t, cfg: cfg, start: a.start, live: a.live, offs: a.hasOffsets,
 		attached: a, in: a, shut: shut, shutDown: shutDown, retry: newRetry(),
-		dec: decoder{id: a.id, want: a.start, known: a.hasOffsets},
+		dec: decoder{id: a.id, want: a.start, known: a.hasOffsets, metadata: cfg.Metadata},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
 		// Offsets between what was asked for and what is delivered first are explained by the first batch, or lost.

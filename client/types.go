@@ -34,15 +34,17 @@ func (s Stream) validate() error {
 // maxNameLen is what the u16 length of a name on the wire can say.
 const maxNameLen = 1<<16 - 1
 
-// Message is one record to publish. The client copies Payload and Key before Publish returns, so both may be
+// Message is one record to publish. The client copies its content before Publish returns, so it may be
 // reused at once.
 type Message struct {
-	// Key routes the record to a shard. It is not stored with the record.
+	// Key routes the record to a shard, and is stored with it.
 	Key []byte
 	// Keyed routes the message by Key even if Key is empty. A non-empty Key implies Keyed. Messages without a key are
 	// sent to shard 0.
 	Keyed   bool
 	Payload []byte
+	// Headers are stored with the record: up to 64, of 64 KiB in total. If the broker cannot store them, the batch fails.
+	Headers []Header
 }
 
 func (m *Message) keyed() bool { return m.Keyed || len(m.Key) > 0 }
@@ -69,6 +71,8 @@ type Event struct {
 	// Gap is the number of records missed immediately before this one, because the subscriber fell behind or retention
 	// removed them (see SubscribeConfig.SkipLost). It is normally 0.
 	Gap uint64
+	// Metadata is nil unless SubscribeConfig.Metadata is set or the event comes from Client.Read. The caller owns it.
+	Metadata *Metadata
 }
 
 // Start is the start position of a subscription. The zero value is Latest.

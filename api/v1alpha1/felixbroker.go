@@ -149,6 +149,11 @@ type FelixBrokerSpec struct {
 	// +optional
 	AlwaysProxy bool `json:"alwaysProxy,omitempty"`
 
+	// Whether brokers store the subject of the publisher's token with each record, where subscribers can read it. Relays
+	// ignore it. Defaults to false. Changing it restarts the brokers.
+	// +optional
+	RecordPublishers bool `json:"recordPublishers,omitempty"`
+
 	// Source and lifetime of certificates, and client certificate authentication. Defaults to certificates issued by the
 	// operator.
 	// +optional

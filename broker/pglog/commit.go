@@ -18,7 +18,7 @@ const publishSQL = "SELECT log_offset, outcome, expected FROM felix.publish($1, 
 func (l *Log) commit(batch []*stream.Publish) []stream.Result {
 	results := make([]stream.Result, len(batch))
 	begin := time.Now()
-	err := l.tryFor(l.db.cfg.StatementTimeout, func(ctx context.Context, c *pgxpool.Conn) error { return l.publish(ctx, c, batch, results) })
+	err := l.tryFor(l.db.cfg.StatementTimeout, func(ctx context.Context, c *pgxpool.Conn) error { return l.publishAll(ctx, c, batch, results) })
 	if err != nil {
 		if !ours(err) {
 			l.db.suspect()
@@ -69,7 +69,7 @@ func (l *Log) write(waiting context.Context, do func(context.Context, *pgxpool.C
 }
 
 // publish appends batches, of which some may have been written before.
-func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result) error {
+func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result, sql string, metadata ...any) error {
 	n := len(batch)
 	idempotent, counts := make([]bool, n), make([]int32, n)
 	producers, sequences, digests := make([]int64, n), make([]int64, n), make([]int64, n)
@@ -78,7 +78,8 @@ func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publ
 		producers[i], sequences[i] = int64(pub.Producer), int64(min(pub.Sequence, maxOffset))
 		digests[i] = int64(xxhash.Sum64(pub.Records.Bytes))
 	}
-	rows, err := c.Query(ctx, publishSQL, l.cfg.Stream, idempotent, producers, sequences, digests, counts, payloadsOf(batch))
+	args := append([]any{l.cfg.Stream, idempotent, producers, sequences, digests, counts, payloadsOf(batch)}, metadata...)
+	rows, err := c.Query(ctx, sql, args...)
 	if err != nil {
 		return fmt.Errorf("pglog: publish: %w", err)
 	}

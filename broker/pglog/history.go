@@ -79,12 +79,8 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 		}
 		skip := int(at - run.base)
 		n := min(int(run.records.Count), int(limit-run.base)) - skip
-		begin := 0
-		if skip > 0 {
-			begin = run.ends[skip-1]
-		}
-		body := run.records.Bytes[begin:run.ends[skip+n-1]]
-		size := wire.OffsetFrameOverhead + len(body)
+		records := run.records.Slice(uint32(skip), uint32(skip+n))
+		size := wire.OffsetFrameOverhead + records.Size()
 		if len(page.Frames) > 0 && len(page.Frames)+size > maxBytes {
 			page.Next = at
 			break
@@ -96,7 +92,8 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 				return page, nil
 			}
 		}
-		page.Frames = append(wire.BeginOffsetFrame(page.Frames, at, uint32(n), len(body)), body...)
+		page.Frames = wire.AppendOffsetFrame(page.Frames, at, records)
+		page.Times = page.Times.Set(at, run.at)
 		page.Records++
 		if at+uint64(n) >= limit {
 			page.Next = limit

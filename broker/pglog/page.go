@@ -15,11 +15,20 @@ const (
 	pageBytes = 1 << 20
 )
 
-// readSQL reads a stream and its records from an offset on, in one snapshot and by key. At
+// The query for an earlier schema also returns the schema version, so that the metadata of records
+// appended directly after a migration is not missed.
+var (
+	readSQL = fmt.Sprintf(readTemplate, "0", "key, headers, publisher",
+		" + coalesce(octet_length(key), 0) + coalesce(octet_length(headers), 0)")
+	readWithoutMetadataSQL = fmt.Sprintf(readTemplate, "(SELECT max(version) FROM felix.schema_versions)",
+		"NULL::bytea AS key, NULL::bytea AS headers, NULL::bytea AS publisher", "")
+)
+
+// readTemplate reads a stream and its records from an offset on, in one snapshot and by key. At
 // least one record, however large, but none that no frame carries. $7 is an offset that
 // readers know: when its record was appended says whether it is still the same.
-const readSQL = `
-SELECT s.id, s.next_offset, s.oldest, s.bytes, s.dropped, s.known, r.log_offset, r.at, r.size, r.payload
+const readTemplate = `
+SELECT s.id, s.next_offset, s.oldest, s.bytes, s.dropped, s.known, r.log_offset, r.at, r.size, r.payload, r.key, r.headers, r.publisher, %s
 FROM (
 	SELECT h.id, greatest(h.lowest, t.oldest_offset, n.log_offset + 1) AS next_offset, coalesce(t.oldest_offset, 0) AS oldest,
 		greatest(n.total - coalesce(t.bytes, 0), 0) AS bytes, h.dropped,
@@ -30,11 +39,12 @@ FROM (
 	OFFSET 0
 ) s
 LEFT JOIN LATERAL (
-	SELECT p.log_offset, (extract(epoch FROM p.at) * 1000000)::bigint AS at, p.size, CASE WHEN p.size <= $6 THEN p.payload END AS payload
+	SELECT p.log_offset, (extract(epoch FROM p.at) * 1000000)::bigint AS at, p.size, CASE WHEN p.size <= $6 THEN p.payload END AS payload,
+		p.key, p.headers, p.publisher
 	FROM (
-		SELECT q.log_offset, q.at, q.payload, octet_length(q.payload)::bigint AS size, sum(octet_length(q.payload)) OVER (ORDER BY q.log_offset) AS total
+		SELECT q.*, sum(q.size) OVER (ORDER BY q.log_offset) AS total
 		FROM (
-			SELECT log_offset, at, payload FROM felix.records
+			SELECT log_offset, at, payload, %s, octet_length(payload)::bigint%s AS size FROM felix.records
 			WHERE stream = s.id AND log_offset >= $2 AND log_offset < $3 ORDER BY log_offset LIMIT $4
 		) q
 	) p
@@ -63,7 +73,9 @@ type run struct {
 	base    uint64
 	at      int64 // of the first, in microseconds
 	records wire.Records
-	ends    []int // of each record in records.Bytes
+
+	lastAt    int64  // of the last record
+	publisher string // of the last record
 }
 
 func (r *run) end() uint64 { return r.base + uint64(r.records.Count) }
@@ -75,19 +87,20 @@ const (
 )
 
 // add puts a record behind the others.
-func (p *page) add(offset uint64, at int64, payload []byte) {
+func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
+	at, size := a.TimeMicros, len(payload)+len(a.Key)+len(a.Headers)
 	n := len(p.runs)
 	if n == 0 || p.runs[n-1].end() != offset || p.runs[n-1].records.Count >= runRecords ||
-		len(p.runs[n-1].records.Bytes)+len(payload) > runBytes {
-		p.runs = append(p.runs, run{base: offset, at: at})
+		p.runs[n-1].records.Size()+size > runBytes {
+		p.runs = append(p.runs, run{base: offset, at: at, lastAt: at})
 		n++
 	}
 	r := &p.runs[n-1]
+	r.describe(a)
 	r.records.Bytes = wire.AppendRecord(r.records.Bytes, payload)
 	r.records.Count++
-	r.ends = append(r.ends, len(r.records.Bytes))
 	p.records++
-	p.size += int64(len(payload))
+	p.size += int64(size)
 	p.newest = at
 	p.to = offset + 1
 }
@@ -96,7 +109,11 @@ func (p *page) add(offset uint64, at int64, payload []byte) {
 // directly below an offset.
 func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows int, bytes int64, known uint64) (*page, error) {
 	out := &page{from: from, to: from}
-	got, err := p.Query(ctx, readSQL, stream, int64(from), int64(min(below, maxOffset)), rows, bytes, int64(wire.MaxRecord), int64(known)-1)
+	sql := readSQL
+	if p.version.Load() < metadataSchemaVersion {
+		sql = readWithoutMetadataSQL
+	}
+	got, err := p.Query(ctx, sql, stream, int64(from), int64(min(below, maxOffset)), rows, bytes, int64(wire.MaxRecord), int64(known)-1)
 	if err != nil {
 		return nil, fmt.Errorf("pglog: read: %w", err)
 	}
@@ -105,9 +122,16 @@ func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows
 	for got.Next() {
 		var next, oldest int64
 		var offset, at, size pgtype.Int8
-		var payload pgtype.DriverBytes
-		if err := got.Scan(&out.id, &next, &oldest, &out.bytes, &out.dropped, &out.known, &offset, &at, &size, &payload); err != nil {
+		var payload, key, headers, publisher pgtype.DriverBytes
+		var version int32
+		if err := got.Scan(&out.id, &next, &oldest, &out.bytes, &out.dropped, &out.known, &offset, &at, &size, &payload,
+			&key, &headers, &publisher, &version); err != nil {
 			return nil, fmt.Errorf("pglog: read: %w", err)
+		}
+		if version >= metadataSchemaVersion {
+			got.Close()
+			p.version.Store(version)
+			return p.read(ctx, stream, from, below, rows, bytes, known)
 		}
 		found, out.next, out.oldest = true, uint64(next), uint64(oldest)
 		if !offset.Valid || out.tooLarge != nil {
@@ -119,7 +143,9 @@ func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows
 			continue
 		}
 		seen++
-		out.add(uint64(offset.Int64), at.Int64, payload)
+		out.add(uint64(offset.Int64), wire.Attributes{
+			TimeMicros: at.Int64, Publisher: publisher, Keyed: key != nil, Key: key, Headers: wire.Headers(headers),
+		}, payload)
 	}
 	if err := got.Err(); err != nil {
 		return nil, fmt.Errorf("pglog: read: %w", err)

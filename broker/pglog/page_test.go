@@ -17,9 +17,9 @@ func TestPageRuns(t *testing.T) {
 		if i == 70 {
 			continue
 		}
-		p.add(i, int64(i), []byte{byte(i)})
+		p.add(i, wire.Attributes{TimeMicros: int64(i)}, []byte{byte(i)})
 	}
-	p.add(150, 0, make([]byte, runBytes))
+	p.add(150, wire.Attributes{}, make([]byte, runBytes))
 	var got []string
 	for i := range p.runs {
 		got = append(got, fmt.Sprintf("%d+%d", p.runs[i].base, p.runs[i].records.Count))
@@ -40,7 +40,7 @@ func filled(upTo uint64) *Log {
 	p := &page{from: 0}
 	for i := range upTo {
 		if i != 70 && i != 71 {
-			p.add(i, 0, fmt.Appendf(nil, "%d", i))
+			p.add(i, wire.Attributes{}, fmt.Appendf(nil, "%d", i))
 		}
 	}
 	p.to = upTo
@@ -115,7 +115,7 @@ func TestReaderRefusals(t *testing.T) {
 	l.publisher.closed = true
 	large := bytes.Repeat([]byte{1}, askAbove+1)
 	p := &page{}
-	p.add(0, 0, large)
+	p.add(0, wire.Attributes{}, large)
 	l.db.pages.keep(pageKey{l, 0}, p)
 	r := history{l}.Reader(0)
 	got, err := r.Read(1, 100, nil)
@@ -138,7 +138,7 @@ func TestCache(t *testing.T) {
 	l := &Log{}
 	for i := range uint64(10) {
 		p := &page{}
-		p.add(i*pageRows, 0, make([]byte, 30))
+		p.add(i*pageRows, wire.Attributes{}, make([]byte, 30))
 		c.keep(pageKey{l, i * pageRows}, p)
 	}
 	if c.bytes > 100 || len(c.pages) != 3 || c.find(pageKey{l, 9 * pageRows}, 9*pageRows) == nil || c.find(pageKey{l, 0}, 0) != nil {

@@ -3,6 +3,7 @@ package pglog
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -16,8 +17,9 @@ const connectTimeout = 10 * time.Second
 type pool struct {
 	*pgxpool.Pool
 
-	source source
-	resets rate.Sometimes
+	version atomic.Int32 // of the schema, when it was last read
+	source  source
+	resets  rate.Sometimes
 	// What may wait for long in the database leaves some connections to the tailers and to
 	// who looks after it: pages of history, publishes to streams that transactions hold, and
 	// retention are each in a share.
@@ -72,4 +74,14 @@ func (c *Config) newPool(src source) (*pool, error) {
 }
 
 // check asks the database whether it is there and whether its schema is ours.
-func (p *pool) check(ctx context.Context) error { return checkSchema(ctx, p) }
+func (p *pool) check(ctx context.Context) error {
+	version, serves, err := versionOf(ctx, p)
+	if err != nil {
+		return err
+	}
+	if version < SchemaVersion || serves > SchemaVersion {
+		return &SchemaError{Have: version, Serves: serves, Want: SchemaVersion}
+	}
+	p.version.Store(int32(version))
+	return nil
+}

@@ -45,14 +45,14 @@ func (p *publisher) take(pub *stream.Publish) error {
 	switch {
 	case p.closed:
 		return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the stream is closing", Err: stream.ErrClosed}
-	case p.bytes > 0 && p.bytes+pub.Records.Size() > waitingBytes:
+	case p.bytes > 0 && p.bytes+storedSize(pub) > waitingBytes:
 		return &stream.Error{
 			Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "storage",
 			Message: "the database cannot keep up with the publish rate",
 		}
 	}
 	p.waiting = append(p.waiting, pub)
-	p.bytes += pub.Records.Size()
+	p.bytes += storedSize(pub)
 	if !p.running {
 		p.running = true
 		p.l.tasks.Go(p.run)
@@ -80,8 +80,8 @@ func (p *publisher) next() []*stream.Publish {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, bytes := 0, 0
-	for n < len(p.waiting) && n < commitAtMost && (n == 0 || bytes+p.waiting[n].Records.Size() <= commitBytes) {
-		bytes += p.waiting[n].Records.Size()
+	for n < len(p.waiting) && n < commitAtMost && (n == 0 || bytes+storedSize(p.waiting[n]) <= commitBytes) {
+		bytes += storedSize(p.waiting[n])
 		n++
 	}
 	batch := p.waiting[:n:n]

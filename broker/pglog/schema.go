@@ -16,7 +16,7 @@ const (
 	// SchemaVersion is the oldest schema version that this release's brokers can use.
 	SchemaVersion = 1
 	// LatestSchemaVersion is the version that Migrate installs.
-	LatestSchemaVersion = 2
+	LatestSchemaVersion = 3
 )
 
 // migration brings the schema from the version before to its own.
@@ -30,6 +30,7 @@ type migration struct {
 var migrations = []migration{
 	{version: 1, serves: 1, file: "migrations/0001_streams.sql"},
 	{version: 2, serves: 1, file: "migrations/0002_json.sql"},
+	{version: 3, serves: 1, file: "migrations/0003_metadata.sql"},
 }
 
 //go:embed migrations/*.sql
@@ -77,16 +78,4 @@ func versionOf(ctx context.Context, q queryer) (version, serves int, err error) 
 func missing(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && slices.Contains([]string{stateNoSchema, stateNoTable, stateNoFunction, stateNoColumn}, e.Code)
-}
-
-// checkSchema is a *SchemaError for a schema that this release cannot use.
-func checkSchema(ctx context.Context, q queryer) error {
-	version, serves, err := versionOf(ctx, q)
-	if err != nil {
-		return err
-	}
-	if version < SchemaVersion || serves > SchemaVersion {
-		return &SchemaError{Have: version, Serves: serves, Want: SchemaVersion}
-	}
-	return nil
 }

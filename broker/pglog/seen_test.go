@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // A log is another one if it ends before what readers know, or has another record there.
@@ -34,7 +36,7 @@ func TestSeen(t *testing.T) {
 	records := func(upTo uint64, times ...int64) *page {
 		p := &page{}
 		for i, v := range times {
-			p.add(upTo-uint64(len(times)-i), v, nil)
+			p.add(upTo-uint64(len(times)-i), wire.Attributes{TimeMicros: v}, nil)
 		}
 		return p
 	}

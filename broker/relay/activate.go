@@ -214,7 +214,7 @@ func (k *shard) subscribe(ctx context.Context, start client.Start) (*client.Subs
 	}
 	lost := func() { r.cfg.Metrics.Relay.Lost.Inc() }
 	sub, err := c.Subscribe(ctx, upstreamName(k.stream.Name), client.SubscribeConfig{
-		Start: start, Shard: k.index,
+		Start: start, Shard: k.index, Metadata: true,
 		OnLost: func(error) { lost() }, OnLagged: func(uint64, uint64) { lost() },
 	})
 	if err != nil {

@@ -125,6 +125,9 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 			}
 			base = f.Base
 		}
+		if len(f.Records.Meta) == 0 { // the relay's clock is not the append time
+			f.Records.Meta = f.Records.Meta.AppendTime(f.Records.Count, 0)
+		}
 		run = append(run, f.Records)
 		next = f.Next()
 	}

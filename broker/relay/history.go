@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -130,7 +129,11 @@ func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
 			break
 		}
 		records, rest := split(f.Records, limit-f.Base)
-		size := wire.OffsetFrameOverhead + len(records.Bytes)
+		micros, onlyTime := records.Meta.OnlyTime()
+		if onlyTime {
+			records.Meta = nil
+		}
+		size := wire.OffsetFrameOverhead + records.Size()
 		if out.Records == 0 {
 			if size > max(maxBytes, askAbove) {
 				h.next = f.Base
@@ -140,7 +143,8 @@ func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
 		} else if len(out.Frames)+size > maxBytes || f.Base != out.Next {
 			break
 		}
-		out.Frames = append(wire.BeginOffsetFrame(out.Frames, f.Base, records.Count, len(records.Bytes)), records.Bytes...)
+		out.Frames = wire.AppendOffsetFrame(out.Frames, f.Base, records)
+		out.Times = out.Times.Set(f.Base, micros)
 		out.Records++
 		out.Next = f.Base + uint64(records.Count)
 		h.next = out.Next
@@ -158,9 +162,5 @@ func split(r wire.Records, n uint64) (first, rest wire.Records) {
 	if uint64(r.Count) <= n {
 		return r, wire.Records{}
 	}
-	at := 0
-	for range n {
-		at += 4 + int(binary.BigEndian.Uint32(r.Bytes[at:]))
-	}
-	return wire.Records{Count: uint32(n), Bytes: r.Bytes[:at]}, wire.Records{Count: r.Count - uint32(n), Bytes: r.Bytes[at:]}
+	return r.Slice(0, uint32(n)), r.Slice(uint32(n), r.Count)
 }

@@ -5,6 +5,7 @@ import (
 
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 )
 
@@ -52,6 +53,9 @@ func isRefused(err error) bool {
 func published(err error) error {
 	if e, ok := errors.AsType[*client.RefusedError](err); ok {
 		return &stream.RefusedError{Reason: stream.Refusal(e.Reason), Expected: e.Expected}
+	}
+	if _, old := errors.AsType[*client.UnsupportedError](err); old && !errors.Is(err, client.ErrOutcomeUnknown) {
+		return stream.MetadataError(wire.CodeFeatureNotEnabled, "headers require the relay's upstream to be upgraded")
 	}
 	e := asError(err)
 	if errors.Is(err, client.ErrOutcomeUnknown) {

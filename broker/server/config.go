@@ -101,6 +101,10 @@ type Config struct {
 	Cluster bool
 	// Proxy serves shards that other brokers lead. If it is nil, subscribers are always redirected.
 	Proxy Proxy
+	// RecordPublishers stores the subject of the publisher's token with each batch (false).
+	RecordPublishers bool
+	// MetadataEnabled reports whether all brokers can store record metadata. It does not block. nil means that they can.
+	MetadataEnabled func() bool
 	// AlwaysProxy uses Proxy for all clients that cannot request it, and sends them no broker addresses (false).
 	AlwaysProxy bool
 	// Forward sends a shard request to its leader, or upstream from a relay. An error is a *stream.Error. If Forward is

@@ -96,9 +96,9 @@ func TestClusterIsAdvertised(t *testing.T) {
 		k := start(t, func(c *Config) { c.Cluster = cluster }).dial().open()
 		flags := allFlags
 		k.send(&wire.Auth{TenantID: testTenant, Token: "good", ClientFlags: &flags, ClientFeatures: allFeatures})
-		want := &wire.AuthOK{ServerFlags: 7807 | wire.IdempotentFlags, ServerFeatures: serverFeatures | handlers.features}
+		want := &wire.AuthOK{ServerFlags: 7807 | wire.IdempotentFlags | metadataFlags, ServerFeatures: serverFeatures | handlers.features}
 		if cluster {
-			want.ServerFlags = 7935 | wire.IdempotentFlags
+			want.ServerFlags = 7935 | wire.IdempotentFlags | metadataFlags
 		}
 		k.want(want)
 	}

@@ -148,12 +148,15 @@ func (s *session) place(p *publishing, tenant, namespace, name, key []byte, keye
 	if refusal != nil {
 		return nil, refusal
 	}
+	if refusal := s.srv.prepareMetadata(&p.pub, s.offer, s.principal.Subject); refusal != nil {
+		return nil, refusal
+	}
 	places := r.stream.Places()
 	if p.pub.PinnedShards, refusal = s.pinnedShards(r.stream, keyed, p.pub.HasProducer); refusal != nil {
 		return nil, refusal
 	}
 	if s.tenant.limit.PublishBytesPerSecond != 0 { // before the budgets that tenants share
-		if refusal := s.throttle(len(p.pub.Records.Bytes)); refusal != nil {
+		if refusal := s.throttle(p.pub.Records.Size()); refusal != nil {
 			return nil, refusal
 		}
 	}

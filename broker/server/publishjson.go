@@ -46,7 +46,7 @@ func (s *session) publishRecords(p *publishing, tenant, namespace, name string, 
 	s.waitBudget.begin()
 	p.pub.Records = records
 	p.pub.Keyed, p.pub.Key = key != nil, key
-	p.cost = frameCost(uint32(len(records.Bytes)))
+	p.cost = frameCost(uint32(records.Size() + len(key)))
 	if place := s.admit(p, []byte(tenant), []byte(namespace), []byte(name), key, key != nil); place != nil {
 		place.Publish(&p.pub)
 	}

@@ -150,9 +150,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 // flags are what this broker understands and sends.
 func (s *Server) flags() wire.Flags {
 	if s.cfg.Cluster {
-		return wire.ClusterFlags | wire.IdempotentFlags
+		return wire.ClusterFlags | wire.IdempotentFlags | metadataFlags
 	}
-	return wire.StandaloneFlags | wire.IdempotentFlags
+	return wire.StandaloneFlags | wire.IdempotentFlags | metadataFlags
 }
 
 // Addr is the address that clients connect to.

@@ -132,6 +132,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 		Lagged:    s.offer.Flags.Has(wire.FlagEventOffsets) && s.offer.Features.Has(wire.FeatureSubscriptionLagged),
 		Moved:     s.offer.Features.Has(wire.FeatureShardMoved),
 		Deleted:   s.offer.FeaturesHi.Has(wire.FeatureHiStreamDeleted),
+		Shape:     s.eventShape(m),
 		Conn:      s.conn.remote,
 		Principal: principalLabel(s.principal.Tenant, s.principal.Subject),
 	}

@@ -54,6 +54,11 @@ func (e *Error) Error() string {
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
+// MetadataError rejects a publish because of its keys or headers.
+func MetadataError(code wire.Code, cause string) *Error {
+	return &Error{Code: code, Retry: wire.RetryFatal, Reason: wire.ReasonRecordMetadata, Message: cause + "; nothing was written"}
+}
+
 // CursorReason says on which side of the retained log a wanted offset lies.
 type CursorReason string
 

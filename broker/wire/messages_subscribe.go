@@ -14,6 +14,8 @@ type Subscribe struct {
 	ProxyFor string `json:"proxy_for,omitempty"`
 	// CacheFilter selects records of a cache's change log. It requires FeatureHiCacheLog.
 	CacheFilter CacheFilter `json:"cache_filter,omitzero"`
+	// Metadata requests event frames with FlagEventMetadata. It requires FeatureHiRecordMetadata.
+	Metadata bool `json:"metadata,omitempty"`
 }
 
 // MessageType is "subscribe".

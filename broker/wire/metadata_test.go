@@ -94,3 +94,10 @@ func FuzzMetadata(f *testing.F) {
 		}
 	})
 }
+
+var _ = examples(
+	&StreamRead{StreamRef: ledger, From: 1, End: new(uint64(0)), MaxRecords: 2, MaxBytes: 3},
+	&StreamRecords{Records: []StreamRecord{{Payload: []byte{}, Publisher: "p", TimestampMicros: 1, Keyed: true, Key: []byte("k")}}, NextOffset: 1},
+	&OffsetForTime{StreamRef: ledger, AtMicros: bigID},
+	&OffsetValue{Offset: new(uint64(0))},
+)

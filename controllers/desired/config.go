@@ -43,6 +43,8 @@ type (
 		Cluster         *configCluster     `json:"cluster,omitempty"`
 		Relay           *configRelay       `json:"relay,omitempty"`
 		TenantLimits    configTenantLimits `json:"tenant_limits,omitzero"`
+
+		RecordPublishers bool `json:"record_publishers,omitempty"`
 	}
 	configTLS struct {
 		CertFile       string `json:"cert_file"`
@@ -155,6 +157,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 			AlwaysProxy: b.Spec.AlwaysProxy,
 		},
 	}
+	c.RecordPublishers = b.Spec.RecordPublishers
 	c.Auth.OIDC, _ = oidcIssuers(b) // unsupported reports the problems
 	c.Auth.KeepExpiredSessions, c.TenantLimits = b.Spec.Auth.KeepExpiredSessions, tenantLimits(&b.Spec.TenantLimits)
 	if a := b.Spec.TLS.ClientAuth; a != "" && a != v1alpha1.ClientAuthNone {

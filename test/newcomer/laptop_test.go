@@ -27,7 +27,7 @@ var expectedOutput = map[string][][]string{
 		{`created events \(Durable, 1 shard\)`, `published 3 records`, `(?m)^one\ntwo\nthree$`},
 		{
 			`published 3000 records`,
-			`\{"offset":2998,"shard":0,"payload":"2996"\}\n(.*\n){3}\{"offset":3002,"shard":0,"payload":"3000"\}`,
+			`\{"offset":2998,"shard":0,"payload":"2996","time":"[^"]+"\}\n(.*\n){3}\{"offset":3002,"shard":0,"payload":"3000","time":"[^"]+"\}`,
 			`events +Durable +1 +3003 `,
 		},
 		{`DropNew`, `CatchUp`, `Block`, `deliveries`},

@@ -71,6 +71,9 @@ func (s *Peers) registerLogs(streams *registry.Registry) {
 func (a Backups) route(ctx context.Context, req logRequest) (resp logResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
+	if a.Peers != nil && !a.Peers.Cluster.Enabled(catalog.VersionShardState) && hasMetadata(req.Records) {
+		return resp, fatal(admin.CodeConflict, "the backup has records with keys, headers or publishers: upgrade all brokers first")
+	}
 	if _, st := req.find(a.Registry); a.Peers == nil || st.Route.Node == "" {
 		resp = req.run(ctx, a.Registry)
 	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
@@ -83,6 +86,11 @@ func (a Backups) route(ctx context.Context, req logRequest) (resp logResponse, e
 		return resp, resp.Error
 	}
 	return resp, nil
+}
+
+func hasMetadata(page []byte) bool {
+	records, _ := logpage.Parse(page) // the import reports the error
+	return slices.ContainsFunc(records, func(r seglog.Record) bool { return r.HasMetadata() })
 }
 
 func (req *logRequest) find(streams *registry.Registry) (*catalog.Entry, backend.Status) {

@@ -111,9 +111,12 @@ func (o *exportOptions) printShard(ctx context.Context, out *bufio.Writer, dir *
 		if next = r.Next(); r.Kind != seglog.KindEvents && r.Base >= o.from {
 			skipped += next - r.Base
 		}
+		attributes := events.Meta.Reader(r.TimeMicros)
 		for i, payload := range events.All() {
+			metadata := client.NewMetadata(attributes.Next())
 			if offset := r.Base + uint64(i); offset >= o.from {
-				if err := printer.print(out, s.Index, client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload}); err != nil {
+				e := client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload, Metadata: metadata}
+				if err := printer.print(out, s.Index, e); err != nil {
 					return err
 				}
 				n, gap, skipped = n+1, 0, 0

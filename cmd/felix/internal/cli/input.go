@@ -22,6 +22,7 @@ type input struct {
 	exact     bool   // keep a byte order mark, carriage returns and trailing empty lines
 	key       []byte // of all records, if keyed
 	keyed     bool
+	headers   []client.Header
 	separator string // a record's own key stands before the first one; "": no
 }
 
@@ -112,7 +113,7 @@ func (in *input) readLines(r io.Reader, name string, take func(inputRecord) erro
 }
 
 func (in *input) give(payload []byte, where string, take func(inputRecord) error) error {
-	m := client.Message{Key: in.key, Keyed: in.keyed, Payload: payload}
+	m := client.Message{Key: in.key, Keyed: in.keyed, Payload: payload, Headers: in.headers}
 	if in.separator != "" {
 		key, rest, found := bytes.Cut(payload, []byte(in.separator))
 		if !found {

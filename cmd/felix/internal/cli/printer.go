@@ -47,12 +47,14 @@ type jsonRecord struct {
 	Skipped uint64  `json:"skipped,omitempty"`
 	Payload *string `json:"payload,omitempty"`
 	Base64  []byte  `json:"payload_base64,omitempty"`
+
+	jsonMetadata
 }
 
 type jsonPrinter struct{}
 
 func (jsonPrinter) print(w *bufio.Writer, shard uint32, e client.Event) error {
-	r := jsonRecord{Shard: shard, Gap: e.Gap, Skipped: e.Skipped}
+	r := jsonRecord{Shard: shard, Gap: e.Gap, Skipped: e.Skipped, jsonMetadata: newJSONMetadata(e.Metadata)}
 	if e.HasOffset {
 		r.Offset = &e.Offset
 	}

@@ -37,6 +37,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
   felix pub shop/orders --file orders.jsonl --idempotent
   felix pub images --file cat.png --whole             # one record per file
   felix pub orders --key customer-7 '{"n":1}'         # the key chooses the shard
+  felix pub orders --header trace=4bf9 hello
   seq 1000000 | felix pub orders --rate 1000`,
 		Args: args(cobra.MinimumNArgs(1)),
 	}
@@ -48,6 +49,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	f.BoolVar(&o.exact, "exact", false, "split at LF only and keep all other bytes and all empty lines")
 	f.Float64Var(&o.rate, "rate", 0, "maximum records per second (default no limit)")
 	f.StringVar(&key, "key", "", "routing key for all records")
+	headers := f.StringArrayP("header", "H", nil, "header for all records, as NAME=VALUE; may be repeated")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
 	f.DurationVar(&o.publisher.Linger, "linger", 0, "time to wait for more records before sending a partial batch")
@@ -61,6 +63,9 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 		}
 		o.args = args[1:]
 		o.key, o.keyed = []byte(key), cmd.Flags().Changed("key")
+		if o.headers, err = parseHeaders(*headers); err != nil {
+			return err
+		}
 		o.stdin = a.env.Stdin
 		if err := o.validate(); err != nil {
 			return err

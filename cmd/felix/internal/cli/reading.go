@@ -82,7 +82,7 @@ func (r *reading) run(ctx context.Context, c *client.Client, shards []uint32) er
 		}
 	}()
 	for _, shard := range shards {
-		s, err := c.Subscribe(ctx, r.stream, r.subscribeConfig(shard))
+		s, err := r.subscribe(ctx, c, shard)
 		if err != nil {
 			return r.outcome(ctx, err)
 		}
@@ -146,13 +146,20 @@ func (r *reading) outcome(ctx context.Context, err error) error {
 	return nil
 }
 
+func (r *reading) subscribe(ctx context.Context, c *client.Client, shard uint32) (*client.Subscription, error) {
+	if r.opts.since != nil {
+		return c.SubscribeSince(ctx, r.stream, *r.opts.since, r.subscribeConfig(shard))
+	}
+	return c.Subscribe(ctx, r.stream, r.subscribeConfig(shard))
+}
+
 func (r *reading) subscribeConfig(shard uint32) client.SubscribeConfig {
 	of := ""
 	if shard > 0 {
 		of = fmt.Sprintf(" on shard %d", shard)
 	}
 	return client.SubscribeConfig{
-		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost,
+		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost, Metadata: r.opts.output == "json",
 		OnLagged: func(from, position uint64) {
 			r.notice("disconnected as a slow subscriber%s at offset %d; next unread offset is %d", of, from, position)
 		},

@@ -15,7 +15,8 @@ import (
 
 type subOptions struct {
 	from     client.Start
-	shard    int // -1: all
+	since    *time.Time // replaces from
+	shard    int        // -1: all
 	output   string
 	count    uint64
 	timeout  time.Duration
@@ -40,9 +41,11 @@ Output formats:
 
   text   each payload followed by a newline
   raw    payloads without separators
-  json   one object per line with offset, shard and payload (payload_base64 if it is not valid UTF-8)`,
+  json   one object per line with offset, shard and payload (payload_base64 if it is not valid UTF-8),
+         and the record's time, key, headers and publisher`,
 		Example: `  felix sub orders                                    # new records only
   felix sub orders --from earliest
+  felix sub orders --since 10m
   felix sub orders --from 1200 --count 10 -o json
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
 		Args: args(cobra.ExactArgs(1)),
@@ -51,6 +54,7 @@ Output formats:
 	a.completes(cmd, 1)
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
+	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	output := newChoice("text", "json", "raw")
 	output.register(cmd, "output", "o", "output format")
@@ -68,6 +72,16 @@ Output formats:
 		}
 		if o.from, err = parseStart(*from); err != nil {
 			return err
+		}
+		if f.Changed("since") {
+			if f.Changed("from") || f.Changed("group") {
+				return usagef("--since cannot be combined with --from or --group")
+			}
+			t, err := parseSince(*since, time.Now())
+			if err != nil {
+				return err
+			}
+			o.since = &t
 		}
 		o.output = output.value
 		if *asJSON {

@@ -1,0 +1,101 @@
+package pglog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// metadataSchemaVersion is the schema version that stores keys, headers and publishers.
+const metadataSchemaVersion = 3
+
+const publishMetadataSQL = "SELECT log_offset, outcome, expected FROM felix.publish($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)"
+
+func hasMetadata(p *stream.Publish) bool { return len(p.Records.Meta) > 0 }
+
+// publishAll is publish for any schema version. An earlier schema does not store keys and
+// publishers, and publishes with headers are rejected.
+func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result) error {
+	if !slices.ContainsFunc(batch, hasMetadata) {
+		return l.publish(ctx, c, batch, results, publishSQL)
+	}
+	version := int(l.db.pool.Load().version.Load())
+	if version < metadataSchemaVersion { // it may have been migrated since the last check
+		var err error
+		if version, _, err = versionOf(ctx, c); err != nil {
+			return fmt.Errorf("%w: %w", errUnreached, err)
+		}
+	}
+	if version >= metadataSchemaVersion {
+		return l.publish(ctx, c, batch, results, publishMetadataSQL, metadataColumns(batch)...)
+	}
+	accepted := slices.DeleteFunc(slices.Clone(batch), func(p *stream.Publish) bool { return p.Records.Meta.HasHeaders() })
+	written := make([]stream.Result, len(accepted))
+	if len(accepted) > 0 {
+		if err := l.publish(ctx, c, accepted, written, publishSQL); err != nil {
+			return err
+		}
+	}
+	for i, p := range batch {
+		if p.Records.Meta.HasHeaders() {
+			results[i].Err = stream.MetadataError(wire.CodeFeatureNotEnabled, "headers require a newer database schema: run 'felix postgres migrate'")
+		} else {
+			results[i], written = written[0], written[1:]
+		}
+	}
+	return nil
+}
+
+// metadataColumns returns the keys and headers of each record, and the publisher of each batch.
+func metadataColumns(batch []*stream.Publish) []any {
+	var keys, headers [][]byte
+	publishers := make([][]byte, len(batch))
+	for i, p := range batch {
+		attributes := p.Records.Meta.Reader(0)
+		for range p.Records.Count {
+			a := attributes.Next()
+			keys, headers, publishers[i] = append(keys, a.Key), append(headers, a.Headers), a.Publisher
+		}
+	}
+	return []any{keys, headers, publishers}
+}
+
+// storedSize returns the bytes of a publish with the key and headers repeated in each row.
+func storedSize(p *stream.Publish) int {
+	size := len(p.Records.Bytes)
+	if hasMetadata(p) {
+		attributes := p.Records.Meta.Reader(0)
+		for range p.Records.Count {
+			a := attributes.Next()
+			size += len(a.Key) + len(a.Headers)
+		}
+	}
+	return size
+}
+
+// describe adds the attributes of the run's next record. A run whose records have only a common
+// time gets no metadata, so that subscribers can share its frame as it is.
+func (r *run) describe(a wire.Attributes) {
+	if a.TimeMicros == r.lastAt {
+		a.TimeMicros = 0
+	} else {
+		r.lastAt = a.TimeMicros
+	}
+	if string(a.Publisher) == r.publisher {
+		a.Publisher = nil
+	} else {
+		r.publisher, a.Publisher = string(a.Publisher), append([]byte{}, a.Publisher...)
+	}
+	if len(r.records.Meta) == 0 {
+		if a.TimeMicros == 0 && a.Publisher == nil && !a.Keyed && len(a.Headers) == 0 {
+			return
+		}
+		r.records.Meta = r.records.Meta.Append(r.records.Count, wire.Attributes{})
+	}
+	r.records.Meta = r.records.Meta.Append(1, a)
+}

@@ -1,0 +1,79 @@
+package server
+
+import (
+	"errors"
+	"unicode/utf8"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// metadataFlags are the optional event fields that the broker serves.
+const metadataFlags = wire.FlagEventPublisher | wire.FlagEventTimes
+
+// earlierGoClient is the offer of Go clients and relays that predate record metadata.
+const earlierGoClient = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |
+	wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused
+
+// batchKeyApplies reports whether the routing key of a batch is the key of all its records. Go
+// clients batch records with different keys and route by the first one.
+func batchKeyApplies(offer wire.Offer, records uint32) bool {
+	return records == 1 || !offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && offer.Features&^wire.FeatureExtended != earlierGoClient
+}
+
+// prepareMetadata validates the keys and headers of a publish, and adds its routing key and its
+// publisher. Publishes with only keys were valid before keys were stored, so they lose their keys
+// where a publish with headers is rejected.
+func (s *Server) prepareMetadata(p *stream.Publish, offer wire.Offer, subject string) *stream.Error {
+	r := &p.Records
+	if len(r.Meta) == 0 && p.Keyed && batchKeyApplies(offer, r.Count) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
+		r.Meta = make(wire.Metadata, 0, len(p.Key)+runBytes).Append(r.Count, wire.Attributes{Keyed: true, Key: p.Key})
+	}
+	if len(r.Meta) == 0 && !s.cfg.RecordPublishers {
+		return nil
+	}
+	switch err := r.CheckMetadata(); {
+	case err == nil:
+	case !errors.Is(err, wire.ErrMetadataLimit):
+		return stream.MetadataError(wire.CodeInvalidRequest, err.Error())
+	case r.Meta.HasHeaders():
+		return stream.MetadataError(wire.CodeLimitExceeded, err.Error())
+	default:
+		r.Meta = nil
+	}
+	if s.cfg.MetadataEnabled != nil && !s.cfg.MetadataEnabled() {
+		if r.Meta.HasHeaders() {
+			return stream.MetadataError(wire.CodeFeatureNotEnabled, "headers require all brokers of the cluster to be upgraded")
+		}
+		r.Meta = nil
+		return nil
+	}
+	// A truncated subject could name another principal.
+	if s.cfg.RecordPublishers && len(subject) <= wire.MaxPublisher && utf8.ValidString(subject) && r.Size() <= wire.MaxRecordsWithMetadata {
+		count := r.Count
+		if len(r.Meta) > 0 {
+			count = 0
+		}
+		stamp := make(wire.Metadata, 0, len(subject)+runBytes+len(r.Meta)).Append(count, wire.Attributes{Publisher: []byte(subject)})
+		stamp = append(stamp, r.Meta...)
+		r.Meta = stamp
+	}
+	return nil
+}
+
+// runBytes is the most that a metadata run adds to its only field.
+const runBytes = 9
+
+// eventShape returns the shape of a subscription that receives metadata, or nil.
+func (s *session) eventShape(m *wire.Subscribe) stream.Shape {
+	flags := s.offer.Flags
+	switch {
+	case m.Metadata && s.offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && flags.Has(wire.FlagEventOffsets):
+		return stream.EventShape{Metadata: true}
+	case flags&metadataFlags != 0:
+		return stream.EventShape{
+			Offsets: flags.Has(wire.FlagEventOffsets), Times: flags.Has(wire.FlagEventTimes), Publishers: flags.Has(wire.FlagEventPublisher),
+		}
+	}
+	return nil
+}

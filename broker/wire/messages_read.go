@@ -1,0 +1,94 @@
+package wire
+
+// Limits of one StreamRecords page. The bytes are those of payloads, keys and headers.
+const (
+	MaxReadRecords = 10_000
+	MaxReadBytes   = 4 << 20
+)
+
+var _ = register(
+	func() Message { return new(StreamRead) },
+	func() Message { return new(StreamRecords) },
+	func() Message { return new(OffsetForTime) },
+	func() Message { return new(OffsetValue) },
+)
+
+// StreamRead requests a page of committed records. A zero limit selects the broker's.
+type StreamRead struct {
+	StreamRef
+
+	Shard      uint32  `json:"shard"`
+	From       uint64  `json:"from"`
+	End        *uint64 `json:"end,omitempty"` // exclusive
+	MaxRecords uint32  `json:"max_records,omitempty"`
+	MaxBytes   uint64  `json:"max_bytes,omitempty"`
+	RequestID  uint64  `json:"request_id"`
+}
+
+// MessageType is "stream_read".
+func (*StreamRead) MessageType() string { return "stream_read" }
+
+// Target implements ShardRequest.
+func (m *StreamRead) Target() Target {
+	t := m.target(m.Shard)
+	t.Repeatable = true
+	return t
+}
+
+// StreamRecord is a record of a page. Keyed, Key and Headers require FeatureHiRecordMetadata.
+type StreamRecord struct {
+	Offset          uint64  `json:"offset"`
+	Payload         []byte  `json:"payload"`
+	Publisher       string  `json:"publisher,omitempty"`
+	TimestampMicros uint64  `json:"timestamp_micros"`
+	Keyed           bool    `json:"keyed,omitempty"`
+	Key             []byte  `json:"key,omitempty"`
+	Headers         Headers `json:"headers,omitempty"`
+}
+
+// StreamRecords answers StreamRead.
+type StreamRecords struct {
+	Records    []StreamRecord `json:"records"`
+	NextOffset uint64         `json:"next_offset"`
+	RequestID  uint64         `json:"request_id"`
+}
+
+// MessageType is "stream_records".
+func (*StreamRecords) MessageType() string { return "stream_records" }
+
+func (m *StreamRecords) withDefaults() Message {
+	c := *m
+	c.Records = append([]StreamRecord{}, m.Records...)
+	for i := range c.Records {
+		c.Records[i].Payload = orEmpty(c.Records[i].Payload)
+	}
+	return &c
+}
+
+// OffsetForTime requests the first committed record that was appended at or after a time.
+type OffsetForTime struct {
+	StreamRef
+
+	Shard     uint32 `json:"shard"`
+	AtMicros  uint64 `json:"at_micros"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "offset_for_time".
+func (*OffsetForTime) MessageType() string { return "offset_for_time" }
+
+// Target implements ShardRequest.
+func (m *OffsetForTime) Target() Target {
+	t := m.target(m.Shard)
+	t.Repeatable = true
+	return t
+}
+
+// OffsetValue answers OffsetForTime. Offset is nil if there is no such record.
+type OffsetValue struct {
+	Offset    *uint64 `json:"offset,omitempty"`
+	RequestID uint64  `json:"request_id"`
+}
+
+// MessageType is "offset_value".
+func (*OffsetValue) MessageType() string { return "offset_value" }

@@ -1,0 +1,82 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// ReadConfig selects a page of one shard.
+type ReadConfig struct {
+	Shard uint32
+	// From is the first offset. End, if it is not 0, is the offset after the last.
+	From, End uint64
+	// MaxRecords and MaxBytes limit the page. They default to the broker's limits, 10,000 records and 4 MiB. The first
+	// record is returned even if it exceeds MaxBytes.
+	MaxRecords uint32
+	MaxBytes   uint64
+}
+
+// Read returns committed records with their metadata, and the offset at which the next page starts. It does not wait
+// for new records: at the end of the shard, next equals cfg.From. It returns a *CursorError if cfg.From is out of range.
+func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []Event, next uint64, err error) {
+	if err := s.validate(); err != nil {
+		return nil, 0, err
+	}
+	request := &wire.StreamRead{StreamRef: c.streamRef(s), Shard: cfg.Shard, From: cfg.From, MaxRecords: cfg.MaxRecords, MaxBytes: cfg.MaxBytes}
+	if cfg.End != 0 {
+		request.End = &cfg.End
+	}
+	page, err := call[*wire.StreamRecords](ctx, c, request)
+	if err != nil {
+		return nil, 0, err
+	}
+	events, next = make([]Event, len(page.Records)), cfg.From
+	for i, r := range page.Records {
+		a := wire.Attributes{TimeMicros: int64(r.TimestampMicros), Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers}
+		events[i] = Event{Offset: r.Offset, HasOffset: true, Payload: r.Payload, Skipped: r.Offset - next, Metadata: NewMetadata(a)}
+		next = r.Offset + 1
+	}
+	return events, page.NextOffset, nil
+}
+
+// OffsetForTime returns the offset of the oldest retained record of a shard that was appended at or after t. found is
+// false if there is none.
+func (c *Client) OffsetForTime(ctx context.Context, s Stream, shard uint32, t time.Time) (offset uint64, found bool, err error) {
+	if err := s.validate(); err != nil {
+		return 0, false, err
+	}
+	m, err := call[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: c.streamRef(s), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0))})
+	if err != nil {
+		return 0, false, err
+	}
+	return deref(m.Offset), m.Offset != nil, nil
+}
+
+// SubscribeSince is Subscribe from the first record appended at or after t, or from the end of the shard if there is
+// none yet. It ignores cfg.Start.
+func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg SubscribeConfig) (*Subscription, error) {
+	// Subscribing first covers the records that are appended after the lookup.
+	cfg.Start = Latest()
+	sub, err := c.Subscribe(ctx, s, cfg)
+	if err != nil {
+		return nil, err
+	}
+	offset, found, err := c.OffsetForTime(ctx, s, cfg.Shard, t)
+	if err == nil && !found {
+		return sub, nil
+	}
+	_ = sub.Close() // it never fails
+	if err != nil {
+		return nil, err
+	}
+	cfg.Start = At(offset)
+	sub, err = c.Subscribe(ctx, s, cfg)
+	if e, ok := errors.AsType[*CursorError](err); ok && e.Reason == wire.CursorTooOld { // retention removed it meanwhile
+		cfg.Start = Earliest()
+		return c.Subscribe(ctx, s, cfg)
+	}
+	return sub, err
+}
