@@ -28,7 +28,7 @@ type proxy struct {
 }
 
 // Available implements server.Proxy.
-func (p proxy) Available() bool { return p.member.cluster.AllSupport(proxyCommandVersion) }
+func (p proxy) Available() bool { return p.member.cluster.Enabled(proxyCommandVersion) }
 
 // openProxy creates the relay, which connects on first use. It uses the peer port, so it needs no token or client
 // certificate and does not depend on the advertised addresses.
