@@ -933,6 +933,11 @@ spec:
                 maxLength: 317
                 pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                 type: string
+              recordPublishers:
+                description: |-
+                  Whether brokers store the subject of the publisher's token with each record, where subscribers can read it. Relays
+                  ignore it. Defaults to false. Changing it restarts the brokers.
+                type: boolean
               recovery:
                 description: |-
                   Forced recovery from one broker after quorum is permanently lost. It can lose acknowledged records and cannot be
