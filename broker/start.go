@@ -189,6 +189,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 		spec := new(s.Entry.Spec.WithLogSettings())
 		out.Details = wire.StreamDetails{
 			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
+			Compress:     spec.Compression == catalog.CompressionZstd,
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(),
 		}
 		out.Details.ObjectNamespace, out.Details.Object, err = b.streamObject(context.Background(), name.Tenant, name.Namespace, name.Stream)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/framezip"
 )
 
 // decoder turns the frames of one event stream into events and checks that no offset comes twice or is missing
@@ -21,6 +22,8 @@ type decoder struct {
 	left uint32
 	// next is what the first event of rest gets, but for its payload.
 	next Event
+	// expanded is the payload of the last compressed frame.
+	expanded []byte
 
 	metadata   bool                 // events get Metadata
 	meta       wire.Metadata        // of the whole frame
@@ -45,7 +48,7 @@ func (d *decoder) decode(dst []Event, f *frameBuf, limit int, gap func(from, to 
 			return dst, nil, nil
 		}
 		h, payload, ok, err := f.peek()
-		if err != nil || !ok {
+		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
 			return dst, nil, eventError(err)
 		}
 		if h.Flags == 0 {
@@ -104,6 +107,15 @@ func (d *decoder) endFrame() {
 
 // frame begins a binary event batch.
 func (d *decoder) frame(flags wire.Flags, payload []byte, gap func(from, to uint64)) error {
+	if flags == framezip.Flags {
+		var err error
+		if flags, payload, err = framezip.Expand(d.expanded, payload); err != nil {
+			return err
+		}
+		if cap(payload) <= 2*keepFrameBuf {
+			d.expanded = payload
+		}
+	}
 	e, err := wire.DecodeEvents(flags, payload)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/framezip"
 )
 
 // Frame is one batch of records as the broker sent it.
@@ -67,7 +68,7 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 func (d *decoder) frames(dst []Frame, f *frameBuf, gap func(from, to uint64)) ([]Frame, *ending, error) {
 	for len(dst) < maxFrames {
 		h, payload, ok, err := f.peek()
-		if err != nil || !ok {
+		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
 			return dst, nil, eventError(err)
 		}
 		var end *ending

@@ -120,6 +120,12 @@ type FelixStreamSpec struct {
 	// +optional
 	SubscriberQueue *StreamQueue `json:"subscriberQueue,omitempty"`
 
+	// Compression of deliveries. With Zstd, brokers and relays compress each batch once for all clients that support it,
+	// and other clients receive plain frames. Stored records are not compressed. Defaults to None. Can be changed.
+	// +optional
+	// +kubebuilder:validation:Enum=None;Zstd
+	Compression string `json:"compression,omitempty"`
+
 	// Effect of deleting this FelixStream. Retain leaves the stream and its records on the brokers, and a new
 	// FelixStream of the same name adopts them. Delete also deletes the stream from the brokers, if they are reachable.
 	// Defaults to Retain. Can be changed.

@@ -94,7 +94,10 @@ func (f *feeder) leave(e stream.End) {
 // write hands b over in steps that each have to make progress within the timeout.
 func (f *feeder) write(b []byte) error {
 	for len(b) > 0 {
-		step := b[:min(len(b), stepBytes)]
+		step := b
+		if len(b) > stepBytes+minPiece { // a frame's header must not cost a write of its own
+			step = b[:stepBytes]
+		}
 		if err := f.extend(); err != nil {
 			return err
 		}

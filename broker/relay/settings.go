@@ -23,6 +23,9 @@ func (s *Stream) maxAge() time.Duration {
 func (s *Stream) mirrorConfig(index uint32) stream.Config {
 	cfg := s.relay.cfg.Shard
 	cfg.Name, cfg.Shard, cfg.Queue, cfg.MaxAge = s.Name, index, queueOf(cfg.Queue, s.details.Load()), s.maxAge()
+	if d := s.details.Load(); d != nil {
+		cfg.Compress = d.Compress
+	}
 	return cfg
 }
 

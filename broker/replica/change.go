@@ -145,6 +145,7 @@ func (g *Group) configure(s *shard, spec []byte) {
 	s.readSettings(spec)
 	cfg, err := g.cfg.Shard(o)
 	if err == nil {
+		s.SetCompression(cfg.Compress)
 		err = s.Configure(cfg.Queue, cfg.TailBytes)
 	}
 	if err != nil {

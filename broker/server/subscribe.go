@@ -126,15 +126,16 @@ func subscribedPlace(m *wire.Subscribe, st *stream.Stream) (stream.Place, *strea
 
 func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 	o := stream.SubscribeOptions{
-		ID:        s.srv.subIDs.Add(1),
-		Offsets:   s.offer.Flags.Has(wire.FlagEventOffsets),
-		Skips:     s.offer.Flags.Has(wire.FlagEventOffsets | wire.FlagEventSkipped),
-		Lagged:    s.offer.Flags.Has(wire.FlagEventOffsets) && s.offer.Features.Has(wire.FeatureSubscriptionLagged),
-		Moved:     s.offer.Features.Has(wire.FeatureShardMoved),
-		Deleted:   s.offer.FeaturesHi.Has(wire.FeatureHiStreamDeleted),
-		Shape:     s.eventShape(m),
-		Conn:      s.conn.remote,
-		Principal: principalLabel(s.principal.Tenant, s.principal.Subject),
+		ID:         s.srv.subIDs.Add(1),
+		Offsets:    s.offer.Flags.Has(wire.FlagEventOffsets),
+		Skips:      s.offer.Flags.Has(wire.FlagEventOffsets | wire.FlagEventSkipped),
+		Lagged:     s.offer.Flags.Has(wire.FlagEventOffsets) && s.offer.Features.Has(wire.FeatureSubscriptionLagged),
+		Moved:      s.offer.Features.Has(wire.FeatureShardMoved),
+		Deleted:    s.offer.FeaturesHi.Has(wire.FeatureHiStreamDeleted),
+		Shape:      s.eventShape(m),
+		Conn:       s.conn.remote,
+		Principal:  principalLabel(s.principal.Tenant, s.principal.Subject),
+		Compressed: s.offer.FeaturesHi.Has(wire.FeatureHiCompression),
 	}
 	if m.Start != nil {
 		o.Start = *m.Start

@@ -36,6 +36,8 @@ type Config struct {
 	// MaxAge is the age at which records leave the ring of a memory shard or a mirror; 0: never.
 	// A mirror then reads them from its history. Other shards follow their log, see Shard.Retain.
 	MaxAge time.Duration
+	// Compress sends compressed frames to the subscriptions that can read them.
+	Compress bool
 	// Expire, with MaxBytes, removes what the log need not keep any more; nil: there is
 	// no such thing. It is called between two Appends.
 	Expire func()

@@ -7,7 +7,7 @@ import (
 
 var errCatchUpInMemory = errors.New("stream: OnFull CatchUp needs a log: a memory stream has none")
 
-// Reconfigure applies Queue, TailBytes, MaxBytes and MaxAge of cfg to the open shard and its
+// Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge and Compress of cfg to the open shard and its
 // subscriptions. It ignores the other fields, which are not settings of a stream. After an
 // error nothing has changed.
 func (s *Shard) Reconfigure(cfg Config) error {
@@ -36,6 +36,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	}
 	s.tail.configure(cfg.TailBytes, keep)
 	s.maxBytes.Store(cfg.MaxBytes)
+	s.compress.Store(cfg.Compress)
 	s.subs.mu.Unlock()
 	s.blockers.signal()
 	if s.tail.timed {
@@ -46,7 +47,10 @@ func (s *Shard) Reconfigure(cfg Config) error {
 
 // Configure is Reconfigure for the subscriber queue and the size of the tail ring alone.
 func (s *Shard) Configure(q Queue, tailBytes int64) error {
-	return s.Reconfigure(Config{Queue: q, TailBytes: tailBytes, MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailAge.Load())})
+	return s.Reconfigure(Config{
+		Queue: q, TailBytes: tailBytes, Compress: s.compress.Load(),
+		MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailAge.Load()),
+	})
 }
 
 // setQueue applies the shard's queue settings. The caller holds subs.mu.

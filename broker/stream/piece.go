@@ -30,7 +30,7 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 		s.lose()
 		return Piece{}, false
 	}
-	if s.opts.Shape != nil || first.HasMetadata {
+	if s.followCompression() || s.opts.Shape != nil || first.HasMetadata {
 		return s.shapedPiece(b, first, mark, maxBytes)
 	}
 	alone := s.needsOwnPiece()

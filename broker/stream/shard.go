@@ -28,6 +28,7 @@ type Shard struct {
 
 	retention retention
 	maxBytes  atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
+	compress  atomic.Bool   // the current Config.Compress
 	expired   atomic.Uint64 // records below it are not delivered, even from the tail ring
 	// appendMu keeps retention from rolling a segment, and so from storing the producer
 	// state, while that state lags behind the log.
@@ -97,6 +98,7 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 func newShard(cfg Config) *Shard {
 	s := &Shard{cfg: cfg, producers: newProducers(), closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes}, next: cfg.First}
 	s.maxBytes.Store(cfg.MaxBytes)
+	s.compress.Store(cfg.Compress)
 	s.queue.idle.L = &s.queue.mu
 	s.blockers.moved = make(chan struct{}, 1)
 	s.subs.queue = cfg.Queue

@@ -18,6 +18,8 @@ type SubscribeOptions struct {
 	QueueEntries                  int // 0: the shard's
 	// Shape encodes the batches. If it is nil, the subscription gets event frames without metadata.
 	Shape Shape
+	// Compressed is set if the client reads compressed event frames.
+	Compressed bool
 	// Deleted is set if the client offered the stream_deleted notice.
 	Deleted bool
 	// Live is the readable end if that is known to be beyond the shard's mark, which
@@ -65,7 +67,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	}
 	s.subs.byID[o.ID] = sub
 	sub.bindReader()
-	if o.Shape != nil {
+	if !sub.followCompression() && o.Shape != nil {
 		sub.encodings = s.shapes.acquire(o.Shape)
 	}
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {

@@ -79,8 +79,9 @@ type Subscription struct {
 	limit  position
 	end    End
 
-	times     seglog.Times // of the frames in rest
-	encodings *shapeCache  // nil until a batch needs encoding
+	times      seglog.Times // of the frames in rest
+	encodings  *shapeCache  // nil until a batch needs encoding
+	compressed bool         // encodings has a compressedShape
 }
 
 // ID is the process-wide id.

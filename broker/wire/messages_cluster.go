@@ -64,6 +64,8 @@ type StreamDetails struct {
 	QueueBytes   int64  `json:"queue_bytes,omitempty"`
 	// MaxAgeMillis is the age limit of the stream's retention, or 0 if it has none.
 	MaxAgeMillis int64 `json:"max_age_ms,omitempty"`
+	// Compress reports whether the stream's deliveries are compressed.
+	Compress bool `json:"compress,omitempty"`
 }
 
 // MessageType is "stream_shards_view".

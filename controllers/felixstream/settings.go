@@ -51,6 +51,9 @@ func wanted(s *v1alpha1.FelixStream) admin.StreamSpec {
 	if q := s.Spec.ReplayRingMaxBytes; q != nil {
 		spec.TailBytes = min(max(v1alpha1.Bytes(*q), minTailBytes), maxTailBytes)
 	}
+	if c := strings.ToLower(s.Spec.Compression); c != admin.CompressionNone {
+		spec.Compression = c
+	}
 	if q := s.Spec.SubscriberQueue; q != nil {
 		spec.Queue.OnFull = string(q.OnFull)
 		if q.Capacity != nil {
@@ -102,6 +105,10 @@ func difference(want, have admin.StreamSpec) (change admin.StreamChange, words [
 		change.TailBytes = new(want.TailBytes)
 		note("replayRingMaxBytes", want.TailBytes, have.TailBytes)
 	}
+	if want.Compression != have.Compression {
+		change.Compression = new(cmp.Or(want.Compression, admin.CompressionNone))
+		note("compression", *change.Compression, cmp.Or(have.Compression, admin.CompressionNone))
+	}
 	return change, words
 }
 
@@ -143,7 +150,7 @@ func hash(want admin.StreamSpec) string {
 	if want.IsCache() {
 		text = fmt.Sprint(want.Cache.MaxBytes, want.Cache.HistoryBytes)
 	}
-	sum := sha256.Sum256([]byte(text))
+	sum := sha256.Sum256([]byte(text + want.Compression))
 	return hex.EncodeToString(sum[:12])
 }
 

@@ -96,6 +96,10 @@ func TestDifferenceNamesAndChangesOnlyWhatDiffers(t *testing.T) {
 			words: []string{"subscriberQueue {capacity 1, maxBytes 1048576, onFull Block} instead of {capacity 100, maxBytes 1048576, onFull Block}"},
 		},
 		{
+			name: "compression", edit: func(s *admin.StreamSpec) { s.Compression = "zstd" }, want: admin.StreamChange{Compression: new("none")},
+			words: []string{"compression zstd instead of none"},
+		},
+		{
 			name: "ring", edit: func(s *admin.StreamSpec) { s.TailBytes = 1 }, want: admin.StreamChange{TailBytes: new(base.TailBytes)},
 			words: []string{"replayRingMaxBytes 1 instead of 16777216"},
 		},

@@ -30,6 +30,7 @@ var level = map[string]int{
 	"internal/transport": 0,
 
 	"broker/wire/frameio":  1,
+	"internal/framezip":    1,
 	"broker/vfs/faultfs":   1,
 	"broker/metrics":       1,
 	"broker/peer/pki":      1,
@@ -112,7 +113,7 @@ var inputPackages = []string{"internal/flagparse", "internal/parse", "internal/u
 
 // only narrows a package further than its level does: it may import only these Felix packages.
 var only = map[string][]string{
-	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/transport"},
+	"client":              {"internal/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
 	"broker/udp":          {},

@@ -52,6 +52,7 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 		cfg.StateEnabled = env.StateEnabled
 	}
 	cfg.TailBytes = cmp.Or(spec.TailBytes, cfg.TailBytes)
+	cfg.Compress = spec.Compression == catalog.CompressionZstd
 	cfg.Queue.Entries = cmp.Or(spec.Queue.Entries, cfg.Queue.Entries)
 	cfg.Queue.Bytes = cmp.Or(spec.Queue.Bytes, cfg.Queue.Bytes)
 	if spec.Queue.OnFull != "" {

@@ -100,6 +100,14 @@ spec:
                 x-kubernetes-validations:
                 - message: brokerRef cannot be changed
                   rule: self == oldSelf
+              compression:
+                description: |-
+                  Compression of deliveries. With Zstd, brokers and relays compress each batch once for all clients that support it,
+                  and other clients receive plain frames. Stored records are not compressed. Defaults to None. Can be changed.
+                enum:
+                - None
+                - Zstd
+                type: string
               deletionPolicy:
                 default: Retain
                 description: |-

@@ -110,6 +110,9 @@ func (s *Sim) update(name admin.Name, change admin.StreamChange) (admin.Stream, 
 	set(&spec.Retention, change.Retention)
 	set(&spec.Queue, change.Queue)
 	set(&spec.TailBytes, change.TailBytes)
+	if set(&spec.Compression, change.Compression); spec.Compression == admin.CompressionNone {
+		spec.Compression = ""
+	}
 	set(&spec.Fsync, change.Fsync)
 	set(&spec.Owner, change.Owner)
 	if spec, err = checked(spec); err != nil {

@@ -119,6 +119,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.Brokers, "brokers", 3, "number of broker processes for --durability quorum")
 	f.StringVar(&o.Through, "through", throughLeader, "broker to connect to for --durability quorum: leader or follower")
 	f.StringVar(&o.Fsync, "fsync", fsyncAlways, "fsync mode for --durability durable: always or interval")
+	f.BoolVar(&o.Compress, "compress", false, "publish varied JSON text to a stream with zstd compression")
 	f.StringVar(&o.OnFull, "on-full", onFullDrop, "overflow policy for slow subscribers: drop-new, block or catch-up")
 	f.IntVar(&o.Queue, "queue", 0, "maximum subscriber lag in batches (default the broker's setting, raised to fit --window)")
 	f.IntVar(&o.Stalled, "stalled", o.Stalled, "number of the --fanout subscribers that stall during the measurement")

@@ -72,6 +72,7 @@ type params struct {
 	Brokers    int     `json:"brokers,omitempty"` // of the cluster of a quorum stream
 	Through    string  `json:"through,omitempty"` // the one that clients connect to
 	OnFull     string  `json:"on_full"`
+	Compress   bool    `json:"compress,omitempty"`
 	Queue      int     `json:"queue_entries"` // 0: the broker's default, or what the window needs
 	Duration   seconds `json:"duration_s"`
 	Warmup     seconds `json:"warmup_s"`

@@ -44,6 +44,8 @@ type pattern struct {
 	run   uint16
 	size  int
 	bytes []byte // the body of any record is a piece of it
+	// Bodies start within the first span bytes, and consecutive ones are stride bytes apart.
+	span, stride uint64
 }
 
 func newPattern(seed uint64, size int) *pattern {
@@ -52,12 +54,12 @@ func newPattern(seed uint64, size int) *pattern {
 	for i := range b {
 		b[i] = byte(rng.Uint32())
 	}
-	return &pattern{run: uint16(rng.Uint32()), size: size, bytes: b}
+	return &pattern{run: uint16(rng.Uint32()), size: size, bytes: b, span: patternSpan, stride: 37}
 }
 
 // body is what follows the header of a record.
 func (p *pattern) body(seq uint64, publisher uint16) []byte {
-	at := (seq*37 + uint64(publisher)*101) % patternSpan
+	at := (seq + uint64(publisher)*101) * p.stride % p.span
 	return p.bytes[at : at+uint64(p.size-headerLen)]
 }
 

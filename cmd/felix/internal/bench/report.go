@@ -47,6 +47,8 @@ type report struct {
 	Expired     int64 `json:"expired"` // acknowledged and, on a memory stream, no longer kept when read back
 
 	ClientCPU     float64  `json:"client_cpu_s"`
+	ClientCPUPerM float64  `json:"client_cpu_s_per_mdeliveries,omitempty"`
+	Compression   float64  `json:"compression_ratio,omitempty"`
 	BrokerCPU     *float64 `json:"broker_cpu_s,omitempty"`
 	BrokerCPUPerM *float64 `json:"broker_cpu_s_per_mdeliveries,omitempty"`
 	// BrokerRSS is at the end of the measured part; idle is before the load, with
@@ -111,6 +113,7 @@ func newReport(s *session, m measured) *report {
 		Published:    s.published(),
 		ClientCPU:    m.clientCPU,
 	}
+	r.ClientCPUPerM = m.clientCPU / float64(max(m.delivered, 1)) * 1e6
 	due, sent := s.clock.summary()
 	r.P50, r.P99, r.P999, r.Max, r.Timed = due.P50, due.P99, due.P999, due.Max, due.Count
 	r.Sent50, r.Sent99 = sent.P50, sent.P99

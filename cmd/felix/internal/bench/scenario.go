@@ -66,6 +66,9 @@ func (b *bench) with(ctx context.Context, f func(target) (*report, error)) (*rep
 	r, err := f(t)
 	if r != nil {
 		r.GSO, r.GRO = t.trains(ctx)
+		if m, ok := t.(compressionMeter); ok && b.p.Compress {
+			r.Compression = m.compressionRatio(ctx, b.p.Size)
+		}
 		if c, ok := t.(*cluster); ok && r.IdleCluster == nil && r.Streams == nil {
 			r.Cluster = c.report(ctx, r)
 		}

@@ -47,7 +47,7 @@ func newSession(ctx context.Context, p *params, t target, say *progress) (*sessi
 	}
 	s := &session{
 		p: p, target: t, streams: streams,
-		pattern: newPattern(p.Seed, p.Size), clock: newRecorder(time.Now(), 0), say: say,
+		pattern: p.newPattern(), clock: newRecorder(time.Now(), 0), say: say,
 		subscription: client.SubscribeConfig{NoReconnect: true},
 	}
 	s.count = s.delivered

@@ -75,6 +75,9 @@ func (p *params) spec(name admin.Name) admin.StreamSpec {
 	s.Queue.OnFull = map[string]string{
 		onFullDrop: string(catalog.DropNew), onFullBlock: string(catalog.Block), onFullCatchUp: string(catalog.CatchUp),
 	}[p.OnFull]
+	if p.Compress {
+		s.Compression = string(catalog.CompressionZstd)
+	}
 	if p.Durability == durabilityQuorum {
 		s.Durability = string(catalog.Quorum)
 	}

@@ -28,6 +28,7 @@ type streamFlags struct {
 	fsyncEvery time.Duration
 	dsnFile    string
 	dsnStream  string
+	codec      choice
 }
 
 // Names of the flags.
@@ -44,16 +45,18 @@ const (
 	flagFsyncEvery = "fsync-every"
 	flagDSNFile    = "dsn-file"
 	flagDSNStream  = "dsn-stream"
+	flagCodec      = "compression"
 )
 
 var settableFlags = []string{
-	flagShards, flagMaxBytes, flagMaxAge, flagWhenFull, flagEntries, flagQueueBytes, flagOnFull, flagTail, flagFsync, flagFsyncEvery,
+	flagShards, flagMaxBytes, flagMaxAge, flagWhenFull, flagEntries, flagQueueBytes, flagOnFull, flagTail, flagFsync, flagFsyncEvery, flagCodec,
 }
 
 func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s := &streamFlags{
 		set:        cmd.Flags(),
 		durability: newChoice(string(catalog.Durable), string(catalog.Memory), string(catalog.Quorum), string(catalog.Postgres)),
+		codec:      newChoice(admin.CompressionNone, string(catalog.CompressionZstd)),
 		routing:    newChoice("modulo", "jump_hash"),
 		whenFull:   newChoice(admin.DropOldest, string(catalog.RejectNew)),
 		onFull:     newChoice(string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block)),
@@ -67,7 +70,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 		s.routing.register(cmd, "routing", "", "method that maps keys to shards")
 	} else {
 		// An update leaves omitted settings unchanged, so its help must not show defaults.
-		s.whenFull.value, s.onFull.value, s.fsync.value = "", "", ""
+		s.whenFull.value, s.onFull.value, s.fsync.value, s.codec.value = "", "", "", ""
 	}
 	s.set.Uint32Var(&s.shards, flagShards, s.shards, "number of shards, each an independently ordered log; can only increase")
 	s.set.Var(&s.maxBytes, flagMaxBytes, "retention size limit, divided among the shards; 0 means no limit")
@@ -81,6 +84,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s.fsync.register(cmd, flagFsync, "", "whether a Durable stream acknowledges after fsync (Always) or before it (Interval); Interval can "+
 		"lose recent records on power loss")
 	s.set.DurationVar(&s.fsyncEvery, flagFsyncEvery, 0, "fsync period for --fsync Interval; 0 uses the broker's setting (1s by default)")
+	s.codec.register(cmd, flagCodec, "", "compression of deliveries to clients that support it; stored records are not compressed")
 	return s
 }
 
@@ -107,10 +111,18 @@ func (s *streamFlags) retentionOnFull() string {
 	return s.whenFull.value
 }
 
+// compression omits the default, which earlier brokers would reject as an unknown field.
+func (s *streamFlags) compression() string {
+	if s.codec.value == admin.CompressionNone {
+		return ""
+	}
+	return s.codec.value
+}
+
 // spec is the stream that create asks for.
 func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	return admin.StreamSpec{
-		Name: name, Shards: s.shards, Durability: s.durability.value, Routing: s.routing.value,
+		Name: name, Shards: s.shards, Durability: s.durability.value, Routing: s.routing.value, Compression: s.compression(),
 		Retention: admin.Retention{MaxBytes: s.maxBytes.bytes, MaxAge: admin.Duration(s.maxAge), OnFull: s.retentionOnFull()},
 		Queue:     admin.Queue{Entries: s.entries, Bytes: s.queueBytes.bytes, OnFull: s.orDefault(flagOnFull, &s.onFull)},
 		TailBytes: s.tailBytes.bytes,
@@ -162,6 +174,9 @@ func (s *streamFlags) change(before admin.StreamSpec) admin.StreamChange {
 	}
 	if fsync != before.Fsync {
 		c.Fsync = &fsync
+	}
+	if s.given(flagCodec) && s.compression() != before.Compression {
+		c.Compression = &s.codec.value
 	}
 	if s.given(flagTail) {
 		c.TailBytes = &s.tailBytes.bytes

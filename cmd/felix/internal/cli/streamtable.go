@@ -43,6 +43,9 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	about.Row("retention", retention(s.Spec.Retention))
 	about.Row("subscriber queue", queue(s.Spec.Queue))
 	about.Row("tail in memory", sizeOrDefault(s.Spec.TailBytes))
+	if s.Spec.Compression != "" {
+		about.Row("compression", s.Spec.Compression)
+	}
 	if s.Spec.Durability == string(catalog.Durable) {
 		about.Row("fsync", fsync(s.Spec.Fsync))
 	}

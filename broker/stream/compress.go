@@ -1,0 +1,39 @@
+package stream
+
+import (
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/framezip"
+)
+
+// compressedShape compresses the event frames of another shape.
+type compressedShape struct{ plain Shape }
+
+func (s compressedShape) Append(dst []byte, f *Frame) ([]byte, error) {
+	scratch := bufpool.Take(min(f.Records.Size()+smallChunk, wire.MaxPayload))
+	defer scratch.Give()
+	frames, err := s.plain.Append(scratch.B[:0], f)
+	if err != nil {
+		return nil, err
+	}
+	return framezip.Append(dst, frames)
+}
+
+// SetCompression changes Config.Compress. Running subscriptions follow with their next piece.
+func (s *Shard) SetCompression(on bool) { s.compress.Store(on) }
+
+// followCompression switches to the shape that the shard's setting calls for, and reports whether it is compressed.
+func (s *Subscription) followCompression() bool {
+	want := s.opts.Compressed && s.shard.compress.Load()
+	if want == s.compressed {
+		return want
+	}
+	if s.encodings != nil {
+		s.shard.shapes.release(s.encodings)
+	}
+	s.compressed, s.encodings = want, nil
+	if want {
+		s.encodings = s.shard.shapes.acquire(compressedShape{s.opts.EffectiveShape()})
+	}
+	return want
+}

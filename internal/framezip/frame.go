@@ -1,0 +1,92 @@
+package framezip
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/klauspost/compress/zstd"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Flags marks a compressed frame. The combination is otherwise invalid, so it needs no flag bit of its own.
+const Flags = wire.FlagEvents | wire.FlagEventsLegacy
+
+const (
+	// prefixLen covers the original frame's flags and payload length.
+	prefixLen = 6
+	// A frame is sent as it is unless it has minPayload bytes and shrinks by 1/minSaving.
+	minPayload = 256
+	minSaving  = 8
+	window     = 1 << 20
+)
+
+var (
+	encoder = sync.OnceValues(func() (*zstd.Encoder, error) {
+		// TLS already protects the frame's integrity.
+		return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithWindowSize(window))
+	})
+	decoder = sync.OnceValues(func() (*zstd.Decoder, error) {
+		return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(wire.MaxPayload), zstd.WithDecodeAllCapLimit(true))
+	})
+)
+
+// Append appends a sequence of whole frames to dst, and compresses those that benefit.
+func Append(dst, frames []byte) ([]byte, error) {
+	enc, err := encoder()
+	if err != nil {
+		return nil, fmt.Errorf("compress frame: %w", err)
+	}
+	for len(frames) > 0 {
+		h, err := wire.ParseHeader(frames)
+		if err != nil {
+			return nil, fmt.Errorf("compress frame: %w", err)
+		}
+		n := wire.HeaderLen + int(h.Length)
+		dst, frames = appendFrame(dst, enc, h, frames[:n]), frames[n:]
+	}
+	return dst, nil
+}
+
+func appendFrame(dst []byte, enc *zstd.Encoder, h wire.Header, frame []byte) []byte {
+	if h.Length < minPayload {
+		return append(dst, frame...)
+	}
+	start := len(dst)
+	dst = wire.AppendHeader(dst, Flags, 0)
+	dst = binary.BigEndian.AppendUint16(dst, uint16(h.Flags))
+	dst = binary.BigEndian.AppendUint32(dst, h.Length)
+	dst = enc.EncodeAll(frame[wire.HeaderLen:], dst)
+	size := len(dst) - start
+	if size > len(frame)-len(frame)/minSaving {
+		return append(dst[:start], frame...)
+	}
+	wire.AppendHeader(dst[:start], Flags, size-wire.HeaderLen)
+	return dst
+}
+
+// Expand returns the flags and payload of the frame inside a compressed frame's payload. It reuses buf, and never
+// returns more than wire.MaxPayload bytes.
+func Expand(buf, payload []byte) (wire.Flags, []byte, error) {
+	if len(payload) < prefixLen {
+		return 0, nil, errors.New("compressed frame is truncated")
+	}
+	flags, size := wire.Flags(binary.BigEndian.Uint16(payload)), binary.BigEndian.Uint32(payload[2:])
+	if size > wire.MaxPayload {
+		return 0, nil, &wire.TooLargeError{Length: size, Limit: wire.MaxPayload}
+	}
+	dec, err := decoder()
+	if err == nil {
+		buf, err = dec.DecodeAll(payload[prefixLen:], slices.Grow(buf[:0], int(size)))
+	}
+	if err != nil {
+		return 0, nil, fmt.Errorf("decompress frame: %w", err)
+	}
+	if len(buf) != int(size) {
+		return 0, nil, fmt.Errorf("compressed frame has %d bytes but declares %d", len(buf), size)
+	}
+	return flags, buf, nil
+}
