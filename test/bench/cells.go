@@ -109,6 +109,7 @@ type settings struct {
 	idle     int           // subscriptions of the idle cell
 	many     int           // subscriptions of the stalled tenth
 	streams  int           // of the many-streams cells
+	binary   string        // path of felix
 }
 
 func (s settings) felix(args ...string) command {

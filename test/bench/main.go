@@ -39,7 +39,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f.IntVar(&s.streams, "streams", 10000, "number of streams in the many-streams cases, which are compared with a tenth as many")
 	only := f.String("only", "", "run only groups whose name matches this regular expression")
 	list := f.Bool("list", false, "print the commands without running them")
-	product := f.String("felix", "bin/felix", "path of the felix binary")
+	f.StringVar(&s.binary, "felix", "bin/felix", "path of the felix binary")
 	limit := f.String("quiclimit", os.Getenv("QUICLIMIT"), "reference program (also QUICLIMIT); if empty, its comparisons are skipped")
 	peer := f.String("peers", "", "path of the program built from test/bench/peers; if empty, its comparisons are skipped")
 	compare := f.Bool("compare", false, "limit the runs and the table to the groups of make bench-compare")
@@ -74,7 +74,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return nil
 	}
 	r := &runner{
-		paths:   map[tool]string{felix: *product, quiclimit: *limit, peers: *peer},
+		paths:   map[tool]string{felix: s.binary, quiclimit: *limit, peers: *peer},
 		timeout: *timeout, raw: io.Discard, log: stderr,
 	}
 	var earlier []result

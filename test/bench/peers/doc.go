@@ -4,7 +4,8 @@
 //	peers fanout --size 4096 --fanout 100              # saturated
 //	peers fanout --size 256 --fanout 1000 --rate 10    # paced
 //	peers publish --publishers 64 --replicas 3         # JetStream
+//	peers sse --fanout 1000 [--felix bin/felix]        # Server-Sent Events from centrifuge or Felix
 //
 // It prints one line of name=value pairs, named as in Felix's report, and fails unless every record is accounted for.
-// It is a separate module, so that Felix does not depend on NATS. To add a scenario, add a file that calls register.
+// It is a separate module, so that Felix does not depend on them. To add a scenario, add a file that calls register.
 package main

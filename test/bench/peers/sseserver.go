@@ -1,0 +1,154 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const sseCertFile, sseKeyFile = "tls.crt", "tls.key"
+
+// sseServer is a Felix or centrifuge process that serves one stream over HTTP/1.1 and TLS.
+type sseServer struct {
+	dir, addr, token string
+	records, events  string // paths
+	tls              *tls.Config
+	client           *http.Client
+	cmd              *exec.Cmd
+	writeDelay       time.Duration // of centrifuge
+}
+
+// start runs centrifuge if felix, the path of the binary, is empty. The caller must call stop, even after an error.
+func (s *sseServer) start(ctx context.Context, parent, felix string) (err error) {
+	if s.dir, err = os.MkdirTemp(parent, "sse"); err != nil {
+		return err
+	}
+	id, err := newIdentity()
+	if err != nil {
+		return err
+	}
+	if s.tls, err = id.config(); err != nil {
+		return err
+	}
+	s.tls.CurvePreferences = []tls.CurveID{tls.X25519} // shortens the set-up, which is not measured
+	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: s.tls}, Timeout: timeout}
+	ports, err := freePorts(2)
+	if err = errors.Join(err,
+		s.writeFile(sseCertFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: id.Certificate})),
+		s.writeFile(sseKeyFile, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: id.Key})),
+	); err != nil {
+		return err
+	}
+	if s.addr = localAddr(ports[0]); felix != "" {
+		return s.startFelix(ctx, felix, localAddr(ports[1]))
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	s.records, s.events = "/records", "/events?cf_connect="+url.QueryEscape(`{"id":1,"connect":{}}`)
+	return s.run(ctx, self, centrifugeCommand, "--addr", s.addr, "--write-delay", s.writeDelay.String())
+}
+
+func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
+	felix, err := filepath.Abs(felix)
+	if err = errors.Join(err, s.writeFile("felix.yaml", []byte("limits: {connections: 40000}\n"))); err != nil {
+		return err
+	}
+	for _, args := range []string{"token keygen --out b.pem --jwks b.jwks", "token mint --key b.pem --tenant b"} {
+		out, err := s.command(ctx, felix, strings.Fields(args)...).Output()
+		if err != nil {
+			return fmt.Errorf("felix %s: %w", args, err)
+		}
+		s.token = strings.TrimSpace(string(out))
+	}
+	s.records, s.events = "/v1/streams/b/default/s/records", "/v1/streams/b/default/s/events"
+	err = s.run(ctx, felix, "serve", "--config", "felix.yaml", "--data", "", "--keys", "b=b.jwks", "--log-level", "error",
+		"--tls-cert", sseCertFile, "--tls-key", sseKeyFile, "--listen", "127.0.0.1:0", "--admin", admin, "--http", s.addr)
+	if err != nil {
+		return err
+	}
+	return s.post(ctx, "http://"+admin+"/v1/streams", "application/json", []byte(`{"spec":{"tenant":"b","stream":"s","durability":"Memory"}}`))
+}
+
+func (s *sseServer) writeFile(name string, content []byte) error {
+	return os.WriteFile(filepath.Join(s.dir, name), content, 0o600)
+}
+
+func (s *sseServer) command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir = s.dir
+	return cmd
+}
+
+func (s *sseServer) run(ctx context.Context, program string, args ...string) error {
+	cmd := s.command(ctx, program, args...)
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	s.cmd = cmd
+	return pollUntil("the server to listen", func() bool {
+		conn, err := s.dial(ctx)
+		return err == nil && conn.Close() == nil
+	})
+}
+
+func (s *sseServer) stop() {
+	if s.cmd != nil {
+		_ = s.cmd.Process.Kill() // it may have exited
+		_ = s.cmd.Wait()         // reports the kill
+	}
+	_ = os.RemoveAll(s.dir) // temporary
+}
+
+func (s *sseServer) dial(ctx context.Context) (net.Conn, error) {
+	return (&tls.Dialer{Config: s.tls}).DialContext(ctx, "tcp", s.addr)
+}
+
+func (s *sseServer) post(ctx context.Context, url, contentType string, body []byte) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.Header = http.Header{"Authorization": {"Bearer " + s.token}, "Content-Type": {contentType}}
+	response, err := s.client.Do(r)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if response.StatusCode/100 != 2 {
+		return fmt.Errorf("POST %s: %s: %s", url, response.Status, text)
+	}
+	return err
+}
+
+func (s *sseServer) usage() (usage, error) {
+	pid := s.cmd.Process.Pid
+	var cpu unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &cpu); err != nil { // the id that clock_getcpuclockid(3) returns on Linux
+		return usage{}, err
+	}
+	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	if err != nil {
+		return usage{}, err
+	}
+	var total, resident int
+	_, err = fmt.Sscan(string(statm), &total, &resident)
+	return usage{CPU: time.Duration(cpu.Nano()), RSS: resident * os.Getpagesize(), At: time.Now()}, err
+}
