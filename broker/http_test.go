@@ -25,6 +25,7 @@ func (b *memberBroker) httpRequest(method, path, body, lastEventID string) (out 
 		r, err := http.NewRequestWithContext(ctx, method, b.broker.HTTPURL()+"/v1/streams/dev/default/s/"+path, strings.NewReader(body))
 		testkit.Must(t, err)
 		r.Header, r.Close = http.Header{"Authorization": {"Bearer " + b.c.token}, "Last-Event-Id": {lastEventID}}, true
+		r.Header.Set("Content-Type", "application/x-ndjson")
 		response, err := new(http.Transport).RoundTrip(r)
 		testkit.Must(t, err)
 		t.Cleanup(func() { response.Body.Close() })
@@ -130,4 +131,21 @@ func TestDevHTTPIsPlainOnlyOnLoopback(t *testing.T) {
 			t.Errorf("%s: got %+v, want %s", listen, h, want)
 		}
 	}
+}
+
+func TestHTTPReplaysALargeBatchFromTheLog(t *testing.T) {
+	t.Parallel()
+	_, _, core, _ := relayTest(t)
+	const count = 40000
+	var lines strings.Builder
+	for i := range count {
+		fmt.Fprintln(&lines, i)
+	}
+	core.stop()
+	withHTTP(&core.cfg)
+	core.start().httpRequest("POST", "records", lines.String(), "")
+	core.stop()
+	core.start()
+	(&eventSource{at: core}).expect(0, count)
+	(&eventSource{at: core, id: "12345"}).expect(12345, count)
 }

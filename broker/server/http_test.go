@@ -224,6 +224,7 @@ func TestHTTPResumesFromEveryEventID(t *testing.T) {
 		one := f.events("?shard=2&from=earliest&format=json", "0")
 		one.want("", `{"shard":2,"offset":0,`, "1")
 		testkit.Must(t, one.Close())
+		f.check("GET s/records?shard=2&limit=1", nil, 200, `Z","key":"`)
 		f.remove("s")
 		live.want("end", `"reason":"deleted"`, id)
 		f.awaitNoRequests()
@@ -337,4 +338,24 @@ func TestHTTPUnavailableShardDoesNotBlockTheOthers(t *testing.T) {
 	f.post("second")
 	late.elected.Store(true)
 	c.want("", "second", "1,1")
+}
+
+func TestHTTPEncodesAnExpandingBatchInParts(t *testing.T) {
+	t.Parallel()
+	f := startHTTPFixture(t, "plain", egress.Config{})
+	f.memory("s", 1, nil)
+	const count = 10000
+	f.post("first")
+	f.check("POST s/records", strings.NewReader(strings.Repeat("x\n", count)), 200, "", "Content-Type:application/x-ndjson")
+	f.post("last")
+	for range 2 { // the second subscriber fills the shared cache
+		c := f.events("?from=0&format=json", "0")
+		for i := range count + 2 {
+			c.want("", fmt.Sprintf(`"offset":%d,`, i), fmt.Sprint(i+1))
+		}
+	}
+	f.stop()
+	if s := f.engine.Stats(); s.Records != 2*(count+2) || s.Bytes/s.Writes > 256<<10 {
+		t.Errorf("egress: %+v", s)
+	}
 }

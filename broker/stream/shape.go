@@ -14,7 +14,25 @@ type Shape interface {
 	Append(dst []byte, f *Frame) ([]byte, error)
 }
 
-// Frame is a committed batch, or the end of one.
+// expandingShape is a Shape whose encoding can be many times larger than a batch. Such a batch is
+// delivered in parts, because memory budgets count its stored size.
+type expandingShape interface {
+	// EncodedSize estimates the bytes that Append adds for r.
+	EncodedSize(r Record) int
+}
+
+// fitting returns how many records of f, at least one, can be encoded in about limit bytes.
+func fitting(shape expandingShape, f *Frame, limit int) (n uint32) {
+	for r := range f.All() {
+		if limit -= shape.EncodedSize(r); limit < 0 {
+			break
+		}
+		n++
+	}
+	return max(n, 1)
+}
+
+// Frame is a committed batch, or a part of one.
 type Frame struct {
 	Base uint64
 	// Skipped counts the offsets without an event directly before Base. It needs SubscribeOptions.Skips.
@@ -76,8 +94,10 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 				s.ended(EndFailed, err)
 				return Piece{}, false
 			}
-			first = e
-		} else if err != nil || e != last.following() || len(first.through(e)) > maxBytes {
+			if first = e; e.next() < key.to { // the cursor stays in the frame
+				return Piece{Bytes: e.through(e), Next: e.next(), Records: int(e.next() - key.from)}, true
+			}
+		} else if err != nil || e != last.following() || e.next() < key.to || len(first.through(e)) > maxBytes {
 			break
 		}
 		if len(e.through(e)) > 0 {
@@ -111,6 +131,9 @@ func (s *Subscription) encode(stored []byte, base uint64, key span, previous enc
 		f.TimeMicros = s.times.At(base)
 	} else {
 		f.TimeMicros = s.shard.tail.timeAt(s.cur.c, base)
+	}
+	if shape, ok := c.shape.(expandingShape); ok {
+		f.Records = f.Records.Slice(0, fitting(shape, &f, max(len(stored), largePiece)))
 	}
 	return c.add(key, &f, s.shard.tail.shapeLimit())
 }

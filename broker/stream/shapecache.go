@@ -52,6 +52,7 @@ type block struct {
 
 type blockEntry struct {
 	span       span
+	next       uint64 // below span.to if only a part was encoded
 	begin, end int
 }
 
@@ -62,6 +63,8 @@ type encoding struct {
 }
 
 func (e encoding) following() encoding { return encoding{e.block, e.i + 1} }
+
+func (e encoding) next() uint64 { return e.block.entries[e.i].next }
 
 // through returns the bytes from e to the end of last, which is in the same block.
 func (e encoding) through(last encoding) []byte {
@@ -135,7 +138,7 @@ func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	}
 	b := c.blockFor(len(encoded))
 	e := encoding{b, len(b.entries)}
-	b.entries = append(b.entries, blockEntry{key, len(b.buf), len(b.buf) + len(encoded)})
+	b.entries = append(b.entries, blockEntry{key, f.Base + uint64(f.Records.Count), len(b.buf), len(b.buf) + len(encoded)})
 	b.buf = append(b.buf, encoded...)
 	c.index[key] = e
 	c.account(entryBytes)

@@ -37,6 +37,8 @@ func testWriter(t *testing.T, shards int) (*eventWriter, *bufferSink) {
 	w, out := &eventWriter{ctx: ctx, abort: abort, turn: make(chan struct{}, 1)}, new(bufferSink)
 	w.open(out, nil, cursor(nil).extend(shards, wire.StartAt(7)), time.Hour)
 	t.Cleanup(w.close)
+	w.acquire()
+	defer w.release()
 	out.Reset()
 	return w, out
 }

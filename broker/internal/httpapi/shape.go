@@ -11,6 +11,9 @@ import (
 const (
 	idField  = "id: "
 	eventEnd = "\n\n"
+
+	// The approximate size of an empty record's event.
+	textOverhead, jsonOverhead = 32, 128
 )
 
 // textShape is the stream.Shape of events whose data is the payload. Every line of a payload gets its own data field, so
@@ -31,6 +34,10 @@ func (textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	return dst, nil
 }
 
+func (textShape) EncodedSize(r stream.Record) int {
+	return textOverhead + len(r.Payload) + len("data: ")*bytes.Count(r.Payload, []byte("\n"))
+}
+
 // jsonShape is the stream.Shape of events whose data is the record as JSON.
 type jsonShape struct{ shard uint32 }
 
@@ -46,6 +53,8 @@ func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	}
 	return out.Bytes(), nil
 }
+
+func (jsonShape) EncodedSize(r stream.Record) int { return jsonOverhead + r.Size() }
 
 // appendID ends the event of the record at offset. The id comes last, so that a write's final position is in its last bytes.
 func appendID(dst []byte, offset uint64) []byte {
