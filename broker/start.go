@@ -154,6 +154,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 	}
 	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.certificateFor, b.tokens(b.verifier), b.streams, b.engine
 	cfg.Describe, cfg.Watch = b.describe, b.streams.Watch
+	cfg.Inspector = b.api
 	b.mode.configureServer(cfg)
 	if err := b.openClientAuth(cfg); err != nil {
 		return err

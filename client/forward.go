@@ -17,6 +17,8 @@ type Forward struct {
 	// Shards is the shard count and routing by which the broker maps Key, even if the stream has grown since. If its
 	// Count is 0, or the broker is too old, the stream's current count applies.
 	Shards Shards
+	// Shard, if set, selects the shard instead of Key. Records must then have no headers.
+	Shard *uint32
 	// Records holds the encoded records. Do not modify or reuse Key or Records until Done is called.
 	Records wire.Records
 	// Idempotent sends the batch with the original publisher's Producer ID and Sequence number.
@@ -57,6 +59,7 @@ type Forwarder struct {
 	// answered says that the present stream was of use.
 	answered        bool
 	pin             pinner
+	canNameShard    bool
 	onShardsChanged func(Shards)
 }
 
@@ -88,6 +91,10 @@ func (f *Forwarder) OnShardsChanged(changed func(Shards)) {
 
 // Send queues a batch without blocking. The Forwarder owns b until it calls b.Done.
 func (f *Forwarder) Send(b *Forward) {
+	if b.Shard != nil && b.Records.Meta.HasHeaders() {
+		b.Done(0, &UnsupportedError{What: "headers in a publish to an explicit shard"})
+		return
+	}
 	f.mu.Lock()
 	if !f.closed && !f.running {
 		f.running = true
@@ -136,7 +143,7 @@ func (f *Forwarder) take(out []byte, hasMetadata bool) []byte {
 			f.next++
 			continue
 		}
-		if len(out) > 0 && len(out)+b.Records.Size() > maxWrite {
+		if len(out) > 0 && len(out)+b.Records.Size() > maxWrite || b.Shard != nil && !f.canNameShard {
 			break
 		}
 		records := b.Records
@@ -149,11 +156,15 @@ func (f *Forwarder) take(out []byte, hasMetadata bool) []byte {
 		if b.Keyed || b.Shards.Count != 0 {
 			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards)
 		}
-		out = wire.AppendPublish(out, &wire.Publish{
-			Acked: true, RequestID: b.id, AckMode: wire.AckPerBatch,
-			Idempotent: b.Idempotent, ProducerID: b.Producer, Sequence: b.Sequence,
-			Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: records,
-		})
+		if b.Shard != nil {
+			out = wire.AppendMessage(out, f.explicitPublish(b))
+		} else {
+			out = wire.AppendPublish(out, &wire.Publish{
+				Acked: true, RequestID: b.id, AckMode: wire.AckPerBatch,
+				Idempotent: b.Idempotent, ProducerID: b.Producer, Sequence: b.Sequence,
+				Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: records,
+			})
+		}
 		b.tried, b.held = true, false
 		f.next++
 		f.inflight++

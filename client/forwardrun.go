@@ -87,6 +87,7 @@ func (f *Forwarder) connectFailed(ctx context.Context, err error) {
 func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.mu.Lock()
 	f.next, f.inflight = 0, 0
+	f.canNameShard = st.canNameShard
 	f.pin = pinner{supported: st.canPin}
 	f.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
@@ -113,6 +114,9 @@ func (f *Forwarder) write(st *publishStream) error {
 	for {
 		if !st.hasMetadata {
 			f.finish(func(b *Forward) bool { return b.Records.Meta.HasHeaders() }, errNoHeaders)
+		}
+		if !st.canNameShard {
+			f.finish(func(b *Forward) bool { return b.Shard != nil }, errNoExplicitShard)
 		}
 		if out = f.take(out[:0], st.hasMetadata); len(out) > 0 {
 			worked = time.Now()

@@ -22,6 +22,8 @@ type publishStream struct {
 	finishing atomic.Bool
 	// canPin reports whether the broker accepts pin_shards.
 	canPin bool
+	// canNameShard reports whether the broker accepts an explicit shard.
+	canNameShard bool
 	// hasMetadata reports whether the broker accepts keys and headers of records.
 	hasMetadata bool
 }
@@ -29,7 +31,8 @@ type publishStream struct {
 func newPublishStream(cn *conn, st *control) *publishStream {
 	return &publishStream{
 		control: st, addr: cn.addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
-		hasMetadata: cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
+		canNameShard: cn.featuresHi.Has(wire.FeatureHiExplicitShard),
+		hasMetadata:  cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
 	}
 }
 

@@ -41,6 +41,8 @@ type answers struct {
 	flush   func()        // the method, bound once
 	stuck   func()        // called when the timeout has passed
 
+	order *ackOrder // nil without a publish window
+
 	deadline time.Time // the one that is set on out; of whoever is in writeOut
 
 	mu       sync.Mutex

@@ -45,6 +45,7 @@ func (s *session) authenticate(m *wire.Auth) error {
 	if ok.ServerFeaturesHi != 0 {
 		ok.ServerFeatures |= wire.FeatureExtended
 	}
+	ok.PublishWindow = s.grantWindow()
 	s.answer(ok)
 	return nil
 }

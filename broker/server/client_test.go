@@ -18,7 +18,7 @@ import (
 // Everything that a client can offer.
 const (
 	allFlags    = wire.Flags(0x1FFF)
-	allFeatures = wire.Features(0xFB77_FFFF)
+	allFeatures = wire.Features(0xFB77_FFFF) &^ wire.FeaturePublishPipeline // which orders acknowledgements
 )
 
 // client is one QUIC connection that speaks frames.

@@ -93,6 +93,8 @@ type Config struct {
 	Watch func(name stream.Name, changed func(*stream.Stream)) (stop func())
 	// Refresh, if set, is called when a client knows of shards that Directory lacks. It must not block.
 	Refresh func(name stream.Name)
+	// Inspector serves shard_inspect and subscriptions_list. If it is nil, they are not advertised.
+	Inspector Inspector
 	// RelayID names this relay among all that there are; empty: it is none.
 	RelayID string
 

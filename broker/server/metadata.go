@@ -26,7 +26,7 @@ func batchKeyApplies(offer wire.Offer, records uint32) bool {
 // where a publish with headers is rejected.
 func (s *Server) prepareMetadata(p *stream.Publish, offer wire.Offer, subject string) *stream.Error {
 	r := &p.Records
-	if len(r.Meta) == 0 && p.Keyed && batchKeyApplies(offer, r.Count) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
+	if len(r.Meta) == 0 && p.Keyed && (p.Shard != nil || batchKeyApplies(offer, r.Count)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
 		r.Meta = make(wire.Metadata, 0, len(p.Key)+runBytes).Append(r.Count, wire.Attributes{Keyed: true, Key: p.Key})
 	}
 	if len(r.Meta) == 0 && !s.cfg.RecordPublishers {
@@ -48,8 +48,7 @@ func (s *Server) prepareMetadata(p *stream.Publish, offer wire.Offer, subject st
 		r.Meta = nil
 		return nil
 	}
-	// A truncated subject could name another principal.
-	if s.cfg.RecordPublishers && len(subject) <= wire.MaxPublisher && utf8.ValidString(subject) && r.Size() <= wire.MaxRecordsWithMetadata {
+	if s.recordsPublisher(subject) && r.Size() <= wire.MaxRecordsWithMetadata {
 		count := r.Count
 		if len(r.Meta) > 0 {
 			count = 0
@@ -59,6 +58,11 @@ func (s *Server) prepareMetadata(p *stream.Publish, offer wire.Offer, subject st
 		r.Meta = stamp
 	}
 	return nil
+}
+
+// recordsPublisher reports whether subject is stored with its records. A truncated one could name another principal.
+func (s *Server) recordsPublisher(subject string) bool {
+	return s.cfg.RecordPublishers && len(subject) <= wire.MaxPublisher && utf8.ValidString(subject)
 }
 
 // runBytes is the most that a metadata run adds to its only field.

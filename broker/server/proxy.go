@@ -18,10 +18,14 @@ type Proxy interface {
 
 // featuresHi returns the second feature word of this broker.
 func (s *Server) featuresHi() wire.FeaturesHi {
+	features := serverFeaturesHi | handlers.featuresHi
 	if s.cfg.Proxy != nil {
-		return serverFeaturesHi | handlers.featuresHi | wire.FeatureHiProxy
+		features |= wire.FeatureHiProxy
 	}
-	return serverFeaturesHi | handlers.featuresHi
+	if s.cfg.Inspector != nil {
+		features |= wire.FeatureHiInspect
+	}
+	return features
 }
 
 // alwaysProxied reports whether the client must stay at the address that it connected to.

@@ -31,6 +31,7 @@ type publishing struct {
 	form    replyForm
 	id      uint64 // request
 	since   time.Time
+	ticket  uint64 // position in the publish window, or 0
 
 	frame *bufpool.Buffer // holds the records, nil if they have their own memory
 	cost  int64           // in each budget that is set
@@ -117,9 +118,7 @@ func (s *session) readPublish(h wire.Header) (*publishing, stream.Place, error) 
 
 // admit gives the place that p may go to; nil: p was answered and is gone.
 func (s *session) admit(p *publishing, tenant, namespace, name, key []byte, keyed bool) stream.Place {
-	if p.form != replyNone {
-		s.out.reserve()
-	}
+	s.reserveAck(p)
 	place, refusal := s.place(p, tenant, namespace, name, key, keyed)
 	if refusal != nil {
 		p.done(stream.Result{Err: refusal})
@@ -130,9 +129,7 @@ func (s *session) admit(p *publishing, tenant, namespace, name, key []byte, keye
 
 // refusePublish answers a publish that admit was not called for.
 func (s *session) refusePublish(p *publishing, e *stream.Error) {
-	if p.form != replyNone {
-		s.out.reserve()
-	}
+	s.reserveAck(p)
 	p.done(stream.Result{Err: e})
 }
 
@@ -152,7 +149,7 @@ func (s *session) place(p *publishing, tenant, namespace, name, key []byte, keye
 		return nil, refusal
 	}
 	places := r.stream.Places()
-	if p.pub.PinnedShards, refusal = s.pinnedShards(r.stream, keyed, p.pub.HasProducer); refusal != nil {
+	if p.pub.PinnedShards, refusal = s.pinnedShards(r.stream, keyed && p.pub.Shard == nil, p.pub.HasProducer); refusal != nil {
 		return nil, refusal
 	}
 	if s.tenant.limit.PublishBytesPerSecond != 0 { // before the budgets that tenants share
@@ -161,6 +158,11 @@ func (s *session) place(p *publishing, tenant, namespace, name, key []byte, keye
 		}
 	}
 	i := wire.ShardOf(key, keyed, cmp.Or(p.pub.PinnedShards, uint32(len(places))), r.stream.Routing)
+	if p.pub.Shard != nil {
+		if i = *p.pub.Shard; i >= uint32(len(places)) {
+			return nil, noSuchShard(i, r.stream)
+		}
+	}
 	room := r.room(s.conn, i)
 	for _, b := range [...]struct {
 		budget *budget
@@ -301,10 +303,18 @@ func (p *publishing) reply(r stream.Result) {
 		} else {
 			fillAck(&p.ack, asRefusal(r.Err), s.offer.Flags)
 		}
-		s.out.ack(&p.ack)
+		if p.ticket != 0 {
+			s.out.settleInOrder(p.ticket, wire.AppendAck(nil, &p.ack))
+		} else {
+			s.out.ack(&p.ack)
+		}
 		return
 	}
-	s.out.settle(s.jsonReply(p.id, r, withOffset))
+	if m := s.jsonReply(p.id, r, withOffset); p.ticket != 0 {
+		s.out.settleInOrder(p.ticket, wire.AppendMessage(nil, m))
+	} else {
+		s.out.settle(m)
+	}
 }
 
 // jsonReply answers a JSON or idempotent publish.

@@ -10,14 +10,14 @@ import (
 // have memory of their own, which counts like a frame's.
 
 func (s *session) publishJSON(m *wire.PublishJSON) error {
-	return s.publishMessage(m.TenantID, m.Namespace, m.Stream, m.Key, wire.RecordsOf(m.Payload), m.RequestID, m.Ack)
+	return s.publishMessage(m.TenantID, m.Namespace, m.Stream, m.Key, m.Shard, wire.RecordsOf(m.Payload), m.RequestID, m.Ack)
 }
 
 func (s *session) publishBatchJSON(m *wire.PublishBatchJSON) error {
-	return s.publishMessage(m.TenantID, m.Namespace, m.Stream, m.Key, m.Records, m.RequestID, m.Ack)
+	return s.publishMessage(m.TenantID, m.Namespace, m.Stream, m.Key, m.Shard, m.Records, m.RequestID, m.Ack)
 }
 
-func (s *session) publishMessage(tenant, namespace, name string, key []byte, records wire.Records, id *uint64, ack wire.AckMode) error {
+func (s *session) publishMessage(tenant, namespace, name string, key []byte, shard *uint32, records wire.Records, id *uint64, ack wire.AckMode) error {
 	form := replyNone
 	if ack != wire.AckNone {
 		if id == nil {
@@ -26,7 +26,7 @@ func (s *session) publishMessage(tenant, namespace, name string, key []byte, rec
 		form = replyJSON
 	}
 	p := s.newPublishing()
-	p.form, p.since = form, time.Now()
+	p.form, p.since, p.pub.Shard = form, time.Now(), shard
 	if id != nil {
 		p.id = *id
 	}
@@ -38,6 +38,7 @@ func (s *session) publishIdempotent(m *wire.PublishIdempotent) error {
 	p := s.newPublishing()
 	p.form, p.id, p.since = replyIdempotent, m.RequestID, time.Now()
 	p.pub.HasProducer, p.pub.Producer, p.pub.Sequence = true, m.ProducerID, m.Sequence
+	p.pub.Shard = m.Shard
 	s.publishRecords(p, m.TenantID, m.Namespace, m.Stream, m.Key, m.Records)
 	return nil
 }

@@ -17,10 +17,11 @@ import (
 )
 
 // serverFeatures are what every broker serves: a client may meet one of a cluster next.
-const serverFeatures = wire.ClusterFeatures | wire.IdempotentFeatures
+const serverFeatures = wire.ClusterFeatures | wire.IdempotentFeatures |
+	wire.FeaturePublishPipeline | wire.FeatureStreamPublishWindow | wire.FeatureAckOnCommit | wire.FeatureSubscribeQueue
 
 // serverFeaturesHi is the second feature word. A client receives only the bits that it offered.
-const serverFeaturesHi = wire.FeatureHiStreamDeleted | wire.FeatureHiPublishWidth | wire.FeatureHiResharding
+const serverFeaturesHi = wire.FeatureHiStreamDeleted | wire.FeatureHiPublishWidth | wire.FeatureHiExplicitShard | wire.FeatureHiResharding
 
 const (
 	closeShutdown    = 0

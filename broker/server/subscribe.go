@@ -15,6 +15,9 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
+// maxQueueCapacity is the largest lag limit, in batches, that a subscriber can request.
+const maxQueueCapacity = 4096
+
 func (s *session) subscribe(m *wire.Subscribe) error { return s.startSubscription(m, nil) }
 
 // readAction returns the permission to subscribe to a stream or watch a cache.
@@ -80,7 +83,11 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *cacheWatch) error 
 	start := s.track(r, object, allowed)
 	var writer egress.Writer = out
 	if watch == nil {
-		s.answer(s.subscribed(r.sub))
+		subscribed := s.subscribed(r.sub)
+		if m.QueueCapacity != nil {
+			subscribed.QueueCapacity = new(uint32(r.sub.Info().QueueEntries))
+		}
+		s.answer(subscribed)
 	} else {
 		watch.Writer, writer = out, watch
 		s.answer(&watch.started)
@@ -136,6 +143,9 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 		Conn:       s.conn.remote,
 		Principal:  principalLabel(s.principal.Tenant, s.principal.Subject),
 		Compressed: s.offer.FeaturesHi.Has(wire.FeatureHiCompression),
+	}
+	if m.QueueCapacity != nil {
+		o.QueueEntries = int(min(max(*m.QueueCapacity, 1), maxQueueCapacity))
 	}
 	if m.Start != nil {
 		o.Start = *m.Start

@@ -16,6 +16,8 @@ type Publish struct {
 	Key   []byte
 	// PinnedShards is the shard count that the publisher maps keys by, or 0 if it left that to the broker.
 	PinnedShards uint32
+	// Shard is set if the publisher chose the shard by number.
+	Shard *uint32
 	// With HasProducer the batch is answered once per (Producer, Sequence).
 	HasProducer        bool
 	Producer, Sequence uint64

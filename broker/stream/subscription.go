@@ -143,6 +143,7 @@ func (s *Subscription) Info() SubscriptionInfo {
 		ID: s.opts.ID, Stream: s.shard.cfg.Name, Shard: s.shard.cfg.Shard, Conn: s.opts.Conn, Principal: s.opts.Principal,
 		State: s.doing(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.live, Mark: mark,
 		LagRecords: s.shard.Between(next, mark), Delivered: s.delivered.Load(), Dropped: s.dropped.Load(), Since: s.since,
+		QueueEntries: s.queue.Load().Entries,
 	}
 	if s.placed.Load() {
 		lag := s.shard.tail.position().minus(s.position())
@@ -159,6 +160,7 @@ type SubscriptionInfo struct {
 	Conn, Principal string
 	State           State
 	OnFull          OnFull
+	QueueEntries    int    // the limit of LagEntries
 	Next            uint64 // first offset that its client was not sent
 	Live, Mark      uint64
 	// LagRecords counts offsets; LagEntries and LagBytes are what the queue bound is

@@ -11,7 +11,8 @@ type PublishJSON struct {
 	Namespace string  `json:"namespace"`
 	Stream    string  `json:"stream"`
 	Payload   []byte  `json:"payload"`
-	Key       []byte  `json:"key,omitzero"` // nil: no key
+	Key       []byte  `json:"key,omitzero"`    // nil: no key
+	Shard     *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
 	RequestID *uint64 `json:"request_id,omitempty"`
 	Ack       AckMode `json:"ack,omitempty"`
 }
@@ -31,7 +32,8 @@ type PublishBatchJSON struct {
 	Namespace string  `json:"namespace"`
 	Stream    string  `json:"stream"`
 	Records   Records `json:"payloads"`
-	Key       []byte  `json:"key,omitzero"` // nil: no key
+	Key       []byte  `json:"key,omitzero"`    // nil: no key
+	Shard     *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
 	RequestID *uint64 `json:"request_id,omitempty"`
 	Ack       AckMode `json:"ack,omitempty"`
 }
@@ -115,7 +117,8 @@ type PublishIdempotent struct {
 	Namespace  string  `json:"namespace"`
 	Stream     string  `json:"stream"`
 	Records    Records `json:"payloads"`
-	Key        []byte  `json:"key,omitzero"` // nil: no key
+	Key        []byte  `json:"key,omitzero"`    // nil: no key
+	Shard      *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
 	RequestID  uint64  `json:"request_id"`
 	ProducerID uint64  `json:"producer_id"`
 	Sequence   uint64  `json:"sequence"`
