@@ -120,7 +120,7 @@ func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachme
 	case *wire.NotLeader:
 		return nil, m, nil
 	case *wire.SubscribeCursorError:
-		return nil, nil, &CursorError{Reason: m.Reason, Requested: m.Requested, Available: m.Available}
+		return nil, nil, cursorErrorOf(m)
 	}
 	return nil, nil, unexpected("subscribe", m)
 }

@@ -30,7 +30,10 @@ func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequ
 		return response, err
 	}
 	if cursor, ok := m.(*wire.SubscribeCursorError); ok {
-		return response, &CursorError{Reason: cursor.Reason, Requested: cursor.Requested, Available: cursor.Available}
+		return response, cursorErrorOf(cursor)
+	}
+	if refused, ok := m.(*wire.PublishRefused); ok && refused.Reason.Kind == wire.RefusedOffsetMismatch {
+		return response, &OffsetMismatchError{Next: refused.Reason.Expected}
 	}
 	return response, unexpected(request.MessageType(), m)
 }

@@ -201,5 +201,5 @@ const (
 		wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused | wire.FeatureExtended |
 		wire.FeatureCacheConditional
 	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
-		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard
+		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim
 )

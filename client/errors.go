@@ -95,6 +95,16 @@ type CursorError struct {
 	Reason    string
 	Requested uint64
 	Available uint64
+	// TrimHeaders holds the Headers of the shard's newest Trim, if Reason is "too_old".
+	TrimHeaders string
+}
+
+func cursorErrorOf(m *wire.SubscribeCursorError) *CursorError {
+	e := &CursorError{Reason: m.Reason, Requested: m.Requested, Available: m.Available}
+	if m.TrimHeaders != nil {
+		e.TrimHeaders = string(*m.TrimHeaders)
+	}
+	return e
 }
 
 func (e *CursorError) Error() string {

@@ -22,7 +22,11 @@ var errHistoryFull = errors.New("relay: all history slots are in use")
 // did. Of type *stream.CursorError or *stream.Error.
 func refusal(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok {
-		return &stream.CursorError{Reason: stream.CursorReason(c.Reason), Requested: c.Requested, Available: c.Available}
+		cursor := &stream.CursorError{Reason: stream.CursorReason(c.Reason), Requested: c.Requested, Available: c.Available}
+		if c.TrimHeaders != "" {
+			return &stream.TrimmedError{CursorError: cursor, Headers: []byte(c.TrimHeaders)}
+		}
+		return cursor
 	}
 	return asError(err)
 }

@@ -166,8 +166,8 @@ func (c *call) run(ctx context.Context) {
 
 // failure returns the response for an error.
 func (c *call) failure(err error) wire.Message {
-	if cursor, ok := errors.AsType[*stream.CursorError](err); ok {
-		return cursorError(cursor)
+	if cursor := cursorError(err, c.shard, c.offer); cursor != nil {
+		return cursor
 	}
 	return errorMessage(classify(err, c.target.Repeatable), c.session.codes())
 }

@@ -250,9 +250,7 @@ func (p *publishing) done(r stream.Result) {
 	s := p.session
 	m := &s.srv.m.Publish
 	if r.Err == nil {
-		m.Requests.With(metrics.PublishOK).Inc()
-		m.Records.Add(float64(p.pub.Records.Count))
-		m.Bytes.Add(float64(p.pub.Records.PayloadBytes()))
+		s.srv.countPublished(p.pub.Records)
 	} else {
 		m.Requests.With(resultOf(r.Err)).Inc()
 		if e, ok := errors.AsType[*stream.Error](r.Err); ok {
@@ -269,6 +267,13 @@ func (p *publishing) done(r stream.Result) {
 		m.Ack.Observe(time.Since(p.since).Seconds())
 	}
 	p.free()
+}
+
+func (s *Server) countPublished(r wire.Records) {
+	m := &s.m.Publish
+	m.Requests.With(metrics.PublishOK).Inc()
+	m.Records.Add(float64(r.Count))
+	m.Bytes.Add(float64(r.PayloadBytes()))
 }
 
 func (p *publishing) free() {

@@ -113,6 +113,21 @@ func clip(s string, most int) string {
 	return s[:most] + "..."
 }
 
-func cursorError(e *stream.CursorError) *wire.SubscribeCursorError {
-	return &wire.SubscribeCursorError{Reason: string(e.Reason), Requested: e.Requested, Available: e.Available}
+// cursorError returns the response to a *stream.CursorError, or nil for another error. shard may be nil.
+func cursorError(err error, shard *stream.Shard, offer wire.Offer) *wire.SubscribeCursorError {
+	e, ok := errors.AsType[*stream.CursorError](err)
+	if !ok {
+		return nil
+	}
+	m := &wire.SubscribeCursorError{Reason: string(e.Reason), Requested: e.Requested, Available: e.Available}
+	var headers []byte
+	if upstream, ok := errors.AsType[*stream.TrimmedError](err); ok {
+		headers = upstream.Headers
+	} else if shard != nil && e.Reason == stream.TooOld {
+		headers = shard.TrimHeaders()
+	}
+	if headers != nil && offer.FeaturesHi.Has(wire.FeatureHiHeadTrim) {
+		m.TrimHeaders = &headers
+	}
+	return m
 }

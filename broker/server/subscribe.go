@@ -159,8 +159,9 @@ func (s *session) refuseSubscribe(p stream.Place, err error) {
 		s.sendElsewhere(gone(p))
 		return
 	}
-	if cursor, ok := errors.AsType[*stream.CursorError](err); ok {
-		s.answer(cursorError(cursor))
+	shard, _ := p.Here()
+	if cursor := cursorError(err, shard, s.offer); cursor != nil {
+		s.answer(cursor)
 		return
 	}
 	s.refuseRequest(asRefusal(err))

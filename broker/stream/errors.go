@@ -75,6 +75,16 @@ type CursorError struct {
 	Requested, Available uint64
 }
 
+// TrimmedError is a CursorError with the headers of an upstream shard's newest trim.
+type TrimmedError struct {
+	*CursorError
+
+	Headers []byte
+}
+
+// Unwrap returns the CursorError.
+func (e *TrimmedError) Unwrap() error { return e.CursorError }
+
 func (e *CursorError) Error() string {
 	return fmt.Sprintf("stream: offset %d is %s: the nearest available is %d", e.Requested, e.Reason, e.Available)
 }

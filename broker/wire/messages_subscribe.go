@@ -44,6 +44,8 @@ type SubscribeCursorError struct {
 	Reason    string `json:"reason"`
 	Requested uint64 `json:"requested"`
 	Available uint64 `json:"available"`
+	// TrimHeaders are those of the shard's newest trim. They require FeatureHiHeadTrim.
+	TrimHeaders *[]byte `json:"trim_headers,omitempty"`
 }
 
 // MessageType is "subscribe_cursor_error".

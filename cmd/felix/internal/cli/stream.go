@@ -16,13 +16,13 @@ import (
 
 func (a *app) streamCommand() *cobra.Command {
 	cmd := group("stream", "Manage streams",
-		"Create, list, describe, update and delete streams through the admin API.",
+		"Create, list, describe, update and delete streams through the admin API, or trim their shards.",
 		`  felix stream create orders --durability Durable --retain-bytes 10GiB
   felix stream list
   felix stream describe orders
   felix stream update orders --on-full CatchUp
   felix stream delete orders`)
-	cmd.AddCommand(a.streamCreate(), a.streamList(), a.streamDescribe(), a.streamUpdate(), a.streamDelete())
+	cmd.AddCommand(a.streamCreate(), a.streamList(), a.streamDescribe(), a.streamUpdate(), a.streamTrim(), a.streamDelete())
 	return cmd
 }
 
