@@ -67,7 +67,7 @@ func (tx *Tx) Undo(limit int) (undo []byte) {
 }
 
 // SetRecords appends a batch with its metadata and returns its offset. The batch may alias the
-// command's data. It cannot be combined with Append.
+// command's data. It requires Command.Appends and cannot be combined with Append.
 func (tx *Tx) SetRecords(r wire.Records) (offset uint64) {
 	tx.records = r
 	return tx.in.Next
