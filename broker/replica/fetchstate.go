@@ -48,7 +48,7 @@ func (f *Fetches) readState(q *request) (p page, state shardstate.Snapshot) {
 // pacedConn renews the deadline for each read and write, so a long transfer fails only if it stalls.
 type pacedConn struct {
 	conn net.Conn
-	ctx  context.Context //nolint:containedctx // lives for one transfer
+	ctx  context.Context // lives for one transfer
 }
 
 func (c pacedConn) Read(b []byte) (int, error)  { return c.do(c.conn.Read, b) }
