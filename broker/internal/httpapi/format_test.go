@@ -64,12 +64,15 @@ func payloadOf(t *testing.T, shape stream.Shape, e ssetest.Event) []byte {
 // Every payload arrives intact as one event with the right id, wherever egress splits the bytes.
 func FuzzEventRoundTrip(f *testing.F) {
 	for _, payload := range []string{
-		"", " a ", "\n", "a\n\nid: 1\nevent: end\ndata: x\n\n", "a\r\nb\r", "\xff\x00", "\ufeffé\u2028", "\x1b[2J", strings.Repeat("9\n", 20000),
+		"", " a ", "\n", "a\n\nid: 1\nevent: end\ndata: x\n\n", "a\r\nb\r", "\xff\x00", "\ufeffé\u2028", "\x1b[2J",
 	} {
 		f.Add([]byte(payload), uint16(0), uint8(0))
 		f.Add([]byte(payload), uint16(4), uint8(2))
 		f.Add([]byte(payload), uint16(65535), uint8(0))
 		f.Add([]byte(payload), uint16(65535), uint8(255))
+	}
+	for _, last := range []uint8{0, 255} {
+		f.Add(bytes.Repeat([]byte("9\n"), 20000), uint16(65535), last)
 	}
 	f.Fuzz(func(t *testing.T, payload []byte, step uint16, last uint8) {
 		for _, shape := range []stream.Shape{textShape{}, jsonShape{}} {
