@@ -47,6 +47,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 		Gatherer:   b.cfg.Registry, Readiness: b.readiness, Log: b.log,
 	}
 	if b.cfg.Relay == nil {
+		cfg.ConsumerGroups = api
 		cfg.Backups = adminapi.Backups{Streams: api}
 	}
 	if b.member != nil {

@@ -176,6 +176,9 @@ func (b *Broker) openServer(ctx context.Context) error {
 		case <-b.down:
 		}
 	})
+	if err := b.metrics.CollectConsumerGroups(b.api.GroupMetrics); err != nil {
+		return err
+	}
 	return b.metrics.Collect(adminapi.Metrics{Registry: b.streams, Proxy: b.api.Proxy, Broker: b.metricsState}, metrics.CollectorConfig{})
 }
 

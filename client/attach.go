@@ -147,14 +147,6 @@ func subscribeRequest(tenant string, t target, start Start) *wire.Subscribe {
 	if t.shard != 0 {
 		m.Shard = &t.shard
 	}
-	switch start.kind {
-	case startLatest:
-		m.Start = &wire.Start{Kind: wire.StartLatest}
-	case startEarliest:
-		m.Start = &wire.Start{Kind: wire.StartEarliest}
-	case startAt:
-		at := wire.StartAt(start.offset)
-		m.Start = &at
-	}
+	m.Start = new(start.wire())
 	return m
 }

@@ -199,7 +199,7 @@ const (
 	offeredFlags    = wire.Flags(0x1FFF)
 	offeredFeatures = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |
 		wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused | wire.FeatureExtended |
-		wire.FeatureCacheConditional
+		wire.FeatureCacheConditional | wire.FeatureGroupSkipped
 	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
-		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim
+		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim | wire.FeatureHiGroupBatch
 )

@@ -112,6 +112,17 @@ func (s Start) String() string {
 	return "invalid"
 }
 
+func (s Start) wire() wire.Start {
+	switch s.kind {
+	case startEarliest:
+		return wire.Start{Kind: wire.StartEarliest}
+	case startAt:
+		return wire.StartAt(s.offset)
+	case startLatest:
+	}
+	return wire.Start{}
+}
+
 // Shards holds a stream's shard count and the method that maps keys to shards.
 type Shards struct {
 	Count   uint32

@@ -49,6 +49,7 @@ func (s *Server) apiRoutes(mux router) {
 		http.MethodPatch:  s.authenticated(s.updateStream),
 		http.MethodDelete: s.authenticated(s.deleteStream),
 	}))
+	mux.Handle("/v1/consumer-groups", s.methods(map[string]handler{http.MethodGet: s.authenticated(s.listConsumerGroups)}))
 	mux.Handle("/v1/subscriptions", s.methods(map[string]handler{
 		http.MethodGet: s.authenticated(s.listSubscriptions),
 	}))

@@ -29,6 +29,8 @@ type Config struct {
 	Consistency Consistency
 	// ClusterSubscriptions is nil unless the broker is a cluster member.
 	ClusterSubscriptions ClusterSubscriptions
+	// ConsumerGroups is nil on a relay, which lists no groups.
+	ConsumerGroups ConsumerGroups
 	// HealthOnly serves /healthz, /readyz and /metrics and nothing else, for a port that
 	// probes reach without TLS. Streams, Subscriptions and Authorizer may be nil.
 	HealthOnly bool

@@ -70,6 +70,9 @@ func everything(t *testing.T) map[string]described {
 	if err := m.CollectCluster(func() ClusterState { return ClusterState{} }); err != nil {
 		t.Fatal(err)
 	}
+	if err := m.CollectConsumerGroups(func() []ConsumerGroupState { return []ConsumerGroupState{{}} }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.Collect(src, CollectorConfig{}); err != nil {
 		t.Fatal(err)
 	}

@@ -29,6 +29,7 @@ func (l *Log) openShard(next uint64) error {
 	defer l.configuring.Unlock()
 	s, err := stream.OpenMirror(l.settings.Load().Shard, stream.Mirrored{Proposer: &l.publisher, History: history{l}, Next: next})
 	if err == nil {
+		s.SetStateStore(&l.state)
 		l.shard.Store(s)
 	}
 	return err

@@ -31,6 +31,7 @@ type Log struct {
 	bytes     atomic.Int64
 
 	publisher publisher
+	state     stateStore
 	back      bool // the tailer's: the log went back, and has not gone on properly since
 
 	stop   context.CancelFunc
@@ -57,6 +58,7 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 	l.settings.Store(&cfg)
 	l.oldest.Store(cfg.First)
 	l.publisher.l = l
+	l.state.l, l.state.turn = l, make(share, 1)
 	l.lastError.Store(&since{errNotYet, time.Now()})
 	db.add(l)
 	go func() {
@@ -64,6 +66,7 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 		l.run(ctx)
 	}()
 	l.tasks.Go(func() { l.retain(ctx) })
+	l.tasks.Go(func() { l.state.refresh(ctx) })
 	return l
 }
 
@@ -135,6 +138,7 @@ func (l *Log) over() bool {
 func (l *Log) Close() error {
 	l.once.Do(func() {
 		l.publisher.close()
+		l.state.close()
 		l.Stop()
 		l.tasks.Wait()
 		l.db.remove(l)

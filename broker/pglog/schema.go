@@ -16,7 +16,7 @@ const (
 	// SchemaVersion is the oldest schema version that this release's brokers can use.
 	SchemaVersion = 1
 	// LatestSchemaVersion is the version that Migrate installs.
-	LatestSchemaVersion = 3
+	LatestSchemaVersion = 4
 )
 
 // migration brings the schema from the version before to its own.
@@ -31,6 +31,7 @@ var migrations = []migration{
 	{version: 1, serves: 1, file: "migrations/0001_streams.sql"},
 	{version: 2, serves: 1, file: "migrations/0002_json.sql"},
 	{version: 3, serves: 1, file: "migrations/0003_metadata.sql"},
+	{version: 4, serves: 1, file: "migrations/0004_state.sql"},
 }
 
 //go:embed migrations/*.sql

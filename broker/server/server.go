@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/cache"
+	"felix.dev/felix/broker/internal/groups"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
@@ -67,6 +68,7 @@ type Server struct {
 	caches          cache.Manager
 	credentialRound atomic.Uint64 // counts calls of checkCredentials
 	tenants         tenants
+	groups          groups.Coordinator
 	partial         partialFrames
 	fixed           fixedSubscriptions
 

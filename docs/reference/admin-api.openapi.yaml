@@ -458,6 +458,34 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Stream'}
         default: {$ref: '#/components/responses/Error'}
+  /v1/consumer-groups:
+    get:
+      operationId: listConsumerGroups
+      summary: List the consumer groups of the cluster
+      parameters:
+        - name: tenant
+          in: query
+          description: Filter by tenant name.
+          schema: {type: string}
+        - name: namespace
+          in: query
+          description: Filter by namespace name.
+          schema: {type: string}
+        - name: stream
+          in: query
+          description: Filter by stream name.
+          schema: {type: string}
+        - name: group
+          in: query
+          description: Filter by group name.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The groups of the streams that the caller may manage. A relay lists none.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ConsumerGroupList'}
+        default: {$ref: '#/components/responses/Error'}
   /v1/subscriptions:
     get:
       operationId: listSubscriptions
@@ -1153,6 +1181,89 @@ components:
         note:
           description: Warning about a shard that is still usable.
           type: string
+    ConsumerGroupList:
+      description: A list of consumer groups.
+      type: object
+      properties:
+        groups:
+          description: Sorted by stream and name.
+          type: array
+          items: {$ref: '#/components/schemas/ConsumerGroup'}
+        lag:
+          description: Total lag of the listed groups.
+          type: integer
+          format: uint64
+        missing_shards:
+          description: Number of shards that could not be queried. The totals omit them.
+          type: integer
+          format: int64
+        unreachable:
+          description: Brokers that did not respond.
+          type: array
+          items: {type: string}
+    ConsumerGroup:
+      description: A group's progress on all shards.
+      type: object
+      properties:
+        tenant:
+          description: Tenant name.
+          type: string
+        namespace:
+          description: Namespace name.
+          type: string
+        stream:
+          description: Stream name.
+          type: string
+        group:
+          description: Group name.
+          type: string
+        lag:
+          description: Unfinished records, including those in flight.
+          type: integer
+          format: uint64
+        in_flight:
+          description: Claimed and delayed records.
+          type: integer
+          format: uint64
+        dead_letters:
+          description: Number of dead letters.
+          type: integer
+          format: uint64
+        shards:
+          description: A shard that the group has not polled counts from its oldest record.
+          type: array
+          items: {$ref: '#/components/schemas/ConsumerGroupShard'}
+    ConsumerGroupShard:
+      description: A group's progress on one shard.
+      type: object
+      properties:
+        shard:
+          description: Shard number.
+          type: integer
+          format: uint32
+        broker:
+          description: Node id of the reporting cluster member.
+          type: string
+        committed:
+          description: Offset below which all records are finished, except redriven ones.
+          type: integer
+          format: uint64
+        tail:
+          description: End offset of the shard.
+          type: integer
+          format: uint64
+        lag:
+          description: Unfinished records, including those in flight.
+          type: integer
+          format: uint64
+        in_flight:
+          description: Claimed and delayed records.
+          type: integer
+          format: uint64
+        dead_letters:
+          description: Number of dead letters.
+          type: integer
+          format: uint64
     SubscriptionList:
       description: A list of subscriptions on one broker or in a cluster.
       type: object

@@ -64,7 +64,8 @@ var level = map[string]int{
 
 	"broker/internal/httpapi": 4,
 
-	"broker/internal/cache": 4,
+	"broker/internal/cache":  4,
+	"broker/internal/groups": 4,
 
 	"broker/server": 5,
 	"broker/admin":  5,

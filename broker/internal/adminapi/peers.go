@@ -36,6 +36,7 @@ type shardStatus struct {
 // Register reports the shards that this broker serves to its peers.
 func (s *Peers) Register(streams *registry.Registry) {
 	s.registerLogs(streams)
+	s.registerGroups(streams)
 	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {

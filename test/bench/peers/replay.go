@@ -18,17 +18,10 @@ var _ = register("replay", func(f *flag.FlagSet) scenario {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, srv.stop()) }()
-		js, _, err := srv.createStream(ctx)
+		records, err := srv.fill(ctx, o, *volume)
 		if err != nil {
 			return nil, err
 		}
-		records, payload := *volume/o.size+1, o.payload()
-		for range records {
-			if _, err := js.PublishAsync(subject, payload, jetstream.WithStallWait(timeout)); err != nil {
-				return nil, err
-			}
-		}
-		<-js.PublishAsyncComplete() // each publish has a timeout
 		l := &load{options: o, fanout: 1, stored: true}
 		return srv.measure(request{Restart: true}, func() (int, error) {
 			if err := l.subscribe(srv); err != nil {
@@ -38,3 +31,19 @@ var _ = register("replay", func(f *flag.FlagSet) scenario {
 		})
 	}
 })
+
+// fill creates the stream, publishes volume bytes and returns the number of records.
+func (d *deployment) fill(ctx context.Context, o options, volume int) (int, error) {
+	js, _, err := d.createStream(ctx)
+	if err != nil {
+		return 0, err
+	}
+	records, payload := volume/o.size+1, o.payload()
+	for range records {
+		if _, err := js.PublishAsync(subject, payload, jetstream.WithStallWait(timeout)); err != nil {
+			return 0, err
+		}
+	}
+	<-js.PublishAsyncComplete() // each publish has a timeout
+	return records, nil
+}

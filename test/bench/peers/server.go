@@ -23,7 +23,10 @@ type serverConfig struct {
 	SyncAlways        bool
 }
 
-type request struct{ Restart bool }
+type request struct {
+	Restart    bool
+	SyncAlways bool // takes effect with a restart
+}
 
 type usage struct {
 	CPU time.Duration
@@ -55,6 +58,7 @@ func serve() error {
 		}
 		u, err := ownUsage()
 		if err == nil && r.Restart {
+			cfg.SyncAlways = cfg.SyncAlways || r.SyncAlways
 			srv, err = cfg.start()
 		}
 		if err != nil {

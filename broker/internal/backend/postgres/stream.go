@@ -96,6 +96,10 @@ func (s *databaseStream) Seal(ctx context.Context, e *catalog.Entry) ([]catalog.
 // Delete implements backend.Stream. The records stay in the database.
 func (s *databaseStream) Delete(ctx context.Context) error {
 	if d := s.shard.Load(); d != nil {
+		d.Stop()
+		query, cancel := context.WithTimeout(context.WithoutCancel(ctx), backend.OperationTimeout)
+		defer cancel()
+		d.DeleteState(query)
 		return d.release(ctx, stream.EndDeleted)
 	}
 	return nil

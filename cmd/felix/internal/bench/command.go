@@ -39,6 +39,8 @@ publisher is paced by the slowest healthy subscriber, the run also fails when a 
 			params{Size: 256, Fanout: 1, Rate: 500, Duration: seconds(2 * time.Second), Warmup: seconds(500 * time.Millisecond)}),
 		scenarioCommand(scenarioSlow, "Measure how stalled subscribers affect healthy subscribers",
 			params{Size: 4096, Fanout: 1000, Stalled: 100, Window: 512 << 10, Volume: 1 << 20, Baseline: true, Duration: seconds(2 * time.Second)}),
+		scenarioCommand(scenarioConsume, "Measure how fast a consumer group consumes and acknowledges a backlog",
+			params{Size: 256, Fanout: 1, Durability: durabilityDurable, Volume: 32 << 20, Duration: seconds(time.Second)}),
 		scenarioCommand(scenarioReplay, "Measure replay from disk after a broker restart",
 			params{Size: 1024, Fanout: 1, Durability: durabilityDurable, Volume: 64 << 20, Duration: seconds(time.Second)}),
 		scenarioCommand(scenarioReconnect, "Measure how long clients take to resume after a broker restart",

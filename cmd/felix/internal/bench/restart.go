@@ -16,13 +16,7 @@ const reconnectLimit = 2 * time.Minute
 func (b *bench) replay(ctx context.Context) (*report, error) {
 	b.p.Acked = true
 	return b.acrossRestart(ctx, func(s *session) error {
-		if err := s.publishOn(ctx, 1); err != nil {
-			return err
-		}
-		for _, p := range s.publishers {
-			p.window = newWindow(s.p.windowRecords(), nil, false)
-		}
-		return errors.Join(s.saturate(ctx, 0, uint64(s.p.Volume/int64(s.p.Size*s.p.Publishers))+1), s.close())
+		return errors.Join(s.fill(ctx), s.close())
 	}, func(s *session) error {
 		s.subscription.Start = client.Earliest()
 		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
@@ -34,6 +28,17 @@ func (b *bench) replay(ctx context.Context) (*report, error) {
 		s.read(ctx, false)
 		return s.drain(ctx)
 	})
+}
+
+// fill publishes the volume without subscribers.
+func (s *session) fill(ctx context.Context) error {
+	if err := s.publishOn(ctx, 1); err != nil {
+		return err
+	}
+	for _, p := range s.publishers {
+		p.window = newWindow(s.p.windowRecords(), nil, false)
+	}
+	return s.saturate(ctx, 0, uint64(s.p.Volume/int64(s.p.Size*s.p.Publishers))+1)
 }
 
 // reconnect restarts the broker and measures the time until every subscriber has resumed and received a new record.

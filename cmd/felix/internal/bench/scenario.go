@@ -34,6 +34,8 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 		r, err = b.publish(ctx)
 	case scenarioFanout, scenarioLatency:
 		r, err = b.deliver(ctx, b.p.Stalled)
+	case scenarioConsume:
+		r, err = b.consume(ctx)
 	case scenarioReplay:
 		r, err = b.replay(ctx)
 	case scenarioReconnect:

@@ -155,6 +155,8 @@ func remedy(err error) string {
 			return fmt.Sprintf("renew the token, then use --from %d", lost.Position)
 		}
 		return fmt.Sprintf("use --from %d", lost.Position)
+	case errors.As(err, &refused) && refused.Reason == reasonNoGroup:
+		return "check the name with 'felix group list'"
 	case errors.As(err, &refused) && refused.Code == wire.CodeNotFound:
 		return "check the name with 'felix stream list'"
 	case errors.As(err, &refused) && refused.Reason == client.ReasonStreamFull:

@@ -14,6 +14,7 @@ import (
 )
 
 type subOptions struct {
+	group    string
 	from     client.Start
 	since    *time.Time // replaces from
 	shard    int        // -1: all
@@ -45,6 +46,7 @@ Output formats:
          and the record's time, key, headers and publisher`,
 		Example: `  felix sub orders                                    # new records only
   felix sub orders --from earliest
+  felix sub orders --group billing                    # continue where the group stopped
   felix sub orders --since 10m
   felix sub orders --from 1200 --count 10 -o json
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
@@ -55,6 +57,7 @@ Output formats:
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
+	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	output := newChoice("text", "json", "raw")
 	output.register(cmd, "output", "o", "output format")
@@ -82,6 +85,9 @@ Output formats:
 				return err
 			}
 			o.since = &t
+		}
+		if err := checkGroupFlags(f, o.group); err != nil {
+			return err
 		}
 		o.output = output.value
 		if *asJSON {
@@ -126,7 +132,11 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 		return err
 	}
 	r := newReading(a, stream, o)
-	err = r.run(ctx, c, shards)
+	if o.group != "" {
+		err = r.consume(ctx, c)
+	} else {
+		err = r.run(ctx, c, shards)
+	}
 	r.finish()
 	if err == nil || r.got > 0 {
 		r.notice("%s", r.summary())

@@ -1,0 +1,88 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+)
+
+// ConsumerGroups reports the consumer groups of a broker or its cluster.
+type ConsumerGroups interface {
+	// ConsumerGroups lists the groups of the streams that allowed returns. It leaves the totals and the order to the caller.
+	ConsumerGroups(ctx context.Context, allowed StreamFilter) (ConsumerGroupList, error)
+}
+
+// ConsumerGroupQuery selects consumer groups. An empty field matches everything.
+type ConsumerGroupQuery struct{ Tenant, Namespace, Stream, Group string }
+
+// ConsumerGroupList is a list of consumer groups.
+type ConsumerGroupList struct {
+	Groups []ConsumerGroup `json:"groups"`
+	// Lag is the total of the listed groups.
+	Lag uint64 `json:"lag"`
+	// MissingShards counts the shards that could not be queried. The totals omit them.
+	MissingShards int `json:"missing_shards,omitempty"`
+	// Unreachable lists the brokers that did not respond.
+	Unreachable []string `json:"unreachable,omitempty"`
+}
+
+// ConsumerGroup is a group's progress on all shards of its stream.
+type ConsumerGroup struct {
+	Name
+	Group       string               `json:"group"`
+	Lag         uint64               `json:"lag"`
+	InFlight    uint64               `json:"in_flight"`
+	DeadLetters uint64               `json:"dead_letters"`
+	Shards      []ConsumerGroupShard `json:"shards"`
+}
+
+// ConsumerGroupShard is a group's progress on one shard. A shard that the group has not polled yet counts from its oldest record.
+type ConsumerGroupShard struct {
+	Shard       uint32 `json:"shard"`
+	Broker      string `json:"broker,omitempty"`
+	Committed   uint64 `json:"committed"`
+	Tail        uint64 `json:"tail"`
+	Lag         uint64 `json:"lag"`
+	InFlight    uint64 `json:"in_flight"`
+	DeadLetters uint64 `json:"dead_letters"`
+}
+
+func (s *Server) listConsumerGroups(w http.ResponseWriter, r *http.Request, p Principal) (err error) {
+	q := r.URL.Query()
+	differs := func(parameter, value string) bool { return q.Get(parameter) != "" && q.Get(parameter) != value }
+	var list ConsumerGroupList
+	if s.cfg.ConsumerGroups != nil {
+		list, err = s.cfg.ConsumerGroups.ConsumerGroups(r.Context(), func(ctx context.Context, names []Name) ([]Name, error) {
+			names = slices.DeleteFunc(names, func(n Name) bool {
+				return differs("tenant", n.Tenant) || differs("namespace", n.Namespace) || differs("stream", n.Stream)
+			})
+			return managedBy(p)(ctx, names)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	list.Groups = slices.DeleteFunc(append([]ConsumerGroup{}, list.Groups...), func(g ConsumerGroup) bool { return differs("group", g.Group) })
+	slices.SortFunc(list.Groups, func(a, b ConsumerGroup) int {
+		return cmp.Or(cmp.Compare(a.String(), b.String()), cmp.Compare(a.Group, b.Group))
+	})
+	for i := range list.Groups {
+		g := &list.Groups[i]
+		for _, k := range g.Shards {
+			g.Lag, g.InFlight, g.DeadLetters = g.Lag+k.Lag, g.InFlight+k.InFlight, g.DeadLetters+k.DeadLetters
+		}
+		list.Lag += g.Lag
+	}
+	writeJSON(w, http.StatusOK, list)
+	return nil
+}
+
+// ConsumerGroups lists the consumer groups of the whole cluster, for the streams that the caller may manage.
+func (c *Client) ConsumerGroups(ctx context.Context, query ConsumerGroupQuery) (ConsumerGroupList, error) {
+	q := url.Values{"tenant": {query.Tenant}, "namespace": {query.Namespace}, "stream": {query.Stream}, "group": {query.Group}}
+	var list ConsumerGroupList
+	_, err := c.do(ctx, http.MethodGet, "/v1/consumer-groups", q, nil, &list)
+	return list, err
+}

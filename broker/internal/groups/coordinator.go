@@ -1,0 +1,154 @@
+package groups
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// commitTimeout limits one batch of requests.
+const commitTimeout = 5 * time.Second
+
+// scratch recycles the memory of decoded groups.
+var scratch sync.Pool
+
+// Coordinator serves the group requests of a broker. The zero value is ready to use. Callers limit the requests in flight.
+type Coordinator struct {
+	mu     sync.Mutex
+	queues map[queueKey]*queue
+}
+
+type queueKey struct {
+	shard *stream.Shard
+	name  string
+}
+
+// queue orders the requests of one group. It exists while there are any.
+type queue struct {
+	queueKey
+	users int           // guarded by Coordinator.mu
+	turn  chan struct{} // capacity 1; full while a batch runs
+
+	mu      sync.Mutex
+	pending []*operation
+	changed chan struct{} // closed by Wake; nil if no poll waits
+}
+
+// operation is a queued request. apply may run more than once, and only its last run counts.
+type operation struct {
+	apply func(ctx context.Context, g *group, at moment) error
+	poll  bool
+	err   error
+	done  chan struct{}
+}
+
+func (c *Coordinator) join(shard *stream.Shard, name string) *queue {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	key := queueKey{shard, name}
+	q := c.queues[key]
+	if q == nil {
+		if c.queues == nil {
+			c.queues = make(map[queueKey]*queue)
+		}
+		q = &queue{queueKey: key, turn: make(chan struct{}, 1)}
+		c.queues[key] = q
+		shard.Watch(q)
+	}
+	q.users++
+	return q
+}
+
+func (c *Coordinator) leave(q *queue) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if q.users--; q.users == 0 {
+		delete(c.queues, q.queueKey)
+		q.shard.Unwatch(q)
+	}
+}
+
+// Wake implements stream.Waker. It makes waiting polls try again.
+func (q *queue) Wake() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.changed != nil {
+		close(q.changed)
+		q.changed = nil
+	}
+}
+
+func (q *queue) nextChange() <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.changed == nil {
+		q.changed = make(chan struct{})
+	}
+	return q.changed
+}
+
+// do commits an operation, and waits for its batch even if ctx ends.
+// One of the waiting callers runs each batch for all of them.
+func (q *queue) do(ctx context.Context, op *operation) error {
+	op.done = make(chan struct{})
+	q.mu.Lock()
+	q.pending = append(q.pending, op)
+	q.mu.Unlock()
+	select {
+	case <-op.done:
+		return op.err
+	case q.turn <- struct{}{}:
+	}
+	defer func() { <-q.turn }()
+	var batch []*operation
+	q.mu.Lock()
+	if slices.Contains(q.pending, op) {
+		batch, q.pending = q.pending, nil
+	}
+	q.mu.Unlock()
+	if batch != nil {
+		q.commit(context.WithoutCancel(ctx), batch)
+	}
+	return op.err
+}
+
+func (q *queue) commit(ctx context.Context, batch []*operation) {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	g, ok := scratch.Get().(*group)
+	if !ok {
+		g = new(group)
+	}
+	defer scratch.Put(g)
+	onlyPolls := !slices.ContainsFunc(batch, func(op *operation) bool { return !op.poll }) // a poll that returns records also writes
+	wake := false
+	err := update(ctx, q.shard, onlyPolls, func(view shardstate.View, now time.Time) *shardstate.Command {
+		at, err := g.load(q.shard, view, q.name, now)
+		before, deadline := g.encode(), g.nextDeadline()
+		for _, op := range batch {
+			if op.err = err; err == nil {
+				op.err = op.apply(ctx, g, at)
+				g.compact()
+			}
+		}
+		after, next := g.encode(), g.nextDeadline()
+		if after.equal(before) {
+			return nil
+		}
+		wake = g.exists && g.deliverable(at) || next != 0 && (deadline == 0 || next < deadline)
+		return replaceCommand(view.State, q.name, after)
+	})
+	for _, op := range batch {
+		if err != nil {
+			op.err = err
+		}
+		close(op.done)
+	}
+	if wake {
+		q.Wake()
+	}
+}

@@ -1,0 +1,42 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// List returns the progress of a shard's groups by name.
+func List(ctx context.Context, shard *stream.Shard) (map[string]*wire.GroupInfo, error) {
+	if s := sharedStore(shard); s != nil {
+		_, err := s.ReadState(ctx)
+		if e, ok := errors.AsType[*stream.Error](err); err != nil && (!ok || e.Code != wire.CodeFeatureNotEnabled) {
+			return nil, err
+		}
+	}
+	return ListRecent(shard)
+}
+
+// ListRecent is like List, but does no I/O and may be out of date for a Postgres stream.
+func ListRecent(shard *stream.Shard) (infos map[string]*wire.GroupInfo, err error) {
+	var view shardstate.View
+	if s := sharedStore(shard); s != nil {
+		view = s.RecentState()
+	} else if view, err = shard.LocalState(); err != nil {
+		return nil, err
+	}
+	infos = make(map[string]*wire.GroupInfo)
+	var g group
+	for name := range view.From(shardstate.TableGroups, "") {
+		at, err := g.load(shard, view, name, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		infos[name] = g.describe(at)
+	}
+	return infos, nil
+}

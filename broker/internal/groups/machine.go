@@ -1,0 +1,60 @@
+package groups
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"felix.dev/felix/internal/shardstate"
+)
+
+var machine = shardstate.Register(shardstate.MachineGroups, replace)
+
+// errConflict rejects a command that was derived from an outdated group.
+var errConflict = errors.New("groups: the group has changed")
+
+// The kinds of command. The values are stored.
+const (
+	replaceProgress = 1
+	replaceAll      = 2
+)
+
+func replaceCommand(old *shardstate.State, name string, next stored) *shardstate.Command {
+	kind := uint64(replaceAll)
+	if dead, _ := old.Get(shardstate.TableDeadLetters, name); bytes.Equal(dead.Value, next.dead) {
+		kind, next.dead = replaceProgress, nil
+	}
+	progress, _ := old.Get(shardstate.TableGroups, name)
+	header := appendUvarints(nil, kind, progress.Version, uint64(len(name)), uint64(len(next.progress)))
+	return &shardstate.Command{Machine: machine, Data: slices.Concat(header, []byte(name), next.progress, next.dead)}
+}
+
+// replace is a compare-and-swap of one group. Replicas do not interpret the value, so delivery rules can change between releases.
+func replace(tx *shardstate.Tx, data []byte) (any, error) {
+	d := decoder{rest: data}
+	kind, version, nameLen, progressLen := d.upTo(replaceAll), d.uint64(), d.upTo(maxNameBytes), d.upTo(uint64(len(data)))
+	if d.failed || kind == 0 || nameLen+progressLen > uint64(len(d.rest)) {
+		return nil, errors.New("groups: malformed command")
+	}
+	name, values := string(d.rest[:nameLen]), d.rest[nameLen:]
+	old, exists := tx.Get(shardstate.TableGroups, name)
+	if old.Version != version {
+		return nil, errConflict
+	}
+	if !exists && tx.Len(shardstate.TableGroups) >= maxGroups {
+		return nil, exceeded("too_many_groups", "the shard has %d consumer groups; delete one first", maxGroups)
+	}
+	version = max(version, tx.Revision()) + 1 // a recreated group does not reuse versions
+	set := func(table shardstate.Table, value []byte) {
+		if len(value) == 0 {
+			tx.Delete(table, name)
+		} else {
+			tx.Put(table, name, value, version)
+		}
+	}
+	set(shardstate.TableGroups, values[:progressLen])
+	if kind == replaceAll {
+		set(shardstate.TableDeadLetters, values[progressLen:])
+	}
+	return version, nil
+}

@@ -1,0 +1,167 @@
+package groups
+
+import (
+	"slices"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// delivered returns the open record at offset, nil if it is finished, or an error if it was never delivered.
+func (g *group) delivered(at moment, offset uint64) (*entry, error) {
+	switch {
+	case offset < g.next:
+		return g.find(offset), nil
+	case offset >= at.tail:
+		return nil, invalid("offset %d is not below the end of the shard, %d", offset, at.tail)
+	}
+	return nil, staleClaim(offset, wire.RetryNow)
+}
+
+// claim returns the record at offset if the claim of that delivery is still running, or nil.
+func (g *group) claim(offset uint64, attempts uint32) *entry {
+	if e := g.find(offset); e != nil && e.attempts == attempts && (e.status == claimed || e.status == reserved) {
+		return e
+	}
+	return nil
+}
+
+func (g *group) ack(at moment, offset uint64) error {
+	e, err := g.delivered(at, offset)
+	if e != nil {
+		e.status = finished
+	}
+	return err
+}
+
+func (g *group) nack(at moment, offset uint64, attempts uint32, delayMS uint64) error {
+	e, err := g.delivered(at, offset)
+	switch {
+	case attempts != 0 && g.claim(offset, attempts) == nil:
+		return staleClaim(offset, wire.RetryFatal)
+	case e == nil:
+	case delayMS == 0:
+		e.set(owed, 0)
+	default:
+		e.set(delayed, at.now+clampMillis(delayMS))
+	}
+	return err
+}
+
+func (g *group) extend(at moment, offset uint64, attempts uint32, ms uint64) error {
+	if ms == 0 {
+		return invalid("extend_ms must be positive")
+	}
+	e := g.claim(offset, attempts)
+	if e == nil {
+		return staleClaim(offset, wire.RetryFatal)
+	}
+	e.deadline = at.now + clampMillis(ms)
+	return nil
+}
+
+// release returns a record that its consumer did not start to process. The delivery does not count.
+func (g *group) release(offset uint64, attempts uint32) error {
+	e := g.claim(offset, attempts)
+	if e == nil {
+		return staleClaim(offset, wire.RetryFatal)
+	}
+	e.set(owed, 0)
+	e.attempts--
+	return nil
+}
+
+// settle applies a batch and returns the offsets whose claims were stale.
+func (g *group) settle(at moment, ranges []wire.GroupRange) (stale []uint64, err error) {
+	if err := validateRanges(ranges); err != nil {
+		return nil, err
+	}
+	for _, r := range ranges {
+		for offset := r.Offset; offset < r.Offset+uint64(r.Count); offset++ {
+			switch r.Action {
+			case wire.GroupActionAck:
+				err = g.ack(at, offset)
+			case wire.GroupActionNack:
+				err = g.nack(at, offset, r.Attempts, r.Millis)
+			case wire.GroupActionExtend:
+				err = g.extend(at, offset, r.Attempts, r.Millis)
+			case wire.GroupActionRelease:
+				err = g.release(offset, r.Attempts)
+			}
+			if err != nil {
+				stale = append(stale, offset)
+			}
+		}
+	}
+	return stale, nil
+}
+
+func validateRanges(ranges []wire.GroupRange) error {
+	var total uint64
+	for _, r := range ranges {
+		switch r.Action {
+		case wire.GroupActionAck, wire.GroupActionNack, wire.GroupActionRelease:
+		case wire.GroupActionExtend:
+			if r.Millis == 0 {
+				return invalid("ms must be positive to extend a claim")
+			}
+		default:
+			return invalid("unknown action %.32q", r.Action)
+		}
+		if r.Offset+uint64(r.Count) <= r.Offset {
+			return invalid("the range at offset %d is empty or overflows", r.Offset)
+		}
+		total += uint64(r.Count)
+	}
+	if total > wire.MaxGroupBatch {
+		return exceeded("batch_too_large", "the request settles %d records, the limit is %d", total, wire.MaxGroupBatch)
+	}
+	return nil
+}
+
+// moveToDeadLetters lists and finishes a record. It reports false if the list is full.
+func (g *group) moveToDeadLetters(e *entry) bool {
+	if i, listed := slices.BinarySearch(g.dead, e.offset); !listed {
+		if len(g.dead) >= maxDeadLetters {
+			return false
+		}
+		g.dead = slices.Insert(g.dead, i, e.offset)
+	}
+	e.status = finished
+	return true
+}
+
+func (g *group) deadLetter(at moment, offset uint64) error {
+	e, err := g.delivered(at, offset)
+	switch {
+	case err != nil:
+		return err
+	case e == nil:
+		return invalid("offset %d is already finished", offset)
+	case !g.moveToDeadLetters(e):
+		return exceeded("too_many_dead_letters", "the group has %d dead letters; redrive or discard some first", maxDeadLetters)
+	}
+	return nil
+}
+
+func (g *group) discard(offset uint64) error {
+	i, listed := slices.BinarySearch(g.dead, offset)
+	if !listed {
+		return invalid("offset %d is not a dead letter", offset)
+	}
+	g.dead = slices.Delete(g.dead, i, i+1)
+	return nil
+}
+
+func (g *group) redrive(offset uint64) error {
+	if len(g.open) >= maxOpen {
+		return exceeded("too_many_unacknowledged", "the group has %d unacknowledged records; consume some first", maxOpen)
+	}
+	if err := g.discard(offset); err != nil {
+		return err
+	}
+	// After a backward seek, the record is open already or still to be delivered.
+	if i, open := g.search(offset); !open && offset < g.next {
+		g.open = slices.Insert(g.open, i, entry{offset, delivery{redriven: true}})
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package groups
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// stored is the encoded state of a group. It is zero if the group does not exist. The dead letters are separate because
+// they rarely change.
+type stored struct{ progress, dead []byte }
+
+func (s stored) equal(o stored) bool {
+	return bytes.Equal(s.progress, o.progress) && bytes.Equal(s.dead, o.dead)
+}
+
+// load reads a group from a view and advances it to now.
+func (g *group) load(shard *stream.Shard, view shardstate.View, name string, now time.Time) (moment, error) {
+	progress, _ := view.Get(shardstate.TableGroups, name)
+	dead, _ := view.Get(shardstate.TableDeadLetters, name)
+	at := moment{now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, between: shard.Between}
+	if err := g.decode(stored{progress.Value, dead.Value}); err != nil {
+		return at, &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryFatal, Message: err.Error()}
+	}
+	g.advance(at)
+	return at, nil
+}
+
+// sharedStore returns the store of a Postgres stream, or nil.
+func sharedStore(shard *stream.Shard) shardstate.SharedStore {
+	s, _ := shard.StateStore().(shardstate.SharedStore)
+	return s
+}
+
+// update commits the command that decide derives from the current state, and may call decide repeatedly. With staleOK,
+// a decision to change nothing may be based on outdated state.
+func update(ctx context.Context, shard *stream.Shard, staleOK bool, decide func(shardstate.View, time.Time) *shardstate.Command) error {
+	if s := sharedStore(shard); s != nil {
+		return s.Transact(ctx, decide)
+	}
+	view, err := shard.LocalState()
+	for trusted := staleOK; err == nil; trusted = true {
+		if c := decide(view, time.Now()); c != nil {
+			if _, err := shard.Execute(ctx, *c); !errors.Is(err, errConflict) {
+				return err
+			}
+		} else if trusted {
+			return nil
+		}
+		view, err = shard.ReadState(ctx)
+	}
+	return err
+}

@@ -1,0 +1,173 @@
+package pglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// stateSchemaVersion added shard state.
+const stateSchemaVersion = 4
+
+// stateStore implements shardstate.SharedStore. It caches the state and reads only the entries that have changed since.
+type stateStore struct {
+	l      *Log
+	cached atomic.Pointer[shardstate.View]
+	turn   share // limits Transact to one connection
+
+	deriving sync.Mutex // serializes shardstate batches
+
+	mu      sync.Mutex
+	pending []submission
+	bytes   int
+	running bool
+	closed  bool
+}
+
+var _ shardstate.SharedStore = (*stateStore)(nil)
+
+// scope differs for a recreated stream, and is the same on every broker that serves the stream.
+func (s *stateStore) scope() string { return fmt.Sprintf("%s@%d", s.l.cfg.Shard.Name, s.l.cfg.First) }
+
+func (s *stateStore) RecentState() shardstate.View {
+	if v := s.cached.Load(); v != nil {
+		return *v
+	}
+	return shardstate.View{}
+}
+
+func (s *stateStore) ReadState(ctx context.Context) (view shardstate.View, err error) {
+	if err := s.usable(); err != nil {
+		return view, err
+	}
+	p := s.l.db.pool.Load()
+	ctx, cancel := context.WithTimeout(ctx, s.l.db.cfg.StatementTimeout)
+	defer cancel()
+	if err := p.history.enter(ctx); err != nil {
+		return view, err
+	}
+	defer p.history.leave()
+	err = p.AcquireFunc(ctx, func(c *pgxpool.Conn) (err error) {
+		view, _, err = s.load(ctx, c, s.RecentState().State)
+		return err
+	})
+	return view, s.clientError(err)
+}
+
+func (s *stateStore) usable() error {
+	if s.l.over() {
+		return stateClosed()
+	}
+	if err := s.l.unfit(); err != nil {
+		return refused(err)
+	}
+	if s.l.db.pool.Load().version.Load() < stateSchemaVersion {
+		return stateDisabled("consumer groups and commits require a newer database schema: run 'felix postgres migrate'", nil)
+	}
+	return nil
+}
+
+func stateClosed() error {
+	return &stream.Error{
+		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: "the shard is closing", Err: ErrClosed,
+	}
+}
+
+func stateDisabled(message string, cause error) error {
+	return &stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: stream.ReasonShardState, Message: message, Err: cause}
+}
+
+func (s *stateStore) clientError(err error) error {
+	switch {
+	case err == nil, errors.As(err, new(*stream.Error)):
+		return err
+	case stateOf(err) == stateForbidden:
+		return stateDisabled("consumer groups and commits require the database role felix_owner", err)
+	case !ours(err):
+		s.l.db.suspect()
+	}
+	return refused(err)
+}
+
+// load brings base up to date, and returns the database's time.
+func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate.State) (view shardstate.View, now time.Time, err error) {
+	rows, err := c.Query(ctx, "SELECT * FROM felix.read_state($1, $2, $3)", s.l.id.Load(), s.scope(), base.Revision())
+	if err != nil {
+		return view, now, err
+	}
+	var revision, checksum, version int64
+	var table uint8
+	var key, value []byte
+	var changes []shardstate.Change
+	tag, err := pgx.ForEachRow(rows, []any{&view.Next, &now, &revision, &checksum, &table, &key, &value, &version}, func() error {
+		if key != nil && shardstate.Table(table) < shardstate.Tables {
+			changes = append(changes, shardstate.Change{
+				Table: shardstate.Table(table), Key: string(key), Entry: shardstate.Entry{Value: value, Version: uint64(version)}, Deleted: value == nil,
+			})
+		}
+		return nil
+	})
+	if err == nil && tag.RowsAffected() == 0 {
+		err = ErrNoStream
+	}
+	if err != nil {
+		return view, now, err
+	}
+	view.Epoch, view.State = uint64(revision), s.derive(base, func(b *shardstate.Batch) {
+		for _, change := range changes {
+			b.Load(change)
+		}
+		b.SetRevision(uint64(revision))
+	})
+	switch {
+	case view.Sum() == uint64(checksum):
+		s.cached.Store(new(view))
+		return view, now, nil
+	case base != nil: // tombstones have expired, or the database was rolled back
+		return s.load(ctx, c, nil)
+	}
+	return view, now, &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryFatal, Message: "felix.state_entries does not match its checksum"}
+}
+
+func (s *stateStore) derive(base *shardstate.State, change func(*shardstate.Batch)) *shardstate.State {
+	s.deriving.Lock()
+	defer s.deriving.Unlock()
+	b := base.Begin()
+	change(b)
+	return b.Finish()
+}
+
+// refresh keeps RecentState current until ctx ends. The tailer reports database errors.
+func (s *stateStore) refresh(ctx context.Context) {
+	cfg := &s.l.db.cfg
+	for wait := cfg.PollInterval; !sleep(ctx, jittered(wait, cfg.Jitter), nil); {
+		if wait = cfg.PollInterval; s.l.Shard() == nil {
+			continue
+		}
+		if _, err := s.ReadState(ctx); mayNot(err) {
+			wait = retainSeldom * retainEvery
+		}
+	}
+}
+
+// DeleteState removes the consumer groups and commit values of a deleted stream. Rows that remain after a failure are never used.
+func (l *Log) DeleteState(ctx context.Context) {
+	p, err := l.db.ready()
+	if err == nil && p.version.Load() >= stateSchemaVersion {
+		_, err = p.Exec(ctx, "SELECT felix.delete_state($1, $2)", l.id.Load(), l.state.scope())
+	}
+	if err != nil && !mayNot(err) {
+		l.log.Warn("failed to delete the stream's state from the database", slog.Any("error", err))
+	}
+}

@@ -1,0 +1,180 @@
+package pglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+const (
+	// beginState limits how long a stalled broker can hold the state's lock.
+	beginState = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = 5000"
+	// maxPendingCommands limits the bytes of queued commands. One more command may exceed it.
+	maxPendingCommands = 16 << 20
+	commandOverhead    = 256
+)
+
+type submission struct {
+	shardstate.Command
+	done func(result any, err error)
+}
+
+func (s *stateStore) Submit(c shardstate.Command, done func(result any, err error)) {
+	if err := s.enqueue(submission{c, done}); err != nil {
+		done(nil, err)
+	}
+}
+
+func (s *stateStore) enqueue(c submission) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.closed:
+		return stateClosed()
+	case s.bytes >= maxPendingCommands:
+		return &stream.Error{
+			Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "too many writes are waiting for the database",
+		}
+	case !s.running:
+		s.running = true
+		s.l.tasks.Go(s.runPending)
+	}
+	s.pending, s.bytes = append(s.pending, c), s.bytes+len(c.Data)+commandOverhead
+	return nil
+}
+
+func (s *stateStore) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+}
+
+// runPending commits all queued commands in one transaction, until there are none.
+func (s *stateStore) runPending() {
+	for {
+		s.mu.Lock()
+		batch := s.pending
+		s.pending, s.bytes, s.running = nil, 0, len(batch) > 0
+		s.mu.Unlock()
+		if len(batch) == 0 {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), s.l.db.cfg.StatementTimeout)
+		appends := slices.ContainsFunc(batch, func(c submission) bool { return c.Appends })
+		outcomes, err := s.transact(ctx, appends, func(shardstate.View, time.Time) []submission { return batch })
+		cancel()
+		for i, c := range batch {
+			if err != nil {
+				c.done(nil, err)
+			} else {
+				c.done(outcomes[i].Result, outcomes[i].Err)
+			}
+		}
+	}
+}
+
+func (s *stateStore) Transact(ctx context.Context, decide func(shardstate.View, time.Time) *shardstate.Command) error {
+	if err := s.turn.enter(ctx); err != nil {
+		return refused(fmt.Errorf("%w (%w)", errBusy, err))
+	}
+	defer s.turn.leave()
+	outcomes, err := s.transact(ctx, false, func(view shardstate.View, now time.Time) []submission {
+		if c := decide(view, now); c != nil {
+			return []submission{{Command: *c}}
+		}
+		return nil
+	})
+	if err != nil || len(outcomes) == 0 {
+		return err
+	}
+	return outcomes[0].Err
+}
+
+// transact locks the state and commits the commands that decide returns. It retries a lock timeout until ctx ends.
+func (s *stateStore) transact(ctx context.Context, appends bool, decide func(shardstate.View, time.Time) []submission) ([]shardstate.Outcome, error) {
+	l := s.l
+	for {
+		if err := s.usable(); err != nil {
+			return nil, err
+		}
+		var t stateTx
+		err := l.write(ctx, func(ctx context.Context, c *pgxpool.Conn) error {
+			return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{BeginQuery: beginState}, func(pgx.Tx) (err error) {
+				if _, err = c.Exec(ctx, "SELECT felix.lock_state($1, $2, $3)", l.cfg.Stream, s.scope(), appends); err != nil {
+					return err
+				}
+				if t.view, t.now, err = s.load(ctx, c, s.RecentState().State); err != nil {
+					return err
+				}
+				commands, before := decide(t.view, t.now), t.view.Revision()
+				t.view.State = s.derive(t.view.State, func(b *shardstate.Batch) { t.run(b, commands) })
+				return s.store(ctx, c, before, &t)
+			})
+		})
+		if err == nil {
+			s.cached.Store(new(t.view))
+			if t.view.Next != l.Shard().Mark() {
+				l.wake()
+			}
+		}
+		if stateOf(err) != stateLock || ctx.Err() != nil {
+			return t.outcomes, s.clientError(err)
+		}
+	}
+}
+
+// stateTx is the effect of one transaction's commands.
+type stateTx struct {
+	view     shardstate.View
+	now      time.Time
+	outcomes []shardstate.Outcome
+	records  []*stream.Publish
+	changes  []shardstate.Change
+}
+
+func (t *stateTx) run(b *shardstate.Batch, commands []submission) {
+	for _, c := range commands {
+		out := b.Run(c.Command, shardstate.Input{Next: t.view.Next, TimeMicros: t.now.UnixMicro()})
+		if errors.Is(out.Err, shardstate.ErrLimit) {
+			out.Err = &stream.Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: out.Err.Error()}
+		}
+		if out.Records.Count > 0 {
+			t.records = append(t.records, &stream.Publish{Records: out.Records})
+			t.view.Next += uint64(out.Records.Count)
+		}
+		t.outcomes = append(t.outcomes, out)
+	}
+	t.changes = b.Changes()
+}
+
+func (s *stateStore) store(ctx context.Context, c *pgxpool.Conn, oldRevision uint64, t *stateTx) error {
+	if slices.ContainsFunc(t.outcomes, func(o shardstate.Outcome) bool { return o.Control }) {
+		return &stream.Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Message: "a Postgres stream cannot store control records"}
+	}
+	if len(t.records) > 0 {
+		// Without a producer, a batch cannot be rejected individually.
+		if err := s.l.publishAll(ctx, c, t.records, make([]stream.Result, len(t.records))); err != nil {
+			return err
+		}
+	}
+	n := len(t.changes)
+	if n == 0 {
+		return nil
+	}
+	tables, keys, values, versions := make([]int16, n), make([][]byte, n), make([][]byte, n), make([]int64, n)
+	for i, change := range t.changes {
+		tables[i], keys[i], values[i], versions[i] = int16(change.Table), []byte(change.Key), change.Value, int64(change.Version)
+	}
+	_, err := c.Exec(ctx, "SELECT felix.write_state($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+		s.l.id.Load(), s.scope(), oldRevision, t.view.Revision(), int64(t.view.Sum()), tables, keys, values, versions)
+	return err
+}

@@ -1,0 +1,57 @@
+package server
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/groups"
+	"felix.dev/felix/broker/wire"
+)
+
+var (
+	_ = handleShard(shardHandler[*wire.GroupPoll]{
+		features: wire.FeatureConsumerGroup | wire.FeatureGroupConsumer | wire.FeatureGroupSkipped | wire.FeatureGroupPublisher,
+		action:   auth.GroupConsume, needsLog: true, serve: groupPoll,
+	})
+	_ = handleGroup[*wire.GroupAck](wire.FeatureConsumerGroup, 0, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupNack](wire.FeatureConsumerGroup, 0, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupSettle](0, wire.FeatureHiGroupBatch, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupExtend](wire.FeatureGroupClaimControl, 0, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupDeadLetter](wire.FeatureGroupClaimControl, 0, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupDeadLetters](wire.FeatureGroupDeadLetters, 0, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupDiscard](wire.FeatureGroupDeadLetters, 0, auth.GroupManage)
+	_ = handleGroup[*wire.GroupRedrive](wire.FeatureGroupDeadLetters, 0, auth.GroupManage)
+	_ = handleGroup[*wire.GroupDescribe](wire.FeatureGroupAdmin, 0, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupSeek](wire.FeatureGroupAdmin, 0, auth.GroupManage)
+	_ = handleGroup[*wire.GroupDelete](wire.FeatureGroupAdmin, 0, auth.GroupManage)
+)
+
+func handleGroup[M wire.ShardRequest](features wire.Features, featuresHi wire.FeaturesHi, action auth.Action) struct{} {
+	return handleShard(shardHandler[M]{
+		features: features, featuresHi: featuresHi, action: action, needsLog: true,
+		serve: func(ctx context.Context, c *call, m M) (wire.Message, error) {
+			return c.srv.groups.Serve(ctx, c.shard, m, c.offer)
+		},
+	})
+}
+
+func groupPoll(ctx context.Context, c *call, m *wire.GroupPoll) (wire.Message, error) {
+	records, err := c.srv.groups.Poll(ctx, c.shard, m, &groups.Client{
+		Subject: c.subject, Connection: c.connection, Offer: c.offer, Reserve: c.reserve,
+	})
+	return &wire.GroupRecords{RequestID: m.RequestID, Records: records}, err
+}
+
+// reserve adds n bytes to the call's share of the request budgets, without waiting.
+func (c *call) reserve(n int64) error {
+	for i, b := range c.budgets {
+		if !b.requests.try(n) {
+			for _, taken := range c.budgets[:i] {
+				taken.requests.release(n)
+			}
+			return refuseAfter(wire.CodeOverloaded, "request_queue_full", c.srv.cfg.OverloadRetry, "too many polls are in flight")
+		}
+	}
+	c.cost += n
+	return nil
+}

@@ -1,0 +1,332 @@
+package wire
+
+import "time"
+
+// FeatureHiGroupBatch enables GroupSettle and the other consumer group extensions of this broker.
+const FeatureHiGroupBatch FeaturesHi = 0x0200_0000
+
+// MaxGroupBatch limits the records of one GroupSettle.
+const MaxGroupBatch = 10_000
+
+var _ = register(
+	func() Message { return new(GroupPoll) },
+	func() Message { return new(GroupAck) },
+	func() Message { return new(GroupNack) },
+	func() Message { return new(GroupExtend) },
+	func() Message { return new(GroupSettle) },
+	func() Message { return new(GroupDeadLetter) },
+	func() Message { return new(GroupDiscard) },
+	func() Message { return new(GroupRedrive) },
+	func() Message { return new(GroupDeadLetters) },
+	func() Message { return new(GroupSeek) },
+	func() Message { return new(GroupDescribe) },
+	func() Message { return new(GroupDelete) },
+	func() Message { return new(GroupRecords) },
+	func() Message { return new(GroupExtended) },
+	func() Message { return new(GroupSettled) },
+	func() Message { return new(GroupDeadLetterList) },
+	func() Message { return new(GroupPosition) },
+	func() Message { return new(GroupInfo) },
+	func() Message { return new(GroupDeleted) },
+)
+
+// GroupRef names a consumer group on one shard.
+type GroupRef struct {
+	StreamRef
+	Shard uint32 `json:"shard"`
+	Group string `json:"group"`
+}
+
+func (r *GroupRef) groupTarget(repeatable bool) Target {
+	t := r.target(r.Shard)
+	t.Group, t.Repeatable = r.Group, repeatable
+	return t
+}
+
+// GroupAction is the effect of a GroupRange.
+type GroupAction string
+
+// The actions of a GroupRange.
+const (
+	GroupActionAck     GroupAction = "ack"
+	GroupActionNack    GroupAction = "nack"
+	GroupActionExtend  GroupAction = "extend"
+	GroupActionRelease GroupAction = "release" // a nack that does not count the delivery
+)
+
+// GroupRange applies an action to Count consecutive offsets.
+type GroupRange struct {
+	Action   GroupAction `json:"action"`
+	Offset   uint64      `json:"offset"`
+	Count    uint32      `json:"count"`
+	Attempts uint32      `json:"attempts,omitempty"`
+	// Millis is the delay of a nack or the length of an extension.
+	Millis uint64 `json:"ms,omitempty"`
+}
+
+// GroupRecord is a claimed record. Payload must not be nil.
+type GroupRecord struct {
+	Offset          uint64 `json:"offset"`
+	Payload         []byte `json:"payload"`
+	Attempts        uint32 `json:"attempts,omitempty"`
+	SkippedBefore   uint64 `json:"skipped_before,omitempty"`
+	Publisher       string `json:"publisher,omitempty"`
+	TimestampMicros int64  `json:"timestamp_micros,omitempty"`
+	// Keyed, Key and Headers are sent if GroupPoll.Metadata is set.
+	Keyed   bool    `json:"keyed,omitempty"`
+	Key     []byte  `json:"key,omitempty"`
+	Headers Headers `json:"headers,omitempty"`
+}
+
+// GroupPoll claims records. The response is GroupRecords.
+type GroupPoll struct {
+	GroupRef
+	MaxRecords   uint32  `json:"max_records"`
+	WaitMS       uint64  `json:"wait_ms,omitempty"`
+	Consumer     *string `json:"consumer,omitempty"`
+	Reclaim      bool    `json:"reclaim,omitempty"`
+	VisibilityMS uint64  `json:"visibility_ms,omitempty"`
+	// MaxAttempts and Metadata require FeatureHiGroupBatch.
+	MaxAttempts uint32 `json:"max_attempts,omitempty"`
+	Metadata    bool   `json:"metadata,omitempty"`
+	RequestID   uint64 `json:"request_id"`
+}
+
+// MessageType is "group_poll".
+func (*GroupPoll) MessageType() string { return "group_poll" }
+
+// Target implements ShardRequest.
+func (m *GroupPoll) Target() Target {
+	t := m.groupTarget(true) // the claims of a lost response expire
+	t.Wait = time.Duration(min(m.WaitMS, uint64(MaxWait.Milliseconds()))) * time.Millisecond
+	return t
+}
+
+// GroupAck finishes a record. The response is CacheOK.
+type GroupAck struct {
+	GroupRef
+	Offset    uint64 `json:"offset"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_ack".
+func (*GroupAck) MessageType() string { return "group_ack" }
+
+// Target implements ShardRequest.
+func (m *GroupAck) Target() Target { return m.groupTarget(true) }
+
+// GroupNack returns a record for redelivery. The response is CacheOK.
+type GroupNack struct {
+	GroupRef
+	Offset    uint64 `json:"offset"`
+	DelayMS   uint64 `json:"delay_ms,omitempty"`
+	Attempts  uint32 `json:"attempts,omitempty"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_nack".
+func (*GroupNack) MessageType() string { return "group_nack" }
+
+// Target implements ShardRequest.
+func (m *GroupNack) Target() Target { return m.groupTarget(false) }
+
+// GroupExtend renews a claim. The response is GroupExtended.
+type GroupExtend struct {
+	GroupRef
+	Offset    uint64 `json:"offset"`
+	Attempts  uint32 `json:"attempts"`
+	ExtendMS  uint64 `json:"extend_ms"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_extend".
+func (*GroupExtend) MessageType() string { return "group_extend" }
+
+// Target implements ShardRequest.
+func (m *GroupExtend) Target() Target { return m.groupTarget(true) }
+
+// GroupSettle acts on many claims at once. It requires FeatureHiGroupBatch. The response is GroupSettled.
+type GroupSettle struct {
+	GroupRef
+	Ranges    []GroupRange `json:"ranges,omitempty"`
+	RequestID uint64       `json:"request_id"`
+}
+
+// MessageType is "group_settle".
+func (*GroupSettle) MessageType() string { return "group_settle" }
+
+// Target implements ShardRequest.
+func (m *GroupSettle) Target() Target { return m.groupTarget(true) }
+
+// GroupDeadLetter makes a record a dead letter. The response is CacheOK.
+type GroupDeadLetter struct {
+	GroupRef
+	Offset    uint64 `json:"offset"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_dead_letter".
+func (*GroupDeadLetter) MessageType() string { return "group_dead_letter" }
+
+// Target implements ShardRequest.
+func (m *GroupDeadLetter) Target() Target { return m.groupTarget(false) }
+
+// GroupDiscard removes a dead letter. The response is CacheOK.
+type GroupDiscard struct {
+	GroupRef
+	Offset    uint64 `json:"offset"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_discard".
+func (*GroupDiscard) MessageType() string { return "group_discard" }
+
+// Target implements ShardRequest.
+func (m *GroupDiscard) Target() Target { return m.groupTarget(false) }
+
+// GroupRedrive returns a dead letter for redelivery. The response is CacheOK.
+type GroupRedrive struct {
+	GroupRef
+	Offset    uint64 `json:"offset"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_redrive".
+func (*GroupRedrive) MessageType() string { return "group_redrive" }
+
+// Target implements ShardRequest.
+func (m *GroupRedrive) Target() Target { return m.groupTarget(false) }
+
+// GroupDeadLetters lists dead letters. The response is GroupDeadLetterList.
+type GroupDeadLetters struct {
+	GroupRef
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_dead_letters".
+func (*GroupDeadLetters) MessageType() string { return "group_dead_letters" }
+
+// Target implements ShardRequest.
+func (m *GroupDeadLetters) Target() Target { return m.groupTarget(true) }
+
+// GroupSeek sets a group's cursor. The response is GroupPosition.
+type GroupSeek struct {
+	GroupRef
+	Start     Start  `json:"start"`
+	IfNew     bool   `json:"if_new,omitempty"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_seek".
+func (*GroupSeek) MessageType() string { return "group_seek" }
+
+// Target implements ShardRequest.
+func (m *GroupSeek) Target() Target { return m.groupTarget(m.IfNew) }
+
+// GroupDescribe requests a group's progress. The response is GroupInfo.
+type GroupDescribe struct {
+	GroupRef
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_describe".
+func (*GroupDescribe) MessageType() string { return "group_describe" }
+
+// Target implements ShardRequest.
+func (m *GroupDescribe) Target() Target { return m.groupTarget(true) }
+
+// GroupDelete deletes a group. The response is GroupDeleted.
+type GroupDelete struct {
+	GroupRef
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_delete".
+func (*GroupDelete) MessageType() string { return "group_delete" }
+
+// Target implements ShardRequest.
+func (m *GroupDelete) Target() Target { return m.groupTarget(false) }
+
+// GroupRecords has the claimed records in offset order.
+type GroupRecords struct {
+	Records   []GroupRecord `json:"records"`
+	RequestID uint64        `json:"request_id"`
+}
+
+// MessageType is "group_records".
+func (*GroupRecords) MessageType() string { return "group_records" }
+
+func (m *GroupRecords) withDefaults() Message {
+	if m.Records == nil {
+		return &GroupRecords{RequestID: m.RequestID, Records: []GroupRecord{}}
+	}
+	return m
+}
+
+// GroupExtended reports the granted length of a claim.
+type GroupExtended struct {
+	VisibleMS uint64 `json:"visible_ms"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_extended".
+func (*GroupExtended) MessageType() string { return "group_extended" }
+
+// GroupSettled lists the offsets of a GroupSettle whose claims were stale. All others were applied.
+type GroupSettled struct {
+	Stale     []uint64 `json:"stale,omitempty"`
+	RequestID uint64   `json:"request_id"`
+}
+
+// MessageType is "group_settled".
+func (*GroupSettled) MessageType() string { return "group_settled" }
+
+// GroupDeadLetterList has the offsets of the dead letters in ascending order.
+type GroupDeadLetterList struct {
+	Offsets   []uint64 `json:"offsets"`
+	RequestID uint64   `json:"request_id"`
+}
+
+// MessageType is "group_dead_letter_list".
+func (*GroupDeadLetterList) MessageType() string { return "group_dead_letter_list" }
+
+func (m *GroupDeadLetterList) withDefaults() Message {
+	if m.Offsets == nil {
+		return &GroupDeadLetterList{RequestID: m.RequestID, Offsets: []uint64{}}
+	}
+	return m
+}
+
+// GroupPosition reports the cursor after a GroupSeek.
+type GroupPosition struct {
+	Offset    uint64 `json:"offset"`
+	Moved     bool   `json:"moved"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_position".
+func (*GroupPosition) MessageType() string { return "group_position" }
+
+// GroupInfo reports a group's progress. Committed is nil if the group does not exist.
+type GroupInfo struct {
+	Committed   *uint64 `json:"committed,omitempty"`
+	Tail        uint64  `json:"tail"`
+	InFlight    uint64  `json:"in_flight"`
+	Owed        uint64  `json:"owed"`
+	DeadLetters uint64  `json:"dead_letters"`
+	// Lag is sent to clients that offered FeatureHiGroupBatch.
+	Lag       uint64 `json:"lag,omitempty"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_info".
+func (*GroupInfo) MessageType() string { return "group_info" }
+
+// GroupDeleted reports whether the deleted group existed.
+type GroupDeleted struct {
+	Existed   bool   `json:"existed"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType is "group_deleted".
+func (*GroupDeleted) MessageType() string { return "group_deleted" }

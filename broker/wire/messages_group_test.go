@@ -1,0 +1,25 @@
+package wire
+
+var exampleGroup = GroupRef{StreamRef{"t", "n", "s"}, 2, "workers"}
+
+var _ = examples(
+	&GroupPoll{GroupRef: exampleGroup, MaxRecords: 32, WaitMS: 5000, Consumer: new("a"), Reclaim: true, VisibilityMS: 1},
+	&GroupAck{GroupRef: exampleGroup},
+	&GroupNack{GroupRef: exampleGroup, Offset: 1, DelayMS: 2, Attempts: 3},
+	&GroupExtend{GroupRef: exampleGroup, Offset: 1, Attempts: 2, ExtendMS: 3},
+	&GroupSettle{GroupRef: exampleGroup, Ranges: []GroupRange{{Action: GroupActionAck, Count: 7}}},
+	&GroupDeadLetter{GroupRef: exampleGroup},
+	&GroupDiscard{GroupRef: exampleGroup},
+	&GroupRedrive{GroupRef: exampleGroup},
+	&GroupDeadLetters{GroupRef: exampleGroup},
+	&GroupSeek{GroupRef: exampleGroup, Start: StartAt(0), IfNew: true},
+	&GroupDescribe{GroupRef: exampleGroup},
+	&GroupDelete{GroupRef: exampleGroup},
+	&GroupRecords{Records: []GroupRecord{{Payload: []byte{}, Attempts: 1}}},
+	&GroupExtended{VisibleMS: 1},
+	&GroupSettled{Stale: []uint64{0}},
+	&GroupDeadLetterList{Offsets: []uint64{}},
+	&GroupPosition{Moved: true},
+	&GroupInfo{Committed: new(uint64(0))},
+	&GroupDeleted{},
+)

@@ -1,0 +1,93 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/client"
+)
+
+const (
+	scenarioConsume = "consume"
+	consumeGroup    = "bench"
+	consumeTimeout  = 5 * time.Minute
+)
+
+// consume fills a stream and measures the time until a consumer group has acknowledged all of it.
+func (b *bench) consume(ctx context.Context) (*report, error) {
+	if b.p.Streams != 1 || b.p.Fanout != 1 || b.p.Durability == durabilityMemory {
+		return nil, &UsageError{errors.New("consume requires one durable or quorum stream and --fanout 1")}
+	}
+	b.p.Acked = true
+	return b.with(ctx, func(t target) (_ *report, err error) {
+		s, err := newSession(ctx, &b.p, t, b.say)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, s.close()) }()
+		c, err := s.dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := c.Group(s.streams[0], consumeGroup).Seek(ctx, 0, client.Latest()); err != nil {
+			return nil, err
+		}
+		if err := s.fill(ctx); err != nil {
+			return nil, err
+		}
+		return s.drainGroup(ctx, c)
+	})
+}
+
+func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, err error) {
+	var m measured
+	if m.begin, err = s.target.usage(ctx, momentBegin); err != nil {
+		return nil, err
+	}
+	sum, seen := account{Expected: s.published()}, make([][]bool, len(s.publishers))
+	for i, p := range s.publishers {
+		seen[i] = make([]bool, p.seq)
+	}
+	consuming, stop := context.WithTimeout(ctx, consumeTimeout)
+	defer stop()
+	all, ended := make(chan struct{}), make(chan error, 1)
+	before, _ := ownCPU()
+	start := time.Now()
+	go func() {
+		defer stop()
+		ended <- c.Consume(consuming, s.streams[0], consumeGroup, client.ConsumeConfig{}, func(_ context.Context, d client.Delivery) error {
+			switch r, v := s.pattern.read(d.Payload); {
+			case v != good || int(r.publisher) >= len(seen) || r.seq >= uint64(len(seen[r.publisher])):
+				sum.Damaged++
+			case seen[r.publisher][r.seq]:
+				sum.Repeated++
+			default:
+				seen[r.publisher][r.seq] = true
+				if sum.Delivered++; sum.Delivered == sum.Expected {
+					close(all)
+				}
+			}
+			return nil
+		})
+	}()
+	select {
+	case <-all:
+	case <-consuming.Done():
+	}
+	for info := (client.GroupInfo{Lag: 1}); err == nil && info.Lag > 0; {
+		info, err = c.Group(s.streams[0], consumeGroup).Describe(consuming, 0)
+	}
+	after, _ := ownCPU()
+	m.idle, m.elapsed, m.clientCPU, m.delivered = m.begin, time.Since(start), after-before, sum.Expected
+	if err == nil {
+		m.end, err = s.target.usage(ctx, momentEnd)
+	}
+	stop()
+	if err := errors.Join(<-ended, err); err != nil {
+		return nil, err
+	}
+	r := newReport(s, m)
+	r.count(sum)
+	return r, sum.err()
+}

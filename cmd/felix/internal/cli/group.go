@@ -1,0 +1,238 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/term"
+)
+
+func (a *app) consumerGroupCommand() *cobra.Command {
+	cmd := group("group", "Manage consumer groups",
+		`A consumer group shares a stream's records between its consumers and stores which records they have acknowledged.
+The first consumer creates the group at the oldest record.`,
+		`  felix sub orders --group billing
+  felix group list
+  felix group describe orders billing`)
+	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupCreate(), a.groupSeek(), a.groupDelete(), a.groupDeadLetters(),
+		a.deadLetterAction("redrive", "Deliver dead letters again", "redrove", (*client.Group).Redrive),
+		a.deadLetterAction("discard", "Remove dead letters without delivering them", "discarded", (*client.Group).Discard))
+	return cmd
+}
+
+// selectedGroup is the group and the shards that a command line names.
+type selectedGroup struct {
+	*client.Group
+	name   string
+	shards []uint32
+	args   []string // after STREAM GROUP
+}
+
+// onGroup completes a command whose arguments start with STREAM GROUP.
+func (a *app) onGroup(cmd *cobra.Command, run func(context.Context, selectedGroup) error) *cobra.Command {
+	a.connects(cmd)
+	a.completes(cmd, 1)
+	shard := cmd.Flags().Int("shard", -1, "shard to use, or -1 for all shards")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		stream, err := parseStream(args[0])
+		if err != nil {
+			return err
+		}
+		if *shard < -1 || int64(*shard) > math.MaxUint32 {
+			return usagef("--shard %d is out of range", *shard)
+		}
+		c, err := a.dial(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer func() { _ = c.Close() }() // no request is in flight
+		shards, err := shardsToRead(cmd.Context(), c, stream, &subOptions{shard: *shard})
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), selectedGroup{c.Group(stream, args[1]), args[1], shards, args[2:]})
+	}
+	return cmd
+}
+
+// each calls f for the selected shards until it fails.
+func (g selectedGroup) each(f func(shard uint32) error) error {
+	for _, shard := range g.shards {
+		if err := f(shard); err != nil {
+			return fmt.Errorf("shard %d: %w", shard, err)
+		}
+	}
+	return nil
+}
+
+func (g selectedGroup) requireOneShard() error {
+	if len(g.shards) > 1 {
+		return usagef("the stream has %d shards with independent offsets: an offset requires --shard", len(g.shards))
+	}
+	return nil
+}
+
+func (g selectedGroup) position(text string) (client.Start, error) {
+	start, err := parseStart(text)
+	switch {
+	case err != nil:
+		return start, usagef("position %q: expected latest, earliest or an offset", text)
+	case start == client.Latest() || start == client.Earliest():
+		return start, nil
+	}
+	return start, g.requireOneShard()
+}
+
+func (g selectedGroup) notFound() error {
+	return &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reasonNoGroup, Message: fmt.Sprintf("consumer group %q not found", g.name)}
+}
+
+const reasonNoGroup = "no_such_group"
+
+func (a *app) groupList() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "list [STREAM]", Aliases: []string{"ls"}, Short: "List consumer groups and their lag",
+		Long:    "List the consumer groups of one stream or of all streams, across the cluster. LAG counts unfinished records.",
+		Example: "  felix group list\n  felix group list orders -o json", Args: args(cobra.MaximumNArgs(1)),
+	}
+	a.connects(cmd)
+	a.completes(cmd, 1)
+	output := outputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
+			ctx, cancel := context.WithTimeout(ctx, askWithin)
+			defer cancel()
+			query := admin.ConsumerGroupQuery{Tenant: q.tenant}
+			if len(args) > 0 {
+				name, err := q.name(args[0])
+				if err == nil {
+					_, err = q.Stream(ctx, name) // distinguishes a misspelled stream from one without groups
+				}
+				if err != nil {
+					return err
+				}
+				query.Namespace, query.Stream = name.Namespace, name.Stream
+			}
+			list, err := q.ConsumerGroups(ctx, query)
+			if err != nil {
+				return fmt.Errorf("list consumer groups: %w", err)
+			}
+			if list.MissingShards > 0 {
+				fmt.Fprintf(a.env.Stderr, "warning: the list omits %s\n", term.Plural(list.MissingShards, "unavailable shard"))
+			}
+			return printAs(a.env.Stdout, output.value, list, func() *term.Table {
+				t := term.NewTable("STREAM", "GROUP", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS")
+				for _, g := range list.Groups {
+					t.Row(showStream(g.Namespace, g.Stream), g.Group, g.Lag, g.InFlight, g.DeadLetters)
+				}
+				return t
+			})
+		})
+	}
+	return cmd
+}
+
+func (a *app) groupDescribe() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "describe STREAM GROUP", Short: "Show a group's progress on each shard",
+		Long:    "Show a group's progress on each shard that it has polled. All records below COMMITTED are finished.",
+		Example: "  felix group describe orders billing", Args: args(cobra.ExactArgs(2)),
+	}
+	output := outputFlag(cmd)
+	return a.onGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+		var rows []admin.ConsumerGroupShard
+		t := term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS")
+		if err := g.each(func(shard uint32) error {
+			i, err := g.Describe(ctx, shard)
+			if i.Exists {
+				t.Row(shard, i.Committed, i.Tail, i.Lag, i.InFlight, i.DeadLetters)
+				rows = append(rows, admin.ConsumerGroupShard{
+					Shard: shard, Committed: i.Committed, Tail: i.Tail, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
+				})
+			}
+			return err
+		}); err != nil {
+			return err
+		}
+		if rows == nil {
+			return g.notFound()
+		}
+		return printAs(a.env.Stdout, output.value, rows, func() *term.Table { return t })
+	})
+}
+
+func (a *app) groupCreate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "create STREAM GROUP", Short: "Create a group at a position",
+		Long:    "Create a group at a position. A group that exists keeps its position.",
+		Example: "  felix group create orders billing --from latest", Args: args(cobra.ExactArgs(2)),
+	}
+	from := cmd.Flags().String("from", "earliest", "start position: earliest, latest or an offset")
+	return a.onGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+		start, err := g.position(*from)
+		if err != nil {
+			return err
+		}
+		return g.each(func(shard uint32) error {
+			offset, created, err := g.Create(ctx, shard, start)
+			if err != nil {
+				return err
+			}
+			outcome := "already exists"
+			if created {
+				outcome = "created"
+			}
+			_, err = fmt.Fprintf(a.env.Stdout, "shard %d: %s at offset %d\n", shard, outcome, offset)
+			return err
+		})
+	})
+}
+
+func (a *app) groupSeek() *cobra.Command {
+	return a.onGroup(&cobra.Command{
+		Use: "seek STREAM GROUP POSITION", Short: "Replay or skip records",
+		Long: `Move a group to earliest, latest or an offset, and create it if necessary. Earlier records are skipped. Later
+records are delivered again, even if they were acknowledged. Dead letters are kept.`,
+		Example: "  felix group seek orders billing earliest\n  felix group seek orders billing 1200 --shard 0", Args: args(cobra.ExactArgs(3)),
+	}, func(ctx context.Context, g selectedGroup) error {
+		start, err := g.position(g.args[0])
+		if err != nil {
+			return err
+		}
+		return g.each(func(shard uint32) error {
+			offset, err := g.Seek(ctx, shard, start)
+			if err == nil {
+				_, err = fmt.Fprintf(a.env.Stdout, "shard %d: moved to offset %d\n", shard, offset)
+			}
+			return err
+		})
+	})
+}
+
+func (a *app) groupDelete() *cobra.Command {
+	return a.onGroup(&cobra.Command{
+		Use: "delete STREAM GROUP", Aliases: []string{"rm"}, Short: "Delete a group and its dead letters",
+		Long:    "Delete a group and its dead letters. Stop its consumers first, or they recreate it at the oldest record.",
+		Example: "  felix group delete orders billing", Args: args(cobra.ExactArgs(2)),
+	}, func(ctx context.Context, g selectedGroup) error {
+		found := false
+		if err := g.each(func(shard uint32) error {
+			existed, err := g.Delete(ctx, shard)
+			found = found || existed
+			return err
+		}); err != nil {
+			return err
+		}
+		if !found {
+			return g.notFound()
+		}
+		_, err := fmt.Fprintf(a.env.Stdout, "deleted group %q\n", g.name)
+		return err
+	})
+}

@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+)
+
+// checkGroupFlags rejects the flags of `felix sub` that conflict with --group.
+func checkGroupFlags(f *pflag.FlagSet, name string) error {
+	if !f.Changed("group") {
+		return nil
+	}
+	if name == "" {
+		return usagef("--group requires a name")
+	}
+	for _, flag := range []string{"from", "since", "shard", "to-end", "no-resume", "skip-lost"} {
+		if f.Changed(flag) {
+			return usagef("--%s cannot be used with --group, which reads all shards from the group's position; see 'felix group seek'", flag)
+		}
+	}
+	return nil
+}
+
+// consume prints a group's records, and acknowledges each after it has reached standard output.
+func (r *reading) consume(ctx context.Context, c *client.Client) error {
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	if r.opts.timeout > 0 {
+		r.idle = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
+		defer r.idle.Stop()
+	}
+	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", OnError: func(err error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.notice("retrying: %s", oneLine(err))
+	}}
+	var stopped error
+	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
+		event := client.Event{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}
+		if stopped = r.take(nil, d.Shard, []client.Event{event}); stopped != nil {
+			end(stopped)
+		}
+		if errors.Is(stopped, errEnough) {
+			return nil
+		}
+		return stopped
+	})
+	clear(r.next) // a group has no single next offset
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeNotFound {
+		return r.outcome(ctx, io.EOF)
+	}
+	if err != nil {
+		return fmt.Errorf("consume as group %q: %w", r.opts.group, err)
+	}
+	return r.outcome(ctx, cmp.Or(stopped, ctx.Err()))
+}

@@ -1,0 +1,16 @@
+package shardstate
+
+import (
+	"context"
+	"time"
+)
+
+// SharedStore is a Store that several brokers change concurrently, without a leader.
+type SharedStore interface {
+	Store
+	// Transact locks the state, passes it to decide with the store's time, and commits the returned command, if any.
+	// The command must not append. Unlike a compare-and-swap, it does not starve under contention.
+	Transact(ctx context.Context, decide func(View, time.Time) *Command) error
+	// RecentState returns a possibly outdated view without I/O.
+	RecentState() View
+}
