@@ -14,6 +14,7 @@ type answer struct {
 	id        uint64
 	offset    uint64
 	hasOffset bool
+	forwarded bool
 	// One of these if it failed.
 	failed  *Error
 	refused *wire.PublishRefused
@@ -31,7 +32,7 @@ func readAnswer(h wire.Header, payload []byte) (answer, error) {
 		case !a.OK:
 			return answer{id: a.RequestID, failed: errorOfAck(&a)}, nil
 		}
-		return answer{id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset}, nil
+		return answer{id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset, forwarded: a.HasOwner}, nil
 	}
 	m, err := wire.DecodeMessage(payload)
 	if err != nil {
@@ -72,6 +73,10 @@ func (q *publishQueue) settle(a answer) error {
 		q.failures, q.hops = 0, 0
 		b.offset, b.hasOffset = a.offset, a.hasOffset
 		q.finish(b, nil)
+		// The response to an idempotent batch does not show whether it was forwarded.
+		if (a.forwarded || q.p.cfg.Idempotent) && q.stream != nil && q.stream.direct {
+			q.p.checkLeaders()
+		}
 		switch {
 		case q.draining:
 			return q.drained()

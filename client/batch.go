@@ -8,7 +8,8 @@ import (
 // closed; then it does not change any more.
 type batch struct {
 	// id is the request id, and the batch's position in its publish queue.
-	id uint64
+	id   uint64
+	span *span
 	// key is sent with the batch if keyed: that of its first record. All its records have keys of the same shard.
 	key   []byte
 	keyed bool

@@ -36,6 +36,9 @@ type Config struct {
 	Addrs []string
 	// Transport selects QUIC, TCP, or QUIC with a fallback to TCP. Defaults to TransportQUIC.
 	Transport Transport
+	// NoDirectPublish keeps publishers at the broker that the client is connected to, which forwards their records. By
+	// default, a publisher with acknowledgements connects to each shard's leader if it can.
+	NoDirectPublish bool
 	// Peers is for internal use by brokers, which connect to each other through their peer port. Leave it nil.
 	Peers *transport.PeerDialer
 

@@ -93,6 +93,7 @@ func (cn *conn) close(reason string) {
 func (cn *conn) watch() {
 	var path udp.PathWatch
 	var silence silenceWatch
+	var pause pauseWatch
 	var looked time.Time
 	tick := time.NewTicker(silenceInterval)
 	defer tick.Stop()
@@ -116,6 +117,9 @@ func (cn *conn) watch() {
 			}
 			if silence.dead(now, stats, cn.client.cfg.SilenceTimeout) && !cn.client.pool.alone(cn.addr) {
 				cn.close("broker is unresponsive")
+			}
+			if link, ok := cn.link.(transport.QUIC); ok && pause.unusual(stats.PacketsReceived) && cn.client.pool.canMoveSubscribers(cn) && sendProbe(link) {
+				silence.asked = true
 			}
 		}
 	}

@@ -13,6 +13,8 @@
 //   - By default a publisher does not retry. An idempotent or at-least-once publisher retries for up to
 //     Config.PublishTimeout and fails over to other brokers. Brokers deduplicate the retries of an idempotent
 //     publisher.
+//   - In a cluster, a publisher with acknowledgements moves to each shard's leader without reordering records. If it
+//     cannot reach a leader, another broker forwards.
 //
 // # Subscribing
 //
@@ -26,8 +28,8 @@
 //
 // # Failure detection
 //
-// If the client knows another broker and has data in flight, it detects an unresponsive broker after
-// Config.SilenceTimeout. Otherwise Config.IdleTimeout applies.
+// If the client knows another broker, it detects an unresponsive broker Config.SilenceTimeout after sending data, a
+// keep-alive or a probe. A subscriber probes when records stop arriving. With one broker, Config.IdleTimeout applies.
 //
 // # Concurrency
 //
@@ -36,6 +38,6 @@
 // reading goroutine and must not read from the subscription. No lock is held during a callback or while waiting for
 // the network.
 //
-// A publisher runs two goroutines, or two per shard if it is idempotent. A subscription runs none: Next reads the
+// A publisher runs two goroutines per leader, or two per shard if it is idempotent. A subscription runs none: Next reads the
 // QUIC stream directly, so backpressure reaches the broker. [Client.Close] waits for all goroutines to exit.
 package client

@@ -105,6 +105,8 @@ type Publisher struct {
 	// All that follows, and the state of the publish queues, is guarded by mu.
 	closed  bool // nothing is taken any more
 	queues  []*publishQueue
+	spans   map[uint32]*span // the newest of each shard
+	leaders leaders
 	budget  budget
 	routing *routing // nil until the first key
 	// refreshing says that the broker is being asked for the routing again.
@@ -124,7 +126,7 @@ func (c *Client) NewPublisher(s Stream, cfg PublisherConfig) (*Publisher, error)
 	}
 	cfg = cfg.withDefaults()
 	p := &Publisher{
-		client: c, cfg: cfg, stream: s,
+		client: c, cfg: cfg, stream: s, spans: map[uint32]*span{},
 		tenant: []byte(c.cfg.Tenant), namespace: []byte(s.Namespace), name: []byte(s.Name),
 		budget: budget{maxBytes: cfg.MaxInflightBytes, maxRecords: cfg.MaxInflight},
 	}
@@ -165,7 +167,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 			return nil, err
 		}
 	}
-	return p.queueFor(&m).add(&m, &attributes), nil
+	return p.enqueue(&m, &attributes), nil
 }
 
 // recordSize is what a record costs: its length, payload, key and headers.
@@ -210,24 +212,6 @@ func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
 		p.budget.giveUp(w)
 	}
 	return err
-}
-
-// queueFor finds the publish queue for a message: one for all, but one for each shard if idempotent, as sequences are counted by
-// shard and each shard has a leader of its own. The lock is held.
-func (p *Publisher) queueFor(m *Message) *publishQueue {
-	shard := uint32(0)
-	if p.cfg.Idempotent && m.keyed() {
-		shard = p.routing.shard(m)
-	}
-	for _, q := range p.queues {
-		if q.shard == shard {
-			return q
-		}
-	}
-	q := newPublishQueue(p, shard)
-	p.queues = append(p.queues, q)
-	p.running.Go(q.run)
-	return q
 }
 
 // Flush sends queued records immediately and waits for all earlier publishes to complete. It returns the first

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"sync"
 	"time"
@@ -196,7 +197,12 @@ func (q *publishQueue) settleStream(addr string, why error) int {
 	p := q.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if errors.Is(why, errToLeader) { // nothing was in flight
+		q.stream, q.addr, q.next = nil, q.leader, 0
+		return 0
+	}
 	q.stream, q.trouble = nil, why
+	p.leaders.interval = firstProbe
 	switch {
 	case isDraining(why):
 		p.client.pool.leave(addr)

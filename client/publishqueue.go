@@ -24,8 +24,10 @@ const (
 // the publisher's lock, which every method in this file requires.
 type publishQueue struct {
 	p *Publisher
-	// shard is the one shard of an idempotent publish queue; otherwise the publish queue serves all.
+	// shard is the one shard of an idempotent publish queue. Other queues ignore it.
 	shard uint32
+	// leader is the broker that leads the queue's shards, or "" if it is unknown or unreachable.
+	leader string
 
 	// batches holds the unfinished batches, in their order: batches[i] has the id base+i, nil if it finished
 	// before those in front of it. batches[:next] was sent on the present stream.
@@ -67,7 +69,7 @@ type publishQueue struct {
 	pause    time.Duration
 	// hold keeps everything back until then: a batch that a broker has refused for now is to be sent again.
 	hold time.Time
-	// leaving says why nothing more is sent on this stream: the broker cannot serve for now, and another one is asked as
+	// leaving says why nothing more is sent on this stream: the broker cannot serve or does not lead, and another one is asked as
 	// soon as all that was sent is answered.
 	leaving error
 	// addr is the broker to use, "" for any; hops counts the redirects since the last answer.
@@ -167,7 +169,7 @@ func (q *publishQueue) wait(now time.Time) time.Duration {
 	}
 	p := q.p
 	switch {
-	case q.next == len(q.batches) || q.leaving != nil:
+	case q.next == len(q.batches) || q.leaving != nil || q.batches[q.next].blocked():
 		return -1
 	case p.cfg.Idempotent && (q.inflight >= maxIdempotent || q.draining || !q.hasProducer):
 		return -1
@@ -252,6 +254,7 @@ func (q *publishQueue) finish(b *batch, err error) {
 	if i < q.next && b.sent > 0 {
 		q.answered()
 	}
+	b.leaveSpan()
 	b.err = err
 	if err != nil && p.firstErr == nil {
 		p.firstErr = err
@@ -277,6 +280,7 @@ func (q *publishQueue) trim() {
 func (q *publishQueue) requeue(b *batch) {
 	i := int(b.id - q.base)
 	q.batches[i] = nil
+	b.leaveSpan() // it will follow newer batches, which must not wait for it
 	q.answered()
 	q.trim()
 	b.id = q.base + uint64(len(q.batches))

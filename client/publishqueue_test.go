@@ -22,7 +22,7 @@ func dryPublisher(cfg PublisherConfig) (*Publisher, *publishQueue) {
 	p.life, p.giveUp = context.WithCancel(context.Background())
 	p.budget = budget{maxBytes: p.cfg.MaxInflightBytes, maxRecords: p.cfg.MaxInflight}
 	q := newPublishQueue(p, 0)
-	p.queues = []*publishQueue{q}
+	p.queues, p.spans = []*publishQueue{q}, map[uint32]*span{0: {queue: q}}
 	return p, q
 }
 

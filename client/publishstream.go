@@ -26,6 +26,8 @@ type publishStream struct {
 	canNameShard bool
 	// hasMetadata reports whether the broker accepts keys and headers of records.
 	hasMetadata bool
+	// direct reports whether the publisher may leave this broker for the leaders.
+	direct bool
 }
 
 func newPublishStream(cn *conn, st *control) *publishStream {
@@ -33,7 +35,14 @@ func newPublishStream(cn *conn, st *control) *publishStream {
 		control: st, addr: cn.addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
 		canNameShard: cn.featuresHi.Has(wire.FeatureHiExplicitShard),
 		hasMetadata:  cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
+		direct:       cn.allowsDirectPublish(),
 	}
+}
+
+// allowsDirectPublish requires a cluster that accepts pin_shards. Without pinning, batches from different queues could
+// reach one shard out of order after shards are added.
+func (cn *conn) allowsDirectPublish() bool {
+	return !cn.client.cfg.NoDirectPublish && cn.flags.Has(wire.FlagAckOwner) && cn.featuresHi.Has(wire.FeatureHiResharding)
 }
 
 // fail gives the stream up. The first reason counts.

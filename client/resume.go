@@ -29,6 +29,10 @@ type loss struct {
 // started may not know all yet.
 const notFoundPatience = 5 * time.Second
 
+// electionTime is how long the backoff does not grow while brokers report no reachable leader. A doubled wait would
+// outlast the election by as much again.
+const electionTime = 1500 * time.Millisecond
+
 // ended takes the last frame of an event stream.
 func (s *Subscription) ended(end *ending) {
 	l := &loss{orderly: true, addr: end.addr}
@@ -124,6 +128,9 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	}
 	if err != nil {
 		s.loss.last, s.loss.addr = err, s.client.instead(asked, err)
+		if asked != "" && (movesOver(err) || isA[*ConnectError](err)) && time.Since(s.loss.since) < electionTime {
+			s.retry.b.Reset()
+		}
 		return err
 	}
 	if !a.hasOffsets {

@@ -118,6 +118,7 @@ func (ss *session) request(m wire.Message) {
 	switch m := m.(type) {
 	case *wire.StreamShards:
 		ss.send(&wire.StreamShardsView{Shards: ss.b.cfg.Shards, RequestID: m.RequestID, Routing: ss.b.cfg.Routing})
+	case *wire.PinShards: // the shard count never changes
 	case *wire.ProducerInit:
 		ss.send(&wire.ProducerInitOK{RequestID: m.RequestID, ProducerID: 1<<63 + ss.b.nextSub.Add(1)})
 	default:
@@ -130,7 +131,9 @@ type Publish struct {
 	wire.Publish
 	Shard   uint32
 	Records [][]byte
-	ss      *session
+	// Forwarded makes Accept report that another broker stored the batch.
+	Forwarded bool
+	ss        *session
 }
 
 func (ss *session) publish(p *wire.Publish) {
@@ -170,7 +173,7 @@ func (p *Publish) Accept() {
 	case p.Idempotent:
 		p.ss.send(&wire.PublishOK{RequestID: p.RequestID, Offset: &offset})
 	case p.Acked:
-		p.ss.write(wire.AppendAck(nil, &wire.Ack{OK: true, RequestID: p.RequestID, HasOffset: true, Offset: offset}))
+		p.ss.write(wire.AppendAck(nil, &wire.Ack{OK: true, RequestID: p.RequestID, HasOffset: true, Offset: offset, HasOwner: p.Forwarded}))
 	}
 }
 

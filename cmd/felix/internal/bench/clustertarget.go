@@ -93,6 +93,7 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 		return nil, err
 	}
 	c.cfg = client.Config{Addrs: c.files.Addrs(), Tenant: devcluster.Tenant, Token: c.files.Token, CAFile: c.files.CAFile}
+	c.cfg.NoDirectPublish = p.Through == throughFollower
 	c.admin = newAdmin(c.files.Brokers[0].Admin, c.files.Token)
 	for i, m := range c.members {
 		m.admin = newAdmin(c.files.Brokers[i].Admin, c.files.Token)

@@ -46,7 +46,7 @@ publisher is paced by the slowest healthy subscriber, the run also fails when a 
 		scenarioCommand(scenarioReconnect, "Measure how long clients take to resume after a broker restart",
 			params{Size: 256, Fanout: 1000, Durability: durabilityDurable, Duration: seconds(time.Second)}),
 		scenarioCommand(scenarioFailover, "Measure the time from a leader's kill to the next record from felix pub to felix sub",
-			params{Size: 256, Fanout: 1, Rate: 200, Durability: durabilityQuorum, Duration: seconds(time.Second), Warmup: seconds(500 * time.Millisecond)}),
+			params{Size: 256, Fanout: 1, Rate: 200, Durability: durabilityQuorum, Duration: seconds(time.Second), Warmup: seconds(time.Second)}),
 		scenarioCommand(scenarioIdleCluster, "Measure the resource usage of a cluster with idle streams",
 			params{
 				Size: 256, Durability: durabilityQuorum, Streams: 1000,

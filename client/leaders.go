@@ -1,0 +1,102 @@
+package client
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A publisher starts at any broker, which forwards its batches. It looks up the shards' leaders and connects to them in
+// the background, so an unreachable leader never delays a publish.
+
+// leaders is a publisher's view of its stream's leaders. The publisher's lock guards it.
+type leaders struct {
+	// addrs has each shard's leader, or "" if the client could not connect to it.
+	addrs []string
+	// interval separates lookups. It doubles from firstProbe to lastProbe while they find no change.
+	interval time.Duration
+	last     time.Time
+	running  bool
+}
+
+func (l *leaders) of(shard uint32) string {
+	if int(shard) < len(l.addrs) {
+		return l.addrs[shard]
+	}
+	return ""
+}
+
+var errToLeader = errors.New("switching to the shard's leader")
+
+// checkLeaders starts a lookup if one is due. It is called for a batch that may have been forwarded. The lock is held.
+func (p *Publisher) checkLeaders() {
+	l := &p.leaders
+	if l.running || p.closed || time.Since(l.last) < l.interval {
+		return
+	}
+	l.running = true
+	keyed := p.routing != nil
+	p.client.background(func() {
+		addrs, err := p.reachableLeaders(keyed)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		l.running, l.last, l.interval = false, time.Now(), min(max(2*l.interval, firstProbe), lastProbe)
+		if err == nil { // otherwise brokers keep forwarding
+			p.useLeaders(addrs)
+		}
+	})
+}
+
+func (p *Publisher) reachableLeaders(keyed bool) ([]string, error) {
+	owners, err := p.client.ShardOwners(p.life, p.stream)
+	if err != nil {
+		return nil, err
+	}
+	addrs, led := make([]string, len(owners)), map[string][]int{}
+	for i, o := range owners {
+		if int(o.Shard) == i && (keyed || i == 0) && validAddr(o.Addr) == nil {
+			led[o.Addr] = append(led[o.Addr], i)
+		}
+	}
+	var dials sync.WaitGroup
+	for addr, shards := range led {
+		dials.Go(func() {
+			if cn, err := p.client.pool.get(p.life, addr, false); err == nil && cn.allowsDirectPublish() {
+				for _, shard := range shards {
+					addrs[shard] = addr
+				}
+			}
+		})
+	}
+	dials.Wait()
+	return addrs, nil
+}
+
+// useLeaders points each publish queue at its leader. The lock is held.
+func (p *Publisher) useLeaders(addrs []string) {
+	if !slices.Equal(addrs, p.leaders.addrs) {
+		p.leaders.addrs, p.leaders.interval = addrs, firstProbe
+	}
+	for _, q := range p.queues {
+		if p.cfg.Idempotent {
+			q.moveTo(p.leaders.of(q.shard))
+		} else if slices.Contains(addrs, q.leader) {
+			q.moveTo(q.leader) // it may have failed over to another broker
+		}
+	}
+}
+
+// moveTo switches to a broker once all batches in flight are acknowledged, which preserves their order and resends
+// nothing. If leader is empty, the queue stays where it is. The lock is held.
+func (q *publishQueue) moveTo(leader string) {
+	q.leader = leader
+	switch {
+	case leader == "":
+	case q.stream == nil:
+		q.addr = leader
+	case q.stream.addr != leader && q.leaving == nil:
+		q.leaving = errToLeader
+		q.rouse()
+	}
+}
