@@ -70,7 +70,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 	case stepNone:
 		return whenChanged
 	case stepWait:
-		return jittered(c.cfg.Timings.Retry)
+		return c.retrySince(r.lastStep)
 	default:
 	}
 	step, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
@@ -82,6 +82,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 		return jittered(c.cfg.Timings.Retry)
 	}
 	if s.kind != stepReport {
+		r.lastStep = time.Now()
 		c.cfg.Log.Info("changed group membership", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "why", s.why)
 	}
 	return 0

@@ -128,7 +128,7 @@ func (c *Cluster) metadataLed(l quorum.Leadership) {
 // does not answer may be the one who knows: it is asked until it does.
 func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
 	missing := slices.Clone(c.cfg.Join)
-	said := time.Time{}
+	said, began := time.Time{}, time.Now()
 	for {
 		var waiting []string
 		for _, addr := range missing {
@@ -151,7 +151,7 @@ func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
 			said = time.Now()
 			c.cfg.Log.Info("checking for an existing cluster", "waiting", strings.Join(waiting, "; "))
 		}
-		if err := c.pause(ctx); err != nil {
+		if err := sleepFor(ctx, c.retrySince(began)); err != nil {
 			return false, fmt.Errorf("bootstrap cluster: not all peers have confirmed that no cluster exists: %s: %w", strings.Join(waiting, "; "), err)
 		}
 	}
@@ -167,7 +167,17 @@ func (c *Cluster) hello(ctx context.Context, addr string) (helloAnswer, error) {
 
 // pause waits a little before something is tried again.
 func (c *Cluster) pause(ctx context.Context) error {
-	t := time.NewTimer(jittered(c.cfg.Timings.Retry))
+	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
+}
+
+// retrySince returns an interval that grows to Timings.Retry with the time already waited. Brokers that start together
+// usually wait for each other only briefly.
+func (c *Cluster) retrySince(began time.Time) time.Duration {
+	return jittered(min(c.cfg.Timings.Retry/20+time.Since(began)/4, c.cfg.Timings.Retry))
+}
+
+func sleepFor(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:

@@ -29,7 +29,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 			said = time.Now()
 			c.cfg.Log.Info("failed to join the cluster; retrying", "tried", strings.Join(troubles, "; "))
 		}
-		if err := c.pause(ctx); err != nil {
+		if err := sleepFor(ctx, c.retrySince(began)); err != nil {
 			return 0, fmt.Errorf("no broker accepted the join request: %s: %w", strings.Join(troubles, "; "), err)
 		}
 	}

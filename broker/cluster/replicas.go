@@ -38,6 +38,8 @@ type replicas struct {
 
 // replica is one that is open.
 type replica struct {
+	lastStep time.Time // of the last membership change; used only by stepOnce
+
 	id    uint32
 	group *quorum.Group
 	wake  kick                   // its members may have to change
