@@ -47,7 +47,8 @@ type growingStream struct {
 func newGrowingStream(t *testing.T, core, entry *memberBroker, name string, shards uint32) *growingStream {
 	t.Helper()
 	core.create(admin.StreamSpec{Name: named(name), Shards: shards, Durability: "Durable"})
-	s := &growingStream{t: t, core: core, reader: core.client(), writer: entry.client(), name: name, shards: shards}
+	writer := entry.client(func(c *client.Config) { c.NoDirectPublish = true })
+	s := &growingStream{t: t, core: core, reader: core.client(), writer: writer, name: name, shards: shards}
 	s.awaitShards(s.writer)
 	return s
 }

@@ -49,11 +49,16 @@ func (a *announcer) loop() {
 		case <-a.g.closing:
 			return
 		}
+		commit := a.g.raft.CommitIndex()
 		timer.Reset(announceAfter)
 		select {
 		case <-timer.C:
 		case <-a.g.closing:
 			return
+		}
+		if a.g.raft.CommitIndex() != commit { // entries are flowing, and each carries the commit index
+			a.applied()
+			continue
 		}
 		a.announce()
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"sync"
+	"time"
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
@@ -21,10 +22,11 @@ type proposed struct {
 	items []item
 	bytes int
 	on    proposal
+	sent  time.Time
 }
 
 // proposer merges the publishes of all shards of a group into entries. A publish that
-// finds nothing under way goes at once, on its own goroutine.
+// finds nothing under way goes at once, on its own goroutine, except during a commitDelay.
 type proposer struct {
 	g *Group
 
@@ -34,6 +36,7 @@ type proposer struct {
 	inflight int
 	flying   int  // bytes of entries in flight
 	sending  bool // somebody makes entries
+	delay    commitDelay
 	closed   error
 	free     []*proposed // at most as many as may be in flight
 
@@ -71,6 +74,9 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	}
 	w.waiting = append(w.waiting, i)
 	w.bytes += itemSize(p)
+	if w.delay.active() {
+		w.delay.update(time.Now(), int(p.Records.Count))
+	}
 	start := w.startLocked()
 	w.mu.Unlock()
 	if start {
@@ -107,7 +113,7 @@ func (w *proposer) startLocked() bool {
 // holds says that what waits is to wait on. The caller holds mu.
 func (w *proposer) holds() bool {
 	return w.inflight >= w.g.cfg.InflightEntries || w.flying >= w.g.cfg.InflightBytes ||
-		w.inflight > 0 && len(w.waiting) < enoughItems && w.bytes < enoughBytes
+		(w.inflight > 0 || w.delay.active()) && len(w.waiting) < enoughItems && w.bytes < enoughBytes
 }
 
 // send makes entries of what waits until it is to wait on. One at a time, so that the
@@ -147,7 +153,7 @@ func (w *proposer) takeLocked() *proposed {
 	if k := len(w.free); k > 0 {
 		e, w.free = w.free[k-1], w.free[:k-1]
 	}
-	e.bytes = size
+	e.bytes, e.sent = size, time.Now()
 	if n == len(w.waiting) {
 		e.items, w.waiting = w.waiting, e.items[:0]
 	} else {
@@ -166,10 +172,15 @@ func (w *proposer) takeLocked() *proposed {
 // proposer is closed and everything is answered.
 func (w *proposer) answer() {
 	stopped := w.stopped
+	expiry := time.NewTimer(maxCommitDelay)
+	defer expiry.Stop()
 	for {
 		var e *proposed
 		select {
 		case e = <-w.ordered:
+		case <-expiry.C:
+			w.expireDelay()
+			continue
 		case <-stopped:
 			stopped = nil
 		}
@@ -180,6 +191,7 @@ func (w *proposer) answer() {
 			continue
 		}
 		<-e.on.Done()
+		w.beginDelay(e, expiry)
 		e.finish() // before the next is made: who is answered may have more for it
 		w.mu.Lock()
 		w.inflight--
