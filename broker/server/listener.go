@@ -109,7 +109,7 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 
 	quietLibrary()
 	s := &socket{conn: conn, network: Network{
-		GSO: report.GSO, GRO: report.GRO,
+		GSO: report.GSO, GRO: report.GRO, TCP: tcp != nil,
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
 	}}
 	if tcp != nil {

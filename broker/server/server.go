@@ -166,6 +166,8 @@ type Network struct {
 	GSO, GRO bool
 	// Bytes of the socket's buffers, and how many were asked for of each.
 	ReadBuffer, WriteBuffer, WantedBuffer int
+	// TCP reports whether the port also serves TCP.
+	TCP bool
 }
 
 // Network says what the kernel granted.

@@ -49,5 +49,8 @@ func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
 		KeepAlive:           cfg.IdleTimeout / 3,
 		IdleTimeout:         cfg.IdleTimeout,
 		Heartbeat:           cfg.IdleTimeout / 4,
+		OnAcceptError: func(err error) {
+			cfg.Log.Warn("failed to accept a TCP connection; retrying", slog.Any("error", err))
+		},
 	}
 }

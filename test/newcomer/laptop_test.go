@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-var devBrokerOutput = []string{`127\.0\.0\.1:5000 \(QUIC\)`, `context +data/dev/context\.yaml`}
+var devBrokerOutput = []string{`127\.0\.0\.1:5000 \(QUIC and TCP\)`, `context +data/dev/context\.yaml`}
 
 // expectedOutput lists, for each marked block of a page, the patterns that its output must match. File blocks print nothing.
 var expectedOutput = map[string][][]string{

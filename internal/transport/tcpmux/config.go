@@ -26,4 +26,7 @@ type Config struct {
 	// Heartbeat is how often the peer must send something while it receives data. On a slow link, a ping would wait
 	// behind that data.
 	Heartbeat time.Duration
+
+	// OnAcceptError, if set, receives the errors that a Listener retries, at most once a minute.
+	OnAcceptError func(error)
 }

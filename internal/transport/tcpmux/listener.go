@@ -44,11 +44,16 @@ func NewListener(inner net.Listener, tlsConf *tls.Config, cfg *Config, admit Adm
 
 func (l *Listener) run() {
 	defer l.stop()
+	var reported time.Time
 	for {
 		switch raw, err := l.inner.Accept(); {
 		case errors.Is(err, net.ErrClosed):
 			return
 		case err != nil:
+			if l.cfg.OnAcceptError != nil && time.Since(reported) >= time.Minute {
+				reported = time.Now()
+				l.cfg.OnAcceptError(err)
+			}
 			time.Sleep(acceptRetry)
 		default:
 			l.screen(raw)

@@ -106,7 +106,7 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster) (err error)
 
 // introduceCluster says what there is and what to try.
 func (a *app) introduceCluster(c *devcluster.Cluster, style term.Style) {
-	t := term.NewTable("BROKER", "CLIENT (QUIC)", "ADMIN", "PEER", "PID", "LOG")
+	t := term.NewTable("BROKER", "CLIENT", "ADMIN", "PEER", "PID", "LOG")
 	for _, b := range c.Brokers {
 		t.Row(b.Name, b.Addr, b.Admin, b.Peer, fmt.Sprint(b.Pid()), relative(b.LogFile()))
 	}

@@ -214,7 +214,11 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 // introduce prints how to use a broker in development mode.
 func (a *app) introduce(b *broker.Broker, cfg broker.Config) {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
-	t := term.NewTable("address", b.Addr().String()+" (QUIC)")
+	transports := " (QUIC)"
+	if b.Network().TCP {
+		transports = " (QUIC and TCP)"
+	}
+	t := term.NewTable("address", b.Addr().String()+transports)
 	if addr := b.AdminAddr(); addr != nil {
 		t.Row("admin", "http"+map[bool]string{true: "s"}[cfg.Admin.TLS]+"://"+addr.String())
 	}

@@ -109,7 +109,7 @@ func (h *hello) run(ctx context.Context, l *local) error {
 	if addr := l.AdminAddr(); addr != nil {
 		admin = "http://" + addr.String()
 	}
-	h.line("The broker listens on %s (QUIC). Admin API: %s. Data directory: %s.", h.cfg.Style.Bold(l.Addr().String()), admin, h.cfg.DataDir)
+	h.line("The broker listens on %s. Admin API: %s. Data directory: %s.", h.cfg.Style.Bold(l.Addr().String()), admin, h.cfg.DataDir)
 	h.line("Publishing to stream %s. One subscriber starts at the earliest offset and one at the latest.\n", h.cfg.Style.Bold(helloStream))
 
 	var subs [2]*client.Subscription
