@@ -106,7 +106,7 @@ var level = map[string]int{
 
 	"controllers":        9,
 	"cmd/felix-operator": 10,
-	"cmd/kubectl-felix":  10,
+	"cmd/kubectl-felix":  13,
 }
 
 // inputPackages read user input. They depend on no layer, so every layer may import them.
@@ -136,8 +136,8 @@ var only = map[string][]string{
 	"controllers/felixstream": reconciler,
 	"controllers":             append([]string{"controllers/felixbroker", "controllers/felixstream"}, reconciler...),
 	"cmd/felix-operator":      {"controllers"},
-	// The plugin knows what things are called, and speaks to brokers like anyone.
-	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "controllers/desired", "internal/buildinfo"},
+	// The plugin knows what things are called, and speaks to brokers like anyone. It embeds felix pub and sub.
+	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "internal/buildinfo"},
 }
 
 // reconciler is what a controller is made of.

@@ -5,11 +5,14 @@ package e2e
 import (
 	"context"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -32,6 +35,10 @@ func TestOneAddress(t *testing.T) {
 			entry = b.name + "-1"
 		}
 		b.useAllShards(t, b.dial(t, b.portForward(t, entry)), leader)
+	})
+	t.Run("kubectl felix", func(t *testing.T) {
+		mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
+		shared(t).withStream(t, "plugin-forwarded").useAllShardsWithPlugin(t)
 	})
 	t.Run("NodePort", func(t *testing.T) {
 		b := shared(t).withStream(t, "node-port")
@@ -98,6 +105,8 @@ func (b *broker) dial(t *testing.T, addr string) (c *felix.Client) {
 	testkit.Must(t, world.get(begun, b.namespace, b.name+"-ca", &bundle))
 	cfg := felix.Config{
 		Addrs: []string{addr}, Transport: felix.TransportTCP, Tenant: b.namespace, Token: b.token(t, "load"), RootCAs: x509.NewCertPool(),
+		// A busy API server can stall the tunnel, and kubectl exits if a forwarded connection is reset.
+		SilenceTimeout: 10 * time.Second, IdleTimeout: 20 * time.Second, DialTimeout: 10 * time.Second,
 	}
 	if !cfg.RootCAs.AppendCertsFromPEM([]byte(bundle.Data["ca.crt"])) {
 		t.Fatal("the CA bundle has no certificate")
@@ -143,16 +152,7 @@ func (b *broker) useAllShards(t *testing.T, c *felix.Client, leader string) {
 	round()
 	before, err := c.ShardOwners(ctx, stream)
 	testkit.Must(t, err)
-	old := b.pods(t)[leader]
-	testkit.Must(t, world.Delete(ctx, &old))
-	eventually(t, 4*time.Minute, "the leader is replaced", func(context.Context) error {
-		round()
-		if pod := b.pods(t)[leader]; pod.UID == old.UID || !podReady(pod) {
-			return fmt.Errorf("pod %s has not been replaced", leader)
-		}
-		return nil
-	})
-	round()
+	b.replaceDuring(t, leader, round)
 	after, err := c.ShardOwners(ctx, stream)
 	testkit.Must(t, err)
 	if slices.Equal(before, after) {
@@ -162,5 +162,71 @@ func (b *broker) useAllShards(t *testing.T, c *felix.Client, leader string) {
 		if strings.Contains(conn.Addr, ".svc") {
 			t.Errorf("the client reached the advertised address %s; run this test outside Kubernetes", conn.Addr)
 		}
+	}
+}
+
+// replaceDuring deletes a pod and repeats round until after its replacement is ready.
+func (b *broker) replaceDuring(t *testing.T, name string, round func()) {
+	t.Helper()
+	old := b.pods(t)[name]
+	testkit.Must(t, world.Delete(begun, old.DeepCopy()))
+	eventually(t, 4*time.Minute, "the leader is replaced", func(context.Context) error {
+		round()
+		if pod := b.pods(t)[name]; pod.UID == old.UID || !podReady(pod) {
+			return fmt.Errorf("pod %s has not been replaced", name)
+		}
+		return nil
+	})
+	round()
+}
+
+// useAllShardsWithPlugin is useAllShards for one running `kubectl felix pub` and one running `kubectl felix sub`.
+func (b *broker) useAllShardsWithPlugin(t *testing.T) {
+	t.Helper()
+	stdin, records, err := os.Pipe()
+	testkit.Must(t, err)
+	defer stdin.Close()
+	defer records.Close()
+	sub := b.start(t, nil, []string{"sub", b.stream, "--via=port-forward", "--account", "load", "--from", "earliest", "-o", "json"})
+	pub := b.start(t, stdin, []string{"pub", b.stream, "--via=port-forward", "--account", "load", "--", "--idempotent", "--key-separator", ":"})
+	t.Cleanup(func() {
+		for _, r := range []*running{pub, sub} {
+			_, _ = r.cmd.Process.Kill(), r.cmd.Wait()
+			t.Log(&r.errs)
+		}
+	})
+	published := 0
+	round := func() {
+		for range 16 * shards {
+			published++
+			_, err := fmt.Fprintf(records, "%d:%d\n", published, published)
+			testkit.Must(t, err)
+		}
+		eventually(t, time.Minute, "kubectl felix sub prints the records", func(context.Context) error {
+			if n := strings.Count(sub.printed(), "\n"); n < published {
+				return fmt.Errorf("%d of %d", n, published)
+			}
+			return nil
+		})
+	}
+	round()
+	b.replaceDuring(t, b.leader(t), round)
+	testkit.Must(t, records.Close())
+	testkit.Must(t, pub.end(t))
+	testkit.Must(t, sub.ends(t, syscall.SIGINT))
+	last, seen := map[int]int{}, map[int]bool{}
+	for line := range strings.Lines(sub.printed()) {
+		var r struct {
+			Shard  int `json:"shard"`
+			Number int `json:"payload,string"`
+		}
+		testkit.Must(t, json.Unmarshal([]byte(line), &r))
+		if r.Number <= last[r.Shard] || seen[r.Number] {
+			t.Fatalf("shard %d: record %d follows %d", r.Shard, r.Number, last[r.Shard])
+		}
+		last[r.Shard], seen[r.Number] = r.Number, true
+	}
+	if len(last) != shards || len(seen) != published {
+		t.Errorf("read %d of %d records from %d of %d shards", len(seen), published, len(last), shards)
 	}
 }

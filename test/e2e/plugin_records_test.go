@@ -63,18 +63,18 @@ func TestPluginRecords(t *testing.T) {
 	const name = "plugin"
 	b.pluginStream(t, name)
 	began := time.Now()
-	if out, errs, err := b.plugin("three\nfour\n", "pub", name, "--account", "load"); err != nil || out != "" || !strings.Contains(errs, "published 2 records") {
+	if out, errs, err := b.plugin("three\nfour\n", "pub", name, "--via=port-forward", "--account", "load"); err != nil || out != "" || !strings.Contains(errs, "published 2 records") {
 		t.Fatalf("pub from standard input: %v\n%s%s", err, out, errs)
 	}
 	measured("kubectl felix pub, two records", time.Since(began))
-	b.felix(t, []string{"pub", name, "five", "--account", "load", "--", "--key", "k"})
+	b.felix(t, []string{"pub", name, "five", "--via=pod", "--account", "load", "--", "--key", "k"})
 	file := filepath.Join(t.TempDir(), "records")
 	if err := os.WriteFile(file, []byte("six\nseven\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	b.felix(t, []string{"pub", "--file", file, "--wire", b.namespace + "/default/" + name, "--broker", b.name, "--account", "load"})
 	for _, args := range [][]string{
-		{"--count", "5"}, {"--to-end", "-o", "text", "--", "--shard", "0"}, {"--wire", b.namespace + "/default/" + name, "--broker", b.name, "--to-end"},
+		{"--count", "5", "--via=pod"}, {"--to-end", "--via=port-forward", "-o", "text", "--", "--shard", "0"}, {"--wire", b.namespace + "/default/" + name, "--broker", b.name, "--to-end"},
 	} {
 		args = append([]string{"sub", "--from", "earliest", "--account", "load"}, args...)
 		if args[5] != "--wire" {
@@ -126,14 +126,14 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
 	for _, how := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
-		r := b.start(t, nil, []string{"sub", name, "--from", "earliest", "--account", "load"}, "one\ntwo\n")
+		r := b.start(t, nil, []string{"sub", "--via=pod", name, "--from", "earliest", "--account", "load"}, "one\ntwo\n")
 		if err := r.ends(t, how); err != nil || r.errs.Len() > 0 {
 			t.Errorf("sub, %s: %v, %s", how, err, &r.errs)
 		}
 		b.noClientPod(t)
 	}
 	// It may be interrupted before anything runs, too.
-	r := b.start(t, nil, []string{"sub", name, "--account", "load"})
+	r := b.start(t, nil, []string{"sub", "--via=pod", name, "--account", "load"})
 	eventually(t, time.Minute, "a pod", func(ctx context.Context) error {
 		_, n, err := b.clientPods(ctx)
 		if err == nil && n == 0 {
@@ -149,7 +149,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r = &running{cmd: b.pluginCommand(begun, "sub", name, "--from", "earliest", "--account", "load")}
+	r = &running{cmd: b.pluginCommand(begun, "sub", "--via=pod", name, "--from", "earliest", "--account", "load")}
 	r.cmd.Stdout, r.cmd.Stderr = write, &r.errs
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -172,7 +172,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	}
 	defer stdin.Close()
 	defer typed.Close()
-	p := b.start(t, stdin, []string{"pub", name, "--account", "load"})
+	p := b.start(t, stdin, []string{"pub", "--via=pod", name, "--account", "load"})
 	eventually(t, time.Minute, "a pod that waits for records", func(ctx context.Context) error {
 		n, _, err := b.clientPods(ctx)
 		if err == nil && n == 0 {

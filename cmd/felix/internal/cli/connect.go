@@ -19,6 +19,9 @@ func (a *app) connects(cmd *cobra.Command) {
 
 // dial connects to the broker that the settings name.
 func (a *app) dial(ctx context.Context) (*client.Client, error) {
+	if a.connected != nil {
+		return a.connected, nil
+	}
 	s, err := a.resolve()
 	if err != nil {
 		return nil, err

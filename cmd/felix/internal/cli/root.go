@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/bench"
 	"felix.dev/felix/cmd/felix/internal/settings"
 	"felix.dev/felix/cmd/felix/internal/term"
@@ -16,6 +17,8 @@ type app struct {
 	env     Env
 	conn    settings.Flags
 	verbose bool
+	// connected, if set, is used instead of the connection settings.
+	connected *client.Client
 }
 
 // style is for what goes to standard error.

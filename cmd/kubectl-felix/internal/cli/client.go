@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/rand"
 
@@ -27,22 +28,25 @@ const (
 
 // clientFlags are what pub and sub share.
 type clientFlags struct {
-	broker, wire string
-	within       time.Duration
+	broker, wire, via string
+	set               *pflag.FlagSet
+	within            time.Duration
 }
 
 func (f *clientFlags) register(a *app, cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.broker, "broker", "", "FelixBroker to connect to; requires --wire")
 	cmd.Flags().StringVar(&f.wire, "wire", "", "full stream name (TENANT/NAMESPACE/STREAM) to use instead of a FelixStream; requires --broker")
 	a.completesFlag(cmd, "broker", a.brokerNames)
-	cmd.Flags().DurationVar(&f.within, "for", time.Hour, "maximum lifetime of the client pod")
+	cmd.Flags().DurationVar(&f.within, "for", time.Hour, "maximum duration; the default applies only to a client pod")
+	cmd.Flags().StringVar(&f.via, "via", viaAuto, "how to reach the brokers: port-forward, pod, or auto to try them in that order")
+	f.set = cmd.Flags()
 }
 
-const aboutPods = `
+const aboutConnection = `
 
-The API server cannot forward QUIC (UDP), so this command runs a temporary client pod from the
-broker image in the FelixBroker's namespace. The pod authenticates as the ServiceAccount given by
---account (default "default"), which needs the publish or subscribe verb on the FelixStream.`
+The command connects through a port-forward, or runs a temporary client pod if it cannot.
+It authenticates as the ServiceAccount given by --account (default "default"), which needs the
+publish or subscribe verb on the FelixStream.`
 
 // clientOf says which pod is to do what.
 func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
@@ -55,6 +59,8 @@ func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb
 	}
 	broker := f.broker
 	switch {
+	case f.via != viaAuto && f.via != viaForward && f.via != viaPod:
+		return nil, c, usagef("invalid --via %q: expected auto, port-forward or pod", f.via)
 	case (f.wire == "") != (f.broker == ""):
 		return nil, c, usagef("--wire and --broker must be used together")
 	case f.wire != "" && len(args) > 0:
@@ -75,7 +81,14 @@ func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb
 		c.Stream, broker = s.WireName(), s.Spec.BrokerRef.Name
 	}
 	b, err := api.Broker(ctx, broker)
+	if err == nil && b.Spec.State == v1alpha1.StateHibernated {
+		err = &decide.Refusal{Why: fmt.Sprintf("%s/%s is hibernated", b.Namespace, b.Name), Instead: "run 'kubectl felix wake' first"}
+	}
 	return b, c, err
+}
+
+func accountRemedy(account string) string {
+	return fmt.Sprintf("the client ran as ServiceAccount %q; select another with --account, or grant it the publish or subscribe verb on the FelixStream", account)
 }
 
 // clientPod is a pod at work, and its end.
@@ -87,9 +100,6 @@ type clientPod struct {
 
 // startClient makes the pod, and waits until it runs or has ended. The caller ends it.
 func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Client) (*clientPod, error) {
-	if b.Spec.State == v1alpha1.StateHibernated {
-		return nil, &decide.Refusal{Why: fmt.Sprintf("%s/%s is hibernated", b.Namespace, b.Name), Instead: "run 'kubectl felix wake' first"}
-	}
 	p := &clientPod{app: a, api: api}
 	pod, err := p.create(ctx, decide.ClientPod(b, c))
 	if err != nil {
@@ -155,8 +165,7 @@ func (p *clientPod) status(ctx context.Context, within time.Duration, late strin
 	if err == nil && last.Status != 0 {
 		failed := &statusError{status: int(last.Status)}
 		if last.Forbidden {
-			failed.remedy = fmt.Sprintf("the client ran as ServiceAccount %q; select another with --account, or grant it the publish or subscribe verb on the FelixStream",
-				p.pod.Spec.ServiceAccountName)
+			failed.remedy = accountRemedy(p.pod.Spec.ServiceAccountName)
 		}
 		return failed
 	}

@@ -27,7 +27,7 @@ func TestSub(t *testing.T) {
 		made = p.DeepCopy()
 	}
 	w.SetLog("felix-sub-1", "one\ntwo\n")
-	out := w.ok("sub", "orders", "--from", "earliest", "--to-end", "--account", "reader", "--", "--shard", "1")
+	out := w.ok("sub", "--via=pod", "orders", "--from", "earliest", "--to-end", "--account", "reader", "--", "--shard", "1")
 	if out != "one\ntwo\n" {
 		t.Errorf("sub: %q", out)
 	}
@@ -41,11 +41,11 @@ func TestSub(t *testing.T) {
 	}
 	w.OnPod = kubelet(2)
 	w.SetLog("felix-sub-2", "one\nfelix: forbidden\n")
-	if r := w.run("sub", "--wire", "other/ns/stream", "--broker", "felix"); r.status != 2 || r.stdout != "one\n" || r.stderr != "felix: forbidden\n" {
+	if r := w.run("sub", "--via=pod", "--wire", "other/ns/stream", "--broker", "felix"); r.status != 2 || r.stdout != "one\n" || r.stderr != "felix: forbidden\n" {
 		t.Errorf("what felix sub ends with is not passed on: %+v", r)
 	}
 	w.fails("there is no FelixStream nothing", "sub", "nothing")
-	w.fails("--wire and --broker must be used together", "sub", "--wire", "a/b/c")
+	w.fails("--wire and --broker must be used together", "sub", "--via=pod", "--wire", "a/b/c")
 }
 
 func TestPub(t *testing.T) {
@@ -53,16 +53,16 @@ func TestPub(t *testing.T) {
 	w.OnPod = kubelet(0)
 	w.SetLog("felix-pub-1", "published 2 records\n")
 	w.SetLog("felix-pub-2", "published 1 record\n")
-	r := w.run("pub", "orders", "one", "two", "--", "--key", "k")
+	r := w.run("pub", "--via=pod", "orders", "one", "two", "--", "--key", "k")
 	if r.status != 0 || r.stdout != "" || r.stderr != "published 2 records\n" || w.Stdin("felix-pub-1") != "one\ntwo\n" {
 		t.Errorf("pub: %+v, sent %q", r, w.Stdin("felix-pub-1"))
 	}
-	if r := w.runWith("line\n", "pub", "orders"); r.status != 0 || w.Stdin("felix-pub-2") != "line\n" {
+	if r := w.runWith("line\n", "pub", "--via=pod", "orders"); r.status != 0 || w.Stdin("felix-pub-2") != "line\n" {
 		t.Errorf("pub from standard input: %+v, sent %q", r, w.Stdin("felix-pub-2"))
 	}
-	w.fails("a line break", "pub", "orders", "a\nb")
+	w.fails("a line break", "pub", "--via=pod", "orders", "a\nb")
 	w.Deny("create pods/attach")
-	if r := w.fails("missing permission to create pods/attach", "pub", "orders", "x"); !strings.Contains(r.stderr, "resources: [pods/attach]") {
+	if r := w.fails("missing permission to create pods/attach", "pub", "--via=pod", "orders", "x"); !strings.Contains(r.stderr, "resources: [pods/attach]") {
 		t.Errorf("remedy: %s", r.stderr)
 	}
 	if changed := w.Changed(); changed[len(changed)-1] != "delete pods/felix-pub-3" {
@@ -75,7 +75,7 @@ func TestAPodThatCannotStart(t *testing.T) {
 	w.OnPod = func(p *corev1.Pod) {
 		p.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull", Message: "no such image"}}}}
 	}
-	w.fails("cannot start: ErrImagePull: no such image", "sub", "orders")
+	w.fails("cannot start: ErrImagePull: no such image", "sub", "--via=pod", "orders")
 	if changed := w.Changed(); len(changed) != 2 {
 		t.Errorf("the pod is left: %v", changed)
 	}
@@ -87,8 +87,8 @@ func TestForbiddenNamesAccount(t *testing.T) {
 		kubelet(1)(p)
 		p.Status.ContainerStatuses[0].State.Terminated.Message = "felix: forbidden: stream.publish is not granted\n"
 	}
-	w.fails(`ServiceAccount "default"; select another with --account`, "pub", "orders", "x")
-	w.fails(`ServiceAccount "shop"`, "sub", "orders", "--account", "shop")
+	w.fails(`ServiceAccount "default"; select another with --account`, "pub", "--via=pod", "orders", "x")
+	w.fails(`ServiceAccount "shop"`, "sub", "--via=pod", "orders", "--account", "shop")
 }
 
 func TestClientPodUsesBrokerPlatformSettings(t *testing.T) {
@@ -109,7 +109,7 @@ func TestPubKeepsEmptyLastRecord(t *testing.T) {
 			}
 			kubelet(0)(p)
 		}
-		if r := w.run("pub", "orders", "one", last); r.status != 0 {
+		if r := w.run("pub", "--via=pod", "orders", "one", last); r.status != 0 {
 			t.Errorf("pub: %+v", r)
 		}
 	}

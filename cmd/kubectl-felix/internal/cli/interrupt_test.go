@@ -86,7 +86,7 @@ func TestSubIsInterrupted(t *testing.T) {
 			if gone {
 				out = &pipe{w: writer(func([]byte) (int, error) { return 0, &os.PathError{Op: "write", Err: syscall.EPIPE} })}
 			}
-			b := w.begin(strings.NewReader(""), out, "sub", "orders")
+			b := w.begin(strings.NewReader(""), out, "sub", "--via=pod", "orders")
 			<-reads
 			if !gone {
 				b.stop(nil)
@@ -109,7 +109,7 @@ func TestPubIsInterrupted(t *testing.T) {
 	w.OnPod = running
 	in, typed := io.Pipe()
 	defer in.Close()
-	b := w.begin(in, io.Discard, "pub", "orders")
+	b := w.begin(in, io.Discard, "pub", "--via=pod", "orders")
 	if _, err := io.WriteString(typed, "half a record"); err != nil { // it reads, then
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
 		}
 		return false
 	}
-	b = w.begin(strings.NewReader(""), io.Discard, "sub", "orders")
+	b = w.begin(strings.NewReader(""), io.Discard, "sub", "--via=pod", "orders")
 	close(started)
 	b.ends(t)
 	w.deleted("felix-sub-1")
@@ -150,7 +150,7 @@ func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
 		kubetest.Fail(rw, http.StatusGatewayTimeout, "Timeout", "the answer was lost")
 		return true
 	}
-	w.fails("the answer was lost", "sub", "orders")
+	w.fails("the answer was lost", "sub", "--via=pod", "orders")
 	w.deleted("felix-sub-2")
 }
 

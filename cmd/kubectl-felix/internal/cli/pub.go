@@ -15,8 +15,7 @@ func (a *app) pubCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "pub STREAM [RECORD...] [-- FLAGS...]", Short: "Publish records",
 		Long: `Publish records to a FelixStream. Without RECORD arguments or --file, each line of standard input
-is one record. Flags after -- are passed to 'felix pub'. Records are sent through the client pod's
-standard input and are not stored in any Kubernetes object.` + aboutPods,
+is one record. Flags after -- are passed to 'felix pub'.` + aboutConnection,
 		Example: `  kubectl felix pub orders hello world
   kubectl felix pub orders --file orders.jsonl --account shop -- --idempotent
   kubectl felix pub orders -- --key customer-7 < records.txt`,
@@ -51,6 +50,9 @@ standard input and are not stored in any Kubernetes object.` + aboutPods,
 		if len(records) > 0 && records[len(records)-1] == "" {
 			// felix pub ignores trailing empty lines. Older images lack the flag, so it is passed only when needed.
 			client.Args = append([]string{"--exact"}, more...)
+		}
+		if done, err := a.runForwarded(ctx, api, f, b, client, in); done {
+			return err
 		}
 		p, err := a.startClient(ctx, api, b, client)
 		if err != nil {

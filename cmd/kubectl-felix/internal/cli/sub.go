@@ -9,7 +9,7 @@ import (
 func (a *app) subCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "sub STREAM [-- FLAGS...]", Short: "Subscribe to a stream",
-		Long: `Subscribe to a FelixStream and print its records. Flags after -- are passed to 'felix sub'.` + aboutPods,
+		Long: `Subscribe to a FelixStream and print its records. Flags after -- are passed to 'felix sub'.` + aboutConnection,
 		Example: `  kubectl felix sub orders
   kubectl felix sub orders --from earliest --to-end --account shop
   kubectl felix sub orders -o json -- --shard 2 --skip-lost`,
@@ -46,6 +46,9 @@ func (a *app) subCommand() *cobra.Command {
 			return err
 		}
 		client.Args = append(pass, more...)
+		if done, err := a.runForwarded(ctx, api, f, b, client, a.env.Stdin); done {
+			return err
+		}
 		p, err := a.startClient(ctx, api, b, client)
 		if err != nil {
 			return err

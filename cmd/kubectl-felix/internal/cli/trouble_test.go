@@ -170,7 +170,7 @@ func TestWhatKeepsAClientsPod(t *testing.T) {
 		}
 		return false
 	}
-	r := w.fails("pod felix-sub-1 was terminated: OOMKilled", "sub", "orders")
+	r := w.fails("pod felix-sub-1 was terminated: OOMKilled", "sub", "--via=pod", "orders")
 	if !strings.Contains(r.stderr, "pod felix-sub-1 cannot be scheduled: Unschedulable: 0/3 nodes are available\n") {
 		t.Errorf("while it waits: %s", r.stderr)
 	}

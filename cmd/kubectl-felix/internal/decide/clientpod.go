@@ -31,9 +31,13 @@ type Client struct {
 	Within  time.Duration
 }
 
-// ClientPod is a pod with the brokers' own image that publishes or reads: UDP cannot be forwarded through the API server,
-// and a shell in a broker's pod would have the brokers' keys and volumes. It is what any program's pod is: nothing but the
-// token of its ServiceAccount, of which RBAC says what it may.
+// CommandLine returns the arguments of felix.
+func (c *Client) CommandLine() []string {
+	return append([]string{c.Verb, c.Stream.Namespace + "/" + c.Stream.Stream}, c.Args...)
+}
+
+// ClientPod returns a pod that publishes or subscribes with the brokers' image, for when a port-forward is unavailable.
+// It has only its ServiceAccount's token, whereas a shell in a broker's pod would expose the broker's keys and volume.
 func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	yes, no, grace := true, false, int64(5)
 	// The settings that let the brokers run in this namespace also let the client run.
@@ -41,7 +45,6 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	ids := cmp.Or(brokers.SecurityContext, &corev1.PodSecurityContext{})
 	within, expires := int64(c.Within/time.Second), int64(3600)
 	const dir = "/var/run/felix"
-	args := append([]string{c.Verb, c.Stream.Namespace + "/" + c.Stream.Stream}, c.Args...)
 	return &corev1.Pod{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
 		ObjectMeta: metav1.ObjectMeta{
@@ -60,7 +63,7 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			},
 			Containers: []corev1.Container{{
-				Name: ClientContainer, Image: b.Spec.Image, Args: args, Stdin: c.Verb == "pub", StdinOnce: c.Verb == "pub",
+				Name: ClientContainer, Image: b.Spec.Image, Args: c.CommandLine(), Stdin: c.Verb == "pub", StdinOnce: c.Verb == "pub",
 				Env: []corev1.EnvVar{
 					{Name: "FELIX_ADDR", Value: net.JoinHostPort(desired.ClientServiceName(b)+"."+b.Namespace+".svc", strconv.Itoa(int(desired.QUICPort(b))))},
 					{Name: "FELIX_TENANT", Value: c.Stream.Tenant},

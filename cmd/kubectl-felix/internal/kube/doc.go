@@ -3,7 +3,7 @@
 // A request that RBAC forbids returns a [Denied] error with the missing verb and resource, so a command can report
 // the permission and continue with partial results.
 //
-// Connections to brokers use port-forwarding without opening a local port. Admin API requests authenticate with an
+// Connections to brokers use port-forwarding. Only a [Tunnel] opens a local port. Admin API requests authenticate with an
 // [Identity]: a short-lived ServiceAccount token scoped to one FelixBroker, or the operator's client certificate.
 //
 // # Goroutines

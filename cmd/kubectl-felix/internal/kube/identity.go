@@ -12,6 +12,7 @@ import (
 	authenticationv1 "k8s.io/api/authentication/v1"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/client"
 	"felix.dev/felix/controllers/desired"
 )
 
@@ -47,6 +48,11 @@ func (a *API) Identify(ctx context.Context, b *v1alpha1.FelixBroker, account str
 		return nil, err
 	}
 	return &Identity{Who: "ServiceAccount " + account, roots: roots, tokens: t.get}, nil
+}
+
+// Configure sets a client's trusted CAs and token. The identity must be a ServiceAccount.
+func (i *Identity) Configure(cfg *client.Config) {
+	cfg.RootCAs, cfg.TokenSource = i.roots, func(context.Context) (string, error) { return i.tokens() }
 }
 
 // token has a token be made for a ServiceAccount, for these brokers alone.

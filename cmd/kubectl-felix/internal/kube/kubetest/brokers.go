@@ -19,17 +19,18 @@ type Brokers struct {
 
 	admin, health *httptest.Server
 
-	mu       sync.Mutex // guards all below
-	cluster  *admin.ClusterStatus
-	streams  []admin.Stream
-	readers  []admin.Subscription
-	metrics  []string
-	calls    []string
-	accounts []string // whose tokens are good
-	away     bool
-	hung     []string // pods
-	refuses  []string // pods
-	keep     bool     // what they hold, when they are drained
+	mu                      sync.Mutex // guards all below
+	cluster                 *admin.ClusterStatus
+	streams                 []admin.Stream
+	readers                 []admin.Subscription
+	metrics                 []string
+	calls                   []string
+	accounts                []string // whose tokens are good
+	clientAddr, clientToken string
+	away                    bool
+	hung                    []string // pods
+	refuses                 []string // pods
+	keep                    bool     // what they hold, when they are drained
 }
 
 func newBrokers() (*Brokers, error) {
@@ -61,12 +62,30 @@ func (b *Brokers) addr(pod, port string) string {
 	switch {
 	case b.away, slices.Contains(b.refuses, pod):
 		return ""
+	case port == "5000":
+		return b.clientAddr
 	case port == "5001":
 		return b.admin.Listener.Addr().String()
 	case port == "8080":
 		return b.health.Listener.Addr().String()
 	}
 	return ""
+}
+
+// ServeClients forwards the client port to addr, and issues token to every ServiceAccount.
+func (b *Brokers) ServeClients(addr, token string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.clientAddr, b.clientToken = addr, token
+}
+
+func (b *Brokers) tokenOf(account string) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.clientToken != "" {
+		return b.clientToken
+	}
+	return "token-of-" + account
 }
 
 // Set says what they answer.

@@ -173,7 +173,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write([]byte(text)) // whoever has gone needs none
 	case "token":
 		answer(w, http.StatusCreated, map[string]any{
-			"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "status": map[string]any{"token": "token-of-" + q.name},
+			"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "status": map[string]any{"token": s.Brokers.tokenOf(q.name)},
 		})
 	default:
 		s.object(w, r, q)

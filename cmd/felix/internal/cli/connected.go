@@ -1,0 +1,25 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/flagparse"
+)
+
+// RunConnected runs pub or sub with an existing client. It does not use newRoot, so that the linker can drop the other
+// commands.
+func RunConnected(ctx context.Context, env Env, c *client.Client, args []string) (int, error) {
+	a := &app{env: env, connected: c}
+	root := &cobra.Command{Use: "felix", SilenceErrors: true, SilenceUsage: true}
+	root.SetOut(env.Stdout)
+	root.SetErr(env.Stderr)
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{flagError(err)} })
+	root.AddCommand(a.pubCommand(), a.subCommand())
+	flagparse.Apply(root)
+	root.SetArgs(args)
+	cmd, err := root.ExecuteContextC(ctx)
+	return report(env.Stderr, cmd, interrupted(ctx, err)), err
+}

@@ -1,0 +1,33 @@
+package pubsub
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/cli"
+	"felix.dev/felix/cmd/felix/internal/settings"
+)
+
+// Env has the command's standard streams. Sources.Getenv is required.
+type Env = cli.Env
+
+// Run runs a command line that starts with pub or sub, and may close c. It returns the exit status and the error, which
+// it has already printed.
+func Run(ctx context.Context, env Env, c *client.Client, args []string) (int, error) {
+	return cli.RunConnected(ctx, env, c, args)
+}
+
+// HasConnectionFlag reports whether args has a flag such as --token, which Run would ignore.
+func HasConnectionFlag(args []string) bool {
+	var connection pflag.FlagSet
+	new(settings.Flags).Register(&connection)
+	return slices.ContainsFunc(args, func(arg string) bool {
+		arg, long := strings.CutPrefix(arg, "--")
+		name, _, _ := strings.Cut(arg, "=")
+		return long && connection.Lookup(name) != nil
+	})
+}

@@ -1,0 +1,111 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
+)
+
+// maxTunneled limits the connections of a Tunnel.
+const maxTunneled = 64
+
+// Tunnel forwards connections from a loopback port to the client port of a FelixBroker's ready pods, in turn. Unlike
+// `kubectl port-forward`, it outlives any one pod. It adds no credentials.
+type Tunnel struct {
+	api      *API
+	broker   *v1alpha1.FelixBroker
+	listener net.Listener
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+	turn     atomic.Int64
+	failure  atomic.Pointer[error]
+}
+
+// Tunnel starts a tunnel. It lasts until Close, so that an interrupted publisher still receives its acknowledgements.
+func (a *API) Tunnel(ctx context.Context, b *v1alpha1.FelixBroker) (*Tunnel, error) {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("open a local port: %w", err)
+	}
+	t := &Tunnel{api: a, broker: b, listener: listener}
+	ctx, t.stop = context.WithCancel(context.WithoutCancel(ctx))
+	t.running.Go(func() { t.accept(ctx) })
+	return t, nil
+}
+
+// Addr returns the local address.
+func (t *Tunnel) Addr() string { return t.listener.Addr().String() }
+
+// Err returns the last error from a pod or the API server, or nil. A local client sees only a closed connection.
+func (t *Tunnel) Err() error {
+	if err := t.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Close closes the port and all connections.
+func (t *Tunnel) Close() {
+	t.stop()
+	_ = t.listener.Close() // fails only if it is already closed
+	t.running.Wait()
+}
+
+func (t *Tunnel) accept(ctx context.Context) {
+	slots := make(chan struct{}, maxTunneled)
+	for {
+		slots <- struct{}{}
+		local, err := t.listener.Accept()
+		if err != nil {
+			t.failure.Store(&err)
+			return
+		}
+		t.running.Go(func() {
+			if err := t.forward(ctx, local); err != nil {
+				t.failure.Store(&err)
+			}
+			_ = local.Close() // the client reconnects or has gone
+			<-slots
+		})
+	}
+}
+
+func (t *Tunnel) forward(ctx context.Context, local net.Conn) error {
+	remote, err := t.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _, _ = local.Close(), remote.Close() })()
+	t.running.Go(func() {
+		_, _ = io.Copy(remote, local) // the other direction reports the pod's error
+		_ = remote.Close()
+	})
+	_, err = io.Copy(local, remote)
+	return err
+}
+
+func (t *Tunnel) dial(ctx context.Context) (net.Conn, error) {
+	list, err := t.api.Pods(ctx, t.broker.Name)
+	if err != nil {
+		return nil, err
+	}
+	list = slices.DeleteFunc(list, func(p corev1.Pod) bool {
+		return p.DeletionTimestamp != nil || !slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
+			return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+		})
+	})
+	if len(list) == 0 {
+		return nil, errors.New("no broker pod is ready")
+	}
+	return t.api.Dial(ctx, list[(t.turn.Add(1)-1)%int64(len(list))].Name, desired.QUICPort(t.broker))
+}
