@@ -1,6 +1,10 @@
 package replica
 
-import "time"
+import (
+	"time"
+
+	"felix.dev/felix/broker/stream"
+)
 
 const (
 	maxCommitDelay = 2 * time.Millisecond
@@ -55,7 +59,7 @@ func (d *commitDelay) update(now time.Time, records int) {
 func (w *proposer) beginDelay(e *proposed, expiry *time.Timer) {
 	records := 0
 	for _, i := range e.items {
-		records += int(i.p.Records.Count)
+		records += delayWeight(i.p)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -76,3 +80,6 @@ func (w *proposer) expireDelay() {
 		w.send()
 	}
 }
+
+// delayWeight counts a state command without records as one record.
+func delayWeight(p *stream.Publish) int { return max(1, int(p.Records.Count)) }

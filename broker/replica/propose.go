@@ -75,7 +75,7 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	w.waiting = append(w.waiting, i)
 	w.bytes += itemSize(p)
 	if w.delay.active() {
-		w.delay.update(time.Now(), int(p.Records.Count))
+		w.delay.update(time.Now(), delayWeight(p))
 	}
 	start := w.startLocked()
 	w.mu.Unlock()
