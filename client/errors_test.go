@@ -69,7 +69,7 @@ func TestErrorFromTheWire(t *testing.T) {
 	}{
 		{"class given", "m", "internal", "retry", Error{Code: wire.CodeInternal, Retry: wire.RetryNow, Message: "m"}},
 		{"class of the code", "m", "quorum_timeout", "", Error{Code: wire.CodeQuorumTimeout, Retry: wire.RetryOutcomeUnknown, Message: "m"}},
-		{"code of later", "m", "revoked", "fatal", Error{Retry: wire.RetryFatal, Message: "m [revoked]"}},
+		{"code of later", "m", "from_the_future", "fatal", Error{Retry: wire.RetryFatal, Message: "m [from_the_future]"}},
 		{"class of later", "m", "overloaded", "sometime", Error{Code: wire.CodeOverloaded, Retry: wire.RetryFatal, Message: "m"}},
 		{"only text", "m", "", "", Error{Retry: wire.RetryNow, Message: "m"}},
 		{"only text, final", "forbidden: m", "", "", Error{Retry: wire.RetryFatal, Message: "forbidden: m"}},
