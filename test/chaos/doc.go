@@ -6,7 +6,7 @@
 // The tests need the build tag chaos: run `make test-chaos`. These variables control them:
 //
 //	FELIX_SEED          the seed of all random choices (1)
-//	CHAOS_FOR           how long the two random-fault tests continue with further seeds (0)
+//	CHAOS_FOR           how long the random-fault tests continue with further seeds (0)
 //	FELIX_CHAOS_ROUNDS  how often the standalone broker is killed (50)
 //	FELIX_BINARY        a felix binary to test instead of this tree's
 //

@@ -15,15 +15,15 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// trySeeds runs the seed of FELIX_SEED. With CHAOS_FOR it continues with the following seeds, until one fails or half of
-// that time has passed: two tests share the time.
+// trySeeds runs the seed of FELIX_SEED. With CHAOS_FOR it continues with the following seeds, until one fails or a third of
+// that time has passed: three tests share the time.
 func trySeeds(t *testing.T, run func(t *testing.T, rng *rand.Rand)) {
 	t.Helper()
 	total, err := time.ParseDuration(cmp.Or(os.Getenv("CHAOS_FOR"), "0"))
 	if err != nil {
 		t.Fatalf("CHAOS_FOR: %v", err)
 	}
-	deadline := time.Now().Add(total / 2)
+	deadline := time.Now().Add(total / 3)
 	for seed := testkit.Seed(t); ; seed++ {
 		passed := t.Run(fmt.Sprintf("FELIX_SEED=%d", seed), func(t *testing.T) { run(t, rand.New(rand.NewPCG(seed, 0))) })
 		if !passed || !time.Now().Before(deadline) {

@@ -133,6 +133,9 @@ func (p *params) queueEntries() int {
 func (p *params) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	if p.usesCache() && (p.Durability == durabilityMemory || p.Fsync != fsyncAlways || p.Streams != 1) {
+		fail("%s requires --durability durable or quorum, --fsync always and --streams 1", p.Scenario)
+	}
 	if err := p.Transport.Validate(); err != nil {
 		fail("--transport: %w", err)
 	}

@@ -42,6 +42,8 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 		r, err = b.reconnect(ctx)
 	case scenarioFailover:
 		r, err = b.failover(ctx)
+	case scenarioCachePut, scenarioCacheGet, scenarioCacheWatch:
+		r, err = b.cache(ctx)
 	case scenarioSlow:
 		r, err = b.slow(ctx)
 	case scenarioIdleCluster:

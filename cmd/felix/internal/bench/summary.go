@@ -26,6 +26,9 @@ func (r *report) writeSummary(w io.Writer) {
 			i.Trimmed/1024, i.Heap/1024, i.Stacks/1024)
 	} else {
 		what := "deliveries"
+		if p.usesCache() && r.Scenario != scenarioCacheWatch {
+			what = "requests"
+		}
 		if r.Scenario == scenarioPublish {
 			what = "acknowledged"
 		}
@@ -86,6 +89,8 @@ func (p *params) describe() string {
 	}
 	switch p.Scenario {
 	case scenarioIdleCluster, scenarioStreams:
+	case scenarioCachePut, scenarioCacheGet:
+		s += fmt.Sprintf(", %d in flight", p.Publishers)
 	case scenarioPublish:
 		s += fmt.Sprintf(", %d publishers with %d in flight", p.Publishers, p.Inflight)
 	case scenarioLatency:

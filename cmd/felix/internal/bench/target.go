@@ -60,7 +60,15 @@ func (a *access) streams(ctx context.Context, p *params) ([]client.Stream, error
 	for i := range p.Streams {
 		s := client.Stream{Namespace: catalog.DefaultNamespace, Name: fmt.Sprintf("bench-%x-%d", nonce, i)}
 		spec := p.spec(admin.Name{Tenant: a.cfg.Tenant, Namespace: s.Namespace, Stream: s.Name})
-		if _, _, err := a.admin.CreateStream(ctx, spec, hex.EncodeToString(nonce)+strconv.Itoa(i)); err != nil {
+		var err error
+		if id := hex.EncodeToString(nonce) + strconv.Itoa(i); p.usesCache() {
+			spec.Name = spec.CacheName().EntryName()
+			s.Name = spec.Stream
+			_, _, err = a.admin.CreateCache(ctx, spec.CacheSpec(), id)
+		} else {
+			_, _, err = a.admin.CreateStream(ctx, spec, id)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("bench: create stream %v: %w", s, err)
 		}
 		a.made = append(a.made, spec.Name)
@@ -118,7 +126,13 @@ func (a *access) trains(ctx context.Context) (gso, gro *bool) {
 func (a *access) remove(ctx context.Context) error {
 	var errs []error
 	for _, n := range a.made {
-		if err := a.admin.DeleteStream(ctx, n); err != nil {
+		var err error
+		if n.IsCache() {
+			err = a.admin.DeleteCache(ctx, n.CacheName(), admin.StreamCondition{})
+		} else {
+			err = a.admin.DeleteStream(ctx, n)
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("bench: remove stream %v: %w", n, err))
 		}
 	}

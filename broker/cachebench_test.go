@@ -1,0 +1,91 @@
+package broker
+
+import (
+	"context"
+	"io/fs"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/internal/cache"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/testkit"
+)
+
+// BenchmarkCacheOverwrites reports what a standalone broker with default settings retains after
+// many overwrites of 1,000 keys. It runs once, whatever b.N is.
+func BenchmarkCacheOverwrites(b *testing.B) {
+	const keys, restarts = 1000, 5
+	for _, writes := range []int{100_000, 1_000_000} {
+		b.Run(strconv.Itoa(writes), func(b *testing.B) {
+			ctx, cfg := b.Context(), devConfig(b.TempDir())
+			cfg.Streams = StreamDefaults{}
+			broker, err := Start(ctx, cfg)
+			testkit.Must(b, err)
+			entry, _, err := broker.Admin().CreateStream(ctx, cacheSpec("c", "Durable", 1), "")
+			testkit.Must(b, err)
+			shard := slices.Collect(broker.streams.CacheShards)[0]
+			var g errgroup.Group
+			for key := range keys {
+				g.Go(func() error { return overwrite(ctx, shard, strconv.Itoa(key), writes/keys) })
+			}
+			testkit.Must(b, g.Wait())
+			testkit.Eventually(b, "compaction", func() bool { return shard.Info().LogBytes <= entry.Spec.Cache.HistoryBytes })
+			b.ReportMetric(0, "ns/op")
+			reportFootprint(b, cfg.DataDir)
+
+			var times []float64
+			for range restarts {
+				testkit.Must(b, broker.Shutdown(ctx))
+				began := time.Now()
+				broker, err = Start(ctx, cfg)
+				testkit.Must(b, err)
+				if n, _ := cache.Usage(slices.Collect(broker.streams.CacheShards)[0].Tables()); n != keys {
+					b.Errorf("%d keys after a restart", n)
+				}
+				times = append(times, time.Since(began).Seconds()*1000)
+			}
+			b.ReportMetric(times[0], "first-restart-ms")
+			slices.Sort(times)
+			b.ReportMetric(times[restarts/2], "median-restart-ms")
+			testkit.Must(b, broker.Shutdown(ctx))
+		})
+	}
+}
+
+func overwrite(ctx context.Context, shard *stream.Shard, key string, times int) (err error) {
+	w := cache.Write{Op: cache.Put, Key: key, Value: make([]byte, 256)}
+	for ; times > 0 && err == nil; times-- {
+		_, err = w.Execute(ctx, shard, 1<<20)
+	}
+	return err
+}
+
+// reportFootprint omits the disk reserve, whose size is constant.
+func reportFootprint(b *testing.B, dir string) {
+	b.Helper()
+	var total, wal int64
+	testkit.Must(b, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && info.Name() != datadir.ReserveFile { // an error is a file that was just removed
+			total += info.Size()
+			if strings.HasPrefix(path, filepath.Join(dir, datadir.WALDir)) {
+				wal += info.Size()
+			}
+		}
+		return nil
+	}))
+	runtime.GC()
+	runtime.GC() // the second one empties the pools
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	b.ReportMetric(float64(total)/(1<<20), "disk-MiB")
+	b.ReportMetric(float64(wal)/(1<<20), "of-which-wal-MiB")
+	b.ReportMetric(float64(m.HeapAlloc)/(1<<20), "heap-MiB")
+}

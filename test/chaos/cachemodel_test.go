@@ -1,0 +1,96 @@
+//go:build chaos
+
+package chaos
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/anishathalye/porcupine"
+)
+
+type cacheOpKind int
+
+const (
+	cacheGet cacheOpKind = iota
+	cachePut
+	cachePutIf
+	cacheDelete
+	cacheDeleteIf
+	counterGet
+	counterAdd
+)
+
+// cacheOp is an operation and its outcome. Each put writes a unique positive number, which stands
+// for its version in conditions. 0 is an absent key.
+type cacheOp struct {
+	kind          cacheOpKind
+	key           string
+	value, expect int64
+
+	got     int64
+	applied bool
+	unknown bool // the operation may take effect at any later time
+}
+
+var cacheModel = porcupine.Model{
+	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
+		byKey := map[string][]porcupine.Operation{}
+		for _, o := range history {
+			op, _ := o.Input.(cacheOp)
+			byKey[op.key] = append(byKey[op.key], o)
+		}
+		return slices.Collect(maps.Values(byKey))
+	},
+	Init: func() any { return int64(0) },
+	Step: func(state, input, _ any) (bool, any) {
+		have, _ := state.(int64)
+		op, _ := input.(cacheOp)
+		legal, next := op.step(have)
+		return legal || op.unknown, next
+	},
+}
+
+func (op cacheOp) step(have int64) (legal bool, next int64) {
+	switch op.kind {
+	case cachePut:
+		return true, op.value
+	case cachePutIf, cacheDeleteIf:
+		if have != op.expect {
+			return !op.applied, have
+		}
+		return op.applied, op.value
+	case cacheDelete:
+		return op.got == have, 0
+	case counterAdd:
+		return op.got == have+op.value, have + op.value
+	default:
+		return op.got == have, have
+	}
+}
+
+func (op cacheOp) between(call, done int64) porcupine.Operation {
+	if op.unknown {
+		done = math.MaxInt64
+	}
+	return porcupine.Operation{Input: op, Call: call, Return: done}
+}
+
+func TestCacheModelRejectsAnomalies(t *testing.T) {
+	for name, ops := range map[string][]cacheOp{
+		"stale read":     {{kind: cachePut, value: 1}, {kind: cachePut, value: 2}, {kind: cacheGet, got: 1}},
+		"two winners":    {{kind: cachePutIf, value: 1, applied: true}, {kind: cachePutIf, value: 2, applied: true}},
+		"repeated add":   {{kind: counterAdd, value: 1, unknown: true}, {kind: counterGet, got: 2}},
+		"reverted write": {{kind: cachePut, value: 1, unknown: true}, {kind: cacheGet, got: 1}, {kind: cacheGet}},
+	} {
+		var history []porcupine.Operation
+		for i, op := range ops {
+			history = append(history, op.between(int64(2*i), int64(2*i+1)))
+		}
+		if porcupine.CheckOperations(cacheModel, history) || !porcupine.CheckOperations(cacheModel, history[:len(ops)-1]) {
+			t.Errorf("%s: exactly the last operation should be illegal", name)
+		}
+	}
+}
