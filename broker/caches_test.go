@@ -184,6 +184,21 @@ func TestCacheCompactionKeepsValuesAndResetsOldWatches(t *testing.T) {
 	startWatch(t, c, client.WatchConfig{From: map[uint32]uint64{0: 0}}).expect("reset", "put cold 1", "put hot", "ready")
 }
 
+func TestCachePermissionsAreThoseOfItsFelixCache(t *testing.T) {
+	t.Parallel()
+	ctx, c, core, _ := relayTest(t)
+	spec := cacheSpec("s", "Durable", 1)
+	spec.Owner = admin.Owner{Namespace: "shop", Name: "sessions", UID: "1"}
+	core.create(spec)
+	for _, b := range []*memberBroker{core, c.relay("relay", []*memberBroker{core}).start()} {
+		for cache, want := range map[string]string{"s": "shop/sessions", "unowned": devTenant + "/unowned"} {
+			if namespace, name, err := b.broker.cacheObject(ctx, devTenant, "default", cache); namespace+"/"+name != want {
+				t.Errorf("%s: got %s/%s, %v; want %s", b.node, namespace, name, err, want)
+			}
+		}
+	}
+}
+
 func TestLaggedWatchResumesWithoutLoss(t *testing.T) {
 	t.Parallel()
 	core := newTestCluster(t).lone("core", func(cfg *Config) { cfg.Egress.SlowConsumerTimeout = Duration(testWait) }).start()

@@ -32,7 +32,7 @@ func SetupCaches(mgr ctrl.Manager, cfg Config, namespace string) error {
 			err := mgr.GetAPIReader().List(ctx, &v1alpha1.FelixCacheList{}, client.InNamespace(namespace), client.Limit(1))
 			if err != nil && !logged {
 				logged = true
-				mgr.GetLogger().Info("FelixCaches are not reconciled until their CRD and the operator's role are installed", "error", err.Error())
+				ctrl.LoggerFrom(ctx).Info("FelixCaches are not reconciled until their CRD and the operator's role are installed", "error", err.Error())
 			}
 			return err == nil, nil
 		})

@@ -89,6 +89,9 @@ func planRestore(m *manifest, existing []admin.Stream, o *RestoreOptions) ([]str
 		}
 		p.request, p.shards = restoreRequest(m.ID, s, o), s.Shards
 		name := p.request.Spec.Name
+		if name.IsCache() != s.Spec.IsCache() {
+			return nil, fmt.Errorf("cannot restore %s as %s; write a cache as cache~NAME", s.Spec.CatalogName().Describe(), name.CatalogName().Describe())
+		}
 		switch have, exists := restores[name]; {
 		case !exists || have.Source == p.request.Source:
 		case have.Pending:
