@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/console"
 	"felix.dev/felix/broker/internal/nodeinfo"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/server"
@@ -46,6 +48,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 		Authorizer: admin.TokenAuthorizer{Verifier: b.tokens(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
 		Gatherer:   b.cfg.Registry, Readiness: b.readiness, Log: b.log,
 	}
+	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.adminRecords
 	if b.cfg.Relay == nil {
 		cfg.ConsumerGroups = api
 		cfg.Backups = adminapi.Backups{Streams: api}

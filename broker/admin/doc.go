@@ -2,10 +2,10 @@
 // probes and metrics, and manages streams, subscriptions and cluster membership.
 // See docs/reference/admin-api.md for the endpoints and their permissions.
 //
-// The [Server] stores no broker state and carries no records. It delegates to the
+// The [Server] stores no broker state. It delegates to the
 // [Streams], [Subscriptions] and [Cluster] interfaces, which package broker implements.
 //
-// /healthz, /readyz and /metrics are unauthenticated. Every path under /v1 requires a
+// /healthz, /readyz, /metrics and /ui/ are unauthenticated. Every path under /v1 requires a
 // bearer token or the operator's client certificate.
 //
 // # Invariants

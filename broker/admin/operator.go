@@ -23,9 +23,10 @@ func (operator) Allows(context.Context, auth.Action, Name) (bool, error) { retur
 func (operator) AllowsCluster(context.Context, bool) (bool, error) { return true, nil }
 
 // byCertificate tells whether a request comes from the operator. Only what the handshake
-// has verified counts.
+// has verified counts. A browser presents an installed certificate on behalf of any page, so
+// cross-origin requests do not count.
 func byCertificate(r *http.Request) bool {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || crossOrigin(r) {
 		return false
 	}
 	for _, u := range r.TLS.VerifiedChains[0][0].URIs {

@@ -17,6 +17,7 @@ type handler func(http.ResponseWriter, *http.Request) error
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	s.register(mux)
+	s.consoleRoutes(mux)
 	mux.Handle("/", s.wrap(func(_ http.ResponseWriter, r *http.Request) error {
 		return notFound("no such path: %s", r.URL.Path)
 	}))

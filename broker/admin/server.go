@@ -34,6 +34,10 @@ type Config struct {
 	// HealthOnly serves /healthz, /readyz and /metrics and nothing else, for a port that
 	// probes reach without TLS. Streams, Subscriptions and Authorizer may be nil.
 	HealthOnly bool
+	// Console serves the files under /ui/, without authentication. Optional.
+	Console http.Handler
+	// Records serves the HTTP data API. Optional.
+	Records Records
 	// Gatherer is what /metrics shows. Required.
 	Gatherer prometheus.Gatherer
 	// Readiness lists what readiness depends on. It must answer at once. Nil:

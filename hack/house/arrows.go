@@ -21,6 +21,7 @@ var level = map[string]int{
 	"broker/bufpool": 0,
 
 	"broker/internal/lineage":  0,
+	"broker/internal/console":  0,
 	"broker/internal/ttlcache": 0,
 	"broker/internal/oidc":     3,
 

@@ -111,7 +111,9 @@ func (a *app) introduceCluster(c *devcluster.Cluster, style term.Style) {
 		t.Row(b.Name, b.Addr, b.Admin, b.Peer, fmt.Sprint(b.Pid()), relative(b.LogFile()))
 	}
 	program := a.program()
-	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\nTry, in another terminal:\n\n", style.Bold("A cluster is serving."), t)
+	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\n", style.Bold("A cluster is serving."), t)
+	printConsoleLink(a.env.Stdout, c.ContextFile)
+	fmt.Fprint(a.env.Stdout, "Try, in another terminal:\n\n")
 	try := term.NewTable()
 	for _, row := range [][2]string{
 		{program + " stream create orders --durability Quorum", "create a replicated stream"},

@@ -233,5 +233,6 @@ func (a *app) introduce(b *broker.Broker, cfg broker.Config) {
 		token = oneLine(err)
 	}
 	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\nToken with full access to tenant %s:\n\n%s\n\n", style.Bold("Felix is serving."), t, devTenant, token)
+	printConsoleLink(a.env.Stdout, file)
 	a.suggest(a.env.Stdout, style, file)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 
 	"felix.dev/felix/cmd/felix/internal/settings"
 	"felix.dev/felix/cmd/felix/internal/term"
@@ -28,6 +29,20 @@ func (a *app) suggest(w io.Writer, style term.Style, contextFile string) {
 		t.Row("  "+c[0], term.Painted(style.Dim(c[1])))
 	}
 	fmt.Fprintf(w, "%s\n", t)
+}
+
+// printConsoleLink prints a link that signs in with the token of a development context, unless the admin API is disabled.
+func printConsoleLink(w io.Writer, contextFile string) {
+	file, err := settings.ReadContextFile(contextFile)
+	if err != nil || file.Admin == "" {
+		return
+	}
+	// Use the last broker, because dev-cluster suggests killing the first.
+	base := file.Admin[strings.LastIndex(file.Admin, ",")+1:]
+	if !strings.Contains(base, "://") {
+		base = "http://" + base
+	}
+	fmt.Fprintf(w, "Web console:\n\n%s/ui/#token=%s\n\n", base, file.Token)
 }
 
 // program is the name that this command line was called by.

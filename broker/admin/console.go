@@ -1,0 +1,38 @@
+package admin
+
+import "net/http"
+
+// Records serves a request of the HTTP data API. It must authenticate the request unless operator is true,
+// which means that the caller presented the operator's certificate. It returns an error only before responding.
+type Records func(w http.ResponseWriter, r *http.Request, operator bool) error
+
+// consoleRoutes adds the console and the routes of the HTTP data API that it uses.
+func (s *Server) consoleRoutes(mux router) {
+	if s.cfg.Console != nil {
+		mux.Handle("GET /ui/", s.cfg.Console)
+	}
+	if s.cfg.Records != nil {
+		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/records", http.HandlerFunc(s.records))
+		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/events", http.HandlerFunc(s.records))
+	}
+}
+
+// records rejects the cookies and query tokens that the data API accepts on its own listener.
+func (s *Server) records(w http.ResponseWriter, r *http.Request) {
+	operator := byCertificate(r)
+	if _, ok := bearer(r); !ok && !operator {
+		unauthenticated("a bearer token is required").write(w)
+	} else if err := s.cfg.Records(w, r, operator); err != nil {
+		toError(err).write(w)
+	}
+}
+
+// crossOrigin reports whether a browser sent the request for a page of another origin.
+// Unlike http.CrossOriginProtection it also covers GET, which can open a subscription.
+func crossOrigin(r *http.Request) bool {
+	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
+		return site != "same-origin" && site != "none"
+	}
+	origin := r.Header.Get("Origin")
+	return origin != "" && origin != "https://"+r.Host
+}

@@ -1,0 +1,30 @@
+package broker
+
+import (
+	"net/http"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/httpapi"
+	"felix.dev/felix/broker/server"
+)
+
+// adminRecords serves the HTTP data API on the admin port, for the console.
+func (b *Broker) adminRecords(w http.ResponseWriter, r *http.Request, operator bool) error {
+	clientAuth, err := b.cfg.TLS.clientAuth()
+	switch {
+	case err != nil:
+		return err
+	case operator:
+		p := auth.NewPrincipal(admin.OperatorURI, r.PathValue("tenant"), []string{"stream.publish:*", "stream.subscribe:*"})
+		r = r.WithContext(httpapi.WithPrincipal(r.Context(), p))
+	case clientAuth == server.ClientAuthRequired:
+		// The admin port does not verify the certificates of clients, so a token alone would bypass the requirement.
+		return &admin.Error{
+			Code: admin.CodeForbidden, Retry: admin.RetryFatal,
+			Message: "tls.client_auth is Required, so only the operator's certificate can publish and subscribe on the admin port",
+		}
+	}
+	b.dataAPI().ServeHTTP(w, r)
+	return nil
+}

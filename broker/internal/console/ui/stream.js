@@ -1,0 +1,59 @@
+// The page of one stream.
+
+import { request } from "./api.js";
+import { chart } from "./chart.js";
+import { h, update } from "./dom.js";
+import { encodeName, fullName } from "./format.js";
+import { poll } from "./poll.js";
+import { publishForm } from "./publish.js";
+import { rateHistory, sample } from "./rates.js";
+import { RecordView } from "./records.js";
+import { health, summarize } from "./summary.js";
+import { hint, stats, table } from "./widgets.js";
+
+/** @import { Name, Shard, Stream } from "./types.js" */
+
+/**
+ * @param {AbortSignal} signal
+ * @param {Name} name
+ */
+export function streamPage(signal, name) {
+  const path = `v1/streams/${encodeName(name)}`;
+  const records = new RecordView(path, signal);
+  const tools = h("div", { class: "columns", hidden: "" }, records.element, publishForm(path, signal));
+  const shards = h("section", { class: "stack shards" });
+
+  async function load() {
+    /** @type {Stream} */
+    const stream = await request(path, signal);
+    sample([stream], performance.now());
+    return stream;
+  }
+
+  const summary = poll(signal, load, (stream) => {
+    tools.hidden = false;
+    records.setStream(stream);
+    update(shards, h("h2", {}, "Shards"), shardTable(stream.shards));
+    return [overview(stream)];
+  });
+  return [h("h1", {}, fullName(name)), summary.element, tools, shards];
+}
+
+/** @param {Stream} stream */
+function overview(stream) {
+  const { rate, records, size, subscriptions } = summarize(stream);
+  const figures = { "Records/s": rate, Records: records, Size: size, Subscriptions: subscriptions, Durability: stream.spec.durability };
+  return h("div", { class: "card stack" }, stats(figures), chart(rateHistory(stream)));
+}
+
+/** @param {Shard[]} shards */
+function shardTable(shards) {
+  return table("Shards", shards, [
+    { title: "Shard", cell: (s) => String(s.shard) },
+    { title: "Status", cell: (s) => h("div", {}, health([s]), hint(s.error ?? s.note ?? "")) },
+    { title: "Leader", cell: (s) => s.leader ?? s.owner ?? "–" },
+    { title: "In-sync replicas", cell: (s) => s.in_sync?.join(", ") ?? "–" },
+    { title: "Oldest offset", numeric: true, cell: (s) => String(s.oldest_offset) },
+    { title: "Next offset", numeric: true, cell: (s) => String(s.next_offset) },
+  ]);
+}

@@ -1,0 +1,29 @@
+// Figures for a whole stream.
+
+import { bytes, count } from "./format.js";
+import { rateHistory } from "./rates.js";
+import { badge } from "./widgets.js";
+
+/** @import { Shard, Stream } from "./types.js" */
+
+/** @param {Stream} stream */
+export function summarize(stream) {
+  /** @param {(shard: Shard) => number} value */
+  const sum = (value) => stream.shards.reduce((total, shard) => total + value(shard), 0);
+  const latest = rateHistory(stream).at(-1);
+  return {
+    rate: latest && !stream.shards.some((s) => s.error) ? count(latest.rate) : "–",
+    records: count(sum((s) => Number(s.next_offset - s.oldest_offset - (s.gap_offsets ?? 0n)))),
+    size: bytes(sum((s) => s.log_bytes || s.tail_bytes)),
+    subscriptions: count(sum((s) => s.subscriptions)),
+  };
+}
+
+/** @param {Shard[]} shards */
+export function health(shards) {
+  if (shards.some((s) => s.error)) {
+    return badge("bad", "unavailable");
+  }
+  const degraded = shards.some((s) => (s.in_sync?.length ?? 0) < (s.replicas?.length ?? 0));
+  return degraded ? badge("warn", "under-replicated") : badge("good", "healthy");
+}

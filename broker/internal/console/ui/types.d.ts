@@ -1,0 +1,99 @@
+// The fields of API responses that the console reads. The OpenAPI documents in docs/reference define them.
+
+export interface Name {
+  tenant: string;
+  namespace: string;
+  stream: string;
+}
+
+export interface Stream {
+  spec: Name & { durability: string };
+  incarnation: string;
+  shards: Shard[];
+}
+
+export interface Shard {
+  shard: number;
+  oldest_offset: bigint;
+  next_offset: bigint;
+  gap_offsets?: bigint;
+  log_bytes: number;
+  tail_bytes: number;
+  subscriptions: number;
+  leader?: string;
+  owner?: string;
+  replicas?: string[];
+  in_sync?: string[];
+  error?: string;
+  note?: string;
+}
+
+export interface StreamRecord {
+  shard: number;
+  offset: bigint;
+  time?: string;
+  payload?: string;
+  payload_base64?: string;
+  key?: string;
+  key_base64?: string;
+  headers?: { name: string; value?: string; value_base64?: string }[];
+}
+
+export interface Subscription extends Name {
+  id: number;
+  node?: string;
+  shard: number;
+  remote: string;
+  principal: string;
+  state: string;
+  lag_records: number;
+  delivered: number;
+  dropped: number;
+}
+
+export interface ConsumerGroup extends Name {
+  group: string;
+  lag: number;
+  in_flight: number;
+  dead_letters: number;
+  shards: { shard: number; lag: number }[];
+}
+
+export interface Cluster {
+  problem?: string;
+  brokers: Broker[] | null;
+  groups: RaftGroup[] | null;
+}
+
+export interface Broker {
+  node: string;
+  client?: string;
+  zone?: string;
+  version?: string;
+  up: boolean;
+  in_sync: boolean;
+  draining?: boolean;
+  leads: number;
+  replicas: number;
+  facts?: { clients: number; disk?: { total?: number; free?: number; problem?: string } };
+}
+
+export interface RaftGroup {
+  group: number;
+  leader?: string;
+  term: number;
+  members: { node: string; up: boolean; caught_up: boolean }[] | null;
+}
+
+export interface Check {
+  name: string;
+  ready: boolean;
+  message?: string;
+}
+
+export interface ErrorBody {
+  code: string;
+  message: string;
+  retry?: string;
+  detail?: { reason?: string };
+}
