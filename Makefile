@@ -112,6 +112,11 @@ test-postgres: ## Test PostgreSQL streams against a real server
 	hack/need.sh postgres
 	hack/test.sh -count=1 -timeout 20m ./test/postgres
 
+.PHONY: test-browser
+test-browser: bin/felix ## Test the console, EventSource through nginx and the web example in Chromium (SCREENSHOTS=/some/dir)
+	for need in browser postgres python; do hack/need.sh $$need; done
+	hack/npm.sh test
+
 .PHONY: test-s3
 test-s3: ## Test backups against a real S3 server
 	bin=$$(hack/prebuilt.sh seaweedfs) && PATH=$$PATH:$$bin RACE=0 hack/test.sh -count=1 -run TestS3 ./cmd/felix/internal/backup

@@ -6,6 +6,8 @@
 #   hack/need.sh python    python3 with venv, for the published Python client
 #   hack/need.sh postgres  initdb and postgres, for PostgreSQL streams
 #   hack/need.sh node      the container runtime and network tools of the test cluster (hack/k8s)
+#   hack/need.sh nodejs    Node.js 20 or later and npm, for the JavaScript checks and the browser tests
+#   hack/need.sh browser   Chromium and nginx
 #   hack/need.sh shellcheck
 set -euo pipefail
 
@@ -13,6 +15,8 @@ has() {
 	case $1 in
 	cc) command -v "$(go env CC)" ;;
 	python) command -v python3 && python3 -c 'import ensurepip, venv' ;;
+	nodejs) command -v node && command -v npm ;;
+	browser) command -v chromium && { command -v nginx || command -v /usr/sbin/nginx; } ;;
 	shellcheck) command -v shellcheck ;;
 	postgres) compgen -G '/usr/lib/postgresql/*/bin/initdb' || command -v initdb ;;
 	node)
@@ -24,14 +28,16 @@ has() {
 	esac >/dev/null 2>&1
 }
 
-what=${1:?usage: hack/need.sh cc|python|postgres|node|shellcheck}
+what=${1:?usage: hack/need.sh cc|python|postgres|node|nodejs|browser|shellcheck}
 case $what in
 cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
+nodejs) packages=(nodejs npm) ;;
+browser) packages=(chromium fonts-liberation nginx) ;;
 shellcheck) packages=(shellcheck) ;;
 postgres) packages=(postgresql postgresql-client) ;;
 node) packages=(containerd containernetworking-plugins runc nftables iproute2 util-linux procps openssl) ;;
-*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, node or shellcheck" >&2; exit 2 ;;
+*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, node, nodejs, browser or shellcheck" >&2; exit 2 ;;
 esac
 has "$what" && exit 0
 

@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# Runs a script of test/browser/package.json, after installing the locked packages if they have changed.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+hack/need.sh nodejs
+cd test/browser
+if ! cmp -s package-lock.json node_modules/.installed; then
+	npm ci --engine-strict --ignore-scripts --no-audit --no-fund
+	echo 'module node_modules' >node_modules/go.mod # hides the Go files of npm packages from ./...
+	cp package-lock.json node_modules/.installed
+fi
+exec npm run --silent "$@"

@@ -1,0 +1,168 @@
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { column, launch, open, screenshot, shows, showsColumn } from "./support/browser.js";
+import { felix, startBroker } from "./support/felix.js";
+import { eventually, freePort, Sandbox } from "./support/host.js";
+
+const html = '<img src=x onerror="document.title=1"><script>document.title=1</script>';
+const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i);
+
+describe("console on a standalone broker", () => {
+  const sandbox = new Sandbox();
+  let browser, broker, port;
+
+  before(async () => {
+    port = await freePort();
+    browser = await launch();
+    broker = await startBroker(sandbox, port);
+  });
+  after(() => Promise.all([browser?.close(), sandbox.close()]));
+
+  const mint = (...args) => sandbox.run(felix, ["token", "mint", ...args]);
+  const click = (page, name) => page.getByRole("button", { name, exact: true }).press("Enter");
+  const go = (page, route) => page.goto(`${broker.admin}/ui/#/${route}`);
+
+  async function openStream(t, name, token = broker.token) {
+    const page = await open(t, browser, `${broker.admin}/ui/#token=${token}`);
+    await go(page, `streams/dev/default/${name}`);
+    return page;
+  }
+
+  test("sign-in, empty pages and sign-out", async (t) => {
+    const page = await open(t, browser, `${broker.admin}/ui`);
+    for (const [token, message] of [["“pasted”", /ASCII/], ["wrong", /Authentication failed/]]) {
+      await page.getByLabel("Token").fill(token);
+      await page.keyboard.press("Enter");
+      await shows(page, message);
+    }
+    await screenshot(page, "signin");
+    await page.getByLabel("Token").fill(mint("--subscribe", "nothing"));
+    await page.keyboard.press("Enter");
+    await shows(page, /No streams/);
+    await screenshot(page, "empty");
+    for (const [key, message] of [["2", /No subscribers/], ["4", /not part of a cluster[^]*serving\s+ready/]]) {
+      await page.keyboard.press(key);
+      await shows(page, message);
+    }
+    await go(page, "streams/%/x/y");
+    await shows(page, /Page not found/);
+    await click(page, "Sign out");
+    await page.reload();
+    await shows(page, /Sign in/);
+  });
+
+  test("stream list with rates, keyboard navigation and themes", async (t) => {
+    await broker.create("ticks", { durability: "Memory", shards: 2 });
+    const page = await open(t, browser, broker.link);
+    await showsColumn(page, "Streams", "Stream", ["dev/default/demo", "dev/default/ticks"]);
+    assert.equal(page.url(), `${broker.admin}/ui/#/streams`);
+    await page.keyboard.type("/TICK");
+    await showsColumn(page, "Streams", "Stream", ["dev/default/ticks"]);
+    await page.keyboard.press("Tab");
+    await broker.publishLines("ticks", range(0, 500));
+    await showsColumn(page, "Streams", "Records", ["500"]);
+    await page.getByRole("img", { name: /peak [1-9]/ }).waitFor();
+    await page.keyboard.press("Enter"); // the refresh has kept the focus on the link
+    await shows(page, /Peak [1-9]/);
+    await showsColumn(page, "Shards", "Status", ["healthy", "healthy"]);
+
+    const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+    const light = await background();
+    await page.getByLabel("Theme").selectOption("dark");
+    await page.reload();
+    assert.notEqual(await background(), light);
+  });
+
+  test("published HTML, line breaks and binary data appear as text", async (t) => {
+    await broker.create("markup");
+    const token = mint("--subject", html);
+    const page = await open(t, browser, `${broker.admin}/ui/#token=${token}`);
+    const urls = [];
+    page.on("request", (request) => urls.push(request.url()));
+    await go(page, "streams/dev/default/markup");
+    await shows(page, /No records/);
+    const payload = `${html}\n\ndata: é 🐈`;
+    await page.getByLabel("Key").fill("a&b #1");
+    await page.getByLabel("Payload").fill(payload);
+    await page.keyboard.press("Control+Enter");
+    await shows(page, /Published to shard 0 at offset 0/);
+    await broker.publish("markup", new Uint8Array([0, 255, 10]));
+    await broker.publish("markup", "x".repeat(100_000));
+    await showsColumn(page, "Records", "Payload", [`${"x".repeat(4096)}… (95,904 more characters)`, "00 ff 0a", payload]);
+    assert.equal(await page.locator("main img, main script").count(), 0);
+    await screenshot(page, "stream");
+
+    sandbox.start(felix, ["sub", "markup", "--token", token]);
+    await go(page, "subscribers");
+    await showsColumn(page, "Subscribers", "Principal", [`dev/${html}`]); // the console's own subscription has ended
+    assert.ok(urls.some((url) => url.includes("/events")) && !urls.some((url) => url.includes(token)));
+    await assert.rejects(page.evaluate(() => (document.body.innerHTML = "<b>")), /TrustedHTML/);
+  });
+
+  test("seek, paging, pause and a burst", async (t) => {
+    await broker.create("history");
+    await broker.publishLines("history", range(0, 150));
+    const page = await openStream(t, "history");
+    const showsRecords = (values) => showsColumn(page, "Records", "Payload", values.map(String));
+    await showsRecords(range(130, 150).reverse());
+    await page.getByLabel("Offset").fill("7");
+    await click(page, "Seek");
+    await showsRecords(range(7, 107));
+    await screenshot(page, "seek");
+    await click(page, "Next page");
+    await showsRecords(range(107, 150));
+    await page.getByLabel("Offset").fill("999");
+    await click(page, "Seek");
+    await shows(page, /Error: .*999/);
+    await click(page, "Go live");
+    await showsRecords(range(130, 150).reverse());
+    await click(page, "Pause");
+    await eventually(async () => assert.equal((await broker.request("GET", "subscriptions?stream=dev/default/history")).total, 0));
+    await page.evaluate(() => (performance.now = () => 0)); // any 2,000 records now count as a burst
+    await click(page, "Go live");
+    await eventually(async () => {
+      await broker.publishLines("history", range(0, 1000));
+      assert.match(await page.innerText("main"), /too quickly/);
+    });
+    assert.equal((await column(page, "Records", "Offset")).length, 100);
+  });
+
+  test("consumer groups, highest lag first", async (t) => {
+    const page = await open(t, browser, broker.link);
+    await page.keyboard.press("3");
+    await shows(page, /No consumer groups/);
+    for (const [stream, group, records] of [["invoices", "billing", 3], ["parcels", "shipping", 40]]) {
+      await broker.create(stream);
+      await broker.publishLines(stream, range(0, records));
+      sandbox.run(felix, ["group", "create", stream, group]);
+    }
+    await showsColumn(page, "Consumer groups", "Group", ["shipping", "billing"]);
+    await showsColumn(page, "Consumer groups", "Lag", ["40", "3"]);
+    await screenshot(page, "groups");
+  });
+
+  test("errors and the token's permissions", async (t) => {
+    const page = await openStream(t, "demo", mint("--manage", "demo", "--manage", "missing"));
+    await shows(page, /failed[^]*\(forbidden\)/);
+    await page.getByLabel("Payload").fill("denied");
+    await click(page, "Publish");
+    await shows(page, /Publish\s+Error: .*\(forbidden\)/);
+    assert.equal(await page.getByLabel("Payload").inputValue(), "denied");
+    await screenshot(page, "error");
+    await go(page, "streams/dev/default/missing");
+    await shows(page, /\(not_found\)/);
+  });
+
+  test("disconnection and recovery", async (t) => {
+    await broker.publish("demo", "before");
+    const page = await openStream(t, "demo");
+    await showsColumn(page, "Records", "Payload", ["before"]);
+    assert.equal(await broker.child.stop("SIGTERM"), 0, broker.child.output);
+    await shows(page, /Disconnected from the broker[^]*reconnecting[^]*before/);
+    await screenshot(page, "disconnected");
+    broker = await startBroker(sandbox, port);
+    await broker.publish("demo", "after");
+    await showsColumn(page, "Records", "Payload", ["after", "before"]);
+    await page.getByRole("alert").waitFor({ state: "detached" });
+  });
+});
