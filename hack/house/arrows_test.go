@@ -46,7 +46,7 @@ func TestBrokenArrows(t *testing.T) {
 		},
 		{
 			name: "client into the broker", from: "client", imports: []string{module + "/broker/vfs"},
-			want: []string{"client imports broker/vfs: client may import only the Felix packages [broker/wire broker/wire/frameio broker/udp internal/freeport internal/transport]"},
+			want: []string{"client imports broker/vfs: client may import only the Felix packages [" + strings.Join(only["client"], " ") + "]"},
 		},
 		{
 			name: "wire with a module", from: "broker/wire", imports: []string{"golang.org/x/sys/unix"},
