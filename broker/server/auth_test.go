@@ -29,7 +29,7 @@ func TestAuthAnswers(t *testing.T) {
 		{
 			"recent client",
 			wire.Auth{TenantID: testTenant, Token: "good", ClientFlags: new(allFlags), ClientFeatures: allFeatures, ClientFeaturesHi: 1},
-			&wire.AuthOK{ServerFlags: 0x7F7F, ServerFeatures: 0x402E_FA23 | handlers.features}, false,
+			&wire.AuthOK{ServerFlags: 0x7F7F, ServerFeatures: 0x7FFF_FFFF}, false,
 		},
 		{"client without an offer", wire.Auth{TenantID: testTenant, Token: "good"}, &wire.OK{}, false},
 		{

@@ -196,3 +196,57 @@ func TestFullRequestBudgetRejectsWithoutServing(t *testing.T) {
 	k.send(&wire.StateGet{StreamRef: callStream, Key: "k"})
 	k.want(&wire.StateValue{Value: []byte("k")})
 }
+
+func TestLongPollsEndWithTheirCallerOrADrain(t *testing.T) {
+	started, ended := make(chan struct{}, 1), make(chan error, 1)
+	replaceHandler(t, func(ctx context.Context, _ *call, _ *wire.GroupPoll) (wire.Message, error) {
+		started <- struct{}{}
+		<-ctx.Done()
+		ended <- ctx.Err()
+		return &wire.CacheOK{}, nil
+	})
+	tokens := newFakeAuth()
+	tokens.tokens["good"] = auth.NewPrincipal("alice", testTenant, []string{"stream.publish:*"})
+	h := start(t, func(cfg *Config) { cfg.Auth = tokens })
+	h.memory("s", 1, nil)
+	poll := &wire.GroupPoll{GroupRef: wire.GroupRef{StreamRef: callStream, Group: "g"}, WaitMS: 30_000}
+	c := h.goClient(goclient.TransportTCP)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var caller sync.WaitGroup
+	defer caller.Wait()
+	stopped, drained := h.dial().authed(), h.dial().authed()
+	for i, tt := range []struct{ begin, end func() }{
+		{func() { caller.Go(func() { _, _ = c.Request(ctx, poll, nil) }) }, cancel},
+		{func() { stopped.send(poll) }, func() { stopped.s.CancelRead(0) }},
+		{func() { drained.send(poll) }, func() { testkit.Must(t, h.server.Drain(t.Context())) }},
+	} {
+		tt.begin()
+		<-started
+		tt.end()
+		if err := <-ended; !errors.Is(err, context.Canceled) {
+			t.Errorf("poll %d ended with %v", i, err)
+		}
+	}
+}
+
+func TestExpiredTokenEndsAMultiplexedStreamBeforeTheNextWrite(t *testing.T) {
+	var writes, now atomic.Int64
+	replaceHandler(t, func(context.Context, *call, *wire.Commit) (wire.Message, error) {
+		writes.Add(1)
+		return &wire.CommitOK{}, nil
+	})
+	a := newFakeAuth()
+	a.tokens["good"] = a.tokens["good"].WithLifetime(auth.Lifetime{Until: time.Unix(1, 0), Now: func() time.Time { return time.Unix(now.Load(), 0) }})
+	h := start(t, func(cfg *Config) { cfg.Auth = a })
+	h.memory("s", 1, nil)
+	c := h.goClient(goclient.TransportQUIC)
+	_, err := c.Request(t.Context(), &wire.Commit{StreamRef: callStream}, nil)
+	testkit.Must(t, err)
+	now.Store(1)
+	h.server.checkCredentials()
+	_, err = c.Request(t.Context(), &wire.Commit{StreamRef: callStream}, nil)
+	if e, ok := errors.AsType[*goclient.Error](err); !ok || e.Reason != wire.ReasonTokenExpired || writes.Load() != 1 {
+		t.Errorf("%d writes, %v", writes.Load(), err)
+	}
+}

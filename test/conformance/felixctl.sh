@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Verifies that the published felixctl publishes and subscribes on its default settings. Part of `make soak`.
+# Runs every data-plane command of the published felixctl on its default settings. Part of `make soak`.
 #
 # The first run builds felixctl with cargo into the user's cache directory. FELIX_BIN selects the broker (bin/felix).
 # Exit status: 0 passed, 1 failed, 3 felixctl could not be installed.
@@ -74,3 +74,73 @@ done
 counts=$(cli sub growing --from earliest --to-end --quiet | sort | uniq -c | xargs)
 [ "$counts" = "3000 a 3000 b 3000 c 3000 d" ] || fail "stored $counts, want 3000 of each"
 echo "felixctl $version: stored every record once while shards were added"
+
+# expect PATTERN ARGS... runs felixctl and matches its output, joined into one line.
+used=$'pub\nsub\n'
+expect() {
+	local pattern=$1 output
+	shift
+	output=$(felixctl "$@" | tr -s ' \t\n' ' ') || fail "$* failed"
+	[[ ${output% } =~ $pattern ]] || fail "$* printed '$output', want /$pattern/"
+	used+="$*"$'\n'
+}
+
+cli cache create settings --shards 2 >/dev/null
+expect '' cache put settings colour blue --ttl-ms 3600000
+expect '^blue$' cache get settings colour
+expect 'colour.*blue' cache watch settings --retained --count 1
+expect '' cache del settings colour
+expect 'blue.*colour' cache watch settings --key colour --from 0 --count 2
+expect '^5$' counter add settings visits 5
+expect '^5$' counter get settings visits
+
+cli stream create jobs >/dev/null
+cli pub jobs a b c --quiet
+expect '' group create jobs workers --from earliest
+expect '0:0:1.*0:1:1.*0:2:1' group poll jobs workers --visibility-ms 600000
+expect '' group ack jobs workers 0:0
+expect 900000 group extend jobs workers 0:1:1 --for-ms 900000
+expect '' group nack jobs workers 0:1:1
+expect '0:1:2' group poll jobs workers
+expect '' group dead-letters add jobs workers 0:1 0:2
+expect '0:1.*0:2' group dead-letters ls jobs workers
+expect '' group dead-letters discard jobs workers 0:2 --yes
+expect '' group dead-letters redrive jobs workers 0:1
+expect '0:1:1' group poll jobs workers
+expect '"dead_letters": ?0' group describe jobs workers --json
+expect '' group seek jobs workers earliest --yes
+expect '0:0:1' group poll jobs workers
+expect true group rm jobs workers --yes --json
+
+expect '"oldest": ?2' stream trim jobs --shard 0 --before 2 --expected-offset 3 --json
+expect '^c$' sub jobs --from earliest --count 1
+expect '"shard": ?6' topology growing --json
+expect '"shard": ?1' topology settings --cache --json
+expect '"serving": ?true' inspect shard jobs --json
+expect '"serving": ?true' inspect shard settings --cache --json
+cli sub orders --from earliest --count 4 --timeout 60s --quiet >"$dir/subscriber" &
+subscriber=$!
+until [ -s "$dir/subscriber" ] || ! kill -0 "$subscriber"; do sleep 0.1; done
+expect 'orders.*developer' inspect subs orders
+expect '' pub orders fourth
+wait "$subscriber"
+
+expect . bench ingest orders --total 2000
+expect . bench latency orders --total 50 --warmup 5
+expect . bench fanout orders --total 50 --warmup 5
+expect . bench cache settings --total 50 --warmup 5
+
+# check_used COMMAND... fails if a data-plane subcommand was not run above.
+check_used() {
+	local verb verbs
+	grep -qE "^$*( |$)" <<<"$used" || [ $# = 0 ] || fail "$* is not tested"
+	verbs=$(felixctl "$@" --help | sed -n '/^Commands:/,/^$/p' | awk '/^  / && !/control plane/ { print $1 }')
+	for verb in $verbs; do
+		case $verb in
+		help | context | completions) ;;
+		*) check_used "$@" "$verb" ;;
+		esac
+	done
+}
+check_used
+echo "felixctl $version: every data-plane command works"

@@ -112,16 +112,16 @@ class Unknown(BrokerCase):
         with self.refused(felix.FelixError):
             self.client().subscribe_sharded(self.tenant, NAMESPACE, UNKNOWN)
 
-    def test_requests_that_are_not_served(self):
-        """They fail with an error that says so, and the client goes on."""
+    def test_shard_requests(self):
+        """They fail with not_found, and the client continues."""
         client, stream = self.client(), self.stream()
         for name, request in {
-            "cache": lambda: client.cache_get(self.tenant, NAMESPACE, "c", "k"),
-            "counter": lambda: client.counter_get(self.tenant, NAMESPACE, "c", "k"),
-            "group": lambda: client.group_poll(self.tenant, NAMESPACE, stream, 0, "g", wait=0),
-            "commit": lambda: client.commit(self.tenant, NAMESPACE, b"e", [felix.CommitOp.publish(stream, b"x")]),
+            "cache": lambda: client.cache_get(self.tenant, NAMESPACE, UNKNOWN, "k"),
+            "counter": lambda: client.counter_get(self.tenant, NAMESPACE, UNKNOWN, "k"),
+            "group": lambda: client.group_poll(self.tenant, NAMESPACE, UNKNOWN, 0, "g", wait=0),
+            "commit": lambda: client.commit(self.tenant, NAMESPACE, b"e", [felix.CommitOp.publish(UNKNOWN, b"x")]),
         }.items():
-            with self.subTest(name), self.assertRaises(felix.FelixError):
+            with self.subTest(name), self.refused(felix.NotFoundError, "not_found"):
                 request()
         self.assertEqual(self.publish(client, stream, b"x"), 0)
 

@@ -4,6 +4,7 @@ from pathlib import Path
 
 from harness import NAMESPACE, BrokerCase, numbered
 from harness.cluster import Cluster
+from harness.operations import use_every_operation
 from harness.ports import free_address
 
 
@@ -28,6 +29,7 @@ class Proxy(BrokerCase):
         super().setUp()
 
     def test_one_address_across_leader_changes(self):
+        use_every_operation(self)
         stream = self.stream()
         entry = self.broker.entry
         client = self.client(addrs=[entry.addr])

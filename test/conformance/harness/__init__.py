@@ -1,7 +1,4 @@
-"""What the conformance cases share: a broker to talk to, and ways to say what is expected.
-
-Nothing here knows what the broker promises; the cases do.
-"""
+"""What the conformance cases share: a broker to talk to, and ways to say what is expected."""
 
 from .broker import Broker, BrokerError
 from .case import BrokerCase, NAMESPACE, UNKNOWN, numbered

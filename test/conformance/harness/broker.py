@@ -56,6 +56,7 @@ class Broker:
     """
 
     binary = os.environ.get("FELIX_BIN", "")
+    durability = "Durable"
     # holes is how many offsets may be skipped where a record is the first after another broker began to lead.
     holes = 0
     # shared is set, before it starts, for one that cases share: none of them ends it.
@@ -109,6 +110,14 @@ class Broker:
         if self.process is not None:
             self.process.kill()
             self._reap()
+
+    def gather_leaders(self) -> None:
+        """Makes one broker lead every shard, as a standalone broker always does."""
+
+    def kill_leaders(self) -> None:
+        """Kills the broker that leads every shard. A standalone broker is then restarted."""
+        self.kill()
+        self.start()
 
     def terminate(self, timeout=20):
         """SIGTERM; returns the exit status."""

@@ -86,7 +86,7 @@ class Cluster(Broker):
             and all(g.get("leader") and sum(bool(m.get("voter") and m.get("caught_up")) for m in g["members"]) == BROKERS for g in groups)
         )
 
-    def _spread(self):
+    def _spread(self, to: str = "") -> None:
         """Every group is led by the broker that should lead it: at first one broker leads all. By themselves they take a while.
 
         They may be at it just now, or elect somebody: then a transfer is refused for the moment.
@@ -95,15 +95,22 @@ class Cluster(Broker):
 
         def spread():
             groups = self._status().get("groups") or []
-            astray = [g for g in groups if g["group"] != 0 and g.get("leader") != g["target"][0]]
+            astray = [g for g in groups if g["group"] != 0 and g.get("leader") != (to or g["target"][0])]
             for group in astray:
                 try:
-                    self.admin("POST", f"/v1/cluster/groups/{group['group']}/transfer", {"to": group["target"][0]})
+                    self.admin("POST", f"/v1/cluster/groups/{group['group']}/transfer", {"to": to or group["target"][0]})
                 except (OSError, BrokerError) as e:
                     refusals.append(e)
             return groups and not astray
 
         wait_until(spread, lambda: f"every group is led by the broker that should: {refusals[-1:]} {self._status()}", timeout=60, every=0.1)
+
+    def gather_leaders(self) -> None:
+        self._spread(self.members[-1].name)
+
+    def kill_leaders(self) -> None:
+        self.gather_leaders()
+        self.members[-1].kill()
 
     def kill(self):
         for member in self.members:
