@@ -19,7 +19,7 @@ type Group struct {
 // Group returns a handle to a consumer group. It sends no request.
 func (c *Client) Group(s Stream, name string) *Group { return &Group{c, s, name} }
 
-// Delivery is a record that a consumer has claimed. It stays valid indefinitely.
+// Delivery is a record that a consumer has claimed. It stays valid, but its payload keeps the whole response in memory.
 type Delivery struct {
 	Shard   uint32
 	Offset  uint64
@@ -35,7 +35,7 @@ type Delivery struct {
 
 // PollOptions configures Group.Poll.
 type PollOptions struct {
-	// MaxRecords defaults to 1. A poll returns at most 1,000 records and about 4 MiB.
+	// MaxRecords defaults to 1. A poll returns at most 3,000 records and about 4 MiB.
 	MaxRecords int
 	// Wait is how long to wait for the first record, up to 30s.
 	Wait time.Duration
@@ -80,7 +80,7 @@ func ceilMillis(d time.Duration) uint64 {
 func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delivery, error) {
 	request := &wire.GroupPoll{
 		GroupRef: g.ref(shard), MaxRecords: uint32(min(max(o.MaxRecords, 1), math.MaxInt32)), WaitMS: ceilMillis(o.Wait),
-		VisibilityMS: ceilMillis(o.Visibility), MaxAttempts: o.MaxAttempts, Reclaim: o.Reclaim, Metadata: o.Metadata,
+		VisibilityMS: ceilMillis(o.Visibility), MaxAttempts: o.MaxAttempts, Reclaim: o.Reclaim, Metadata: o.Metadata, Packed: true,
 	}
 	if o.Consumer != "" {
 		request.Consumer = &o.Consumer
@@ -89,15 +89,21 @@ func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delive
 	if err != nil {
 		return nil, err
 	}
-	deliveries := make([]Delivery, len(response.Records))
-	for i := range deliveries {
-		r := &response.Records[i]
-		deliveries[i] = Delivery{Shard: shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore}
+	deliveries := make([]Delivery, 0, min(int(request.MaxRecords), wire.MaxGroupBatch, len(response.Packed)/64))
+	add := func(r wire.GroupRecord) {
+		d := Delivery{Shard: shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore}
 		if o.Metadata {
-			deliveries[i].Metadata = NewMetadata(wire.Attributes{
+			d.Metadata = NewMetadata(wire.Attributes{
 				TimeMicros: r.TimestampMicros, Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers,
 			})
 		}
+		deliveries = append(deliveries, d)
+	}
+	for _, r := range response.Records {
+		add(r)
+	}
+	if err := wire.UnpackGroupRecords(response.Packed, add); err != nil {
+		return nil, &ProtocolError{Where: whereControl, Err: err}
 	}
 	return deliveries, nil
 }

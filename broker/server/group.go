@@ -39,6 +39,9 @@ func groupPoll(ctx context.Context, c *call, m *wire.GroupPoll) (wire.Message, e
 	records, err := c.srv.groups.Poll(ctx, c.shard, m, &groups.Client{
 		Subject: c.subject, Connection: c.connection, Offer: c.offer, Reserve: c.reserve,
 	})
+	if m.Packed && !m.Metadata {
+		return &wire.GroupRecords{RequestID: m.RequestID, Packed: wire.PackGroupRecords(records)}, err
+	}
 	return &wire.GroupRecords{RequestID: m.RequestID, Records: records}, err
 }
 

@@ -86,9 +86,10 @@ type GroupPoll struct {
 	Consumer     *string `json:"consumer,omitempty"`
 	Reclaim      bool    `json:"reclaim,omitempty"`
 	VisibilityMS uint64  `json:"visibility_ms,omitempty"`
-	// MaxAttempts and Metadata require FeatureHiGroupBatch.
+	// MaxAttempts, Metadata and Packed require FeatureHiGroupBatch.
 	MaxAttempts uint32 `json:"max_attempts,omitempty"`
 	Metadata    bool   `json:"metadata,omitempty"`
+	Packed      bool   `json:"packed,omitempty"`
 	RequestID   uint64 `json:"request_id"`
 }
 
@@ -250,6 +251,7 @@ func (m *GroupDelete) Target() Target { return m.groupTarget(false) }
 // GroupRecords has the claimed records in offset order.
 type GroupRecords struct {
 	Records   []GroupRecord `json:"records"`
+	Packed    []byte        `json:"packed,omitempty"` // replaces Records if the poll asked for it
 	RequestID uint64        `json:"request_id"`
 }
 
@@ -258,7 +260,7 @@ func (*GroupRecords) MessageType() string { return "group_records" }
 
 func (m *GroupRecords) withDefaults() Message {
 	if m.Records == nil {
-		return &GroupRecords{RequestID: m.RequestID, Records: []GroupRecord{}}
+		return &GroupRecords{RequestID: m.RequestID, Records: []GroupRecord{}, Packed: m.Packed}
 	}
 	return m
 }

@@ -23,8 +23,9 @@ const (
 	defaultVisibility = 30 * time.Second
 	maxVisibility     = 12 * time.Hour
 
-	maxPollRecords = 1000
-	maxPollBytes   = 4 << 20
+	maxPollRecords   = 1000
+	maxPackedRecords = 3000
+	maxPollBytes     = 4 << 20
 )
 
 func exceeded(reason, format string, args ...any) *stream.Error {

@@ -109,6 +109,9 @@ func (r pollRequest) newPoll(ctx context.Context) *poll {
 	if r.Offer.FeaturesHi.Has(wire.FeatureHiMultiplex) {
 		p.size = binarySize
 	}
+	if r.Packed {
+		p.maxRecords = int(min(r.MaxRecords, maxPackedRecords))
+	}
 	if r.Consumer != nil {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(r.Subject), r.Subject, *r.Consumer))
 		p.owner, p.reclaim = owner{binary.BigEndian.Uint64(sum[:]) | 1, r.Connection}, r.Reclaim

@@ -104,7 +104,9 @@ func (g *group) deliverNew(at moment, p *poll) error {
 		if err != nil || next <= g.next {
 			return err
 		}
-		g.open, p.records = slices.Grow(g.open, len(records)), slices.Grow(p.records, len(records))
+		if p.records == nil {
+			p.records = records[:0] // filtered in place
+		}
 		for i := range records {
 			g.skipTo(records[i].Offset)
 			e := entry{g.next, delivery{skipped: g.skipped}}
