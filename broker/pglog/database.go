@@ -44,6 +44,7 @@ func newDatabase(cfg Config, file string) *database {
 	}
 	d.lastError.Store(&lastError{errNotYet})
 	d.tasks.Go(func() { d.run(ctx) })
+	d.tasks.Go(func() { d.refreshStates(ctx) })
 	if !cfg.NoListen {
 		d.tasks.Go(func() { d.listen(ctx) })
 	}

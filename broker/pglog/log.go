@@ -66,7 +66,6 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 		l.run(ctx)
 	}()
 	l.tasks.Go(func() { l.retain(ctx) })
-	l.tasks.Go(func() { l.state.refresh(ctx) })
 	return l
 }
 

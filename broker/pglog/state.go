@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,6 +96,8 @@ func (s *stateStore) clientError(err error) error {
 		return err
 	case stateOf(err) == stateForbidden:
 		return stateDisabled("consumer groups and commits require the database role felix_owner", err)
+	case errors.Is(err, context.Canceled):
+		return err
 	case !ours(err):
 		s.l.db.suspect()
 	}
@@ -148,15 +152,21 @@ func (s *stateStore) derive(base *shardstate.State, change func(*shardstate.Batc
 	return b.Finish()
 }
 
-// refresh keeps RecentState current until ctx ends. The tailer reports database errors.
-func (s *stateStore) refresh(ctx context.Context) {
-	cfg := &s.l.db.cfg
-	for wait := cfg.PollInterval; !sleep(ctx, jittered(wait, cfg.Jitter), nil); {
-		if wait = cfg.PollInterval; s.l.Shard() == nil {
-			continue
-		}
-		if _, err := s.ReadState(ctx); mayNot(err) {
-			wait = retainSeldom * retainEvery
+// refreshStates keeps the RecentState of all streams current until ctx ends. The tailers report database errors.
+func (d *database) refreshStates(ctx context.Context) {
+	for wait := d.cfg.PollInterval; !sleep(ctx, jittered(wait, d.cfg.Jitter), nil); {
+		wait = d.cfg.PollInterval
+		d.mu.Lock()
+		logs := slices.Collect(maps.Keys(d.logs))
+		d.mu.Unlock()
+		for _, l := range logs {
+			if l.Shard() == nil {
+				continue
+			}
+			if _, err := l.state.ReadState(ctx); mayNot(err) {
+				wait = retainSeldom * retainEvery
+				break
+			}
 		}
 	}
 }

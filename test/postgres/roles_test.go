@@ -97,7 +97,7 @@ func TestNothingIsPublic(t *testing.T) {
 		"a schema for everybody":  "SELECT count(*) FROM pg_namespace p, aclexplode(p.nspacl) a WHERE p.nspname = 'felix' AND a.grantee = 0",
 		"functions with their owner's rights and no search_path": "SELECT count(*) FROM pg_proc p WHERE p.pronamespace = 'felix'::regnamespace " +
 			"AND p.prosecdef AND NOT 'search_path=pg_catalog, pg_temp' = ANY (coalesce(p.proconfig, '{}'))",
-		"functions that are missing": "SELECT 22 - count(*) FROM pg_proc p WHERE p.pronamespace = 'felix'::regnamespace",
+		"functions that are missing": "SELECT 26 - count(*) FROM pg_proc p WHERE p.pronamespace = 'felix'::regnamespace",
 	} {
 		var n int
 		if err := c.QueryRow(bounded(t), sql).Scan(&n); err != nil || n != 0 {
