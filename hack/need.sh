@@ -8,6 +8,7 @@
 #   hack/need.sh node      the container runtime and network tools of the test cluster (hack/k8s)
 #   hack/need.sh nodejs    Node.js 20 or later and npm, for the JavaScript checks and the browser tests
 #   hack/need.sh browser   Chromium and nginx
+#   hack/need.sh curl
 #   hack/need.sh shellcheck
 set -euo pipefail
 
@@ -17,7 +18,7 @@ has() {
 	python) command -v python3 && python3 -c 'import ensurepip, venv' ;;
 	nodejs) command -v node && command -v npm ;;
 	browser) command -v chromium && { command -v nginx || command -v /usr/sbin/nginx; } ;;
-	shellcheck) command -v shellcheck ;;
+	shellcheck | curl) command -v "$1" ;;
 	postgres) compgen -G '/usr/lib/postgresql/*/bin/initdb' || command -v initdb ;;
 	node)
 		local program
@@ -28,16 +29,16 @@ has() {
 	esac >/dev/null 2>&1
 }
 
-what=${1:?usage: hack/need.sh cc|python|postgres|node|nodejs|browser|shellcheck}
+what=${1:?usage: hack/need.sh cc|python|postgres|node|nodejs|browser|curl|shellcheck}
 case $what in
 cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
 nodejs) packages=(nodejs npm) ;;
 browser) packages=(chromium fonts-liberation nginx) ;;
-shellcheck) packages=(shellcheck) ;;
+shellcheck | curl) packages=("$what") ;;
 postgres) packages=(postgresql postgresql-client) ;;
 node) packages=(containerd containernetworking-plugins runc nftables iproute2 util-linux procps openssl) ;;
-*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, node, nodejs, browser or shellcheck" >&2; exit 2 ;;
+*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, node, nodejs, browser, curl or shellcheck" >&2; exit 2 ;;
 esac
 has "$what" && exit 0
 
