@@ -149,3 +149,17 @@ func TestHTTPReplaysALargeBatchFromTheLog(t *testing.T) {
 	(&eventSource{at: core}).expect(0, count)
 	(&eventSource{at: core, id: "12345"}).expect(12345, count)
 }
+
+func TestHTTPAfterARestartWhileAnotherBrokerIsDown(t *testing.T) {
+	t.Parallel()
+	c := newHiddenCluster(t, withHTTP)
+	c.create("s", "Quorum", 1)
+	c.lead(c.a)
+	published := 0
+	keyedPublisher(t.Context(), t, c.client(), "s", &published)(3)
+	c.z.stop()
+	c.b.stop()
+	c.b.start()
+	c.lead(c.a)
+	(&eventSource{at: c.b}).expect(0, published)
+}
