@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -358,4 +359,49 @@ func TestHTTPEncodesAnExpandingBatchInParts(t *testing.T) {
 	if s := f.engine.Stats(); s.Records != 2*(count+2) || s.Bytes/s.Writes > 256<<10 {
 		t.Errorf("egress: %+v", s)
 	}
+}
+
+func TestHTTPEvictsUnauthenticatedConnectionsWhenCrowded(t *testing.T) {
+	t.Parallel()
+	f := startHTTPFixture(t, "plain", egress.Config{}, func(c *Config) {
+		c.MaxConnections, c.MaxConnectionsPerAddress, c.AuthTimeout, c.IdleTimeout = 2, 2, 2*time.Second, 10*time.Minute
+	})
+	place := f.memory("s", 1, nil).Places()[0]
+	subscriber := f.events("", "0")
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", f.server.HTTPAddr().String())
+	testkit.Must(t, err)
+	defer conn.Close()
+	testkit.Must(t, conn.SetDeadline(time.Now().Add(testWait)))
+	_, err = io.WriteString(conn, "OPTIONS / HTTP/1.1\r\nHost: felix\r\n\r\n")
+	testkit.Must(t, err)
+	if response, err := io.ReadAll(conn); err != nil || !strings.Contains(string(response), "204") {
+		t.Fatalf("got %q, %v; want a response and a closed connection", response, err)
+	}
+	place.Publish(&stream.Publish{Records: wire.RecordsOf([]byte("open")), Done: func(stream.Result) {}})
+	subscriber.want("", "open", "1")
+}
+
+func TestHTTPResumesFromAnIDWithUnknownShards(t *testing.T) {
+	t.Parallel()
+	var refreshes atomic.Int32
+	watches := make(chan func(*stream.Stream), 1)
+	f := startHTTPFixture(t, "plain", egress.Config{}, func(c *Config) {
+		c.Refresh = func(stream.Name) { refreshes.Add(1) }
+		c.Watch = func(_ stream.Name, changed func(*stream.Stream)) func() {
+			watches <- changed
+			return func() {}
+		}
+	})
+	f.memory("s", 1, nil)
+	c := f.events("", "0,1,7", "Last-Event-ID:0,1,7")
+	f.post("known")
+	c.want("", "known", "1,1,7")
+	if n := refreshes.Load(); n != 1 {
+		t.Errorf("looked for the unknown shards %d times, want once", n)
+	}
+	grown := f.memory("s", 2, nil)
+	grown.Places()[1].Publish(&stream.Publish{Records: wire.RecordsOf([]byte("seen"), []byte("added")), Done: func(stream.Result) {}})
+	(<-watches)(grown)
+	c.want("", "added", "1,2,7")
+	testkit.Must(t, c.Close())
 }

@@ -18,6 +18,12 @@ func (h *httpSession) Shards() (int, error) {
 	return len(st.Places()), nil
 }
 
+func (h *httpSession) RefreshShards() {
+	if refresh := h.conn.srv.cfg.Refresh; refresh != nil {
+		refresh(h.name)
+	}
+}
+
 func (h *httpSession) WatchShards(changed func(int)) (stop func()) {
 	watch := h.conn.srv.cfg.Watch
 	if watch == nil {
@@ -38,9 +44,7 @@ func (h *httpSession) locate(index uint32) (stream.Place, *stream.Shard, error) 
 	}
 	place, ok := st.Place(index)
 	if !ok { // another broker has learned of added shards first
-		if srv.cfg.Refresh != nil {
-			srv.cfg.Refresh(h.name)
-		}
+		h.RefreshShards()
 		return nil, nil, unservedShard(&stream.Elsewhere{Reason: wire.ReasonShardsMismatch})
 	}
 	shard, elsewhere := place.Here()

@@ -39,5 +39,9 @@ func (h *handler) open(ctx context.Context, abort context.CancelFunc, r *http.Re
 	if a.Token == "" && a.Principal == nil {
 		return nil, newError(wire.CodeUnauthenticated, "", "the request has no token; send the header Authorization: Bearer TOKEN")
 	}
-	return h.Open(ctx, a)
+	session, err := h.Open(ctx, a)
+	if conn, ok := r.Context().Value(connKey{}).(*admittedConn); ok && err == nil {
+		conn.authenticated.Store(true)
+	}
+	return session, err
 }

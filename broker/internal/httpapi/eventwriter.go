@@ -17,6 +17,7 @@ type eventWriter struct {
 
 	turn      chan struct{} // capacity 1; held while an event is incomplete, and guards the fields below
 	cursor    cursor
+	shards    int  // in the response; the cursor of a resumed one can list more
 	wrote     bool // since the last keep-alive check
 	keepAlive *time.Timer
 }
@@ -77,7 +78,7 @@ func (w *eventWriter) open(to sink, head []byte, at cursor, keepAlive time.Durat
 	defer w.release()
 	w.sink, w.cursor = to, at
 	w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
-	_ = w.write(appendNotice(append(head, retryField(0)...), "start", map[string]int{"shards": len(at)}, at))
+	_ = w.write(appendNotice(append(head, retryField(0)...), "start", map[string]int{"shards": w.shards}, at))
 }
 
 func (w *eventWriter) sendKeepAlive(interval time.Duration) {
@@ -91,14 +92,14 @@ func (w *eventWriter) sendKeepAlive(interval time.Duration) {
 	}
 }
 
-// extend makes the cursor cover n shards, and returns the index of the first one that it added.
+// extend makes the response cover n shards, and returns the index of the first one that it added.
 func (w *eventWriter) extend(n int) int {
 	if !w.acquire() {
 		return n
 	}
 	defer w.release()
-	first := len(w.cursor)
-	w.cursor = w.cursor.extend(n, earliest)
+	first := w.shards
+	w.shards, w.cursor = max(first, n), w.cursor.extend(n, earliest)
 	return first
 }
 

@@ -27,6 +27,7 @@ type follower struct {
 
 	session Session
 	out     eventWriter
+	initial int            // shard count when the response began
 	unwatch func()         // nil if one shard was selected
 	left    atomic.Int32   // shards that have not ended with the stream's deletion
 	tasks   sync.WaitGroup // feeders and attempts to subscribe
@@ -49,8 +50,11 @@ func (f *follower) subscribeAll() ([]Subscription, error) {
 		shards = 1
 	}
 	f.from = f.from.extend(shards, f.others)
-	subs, errs := make([]Subscription, len(f.from)), make([]error, len(f.from))
-	for i, from := range f.from {
+	if len(f.from) > shards { // addShards resumes the others, unless the stream was recreated without them
+		f.session.RefreshShards()
+	}
+	subs, errs := make([]Subscription, shards), make([]error, shards)
+	for i, from := range f.from[:shards] {
 		f.tasks.Go(func() { subs[i], errs[i] = f.subscribe(i, from, f.resumed, startWait) })
 	}
 	f.tasks.Wait()
@@ -119,6 +123,7 @@ func (f *follower) start(to sink, head []byte, subs []Subscription, keepAlive ti
 		}
 	}
 	f.left.Store(int32(len(subs)))
+	f.initial, f.out.shards = len(subs), len(subs)
 	f.out.open(to, head, at, keepAlive)
 	for i, sub := range subs {
 		if sub == nil {
@@ -149,13 +154,14 @@ func (f *follower) wait() {
 }
 
 func (f *follower) addShards(shards int) {
-	if shards <= len(f.from) {
+	if shards <= f.initial {
 		return
 	}
 	f.tasks.Go(func() {
+		from := slices.Clone(f.from).extend(shards, earliest)
 		for i := f.out.extend(shards); i < shards; i++ {
 			f.left.Add(1)
-			f.resume(i, earliest)
+			f.resume(i, from[i])
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/internal/transport/tcpmux"
@@ -26,7 +27,9 @@ type ListenerConfig struct {
 	TLS            *tls.Config
 	AllowedOrigins []string
 	// Admit applies the connection limits. Its context ends when the connection closes.
-	Admit                      func(context.Context, net.Addr) error
+	Admit func(context.Context, net.Addr) error
+	// Crowded reports whether connection slots are scarce. A connection must then authenticate within HeaderTimeout.
+	Crowded                    func() bool
 	HeaderTimeout, IdleTimeout time.Duration
 	Log                        *slog.Logger
 }
@@ -45,7 +48,7 @@ func Listen(ctx context.Context, cfg *ListenerConfig) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	socket = admittingListener{socket, cfg.Admit}
+	socket = admittingListener{socket, cfg}
 	if cfg.TLS != nil {
 		socket = tls.NewListener(socket, cfg.TLS)
 	}
@@ -91,7 +94,7 @@ func (l *Listener) Close(ctx context.Context) {
 
 type admittingListener struct {
 	net.Listener
-	admit func(context.Context, net.Addr) error
+	cfg *ListenerConfig
 }
 
 func (l admittingListener) Accept() (net.Conn, error) {
@@ -101,17 +104,33 @@ func (l admittingListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		ctx, release := context.WithCancel(context.Background())
-		conn := &admittedConn{tcpmux.PushConn{Conn: raw}, release}
-		if l.admit(ctx, raw.RemoteAddr()) == nil {
+		conn := &admittedConn{PushConn: tcpmux.PushConn{Conn: raw}, release: release}
+		if l.cfg.Admit(ctx, raw.RemoteAddr()) == nil {
+			l.evictUnauthenticated(ctx, conn)
 			return conn, nil
 		}
 		_ = conn.Close() // nothing was written
 	}
 }
 
+// evictUnauthenticated keeps a client without a token from holding a scarce slot by repeating requests. It leaves the
+// connection open while there are free slots, because a proxy may be about to reuse it.
+func (l admittingListener) evictUnauthenticated(ctx context.Context, c *admittedConn) {
+	time.AfterFunc(l.cfg.HeaderTimeout, func() {
+		switch {
+		case ctx.Err() != nil || c.authenticated.Load():
+		case l.cfg.Crowded():
+			_ = c.Close() // fails only if it is already closed
+		default:
+			l.evictUnauthenticated(ctx, c)
+		}
+	})
+}
+
 type admittedConn struct {
 	tcpmux.PushConn
-	release context.CancelFunc
+	release       context.CancelFunc
+	authenticated atomic.Bool // a request has opened a session
 }
 
 func (c *admittedConn) Close() error {

@@ -32,6 +32,8 @@ type Session interface {
 	Read(shard uint32, from wire.Start, limit int, respond func(*Page)) error
 	// Shards returns the shard count.
 	Shards() (int, error)
+	// RefreshShards makes a relay check for added shards. It does not block.
+	RefreshShards()
 	// WatchShards calls changed, which must not block, with each new shard count until stop returns.
 	WatchShards(changed func(int)) (stop func())
 	Subscribe(shard uint32, from wire.Start, shape stream.Shape) (Subscription, error)
