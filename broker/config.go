@@ -185,16 +185,21 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
-	// FlushDelay defaults to 200 µs. Zero disables the delay.
-	FlushDelay *Duration `json:"flush_delay,omitempty"`
+	// MaxFlushDelay defaults to 200 µs. Zero disables the delay.
+	MaxFlushDelay *Duration `json:"flush_delay,omitempty"`
+	// FlushDelay overrides MaxFlushDelay unless it is zero.
+	FlushDelay Duration `json:"-"`
 }
 
 // flushDelay applies the default. The operator relies on it being the same as FelixBroker's.
 func (e *Egress) flushDelay() time.Duration {
-	if e.FlushDelay == nil {
+	if e.FlushDelay != 0 {
+		return time.Duration(e.FlushDelay)
+	}
+	if e.MaxFlushDelay == nil {
 		return 200 * time.Microsecond
 	}
-	return time.Duration(*e.FlushDelay)
+	return time.Duration(*e.MaxFlushDelay)
 }
 
 func (c *Config) setDefaults() {

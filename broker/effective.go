@@ -40,7 +40,7 @@ func (c Config) Effective() Config {
 	*e = Egress{
 		Lanes: out.Lanes, LanePolicy: cmp.Or(e.LanePolicy, "SubscriberIDHash"), SpreadConnections: out.SpreadConnections,
 		SlowConsumerTimeout: Duration(out.SlowConsumerTimeout), MaxBytesPerConnection: out.MaxBytesPerConnection, PieceBytes: out.PieceBytes,
-		FlushDelay: new(Duration(e.flushDelay())),
+		FlushDelay: e.FlushDelay, MaxFlushDelay: new(Duration(e.flushDelay())),
 	}
 	db := pglog.Config{MaxConns: c.Postgres.Connections, StatementTimeout: time.Duration(c.Postgres.StatementTimeout)}.WithDefaults()
 	c.Postgres.Connections, c.Postgres.StatementTimeout = db.MaxConns, Duration(db.StatementTimeout)

@@ -13,9 +13,12 @@ func TestFlushDelayReachesBrokers(t *testing.T) {
 	for delay, want := range map[time.Duration]string{0: "0s", time.Millisecond / 2: "500µs", defaultFlushDelay: "", time.Millisecond: "1ms", time.Second: "1s"} {
 		b := &v1alpha1.FelixBroker{}
 		b.Spec.Delivery.FanoutBatch.FlushDelay = &metav1.Duration{Duration: delay}
-		got := ""
+		got, name := "", "FELIX_FLUSH_DELAY"
+		if delay == time.Millisecond/2 {
+			name = "FELIX_SHORT_FLUSH_DELAY"
+		}
 		for _, v := range environment(b) {
-			if v.Name == "FELIX_FLUSH_DELAY" {
+			if v.Name == name {
 				got = v.Value
 			}
 		}

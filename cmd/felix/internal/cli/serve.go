@@ -124,12 +124,16 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 			cfg.DataDir = o.data
 		}
 	}
-	if value := strings.TrimSpace(a.env.Sources.Getenv("FELIX_FLUSH_DELAY")); value != "" {
+	for _, name := range []string{"FELIX_SHORT_FLUSH_DELAY", "FELIX_FLUSH_DELAY"} {
+		value := strings.TrimSpace(a.env.Sources.Getenv(name))
+		if value == "" {
+			continue
+		}
 		delay, err := parse.Duration(value)
 		if err != nil {
-			return cfg, usagef("FELIX_FLUSH_DELAY: %q is not a duration such as 5ms", value)
+			return cfg, usagef("%s: %q is not a duration such as 5ms", name, value)
 		}
-		cfg.Egress.FlushDelay = new(broker.Duration(delay))
+		cfg.Egress.MaxFlushDelay = new(broker.Duration(delay))
 	}
 	cfg.Dev = cfg.Dev || o.dev
 	cfg.Listen = cmp.Or(o.listen, cfg.Listen)
