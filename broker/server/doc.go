@@ -25,6 +25,8 @@
 //   - An external authorizer is called on subscribe, on a session's first publish to a
 //     stream, and in the background when a cached grant expires. Later publishes never call
 //     it. Active clients continue while the authorizer is unavailable.
+//   - A shard request receives exactly one response. It is routed again only if it had no
+//     effect or is safe to repeat.
 //   - Locks are leaves, except as listed in docs/internals/locks.md: for example, budget.mu
 //     is acquired under connection.mu.
 //
@@ -33,5 +35,6 @@
 // A connection has two accept loops over QUIC or one read loop over TCP, and one
 // goroutine per open stream. The committing goroutine only queues acknowledgements. A
 // separate goroutine writes them and exits when the queue is empty, so a client cannot
-// block a commit. Package egress owns the subscription feeders.
+// block a commit. A multiplexed stream runs each request that may block on a worker
+// goroutine, and waits for its workers. Package egress owns the subscription feeders.
 package server
