@@ -188,6 +188,8 @@ func (b *Brokers) serve(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/v1/cluster":
 		answer(w, http.StatusOK, b.cluster)
+	case "/v1/caches":
+		answer(w, http.StatusOK, admin.CacheList{})
 	case "/v1/streams":
 		answer(w, http.StatusOK, admin.StreamList{Streams: b.streams})
 	case "/v1/subscriptions":
