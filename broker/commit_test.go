@@ -18,6 +18,7 @@ func TestShardRequestsThroughOneAddressAndARelay(t *testing.T) {
 		testkit.Eventually(t, "shard state is enabled", func() bool { return b.broker.member.cluster.AllSupport(catalog.VersionShardState) })
 	}
 	c.create("ledger", "Quorum", 3)
+	c.create("trimmed", "Quorum", 1)
 	c.lead(c.z)
 	clients := []*client.Client{c.client(), c.relay("relay", []*memberBroker{c.a}).start().client()}
 	ctx, ledger := c.ctx(), streamOf("ledger")
@@ -35,7 +36,22 @@ func TestShardRequestsThroughOneAddressAndARelay(t *testing.T) {
 			})
 		}
 	}
+	var last uint64
+	for range 3 {
+		testkit.Eventually(t, "the publish is acknowledged", func() bool {
+			receipt, err := clients[0].Publish(ctx, streamOf("trimmed"), client.Message{})
+			last = receipt.Offset
+			return err == nil
+		})
+	}
 	c.z.stop()
+	for _, before := range []uint64{last - 1, last} { // the first also writes a generation-start record
+		testkit.Eventually(t, "the trim is acknowledged", func() bool {
+			_, err := clients[0].Trim(ctx, streamOf("trimmed"), client.Trim{Before: before})
+			return err == nil
+		})
+	}
+	wantEnd(t, clients[0], streamOf("trimmed"), 0, last+1)
 	for _, through := range clients {
 		for key, version := range versions {
 			if v, err := through.State(ctx, ledger, []byte(key), key); err != nil || !v.Found || v.Version != version {
@@ -67,6 +83,7 @@ func checkConditionalWrites(t *testing.T, c *client.Client, s client.Stream) {
 		if oldest, err := c.Trim(ctx, s, client.Trim{Shard: shard, Before: 2, Headers: []byte("snapshot")}); err != nil || oldest != 2 {
 			t.Fatalf("trim: %d, %v", oldest, err)
 		}
+		wantEnd(t, c, s, shard, 3)
 		_, err = c.Subscribe(ctx, s, client.SubscribeConfig{Shard: shard, Start: client.At(1)})
 		if e, ok := errors.AsType[*client.CursorError](err); !ok || e.Available != 2 || e.TrimHeaders != "snapshot" {
 			t.Fatalf("subscribe below the trim: %#v", err)
@@ -81,6 +98,21 @@ func checkConditionalWrites(t *testing.T, c *client.Client, s client.Stream) {
 			t.Errorf("malformed %s: %v", m.MessageType(), err)
 		}
 	}
+}
+
+// wantEnd checks the offset at which a subscriber that reads to the end would stop.
+func wantEnd(t *testing.T, c *client.Client, s client.Stream, shard uint32, want uint64) {
+	t.Helper()
+	testkit.Eventually(t, "the subscription starts", func() bool {
+		sub, err := c.Subscribe(t.Context(), s, client.SubscribeConfig{Shard: shard, Start: client.Earliest()})
+		if err != nil {
+			return false
+		}
+		if got := sub.LiveOffset(); got != want {
+			t.Errorf("%s ends at %d, want %d", s, got, want)
+		}
+		return sub.Close() == nil
+	})
 }
 
 func refOf(s client.Stream) wire.StreamRef {

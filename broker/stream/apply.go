@@ -85,7 +85,8 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Bat
 			if c.batch == nil {
 				c.batch = s.Tables().Begin()
 			}
-			results[i] = runCommand(c.batch, b.Command, shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom}, p)
+			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: hidden > 0 && len(c.publishes) == hidden}
+			results[i] = runCommand(c.batch, b.Command, in, p)
 			if p.Records.Count > 0 {
 				next += uint64(p.Records.Count)
 				c.publishes = append(c.publishes, p)

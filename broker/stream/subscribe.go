@@ -52,9 +52,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if d := s.damaged.Load(); d != nil && d.offset == start {
 		return nil, d.refusal()
 	}
-	// A client learns of a gap only with the next record. Until then the log must appear to end
-	// before the gap, or a client that reads up to the live offset would wait forever.
-	if end := s.gaps().Rewind(live); end < live {
+	// A client learns of a gap or a trim only with the next record. Until then the log must appear to end
+	// before it, or a client that reads up to the live offset would wait forever.
+	if end := s.gaps().Rewind(s.Tables().RewindControl(s.gaps().Rewind(live))); end < live {
 		if o.Start.Kind != wire.StartOffset {
 			start = min(start, max(end, s.Oldest()))
 		}

@@ -30,6 +30,8 @@ type Input struct {
 	Next       uint64 // the shard's next offset
 	TimeMicros int64
 	Full       bool // the log accepts no events
+	// StartsGeneration reports that appending also writes a generation-start record at Next-1.
+	StartsGeneration bool
 }
 
 // Outcome is the effect of a command. With Err, the command had no effect.

@@ -33,6 +33,9 @@ const (
 	KeyCommit = "commit"
 	// KeyTrim has the first offset that the newest trim retained as its version, and its headers as its value.
 	KeyTrim = "trim"
+	// KeyControlRun describes the consecutive control records that end with the newest trim. Its value is their
+	// 8-byte first offset, and its version is the offset that follows them.
+	KeyControlRun = "control_run"
 )
 
 func (t Table) String() string {

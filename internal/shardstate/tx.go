@@ -83,7 +83,22 @@ func (tx *Tx) Append(payload []byte) (offset uint64) {
 }
 
 // AppendControl takes the offset Next without an event. It cannot be combined with Append.
-func (tx *Tx) AppendControl() { tx.control = true }
+func (tx *Tx) AppendControl() {
+	tx.control = true
+	first := tx.in.Next
+	if tx.in.StartsGeneration {
+		first--
+	}
+	tx.Put(TableShard, KeyControlRun, binary.BigEndian.AppendUint64(nil, tx.RewindControl(first)), tx.in.Next+1)
+}
+
+// RewindControl returns the first offset of the newest run of control records if it ends at next, and otherwise next.
+func (s *State) RewindControl(next uint64) uint64 {
+	if e, _ := s.Get(TableShard, KeyControlRun); e.Version == next && len(e.Value) == 8 {
+		return binary.BigEndian.Uint64(e.Value)
+	}
+	return next
+}
 
 func (tx *Tx) validate(c Command, changes []Change) error {
 	switch events := tx.records.Count > 0; {

@@ -36,8 +36,10 @@ func (r *Repository) rewind(ctx context.Context, state *shardstate.State, shard 
 		return nil, fmt.Errorf("the commit at offset %d replaced too much state to be undone; use a later --until or an earlier --backup", last)
 	}
 	batch := state.Begin()
-	if trim, _ := state.Get(shardstate.TableShard, shardstate.KeyTrim); trim.Version > next {
-		batch.Load(shardstate.Change{Table: shardstate.TableShard, Key: shardstate.KeyTrim, Deleted: true})
+	for _, key := range []string{shardstate.KeyTrim, shardstate.KeyControlRun} {
+		if e, _ := state.Get(shardstate.TableShard, key); e.Version > next {
+			batch.Load(shardstate.Change{Table: shardstate.TableShard, Key: key, Deleted: true})
+		}
 	}
 	return batch.Finish(), nil
 }
