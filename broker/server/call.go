@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"time"
 
 	"felix.dev/felix/broker/auth"
@@ -19,8 +21,6 @@ const (
 	requestBytes = 256 << 20
 	// requestOverhead accounts for a request's goroutine or its small response.
 	requestOverhead = 8 << 10
-	// maxSubject limits the subject of a forwarded request.
-	maxSubject = 4 << 10
 )
 
 // requestBudgets limits the memory of one connection's, tenant's or broker's shard requests.
@@ -107,8 +107,21 @@ func (c *call) setOrigin(o *wire.Origin) {
 		c.subject = o.Subject
 		return
 	}
-	// Any client can claim to be a relay, so it can only name subjects below its own.
-	c.subject += " for " + clip(o.Subject, maxSubject)
+	c.subject = delegatedSubject(c.subject, o.Subject)
+}
+
+// delegatedSubject names a relay's client. Any client can claim to be a relay, so the result starts with the
+// authenticated subject, and the claim cannot make it too long to be recorded as a publisher.
+func delegatedSubject(authenticated, claimed string) string {
+	prefix := authenticated + " for "
+	if len(prefix)+len(claimed) <= wire.MaxPublisher {
+		return prefix + claimed
+	}
+	hashed := fmt.Sprintf("%s%.8x", prefix, sha256.Sum256([]byte(claimed)))
+	if len(authenticated) > wire.MaxPublisher {
+		return hashed
+	}
+	return hashed[:min(len(hashed), wire.MaxPublisher)]
 }
 
 func (s *session) checkCall(c *call) error {

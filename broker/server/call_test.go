@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -248,5 +250,55 @@ func TestExpiredTokenEndsAMultiplexedStreamBeforeTheNextWrite(t *testing.T) {
 	_, err = c.Request(t.Context(), &wire.Commit{StreamRef: callStream}, nil)
 	if e, ok := errors.AsType[*goclient.Error](err); !ok || e.Reason != wire.ReasonTokenExpired || writes.Load() != 1 {
 		t.Errorf("%d writes, %v", writes.Load(), err)
+	}
+}
+
+func TestWithheldPollReleasesItsClaims(t *testing.T) {
+	records := []wire.GroupRecord{{Offset: 7, Attempts: 2, Payload: make([]byte, requestOverhead)}}
+	replaceHandler(t, func(_ context.Context, _ *call, m *wire.GroupPoll) (wire.Message, error) {
+		if m.Packed {
+			return &wire.GroupRecords{Packed: wire.PackGroupRecords(records)}, nil
+		}
+		return &wire.GroupRecords{Records: records}, nil
+	})
+	var settled atomic.Pointer[wire.GroupSettle]
+	replaceHandler(t, func(_ context.Context, _ *call, m *wire.GroupSettle) (wire.Message, error) {
+		settled.Store(m)
+		return &wire.GroupSettled{}, nil
+	})
+	tokens := newFakeAuth()
+	tokens.tokens["good"] = auth.NewPrincipal("alice", testTenant, []string{"stream.publish:*"})
+	leader := start(t, func(cfg *Config) { cfg.Auth = tokens })
+	leader.memory("s", 1, nil)
+	upstream := leader.goClient(goclient.TransportTCP)
+	relay := start(t, func(cfg *Config) { cfg.Auth, cfg.RelayID, cfg.Forward = tokens, "relay", upstream.Request })
+	group := wire.GroupRef{StreamRef: callStream, Group: "g"}
+	want := []wire.GroupRange{{Action: wire.GroupActionRelease, Offset: 7, Count: 1, Attempts: 2}}
+	for _, h := range []*harness{leader, relay} {
+		k := h.dial().authed()
+		h.server.requests.responses.try(requestBytes)
+		for _, packed := range []bool{false, true} {
+			k.send(&wire.GroupPoll{GroupRef: group, Packed: packed})
+			k.wantError(wire.CodeOverloaded)
+			if m := settled.Swap(nil); m == nil || m.GroupRef != group || !slices.Equal(m.Ranges, want) {
+				t.Errorf("relay %t, packed %t: settled %+v", h == relay, packed, m)
+			}
+		}
+		h.server.requests.responses.release(requestBytes)
+	}
+}
+
+func TestDelegatedSubjectCanBeRecorded(t *testing.T) {
+	long := strings.Repeat("x", wire.MaxPublisher)
+	for _, own := range []string{"relay", long[:240], long} {
+		if got := delegatedSubject(own, long); len(got) > wire.MaxPublisher || !strings.HasPrefix(got, own) {
+			t.Errorf("%q became %q", own, got)
+		}
+	}
+	if delegatedSubject("relay", long+"a") == delegatedSubject("relay", long+"b") {
+		t.Error("two clients have the same subject")
+	}
+	if got := delegatedSubject("relay", "alice"); got != "relay for alice" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -9,32 +9,41 @@ import (
 
 // respond sends the call's response. It waits for the transport unless the response is small and multiplexed.
 func (c *call) respond(m wire.Message) {
+	if e := c.send(m); e != nil {
+		c.withhold(m, e)
+	}
+}
+
+// send returns an error if the response exceeds a limit.
+func (c *call) send(m wire.Message) *stream.Error {
 	scratch := bufpool.Take(requestOverhead)
 	defer scratch.Give()
 	frame, err := c.encode(scratch.B, m)
 	if err != nil {
-		c.withhold(refuse(wire.CodeLimitExceeded, "%s: %v", m.MessageType(), err))
-		return
+		return refuse(wire.CodeLimitExceeded, "%s: %v", m.MessageType(), err)
 	}
 	n := int64(len(frame))
 	if n <= requestOverhead && c.id != 0 {
 		c.session.out.queue(frame)
-		return
+		return nil
 	}
 	if n > requestOverhead {
 		for _, b := range c.budgets {
 			if !b.responses.try(n) {
-				c.withhold(refuseAfter(wire.CodeOverloaded, "response_queue_full", c.srv.cfg.OverloadRetry, "too many responses are unread"))
-				return
+				return refuseAfter(wire.CodeOverloaded, "response_queue_full", c.srv.cfg.OverloadRetry, "too many responses are unread")
 			}
 			defer b.responses.release(n)
 		}
 	}
 	_ = c.session.out.sendFrame(frame) // the read loop notices a stream that has failed
+	return nil
 }
 
 // withhold replaces a response that cannot be sent. The request may have taken effect.
-func (c *call) withhold(e *stream.Error) {
+func (c *call) withhold(m wire.Message, e *stream.Error) {
+	if records, ok := m.(*wire.GroupRecords); ok {
+		c.releaseClaims(records)
+	}
 	if !c.target.Repeatable {
 		e.Retry = wire.RetryOutcomeUnknown
 	}

@@ -45,6 +45,30 @@ func groupPoll(ctx context.Context, c *call, m *wire.GroupPoll) (wire.Message, e
 	return &wire.GroupRecords{RequestID: m.RequestID, Records: records}, err
 }
 
+// releaseClaims undoes a poll whose response is withheld. Otherwise the client's retries would use up the attempts of
+// records that it never received, and make them dead letters.
+func (c *call) releaseClaims(m *wire.GroupRecords) {
+	poll, ok := c.request.(*wire.GroupPoll)
+	if !ok {
+		return
+	}
+	settle := &wire.GroupSettle{GroupRef: poll.GroupRef}
+	add := func(r wire.GroupRecord) {
+		settle.Ranges = append(settle.Ranges, wire.GroupRange{Action: wire.GroupActionRelease, Offset: r.Offset, Count: 1, Attempts: r.Attempts})
+	}
+	for _, r := range m.Records {
+		add(r)
+	}
+	if wire.UnpackGroupRecords(m.Packed, add) != nil {
+		return
+	}
+	release := *c
+	release.handler, release.request, release.target = handlers.shard[settle.MessageType()], settle, settle.Target()
+	ctx, cancel := context.WithTimeout(c.session.conn.ctx, requestTimeout)
+	defer cancel()
+	_, _ = release.route(ctx) // after a failure, the claims expire
+}
+
 // reserve adds n bytes to the call's share of the request budgets, without waiting.
 func (c *call) reserve(n int64) error {
 	for i, b := range c.budgets {
