@@ -24,8 +24,20 @@ const (
 type job struct {
 	Delivery
 	shard *shardConsumer
+	size  int         // bytes of the payload and metadata
 	lost  atomic.Bool // the claim has ended
 	done  bool        // guarded by shard.mu
+}
+
+func deliverySize(d *Delivery) int {
+	n := len(d.Payload)
+	if m := d.Metadata; m != nil {
+		n += len(m.Key) + len(m.Publisher)
+		for _, h := range m.Headers {
+			n += len(h.Name) + len(h.Value)
+		}
+	}
+	return n
 }
 
 func (j *job) run(ctx context.Context, handle func(context.Context, Delivery) error) {
@@ -97,9 +109,9 @@ func (s *shardConsumer) dispatch(deliveries []Delivery) {
 	s.mu.Lock()
 	s.held = slices.DeleteFunc(s.held, func(j *job) bool { return j.done })
 	for i := range jobs {
-		jobs[i].Delivery, jobs[i].shard = deliveries[i], s
+		jobs[i].Delivery, jobs[i].shard, jobs[i].size = deliveries[i], s, deliverySize(&deliveries[i])
 		s.held = append(s.held, &jobs[i])
-		s.bytes += len(jobs[i].Payload)
+		s.bytes += jobs[i].size
 	}
 	s.unfinished += len(jobs)
 	s.mu.Unlock()
@@ -112,7 +124,7 @@ func (s *shardConsumer) finish(j *job, outcome wire.GroupRange) {
 	s.mu.Lock()
 	j.done = true
 	s.unfinished--
-	s.bytes -= len(j.Payload)
+	s.bytes -= j.size
 	s.recent[0]++
 	s.outcomes = appendRange(s.outcomes, outcome)
 	s.mu.Unlock()

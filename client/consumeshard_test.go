@@ -1,0 +1,21 @@
+package client
+
+import (
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+func TestPrefetchLimitCountsMetadata(t *testing.T) {
+	s := &shardConsumer{consumer: &consumer{cfg: ConsumeConfig{Concurrency: 2}, jobs: make(chan *job, 1)}}
+	half := make([]byte, maxPrefetchBytes/2)
+	s.dispatch([]Delivery{{Metadata: &Metadata{Key: half, Headers: []Header{{"h", half}}}}})
+	if n := s.wanted(time.Time{}); n != 0 {
+		t.Errorf("wants %d records at the limit", n)
+	}
+	s.finish(<-s.jobs, wire.GroupRange{})
+	if s.bytes != 0 {
+		t.Errorf("%d bytes remain", s.bytes)
+	}
+}
