@@ -1,0 +1,61 @@
+package backup
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestRestoredGroupCrossesTheOffsetGap(t *testing.T) {
+	t.Parallel()
+	d, _ := withCommits(t, nil, nil, nil, nil, nil, nil)
+	ctx, options := t.Context(), client.PollOptions{MaxRecords: 5, Visibility: time.Hour}
+	group := func(stream string) *client.Group {
+		return d.records.Group(client.Stream{Namespace: "default", Name: stream}, "g")
+	}
+	held, err := group("orders").Poll(ctx, 0, options)
+	testkit.Must(t, err)
+	for _, record := range held {
+		if record.Offset == 0 || record.Offset == 3 {
+			testkit.Must(t, group("orders").Ack(ctx, record))
+		} else {
+			testkit.Must(t, group("orders").Nack(ctx, record, 0))
+		}
+	}
+	r := openRepository(t, t.TempDir())
+	r.create(d)
+	for _, tt := range []struct {
+		name  string
+		until time.Time
+		want  []uint64
+	}{
+		{"all", time.Time{}, []uint64{1, 2, 4, 5}},
+		{"some", commitEpoch.Add(time.Second), []uint64{1}},
+		{"none", commitEpoch.Add(-time.Second), nil},
+	} {
+		o := ordersAs(tt.name)
+		o.Until = tt.until
+		r.restore(d, o)
+		var got []uint64
+		drain := func() {
+			records, err := group(tt.name).Poll(ctx, 0, options)
+			testkit.Must(t, err)
+			for _, record := range records {
+				got = append(got, record.Offset)
+				testkit.Must(t, group(tt.name).Ack(ctx, record))
+			}
+			if info, err := group(tt.name).Describe(ctx, 0); err != nil || info.Lag != 0 {
+				t.Errorf("%s: after offsets %v: %+v, %v", tt.name, got, info, err)
+			}
+		}
+		drain()
+		tt.want = append(tt.want, d.publish(tt.name, 1, 0))
+		drain()
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got offsets %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
