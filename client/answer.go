@@ -62,7 +62,7 @@ func (q *publishQueue) settle(a answer) error {
 		return nil
 	}
 	b := q.find(a.id)
-	if b == nil {
+	if b == nil || b.returned != nil {
 		if q.late > 0 { // for a batch that was given up
 			q.late--
 			return nil
@@ -73,6 +73,7 @@ func (q *publishQueue) settle(a answer) error {
 		q.failures, q.hops = 0, 0
 		b.offset, b.hasOffset = a.offset, a.hasOffset
 		q.finish(b, nil)
+		q.lastStored = max(q.lastStored, b.id)
 		// The response to an idempotent batch does not show whether it was forwarded.
 		if (a.forwarded || q.p.cfg.Idempotent) && q.stream != nil && q.stream.direct {
 			q.p.checkLeaders()
@@ -96,6 +97,9 @@ func (q *publishQueue) settle(a answer) error {
 		return q.again(b, a.failed)
 	}
 	q.leave(a.failed)
+	if q.takeBack(b, a.failed) {
+		return nil
+	}
 	// One that failed is no reason to fail any other.
 	q.finish(b, a.failed)
 	return nil

@@ -32,6 +32,8 @@ type batch struct {
 	numbered bool
 	// held says that the broker refused it only because of one in front of it: it is not stored.
 	held bool
+	// returned is the error of a stopping broker, while the batch waits to be sent to another one.
+	returned *Error
 
 	done      chan struct{}
 	offset    uint64

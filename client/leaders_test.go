@@ -20,6 +20,7 @@ const ledShards = 4
 type ledCluster struct {
 	brokers          []*fakebroker.Broker
 	shift, forwarded atomic.Int64
+	draining         atomic.Pointer[func(broker int, p *fakebroker.Publish) bool]
 	sent             int
 	want             [ledShards][]string
 }
@@ -51,6 +52,10 @@ func newLedCluster(t *testing.T) *ledCluster {
 				return view
 			},
 			Publish: func(p *fakebroker.Publish) bool {
+				if draining := c.draining.Load(); draining != nil && (*draining)(i, p) {
+					p.Fail(wire.CodeDraining, wire.RetryNow, "", 0)
+					return true
+				}
 				if p.Forwarded = leader(p.Shard) != i; p.Forwarded {
 					c.forwarded.Add(1)
 					time.Sleep(time.Millisecond) // lets a direct batch overtake, if the client allows it
@@ -149,4 +154,38 @@ func TestPublisherForwardsToUnreachableLeaders(t *testing.T) {
 		}
 		c.verify(t, p)
 	})
+}
+
+func TestPlainPublisherResendsAfterDraining(t *testing.T) {
+	c := newLedCluster(t)
+	var batches atomic.Int64
+	c.draining.Store(new(func(broker int, _ *fakebroker.Publish) bool { return broker == 1 && batches.Add(1) > 5 }))
+	config := configFor(c.brokers...)
+	config.SilenceTimeout = time.Minute
+	p := newPublisher(t, dialFirst(t, config), demo, PublisherConfig{MaxBatchRecords: 3})
+	for ctx := testContext(t); batches.Load() <= 5; {
+		c.publish(t, p, 200)
+		testkit.Must(t, p.Flush(ctx))
+	}
+	c.verify(t, p)
+}
+
+func TestOvertakenBatchIsNotResent(t *testing.T) {
+	c := newLedCluster(t)
+	c.draining.Store(new(func(broker int, p *fakebroker.Publish) bool { return broker == 0 && string(p.Records[0]) == "first" }))
+	p := newPublisher(t, dialFirst(t, configFor(c.brokers...)), demo, PublisherConfig{MaxBatchRecords: 1})
+	var pending []*Pending
+	p.mu.Lock() // puts both batches in one write
+	for _, text := range []string{"first", "second"} {
+		m, a := &Message{Payload: []byte(text)}, &wire.Attributes{}
+		p.budget.take(recordSize(m, a))
+		pending = append(pending, p.enqueue(m, a))
+	}
+	p.mu.Unlock()
+	if _, err := pending[0].Wait(testContext(t)); !isDraining(err) {
+		t.Errorf("got %v, want draining", err)
+	}
+	if diff := cmp.Diff([]string{"second"}, c.brokers[0].Store().Records(demoKey)); diff != "" {
+		t.Error(diff)
+	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // PublisherConfig configures a Publisher. With the zero value, batches are sent immediately, acknowledged and not
-// retried.
+// retried. In a cluster, batches that a stopping broker rejects are still sent to another broker, in order.
 type PublisherConfig struct {
 	// Linger is how long a partial batch waits for more records. Defaults to 0, which sends a batch as soon as the
 	// previous write completes, so batches still grow under load.

@@ -219,12 +219,15 @@ func (q *publishQueue) settleStream(addr string, why error) int {
 	if q.draining {
 		q.drainedByLoss(why)
 	}
+	q.settleReturned()
 	if ended := credentialsEnded(why); ended != nil {
 		q.settleUnread(*ended)
 	}
 	if !p.cfg.resends() {
 		for _, b := range q.unfinished(q.next) {
-			q.finish(b, unknownOutcome(why))
+			if b.sent > 0 {
+				q.finish(b, unknownOutcome(why))
+			}
 		}
 	}
 	q.next, q.inflight = 0, 0

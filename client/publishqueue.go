@@ -49,6 +49,8 @@ type publishQueue struct {
 	inflight int
 	// late counts answers that may still come for batches that were given up.
 	late int
+	// lastStored is the highest id of an acknowledged batch.
+	lastStored uint64
 
 	// The producer of an idempotent publish queue: sequences count from 0 for each producer id.
 	producer     uint64
@@ -220,7 +222,7 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 		b.sent++
 		q.next++
 		q.inflight++
-		if !p.cfg.resends() {
+		if !p.cfg.resends() && !q.canTakeBack() {
 			p.recycle(b)
 		}
 	}
