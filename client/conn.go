@@ -92,6 +92,7 @@ func (cn *conn) close(reason string) {
 // longer carries what is sent though the broker is heard, and when the broker has fallen silent and another one is known.
 func (cn *conn) watch() {
 	var path udp.PathWatch
+	cn.watchAlone(&path)
 	var silence silenceWatch
 	var pause pauseWatch
 	var looked time.Time
@@ -111,7 +112,7 @@ func (cn *conn) watch() {
 				if now.Sub(looked) >= udp.PathWatchInterval {
 					looked = now
 					if path.Dead(now, stats) {
-						cn.close("network path to the broker lost")
+						cn.close(pathLost)
 					}
 				}
 			}
@@ -124,6 +125,35 @@ func (cn *conn) watch() {
 		}
 	}
 }
+
+// watchAlone checks only the path, until another broker is known or the connection ends. Detecting silence takes ten
+// wake-ups a second, and is useless without a broker to fail over to.
+func (cn *conn) watchAlone(path *udp.PathWatch) {
+	if !cn.client.pool.alone(cn.addr) {
+		return
+	}
+	var ticks <-chan time.Time
+	link, isQUIC := cn.link.(transport.QUIC)
+	if isQUIC {
+		tick := time.NewTicker(udp.PathWatchInterval)
+		defer tick.Stop()
+		ticks = tick.C
+	}
+	for {
+		select {
+		case <-cn.link.Context().Done():
+			return
+		case <-cn.client.pool.several:
+			return
+		case now := <-ticks:
+			if path.Dead(now, link.ConnectionStats()) {
+				cn.close(pathLost)
+			}
+		}
+	}
+}
+
+const pathLost = "network path to the broker lost"
 
 // acceptEvents hands out the event streams that the broker opens until the connection ends, and then waits for what
 // it has started.

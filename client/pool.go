@@ -15,6 +15,8 @@ import (
 // pool holds the client's connections and opens them.
 type pool struct {
 	client *Client
+	// several is closed once more than one broker address is known.
+	several chan struct{}
 
 	mu sync.Mutex
 	// All guarded by mu.
@@ -32,7 +34,11 @@ type dialing struct {
 }
 
 func newPool(c *Client) *pool {
-	return &pool{client: c, dials: map[string]*dialing{}, book: newAddrBook(c.cfg.Addrs)}
+	p := &pool{client: c, several: make(chan struct{}), dials: map[string]*dialing{}, book: newAddrBook(c.cfg.Addrs)}
+	if len(p.book.entries) > 1 {
+		close(p.several)
+	}
+	return p
 }
 
 // get returns a connection to the target, or to any broker if it is empty. With slot, it also takes a place for a
@@ -285,8 +291,12 @@ func (p *pool) attend(cn *conn) {
 func (p *pool) learn(brokers []Broker) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	before := len(p.book.entries) // it never decreases
 	for _, b := range brokers {
 		p.book.learn(b.Addr)
+	}
+	if before <= 1 && len(p.book.entries) > 1 {
+		close(p.several)
 	}
 }
 

@@ -56,3 +56,19 @@ func TestSilenceWatch(t *testing.T) {
 		})
 	}
 }
+
+func TestSilenceDetectionStartsWithSecondBroker(t *testing.T) {
+	p := newPool(&Client{cfg: Config{Addrs: []string{"127.0.0.1:1"}}})
+	for i, addr := range []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"} {
+		p.learn([]Broker{{Addr: addr}})
+		started := false
+		select {
+		case <-p.several:
+			started = true
+		default:
+		}
+		if started != (i > 0) {
+			t.Errorf("with %d brokers, started is %t", i+1, started)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/quic-go/quic-go"
 
@@ -53,9 +54,14 @@ func tlsConfig(cfg *Config) *tls.Config {
 	}
 }
 
+// handshakeTimeout grows with AuthTimeout. Concurrent handshakes share the CPU, so in a large enough burst all of them
+// would exceed a fixed limit together and start again.
+func handshakeTimeout(cfg *Config) time.Duration { return max(5*time.Second, cfg.AuthTimeout/2) }
+
 func quicConfig(cfg *Config, w *windows) *quic.Config {
 	return &quic.Config{
 		InitialPacketSize:              udp.InitialPacketSize,
+		HandshakeIdleTimeout:           handshakeTimeout(cfg),
 		MaxIdleTimeout:                 cfg.IdleTimeout,
 		KeepAlivePeriod:                cfg.IdleTimeout / 3,
 		InitialStreamReceiveWindow:     uint64(min(initialStreamWindow, cfg.StreamWindow)),

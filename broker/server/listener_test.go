@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quic-go/quic-go"
 )
@@ -87,5 +88,14 @@ func TestConfigValidateReportsEverything(t *testing.T) {
 	// Four missing parts, and one for each field set.
 	if n := strings.Count(err.Error(), "\n") + 1; n != 9 {
 		t.Errorf("%d problems reported, want 9:\n%v", n, err)
+	}
+}
+
+func TestHandshakeTimeoutFollowsAuthTimeout(t *testing.T) {
+	for auth, want := range map[time.Duration]time.Duration{time.Second: 5 * time.Second, 2 * time.Minute: time.Minute} {
+		cfg, w := &Config{AuthTimeout: auth}, newWindows(0)
+		if overQUIC, overTCP := quicConfig(cfg, w).HandshakeIdleTimeout, tcpConfig(cfg, w).HandshakeTimeout; overQUIC != want || overTCP != want {
+			t.Errorf("auth timeout %v: got %v over QUIC and %v over TCP, want %v", auth, overQUIC, overTCP, want)
+		}
 	}
 }

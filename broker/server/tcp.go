@@ -49,6 +49,7 @@ func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
 		KeepAlive:           cfg.IdleTimeout / 3,
 		IdleTimeout:         cfg.IdleTimeout,
 		Heartbeat:           cfg.IdleTimeout / 4,
+		HandshakeTimeout:    handshakeTimeout(cfg),
 		OnAcceptError: func(err error) {
 			cfg.Log.Warn("failed to accept a TCP connection; retrying", slog.Any("error", err))
 		},

@@ -27,6 +27,8 @@ type Config struct {
 	// behind that data.
 	Heartbeat time.Duration
 
+	// HandshakeTimeout limits the handshakes of a Listener. Defaults to 5s.
+	HandshakeTimeout time.Duration
 	// OnAcceptError, if set, receives the errors that a Listener retries, at most once a minute.
 	OnAcceptError func(error)
 }

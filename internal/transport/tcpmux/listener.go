@@ -1,6 +1,7 @@
 package tcpmux
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -76,7 +77,7 @@ func (l *Listener) screen(raw net.Conn) {
 }
 
 func (l *Listener) establish(c *Conn, release func()) {
-	ctx, cancel := context.WithTimeout(l.ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(l.ctx, cmp.Or(l.cfg.HandshakeTimeout, handshakeTimeout))
 	defer cancel()
 	peer, err := c.handshake(ctx, tls.Server(c.socket, l.tls))
 	if err != nil {

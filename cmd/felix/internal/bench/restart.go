@@ -12,6 +12,10 @@ import (
 // generator's CPU, so the defaults would expire because of the generator alone.
 const reconnectLimit = 2 * time.Minute
 
+// reconnectKeepAlive stops connected clients from starving the others. At the default, 10,000 clients would send 7,700
+// keep-alives a second.
+const reconnectKeepAlive = 15 * time.Second
+
 // replay fills the streams, restarts the broker to empty its tail rings, and reads the streams from the start.
 func (b *bench) replay(ctx context.Context) (*report, error) {
 	b.p.Acked = true

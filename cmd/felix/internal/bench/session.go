@@ -72,6 +72,7 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 	cfg.Transport = s.p.Transport
 	if s.p.Scenario == scenarioReconnect {
 		cfg.DialTimeout, cfg.RequestTimeout, cfg.IdleTimeout = reconnectLimit, reconnectLimit, reconnectLimit
+		cfg.KeepAlive = reconnectKeepAlive
 	}
 	cs := make([]*client.Client, max(n, 1))
 	g, ctx := errgroup.WithContext(ctx)
