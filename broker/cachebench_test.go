@@ -19,45 +19,68 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// BenchmarkCacheOverwrites reports what a standalone broker with default settings retains after
-// many overwrites of 1,000 keys. It runs once, whatever b.N is.
+// BenchmarkCacheOverwrites reports what a broker with default settings retains after many
+// overwrites of 1,000 keys. Quorum uses a cluster of one broker. It runs once, whatever b.N is.
 func BenchmarkCacheOverwrites(b *testing.B) {
-	const keys, restarts = 1000, 5
-	for _, writes := range []int{100_000, 1_000_000} {
-		b.Run(strconv.Itoa(writes), func(b *testing.B) {
-			ctx, cfg := b.Context(), devConfig(b.TempDir())
-			cfg.Streams = StreamDefaults{}
-			broker, err := Start(ctx, cfg)
-			testkit.Must(b, err)
-			entry, _, err := broker.Admin().CreateStream(ctx, cacheSpec("c", "Durable", 1), "")
-			testkit.Must(b, err)
-			shard := slices.Collect(broker.streams.CacheShards)[0]
-			var g errgroup.Group
-			for key := range keys {
-				g.Go(func() error { return overwrite(ctx, shard, strconv.Itoa(key), writes/keys) })
-			}
-			testkit.Must(b, g.Wait())
-			testkit.Eventually(b, "compaction", func() bool { return shard.Info().LogBytes <= entry.Spec.Cache.HistoryBytes })
-			b.ReportMetric(0, "ns/op")
-			reportFootprint(b, cfg.DataDir)
-
-			var times []float64
-			for range restarts {
-				testkit.Must(b, broker.Shutdown(ctx))
-				began := time.Now()
-				broker, err = Start(ctx, cfg)
-				testkit.Must(b, err)
-				if n, _ := cache.Usage(slices.Collect(broker.streams.CacheShards)[0].Tables()); n != keys {
-					b.Errorf("%d keys after a restart", n)
-				}
-				times = append(times, time.Since(began).Seconds()*1000)
-			}
-			b.ReportMetric(times[0], "first-restart-ms")
-			slices.Sort(times)
-			b.ReportMetric(times[restarts/2], "median-restart-ms")
-			testkit.Must(b, broker.Shutdown(ctx))
-		})
+	for _, durability := range []string{"Durable", "Quorum"} {
+		for _, writes := range []int{100_000, 1_000_000} {
+			b.Run(durability+"/"+strconv.Itoa(writes), func(b *testing.B) { measureOverwrites(b, durability, writes) })
+		}
 	}
+}
+
+func measureOverwrites(b *testing.B, durability string, writes int) {
+	b.Helper()
+	const keys, restarts = 1000, 5
+	ctx, cfg := b.Context(), devConfig(b.TempDir())
+	if durability == "Quorum" {
+		cfg = newTestCluster(b).add("a").cfg
+	}
+	cfg.Streams = StreamDefaults{}
+	broker, err := Start(ctx, cfg)
+	testkit.Must(b, err)
+	entry, _, err := broker.Admin().CreateStream(ctx, cacheSpec("c", durability, 1), "")
+	testkit.Must(b, err)
+	shard := servedCacheShard(b, broker)
+	var g errgroup.Group
+	start := time.Now()
+	for key := range keys {
+		g.Go(func() error { return overwrite(ctx, shard, strconv.Itoa(key), writes/keys) })
+	}
+	testkit.Must(b, g.Wait())
+	b.ReportMetric(float64(writes)/time.Since(start).Seconds(), "puts/s")
+	testkit.Eventually(b, "compaction", func() bool { return shard.Info().LogBytes <= entry.Spec.Cache.HistoryBytes })
+	b.ReportMetric(0, "ns/op")
+	reportFootprint(b, cfg.DataDir)
+
+	var times []float64
+	for range restarts {
+		testkit.Must(b, broker.Shutdown(ctx))
+		began := time.Now()
+		broker, err = Start(ctx, cfg)
+		testkit.Must(b, err)
+		if n, _ := cache.Usage(servedCacheShard(b, broker).Tables()); n != keys {
+			b.Errorf("%d keys after a restart", n)
+		}
+		times = append(times, time.Since(began).Seconds()*1000)
+	}
+	b.ReportMetric(times[0], "first-restart-ms")
+	slices.Sort(times)
+	b.ReportMetric(times[restarts/2], "median-restart-ms")
+	testkit.Must(b, broker.Shutdown(ctx))
+}
+
+func servedCacheShard(b *testing.B, broker *Broker) (shard *stream.Shard) {
+	b.Helper()
+	testkit.Eventually(b, "the cache is served", func() bool {
+		for shard = range broker.streams.CacheShards {
+			if _, err := shard.ReadState(b.Context()); err == nil {
+				return true
+			}
+		}
+		return false
+	})
+	return shard
 }
 
 func overwrite(ctx context.Context, shard *stream.Shard, key string, times int) (err error) {

@@ -17,7 +17,7 @@ import (
 
 // testCluster is some brokers of one cluster in this process.
 type testCluster struct {
-	t       *testing.T
+	t       testing.TB
 	dir     string
 	keys    string // JWK set of the tenant
 	token   string
@@ -35,7 +35,7 @@ type memberBroker struct {
 // clusterTimes let leaders stay on a busy machine.
 var clusterTimes = Cluster{Heartbeat: Duration(time.Second), Groups: 2}
 
-func newTestCluster(t *testing.T) *testCluster {
+func newTestCluster(t testing.TB) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t, dir: t.TempDir(), brokers: map[string]*memberBroker{}}
 	if err := pki.CreateCA(filepath.Join(c.dir, "ca"), time.Now()); err != nil {

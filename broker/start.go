@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -105,7 +107,7 @@ func (b *Broker) openWAL(context.Context) error {
 	if b.cfg.DataDir == "" || b.cfg.Relay != nil {
 		return nil
 	}
-	l, recovery, err := wal.Open(wal.Config{FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), Pressure: b.relieve, Synced: b.walSynced, Log: b.log})
+	l, recovery, err := wal.Open(wal.Config{FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), Pressure: b.relieve, Reclaim: b.reclaimWAL, Synced: b.walSynced, Log: b.log})
 	if err != nil {
 		if _, damaged := errors.AsType[*wal.CorruptionError](err); damaged {
 			err = fmt.Errorf("%w; the write-ahead log may hold the only copy of recently acknowledged records: to start without them, move the directory %s elsewhere", err, b.cfg.path(datadir.WALDir))
@@ -129,6 +131,17 @@ func (b *Broker) relieve(keys []string) {
 	b.journals.Relieve(keys)
 	if m := b.member; m != nil && m.node != nil {
 		m.node.Pressure(keys)
+	}
+}
+
+// reclaimWAL implements wal.Config.Reclaim.
+func (b *Broker) reclaimWAL(pins map[string]uint64) {
+	if !b.serving.Load() { // the log repeats the request later
+		return
+	}
+	b.journals.Relieve(slices.Collect(maps.Keys(pins)))
+	if m := b.member; m != nil && m.node != nil {
+		m.node.Reclaim(pins)
 	}
 }
 

@@ -79,12 +79,16 @@ func (s *logStore) empty(last uint64) error {
 
 // compact removes the entries up to high, but for those that followers may need soon.
 func (s *logStore) compact(high uint64) error {
+	return s.compactRetaining(high, s.g.n.cfg.TrailingBytes)
+}
+
+func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	s.mu.Lock()
 	high = min(high, s.baseIndex)
 	if time.Since(s.pressed) < pressTime {
 		clear(s.holds)
 	} else {
-		high = min(high, s.trailing(s.g.n.cfg.TrailingBytes))
+		high = min(high, s.trailing(trailingBytes))
 	}
 	now := time.Now()
 	maps.DeleteFunc(s.holds, func(_ string, h hold) bool { return now.After(h.until) })

@@ -39,6 +39,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.g.commits.advance(l.Index, l.Term)
 	result := f.machine.Apply(l.Index, l.Term, data)
 	stop(nil)
+	if m, ok := f.machine.(StateReporter); ok {
+		f.g.log.store.NoteState(m.ReportState())
+	}
 	f.applied.Store(l.Index)
 	f.g.announcer.applied()
 	return result

@@ -20,6 +20,7 @@ type entries interface {
 	TruncateFrom(index uint64) error
 	TruncateTo(index uint64) error
 	Forget() error
+	NoteState(written int, checkpointBytes int64)
 }
 
 // logStore is a group's raft.LogStore. It keeps in memory what raft asks for most:

@@ -26,6 +26,14 @@ type Machine interface {
 // and whatever Apply is given from then on is dropped.
 type Interrupter interface{ Interrupt() }
 
+// StateReporter may be implemented by a Machine whose entries supersede each other, so that the
+// write-ahead log reclaims them early.
+type StateReporter interface {
+	// ReportState is called after each Apply. It returns the bytes of the entry that were state
+	// writes, and the approximate cost of the next snapshot in bytes.
+	ReportState() (written int, snapshotBytes int64)
+}
+
 // Snapshot is the state of a machine at one entry.
 type Snapshot interface {
 	// Persist returns the manifest. Everything that it describes is durable when it

@@ -177,15 +177,30 @@ func (n *Node) live(gap time.Duration) {
 // the log can drop files. It does not wait for them.
 func (n *Node) Pressure(keys []string) {
 	for _, key := range keys {
-		text, ours := strings.CutPrefix(key, keyPrefix)
-		id, err := strconv.ParseUint(text, 10, 32)
-		if !ours || err != nil {
-			continue
-		}
-		if g := n.Group(uint32(id)); g != nil {
+		if g := n.groupOf(key); g != nil {
 			g.pressed()
 		}
 	}
+}
+
+// Reclaim is for wal.Config.Reclaim. Unlike Pressure, it retains later entries, and those that a
+// follower needs after a snapshot install. It does not wait for the groups.
+func (n *Node) Reclaim(pins map[string]uint64) {
+	for key, index := range pins {
+		if g := n.groupOf(key); g != nil {
+			g.release(index, "log compaction failed and will be retried")
+		}
+	}
+}
+
+// groupOf returns the open group with a key of the write-ahead log, or nil.
+func (n *Node) groupOf(key string) *Group {
+	text, ours := strings.CutPrefix(key, keyPrefix)
+	id, err := strconv.ParseUint(text, 10, 32)
+	if !ours || err != nil {
+		return nil
+	}
+	return n.Group(uint32(id))
 }
 
 // Close gives leaderships away and closes every group. When ctx ends first, what is

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Snapshot takes one now, so that entries before it can go. It does nothing when
@@ -30,14 +33,32 @@ func (g *Group) Snapshot(ctx context.Context) error {
 	}
 }
 
+// snapshotAdvances reports whether a snapshot would cover more entries than the newest one does.
+// Barriers count, or the election of an idle group would pin the write-ahead log indefinitely.
+func (g *Group) snapshotAdvances() bool {
+	base := g.log.based()
+	if g.fsm.applied.Load() > base {
+		return true
+	}
+	for i := g.applied(g.raft.AppliedIndex()); i > base; i-- {
+		if m, ok := g.log.at(i); ok && m.typ == raft.LogBarrier {
+			return true
+		}
+	}
+	return false
+}
+
 func (g *Group) snapshot() error {
-	if g.fsm.applied.Load() <= g.log.based() {
+	if !g.snapshotAdvances() {
 		return nil
 	}
 	began := time.Now()
 	f := g.raft.Snapshot()
 	endWith(f, g.ended)
 	err := f.Error()
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the barrier is still queued
+		return nil
+	}
 	if m := g.n.cfg.Metrics.Snapshot; m != nil {
 		m(g.id, time.Since(began), err)
 	}
@@ -73,18 +94,26 @@ func (g *Group) soon(otherwise string, do func() error) {
 
 // pressed has the group let go of all entries that it can spare.
 func (g *Group) pressed() {
+	g.log.press()
+	g.release(math.MaxUint64, "the write-ahead log is full, and this group's log cannot be compacted")
+}
+
+// release removes the entries up to index in the background, after a snapshot if they need one.
+func (g *Group) release(index uint64, warning string) {
 	if !g.snapping.CompareAndSwap(false, true) {
 		return // the log asks again
 	}
 	if !g.run(func() {
 		defer g.snapping.Store(false)
-		g.log.press()
-		err := g.snapshot()
-		if err == nil { // it may have had nothing new to take
-			err = g.log.compact(g.log.based())
+		var err error
+		if g.log.based() < index {
+			err = g.snapshot()
+		}
+		if err == nil {
+			err = g.log.compactRetaining(index, 0)
 		}
 		if err != nil && !errors.Is(err, ErrClosed) {
-			g.slg.Warn("the write-ahead log is full, and this group's log cannot be compacted", "err", err)
+			g.slg.Warn(warning, "err", err)
 		}
 	}) {
 		g.snapping.Store(false)

@@ -101,6 +101,7 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 		if !g.applyTo(s, index, term, at, results) {
 			return nil
 		}
+		g.cost.add(s)
 		for i, k := range s.at {
 			out[k] = results[i]
 		}

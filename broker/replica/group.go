@@ -35,6 +35,7 @@ type Group struct {
 
 	stuck   atomic.Pointer[stuck]
 	touched []*shard // scratch of Apply
+	cost    stateCost
 
 	leadership mailbox
 	repairs    chan struct{} // wakes the repairer; capacity 1

@@ -19,6 +19,7 @@ type snapshot struct {
 
 // Snapshot implements quorum.Machine. It copies where each shard stands, no records.
 func (g *Group) Snapshot() (quorum.Snapshot, error) {
+	g.cost = stateCost{}
 	all := g.all()
 	s := &snapshot{g: g, shards: all, manifest: manifest{group: g.cfg.Group, nextSlot: g.nextSlot}}
 	for _, k := range all {

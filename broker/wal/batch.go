@@ -78,7 +78,9 @@ func (l *Log) begin(o owner, size int) (*batch, error) {
 
 // openBatchLocked decides which file a batch goes to, before its first record.
 func (l *Log) openBatchLocked(b *batch) {
-	if b.empty() && !b.roll && l.planned >= l.cfg.FileBytes {
+	if b.empty() && !b.roll && l.rollDueLocked() {
+		l.reclaiming = l.mostlyStateLocked()
+		l.stateBytes.Store(0)
 		b.roll = true
 		l.epoch++
 	}

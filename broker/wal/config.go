@@ -50,6 +50,9 @@ type Config struct {
 	// again after a second while it stays so. It comes from a goroutine of its own and
 	// may block; Close waits for it. nil: nobody is asked.
 	Pressure func(keys []string)
+	// Reclaim is like Pressure, but is called below MaxBytes while most writes are state writes.
+	// It receives each key's highest index or offset in the oldest file. It may be nil.
+	Reclaim func(pins map[string]uint64)
 	// Synced is told how long each flush of a commit took and what came of it. It
 	// must not block and not call the log. nil: nobody is told.
 	Synced func(took time.Duration, err error)

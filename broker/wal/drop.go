@@ -37,7 +37,7 @@ func (l *Log) runKeeper() {
 		if stop {
 			return
 		}
-		if l.overfull() {
+		if l.overfull() || len(l.reclaimable()) > 0 {
 			wake(l.press)
 		}
 	}

@@ -37,6 +37,9 @@ type Log struct {
 	failure  error  // wraps ErrPoisoned once set; never cleared
 	closing  bool
 
+	reclaiming bool         // the last complete file holds mostly state writes; guarded by mu
+	stateBytes atomic.Int64 // of the active file
+
 	// active is the last of files, nil until there is one; the committer's, after Open.
 	active   *file
 	id       [16]byte

@@ -1,6 +1,9 @@
 package wal
 
-import "fmt"
+import (
+	"fmt"
+	"sync/atomic"
+)
 
 // owner is what has a key: a journal or a store of entries.
 type owner interface {
@@ -15,6 +18,8 @@ type stream struct {
 	l     *Log
 	key   string
 	space uint8
+
+	checkpointBytes *atomic.Int64 // see NoteState
 
 	// Guarded by Log.mu.
 	id        uint32
@@ -33,7 +38,7 @@ func checkKey(key string) error {
 
 func (l *Log) newStreamLocked(space uint8, key string) stream {
 	l.lastID++
-	return stream{l: l, key: key, space: space, id: l.lastID}
+	return stream{l: l, key: key, space: space, id: l.lastID, checkpointBytes: new(atomic.Int64)}
 }
 
 // Journal returns the journal with this key, new or as recovery found it. Keys have 1

@@ -20,6 +20,10 @@ func (l *Log) runPressure() {
 		}
 		keys := l.pinners()
 		if len(keys) == 0 || l.cfg.Pressure == nil {
+			if pins := l.reclaimable(); len(pins) > 0 {
+				l.cfg.Reclaim(pins)
+				timer.Reset(pressAgain)
+			}
 			continue
 		}
 		l.log.Debug("write-ahead log is full, requesting release of its oldest file", "dir", l.cfg.Dir, "keys", len(keys))

@@ -20,6 +20,17 @@ type statefulLog struct {
 
 var _ stream.StateLog = (*statefulLog)(nil)
 
+// stateJournal reports its appends as state writes. Releasing them takes only a sync of the state log.
+type stateJournal struct{ *journalUse }
+
+func (j stateJournal) Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool {
+	taken := j.journalUse.Append(from, next, data, done)
+	if taken {
+		j.NoteState(len(data), 0)
+	}
+	return taken
+}
+
 // stateConfig returns the configuration of a shard's state log, and a function that detaches its journal.
 func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ statelog.Config, detach func(), _ error) {
 	logCfg, err := b.cfg.LogConfig(e, i)
@@ -35,7 +46,7 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 			err = journal.Discard()
 		}
 		if err == nil {
-			cfg.Journal = journal
+			cfg.Journal = stateJournal{journal}
 			l, _, err = seglog.Open(cfg)
 		}
 		if err != nil {
