@@ -116,6 +116,7 @@ func TestMetricsTellTheTruth(t *testing.T) {
 	for name, scenario := range map[string]func(*testing.T, *witness){
 		"tokens": tokens, "limits": limits, "publishes": publishes, "disks": disks, "no room": noRoom, "tenant limits": tenantLimits,
 		"end of the broker": endOfBroker, "readers": readers, "ends of readers": endsOfReaders, "bad logs": badLogs, "kubernetes": kubernetes,
+		"consumer groups": consumerGroups,
 	} {
 		t.Run(name, func(t *testing.T) { scenario(t, w) })
 	}
