@@ -5,7 +5,7 @@ run:
   # Files behind these tags are compiled by `make conformance`, `make test-chaos` and `make e2e`, and are held to the same
   # rules.
   build-tags: [chaos, chart, compat, conformance, controllers, e2e, install, newcomer]
-  timeout: 15m
+  timeout: 25m
   modules-download-mode: readonly
 
 linters:

@@ -146,7 +146,7 @@ func TestCacheInClusterBehindOneAddress(t *testing.T) {
 	quorum, durable := c.client().Cache("default", "quorum"), c.client().Cache("default", "durable")
 	version := exerciseCache(t, quorum, "q/")
 	versions := map[string]uint64{}
-	for _, key := range strings.Fields("a b c d e f g h i j") {
+	for key := range strings.FieldsSeq("a b c d e f g h i j") {
 		versions[key] = putKey(t, durable, key, key)
 	}
 	w := startWatch(t, quorum, client.WatchConfig{Key: "k"})

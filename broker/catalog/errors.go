@@ -107,7 +107,9 @@ type InvalidError struct {
 }
 
 // Error lists the problems.
-func (e *InvalidError) Error() string { return fmt.Sprintf("catalog: %s: %v", e.Name.Describe(), e.Err) }
+func (e *InvalidError) Error() string {
+	return fmt.Sprintf("catalog: %s: %v", e.Name.Describe(), e.Err)
+}
 
 // Unwrap returns the problems.
 func (e *InvalidError) Unwrap() error { return e.Err }

@@ -117,7 +117,7 @@ func TestFlushDelayStartsAtFirstRecord(t *testing.T) {
 			time.Sleep(delay - 1)
 			x.publish(t, 10)
 			received(0)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			received(2)
 		})
 	}

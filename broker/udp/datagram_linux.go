@@ -43,14 +43,14 @@ func newDatagram() *datagram {
 
 func (d *datagram) call(trap, fd uintptr) {
 	for d.errno = unix.EINTR; d.errno == unix.EINTR; {
-		d.n, _, d.errno = unix.RawSyscall(trap, fd, uintptr(unsafe.Pointer(&d.header)), unix.MSG_DONTWAIT)
+		d.n, _, d.errno = unix.RawSyscall(trap, fd, uintptr(unsafe.Pointer(&d.header)), unix.MSG_DONTWAIT) //nolint:gosec // system call argument
 	}
 }
 
 func (d *datagram) prepare(b, oob []byte, addrLen uint32) {
-	d.data.Base = unsafe.SliceData(b)
+	d.data.Base = unsafe.SliceData(b) //nolint:gosec // system call argument
 	d.data.SetLen(len(b))
-	d.header = unix.Msghdr{Name: &d.addr[0], Namelen: addrLen, Iov: &d.data, Iovlen: 1, Control: unsafe.SliceData(oob)}
+	d.header = unix.Msghdr{Name: &d.addr[0], Namelen: addrLen, Iov: &d.data, Iovlen: 1, Control: unsafe.SliceData(oob)} //nolint:gosec // system call argument
 	d.header.SetControllen(len(oob))
 }
 

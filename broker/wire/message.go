@@ -89,7 +89,7 @@ var _ = register(
 )
 
 // register adds message types. Call it from a package-level variable declaration.
-func register(news ...func() Message) struct{} {
+func register(news ...func() Message) struct{} { //nolint:unparam // the result allows a call at package level
 	for _, n := range news {
 		messageKinds[n().MessageType()] = messageKind{new: n, fields: shapeOf(reflect.TypeOf(n()).Elem())}
 	}

@@ -14,7 +14,7 @@ func sysWrite(fd uintptr, p []byte) (int, error) { return rawCall(unix.SYS_WRITE
 // rawCall bypasses the scheduler, which is safe on a non-blocking socket. An ordinary system call wakes the scheduler's
 // monitor thread, which then hands the processor to another thread during a long write.
 func rawCall(trap, fd uintptr, p []byte) (int, error) {
-	n, _, errno := unix.RawSyscall(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
+	n, _, errno := unix.RawSyscall(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p))) //nolint:gosec // system call argument
 	if errno != 0 {
 		return 0, errno
 	}

@@ -32,7 +32,7 @@ func (s *shardBackup) hasUnknownState() bool {
 // copyState stores a snapshot of the shard's state, and the records up to that snapshot.
 func (w *shardCopy) copyState(ctx context.Context) error {
 	pages, end, err := w.uploadState(ctx)
-	for restarts := 0; restarts < maxRestarts; restarts++ {
+	for range maxRestarts {
 		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeConflict {
 			break
 		}

@@ -3,8 +3,7 @@ package cli
 import (
 	"crypto/subtle"
 	"encoding/json"
-	"io"
-	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -79,7 +78,7 @@ func (p *consoleProxy) forward(w http.ResponseWriter, r *http.Request) {
 	}
 	proxy := httputil.ReverseProxy{
 		Transport: broker.HTTP.Transport, ErrorHandler: fail,
-		ErrorLog: log.New(io.Discard, "", 0), // the console shows interrupted responses
+		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), // the console shows interrupted responses
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
 			r.Out.Header = http.Header{} // drops the session key and the cookies of other local applications
