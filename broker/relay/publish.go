@@ -17,11 +17,14 @@ func (k *shard) Publish(p *stream.Publish) {
 
 // Propose implements stream.Proposer: the batch goes upstream as it is.
 func (k *shard) Propose(_ *stream.Shard, p *stream.Publish) {
+	k.inFlight.Add(1)
 	k.forwarder.Send(&client.Forward{
 		Key: p.Key, Keyed: p.Keyed, Shard: p.Shard, Records: p.Records,
 		Shards:     client.Shards{Count: p.PinnedShards, Routing: k.stream.Routing},
 		Idempotent: p.HasProducer, Producer: p.Producer, Sequence: p.Sequence,
 		Done: func(offset uint64, err error) {
+			k.use()
+			k.inFlight.Add(-1)
 			k.count(err)
 			if err != nil {
 				p.Done(stream.Result{Err: published(err)})

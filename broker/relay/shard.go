@@ -17,9 +17,10 @@ type shard struct {
 	mirror    *stream.Shard
 	forwarder *client.Forwarder
 
-	used   atomic.Int64  // when somebody last began something here, ns since the epoch
-	jumped atomic.Uint64 // offsets that the mirror has passed over
-	live   atomic.Uint64 // the readable end upstream, as far as is known
+	used     atomic.Int64  // when somebody last began something here, ns since the epoch
+	inFlight atomic.Int64  // publishes that upstream has not acknowledged
+	jumped   atomic.Uint64 // offsets that the mirror has passed over
+	live     atomic.Uint64 // the readable end upstream, as far as is known
 
 	liveFrom  atomic.Uint64 // earlier records were published before the feed subscribed
 	confirmed atomic.Pointer[confirmation]
@@ -57,7 +58,7 @@ func (k *shard) use() { k.used.Store(time.Now().UnixNano()) }
 
 // idle says whether nobody has used the shard for a while.
 func (k *shard) idle(now time.Time, within time.Duration) bool {
-	return k.mirror.Info().Subscriptions == 0 && now.UnixNano()-k.used.Load() > int64(within)
+	return k.mirror.Info().Subscriptions == 0 && k.inFlight.Load() == 0 && now.UnixNano()-k.used.Load() > int64(within)
 }
 
 // knownEnd is the readable end upstream as far as is known.
