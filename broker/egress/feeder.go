@@ -101,10 +101,11 @@ func (f *feeder) write(b []byte) error {
 		if err := f.extend(); err != nil {
 			return err
 		}
-		if _, err := f.w.Write(step); err != nil {
+		n, err := f.w.Write(step)
+		if err != nil && (n < stepBytes || !errors.Is(err, os.ErrDeadlineExceeded)) {
 			return err
 		}
-		b = b[len(step):]
+		b = b[n:]
 	}
 	return nil
 }
