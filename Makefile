@@ -75,6 +75,7 @@ clean: ## Remove build output (keeps ./data)
 .PHONY: test
 test: ## Run the unit and integration tests, most with the race detector
 	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 $(filter $(NO_RACE),$(PACKAGES))
+	RACE=0 hack/test.sh -count=1 -run TestLaggedWatch ./broker
 	hack/test.sh -p $(AT_ONCE) -parallel 4 -count=1 -timeout 20m $(SLOWEST) $(filter-out $(SLOWEST) $(NO_RACE),$(PACKAGES))
 
 .PHONY: test-short

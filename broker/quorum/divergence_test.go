@@ -102,7 +102,7 @@ func TestRollbackLeavesOneHistory(t *testing.T) {
 		{"compacted", true, recordVolumes(t, 3, true)},
 	}
 	var cases errgroup.Group // the cases mostly wait for elections
-	cases.SetLimit(12)
+	cases.SetLimit(4)        // on a busy host, the heartbeats and handshakes of more clusters starve each other
 	for rolledBack := range 1 << 3 {
 		for i, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 			for k := range testkit.Cases(1, len(kinds)) {
