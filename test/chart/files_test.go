@@ -40,7 +40,7 @@ func readYAML(t *testing.T, name string, into any) {
 func TestCopies(t *testing.T) {
 	pairs := map[string]string{"config/rbac/role.yaml": "files/role.yaml"}
 	kinds, err := filepath.Glob(root + "/config/crd/bases/*.yaml")
-	if err != nil || len(kinds) != 2 {
+	if err != nil || len(kinds) != 3 {
 		t.Fatalf("kinds %v, %v", kinds, err)
 	}
 	for _, path := range kinds {
