@@ -109,7 +109,7 @@ func (s *shardConsumer) dispatch(deliveries []Delivery) {
 	s.mu.Lock()
 	s.held = slices.DeleteFunc(s.held, func(j *job) bool { return j.done })
 	for i := range jobs {
-		jobs[i].Delivery, jobs[i].shard, jobs[i].size = deliveries[i], s, deliverySize(&deliveries[i])
+		jobs[i].Delivery, jobs[i].shard, jobs[i].size = deliveries[i], s, deliverySize(&deliveries[i]) //nolint:gosec // both slices have the same length
 		s.held = append(s.held, &jobs[i])
 		s.bytes += jobs[i].size
 	}
