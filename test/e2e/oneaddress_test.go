@@ -21,6 +21,7 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/wire"
 	felix "felix.dev/felix/client"
+	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -59,10 +60,19 @@ func (b *broker) withStream(t *testing.T, name string) *broker {
 
 func (b *broker) portForward(t *testing.T, pod string) string {
 	t.Helper()
+	// kubectl rejects a port that the pod declares only for UDP. This is the client Service of `transport: Both`, for one pod.
+	owner := &felixv1.FelixBroker{}
+	owner.Namespace, owner.Name = b.namespace, b.name
+	owner.Spec.Listeners = []felixv1.Listener{{Name: "quic", Port: 5000, Transport: felixv1.TransportBoth}}
+	service := desired.ClientService(owner)
+	service.Name, service.Labels, service.OwnerReferences = "forward-"+pod, nil, nil
+	service.Spec.Selector = map[string]string{desired.LabelPodName: pod}
+	testkit.Must(t, world.Create(begun, service))
+	t.Cleanup(func() { _ = world.Delete(context.WithoutCancel(begun), service) })
 	addr := testkit.FreeAddr(t)
 	host, port, err := net.SplitHostPort(addr)
 	testkit.Must(t, err)
-	r := &running{cmd: exec.CommandContext(begun, "kubectl", "--namespace", b.namespace, "port-forward", "--address", host, "pod/"+pod, port+":5000")}
+	r := &running{cmd: exec.CommandContext(begun, "kubectl", "--namespace", b.namespace, "port-forward", "--address", host, "service/"+service.Name, port+":5000")}
 	r.cmd.Stdout, r.cmd.Stderr = r, r
 	testkit.Must(t, r.cmd.Start())
 	t.Cleanup(func() {
