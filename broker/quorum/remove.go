@@ -26,9 +26,6 @@ func (n *Node) Remove(id uint32) error {
 	}()
 	dir := n.groupDir(id)
 	err := n.cfg.FS.Rename(dir, dir+removedSuffix)
-	if err == nil {
-		err = n.cfg.FS.SyncDir(n.cfg.Dir)
-	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("quorum: remove group %d: %w", id, err)
 	}
@@ -41,9 +38,6 @@ func (n *Node) resumeRemoval(id uint32) error {
 	_, err := n.cfg.FS.Stat(n.groupDir(id) + removedSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	}
-	if err == nil {
-		err = n.cfg.FS.SyncDir(n.cfg.Dir) // the rename must be durable before the entries are removed
 	}
 	if err != nil {
 		return fmt.Errorf("quorum: remove group %d: %w", id, err)
@@ -63,7 +57,7 @@ func (n *Node) finishRemovals() error {
 		if !removed || err != nil {
 			continue
 		}
-		if err := n.resumeRemoval(uint32(id)); err != nil { // a full disk must not prevent the start
+		if err := n.finishRemoval(uint32(id)); err != nil { // a full disk must not prevent the start
 			n.cfg.Log.Warn("cannot finish removing a replica; it is retried later", "err", err)
 		}
 	}
@@ -72,6 +66,9 @@ func (n *Node) finishRemovals() error {
 
 // finishRemoval removes the entries, then the directory that says that they must go.
 func (n *Node) finishRemoval(id uint32) error {
+	if err := n.cfg.FS.SyncDir(n.cfg.Dir); err != nil { // the rename must be durable before the entries are removed
+		return fmt.Errorf("quorum: remove group %d: %w", id, err)
+	}
 	store, err := n.entriesOf(logKey(id))
 	if err == nil {
 		err = store.Forget()
