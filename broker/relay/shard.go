@@ -17,7 +17,7 @@ type shard struct {
 	mirror    *stream.Shard
 	forwarder *client.Forwarder
 
-	used     atomic.Int64  // when somebody last began something here, ns since the epoch
+	used     atomic.Int64  // time of the last request or acknowledgement, in Unix nanoseconds
 	inFlight atomic.Int64  // publishes that upstream has not acknowledged
 	jumped   atomic.Uint64 // offsets that the mirror has passed over
 	live     atomic.Uint64 // the readable end upstream, as far as is known
