@@ -25,11 +25,18 @@ var (
 	_ = handleCacheRead(wire.FeatureCounters, counterGet)
 	_ = handleSession(wire.FeatureCacheShards, 0, (*session).cacheShards)
 
-	_ = handleShard(shardHandler[*wire.CachePut]{action: auth.CacheWrite, serve: cachePut})
-	_ = handleShard(shardHandler[*wire.CacheDelete]{features: wire.FeatureCacheDelete, action: auth.CacheWrite, serve: cacheDelete})
-	_ = handleShard(shardHandler[*wire.CachePutIf]{features: wire.FeatureCacheConditional, action: auth.CacheWrite, serve: cachePutIf})
-	_ = handleShard(shardHandler[*wire.CacheDeleteIf]{features: wire.FeatureCacheConditional, action: auth.CacheWrite, serve: cacheDeleteIf})
-	_ = handleShard(shardHandler[*wire.CounterAdd]{features: wire.FeatureCounters, action: auth.CacheWrite, serve: counterAdd})
+	_ = handleCacheWrite(0, cachePut, cachePutResponse)
+	_ = handleCacheWrite(wire.FeatureCacheDelete, cacheDelete, cacheDeleteResponse)
+	_ = handleCacheWrite(wire.FeatureCacheConditional, cachePutIf, func(_ *call, m *wire.CachePutIf, r cache.Result) wire.Message {
+		return &wire.CacheConditionResult{Applied: r.Applied, Version: r.Version, RequestID: m.RequestID}
+	})
+	_ = handleCacheWrite(wire.FeatureCacheConditional, cacheDeleteIf, func(_ *call, m *wire.CacheDeleteIf, r cache.Result) wire.Message {
+		return &wire.CacheConditionResult{Applied: r.Applied, Version: r.Version, RequestID: m.RequestID}
+	})
+	_ = handleCacheWrite(wire.FeatureCounters, counterAdd, func(_ *call, m *wire.CounterAdd, r cache.Result) wire.Message {
+		return &wire.CounterValue{Value: new(r.Sum), RequestID: m.RequestID}
+	})
+
 	_ = handleShard(shardHandler[*wire.CacheScan]{featuresHi: wire.FeatureHiCacheLog, action: auth.CacheRead, responseBytes: 256 << 10, serve: cacheScan})
 )
 
@@ -46,12 +53,43 @@ func handleCacheRead[M wire.ShardRequest](features wire.Features, read func(*cal
 			}
 			return nil
 		},
-		serve: func(ctx context.Context, c *call, m M) (wire.Message, error) {
-			view, err := c.shard.ReadState(ctx)
-			if err != nil {
-				return nil, err
+		serveAll: func(ctx context.Context, calls []*call, finish finishFunc) {
+			view, err := calls[0].shard.ReadState(ctx)
+			for _, c := range calls {
+				if err != nil {
+					finish(c, nil, err)
+				} else {
+					finish(c, read(c, typed[M](c.request), view.State), nil)
+				}
 			}
-			return read(c, m, view.State), nil
+		},
+	})
+}
+
+// handleCacheWrite registers a write of one key.
+func handleCacheWrite[M wire.ShardRequest](features wire.Features, write func(M) cache.Write, response func(*call, M, cache.Result) wire.Message) struct{} {
+	return handleShard(shardHandler[M]{
+		features: features, action: auth.CacheWrite,
+		validate: func(m M) error {
+			w := write(m)
+			return cache.Validate(w.Key, w.Value)
+		},
+		serveAll: func(ctx context.Context, calls []*call, finish finishFunc) {
+			maxBytes, err := calls[0].srv.cacheDirectory().CacheShardBytes(calls[0].stream)
+			if err != nil {
+				for _, c := range calls {
+					finish(c, nil, err)
+				}
+				return
+			}
+			commands := make([]shardstate.Command, len(calls))
+			for i, c := range calls {
+				commands[i] = write(typed[M](c.request)).Command(maxBytes)
+			}
+			calls[0].shard.ExecuteAll(ctx, commands, func(i int, result any, err error) {
+				r, _ := result.(cache.Result)
+				finish(calls[i], response(calls[i], typed[M](calls[i].request), r), err)
+			})
 		},
 	})
 }
@@ -76,56 +114,46 @@ func counterGet(_ *call, m *wire.CounterGet, state *shardstate.State) wire.Messa
 	return response
 }
 
-func (c *call) writeCache(ctx context.Context, w cache.Write) (cache.Result, error) {
-	if err := cache.Validate(w.Key, w.Value); err != nil {
-		return cache.Result{}, err
-	}
-	maxBytes, err := c.srv.cacheDirectory().CacheShardBytes(c.stream)
-	if err != nil {
-		return cache.Result{}, err
-	}
-	return w.Execute(ctx, c.shard, maxBytes)
-}
-
 // cacheDirectory returns nil if the server has no caches.
 func (s *Server) cacheDirectory() CacheDirectory {
 	caches, _ := s.cfg.Directory.(CacheDirectory)
 	return caches
 }
 
-func cachePut(ctx context.Context, c *call, m *wire.CachePut) (wire.Message, error) {
-	r, err := c.writeCache(ctx, cache.Write{Op: cache.Put, Key: m.Key, Value: m.Value, TTLMillis: m.TTLMillis})
+func cachePut(m *wire.CachePut) cache.Write {
+	return cache.Write{Op: cache.Put, Key: m.Key, Value: m.Value, TTLMillis: m.TTLMillis}
+}
+
+func cachePutResponse(c *call, m *wire.CachePut, r cache.Result) wire.Message {
 	switch {
 	case m.RequestID == nil:
-		return &wire.OK{}, err
+		return &wire.OK{}
 	case c.offer.FeaturesHi.Has(wire.FeatureHiCacheLog):
-		return &wire.CacheOK{RequestID: *m.RequestID, Version: r.Version}, err
+		return &wire.CacheOK{RequestID: *m.RequestID, Version: r.Version}
 	}
-	return &wire.CacheOK{RequestID: *m.RequestID}, err
+	return &wire.CacheOK{RequestID: *m.RequestID}
 }
 
-func cacheDelete(ctx context.Context, c *call, m *wire.CacheDelete) (wire.Message, error) {
-	r, err := c.writeCache(ctx, cache.Write{Op: cache.Delete, Key: m.Key})
-	return &wire.CacheValue{CacheRef: m.CacheRef, Key: m.Key, Value: r.Removed, RequestID: m.RequestID}, err
+func cacheDelete(m *wire.CacheDelete) cache.Write { return cache.Write{Op: cache.Delete, Key: m.Key} }
+
+func cacheDeleteResponse(_ *call, m *wire.CacheDelete, r cache.Result) wire.Message {
+	return &wire.CacheValue{CacheRef: m.CacheRef, Key: m.Key, Value: r.Removed, RequestID: m.RequestID}
 }
 
-func cachePutIf(ctx context.Context, c *call, m *wire.CachePutIf) (wire.Message, error) {
+func cachePutIf(m *wire.CachePutIf) cache.Write {
 	w := cache.Write{Op: cache.PutIfAbsent, Key: m.Key, Value: m.Value, TTLMillis: m.TTLMillis}
 	if v := m.Condition.Version; v != nil {
 		w.Op, w.Operand = cache.PutIfVersion, *v
 	}
-	r, err := c.writeCache(ctx, w)
-	return &wire.CacheConditionResult{Applied: r.Applied, Version: r.Version, RequestID: m.RequestID}, err
+	return w
 }
 
-func cacheDeleteIf(ctx context.Context, c *call, m *wire.CacheDeleteIf) (wire.Message, error) {
-	r, err := c.writeCache(ctx, cache.Write{Op: cache.DeleteIfVersion, Key: m.Key, Operand: m.Version})
-	return &wire.CacheConditionResult{Applied: r.Applied, Version: r.Version, RequestID: m.RequestID}, err
+func cacheDeleteIf(m *wire.CacheDeleteIf) cache.Write {
+	return cache.Write{Op: cache.DeleteIfVersion, Key: m.Key, Operand: m.Version}
 }
 
-func counterAdd(ctx context.Context, c *call, m *wire.CounterAdd) (wire.Message, error) {
-	r, err := c.writeCache(ctx, cache.Write{Op: cache.Add, Key: m.Key, Operand: uint64(m.Delta)})
-	return &wire.CounterValue{Value: new(r.Sum), RequestID: m.RequestID}, err
+func counterAdd(m *wire.CounterAdd) cache.Write {
+	return cache.Write{Op: cache.Add, Key: m.Key, Operand: uint64(m.Delta)}
 }
 
 func cacheScan(ctx context.Context, c *call, m *wire.CacheScan) (wire.Message, error) {

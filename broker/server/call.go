@@ -169,12 +169,17 @@ func (c *call) run(ctx context.Context) {
 	if c.target.Wait > 0 {
 		defer context.AfterFunc(c.srv.polls, cancel)()
 	}
-	response, err := c.route(ctx)
+	c.respond(c.settle(c.route(ctx)))
+}
+
+// settle returns the response for an outcome. It releases the budgets before the response is sent, so that a client that
+// does not read cannot delay a shutdown.
+func (c *call) settle(response wire.Message, err error) wire.Message {
 	if err != nil {
 		response = c.failure(err)
 	}
-	c.release(len(c.budgets)) // first, so that a client that does not read cannot delay a shutdown
-	c.respond(response)
+	c.release(len(c.budgets))
+	return response
 }
 
 // failure returns the response for an error.

@@ -8,26 +8,32 @@ import (
 )
 
 // respond sends the call's response. It waits for the transport unless the response is small and multiplexed.
-func (c *call) respond(m wire.Message) {
-	if e := c.send(m); e != nil {
-		c.withhold(m, e)
+func (c *call) respond(m wire.Message) { c.respondVia(func(send func()) { send() }, m) }
+
+// respondVia is respond, but passes the part that waits for the transport to run.
+func (c *call) respondVia(run func(func()), m wire.Message) {
+	scratch := bufpool.Take(requestOverhead)
+	frame, err := c.encode(scratch.B, m)
+	switch {
+	case err != nil:
+		scratch.Give()
+		c.withhold(m, refuse(wire.CodeLimitExceeded, "%s: %v", m.MessageType(), err))
+	case len(frame) <= requestOverhead && c.id != 0:
+		c.session.out.queue(frame)
+		scratch.Give()
+	default:
+		run(func() {
+			defer scratch.Give()
+			if e := c.send(frame); e != nil {
+				c.withhold(m, e)
+			}
+		})
 	}
 }
 
-// send returns an error if the response exceeds a limit.
-func (c *call) send(m wire.Message) *stream.Error {
-	scratch := bufpool.Take(requestOverhead)
-	defer scratch.Give()
-	frame, err := c.encode(scratch.B, m)
-	if err != nil {
-		return refuse(wire.CodeLimitExceeded, "%s: %v", m.MessageType(), err)
-	}
-	n := int64(len(frame))
-	if n <= requestOverhead && c.id != 0 {
-		c.session.out.queue(frame)
-		return nil
-	}
-	if n > requestOverhead {
+// send returns an error if too many large responses are unread.
+func (c *call) send(frame []byte) *stream.Error {
+	if n := int64(len(frame)); n > requestOverhead {
 		for _, b := range c.budgets {
 			if !b.responses.try(n) {
 				return refuseAfter(wire.CodeOverloaded, "response_queue_full", c.srv.cfg.OverloadRetry, "too many responses are unread")

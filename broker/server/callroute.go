@@ -75,12 +75,12 @@ func noSuchShard(i uint32, st *stream.Stream) *stream.Error {
 
 func (s *Server) isRelay() bool { return s.cfg.RelayID != "" && s.cfg.Forward != nil }
 
-// tryInline returns the response if it is available without blocking, or nil.
+// tryInline returns the response if it is available without blocking, or nil. It sets c.shard if the call can join a batch.
 func (c *call) tryInline() wire.Message {
-	if c.handler.inline == nil || c.srv.isRelay() {
+	if c.handler.inline == nil && c.handler.serveAll == nil || c.srv.isRelay() {
 		return nil
 	}
-	if leader, err := c.locate(); err == nil && leader == nil {
+	if leader, err := c.locate(); err == nil && leader == nil && c.handler.inline != nil {
 		return c.handler.inline(c, c.request)
 	}
 	return nil

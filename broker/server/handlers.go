@@ -35,14 +35,24 @@ type shardHandler[M wire.ShardRequest] struct {
 	// serve may block until ctx ends. An error that wraps stream.ErrNotLeader promises that nothing was changed, and
 	// the request is routed again.
 	serve func(context.Context, *call, M) (wire.Message, error)
+	// serveAll replaces serve for requests that are cheaper in batches. All calls have the same shard and message type.
+	// It calls finish once for each of them, on its own goroutine and before it returns.
+	serveAll func(ctx context.Context, calls []*call, finish finishFunc)
 }
+
+// finishFunc receives the outcome of a call.
+type finishFunc func(c *call, response wire.Message, err error)
 
 // handleShard registers and advertises a shard request. Call it from a package-level variable declaration.
 func handleShard[M wire.ShardRequest](h shardHandler[M]) struct{} {
 	untyped := &shardHandler[wire.ShardRequest]{
-		action: h.action, needsLog: h.needsLog, responseBytes: h.responseBytes,
-		serve: func(ctx context.Context, c *call, m wire.ShardRequest) (wire.Message, error) {
-			return h.serve(ctx, c, typed[M](m))
+		action: h.action, needsLog: h.needsLog, responseBytes: h.responseBytes, serveAll: h.serveAll,
+		serve: func(ctx context.Context, c *call, m wire.ShardRequest) (response wire.Message, err error) {
+			if h.serveAll == nil {
+				return h.serve(ctx, c, typed[M](m))
+			}
+			h.serveAll(ctx, []*call{c}, func(_ *call, r wire.Message, e error) { response, err = r, e })
+			return response, err
 		},
 	}
 	if h.validate != nil {

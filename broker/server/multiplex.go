@@ -20,8 +20,9 @@ var _ = handleSession(0, wire.FeatureHiMultiplex, (*session).multiplex)
 // multiplexer runs the concurrent requests of one stream.
 type multiplexer struct {
 	s       *session
-	idle    chan *call // received from by idle workers
+	idle    chan func() // received from by idle workers
 	workers sync.WaitGroup
+	batches [][]*call // admitted but not started; owned by the read loop
 
 	mu    sync.Mutex
 	polls map[uint64]context.CancelFunc // long polls in flight, by ID
@@ -35,17 +36,23 @@ func (s *session) multiplex(*wire.Multiplex) error {
 		return &fatalError{refuseAfter(wire.CodeOverloaded, "request_streams", s.srv.cfg.OverloadRetry,
 			"the connection has too many multiplexed streams")}
 	}
-	x := &multiplexer{s: s, idle: make(chan *call), polls: make(map[uint64]context.CancelFunc)}
+	x := &multiplexer{s: s, idle: make(chan func()), polls: make(map[uint64]context.CancelFunc)}
 	defer x.workers.Wait()
 	defer close(x.idle)
 	polls, endPolls := context.WithCancel(s.responseContext())
 	defer endPolls()
+	defer x.startBatches()
 	for {
+		if !s.frames.HasFrame() {
+			x.startBatches()
+		}
 		h, err := s.frames.Next()
 		if err != nil {
 			return s.headerError(h, err)
 		}
-		s.out.await()
+		if len(x.batches) == 0 { // otherwise the frame is already buffered, and waiting would delay the batches
+			s.out.await()
+		}
 		if err := x.read(polls, h); err != nil {
 			return err
 		}
@@ -101,20 +108,29 @@ func (x *multiplexer) start(polls context.Context, c *call) {
 		})
 		return
 	}
+	if c.handler.serveAll != nil && c.shard != nil {
+		x.addToBatch(c)
+		return
+	}
+	x.dispatch(func() { c.run(x.s.conn.ctx) })
+}
+
+// dispatch runs job on an idle worker, or on a new one.
+func (x *multiplexer) dispatch(job func()) {
 	select {
-	case x.idle <- c:
+	case x.idle <- job:
 	default:
-		x.workers.Go(func() { x.work(c) })
+		x.workers.Go(func() { x.work(job) })
 	}
 }
 
-func (x *multiplexer) work(c *call) {
+func (x *multiplexer) work(job func()) {
 	idle := &x.s.srv.idleWorkers
-	for c != nil {
-		c.run(x.s.conn.ctx)
-		c = nil
+	for job != nil {
+		job()
+		job = nil
 		if idle.Add(1) <= maxIdleWorkers {
-			c = <-x.idle
+			job = <-x.idle
 		}
 		idle.Add(-1)
 	}

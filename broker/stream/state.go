@@ -111,17 +111,48 @@ func (s *Shard) Submit(c shardstate.Command, done func(result any, err error)) {
 
 // Execute submits a command and waits for its result. If ctx ends first, the error wraps
 // ErrOutcomeUnknown, and the shard can still read c.Data.
-func (s *Shard) Execute(ctx context.Context, c shardstate.Command) (any, error) {
-	done := make(chan Result, 1)
-	s.Submit(c, func(result any, err error) { done <- Result{Value: result, Err: err} })
-	select {
-	case r := <-done:
-		return r.Value, r.Err
-	case <-ctx.Done():
-		return nil, &Error{
-			Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "the write was not confirmed in time",
-			Err: errors.Join(ErrOutcomeUnknown, context.Cause(ctx)),
+func (s *Shard) Execute(ctx context.Context, c shardstate.Command) (result any, err error) {
+	s.ExecuteAll(ctx, []shardstate.Command{c}, func(_ int, r any, e error) { result, err = r, e })
+	return result, err
+}
+
+// ExecuteAll is Execute for several independent commands, which can share a commit. It calls each once per command, in
+// order of completion and before it returns.
+func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, each func(i int, result any, err error)) {
+	type outcome struct {
+		index  int
+		result any
+		err    error
+	}
+	outcomes, reported := make(chan outcome, len(commands)), make([]bool, len(commands))
+	for i, c := range commands {
+		s.Submit(c, func(result any, err error) { outcomes <- outcome{i, result, err} })
+	}
+	for range commands {
+		var o outcome
+		select {
+		case o = <-outcomes:
+		default:
+			select {
+			case o = <-outcomes:
+			case <-ctx.Done():
+				for i := range commands {
+					if !reported[i] {
+						each(i, nil, unconfirmed(context.Cause(ctx)))
+					}
+				}
+				return
+			}
 		}
+		reported[o.index] = true
+		each(o.index, o.result, o.err)
+	}
+}
+
+func unconfirmed(cause error) *Error {
+	return &Error{
+		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "the write was not confirmed in time",
+		Err: errors.Join(ErrOutcomeUnknown, cause),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 
@@ -53,6 +54,31 @@ func TestFirstCommandNeedsClusterSupport(t *testing.T) {
 	for _, enabled = range []bool{true, false} { // a broker that is down must not disable existing state
 		_, err = s.Execute(t.Context(), appendAndStore)
 		testkit.Must(t, err)
+	}
+}
+
+// firstOnly completes the first publish and abandons the others.
+type firstOnly struct{ proposed int }
+
+func (f *firstOnly) Propose(_ *Shard, p *Publish) {
+	if f.proposed++; f.proposed == 1 {
+		p.Done(Result{Value: "done"})
+	}
+}
+
+func TestExecuteAllReportsEachCommandOnceAtItsDeadline(t *testing.T) {
+	s := &Shard{rep: &replica{}, ext: &external{proposer: &firstOnly{}}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	var reported []int
+	s.ExecuteAll(ctx, []shardstate.Command{appendAndStore, appendAndStore, appendAndStore}, func(i int, result any, err error) {
+		reported = append(reported, i)
+		if i == 0 && (result != "done" || err != nil) || i > 0 && !errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("command %d: %v, %v", i, result, err)
+		}
+	})
+	if !slices.Equal(reported, []int{0, 1, 2}) {
+		t.Errorf("reported %v", reported)
 	}
 }
 

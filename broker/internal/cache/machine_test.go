@@ -34,7 +34,7 @@ func (f *fixture) run(c shardstate.Command) shardstate.Outcome {
 
 func (f *fixture) expect(t *testing.T, w Write, want Result) {
 	t.Helper()
-	out := f.run(w.command(f.maxBytes))
+	out := f.run(w.Command(f.maxBytes))
 	if diff := cmp.Diff(want, out.Result); diff != "" {
 		t.Fatalf("%+v: %v (-want +got)\n%s", w, out.Err, diff)
 	}
@@ -43,7 +43,7 @@ func (f *fixture) expect(t *testing.T, w Write, want Result) {
 func (f *fixture) expectRejection(t *testing.T, w Write, reason string) {
 	t.Helper()
 	before := f.state.Sum()
-	out := f.run(w.command(f.maxBytes))
+	out := f.run(w.Command(f.maxBytes))
 	if e, ok := errors.AsType[*stream.Error](out.Err); !ok || e.Reason != reason || out.Records.Count > 0 || f.state.Sum() != before {
 		t.Fatalf("%+v: got %+v, want %s and no effect", w, out, reason)
 	}
@@ -53,11 +53,11 @@ func applied(version uint64) Result { return Result{Applied: true, Version: &ver
 
 func TestStoredFormat(t *testing.T) {
 	f := newFixture()
-	put := Write{Op: PutIfAbsent, Key: "k", Value: []byte("v"), TTLMillis: new(uint64(24)), Operand: 5}.command(1 << 16)
+	put := Write{Op: PutIfAbsent, Key: "k", Value: []byte("v"), TTLMillis: new(uint64(24)), Operand: 5}.Command(1 << 16)
 	f.run(put)
 	stored, _ := f.state.Get(shardstate.TableCache, "k")
 	indexed, _ := firstExpired(f.state, 0)
-	f.run(Write{Op: Delete, Key: "k"}.command(0))
+	f.run(Write{Op: Delete, Key: "k"}.Command(0))
 	const want = "02000000000000000500000000000100000100016b000000000000001976 000000000000040076 00000000000004006b " +
 		"[0100016b000000000000040076 0200016b0000000000000000]"
 	if got := fmt.Sprintf("%x %x %x %x", put.Data, stored.Value, indexed, f.log); got != want {
@@ -121,11 +121,11 @@ func TestCounterOverflow(t *testing.T) {
 
 func FuzzCommand(f *testing.F) {
 	for op := Put; op <= expire; op++ {
-		f.Add(Write{Op: op, Key: "k", TTLMillis: new(uint64)}.command(1 << 10).Data)
+		f.Add(Write{Op: op, Key: "k", TTLMillis: new(uint64)}.Command(1 << 10).Data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		x := newFixture()
-		x.run(Write{Op: Put, Key: "k", TTLMillis: new(uint64(1))}.command(x.maxBytes))
+		x.run(Write{Op: Put, Key: "k", TTLMillis: new(uint64(1))}.Command(x.maxBytes))
 		x.run(shardstate.Command{Machine: machine, Appends: true, Data: data})
 		expiring := 0
 		for e := range matching(x.state, wire.CacheFilter{}, wire.CacheCursor{}) {

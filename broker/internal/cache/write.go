@@ -67,16 +67,16 @@ func reject(code wire.Code, reason, format string, args ...any) error {
 
 // Execute commits a validated write to a shard that may hold maxBytes.
 func (w Write) Execute(ctx context.Context, shard *stream.Shard, maxBytes int64) (Result, error) {
-	v, err := shard.Execute(ctx, w.command(maxBytes))
+	v, err := shard.Execute(ctx, w.Command(maxBytes))
 	result, _ := v.(Result)
 	return result, err
 }
 
 const commandHeader = 17
 
-// command encodes u8 op, u64 operand, u64 size limit and a change. The change's expiry field holds
+// Command encodes a validated write: u8 op, u64 operand, u64 size limit and a change. The change's expiry field holds
 // the TTL plus 1, so a change without a TTL is appended to the log as it is.
-func (w Write) command(maxBytes int64) shardstate.Command {
+func (w Write) Command(maxBytes int64) shardstate.Command {
 	change := wire.CacheChange{Key: []byte(w.Key), Value: w.Value}
 	if w.TTLMillis != nil {
 		change.ExpiresAtMillis = min(*w.TTLMillis, math.MaxInt64) + 1

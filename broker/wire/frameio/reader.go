@@ -66,6 +66,16 @@ func (r *Reader) Next() (wire.Header, error) {
 	return h, err
 }
 
+// HasFrame reports whether a whole frame is buffered, so that reading it cannot block.
+func (r *Reader) HasFrame() bool {
+	if r.r.Buffered() < wire.HeaderLen {
+		return false
+	}
+	head, _ := r.r.Peek(wire.HeaderLen)
+	h, err := wire.ParseHeader(head)
+	return err == nil && int64(h.Length) <= int64(r.r.Buffered()-wire.HeaderLen)
+}
+
 // Payload reads the payload of the frame whose header Next just returned. The
 // result uses the memory of into where it is large enough; more is allocated
 // as bytes arrive.

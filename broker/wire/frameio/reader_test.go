@@ -69,6 +69,23 @@ func TestReader(t *testing.T) {
 }
 
 // An end anywhere but between two frames is unexpected.
+func TestHasFrame(t *testing.T) {
+	first, second := frame(0, "first"), frame(0, "second")
+	for n := range len(second) + 1 {
+		r := NewReader(bytes.NewReader(append(bytes.Clone(first), second[:n]...)), 0)
+		if r.HasFrame() {
+			t.Fatal("a frame is buffered before the first read")
+		}
+		h, err := r.Next()
+		if err = errors.Join(err, r.Skip(h)); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.HasFrame(); got != (n == len(second)) {
+			t.Errorf("with %d of %d bytes: %v", n, len(second), got)
+		}
+	}
+}
+
 func TestReaderTruncated(t *testing.T) {
 	whole := frame(wire.FlagPublish, "payload")
 	for cut := 1; cut < len(whole); cut++ {

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// addToBatch groups a call with those of the same type and shard. A batch shares one goroutine and one deadline, and its
+// reads share one leadership check. Only requests that are already in the read buffer can join, so none waits for the
+// network, and the buffer limits the size of the batches.
+func (x *multiplexer) addToBatch(c *call) {
+	for i, batch := range x.batches {
+		if batch[0].shard == c.shard && batch[0].handler == c.handler {
+			x.batches[i] = append(batch, c)
+			return
+		}
+	}
+	x.batches = append(x.batches, []*call{c})
+}
+
+func (x *multiplexer) startBatches() {
+	for _, batch := range x.batches {
+		x.dispatch(func() { x.runBatch(batch) })
+	}
+	clear(x.batches)
+	x.batches = x.batches[:0]
+}
+
+// runBatch responds to each call as it completes. A call continues on its own goroutine if it has to wait for a leader or
+// for the transport.
+func (x *multiplexer) runBatch(calls []*call) {
+	ctx, cancel := context.WithTimeout(x.s.conn.ctx, requestTimeout)
+	defer cancel()
+	background := x.workers.Go
+	calls[0].handler.serveAll(ctx, calls, func(c *call, response wire.Message, err error) {
+		if err != nil && awaitsLeader(classify(err, c.target.Repeatable)) {
+			background(func() { c.run(x.s.conn.ctx) })
+			return
+		}
+		c.respondVia(background, c.settle(response, err))
+	})
+}

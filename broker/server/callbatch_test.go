@@ -1,0 +1,134 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/testkit"
+)
+
+// batchedStream returns a multiplexed stream to a broker that serves state_get in batches, on two shards.
+func batchedStream(t *testing.T, serveAll func(context.Context, []*call, finishFunc)) (*harness, *control) {
+	replaceHandler(t, echoKey)
+	handleShard(shardHandler[*wire.StateGet]{action: auth.StreamPublish, serveAll: serveAll})
+	h := start(t, nil)
+	h.memory("s", 2, nil)
+	k := h.dial().authed()
+	k.send(&wire.Multiplex{})
+	return h, k
+}
+
+// stateGets encodes a request for each shard, with IDs from 1.
+func stateGets(t *testing.T, shards ...uint32) (frames []byte) {
+	for i, shard := range shards {
+		var err error
+		frames, err = multiplex.Append(frames, &multiplex.Frame{ID: uint64(i + 1), Message: &wire.StateGet{StreamRef: callStream, Shard: &shard}})
+		testkit.Must(t, err)
+	}
+	return frames
+}
+
+func wantValues(t *testing.T, k *control, ids ...uint64) {
+	t.Helper()
+	var got []uint64
+	for range ids {
+		_, payload := k.frame()
+		f, err := multiplex.DecodeResponse(payload)
+		if _, ok := f.Message.(*wire.StateValue); !ok {
+			t.Fatalf("got %+v, %v", f.Message, err)
+		}
+		got = append(got, f.ID)
+	}
+	if slices.Sort(got); !slices.Equal(got, ids) {
+		t.Errorf("responses %v, want %v", got, ids)
+	}
+}
+
+func respondWith(value []byte) func(context.Context, []*call, finishFunc) {
+	return func(_ context.Context, calls []*call, finish finishFunc) {
+		for _, c := range calls {
+			finish(c, &wire.StateValue{Value: value}, nil)
+		}
+	}
+}
+
+func TestBufferedRequestsFormOneBatchPerShard(t *testing.T) {
+	batches := make(chan []uint64, 5)
+	_, k := batchedStream(t, func(ctx context.Context, calls []*call, finish finishFunc) {
+		var ids []uint64
+		for _, c := range calls {
+			ids = append(ids, c.id)
+		}
+		batches <- ids
+		respondWith(nil)(ctx, calls, finish)
+	})
+	k.write(stateGets(t, 0))
+	wantValues(t, k, 1)
+	<-batches
+	k.write(stateGets(t, 0, 1, 0, 1, 0)) // one packet
+	wantValues(t, k, 1, 2, 3, 4, 5)
+	for range 2 {
+		if ids := <-batches; !slices.Equal(ids, []uint64{1, 3, 5}) && !slices.Equal(ids, []uint64{2, 4}) {
+			t.Errorf("a batch has the requests %v", ids)
+		}
+	}
+}
+
+func TestBatchDoesNotWaitForAnIncompleteFrame(t *testing.T) {
+	_, k := batchedStream(t, respondWith(nil))
+	frames := stateGets(t, 0, 0)
+	k.write(frames[:len(frames)-1])
+	wantValues(t, k, 1)
+	k.write(frames[len(frames)-1:])
+	wantValues(t, k, 2)
+}
+
+func TestBatchIsServedBeforeTheStreamFails(t *testing.T) {
+	_, k := batchedStream(t, respondWith(nil))
+	k.write(wire.AppendMessage(stateGets(t, 0, 0), &wire.Topology{}))
+	wantValues(t, k, 1, 2)
+	k.wantError(wire.CodeInvalidRequest)
+}
+
+func TestBatchedRequestWaitsForALeaderAlone(t *testing.T) {
+	rejected, elected := false, make(chan struct{})
+	_, k := batchedStream(t, func(_ context.Context, calls []*call, finish finishFunc) {
+		for _, c := range calls {
+			if c.id == 1 && !rejected {
+				rejected = true
+				finish(c, nil, stream.ErrNotLeader)
+				continue
+			}
+			if c.id == 1 {
+				<-elected
+			}
+			finish(c, &wire.StateValue{}, nil)
+		}
+	})
+	k.write(stateGets(t, 0, 0))
+	wantValues(t, k, 2)
+	close(elected)
+	wantValues(t, k, 1)
+}
+
+func TestUnreadResponsesDoNotBlockTheirBatch(t *testing.T) {
+	served := make(chan int, 4)
+	h, k := batchedStream(t, func(ctx context.Context, calls []*call, finish finishFunc) {
+		respondWith(make([]byte, 4<<20))(ctx, calls, finish)
+		served <- len(calls)
+	})
+	k.write(stateGets(t, 0, 0, 0, 0))
+	for n := 0; n < 4; {
+		n += <-served
+	}
+	if !h.server.requests.requests.idle() {
+		t.Error("the requests still hold their budget")
+	}
+	wantValues(t, k, 1, 2, 3, 4)
+	testkit.Eventually(t, "the response budget is released", h.server.requests.responses.idle)
+}
