@@ -19,7 +19,7 @@ type leaderReport struct {
 func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
 	best := (*c.table.Load())[group]
 	if g, here := c.Group(group); here {
-		st := g.State()
+		st := g.Leadership()
 		switch {
 		case st.Leading:
 			return c.cfg.Self.Node, st.Term, true

@@ -91,14 +91,28 @@ func (g *Group) ID() uint32 { return g.id }
 // State is cheap.
 func (g *Group) State() State {
 	commit := g.raft.CommitIndex()
-	s := State{
-		Term: g.raft.CurrentTerm(), Applied: g.applied(commit), Commit: commit, Last: g.raft.LastIndex(),
-		Voter: g.voter(), Restoring: g.fsm.busy.Load(),
-	}
+	s, leads := g.leadership()
+	s.Applied, s.Commit, s.Last = g.applied(commit), commit, g.raft.LastIndex()
+	s.Voter, s.Restoring = g.voter(), g.fsm.busy.Load()
+	s.Diverged, s.Rebuilding = g.diverged.Load(), s.Last < g.rebuildTo
+	s.Unverified = s.Diverged || !leads && !s.LeaderKnown && (commit == 0 || g.admission.rejected.Load())
+	return s
+}
+
+// Leadership is State with only Term, Leading, Leader, LeaderKnown, LastContact and Stuck set. It is cheap enough to call
+// for every request.
+func (g *Group) Leadership() State {
+	s, _ := g.leadership()
+	return s
+}
+
+// leadership also reports whether raft is in the leader state.
+func (g *Group) leadership() (s State, leads bool) {
+	s.Term = g.raft.CurrentTerm()
 	if stuck := g.watch.stuck(); stuck != nil {
 		s.Stuck = stuck
 	}
-	leads := g.raft.State() == raft.Leader
+	leads = g.raft.State() == raft.Leader
 	s.Leading = leads && s.Stuck == nil
 	if !leads {
 		s.LastContact = g.raft.LastContact()
@@ -112,9 +126,7 @@ func (g *Group) State() State {
 	if h := g.inbox.heartbeat.Load(); h != nil && h.term > s.Term {
 		s.Term, s.Leading, s.Leader, s.LeaderKnown, s.LastContact = h.term, false, h.conn.from, true, h.received
 	}
-	s.Diverged, s.Rebuilding = g.diverged.Load(), s.Last < g.rebuildTo
-	s.Unverified = s.Diverged || !leads && !s.LeaderKnown && (commit == 0 || g.admission.rejected.Load())
-	return s
+	return s, leads
 }
 
 // Propose hands an entry to the group. It never waits for a disk or the network; the
