@@ -22,7 +22,7 @@ func (t *Transport) accept() {
 		raw, err := t.listener.Accept()
 		switch {
 		case err == nil:
-			s := &socket{Conn: raw}
+			s := newSocket(raw)
 			if !t.greet(s) || !t.start(func() { t.receive(s) }) {
 				_ = s.Close() // the transport is closed
 			}

@@ -1,13 +1,12 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -37,6 +36,7 @@ type Conn struct {
 	cancel   context.CancelFunc
 	forget   func()
 	once     sync.Once
+	writing  sync.Mutex
 }
 
 // Close closes the connection. It does not wait for a peer that takes no bytes.
@@ -66,32 +66,21 @@ func isTimeout(err error) bool {
 	return errors.As(err, &t) && t.Timeout()
 }
 
-// socket is what is below TLS.
-type socket struct {
-	net.Conn
-	closing atomic.Bool
-}
-
-// SetWriteDeadline cuts the time short that TLS allows itself for its goodbye: it
-// would hold up whoever closes a connection whose peer hangs.
-func (s *socket) SetWriteDeadline(at time.Time) error {
-	if latest := time.Now().Add(goodbye); s.closing.Load() && at.After(latest) {
-		at = latest
+// Write sends p with as few system calls as possible. Otherwise each 16 KiB TLS record would wake the peer.
+func (c *Conn) Write(p []byte) (written int, err error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	for len(p)-written > recordBytes && err == nil {
+		var n int
+		c.socket.cork()
+		n, err = c.Conn.Write(p[written:min(len(p), written+corkBytes)])
+		if err = cmp.Or(c.socket.uncork(), err); err == nil {
+			written += n
+		}
 	}
-	return s.Conn.SetWriteDeadline(at)
-}
-
-// part closes a socket after the last words to the other side were written.
-func (s *socket) part(secure *tls.Conn) {
-	s.closing.Store(true)
-	_ = secure.CloseWrite() // what follows closes it
-	s.drain()
-}
-
-// drain closes a socket in a way that lets the other side read what was sent.
-func (s *socket) drain() {
-	if tcp, ok := s.Conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && tcp.SetReadDeadline(time.Now().Add(drainFor)) == nil {
-		_, _ = io.CopyN(io.Discard, tcp, drainBytes)
+	if err != nil || written == len(p) {
+		return written, err
 	}
-	_ = s.Close()
+	n, err := c.Conn.Write(p[written:])
+	return written + n, err
 }

@@ -70,7 +70,7 @@ func (t *Transport) approach(ctx context.Context, addr string, h hello) (*Conn, 
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	s := &socket{Conn: raw}
+	s := newSocket(raw)
 	c, err := t.sayHello(ctx, s, addr, h)
 	if err != nil {
 		_ = s.Close() // err says why

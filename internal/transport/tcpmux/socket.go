@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/internal/transport/rawio"
 )
 
 const (
@@ -24,7 +26,7 @@ var errBacklog = errors.New("the peer does not read control frames")
 // that the kernel does not accept form a backlog, which a temporary goroutine sends.
 type socket struct {
 	net.Conn
-	direct  directWriter
+	direct  rawio.Writer
 	reader  io.Reader
 	drained signal // notified when congested becomes false
 	opened  time.Time
@@ -41,8 +43,9 @@ type socket struct {
 }
 
 func newSocket(conn net.Conn) *socket {
-	s := &socket{Conn: conn, reader: readerOf(conn), drained: newSignal(), opened: time.Now()}
-	s.direct.init(conn)
+	s := &socket{Conn: conn, reader: rawio.NewReader(conn), drained: newSignal(), opened: time.Now()}
+	s.direct.Init(conn)
+	s.direct.LimitUnsent(maxData) // otherwise a busy stream queues megabytes in the kernel ahead of the other streams
 	return s
 }
 
@@ -96,7 +99,7 @@ func (s *socket) flush() {
 	buf := s.out
 	s.out = nil
 	s.lastWrite.Store(int64(s.age()))
-	n := s.direct.write(*buf)
+	n := s.direct.TryWrite(*buf)
 	s.bytesSent.Add(uint64(n))
 	if n == len(*buf) {
 		sendBuffers.Put(buf)

@@ -1,6 +1,6 @@
 //go:build linux && !race
 
-package tcpmux
+package rawio
 
 import (
 	"unsafe"

@@ -1,6 +1,6 @@
 //go:build darwin || (linux && race)
 
-package tcpmux
+package rawio
 
 import "syscall"
 

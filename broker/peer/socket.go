@@ -1,0 +1,103 @@
+package peer
+
+import (
+	"crypto/tls"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/internal/transport/rawio"
+)
+
+const (
+	// recordBytes is the plaintext size of a full TLS record.
+	recordBytes = 16 << 10
+	// corkBytes limits the plaintext of one system call. With TLS overhead it fits a 128 KiB buffer.
+	corkBytes = 7 * recordBytes
+)
+
+// socket is the net.Conn under TLS.
+type socket struct {
+	net.Conn
+	reader  io.Reader
+	closing atomic.Bool
+
+	mu     sync.Mutex // held while writing
+	direct rawio.Writer
+	corked *bufpool.Buffer // collects the writes between cork and uncork; otherwise nil
+	err    error           // of a write, after which the TLS stream is incomplete
+}
+
+func newSocket(conn net.Conn) *socket {
+	s := &socket{Conn: conn, reader: rawio.NewReader(conn)}
+	s.direct.Init(conn)
+	return s
+}
+
+func (s *socket) Read(p []byte) (int, error) { return s.reader.Read(p) }
+
+func (s *socket) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.corked != nil {
+		s.corked.B = append(s.corked.B, p...)
+		return len(p), nil
+	}
+	return s.send(p)
+}
+
+func (s *socket) cork() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.corked = bufpool.Take(corkBytes + recordBytes)
+}
+
+func (s *socket) uncork() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	buf := s.corked
+	defer buf.Give()
+	s.corked = nil
+	_, err := s.send(buf.B)
+	return err
+}
+
+// send writes all of p. The caller holds mu.
+func (s *socket) send(p []byte) (n int, _ error) {
+	if s.err != nil {
+		return 0, s.err
+	}
+	if n = s.direct.TryWrite(p); n < len(p) {
+		var rest int
+		rest, s.err = s.Conn.Write(p[n:])
+		n += rest
+	}
+	return n, s.err
+}
+
+// SetWriteDeadline cuts the time short that TLS allows itself for its goodbye: it
+// would hold up whoever closes a connection whose peer hangs.
+func (s *socket) SetWriteDeadline(at time.Time) error {
+	if latest := time.Now().Add(goodbye); s.closing.Load() && at.After(latest) {
+		at = latest
+	}
+	return s.Conn.SetWriteDeadline(at)
+}
+
+// part closes a socket after the last words to the other side were written.
+func (s *socket) part(secure *tls.Conn) {
+	s.closing.Store(true)
+	_ = secure.CloseWrite() // what follows closes it
+	s.drain()
+}
+
+// drain closes a socket in a way that lets the other side read what was sent.
+func (s *socket) drain() {
+	if tcp, ok := s.Conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && tcp.SetReadDeadline(time.Now().Add(drainFor)) == nil {
+		_, _ = io.CopyN(io.Discard, tcp, drainBytes)
+	}
+	_ = s.Close()
+}

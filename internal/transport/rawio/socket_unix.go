@@ -1,0 +1,96 @@
+//go:build linux || darwin
+
+package rawio
+
+import (
+	"errors"
+	"io"
+	"net"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Writer writes to a socket without blocking. It must not be copied after Init.
+type Writer struct {
+	raw     syscall.RawConn // nil if the connection has no file descriptor
+	attempt func(fd uintptr) bool
+	p       []byte
+	n       int
+}
+
+// Init attaches w to conn.
+func (w *Writer) Init(conn net.Conn) {
+	w.raw = rawSocket(conn)
+	w.attempt = func(fd uintptr) bool {
+		w.n, _ = sysWrite(fd, w.p)
+		return true
+	}
+}
+
+// LimitUnsent limits the bytes that the kernel queues but has not sent yet, if the kernel supports it.
+func (w *Writer) LimitUnsent(bytes int) {
+	if w.raw != nil {
+		_ = w.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
+	}
+}
+
+// TryWrite returns the number of bytes that the kernel accepted. The blocking write of the remainder reports any error.
+func (w *Writer) TryWrite(p []byte) int {
+	if w.raw == nil {
+		return 0
+	}
+	w.p, w.n = p, 0
+	_ = w.raw.Write(w.attempt)
+	w.p = nil
+	return max(w.n, 0)
+}
+
+// reader reads from a socket with sysRead.
+type reader struct {
+	raw     syscall.RawConn
+	attempt func(fd uintptr) bool
+	p       []byte
+	n       int
+	err     error
+}
+
+// NewReader returns the cheapest way to read conn.
+func NewReader(conn net.Conn) io.Reader {
+	r := &reader{raw: rawSocket(conn)}
+	if r.raw == nil {
+		return conn
+	}
+	r.attempt = func(fd uintptr) bool {
+		for r.err = unix.EINTR; errors.Is(r.err, unix.EINTR); {
+			r.n, r.err = sysRead(fd, r.p)
+		}
+		return !errors.Is(r.err, unix.EAGAIN)
+	}
+	return r
+}
+
+func (r *reader) Read(p []byte) (int, error) {
+	r.p = p
+	err := r.raw.Read(r.attempt)
+	r.p = nil
+	switch {
+	case err != nil:
+		return 0, err
+	case r.err != nil:
+		return 0, &net.OpError{Op: "read", Net: "tcp", Err: r.err}
+	case r.n == 0 && len(p) > 0:
+		return 0, io.EOF
+	}
+	return r.n, nil
+}
+
+// rawSocket returns nil if the connection has no file descriptor.
+func rawSocket(conn net.Conn) syscall.RawConn {
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return nil
+	}
+	raw, _ := tcp.SyscallConn()
+	return raw
+}
