@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"felix.dev/felix/broker/internal/commitdelay"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
 )
@@ -26,7 +27,7 @@ type proposed struct {
 }
 
 // proposer merges the publishes of all shards of a group into entries. A publish that
-// finds nothing under way goes at once, on its own goroutine, except during a commitDelay.
+// finds nothing under way goes at once, on its own goroutine, except during a commit delay.
 type proposer struct {
 	g *Group
 
@@ -36,7 +37,7 @@ type proposer struct {
 	inflight int
 	flying   int  // bytes of entries in flight
 	sending  bool // somebody makes entries
-	delay    commitDelay
+	delay    commitdelay.Delay
 	closed   error
 	free     []*proposed // at most as many as may be in flight
 
@@ -74,8 +75,8 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	}
 	w.waiting = append(w.waiting, i)
 	w.bytes += itemSize(p)
-	if w.delay.active() {
-		w.delay.update(time.Now(), delayWeight(p))
+	if w.delay.Active() {
+		w.delay.Update(time.Now(), delayWeight(p))
 	}
 	start := w.startLocked()
 	w.mu.Unlock()
@@ -113,7 +114,7 @@ func (w *proposer) startLocked() bool {
 // holds says that what waits is to wait on. The caller holds mu.
 func (w *proposer) holds() bool {
 	return w.inflight >= w.g.cfg.InflightEntries || w.flying >= w.g.cfg.InflightBytes ||
-		(w.inflight > 0 || w.delay.active()) && len(w.waiting) < enoughItems && w.bytes < enoughBytes
+		(w.inflight > 0 || w.delay.Active()) && len(w.waiting) < enoughItems && w.bytes < enoughBytes
 }
 
 // send makes entries of what waits until it is to wait on. One at a time, so that the
@@ -172,7 +173,7 @@ func (w *proposer) takeLocked() *proposed {
 // proposer is closed and everything is answered.
 func (w *proposer) answer() {
 	stopped := w.stopped
-	expiry := time.NewTimer(maxCommitDelay)
+	expiry := time.NewTimer(commitdelay.Max)
 	defer expiry.Stop()
 	for {
 		var e *proposed

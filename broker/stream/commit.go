@@ -17,10 +17,10 @@ func (s *Shard) logCommitted(next uint64, err error) {
 	rest := copy(q.inflight, q.inflight[n:])
 	clear(q.inflight[rest:])
 	q.inflight = q.inflight[:rest]
-	start := !q.running && len(q.waiting) > 0 && !s.holds()
-	if start {
-		q.running = true
+	if n > 0 && rest == 0 && !q.running {
+		s.beginDelay(done)
 	}
+	start := s.startLocked()
 	q.idle.Broadcast()
 	q.mu.Unlock()
 	s.commit(done...)

@@ -1,6 +1,11 @@
 package stream
 
-import "sync"
+import (
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/internal/commitdelay"
+)
 
 const (
 	// writeGroupPublishes and writeGroupBytes bound what one append takes.
@@ -21,13 +26,24 @@ type queue struct {
 	commands commandQueue
 	closed   error         // non-nil: refuse
 	inflight []*writeGroup // appended, not committed; oldest first
+	delay    commitdelay.Delay
+	expiry   *time.Timer // ends the delay; nil until the first one
 }
 
 // holds says that what waits is better written together after the sync under way.
 // The caller holds queue.mu.
 func (s *Shard) holds() bool {
 	q := &s.queue
-	return q.commands.wanted && q.commands.ahead <= 0 || len(q.inflight) > 0 && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
+	return q.commands.wanted && q.commands.ahead <= 0 ||
+		(len(q.inflight) > 0 || q.delay.Active()) && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
+}
+
+// startLocked reports whether the caller has become the sequencer. The caller holds queue.mu.
+func (s *Shard) startLocked() bool {
+	q := &s.queue
+	start := !q.running && len(q.waiting) > 0 && !s.holds()
+	q.running = q.running || start
+	return start
 }
 
 // take cuts the next write group off the queue. The caller holds mu.

@@ -34,10 +34,10 @@ func (s *Shard) Publish(p *Publish) {
 	}
 	q.waiting = append(q.waiting, p)
 	q.bytes += p.Records.Size()
-	start := !q.running && !s.holds()
-	if start {
-		q.running = true
+	if q.delay.Active() {
+		q.delay.Update(time.Now(), int(p.Records.Count))
 	}
+	start := s.startLocked()
 	q.mu.Unlock()
 	if start {
 		s.begin()
@@ -117,6 +117,7 @@ func (s *Shard) write(c *writeGroup, from uint64, place staging) {
 	}
 	c.users.Add(1) // it may be answered before the log has done reading it
 	defer c.release()
+	c.appended = time.Now()
 	s.queue.mu.Lock()
 	s.queue.inflight = append(s.queue.inflight, c)
 	s.queue.mu.Unlock()

@@ -3,6 +3,7 @@ package stream
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -17,6 +18,7 @@ type writeGroup struct {
 	echoes    []*Publish // re-sent batches, answered with the first one's commit
 	frames    []staged
 	end       uint64
+	appended  time.Time         // when it was passed to the log; zero for an import
 	batch     *shardstate.Batch // of the commands in the write group, if any
 	records   []seglog.Record
 	buf       []byte        // of frames that do not go into the ring
@@ -59,7 +61,7 @@ func (c *writeGroup) release() {
 	if c.users.Add(-1) > 0 {
 		return
 	}
-	c.batch = nil
+	c.batch, c.appended = nil, time.Time{}
 	clear(c.publishes)
 	clear(c.echoes)
 	clear(c.frames)

@@ -25,6 +25,8 @@ var level = map[string]int{
 	"broker/internal/ttlcache": 0,
 	"broker/internal/oidc":     3,
 
+	"broker/internal/commitdelay": 0,
+
 	"internal/buildinfo": 0,
 	"internal/clusterid": 0,
 	"internal/freeport":  0,
