@@ -47,7 +47,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
 		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
 	defer cancel()
-	link, err := c.dialer.dial(ctx, ip, c.trust.config(serverName(c.cfg.ServerName, addr, learned)))
+	link, err := c.dialer.dial(ctx, ip, c.trust.config(serverName(c.cfg.ServerName, addr, learned)), c.pool.failsFast(addr))
 	if err != nil {
 		return nil, causeOf(ctx, err)
 	}
@@ -119,7 +119,11 @@ func (cn *conn) watch() {
 			if silence.dead(now, stats, cn.client.cfg.SilenceTimeout) && !cn.client.pool.alone(cn.addr) {
 				cn.close("broker is unresponsive")
 			}
-			if link, ok := cn.link.(transport.QUIC); ok && pause.unusual(stats.PacketsReceived) && cn.client.pool.canMoveSubscribers(cn) && sendProbe(link) {
+			link, isQUIC := cn.link.(transport.QUIC)
+			if isQUIC && silence.suspect(stats) && !cn.client.pool.alone(cn.addr) && portClosed(link.Context(), link.RemoteAddr().String()) {
+				cn.close("broker's port is closed")
+			}
+			if isQUIC && pause.unusual(stats.PacketsReceived) && cn.client.pool.canMoveSubscribers(cn) && sendProbe(link) {
 				silence.asked = true
 			}
 		}

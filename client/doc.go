@@ -29,7 +29,8 @@
 // # Failure detection
 //
 // If the client knows another broker, it detects an unresponsive broker Config.SilenceTimeout after sending data, a
-// keep-alive or a probe. A subscriber probes when records stop arriving. With one broker, Config.IdleTimeout applies.
+// keep-alive or a probe. A subscriber probes when records stop arriving. A closed UDP port ends that wait early.
+// With one broker, Config.IdleTimeout applies.
 //
 // # Concurrency
 //

@@ -298,7 +298,7 @@ func TestSubscribeDuringElection(t *testing.T) {
 	}}
 	brokers, store := cluster(t, election, election)
 	store.Append(demoKey, payloads(2)...)
-	dead[0].Kill()
+	silenceBroker(t, dead[0])
 	cfg := fast(configFor(brokers...))
 	cfg.RequestTimeout = time.Minute // longer than the test
 	c := dial(t, cfg)

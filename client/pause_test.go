@@ -33,7 +33,7 @@ func TestSubscriberDetectsDeadBrokerWithoutKeepAlive(t *testing.T) {
 	sub := subscribe(t, dialFirst(t, cfg), demo, SubscribeConfig{})
 	store.Append(demoKey, payloads(1)...)
 	next(t, sub, 1)
-	brokers[0].Kill()
+	silenceBroker(t, brokers[0])
 	store.Append(demoKey, []byte("r1"))
 	if diff := cmp.Diff(listed(1, 2), next(t, sub, 1)); diff != "" {
 		t.Errorf("after the kill (-want +got):\n%s", diff)

@@ -195,6 +195,14 @@ func (p *pool) alone(addr string) bool {
 	return p.book.other(addr) == ""
 }
 
+// failsFast reports whether a closed UDP port ends a dial to addr. Otherwise the handshake is retransmitted, because the
+// broker may be starting together with the client or be the only one.
+func (p *pool) failsFast(addr string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.book.other(addr) != "" && (p.book.learned(addr) || p.reach.byAddr[addr].everConnected)
+}
+
 // release gives a subscription's place back.
 func (p *pool) release(cn *conn) {
 	p.mu.Lock()

@@ -30,6 +30,16 @@ type silenceWatch struct {
 	asked    bool          // more than that was sent
 	looked   time.Time     // the last time
 	waited   time.Duration // since it was asked
+	checked  time.Duration // waited, when suspect last returned true
+}
+
+// suspect reports whether to check the broker's port. Call it after dead.
+func (w *silenceWatch) suspect(s quic.ConnectionStats) bool {
+	if w.waited < max(portCheckAfter/2, 2*s.SmoothedRTT, 2*w.checked) { // ticks can be slightly early
+		return false
+	}
+	w.checked = w.waited
+	return true
 }
 
 // dead looks at the connection's counters.

@@ -82,11 +82,16 @@ func newDialer(ctx context.Context, cfg *Config) (*dialer, error) {
 	return d, nil
 }
 
-// dial connects to a resolved address.
-func (d *dialer) dial(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
+// dial connects to a resolved address. With checkPort, a QUIC handshake ends early if the port is closed.
+func (d *dialer) dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
 	over := func(ctx context.Context, name string) (transport.Conn, error) {
 		if Transport(name) == TransportTCP {
 			return d.dialTCP(ctx, addr, conf)
+		}
+		if checkPort {
+			var stop func()
+			ctx, stop = whilePortOpen(ctx, addr)
+			defer stop()
 		}
 		return d.dialQUIC(ctx, addr, conf)
 	}

@@ -1,0 +1,62 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	// portCheckAfter is how long a broker may leave QUIC packets unanswered before its port is checked. The checks repeat
+	// at doubling intervals, because hosts limit the rate of ICMP errors.
+	portCheckAfter = silenceInterval
+	// portCheckWait is how long a check waits for an ICMP error.
+	portCheckWait = 100 * time.Millisecond
+)
+
+var errPortClosed = fmt.Errorf("no broker listens on the UDP port: %w", syscall.ECONNREFUSED)
+
+// portClosed reports whether a host rejects datagrams to addr, as it does once a broker's process has died. This gives QUIC
+// the equivalent of a TCP reset. The client's shared socket is not connected, so it does not receive ICMP errors itself.
+// They are not authenticated, so callers check only a broker that is already silent.
+func portClosed(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, portCheckWait)
+	defer cancel()
+	socket, err := (&net.Dialer{}).DialContext(ctx, "udp", addr)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = socket.Close() }() // it has no unsent data
+	defer context.AfterFunc(ctx, func() { _ = socket.SetDeadline(past) })()
+	probe := []byte{0} // too short for a QUIC packet, so a broker ignores it
+	if _, err = socket.Write(probe); err == nil {
+		_, err = socket.Read(probe)
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// whilePortOpen returns a context that is cancelled when addr's port is found closed. stop waits for the checks to end.
+func whilePortOpen(parent context.Context, addr string) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	var checking sync.WaitGroup
+	checking.Go(func() {
+		for pause := portCheckAfter; ; pause *= 2 {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(pause):
+			}
+			if portClosed(ctx, addr) {
+				cancel(errPortClosed)
+			}
+		}
+	})
+	return ctx, func() {
+		cancel(nil)
+		checking.Wait()
+	}
+}

@@ -1,0 +1,72 @@
+package client
+
+import (
+	"errors"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
+)
+
+// silenceBroker kills a broker but keeps its UDP port open, as the failure of a host or network would appear.
+func silenceBroker(t *testing.T, b *fakebroker.Broker) {
+	t.Helper()
+	b.Kill()
+	socket, err := (&net.ListenConfig{}).ListenPacket(t.Context(), "udp", b.Addr())
+	testkit.Must(t, err)
+	t.Cleanup(func() { _ = socket.Close() })
+}
+
+func TestOpenPortIsNotReportedClosed(t *testing.T) {
+	t.Parallel()
+	brokers, _ := cluster(t, fakebroker.Hooks{})
+	silenceBroker(t, brokers[0])
+	if portClosed(t.Context(), brokers[0].Addr()) {
+		t.Error("the port of a silent broker counts as closed")
+	}
+}
+
+func TestSubscriberDetectsClosedPortBeforeAnyTimeout(t *testing.T) {
+	t.Parallel()
+	brokers, store := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})
+	cfg := configFor(brokers...)
+	cfg.IdleTimeout, cfg.SilenceTimeout = time.Hour, time.Hour
+	c := dialFirst(t, cfg)
+	sub := subscribe(t, c, demo, SubscribeConfig{})
+	store.Append(demoKey, payloads(1)...)
+	next(t, sub, 1)
+	cn, err := c.pool.get(t.Context(), brokers[0].Addr(), false)
+	testkit.Must(t, err)
+	brokers[0].Kill()
+	store.Append(demoKey, []byte("r1"))
+	if diff := cmp.Diff(listed(1, 2), next(t, sub, 1)); diff != "" {
+		t.Errorf("after the kill (-want +got):\n%s", diff)
+	}
+	if isA[*quic.IdleTimeoutError](cn.why()) {
+		t.Errorf("the connection ended with %v", cn.why())
+	}
+}
+
+func TestDialFailsFastOnlyIfTheBrokerIsNotStarting(t *testing.T) {
+	t.Parallel()
+	brokers, _ := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{}, fakebroker.Hooks{})
+	connected, configured, learned := brokers[0].Addr(), brokers[1].Addr(), brokers[2].Addr()
+	brokers[1].Kill()
+	brokers[2].Kill()
+	cfg := configFor(brokers[:2]...)
+	cfg.DialTimeout, cfg.DialStagger = time.Hour, time.Hour
+	c := dial(t, cfg)
+	c.pool.learn([]Broker{{Addr: learned}})
+	if !c.pool.failsFast(connected) || c.pool.failsFast(configured) {
+		t.Error("only a configured broker that was never reached may still be starting")
+	}
+	if _, err := c.pool.get(t.Context(), learned, false); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("dialing a dead broker: %v", err)
+	}
+}
