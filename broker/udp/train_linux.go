@@ -3,7 +3,6 @@ package udp
 import (
 	"encoding/binary"
 	"net"
-	"net/netip"
 	"syscall"
 
 	"golang.org/x/net/ipv4"
@@ -94,7 +93,7 @@ type receiver struct {
 	buf    []byte
 	oob    []byte
 	t      train
-	from   netip.AddrPort // of t.addr, which is used again while it is the same
+	addrs  addrCache
 }
 
 func newReceiver(socket syscall.RawConn) *receiver {
@@ -112,12 +111,7 @@ func (r *receiver) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, e
 		if err != nil {
 			return 0, err
 		}
-		addr := r.t.addr
-		if addr == nil || from != r.from {
-			// A new one: those handed out before must not change.
-			addr, r.from = net.UDPAddrFromAddrPort(from), from
-		}
-		r.t.load(r.buf[:n], r.oob[:oobn], addr)
+		r.t.load(r.buf[:n], r.oob[:oobn], r.addrs.get(from))
 	}
 	n := 0
 	for n < len(ms) && !r.t.done() {

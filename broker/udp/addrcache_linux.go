@@ -1,0 +1,26 @@
+package udp
+
+import (
+	"net"
+	"net/netip"
+)
+
+// maxCachedAddrs limits an addrCache to about 8 MiB.
+const maxCachedAddrs = 1 << 16
+
+// addrCache reuses the addresses of recent senders. With many connections, allocating one per datagram is most of an
+// otherwise steady broker's garbage.
+type addrCache map[netip.AddrPort]*net.UDPAddr
+
+// get returns an address that must not be modified.
+func (c *addrCache) get(from netip.AddrPort) *net.UDPAddr {
+	addr := (*c)[from]
+	if addr == nil {
+		if *c == nil || len(*c) >= maxCachedAddrs {
+			*c = addrCache{}
+		}
+		addr = net.UDPAddrFromAddrPort(from)
+		(*c)[from] = addr
+	}
+	return addr
+}
