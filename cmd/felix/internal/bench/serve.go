@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker"
+	"felix.dev/felix/cmd/felix/internal/gctune"
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
@@ -73,6 +74,8 @@ func brokerCommand() *cobra.Command {
 }
 
 func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Writer) (err error) {
+	stopTuning := gctune.Start() // as felix serve does
+	defer stopTuning()
 	var b *broker.Broker
 	var r *reach
 	var dir string

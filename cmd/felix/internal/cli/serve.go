@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/cmd/felix/internal/gctune"
 	"felix.dev/felix/cmd/felix/internal/nodezone"
 	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/parse"
@@ -76,6 +77,8 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 				cfg.Log.Warn("starting without a zone", slog.Any("error", err))
 			}
 		}
+		stopTuning := gctune.Start()
+		defer stopTuning()
 		return a.serve(cmd.Context(), cfg)
 	}
 	return cmd

@@ -1,0 +1,71 @@
+package gctune
+
+import (
+	"runtime"
+	"testing"
+
+	"felix.dev/felix/internal/testkit"
+)
+
+const mib = 1 << 20
+
+func TestPercentFollowsTheAllocationRate(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		live, rate float64
+		want       int
+	}{
+		{"idle", 400 * mib, 0, minPercent},
+		{"a collection every 20 s", 400 * mib, 10 * mib, 50},
+		{"busy", 400 * mib, 500 * mib, defaultPercent},
+		{"before the first collection", 0, mib, defaultPercent},
+	} {
+		if got := percent(c.live, c.rate); got != c.want {
+			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestMemoryIsReleasedOnlyFromAQuietHeapAboveItsGoal(t *testing.T) {
+	if !worthReleasing(100*mib, 200*mib, minPercent) || worthReleasing(100*mib, 125*mib, minPercent) || worthReleasing(100*mib, 900*mib, defaultPercent) {
+		t.Error("wrong decision")
+	}
+}
+
+func TestLoadAlwaysRestoresTheDefault(t *testing.T) {
+	for current := minPercent; current < defaultPercent; current++ {
+		if !worthChanging(current, defaultPercent) {
+			t.Errorf("GOGC stays at %d", current)
+		}
+	}
+	if worthChanging(50, 55) || worthChanging(defaultPercent, defaultPercent) {
+		t.Error("a negligible change stops the world")
+	}
+}
+
+func gogc() int { return int(sum("/gc/gogc:percent")) }
+
+var garbage []byte
+
+func TestTunerFollowsTheProcess(t *testing.T) {
+	t.Setenv("GOGC", "")
+	stop := Start()
+	testkit.Eventually(t, "an idle process has a lower goal", func() bool { return gogc() < defaultPercent })
+	testkit.Eventually(t, "a busy process has the default", func() bool {
+		garbage = make([]byte, 16*mib)
+		return gogc() == defaultPercent
+	})
+	runtime.KeepAlive(garbage)
+	if stop(); gogc() != defaultPercent {
+		t.Errorf("GOGC is %d after stop", gogc())
+	}
+}
+
+func TestGOGCDisablesTheTuner(t *testing.T) {
+	t.Setenv("GOGC", "100")
+	before := runtime.NumGoroutine()
+	defer Start()()
+	if runtime.NumGoroutine() > before {
+		t.Error("the tuner is running")
+	}
+}
