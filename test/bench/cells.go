@@ -105,6 +105,7 @@ func (p *plan) tell(group, name, unit string, product value, reference *value) {
 // settings are what the plan depends on.
 type settings struct {
 	duration time.Duration // of a run
+	warmup   time.Duration // 0 means a quarter of duration
 	dir      string        // where durable data goes
 	idle     int           // subscriptions of the idle cell
 	many     int           // subscriptions of the stalled tenth

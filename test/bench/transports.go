@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 )
 
 const (
@@ -13,6 +14,9 @@ const (
 	compared = "compare: "
 	// connectionsConfig is relative to the repository's root.
 	connectionsConfig = "test/bench/connections.yaml"
+	// A paced fan-out needs several records, and time for both servers to settle after the handshakes.
+	pacedDuration = 3 * time.Second
+	pacedWarmup   = 3 * time.Second
 )
 
 var transports = [...]string{"tcp", "quic"}
@@ -66,6 +70,9 @@ func (p *plan) againstNATS(s settings, w workload, targets ...target) {
 	if w.rate > 0 {
 		scenario, label = "latency", fmt.Sprintf("%s at %d/s", label, w.rate)
 	}
+	if w.rate > 0 && w.subscribers > 1 {
+		s.duration, s.warmup = max(s.duration, pacedDuration), pacedWarmup
+	}
 	n := strconv.Itoa(w.subscribers)
 	// NATS buffers the window once per subscriber, and a larger total slows it down.
 	window := min(4<<20, 200<<20/max(w.subscribers, 1))
@@ -98,7 +105,7 @@ func (p *plan) versus(group, label, peer string, targets ...target) {
 }
 
 func (s settings) timing() []string {
-	return []string{"--duration", s.duration.String(), "--warmup", (s.duration / 4).String()}
+	return []string{"--duration", s.duration.String(), "--warmup", cmp.Or(s.warmup, s.duration/4).String()}
 }
 
 func (s settings) overEachTransport(args ...string) []command {

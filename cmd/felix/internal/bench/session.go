@@ -66,11 +66,15 @@ func (s *session) dial(ctx context.Context) (*client.Client, error) {
 // parallelDials is the number of connections that are opened or closed at a time.
 const parallelDials = 16
 
+// manyQUICConns is the number of QUIC connections whose default keep-alives alone can saturate the load generator. From there
+// on, they use the timeouts of the reconnect scenario.
+const manyQUICConns = 5000
+
 // dialMany opens n connections, at least one.
 func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error) {
 	cfg := s.target.client()
 	cfg.Transport = s.p.Transport
-	if s.p.Scenario == scenarioReconnect {
+	if s.p.Scenario == scenarioReconnect || s.p.Conns >= manyQUICConns && s.p.Transport != client.TransportTCP {
 		cfg.DialTimeout, cfg.RequestTimeout, cfg.IdleTimeout = reconnectLimit, reconnectLimit, reconnectLimit
 		cfg.KeepAlive = reconnectKeepAlive
 	}
