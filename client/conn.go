@@ -120,7 +120,8 @@ func (cn *conn) watch() {
 				cn.close("broker is unresponsive")
 			}
 			link, isQUIC := cn.link.(transport.QUIC)
-			if isQUIC && silence.suspect(stats) && !cn.client.pool.alone(cn.addr) && portClosed(link.Context(), link.RemoteAddr().String()) {
+			if isQUIC && silence.suspect(stats) && !cn.client.pool.alone(cn.addr) &&
+				portClosed(link.Context(), link.RemoteAddr().String()) && link.ConnectionStats().PacketsReceived == stats.PacketsReceived {
 				cn.close("broker's port is closed")
 			}
 			if isQUIC && pause.unusual(stats.PacketsReceived) && cn.client.pool.canMoveSubscribers(cn) && sendProbe(link) {

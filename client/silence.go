@@ -35,7 +35,8 @@ type silenceWatch struct {
 
 // suspect reports whether to check the broker's port. Call it after dead.
 func (w *silenceWatch) suspect(s quic.ConnectionStats) bool {
-	if w.waited < max(portCheckAfter/2, 2*s.SmoothedRTT, 2*w.checked) { // ticks can be slightly early
+	// One packet may be a delayed acknowledgement, which needs no response. QUIC repeats a packet that does.
+	if s.PacketsSent < w.sent+2 || w.waited < max(portCheckAfter/2, 2*s.SmoothedRTT, 2*w.checked) { // ticks can be early
 		return false
 	}
 	w.checked = w.waited

@@ -57,6 +57,24 @@ func TestSilenceWatch(t *testing.T) {
 	}
 }
 
+func TestPortIsCheckedOnlyAfterRetransmissions(t *testing.T) {
+	for unanswered, want := range map[uint64]int{0: 0, 1: 0, 2: 4} {
+		var w silenceWatch
+		now, checks := time.Unix(1, 0), 0
+		w.dead(now, quic.ConnectionStats{PacketsReceived: 1}, time.Second)
+		for range 10 {
+			now = now.Add(silenceInterval)
+			stats := quic.ConnectionStats{PacketsReceived: 1, PacketsSent: unanswered}
+			if w.dead(now, stats, time.Second); w.suspect(stats) {
+				checks++
+			}
+		}
+		if checks != want {
+			t.Errorf("%d checks in a second after %d packets, want %d", checks, unanswered, want)
+		}
+	}
+}
+
 func TestSilenceDetectionStartsWithSecondBroker(t *testing.T) {
 	p := newPool(&Client{cfg: Config{Addrs: []string{"127.0.0.1:1"}}})
 	for i, addr := range []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"} {
