@@ -107,6 +107,7 @@ func (b *budget) acquire(n int64, p *waitBudget) bool {
 	b.waiting = append(b.waiting, w)
 	b.mu.Unlock()
 
+	p.announce()
 	select {
 	case <-w.ready:
 		return true
@@ -163,6 +164,8 @@ func (b *budget) idle() bool {
 type waitBudget struct {
 	limit time.Duration   // 0: no end
 	gone  <-chan struct{} // closed when there is nobody left to wait for
+	// beforeWait, if set, starts the work that the read loop has deferred, which may hold what it is about to wait for.
+	beforeWait func()
 
 	timer   *time.Timer
 	started bool
@@ -178,6 +181,13 @@ var longOver = func() <-chan time.Time {
 
 // begin is for a new frame.
 func (p *waitBudget) begin() { p.started, p.spent = false, false }
+
+// announce is called before the read loop waits.
+func (p *waitBudget) announce() {
+	if p.beforeWait != nil {
+		p.beforeWait()
+	}
+}
 
 func (p *waitBudget) over() <-chan time.Time {
 	switch {

@@ -88,7 +88,10 @@ func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest,
 	err := s.checkCall(c)
 	if err == nil {
 		if response := c.tryInline(); response != nil {
-			c.respond(response)
+			c.respondVia(func(send func()) {
+				s.waitBudget.announce()
+				send()
+			}, response)
 			return nil
 		}
 		err = c.acquire(&s.waitBudget)

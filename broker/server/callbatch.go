@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 )
@@ -30,12 +31,17 @@ func (x *multiplexer) startBatches() {
 // runBatch responds to each call as it completes. A call continues on its own goroutine if it has to wait for a leader or
 // for the transport.
 func (x *multiplexer) runBatch(calls []*call) {
-	ctx, cancel := context.WithTimeout(x.s.conn.ctx, requestTimeout)
+	deadline := time.Now().Add(requestTimeout)
+	ctx, cancel := context.WithDeadline(x.s.conn.ctx, deadline)
 	defer cancel()
 	background := x.workers.Go
 	calls[0].handler.serveAll(ctx, calls, func(c *call, response wire.Message, err error) {
-		if err != nil && awaitsLeader(classify(err, c.target.Repeatable)) {
-			background(func() { c.run(x.s.conn.ctx) })
+		if err != nil && ctx.Err() == nil && awaitsLeader(classify(err, c.target.Repeatable)) {
+			background(func() {
+				ctx, cancel := context.WithDeadline(x.s.conn.ctx, deadline)
+				defer cancel()
+				c.run(ctx)
+			})
 			return
 		}
 		c.respondVia(background, c.settle(response, err))

@@ -88,6 +88,18 @@ func TestBatchDoesNotWaitForAnIncompleteFrame(t *testing.T) {
 	wantValues(t, k, 2)
 }
 
+func TestBatchStartsBeforeTheReadLoopWaitsForItsBudget(t *testing.T) {
+	h, k := batchedStream(t, respondWith(nil))
+	budget := h.server.requests.requests
+	others := budget.limit - 3*requestOverhead/2 // leaves capacity for one request
+	if !budget.try(others) {
+		t.Fatal("the budget is in use")
+	}
+	defer budget.release(others)
+	k.write(stateGets(t, 0, 0, 0))
+	wantValues(t, k, 1, 2, 3)
+}
+
 func TestBatchIsServedBeforeTheStreamFails(t *testing.T) {
 	_, k := batchedStream(t, respondWith(nil))
 	k.write(wire.AppendMessage(stateGets(t, 0, 0), &wire.Topology{}))

@@ -36,7 +36,7 @@ type shardHandler[M wire.ShardRequest] struct {
 	// the request is routed again.
 	serve func(context.Context, *call, M) (wire.Message, error)
 	// serveAll replaces serve for requests that are cheaper in batches. All calls have the same shard and message type.
-	// It calls finish once for each of them, on its own goroutine and before it returns.
+	// It calls finish once for each of them, on the calling goroutine and before it returns.
 	serveAll func(ctx context.Context, calls []*call, finish finishFunc)
 }
 

@@ -42,6 +42,7 @@ func (s *session) multiplex(*wire.Multiplex) error {
 	polls, endPolls := context.WithCancel(s.responseContext())
 	defer endPolls()
 	defer x.startBatches()
+	s.waitBudget.beforeWait = x.startBatches
 	for {
 		if !s.frames.HasFrame() {
 			x.startBatches()

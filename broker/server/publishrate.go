@@ -47,6 +47,7 @@ func (s *session) throttle(n int) *stream.Error {
 		return nil
 	}
 	s.srv.m.Sessions.TenantThrottled.Add(wait.Seconds())
+	s.waitBudget.announce()
 	select {
 	case <-time.After(wait):
 	case <-s.conn.ctx.Done():

@@ -116,9 +116,9 @@ func (s *Shard) Execute(ctx context.Context, c shardstate.Command) (result any, 
 	return result, err
 }
 
-// ExecuteAll is Execute for several independent commands, which can share a commit. It calls each once per command, in
+// ExecuteAll is Execute for several independent commands, which can share a commit. It calls report once per command, in
 // order of completion and before it returns.
-func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, each func(i int, result any, err error)) {
+func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, report func(i int, result any, err error)) {
 	type outcome struct {
 		index  int
 		result any
@@ -138,14 +138,14 @@ func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, e
 			case <-ctx.Done():
 				for i := range commands {
 					if !reported[i] {
-						each(i, nil, unconfirmed(context.Cause(ctx)))
+						report(i, nil, unconfirmed(context.Cause(ctx)))
 					}
 				}
 				return
 			}
 		}
 		reported[o.index] = true
-		each(o.index, o.result, o.err)
+		report(o.index, o.result, o.err)
 	}
 }
 

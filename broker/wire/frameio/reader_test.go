@@ -68,7 +68,6 @@ func TestReader(t *testing.T) {
 	}
 }
 
-// An end anywhere but between two frames is unexpected.
 func TestHasFrame(t *testing.T) {
 	first, second := frame(0, "first"), frame(0, "second")
 	for n := range len(second) + 1 {
@@ -86,6 +85,7 @@ func TestHasFrame(t *testing.T) {
 	}
 }
 
+// An end anywhere but between two frames is unexpected.
 func TestReaderTruncated(t *testing.T) {
 	whole := frame(wire.FlagPublish, "payload")
 	for cut := 1; cut < len(whole); cut++ {
