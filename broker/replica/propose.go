@@ -26,8 +26,8 @@ type proposed struct {
 	sent  time.Time
 }
 
-// proposer merges the publishes of all shards of a group into entries. A publish that
-// finds nothing under way goes at once, on its own goroutine, except during a commit delay.
+// proposer merges the publishes of all shards of a group into entries. If no entry is in flight,
+// a publish is proposed at once on the caller's goroutine, except during a commit delay.
 type proposer struct {
 	g *Group
 

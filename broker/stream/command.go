@@ -123,7 +123,11 @@ func (s *Shard) awaitTurn() error {
 	q := &s.queue
 	q.mu.Lock()
 	q.commands.wanted, q.commands.ahead = true, len(q.waiting)
+	start := s.startLocked() // publishes may be in a commit delay
 	q.mu.Unlock()
+	if start {
+		s.sequence(false)
+	}
 	err := s.becomeSequencer(context.Background()) // Close ends the wait
 	q.mu.Lock()
 	q.commands.wanted = false

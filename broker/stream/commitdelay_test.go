@@ -51,6 +51,16 @@ func TestCommitDelayExpires(t *testing.T) {
 	})
 }
 
+func TestCommandsDoNotOvertakeDelayedPublishes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, l, _ := delayedShard(t)
+		l.release()
+		testkit.Must(t, s.awaitTurn())
+		wantWritten(t, l, 17)
+		s.begin()
+	})
+}
+
 func TestCloseWritesDelayedPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, l, delayed := delayedShard(t)

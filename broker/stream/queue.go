@@ -35,7 +35,7 @@ type queue struct {
 func (s *Shard) holds() bool {
 	q := &s.queue
 	return q.commands.wanted && q.commands.ahead <= 0 ||
-		(len(q.inflight) > 0 || q.delay.Active()) && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
+		(len(q.inflight) > 0 || q.delay.Active() && !q.commands.wanted) && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
 }
 
 // startLocked reports whether the caller has become the sequencer. The caller holds queue.mu.
