@@ -45,7 +45,12 @@ func (c *Conn) Close() error {
 	c.once.Do(func() {
 		c.socket.closing.Store(true)
 		c.cancel()
-		err = c.Conn.Close()
+		if c.writing.TryLock() {
+			err = c.Conn.Close()
+			c.writing.Unlock()
+		} else { // the TLS alert would wait behind the write
+			err = c.socket.Close()
+		}
 		c.forget()
 	})
 	// What closing cannot say anymore, nobody would hear.

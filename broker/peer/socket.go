@@ -78,8 +78,7 @@ func (s *socket) send(p []byte) (n int, _ error) {
 	return n, s.err
 }
 
-// SetWriteDeadline cuts the time short that TLS allows itself for its goodbye: it
-// would hold up whoever closes a connection whose peer hangs.
+// SetWriteDeadline shortens the time that TLS allows for its closing alert, so that an unresponsive peer does not block Close.
 func (s *socket) SetWriteDeadline(at time.Time) error {
 	if latest := time.Now().Add(goodbye); s.closing.Load() && at.After(latest) {
 		at = latest
@@ -87,7 +86,7 @@ func (s *socket) SetWriteDeadline(at time.Time) error {
 	return s.Conn.SetWriteDeadline(at)
 }
 
-// part closes a socket after the last words to the other side were written.
+// part closes a socket after the final message was written.
 func (s *socket) part(secure *tls.Conn) {
 	s.closing.Store(true)
 	_ = secure.CloseWrite() // what follows closes it
