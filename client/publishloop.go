@@ -89,7 +89,7 @@ func (q *publishQueue) connectFailed(err error) {
 func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.late, q.leaving = st, 0, 0, 0, nil
-	q.pin = pinner{supported: st.canPin}
+	q.pin, q.loneAt, q.declined = pinner{supported: st.canPin}, time.Time{}, outgoing{}
 	q.p.mu.Unlock()
 	if q.lacksProducer() { // since the stream was opened: nothing could be sent on it
 		st.fail(&restart{errNewProducer})
@@ -115,23 +115,29 @@ const lastWords = time.Second
 // write is the writer's loop. It returns nil when the publisher is closed and everything is answered.
 func (q *publishQueue) write(st *publishStream) error {
 	p := q.p
-	var out []byte
+	var buf []byte
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		p.mu.Lock()
 		now := time.Now()
-		from := q.base + uint64(q.next)
-		out = q.take(out[:0], now)
-		to := q.base + uint64(q.next)
-		if len(out) > 0 {
+		out := q.declined
+		if q.declined = (outgoing{}); len(out.frames) == 0 {
+			out = q.takeOutgoing(buf[:0], now)
+		}
+		if len(out.frames) > 0 {
 			q.writing = now
 			p.mu.Unlock()
-			_, err := st.s.Write(out)
-			if cap(out) > 4*maxWrite {
-				out = nil
+			_, err := st.s.Write(out.frames)
+			if buf = out.frames; cap(buf) > 4*maxWrite {
+				buf = nil
 			}
-			q.wrote(from, to, err)
+			p.mu.Lock()
+			q.parked, q.writing = false, time.Time{}
+			if err == nil {
+				q.wrote(out)
+			}
+			p.mu.Unlock()
 			if err != nil {
 				return err
 			}
@@ -162,23 +168,6 @@ func (q *publishQueue) write(st *publishStream) error {
 		case <-linger:
 		case <-st.dead:
 			return st.err
-		}
-	}
-}
-
-// wrote notes the end of a Write of the batches with ids in [from, to).
-func (q *publishQueue) wrote(from, to uint64, err error) {
-	q.p.mu.Lock()
-	defer q.p.mu.Unlock()
-	q.parked = false
-	q.writing = time.Time{}
-	if !q.p.cfg.Unacked || err != nil {
-		return
-	}
-	q.failures = 0
-	for id := from; id < to; id++ {
-		if b := q.find(id); b != nil {
-			q.finish(b, nil)
 		}
 	}
 }

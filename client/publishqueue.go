@@ -45,6 +45,10 @@ type publishQueue struct {
 	pin    pinner
 	// writing is when the present Write began, zero if there is none.
 	writing time.Time
+	// loneAt is when the last write ended if it had a single record, and otherwise zero.
+	loneAt time.Time
+	// declined is a direct write that the stream did not accept. The writer sends it next.
+	declined outgoing
 	// inflight counts batches of this stream without an answer.
 	inflight int
 	// late counts answers that may still come for batches that were given up.
@@ -83,8 +87,9 @@ func newPublishQueue(p *Publisher, shard uint32) *publishQueue {
 	return &publishQueue{p: p, shard: shard, base: 1, wake: make(chan struct{}, 1)}
 }
 
-// add appends a record, for which room was taken, to the batch that it belongs to.
-func (q *publishQueue) add(m *Message, a *wire.Attributes) *Pending {
+// add appends a record, for which room was taken, to the batch that it belongs to. It reports whether the batch has
+// become due for the writer.
+func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool) {
 	size := recordSize(m, a)
 	slot, keyed := q.slot(m)
 	b := q.open[slot]
@@ -118,10 +123,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) *Pending {
 		b.full = true
 		q.open[slot] = nil
 	}
-	if fresh || b.full {
-		q.rouse()
-	}
-	return b.pending()
+	return b.pending(), fresh || b.full
 }
 
 // slot is the index in open for a message, and says whether its batch goes out with a key.

@@ -13,7 +13,9 @@ func TestUnknownProducerWaitsForEarlierBatches(t *testing.T) {
 	cfg := PublisherConfig{Idempotent: true, MaxBatchRecords: 1}
 	q := newPublishQueue(&Publisher{client: &Client{}, cfg: cfg.withDefaults(), armed: true}, 0)
 	q.hasProducer = true
-	stored, rejected := q.add(&Message{}, new(wire.Attributes)).batch, q.add(&Message{}, new(wire.Attributes)).batch
+	first, _ := q.add(&Message{}, new(wire.Attributes))
+	second, _ := q.add(&Message{}, new(wire.Attributes))
+	stored, rejected := first.batch, second.batch
 	q.take(nil, time.Now())
 	unknown := &wire.PublishRefused{Reason: wire.RefusedReason{Kind: wire.RefusedUnknown}}
 	if err := q.settle(answer{id: rejected.id, refused: unknown}); err != nil {

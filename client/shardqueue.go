@@ -24,10 +24,13 @@ func (p *Publisher) enqueue(m *Message, attributes *wire.Attributes) *Pending {
 		shard = p.routing.shard(m)
 	}
 	s := p.spanFor(shard)
-	pending := s.queue.add(m, attributes)
+	pending, due := s.queue.add(m, attributes)
 	if b := pending.batch; b.span == nil {
 		b.span = s
 		s.unfinished++
+	}
+	if due && !s.queue.writeDirect(pending.batch) {
+		s.queue.rouse()
 	}
 	return pending
 }
