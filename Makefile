@@ -25,8 +25,8 @@ PACKAGES = $(shell go list ./... | sed 's,^felix.dev/felix,.,' | grep -v -E '/te
 NO_RACE = ./controllers ./controllers/% ./api/% ./hack/house
 # go test starts packages in order, so the slowest come first.
 SLOWEST = ./test/faults ./broker ./broker/cluster ./broker/quorum ./cmd/felix/internal/cli ./client ./broker/server
-# Tests mostly wait, so it takes several packages per CPU to keep the host busy.
-AT_ONCE = $$(( $$(getconf _NPROCESSORS_ONLN) * 5 / 2 ))
+# Tests also wait, so it takes more packages than CPUs to keep the host busy. Many more starve the clusters on slow CPUs.
+AT_ONCE = $$(( ($$(getconf _NPROCESSORS_ONLN) * 3 + 1) / 2 ))
 
 ##@ Build
 

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -28,6 +29,10 @@ import (
 // waitTimeout is how long a test waits for what must happen.
 const waitTimeout = 2 * time.Minute
 
+// clusterSlots limits the clusters that run at once. Under the race detector, each needs up to a third of a core. With much
+// less, TLS handshakes exceed the call timeout and their retries starve the elections.
+var clusterSlots = make(chan struct{}, runtime.GOMAXPROCS(0))
+
 // testCluster is where brokers of a test live: a network, a CA and stable names.
 type testCluster struct {
 	t     *testing.T
@@ -41,7 +46,9 @@ type testCluster struct {
 
 func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
-	t.Parallel() // most of the time it waits
+	t.Parallel()
+	clusterSlots <- struct{}{}
+	t.Cleanup(func() { <-clusterSlots })
 	w := &testCluster{
 		t: t, net: faultnet.New(t, testkit.Seed(t)), certs: t.TempDir(), names: make(map[string]string),
 		// Many brokers share a process, and a busy one is not to change leaders all the time.

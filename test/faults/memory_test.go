@@ -49,7 +49,7 @@ func TestReplaysHoldBoundedMemory(t *testing.T) {
 		t.Errorf("the broker holds %d bytes for them, more than %d", most, budget)
 	}
 	// They get the rest if they want it: one does.
-	if err := all[0].until(ctx, records); err != nil {
+	if err := all[0].until(bounded(t), records); err != nil {
 		t.Fatal(err)
 	}
 }
