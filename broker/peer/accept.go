@@ -101,7 +101,7 @@ func (t *Transport) welcome(s *socket) (*Conn, error) {
 		_ = s.Close() // err says why
 		return nil, fmt.Errorf("hello: %w", err)
 	}
-	c := &Conn{Conn: secure, secure: secure, Node: h.from, Kind: h.kind, Target: h.target, incoming: true, socket: s}
+	c := &Conn{Conn: &corkedConn{Conn: secure, socket: s}, secure: secure, Node: h.from, Kind: h.kind, Target: h.target, incoming: true, socket: s}
 	reason, why := t.check(&h, secure)
 	if reason == 0 {
 		reason, why = t.open(c)

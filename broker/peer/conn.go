@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -36,7 +35,6 @@ type Conn struct {
 	cancel   context.CancelFunc
 	forget   func()
 	once     sync.Once
-	writing  sync.Mutex
 }
 
 // Close closes the connection. It does not wait for a peer that takes no bytes.
@@ -45,12 +43,7 @@ func (c *Conn) Close() error {
 	c.once.Do(func() {
 		c.socket.closing.Store(true)
 		c.cancel()
-		if c.writing.TryLock() {
-			err = c.Conn.Close()
-			c.writing.Unlock()
-		} else { // the TLS alert would wait behind the write
-			err = c.socket.Close()
-		}
+		err = c.Conn.Close()
 		c.forget()
 	})
 	// What closing cannot say anymore, nobody would hear.
@@ -69,23 +62,4 @@ func (c *Conn) abort() {
 func isTimeout(err error) bool {
 	var t net.Error
 	return errors.As(err, &t) && t.Timeout()
-}
-
-// Write sends p with as few system calls as possible. Otherwise each 16 KiB TLS record would wake the peer.
-func (c *Conn) Write(p []byte) (written int, err error) {
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	for len(p)-written > recordBytes && err == nil {
-		var n int
-		c.socket.cork()
-		n, err = c.Conn.Write(p[written:min(len(p), written+corkBytes)])
-		if err = cmp.Or(c.socket.uncork(), err); err == nil {
-			written += n
-		}
-	}
-	if err != nil || written == len(p) {
-		return written, err
-	}
-	n, err := c.Conn.Write(p[written:])
-	return written + n, err
 }

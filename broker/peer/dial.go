@@ -107,7 +107,7 @@ func (t *Transport) sayHello(ctx context.Context, s *socket, addr string, h hell
 	if ours := t.cfg.Cluster(); ours != "" && a.cluster != "" && a.cluster != ours {
 		return nil, refused(RefusedCluster, fmt.Sprintf("local cluster is %q, remote cluster is %q", ours, a.cluster))
 	}
-	c := &Conn{Conn: secure, secure: secure, Node: a.node, Kind: h.kind, Target: h.target, socket: s}
+	c := &Conn{Conn: &corkedConn{Conn: secure, socket: s}, secure: secure, Node: a.node, Kind: h.kind, Target: h.target, socket: s}
 	if _, err := t.open(c); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,42 @@
+package peer
+
+import (
+	"cmp"
+	"crypto/tls"
+	"sync"
+)
+
+// corkedConn is a TLS connection whose records share system calls.
+type corkedConn struct {
+	*tls.Conn
+	socket  *socket
+	writing sync.Mutex
+}
+
+// Write sends p with as few system calls as possible. Otherwise each 16 KiB TLS record would wake the peer.
+func (c *corkedConn) Write(p []byte) (written int, err error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	for len(p)-written > recordBytes && err == nil {
+		var n int
+		c.socket.cork()
+		n, err = c.Conn.Write(p[written:min(len(p), written+corkBytes)])
+		if err = cmp.Or(c.socket.uncork(), err); err == nil {
+			written += n
+		}
+	}
+	if err != nil || written == len(p) {
+		return written, err
+	}
+	n, err := c.Conn.Write(p[written:])
+	return written + n, err
+}
+
+// Close omits the TLS alert during a write, which the alert would wait for.
+func (c *corkedConn) Close() error {
+	if !c.writing.TryLock() {
+		return c.socket.Close()
+	}
+	defer c.writing.Unlock()
+	return c.Conn.Close()
+}
