@@ -112,7 +112,7 @@ func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, 
 		s.trouble = err
 		return
 	}
-	status, err := cluster.ClusterStatus(ctx)
+	status, err := r.settledStatus(ctx, b, cluster)
 	if err != nil {
 		r.metrics.calls.WithLabelValues("failed").Inc()
 		s.trouble = err

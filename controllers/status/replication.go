@@ -60,6 +60,20 @@ func replicationOf(c *admin.ClusterStatus) replication {
 	return r
 }
 
+// MayBeChangingLeader reports whether a group lacks a leader or replicas in sync although all members are up. A leadership
+// transfer looks like that until the new leader has heard from its followers.
+func MayBeChangingLeader(c *admin.ClusterStatus) bool {
+	for i := range c.Groups {
+		for k := range c.Groups[i].Members {
+			if !c.Groups[i].Members[k].Up {
+				return false
+			}
+		}
+	}
+	r := replicationOf(c)
+	return len(r.leaderless)+len(r.under) > 0
+}
+
 // wantedReplicas is how many are to hold a group, or to vote in the metadata group.
 func wantedReplicas(c *admin.ClusterStatus, g *admin.ClusterGroup) int {
 	switch {
