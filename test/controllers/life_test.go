@@ -27,10 +27,13 @@ func TestStalledFollowerIsReported(t *testing.T) {
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.brokers(b).SetInSync("fx-1", false)
+	l.eventually("a group is under-replicated", func() error {
+		if l.read(b).Status.UnderReplicated == 0 {
+			return fmt.Errorf("conditions: %v", l.read(b).Status.Conditions)
+		}
+		return nil
+	})
 	l.until(b, "Healthy=False", "Ready=True")
-	if n := l.read(b).Status.UnderReplicated; n == 0 {
-		t.Error("no group is said to lack a replica")
-	}
 	l.eventually("the budget lets nobody go", func() error { return l.budget(b, 0) })
 	l.brokers(b).SetInSync("fx-1", true)
 	l.settled(b)
