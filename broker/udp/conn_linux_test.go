@@ -143,7 +143,9 @@ func TestReadAndWriteDoNotAllocate(t *testing.T) {
 	ms := messages(8, 1500, 128)
 	to := addrOf(t, r)
 	payload := []byte("payload")
-	n := testing.AllocsPerRun(50, func() {
+	// With the race detector, sync.Pool drops a quarter of its values at random, which costs 0.75 allocations per write.
+	// AllocsPerRun rounds down, so it needs enough runs for that mean to stay below 1.
+	n := testing.AllocsPerRun(5000, func() {
 		if _, _, err := s.WriteMsgUDP(payload, nil, to); err != nil {
 			t.Fatal(err)
 		}
