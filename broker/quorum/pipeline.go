@@ -56,25 +56,56 @@ func (a *appended) Start() time.Time                      { return a.start }
 func (a *appended) Request() *raft.AppendEntriesRequest   { return a.args }
 func (a *appended) Response() *raft.AppendEntriesResponse { return a.resp }
 
-// AppendEntries implements raft.AppendPipeline. It waits while too many are under way.
+// AppendEntries implements raft.AppendPipeline. It sends all entries, in several requests if necessary, because raft
+// would not send a remainder before its next entry or Timings.Commit. It waits while too many requests are in flight.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.t.g.muted() {
-		return nil, errMuted
+	for rest := *args; ; {
+		if p.t.g.muted() {
+			return nil, errMuted
+		}
+		a := &appended{start: time.Now(), args: new(rest), resp: new(raft.AppendEntriesResponse)}
+		if err := p.send(a); err != nil {
+			return nil, err
+		}
+		rest.PrevLogEntry, rest.PrevLogTerm = lastOf(a.args)
+		if rest.Entries = rest.Entries[len(a.args.Entries):]; len(rest.Entries) == 0 {
+			a.resp = resp
+			return a, p.enqueue(a)
+		}
+		if err := p.enqueue(a); err != nil {
+			return nil, err
+		}
+		if !p.t.leads(args.Term) {
+			return nil, ErrNotLeader
+		}
 	}
-	a := &appended{start: time.Now(), args: args, resp: resp}
-	var err error
-	if a.sent, err = p.t.sendEntries(p.link, p.id, args); err != nil {
-		return nil, err
+}
+
+// lastOf returns the index and term of the last entry that a follower has after accepting a request.
+func lastOf(args *raft.AppendEntriesRequest) (index, term uint64) {
+	if n := len(args.Entries); n > 0 {
+		return args.Entries[n-1].Index, args.Entries[n-1].Term
 	}
+	return args.PrevLogEntry, args.PrevLogTerm
+}
+
+// send starts a request, and leaves in a.args the entries that fit it.
+func (p *pipeline) send(a *appended) (err error) {
+	a.sent, err = p.t.sendEntries(p.link, p.id, a.args)
+	return err
+}
+
+// enqueue passes a request that was sent to loop.
+func (p *pipeline) enqueue(a *appended) error {
 	select {
 	case p.flying <- a:
-		return a, nil
+		return nil
 	case <-p.broken:
 	case <-p.closed:
 	case <-p.t.g.closing:
 	}
 	a.sent.cancel()
-	return nil, ErrClosed
+	return ErrClosed
 }
 
 // Consumer implements raft.AppendPipeline.

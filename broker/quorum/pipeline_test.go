@@ -1,0 +1,36 @@
+package quorum
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/vfs/faultfs"
+)
+
+// steady disables the timers that would resend entries or replace a slow leader.
+func steady(cfg *NodeConfig) {
+	calm(cfg)
+	cfg.Timings.Commit, cfg.AppendTimeout, cfg.ProposeTimeout = time.Hour, time.Hour, time.Hour
+}
+
+func TestPipelineSendsBacklogLargerThanOneRequest(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, steady)
+	leader := c.put("before")
+	c.settled()
+	entered, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
+	defer release()
+	last := leader.group.Propose([]byte("delays the others"))
+	<-entered
+	for range 4 {
+		last = leader.group.Propose(make([]byte, requestBytes*2/3))
+	}
+	release()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if _, err := last.Wait(ctx); err != nil {
+		t.Fatal(err)
+	}
+	c.settled()
+}
