@@ -3,6 +3,7 @@ package wal
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -135,4 +136,30 @@ func TestCarry(t *testing.T) {
 	do(t, e.TruncateTo(6))
 	do(t, j.Carry())
 	testkit.Eventually(t, "only what was carried is left", func() bool { return l.Stats().Files <= 5 })
+}
+
+func TestAppendInProgressDoesNotPinTruncatedFiles(t *testing.T) {
+	disk := faultfs.New(1)
+	l, _ := mustOpen(t, testConfig(disk))
+	e := mustEntries(t, l, "e")
+	for i := range uint64(20) {
+		do(t, e.Append(entryRange(i+1, i+1, 1, 1<<10)))
+	}
+	dropping, resumeDrop := disk.Hold(faultfs.OpRename, func(name string) bool { return strings.Contains(name, "spare") })
+	defer resumeDrop()
+	do(t, e.TruncateTo(20))
+	<-dropping
+
+	syncing, resumeSync := disk.Hold(faultfs.OpDatasync, nil)
+	defer resumeSync()
+	appended := make(chan error, 1)
+	go func() { appended <- e.Append(entryRange(21, 21, 1, 1)) }()
+	<-syncing
+	resumeDrop()
+	testkit.Eventually(t, "the truncated files to be dropped", func() bool { return l.Stats().Files <= 2 })
+	resumeSync()
+	do(t, <-appended)
+	if got := all(t, e); len(got) != 2 {
+		t.Errorf("%d entries remain, want 2", len(got))
+	}
 }

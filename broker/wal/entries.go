@@ -27,7 +27,7 @@ type Entries struct {
 	at      []uint32 // where the entries of an append are in their batch; guarded by writing
 	stray   bool     // an append failed when a part of it was in the log; guarded by writing
 
-	appending   bool          // what is being written is not held yet, and is needed; guarded by Log.mu
+	appending   uint64        // first index of the append in progress, or 0; guarded by Log.mu
 	first, last atomic.Uint64 // 0: none; changed with mu held
 
 	mu    sync.Mutex // guards what follows; never held across I/O
@@ -46,7 +46,7 @@ func newEntries(s stream) *Entries { return &Entries{stream: s, result: make(cha
 
 func (e *Entries) pins(upTo uint64) bool {
 	first := e.first.Load()
-	return !e.forgotten && (e.appending || first != 0 && upTo >= first)
+	return !e.forgotten && (e.appending != 0 && upTo >= e.appending || first != 0 && upTo >= first)
 }
 
 // First is the lowest index held; 0: none.
@@ -152,7 +152,9 @@ func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef,
 	if err != nil {
 		return refs, err
 	}
-	e.appending = true
+	if len(refs) == 0 {
+		e.appending = entries[0].Index
+	}
 	records := uint32(len(entries))
 	if e.stray { // what is held ends before these, whatever is in the log
 		b.buf = appendBound(b.buf, kindTruncateFrom, e.id, e.last.Load()+1)
@@ -181,7 +183,7 @@ func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef,
 // settle ends an append.
 func (e *Entries) settle() {
 	e.l.mu.Lock()
-	e.appending = false
+	e.appending = 0
 	e.l.mu.Unlock()
 }
 
