@@ -207,7 +207,11 @@ func (s *logStore) write(logs []*raft.Log) (size int, err error) {
 		}
 	}
 	s.bury(from)
+	offered := s.g.trans.sendAhead(logs)
 	if err := s.store.Append(batch); err != nil {
+		if offered { // the next leader may commit the followers' copies
+			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+		}
 		return size, err
 	}
 	s.mu.Lock()

@@ -21,6 +21,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 		t: t, link: l, id: id,
 		flying: make(chan *appended, pipelineDepth),
 		landed: make(chan raft.AppendFuture),
+		ahead:  make(chan []*raft.Log),
 		closed: make(chan struct{}),
 		broken: make(chan struct{}),
 	}
@@ -40,6 +41,11 @@ type pipeline struct {
 	closed chan struct{}
 	broken chan struct{} // closed when raft has got an answer after which it takes no more
 	once   sync.Once
+	ahead  chan []*raft.Log // received from while no response is awaited; see transport.sendAhead
+
+	mu    sync.Mutex                // serializes sending
+	next  raft.AppendEntriesRequest // follows raft's last request; has no entries
+	early *sentAhead                // nil if there is none
 }
 
 // appended is a request with its answer, a raft.AppendFuture.
@@ -91,8 +97,16 @@ func lastOf(args *raft.AppendEntriesRequest) (index, term uint64) {
 
 // send starts a request, and leaves in a.args the entries that fit it.
 func (p *pipeline) send(a *appended) (err error) {
-	a.sent, err = p.t.sendEntries(p.link, p.id, a.args)
-	return err
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if early := p.takeSentAhead(a.args); early != nil {
+		a.sent = early.sent
+	} else if a.sent, err = p.t.sendEntries(p.link, p.id, a.args); err != nil {
+		return err
+	}
+	p.next = raft.AppendEntriesRequest{RPCHeader: a.args.RPCHeader, Term: a.args.Term}
+	p.next.PrevLogEntry, p.next.PrevLogTerm = lastOf(a.args)
+	return nil
 }
 
 // enqueue passes a request that was sent to loop.
@@ -121,10 +135,15 @@ func (p *pipeline) Close() error {
 // listens no more, but may yet send: it must not wait then for room that nobody makes.
 func (p *pipeline) loop() {
 	defer close(p.broken)
+	p.t.addPipeline(p)
+	defer p.t.removePipeline(p)
 	for {
 		var a *appended
 		select {
 		case a = <-p.flying:
+		case logs := <-p.ahead:
+			p.sendAhead(logs)
+			continue
 		case <-p.closed:
 			return
 		case <-p.t.g.closing:

@@ -28,6 +28,7 @@ type transport struct {
 
 	mu        sync.Mutex
 	heartbeat func(raft.RPC)
+	pipelines []*pipeline
 
 	progress progress
 }

@@ -101,7 +101,7 @@ func TestFullDisk(t *testing.T) {
 	for range 40 { // the log has room in its file for some
 		_, err := leader.group.Propose(big).Wait(t.Context())
 		if errors.Is(err, wal.ErrDiskFull) {
-			full = errors.Is(err, ErrStuck)
+			full = errors.Is(err, ErrStuck) || errors.Is(err, ErrOutcomeUnknown) // the latter if it was sent ahead
 		}
 		last = err
 		if err != nil {
@@ -109,7 +109,7 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	if !full {
-		t.Errorf("no proposal was refused for want of room: %v", last)
+		t.Errorf("no proposal failed for lack of space: %v", last)
 	}
 	c.put("by another", rest...)
 	if s := leader.group.State(); s.Leading || !errors.Is(s.Stuck, wal.ErrDiskFull) {

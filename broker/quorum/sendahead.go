@@ -1,0 +1,89 @@
+package quorum
+
+import (
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// A leader sends new entries while it writes them to its own log (section 10.2.1 of the Raft dissertation), so a commit
+// waits for one disk sync instead of two in a row. raft itself replicates an entry only after StoreLogs has returned. It
+// then receives the response to the earlier request, so it never counts a follower's copy before the leader's is durable.
+
+// sentAhead is a request whose entries raft has not replicated yet.
+type sentAhead struct {
+	prev, last uint64
+	sent       entriesSent
+}
+
+// sendAhead offers entries that this server is about to store to its idle pipelines. It never blocks, and reports whether
+// a follower may receive them.
+func (t *transport) sendAhead(logs []*raft.Log) (offered bool) {
+	if !canSendAhead(logs) {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.pipelines {
+		select {
+		case p.ahead <- logs:
+			offered = true
+		default: // it awaits a response, and raft batches what follows
+		}
+	}
+	return offered
+}
+
+// canSendAhead reports whether logs are commands that this leader has created and that fit one request.
+func canSendAhead(logs []*raft.Log) bool {
+	size := 0
+	for _, l := range logs {
+		if l.Type != raft.LogCommand || l.AppendedAt.IsZero() {
+			return false
+		}
+		size += len(l.Data)
+	}
+	return len(logs) == 1 || size <= requestBytes
+}
+
+func (t *transport) addPipeline(p *pipeline) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.pipelines = append(t.pipelines, p)
+}
+
+func (t *transport) removePipeline(p *pipeline) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.pipelines = slices.DeleteFunc(t.pipelines, func(other *pipeline) bool { return other == p })
+}
+
+// sendAhead sends entries if they directly follow the pipeline's last request.
+func (p *pipeline) sendAhead(logs []*raft.Log) {
+	if !p.mu.TryLock() { // raft is sending, and loop must not wait for it
+		return
+	}
+	defer p.mu.Unlock()
+	args := p.next
+	if args.Term != logs[0].Term || args.PrevLogEntry+1 != logs[0].Index || !p.t.leads(args.Term) {
+		return
+	}
+	args.Entries, args.LeaderCommitIndex = logs, p.t.g.raft.CommitIndex()
+	if sent, err := p.t.sendEntries(p.link, p.id, &args); err == nil { // otherwise raft's own request reports the error
+		p.early = &sentAhead{prev: args.PrevLogEntry, last: logs[len(logs)-1].Index, sent: sent}
+	}
+}
+
+// takeSentAhead returns the request that already has exactly the entries of args, or nil. The caller holds p.mu.
+func (p *pipeline) takeSentAhead(args *raft.AppendEntriesRequest) *sentAhead {
+	early := p.early
+	if early == nil || len(args.Entries) == 0 {
+		return nil
+	}
+	p.early = nil
+	if last, _ := lastOf(args); early.prev == args.PrevLogEntry && early.last == last {
+		return early
+	}
+	early.sent.cancel() // the follower skips the entries that it receives twice
+	return nil
+}
