@@ -67,24 +67,32 @@ func Append(dst []byte, f *Frame) ([]byte, error) {
 	}
 	b := append(wire.AppendHeader(dst, 0, 0), version, flags)
 	b = binary.BigEndian.AppendUint64(b, f.ID)
-	buf := bytes.NewBuffer(append(append(b, byte(len(typ))), typ...))
+	b = append(append(b, byte(len(typ))), typ...)
+	var err error
 	if f.Origin != nil {
-		if err := encoder.MarshalToBuffer(f.Origin, buf); err != nil {
-			return dst, err
+		b, err = appendCBOR(b, f.Origin)
+	}
+	if f.Message != nil && err == nil {
+		var done bool
+		if b, done = appendCacheMessage(b, f.Message); !done {
+			b, err = appendCBOR(b, f.Message)
 		}
 	}
-	if f.Message != nil {
-		if err := encoder.MarshalToBuffer(f.Message, buf); err != nil {
-			return dst, err
-		}
+	if err != nil {
+		return dst, err
 	}
-	b = buf.Bytes()
 	n := len(b) - len(dst) - wire.HeaderLen
 	if n > wire.MaxPayload {
 		return dst, ErrTooLarge
 	}
 	wire.AppendHeader(b[:len(dst)], 0, n)
 	return b, nil
+}
+
+func appendCBOR(dst []byte, v any) ([]byte, error) {
+	buf := bytes.NewBuffer(dst)
+	err := encoder.MarshalToBuffer(v, buf)
+	return buf.Bytes(), err
 }
 
 // IsFrame reports whether a payload is a Frame. The error that ends a stream is a JSON message instead.
@@ -110,7 +118,13 @@ func decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {
 		return f, nil
 	}
 	typ, body := body[:n], body[n:]
-	f.Message = wire.NewMessage(string(typ))
+	if flags&flagOrigin == 0 {
+		f.Message = decodeCacheMessage(typ, body)
+	}
+	decoded := f.Message != nil
+	if !decoded {
+		f.Message = wire.NewMessage(string(typ))
+	}
 	if _, isRequest := f.Message.(wire.ShardRequest); f.Message == nil || mode == requests && !isRequest {
 		f.Message = &wire.Unknown{Type: string(typ)}
 		return f, nil
@@ -119,7 +133,7 @@ func decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {
 		f.Origin = new(wire.Origin)
 		body, err = mode.UnmarshalFirst(body, f.Origin)
 	}
-	if err == nil {
+	if err == nil && !decoded {
 		err = mode.Unmarshal(body, f.Message)
 	}
 	if err != nil {

@@ -1,0 +1,74 @@
+package multiplex
+
+import "felix.dev/felix/broker/wire"
+
+// Cache gets and puts are small and frequent, so reflection would be much of their cost. These functions produce the same
+// bytes and values as the CBOR library, which handles every other message and every other layout of these.
+
+// appendCacheMessage reports false, and returns dst unchanged, for other messages.
+func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
+	w := beginMap(dst)
+	switch m := message.(type) {
+	case *wire.CacheGet:
+		w.cacheKey(&m.CacheRef, m.Key)
+		w.optional("request_id", m.RequestID)
+	case *wire.CachePut:
+		w.cacheKey(&m.CacheRef, m.Key)
+		w.bytes("value", m.Value)
+		w.optional("request_id", m.RequestID)
+		if m.TTLMillis == nil {
+			w.null("ttl_ms")
+		}
+		w.optional("ttl_ms", m.TTLMillis)
+	case *wire.CacheValue:
+		w.cacheKey(&m.CacheRef, m.Key)
+		w.bytes("value", m.Value)
+		w.optional("version", m.Version)
+		if m.ExpiresAtMillis != 0 {
+			w.uint("expires_at_millis", m.ExpiresAtMillis)
+		}
+		w.optional("request_id", m.RequestID)
+	case *wire.CacheOK:
+		w.uint("request_id", m.RequestID)
+		w.optional("version", m.Version)
+	default:
+		return dst, false
+	}
+	return w.b, true
+}
+
+// decodeCacheMessage returns nil for other types, other layouts and invalid input.
+func decodeCacheMessage(typ, body []byte) (m wire.Message) {
+	r := readMap(body)
+	switch string(typ) {
+	case "cache_get":
+		m = &wire.CacheGet{CacheRef: r.cacheRef(), Key: r.text("key"), RequestID: r.optional("request_id")}
+	case "cache_put":
+		m = &wire.CachePut{
+			CacheRef: r.cacheRef(), Key: r.text("key"), Value: r.bytes("value"),
+			RequestID: r.optional("request_id"), TTLMillis: r.optional("ttl_ms"),
+		}
+	case "cache_value":
+		m = &wire.CacheValue{
+			CacheRef: r.cacheRef(), Key: r.text("key"), Value: r.bytes("value"),
+			Version: r.optional("version"), ExpiresAtMillis: r.uint("expires_at_millis"), RequestID: r.optional("request_id"),
+		}
+	case "cache_ok":
+		m = &wire.CacheOK{RequestID: r.uint("request_id"), Version: r.optional("version")}
+	}
+	if !r.complete() {
+		return nil
+	}
+	return m
+}
+
+func (w *mapWriter) cacheKey(ref *wire.CacheRef, key string) {
+	w.text("tenant_id", ref.TenantID)
+	w.text("namespace", ref.Namespace)
+	w.text("cache", ref.Cache)
+	w.text("key", key)
+}
+
+func (r *mapReader) cacheRef() wire.CacheRef {
+	return wire.CacheRef{TenantID: r.text("tenant_id"), Namespace: r.text("namespace"), Cache: r.text("cache")}
+}

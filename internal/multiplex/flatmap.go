@@ -1,0 +1,163 @@
+package multiplex
+
+import (
+	"encoding/binary"
+	"math"
+	"unicode/utf8"
+)
+
+// The CBOR major types and the one simple value that flat maps use.
+const (
+	majorUint  = 0 << 5
+	majorBytes = 2 << 5
+	majorText  = 3 << 5
+	majorMap   = 5 << 5
+	null       = 0xf6
+
+	majorMask = 7 << 5
+	// An argument below maxImmediate is part of the initial byte. The next four values announce 1, 2, 4 and 8 bytes.
+	maxImmediate = 24
+)
+
+// mapWriter appends a CBOR map with fewer than maxImmediate scalar fields, whose names are shorter than that too.
+type mapWriter struct {
+	b     []byte
+	start int
+}
+
+func beginMap(dst []byte) mapWriter { return mapWriter{append(dst, majorMap), len(dst)} }
+
+func (w *mapWriter) name(name string) {
+	w.b[w.start]++
+	w.b = append(append(w.b, majorText|byte(len(name))), name...)
+}
+
+func (w *mapWriter) head(major byte, n uint64) {
+	switch {
+	case n < maxImmediate:
+		w.b = append(w.b, major|byte(n))
+	case n <= math.MaxUint8:
+		w.b = append(w.b, major|maxImmediate, byte(n))
+	case n <= math.MaxUint16:
+		w.b = binary.BigEndian.AppendUint16(append(w.b, major|(maxImmediate+1)), uint16(n))
+	case n <= math.MaxUint32:
+		w.b = binary.BigEndian.AppendUint32(append(w.b, major|(maxImmediate+2)), uint32(n))
+	default:
+		w.b = binary.BigEndian.AppendUint64(append(w.b, major|(maxImmediate+3)), n)
+	}
+}
+
+func (w *mapWriter) null(name string) {
+	w.name(name)
+	w.b = append(w.b, null)
+}
+
+func (w *mapWriter) uint(name string, v uint64) {
+	w.name(name)
+	w.head(majorUint, v)
+}
+
+// optional omits the field if v is nil.
+func (w *mapWriter) optional(name string, v *uint64) {
+	if v != nil {
+		w.uint(name, *v)
+	}
+}
+
+func (w *mapWriter) text(name, v string) {
+	w.name(name)
+	w.head(majorText, uint64(len(v)))
+	w.b = append(w.b, v...)
+}
+
+func (w *mapWriter) bytes(name string, v []byte) {
+	if v == nil {
+		w.null(name)
+		return
+	}
+	w.name(name)
+	w.head(majorBytes, uint64(len(v)))
+	w.b = append(w.b, v...)
+}
+
+// mapReader reads what a mapWriter wrote, in the same order. A field that is absent or null has its zero value.
+type mapReader struct {
+	b      []byte
+	fields uint64 // not read yet
+	failed bool
+}
+
+func readMap(b []byte) mapReader {
+	r := mapReader{b: b}
+	r.fields = r.head(majorMap)
+	return r
+}
+
+// complete reports whether the reads so far were valid and consumed the whole input.
+func (r *mapReader) complete() bool { return !r.failed && r.fields == 0 && len(r.b) == 0 }
+
+func (r *mapReader) take(n uint64) (b []byte) {
+	if r.failed = r.failed || n > uint64(len(r.b)); !r.failed {
+		b, r.b = r.b[:n], r.b[n:]
+	}
+	return b
+}
+
+func (r *mapReader) head(major byte) (n uint64) {
+	if len(r.b) == 0 || r.b[0]&majorMask != major || r.b[0]&^majorMask > maxImmediate+3 {
+		r.failed = true
+		return 0
+	}
+	argument := r.b[0] &^ majorMask
+	if r.b = r.b[1:]; argument < maxImmediate {
+		return uint64(argument)
+	}
+	for _, c := range r.take(1 << (argument - maxImmediate)) {
+		n = n<<8 | uint64(c)
+	}
+	return n
+}
+
+// has consumes the next field's name if it matches, and reports whether a value other than null follows.
+func (r *mapReader) has(name string) bool {
+	end := 1 + len(name)
+	if r.fields == 0 || len(r.b) <= end || r.b[0] != majorText|byte(len(name)) || string(r.b[1:end]) != name {
+		return false
+	}
+	r.fields--
+	if r.b = r.b[end:]; r.b[0] == null {
+		r.b = r.b[1:]
+		return false
+	}
+	return true
+}
+
+func (r *mapReader) uint(name string) uint64 {
+	if !r.has(name) {
+		return 0
+	}
+	return r.head(majorUint)
+}
+
+func (r *mapReader) optional(name string) *uint64 {
+	if !r.has(name) {
+		return nil
+	}
+	return new(r.head(majorUint))
+}
+
+func (r *mapReader) text(name string) string {
+	if !r.has(name) {
+		return ""
+	}
+	b := r.take(r.head(majorText))
+	r.failed = r.failed || !utf8.Valid(b)
+	return string(b)
+}
+
+func (r *mapReader) bytes(name string) []byte {
+	if !r.has(name) {
+		return nil
+	}
+	return append([]byte{}, r.take(r.head(majorBytes))...)
+}

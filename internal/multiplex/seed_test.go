@@ -1,0 +1,5 @@
+package multiplex
+
+import "felix.dev/felix/internal/testkit"
+
+func init() { testkit.SeedRapid() }
