@@ -46,23 +46,26 @@ func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequ
 func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin *wire.Origin) (wire.Message, error) {
 	r := shardRequest{client: c, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
 	r.route = c.requestRoutes.get(&r.target)
-	limited, cancel := context.WithTimeoutCause(ctx, c.cfg.RequestTimeout+min(max(r.target.Wait, 0), wire.MaxWait), errRequestTimeout)
-	defer cancel()
+	r.deadline = time.Now().Add(c.cfg.RequestTimeout + min(max(r.target.Wait, 0), wire.MaxWait))
 	for delay := firstRequestRetry; ; delay = min(2*delay, lastRequestRetry) {
-		response, err := r.attempt(limited)
+		response, err := r.attempt(ctx)
 		if err == nil {
 			return response, nil
 		}
 		if ctx.Err() == nil && (movesOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
 			r.failOver(err)
 		}
-		if limited.Err() != nil || !resendable(err) {
+		if ctx.Err() != nil || !resendable(err) {
 			return nil, err
 		}
+		pause, left := max(delay/2+rand.N(delay/2), askedWait(err)), time.Until(r.deadline) //nolint:gosec // jitter
 		select {
-		case <-time.After(max(delay/2+rand.N(delay/2), askedWait(err))): //nolint:gosec // jitter
-		case <-limited.Done():
-			return nil, causeOf(ctx, err)
+		case <-time.After(min(pause, left)):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+		if pause >= left {
+			return nil, err
 		}
 	}
 }
@@ -84,6 +87,18 @@ type shardRequest struct {
 	frame  multiplex.Frame
 	route  requestRoute
 	asked  string // the broker of the last attempt, or "" if none was connected
+	// deadline is not a context, because creating one costs more than encoding a request.
+	deadline time.Time
+}
+
+// connect returns a connection to addr, or to any broker if addr is "".
+func (r *shardRequest) connect(ctx context.Context, addr string) (*conn, error) {
+	if cn := r.client.pool.established(addr); cn != nil && ctx.Err() == nil && time.Until(r.deadline) > 0 {
+		return cn, nil
+	}
+	ctx, cancel := context.WithDeadlineCause(ctx, r.deadline, errRequestTimeout)
+	defer cancel()
+	return r.client.pool.get(ctx, addr, false)
 }
 
 // attempt sends the request and follows redirects.
@@ -91,16 +106,16 @@ func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 	c := r.client
 	for range maxHops + 1 {
 		r.asked = ""
-		cn, err := c.pool.get(ctx, r.route.addr, false)
+		cn, err := r.connect(ctx, r.route.addr)
 		if isA[*ConnectError](err) && c.pool.unreachable(r.route.addr) {
 			r.route.proxy = true
-			cn, err = c.pool.get(ctx, "", false)
+			cn, err = r.connect(ctx, "")
 		}
 		if err != nil {
 			return nil, err
 		}
 		r.asked, r.frame.Proxy = cn.addr, r.route.proxy
-		response, err := cn.roundTrip(ctx, r.frame, &r.target)
+		response, err := cn.roundTrip(ctx, r.frame, &r.target, r.deadline)
 		moved, ok := response.(*wire.ShardRedirect)
 		if !ok {
 			return response, err

@@ -34,8 +34,31 @@ type requestResult struct {
 	unknown  bool // with err: the broker may have applied the request
 }
 
-// resultChannels holds empty channels of capacity 1.
-var resultChannels sync.Pool
+// responseWaiter is what a request waits on. Between requests, its channel is empty and its timer is stopped.
+type responseWaiter struct {
+	done    chan requestResult // capacity 1
+	timeout *time.Timer
+}
+
+var responseWaiters sync.Pool
+
+// wait returns the request's result, or the reason to abandon it.
+func (w *responseWaiter) wait(ctx context.Context, deadline time.Time) (requestResult, error) {
+	if w.timeout == nil {
+		w.timeout = time.NewTimer(time.Until(deadline))
+	} else {
+		w.timeout.Reset(time.Until(deadline))
+	}
+	defer w.timeout.Stop()
+	select {
+	case r := <-w.done:
+		return r, nil
+	case <-w.timeout.C:
+		return requestResult{}, errRequestTimeout
+	case <-ctx.Done():
+		return requestResult{}, context.Cause(ctx)
+	}
+}
 
 // requestStream returns the connection's request stream, and opens it in the background if there is none.
 func (cn *conn) requestStream() *requestStream {
@@ -57,25 +80,23 @@ func (cn *conn) requestStream() *requestStream {
 }
 
 // roundTrip sends one request and waits for its response.
-func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target) (wire.Message, error) {
+func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target, deadline time.Time) (wire.Message, error) {
 	if !cn.featuresHi.Has(wire.FeatureHiMultiplex) {
 		return nil, &UnsupportedError{What: f.Message.MessageType()}
 	}
-	done, ok := resultChannels.Get().(chan requestResult)
+	w, ok := responseWaiters.Get().(*responseWaiter)
 	if !ok {
-		done = make(chan requestResult, 1)
+		w = &responseWaiter{done: make(chan requestResult, 1)}
 	}
-	defer resultChannels.Put(done)
+	defer responseWaiters.Put(w)
 	rs := cn.requestStream()
-	if err := rs.send(&f, done); err != nil {
+	if err := rs.send(&f, w.done); err != nil {
 		return nil, err
 	}
-	var r requestResult
-	select {
-	case r = <-done:
-	case <-ctx.Done():
-		rs.complete(f.ID, requestResult{err: context.Cause(ctx), unknown: true})
-		r = <-done
+	r, abandoned := w.wait(ctx, deadline)
+	if abandoned != nil {
+		rs.complete(f.ID, requestResult{err: abandoned, unknown: true})
+		r = <-w.done
 		if t.Wait > 0 {
 			_ = rs.send(&multiplex.Frame{ID: f.ID}, nil) // otherwise the poll ends at its deadline
 		}

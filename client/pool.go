@@ -96,6 +96,16 @@ func (p *pool) get(ctx context.Context, target string, slot bool) (*conn, error)
 	}
 }
 
+// established is get without dialing or waiting. It returns nil if no connection fits.
+func (p *pool) established(target string) *conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil
+	}
+	return p.pick(target, false)
+}
+
 func (p *pool) noResponse(target string) error {
 	return &ConnectError{Errs: []error{fmt.Errorf("%s: no response within %v", target, p.client.cfg.DialStagger)}}
 }
