@@ -27,11 +27,16 @@ func (tx *Tx) TimeMicros() int64 { return tx.in.TimeMicros }
 // Next returns the offset of the next appended record. It requires Command.Appends.
 func (tx *Tx) Next() uint64 { return tx.in.Next + uint64(tx.records.Count) }
 
-// Put sets a key. It copies value.
-func (tx *Tx) Put(t Table, key string, value []byte, version uint64) {
+// Put sets a key and returns the entry that it replaced, whose value is nil if there was none. It copies value.
+func (tx *Tx) Put(t Table, key string, value []byte, version uint64) (replaced Entry) {
 	e := newStored(t, key, Entry{value, version})
-	tx.replaced = append(tx.replaced, tx.batch.set(t, key, e))
+	old := tx.batch.set(t, key, e)
+	tx.replaced = append(tx.replaced, old)
 	tx.batch.changes = append(tx.batch.changes, Change{Table: t, Key: key, Entry: e.Entry})
+	if old != nil {
+		replaced = old.Entry
+	}
+	return replaced
 }
 
 // Delete removes a key and reports whether it existed.

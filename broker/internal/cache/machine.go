@@ -25,8 +25,10 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 		result, err = add(tx, string(c.change.Key), int64(c.operand))
 	case expire:
 		removeExpired(tx, now)
+	case Put:
+		result = put(tx, string(c.change.Key), &c, now)
 	default:
-		result = write(tx, &c, now)
+		result = writeIf(tx, &c, now)
 	}
 	if tx.Size() > max(before, c.maxBytes) {
 		return nil, reject(wire.CodeLimitExceeded, wire.ReasonCacheFull,
@@ -35,7 +37,8 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 	return result, err
 }
 
-func write(tx *shardstate.Tx, c *command, now uint64) Result {
+// writeIf executes the operations that depend on the key's current value.
+func writeIf(tx *shardstate.Tx, c *command, now uint64) Result {
 	key := string(c.change.Key)
 	stored, exists := tx.Get(shardstate.TableCache, key)
 	old := eventOf(key, stored)
@@ -45,22 +48,32 @@ func write(tx *shardstate.Tx, c *command, now uint64) Result {
 		return Result{Version: new(old.Offset)}
 	case !live && (versioned || c.op == Delete):
 		return Result{}
-	}
-	if old.ExpiresAtMillis != 0 {
-		tx.Delete(shardstate.TableCacheExpiry, expiryKey(old.ExpiresAtMillis, key))
-	}
-	if c.op == Delete || c.op == DeleteIfVersion {
+	case c.op == Delete || c.op == DeleteIfVersion:
+		unindex(tx, key, stored)
 		remove(tx, key)
 		return Result{Applied: true, Removed: old.Value}
 	}
+	return put(tx, key, c, now)
+}
+
+func put(tx *shardstate.Tx, key string, c *command, now uint64) Result {
 	if ttl := c.change.ExpiresAtMillis; ttl != 0 {
 		c.change.ExpiresAtMillis = now + min(ttl-1, math.MaxInt64-now)
 		c.record = wire.AppendCacheChange(make([]byte, 0, len(c.record)), c.change)
-		tx.Put(shardstate.TableCacheExpiry, expiryKey(c.change.ExpiresAtMillis, key), nil, 0)
 	}
 	version := tx.Append(c.record)
-	tx.Put(shardstate.TableCache, key, c.record[len(c.record)-len(c.change.Value)-8:], version) // expiry and value
+	unindex(tx, key, tx.Put(shardstate.TableCache, key, c.record[len(c.record)-len(c.change.Value)-8:], version)) // expiry and value
+	if deadline := c.change.ExpiresAtMillis; deadline != 0 {
+		tx.Put(shardstate.TableCacheExpiry, expiryKey(deadline, key), nil, 0)
+	}
 	return Result{Applied: true, Version: &version}
+}
+
+// unindex removes a key's previous entry from the expiry index.
+func unindex(tx *shardstate.Tx, key string, previous shardstate.Entry) {
+	if deadline, _ := cutUint64(previous.Value); deadline != 0 {
+		tx.Delete(shardstate.TableCacheExpiry, expiryKey(deadline, key))
+	}
 }
 
 func remove(tx *shardstate.Tx, key string) {
