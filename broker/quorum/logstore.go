@@ -180,18 +180,22 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 	began := time.Now()
 	stop := s.g.watch.begin(watchLog)
-	size, err := s.write(logs)
+	size, offered, err := s.write(logs)
 	stop(err)
 	s.stored(len(logs), size, time.Since(began), err)
+	if err != nil && offered { // the next leader may commit the followers' copies
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	}
 	return err
 }
 
-func (s *logStore) write(logs []*raft.Log) (size int, err error) {
+// write appends logs. offered reports whether it also sent them ahead.
+func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 	batch := make([]wal.Entry, len(logs))
 	for i, l := range logs {
 		if admit := s.g.n.cfg.Admit; admit != nil && l.Type == raft.LogCommand {
 			if err := admit(s.g.id, l.Data); err != nil {
-				return 0, err
+				return 0, false, err
 			}
 		}
 		batch[i] = wal.Entry{Index: l.Index, Term: l.Term, Type: uint8(l.Type), Data: l.Data}
@@ -199,20 +203,17 @@ func (s *logStore) write(logs []*raft.Log) (size int, err error) {
 	}
 	from := logs[0].Index
 	if err := s.leap(from); err != nil {
-		return size, err
+		return size, false, err
 	}
 	if last := s.store.Last(); last != 0 && from <= last {
 		if err := s.store.TruncateFrom(from); err != nil {
-			return size, err
+			return size, false, err
 		}
 	}
 	s.bury(from)
-	offered := s.g.trans.sendAhead(logs)
+	offered = s.g.trans.sendAhead(logs)
 	if err := s.store.Append(batch); err != nil {
-		if offered { // the next leader may commit the followers' copies
-			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
-		}
-		return size, err
+		return size, offered, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,7 +225,7 @@ func (s *logStore) write(logs []*raft.Log) (size int, err error) {
 	for _, l := range logs {
 		s.push(markOf(l.Term, l.Type, l.Data))
 	}
-	return size, nil
+	return size, offered, nil
 }
 
 // leap removes entries that end before an installed snapshot, if it could not be done as

@@ -41,7 +41,7 @@ type pipeline struct {
 	closed chan struct{}
 	broken chan struct{} // closed when raft has got an answer after which it takes no more
 	once   sync.Once
-	ahead  chan []*raft.Log // received from while no response is awaited; see transport.sendAhead
+	ahead  chan []*raft.Log // loop receives from it only while no request is in flight
 
 	mu    sync.Mutex                // serializes sending
 	next  raft.AppendEntriesRequest // follows raft's last request; has no entries

@@ -7,8 +7,9 @@ import (
 )
 
 // A leader sends new entries while it writes them to its own log (section 10.2.1 of the Raft dissertation), so a commit
-// waits for one disk sync instead of two in a row. raft itself replicates an entry only after StoreLogs has returned. It
-// then receives the response to the earlier request, so it never counts a follower's copy before the leader's is durable.
+// waits for one disk sync instead of two in a row. raft replicates an entry only after StoreLogs has returned, and the
+// pipeline then gives it the response to the request that was sent ahead. A follower's copy therefore never counts before
+// the leader's is durable.
 
 // sentAhead is a request whose entries raft has not replicated yet.
 type sentAhead struct {

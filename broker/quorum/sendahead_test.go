@@ -98,7 +98,19 @@ func TestFullDiskAfterSendingAheadIsUnknownOutcome(t *testing.T) {
 	if _, err := e.proposal.Wait(t.Context()); !errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrStuck) {
 		t.Errorf("got %v, want only ErrOutcomeUnknown", err)
 	}
+	if stuck := e.leader.group.State().Stuck; errors.Is(stuck, ErrOutcomeUnknown) {
+		t.Errorf("later proposals would be rejected with %v", stuck)
+	}
 	e.expectAppliedOnce(c)
+}
+
+func TestFullDiskWithoutFollowersRejectsEntry(t *testing.T) {
+	t.Parallel()
+	leader := newCluster(t, 1, nil).put("before")
+	leader.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC})
+	if _, err := leader.group.Propose([]byte("rejected")).Wait(t.Context()); !errors.Is(err, ErrStuck) || errors.Is(err, ErrOutcomeUnknown) {
+		t.Errorf("got %v, want only ErrStuck", err)
+	}
 }
 
 func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {

@@ -19,7 +19,7 @@ const (
 	maxImmediate = 24
 )
 
-// mapWriter appends a CBOR map with fewer than maxImmediate scalar fields, whose names are shorter than that too.
+// mapWriter appends a CBOR map with fewer than maxImmediate scalar fields, whose names have fewer than maxImmediate bytes.
 type mapWriter struct {
 	b     []byte
 	start int
