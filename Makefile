@@ -20,8 +20,8 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 
 # Packages whose tests need no external program.
 PACKAGES = $(shell go list ./... | sed 's,^felix.dev/felix,.,' | grep -v -E '/test/(chaos$$|e2e$$|postgres$$|controllers(/|$$)|conformance(/|$$))')
-# The race detector makes these ten times slower. `make test-controllers` runs the controllers with it, and the other
-# two start no goroutines.
+# The race detector makes these ten times slower. `make test-controllers` runs the concurrent controller packages
+# with it, and the others start no goroutines.
 NO_RACE = ./controllers ./controllers/% ./api/% ./hack/house
 # go test starts packages in order, so the slowest come first.
 SLOWEST = ./test/faults ./broker ./broker/cluster ./broker/quorum ./cmd/felix/internal/cli ./client ./broker/server

@@ -11,8 +11,10 @@ KUBEBUILDER_ASSETS=$(hack/k8s/build.sh control)
 export KUBEBUILDER_ASSETS
 mkdir -p dist
 profile=dist/controllers.cover
+# These packages start no goroutines and are slow with the race detector. `make test` runs their tests.
+mapfile -t packages < <(go list ./controllers/... | grep -v -E '/(autoscale|desired|plan)$')
 hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-15m}" -covermode=atomic -coverpkg=./controllers/... -coverprofile="$profile" \
-	"$@" ./test/controllers/... ./controllers/...
+	"$@" ./test/controllers/... "${packages[@]}"
 
 # Each package's tests report on all packages: a block counts as reached if any of them has reached it. What stands in
 # for brokers in tests is no part of the product.
