@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -44,6 +46,10 @@ func (d *deployment) fill(ctx context.Context, o options, volume int) (int, erro
 			return 0, err
 		}
 	}
-	<-js.PublishAsyncComplete() // each publish has a timeout
-	return records, nil
+	select {
+	case <-js.PublishAsyncComplete():
+		return records, nil
+	case <-time.After(timeout):
+		return 0, fmt.Errorf("%d publishes were not acknowledged within %v", js.PublishAsyncPending(), timeout)
+	}
 }
