@@ -8,15 +8,18 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// steady disables the timers that would resend entries or replace a slow leader.
+// steady disables the timers that would replace a leader whose disk is held.
 func steady(cfg *NodeConfig) {
 	calm(cfg)
-	cfg.Timings.Commit, cfg.AppendTimeout, cfg.ProposeTimeout = time.Hour, time.Hour, time.Hour
+	cfg.AppendTimeout, cfg.ProposeTimeout = time.Hour, time.Hour
 }
 
 func TestPipelineSendsBacklogLargerThanOneRequest(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, steady)
+	c := newCluster(t, 3, func(cfg *NodeConfig) {
+		steady(cfg)
+		cfg.Timings.Commit = time.Hour // this timer would send the remainder
+	})
 	leader := c.put("before")
 	c.settled()
 	entered, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
