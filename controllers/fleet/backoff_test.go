@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
@@ -122,23 +123,21 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers, silent, poll = 8, 60, 5 * time.Second
 		s := newSilence(t, Config{Slow: SlowOf(workers)})
-		queue := make(chan string, 2*silent)
-		for i := range 2 {
-			queue <- fmt.Sprintf("good-%d", i)
-		}
-		for i := range silent {
-			queue <- fmt.Sprintf("silent-%d", i)
-		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		clusters := map[string]Cluster{}
-		for i := range 2 {
-			name := fmt.Sprintf("good-%d", i)
-			clusters[name] = s.cluster(name, name+"-0")
-		}
+		names := []string{"good-0", "good-1"}
 		for i := range silent {
-			name := fmt.Sprintf("silent-%d", i)
+			names = append(names, fmt.Sprintf("silent-%d", i))
+		}
+		// synctest wakes goroutines whose timers expire at the same instant in random order, which would reorder the queue.
+		// A distinct offset for each cluster keeps the timers apart.
+		rng := rand.New(rand.NewPCG(1, 0))
+		queue := make(chan string, len(names))
+		clusters, offsets := map[string]Cluster{}, map[string]time.Duration{}
+		for i, name := range names {
 			clusters[name] = s.cluster(name, name+"-0")
+			offsets[name] = time.Duration(i)*10*time.Microsecond + time.Duration(rng.IntN(10_000))
+			time.AfterFunc(offsets[name], func() { queue <- name })
 		}
 		var mu sync.Mutex
 		began, last := time.Now(), map[string]time.Time{}
@@ -169,7 +168,7 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 						last[name] = time.Now()
 					}
 					mu.Unlock()
-					time.AfterFunc(poll, func() { queue <- name })
+					time.AfterFunc(poll+offsets[name], func() { queue <- name })
 				}
 			})
 		}
@@ -190,7 +189,7 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 		if asked != silent {
 			t.Errorf("%d of %d silent ones were asked", asked, silent)
 		}
-		time.Sleep(poll) // for what is to be looked at again
+		time.Sleep(2 * poll) // for what is to be looked at again
 	})
 }
 
