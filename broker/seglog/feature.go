@@ -37,6 +37,11 @@ func (l *Log) Require(f Feature) error {
 	if l.Requires(f) {
 		return nil
 	}
+	if l.active.Load() == nil { // Open cannot create the directory on a full disk
+		if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
+			return l.refuse("create directory", err)
+		}
+	}
 	b := encodeSegmentHeader(segmentHeader{base: f.base(), incarnation: l.cfg.Incarnation})
 	binary.BigEndian.PutUint16(b[8:], markerVersion)
 	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))

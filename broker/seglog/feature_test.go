@@ -2,9 +2,11 @@ package seglog
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -21,5 +23,41 @@ func TestUnknownFeatureMarkerPreventsOpening(t *testing.T) {
 	testkit.Must(t, cfg.FS.Rename("/log/18446744073709551615.log", pathIn(cfg.Dir, featureCount.base(), segmentSuffix)))
 	if _, _, err := Open(cfg); !errors.Is(err, ErrFormat) {
 		t.Errorf("got %v, want ErrFormat", err)
+	}
+}
+
+// A log that is created on a full disk has no directory. Any write may be the first one after space was freed.
+func TestFirstWriteCreatesTheDirectory(t *testing.T) {
+	keyed := batch(0, 1, 10)
+	records, err := wire.FrameRecords(keyed.Frame)
+	testkit.Must(t, err)
+	records.Meta = records.Meta.Append(1, wire.Attributes{Keyed: true, Key: []byte("k")})
+	keyed.Frame = wire.AppendOffsetFrame(nil, 0, records)
+
+	for name, write := range map[string]func(*Log) error{
+		"append":        func(l *Log) error { return l.Append([]Record{batch(0, 1, 10)}) },
+		"keyed append":  func(l *Log) error { return l.Append([]Record{keyed}) },
+		"logged append": func(l *Log) error { return l.AppendLogged([]Record{keyed}) },
+		"require":       func(l *Log) error { return l.Require(FeatureState) },
+		"sync":          (*Log).Sync,
+		"reset":         func(l *Log) error { return l.Reset(0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisk(t)
+			cfg := d.config()
+			cfg.Fsync = FsyncManual
+			d.fs.Inject(faultfs.Fault{Op: faultfs.OpMkdir, Times: 2, Err: syscall.ENOSPC})
+			l, _ := mustOpen(t, cfg)
+			if err := write(l); !errors.Is(err, ErrDiskFull) {
+				t.Fatalf("on the full disk: got %v, want ErrDiskFull", err)
+			}
+			testkit.Must(t, write(l))
+
+			reopened, rec := mustOpen(t, d.crash(faultfs.Drop, 1).config())
+			if rec.ReadOnly != nil || reopened.Requires(FeatureState) != (name == "require") {
+				t.Errorf("after a power failure: state marker %t, %+v", reopened.Requires(FeatureState), rec)
+			}
+			mustAppend(t, reopened, batch(rec.Next, 1, 10))
+		})
 	}
 }
