@@ -49,13 +49,17 @@ step() {
 	finish "$1"
 }
 
-# summary repeats the test runners' closing lines, and exits 1 if a step failed.
+# summary repeats the test runners' closing lines and failure messages, and exits 1 if a step failed.
 summary() {
 	local name
 	printf '\n=== summary after %d min %d s\n' $((SECONDS / 60)) $((SECONDS % 60))
 	for name in "${finished[@]}"; do
 		grep -E '^(DONE [0-9]+ tests|[0-9]+ passed, [0-9]+ failed|controllers: [0-9.]+ %|--- FAIL|  from apply)' "$logs/$name" |
 			tail -n 6 | sed "s/^/$name: /" || true
+	done
+	# Broker logs follow a failure message and can be long, so the tests' own lines are repeated.
+	for name in "${failed[@]}"; do
+		grep -E '^ +[a-z0-9_]+_test\.go:[0-9]+: ' "$logs/$name" | tail -n 40 | cut -c 1-1000 | sed "s/^ */$name: /" || true
 	done
 	if [ ${#failed[@]} -gt 0 ]; then
 		echo "FAILED: ${failed[*]}"
