@@ -266,6 +266,12 @@ func (s *logStore) torn() bool {
 	return s.buried > 0
 }
 
+// isBuried reports whether raft believes in an entry that is in neither the log nor the snapshot.
+func (s *logStore) isBuried(index uint64) bool {
+	m, ok := s.at(index)
+	return ok && m.term == 0 && index > s.based()
+}
+
 // cut forgets the marks from an index on, all of which are buried.
 func (s *logStore) cut(from uint64) {
 	if from <= s.last() {

@@ -137,3 +137,22 @@ func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {
 		}
 	}
 }
+
+// raft still reports a conflicting entry as its last one if it could not store the replacement. A later leader may have
+// that entry and commit it.
+func TestDeletedLastEntryIsReplicatedAgain(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, steady)
+	e := holdEntry(c)
+	follower := c.others(e.leader)[0]
+	last := follower.group.State().Last
+	testkit.Must(t, follower.group.log.DeleteRange(last, last))
+	e.release()
+	_, err := e.proposal.Wait(t.Context())
+	testkit.Must(t, err)
+	c.put("after")
+	testkit.Eventually(t, "the follower to apply the next entry", func() bool { return follower.machine.texts()["after"] > 0 })
+	if n := follower.machine.texts()[e.text]; n != 1 {
+		t.Errorf("the follower applied the entry %d times", n)
+	}
+}
