@@ -179,6 +179,7 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		if b.g.log.isBuried(a.PrevLogEntry) {
 			a.PrevLogTerm = math.MaxUint64
 		}
+		b.commitAhead(a)
 		answer, err := b.ask(raft.RPC{Command: a}, nil)
 		if said, ok := answer.(*raft.AppendEntriesResponse); ok {
 			if said.Success {

@@ -88,3 +88,15 @@ func (p *pipeline) takeSentAhead(args *raft.AppendEntriesRequest) *sentAhead {
 	early.sent.cancel() // the follower skips the entries that it receives twice
 	return nil
 }
+
+// commitAhead passes a request's commit index to raft before its entries, as a request without entries that the leader
+// could have sent. The follower then applies committed entries while it syncs the new ones, instead of afterwards.
+func (b *inbox) commitAhead(args *raft.AppendEntriesRequest) {
+	commit := min(args.LeaderCommitIndex, args.PrevLogEntry)
+	if len(args.Entries) == 0 || commit <= b.g.raft.CommitIndex() {
+		return
+	}
+	empty := *args
+	empty.Entries, empty.LeaderCommitIndex = nil, commit
+	_, _ = b.ask(raft.RPC{Command: &empty}, nil) // whatever rejects it also rejects args
+}

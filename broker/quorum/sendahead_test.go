@@ -138,6 +138,21 @@ func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {
 	}
 }
 
+func TestFollowerAppliesWhileItStoresLaterEntries(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, steady)
+	e := holdEntry(c)
+	e.leader.group.announcer.leading.Store(false) // only the next entry carries the commit index
+	follower := c.others(e.leader)[0]
+	_, release := follower.disk.Hold(faultfs.OpWrite, inWAL)
+	defer release()
+	e.release()
+	_, err := e.proposal.Wait(t.Context())
+	testkit.Must(t, err)
+	e.leader.group.Propose([]byte("later"))
+	testkit.Eventually(t, "the follower to apply the committed entry", func() bool { return follower.machine.texts()[e.text] == 1 })
+}
+
 // raft still reports a conflicting entry as its last one if it could not store the replacement. A later leader may have
 // that entry and commit it.
 func TestDeletedLastEntryIsReplicatedAgain(t *testing.T) {
