@@ -149,7 +149,7 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	}
 	b.NoRoom = flags&flagNoRoom != 0
 	if flags&^flagNoRoom == flagCommand {
-		b.Command = &shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&commandAppends != 0, Data: r.bytes(int(n))}
+		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&commandAppends != 0, Data: r.bytes(int(n))}
 		if r.short || count >= 2*commandAppends || !b.Command.Machine.Registered() {
 			return 0, b, fmt.Errorf("%w: truncated or unknown command %#x", errBadEntry, count)
 		}

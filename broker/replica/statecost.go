@@ -18,8 +18,8 @@ type stateCost struct {
 func (c *stateCost) add(s *shard) {
 	before, cost := c.written, int64(syncCost)
 	for i := range s.batches {
-		if command := s.batches[i].Command; command != nil {
-			c.written += itemHeader + len(command.Data)
+		if b := &s.batches[i]; b.IsCommand() {
+			c.written += itemHeader + len(b.Command.Data)
 		}
 	}
 	if c.written > before {

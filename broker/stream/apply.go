@@ -29,6 +29,9 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	c := newWriteGroup()
 	defer c.release()
 	s.admitBatches(c, term, at, batches, results)
+	if c.batch != nil {
+		defer c.batch.Release()
+	}
 	if len(c.publishes) == 0 {
 		s.advance(s.next, c.batch)
 		return nil
@@ -81,12 +84,12 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Bat
 	for i := range batches {
 		b, p := &batches[i], &r.publishes[i]
 		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence}
-		if b.Command != nil {
+		if b.IsCommand() {
 			if c.batch == nil {
 				c.batch = s.Tables().Begin()
 			}
 			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: hidden > 0 && len(c.publishes) == hidden}
-			results[i] = runCommand(c.batch, b.Command, in, p)
+			results[i] = runCommand(c.batch, &b.Command, in, p)
 			if p.Records.Count > 0 {
 				next += uint64(p.Records.Count)
 				c.publishes = append(c.publishes, p)

@@ -47,10 +47,12 @@ type Batch struct {
 	Producer, Sequence uint64
 	// NoRoom says that the leader has no room for it: it is answered if it was written
 	// before, and else refused with ErrNoRoom.
-	NoRoom bool
-	// Command, if set, is executed instead of appending Records.
-	Command *shardstate.Command
+	NoRoom  bool
+	Command shardstate.Command
 }
+
+// IsCommand reports whether Command is executed instead of appending Records.
+func (b *Batch) IsCommand() bool { return b.Command.Machine != 0 }
 
 // replica is what a replicated shard has beside others. Of the fields without a comment
 // the applying goroutine is the owner.

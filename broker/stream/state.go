@@ -85,21 +85,33 @@ func (s *Shard) ReadState(ctx context.Context) (shardstate.View, error) {
 	return s.LocalState()
 }
 
+// submission is a command and the Publish that carries it.
+type submission struct {
+	command shardstate.Command
+	publish Publish
+}
+
 // Submit implements shardstate.Store. Errors other than the machine's own are of type *Error.
 func (s *Shard) Submit(c shardstate.Command, done func(result any, err error)) {
-	p := &Publish{Command: &c, Records: wire.Records{Bytes: c.Data}, Done: func(r Result) { done(r.Value, r.Err) }}
+	s.submit(new(submission), c, func(r Result) { done(r.Value, r.Err) })
+}
+
+// submit is Submit with memory that the caller provides and must not reuse.
+func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)) {
+	*into = submission{c, Publish{Command: &into.command, Records: wire.Records{Bytes: c.Data}, Done: done}}
+	p := &into.publish
 	switch {
 	case s.StateStore() != nil:
-		s.StateStore().Submit(c, done)
+		s.StateStore().Submit(c, func(result any, err error) { done(Result{Value: result, Err: err}) })
 	case s.isMirror():
-		done(nil, notDurable())
+		done(Result{Err: notDurable()})
 	case !c.Machine.Registered(): // it would stop every replica
-		done(nil, invalidRequest("", "unknown state machine %d", c.Machine))
+		done(Result{Err: invalidRequest("", "unknown state machine %d", c.Machine)})
 	case s.Tables().Revision() == 0 && s.cfg.StateEnabled != nil && !s.cfg.StateEnabled():
-		done(nil, &Error{
+		done(Result{Err: &Error{
 			Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: ReasonShardState,
 			Message: "the operation is unavailable until every broker of the cluster has reported support for it; upgrade and start all brokers",
-		})
+		}})
 	case s.rep == nil:
 		s.queueCommand(p)
 	case c.Appends:
@@ -125,8 +137,9 @@ func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, r
 		err    error
 	}
 	outcomes, reported := make(chan outcome, len(commands)), make([]bool, len(commands))
+	submissions := make([]submission, len(commands))
 	for i, c := range commands {
-		s.Submit(c, func(result any, err error) { outcomes <- outcome{i, result, err} })
+		s.submit(&submissions[i], c, func(r Result) { outcomes <- outcome{i, r.Value, r.Err} })
 	}
 	for range commands {
 		var o outcome

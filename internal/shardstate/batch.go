@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/tidwall/btree"
 
@@ -49,12 +50,22 @@ type Batch struct {
 	state   *State
 	copied  [Tables]bool
 	changes []Change
+	records []byte // of all calls of Tx.Append
 	tx      Tx
 }
 
+var batches = sync.Pool{New: func() any { return new(Batch) }}
+
+// Larger buffers are not reused.
+const (
+	keptChanges     = 1 << 10
+	keptRecordBytes = 256 << 10
+)
+
 // Begin starts a batch. Batches of related states must not be used concurrently.
 func (s *State) Begin() *Batch {
-	b := &Batch{state: new(State)}
+	b := batches.Get().(*Batch) //nolint:errcheck // the pool holds nothing else
+	b.state = new(State)
 	if s != nil {
 		*b.state = *s
 	}
@@ -105,6 +116,16 @@ func (b *Batch) SetRevision(revision uint64) { b.state.revision = revision }
 
 // Finish ends the batch and returns the new state.
 func (b *Batch) Finish() *State { return b.state }
+
+// Release lets a later batch reuse the memory of b, its changes and its records. The finished state remains valid.
+func (b *Batch) Release() {
+	if cap(b.changes) > keptChanges || cap(b.records) > keptRecordBytes {
+		return
+	}
+	clear(b.changes[:cap(b.changes)])
+	*b = Batch{changes: b.changes[:0], records: b.records[:0]}
+	batches.Put(b)
+}
 
 func newStored(t Table, key string, e Entry) *stored {
 	e.Value = append(make([]byte, 0, len(e.Value)), e.Value...)

@@ -80,6 +80,7 @@ func TestStatesMatchAModelAndNeverChange(t *testing.T) {
 		if rng.IntN(5) > 0 { // otherwise the batch is abandoned
 			states, models = append(states, batch.Finish()), append(models, model)
 		}
+		batch.Release()
 	}
 	for i, s := range states {
 		decoded, err := DecodeSnapshot(bytes.NewReader(encode(t, Snapshot{State: s})))
@@ -87,6 +88,31 @@ func TestStatesMatchAModelAndNeverChange(t *testing.T) {
 		if d := decoded.State; !maps.Equal(contents(d), models[i]) || d.Size() != s.Size() || d.Revision() != s.Revision() {
 			t.Fatalf("state %d is %v, want %v", i, contents(d), models[i])
 		}
+	}
+}
+
+// repeating appends each byte of its data as a record.
+var repeating = Register(201, func(tx *Tx, data []byte) (any, error) {
+	for i := range data {
+		tx.Append(data[i : i+1])
+	}
+	return nil, nil
+})
+
+func TestCommandsOfABatchKeepTheirRecords(t *testing.T) {
+	for range 2 { // the second batch can reuse the memory
+		b := new(State).Begin()
+		var outcomes []Outcome
+		for n := range 100 {
+			b.Run(Command{Machine: rejecting, Appends: true}, Input{})
+			outcomes = append(outcomes, b.Run(Command{Machine: repeating, Appends: true, Data: bytes.Repeat([]byte{byte(n)}, n)}, Input{}))
+		}
+		for n, out := range outcomes {
+			if want := bytes.Repeat([]byte{0, 0, 0, 1, byte(n)}, n); int(out.Records.Count) != n || !bytes.Equal(out.Records.Bytes, want) {
+				t.Fatalf("command %d has %d records: %x", n, out.Records.Count, out.Records.Bytes)
+			}
+		}
+		b.Release()
 	}
 }
 

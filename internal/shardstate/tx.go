@@ -81,8 +81,10 @@ func (tx *Tx) SetRecords(r wire.Records) (offset uint64) {
 // Append adds a record to the shard and returns its offset. It copies payload and requires Command.Appends.
 func (tx *Tx) Append(payload []byte) (offset uint64) {
 	offset = tx.Next()
-	b := binary.BigEndian.AppendUint32(slices.Grow(tx.records.Bytes, 4+len(payload)), uint32(len(payload)))
-	tx.records.Bytes = append(b, payload...)
+	all := tx.batch.records
+	first := len(all) - len(tx.records.Bytes)
+	all = append(binary.BigEndian.AppendUint32(slices.Grow(all, 4+len(payload)), uint32(len(payload))), payload...)
+	tx.batch.records, tx.records.Bytes = all, slices.Clip(all[first:])
 	tx.records.Count++
 	return offset
 }
