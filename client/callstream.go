@@ -22,7 +22,9 @@ type requestStream struct {
 
 	mu      sync.Mutex
 	unsent  []byte
-	waiting map[uint64]chan requestResult
+	waiting map[uint64]responseWaiter
+	expiry  *time.Timer // calls expire; one timer costs much less than one per request
+	expires time.Time   // when expiry fires, or zero
 	lastID  uint64
 	sentID  uint64 // requests up to this ID may have reached the broker
 	err     error  // why the stream has ended, or nil
@@ -34,31 +36,14 @@ type requestResult struct {
 	unknown  bool // with err: the broker may have applied the request
 }
 
-// responseWaiter is what a request waits on. Between requests, its channel is empty and its timer is stopped.
+// responseWaiter is a request without a result.
 type responseWaiter struct {
-	done    chan requestResult // capacity 1
-	timeout *time.Timer
+	done     chan requestResult // capacity 1
+	deadline time.Time
 }
 
-var responseWaiters sync.Pool
-
-// wait returns the request's result, or the reason to abandon it.
-func (w *responseWaiter) wait(ctx context.Context, deadline time.Time) (requestResult, error) {
-	if w.timeout == nil {
-		w.timeout = time.NewTimer(time.Until(deadline))
-	} else {
-		w.timeout.Reset(time.Until(deadline))
-	}
-	defer w.timeout.Stop()
-	select {
-	case r := <-w.done:
-		return r, nil
-	case <-w.timeout.C:
-		return requestResult{}, errRequestTimeout
-	case <-ctx.Done():
-		return requestResult{}, context.Cause(ctx)
-	}
-}
+// resultChannels holds empty channels for responseWaiter.done.
+var resultChannels sync.Pool
 
 // requestStream returns the connection's request stream, and opens it in the background if there is none.
 func (cn *conn) requestStream() *requestStream {
@@ -67,7 +52,7 @@ func (cn *conn) requestStream() *requestStream {
 			return rs
 		}
 		rs := &requestStream{
-			conn: cn, wake: make(chan struct{}, 1), waiting: make(map[uint64]chan requestResult),
+			conn: cn, wake: make(chan struct{}, 1), waiting: make(map[uint64]responseWaiter),
 			unsent: wire.AppendMessage(nil, &wire.Multiplex{}),
 		}
 		if cn.requests.CompareAndSwap(nil, rs) {
@@ -84,22 +69,24 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 	if !cn.featuresHi.Has(wire.FeatureHiMultiplex) {
 		return nil, &UnsupportedError{What: f.Message.MessageType()}
 	}
-	w, ok := responseWaiters.Get().(*responseWaiter)
+	done, ok := resultChannels.Get().(chan requestResult)
 	if !ok {
-		w = &responseWaiter{done: make(chan requestResult, 1)}
+		done = make(chan requestResult, 1)
 	}
-	defer responseWaiters.Put(w)
+	defer resultChannels.Put(done)
 	rs := cn.requestStream()
-	if err := rs.send(&f, w.done); err != nil {
+	if err := rs.send(&f, responseWaiter{done, deadline}); err != nil {
 		return nil, err
 	}
-	r, abandoned := w.wait(ctx, deadline)
-	if abandoned != nil {
-		rs.complete(f.ID, requestResult{err: abandoned, unknown: true})
-		r = <-w.done
-		if t.Wait > 0 {
-			_ = rs.send(&multiplex.Frame{ID: f.ID}, nil) // otherwise the poll ends at its deadline
-		}
+	var r requestResult
+	select {
+	case r = <-done:
+	case <-ctx.Done():
+		rs.complete(f.ID, requestResult{err: context.Cause(ctx), unknown: true})
+		r = <-done
+	}
+	if r.unknown && t.Wait > 0 {
+		_ = rs.send(&multiplex.Frame{ID: f.ID}, responseWaiter{}) // otherwise the poll ends at its deadline
 	}
 	if r.unknown && !t.Repeatable {
 		return nil, unanswered(f.Message, r.err)
@@ -123,8 +110,8 @@ func unanswered(request wire.Message, cause error) error {
 	}
 }
 
-// send queues a request and assigns its ID, or queues a cancellation if done is nil.
-func (rs *requestStream) send(f *multiplex.Frame, done chan requestResult) (err error) {
+// send queues a request and assigns its ID, or queues a cancellation if w is zero.
+func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.err != nil {
@@ -133,15 +120,16 @@ func (rs *requestStream) send(f *multiplex.Frame, done chan requestResult) (err 
 	if len(rs.unsent) >= maxUnsentRequests {
 		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Message: "too many requests are waiting for broker " + rs.conn.addr}
 	}
-	if done != nil {
+	if w.done != nil {
 		rs.lastID++
 		f.ID = rs.lastID
 	}
 	if rs.unsent, err = multiplex.Append(rs.unsent, f); err != nil {
 		return &Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: "the request cannot be encoded", Err: err}
 	}
-	if done != nil {
-		rs.waiting[f.ID] = done
+	if w.done != nil {
+		rs.waiting[f.ID] = w
+		rs.expireBy(w.deadline)
 	}
 	select {
 	case rs.wake <- struct{}{}:
@@ -150,10 +138,39 @@ func (rs *requestStream) send(f *multiplex.Frame, done chan requestResult) (err 
 	return nil
 }
 
+// expireBy makes expire run no later than deadline. The caller holds mu.
+func (rs *requestStream) expireBy(deadline time.Time) {
+	switch {
+	case rs.expiry == nil:
+		rs.expiry = time.AfterFunc(time.Until(deadline), rs.expire)
+	case rs.expires.IsZero() || deadline.Before(rs.expires):
+		rs.expiry.Reset(time.Until(deadline))
+	default:
+		return
+	}
+	rs.expires = deadline
+}
+
+// expire fails the requests whose deadline has passed.
+func (rs *requestStream) expire() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	now := time.Now()
+	rs.expires = time.Time{}
+	for id, w := range rs.waiting {
+		if w.deadline.After(now) {
+			rs.expireBy(w.deadline)
+			continue
+		}
+		delete(rs.waiting, id)
+		w.done <- requestResult{err: errRequestTimeout, unknown: true}
+	}
+}
+
 // complete delivers a request's result, unless it already has one.
 func (rs *requestStream) complete(id uint64, r requestResult) {
 	rs.mu.Lock()
-	done := rs.waiting[id]
+	done := rs.waiting[id].done
 	delete(rs.waiting, id)
 	rs.mu.Unlock()
 	if done != nil {
@@ -166,8 +183,11 @@ func (rs *requestStream) fail(err error, unknown bool) {
 	rs.conn.requests.CompareAndSwap(rs, nil)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for id, done := range rs.waiting {
-		done <- requestResult{err: err, unknown: unknown && id <= rs.sentID}
+	for id, w := range rs.waiting {
+		w.done <- requestResult{err: err, unknown: unknown && id <= rs.sentID}
+	}
+	if rs.expiry != nil {
+		rs.expiry.Stop()
 	}
 	rs.err, rs.waiting, rs.unsent = err, nil, nil
 }
@@ -232,6 +252,7 @@ func (rs *requestStream) write(ctx context.Context, st *control) {
 
 // read delivers responses, and returns why the stream has ended.
 func (rs *requestStream) read(st *control) error {
+	var decoder multiplex.Decoder
 	for {
 		h, payload, ok, err := st.frames.peek()
 		if err != nil {
@@ -246,7 +267,7 @@ func (rs *requestStream) read(st *control) error {
 		if !multiplex.IsFrame(payload) {
 			return readFinalError(st.frames)
 		}
-		f, err := multiplex.DecodeResponse(payload)
+		f, err := decoder.Response(payload)
 		if err == nil && f.Message == nil {
 			err = errors.New("empty response")
 		}

@@ -56,7 +56,7 @@ type call struct {
 
 // serveShardRequest serves a request of a stream that is not multiplexed, where responses must keep their order.
 func (s *session) serveShardRequest(h *shardHandler[wire.ShardRequest], m wire.ShardRequest) {
-	if c := s.begin(h, m, &multiplex.Frame{}); c != nil {
+	if c := s.begin(h, m, &multiplex.Frame{}, nil); c != nil {
 		c.run(s.responseContext())
 	}
 }
@@ -79,14 +79,14 @@ func (s *session) newCall(h *shardHandler[wire.ShardRequest], m wire.ShardReques
 }
 
 // begin admits a request on the read loop. It returns nil if it has responded; otherwise the caller must run the call.
-func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest, f *multiplex.Frame) *call {
+func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest, f *multiplex.Frame, batches [][]*call) *call {
 	c := s.newCall(h, m)
 	c.id, c.proxy = f.ID, f.Proxy
 	if f.Origin != nil {
 		c.setOrigin(f.Origin)
 	}
 	err := s.checkCall(c)
-	if err == nil {
+	if err == nil && !c.locateInBatch(batches) {
 		if response := c.tryInline(); response != nil {
 			c.respondVia(func(send func()) {
 				s.waitBudget.announce()
@@ -94,6 +94,8 @@ func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest,
 			}, response)
 			return nil
 		}
+	}
+	if err == nil {
 		err = c.acquire(&s.waitBudget)
 	}
 	if err != nil {

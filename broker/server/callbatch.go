@@ -7,6 +7,26 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
+const (
+	// A stream gets a larger read buffer, and so larger batches, once a batch has busyBatch calls.
+	busyBatch      = 4
+	busyReadBuffer = 32 << 10
+)
+
+// locateInBatch sets the call's shard if one of the batches has the same. The request had already arrived when that
+// shard was looked up, so the result is not stale.
+func (c *call) locateInBatch(batches [][]*call) bool {
+	for _, batch := range batches {
+		first, t := batch[0], &c.target
+		if first.handler == c.handler && first.target.Name == t.Name && first.target.Namespace == t.Namespace && first.target.Tenant == t.Tenant &&
+			first.index == t.ShardOf(uint32(len(first.stream.Places())), first.stream.Routing) {
+			c.stream, c.shard, c.index = first.stream, first.shard, first.index
+			return true
+		}
+	}
+	return false
+}
+
 // addToBatch groups a call with those of the same type and shard. A batch shares one goroutine and one deadline, and its
 // reads share one leadership check. Only requests that are already in the read buffer can join, so none waits for the
 // network, and the buffer limits the size of the batches.
@@ -22,6 +42,9 @@ func (x *multiplexer) addToBatch(c *call) {
 
 func (x *multiplexer) startBatches() {
 	for _, batch := range x.batches {
+		if len(batch) >= busyBatch {
+			x.s.frames.Grow(busyReadBuffer)
+		}
 		x.dispatch(func() { x.runBatch(batch) })
 	}
 	clear(x.batches)

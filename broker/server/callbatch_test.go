@@ -38,7 +38,7 @@ func wantValues(t *testing.T, k *control, ids ...uint64) {
 	var got []uint64
 	for range ids {
 		_, payload := k.frame()
-		f, err := multiplex.DecodeResponse(payload)
+		f, err := new(multiplex.Decoder).Response(payload)
 		if _, ok := f.Message.(*wire.StateValue); !ok {
 			t.Fatalf("got %+v, %v", f.Message, err)
 		}
@@ -75,6 +75,34 @@ func TestBufferedRequestsFormOneBatchPerShard(t *testing.T) {
 	for range 2 {
 		if ids := <-batches; !slices.Equal(ids, []uint64{1, 3, 5}) && !slices.Equal(ids, []uint64{2, 4}) {
 			t.Errorf("a batch has the requests %v", ids)
+		}
+	}
+}
+
+func TestBatchesKeepStreamsApart(t *testing.T) {
+	h, k := batchedStream(t, func(_ context.Context, calls []*call, finish finishFunc) {
+		for _, c := range calls {
+			finish(c, &wire.StateValue{Value: []byte(calls[0].stream.Name.Stream)}, nil)
+		}
+	})
+	h.memory("other", 2, nil)
+	other, missing := callStream, callStream
+	other.Stream, missing.Namespace = "other", "missing"
+	refs := []wire.StreamRef{callStream, other, missing, callStream, other}
+	var frames []byte
+	for i, ref := range refs {
+		var err error
+		frames, err = multiplex.Append(frames, &multiplex.Frame{ID: uint64(i + 1), Message: &wire.StateGet{StreamRef: ref}})
+		testkit.Must(t, err)
+	}
+	k.write(frames)
+	for range refs {
+		_, payload := k.frame()
+		f, err := new(multiplex.Decoder).Response(payload)
+		testkit.Must(t, err)
+		ref := refs[f.ID-1]
+		if v, served := f.Message.(*wire.StateValue); served == (ref == missing) || served && string(v.Value) != ref.Stream {
+			t.Errorf("%+v: got %+v", ref, f.Message)
 		}
 	}
 }

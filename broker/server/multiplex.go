@@ -20,7 +20,8 @@ var _ = handleSession(0, wire.FeatureHiMultiplex, (*session).multiplex)
 // multiplexer runs the concurrent requests of one stream.
 type multiplexer struct {
 	s       *session
-	idle    chan func() // received from by idle workers
+	decoder multiplex.Decoder // owned by the read loop
+	idle    chan func()       // received from by idle workers
 	workers sync.WaitGroup
 	batches [][]*call // admitted but not started; owned by the read loop
 
@@ -67,7 +68,7 @@ func (x *multiplexer) read(polls context.Context, h wire.Header) error {
 	if h.Flags != 0 {
 		return fatal(wire.CodeInvalidRequest, "a multiplexed stream carries only frames without flags")
 	}
-	if err := s.readRequest(h, func(payload []byte) { f, malformed = multiplex.DecodeRequest(payload) }); err != nil {
+	if err := s.readRequest(h, func(payload []byte) { f, malformed = x.decoder.Request(payload) }); err != nil {
 		return err
 	}
 	if f.ID == 0 {
@@ -85,7 +86,7 @@ func (x *multiplexer) read(polls context.Context, h wire.Header) error {
 	case !isRequest || handlers.shard[m.MessageType()] == nil:
 		x.reject(f.ID, wire.UnsupportedFor(f.Message))
 	default:
-		if c := s.begin(handlers.shard[m.MessageType()], m, &f); c != nil {
+		if c := s.begin(handlers.shard[m.MessageType()], m, &f, x.batches); c != nil {
 			x.start(polls, c)
 		}
 	}

@@ -243,13 +243,17 @@ func (s *session) readRequest(h wire.Header, decode func(payload []byte)) error 
 		defer s.conn.arriving.release(cost)
 	}
 	s.waitBudget.begin()
+	s.messageBytes = h.Length
+	if payload, ok := s.frames.BufferedPayload(h); ok {
+		decode(payload)
+		return nil
+	}
 	buf, err := s.readPayload(h)
 	defer buf.Give()
 	if errors.Is(err, errNoFrameMemory) { // the request id is in the unread payload
 		return &fatalError{s.overloaded(metrics.ShedPartialFrames)}
 	}
 	if err == nil {
-		s.messageBytes = h.Length
 		decode(buf.B)
 	}
 	return err

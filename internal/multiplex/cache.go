@@ -5,6 +5,9 @@ import "felix.dev/felix/broker/wire"
 // Cache gets and puts are small and frequent, so reflection would be much of their cost. These functions produce the same
 // bytes and values as the CBOR library, which handles every other message and every other layout of these.
 
+// maxReusedNames limits the bytes that a Decoder retains.
+const maxReusedNames = 1 << 10
+
 // appendCacheMessage reports false, and returns dst unchanged, for other messages.
 func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
 	w := beginMap(dst)
@@ -38,19 +41,19 @@ func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
 }
 
 // decodeCacheMessage returns nil for other types, other layouts and invalid input.
-func decodeCacheMessage(typ, body []byte) (m wire.Message) {
+func (d *Decoder) decodeCacheMessage(typ, body []byte) (m wire.Message) {
 	r := readMap(body)
 	switch string(typ) {
 	case "cache_get":
-		m = &wire.CacheGet{CacheRef: r.cacheRef(), Key: r.text("key"), RequestID: r.optional("request_id")}
+		m = &wire.CacheGet{CacheRef: d.cacheRef(&r), Key: r.text("key", ""), RequestID: r.optional("request_id")}
 	case "cache_put":
 		m = &wire.CachePut{
-			CacheRef: r.cacheRef(), Key: r.text("key"), Value: r.bytes("value"),
+			CacheRef: d.cacheRef(&r), Key: r.text("key", ""), Value: r.bytes("value"),
 			RequestID: r.optional("request_id"), TTLMillis: r.optional("ttl_ms"),
 		}
 	case "cache_value":
 		m = &wire.CacheValue{
-			CacheRef: r.cacheRef(), Key: r.text("key"), Value: r.bytes("value"),
+			CacheRef: d.cacheRef(&r), Key: r.text("key", ""), Value: r.bytes("value"),
 			Version: r.optional("version"), ExpiresAtMillis: r.uint("expires_at_millis"), RequestID: r.optional("request_id"),
 		}
 	case "cache_ok":
@@ -69,6 +72,11 @@ func (w *mapWriter) cacheKey(ref *wire.CacheRef, key string) {
 	w.text("key", key)
 }
 
-func (r *mapReader) cacheRef() wire.CacheRef {
-	return wire.CacheRef{TenantID: r.text("tenant_id"), Namespace: r.text("namespace"), Cache: r.text("cache")}
+func (d *Decoder) cacheRef(r *mapReader) wire.CacheRef {
+	last := d.lastCache
+	ref := wire.CacheRef{TenantID: r.text("tenant_id", last.TenantID), Namespace: r.text("namespace", last.Namespace), Cache: r.text("cache", last.Cache)}
+	if !r.failed && len(ref.TenantID)+len(ref.Namespace)+len(ref.Cache) <= maxReusedNames {
+		d.lastCache = ref
+	}
+	return ref
 }

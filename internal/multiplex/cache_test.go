@@ -30,7 +30,7 @@ func matchesLibrary[T any, M interface {
 	if encoded := append([]byte("kept"), libraryBytes(t, want)...); !ok || !bytes.Equal(got, encoded) {
 		t.Fatalf("encoded %x, the library %x", got, encoded)
 	}
-	decoded := decodeCacheMessage([]byte(want.MessageType()), got[len("kept"):])
+	decoded := new(Decoder).decodeCacheMessage([]byte(want.MessageType()), got[len("kept"):])
 	clear(got)
 	if diff := cmp.Diff(wire.Message(want), decoded); diff != "" {
 		t.Fatalf("-want +got:\n%s", diff)
@@ -44,10 +44,31 @@ func TestCacheMessagesMatchLibrary(t *testing.T) {
 	t.Run("ok", rapid.MakeCheck(matchesLibrary[wire.CacheOK]))
 }
 
+func TestDecoderFollowsChangingNames(t *testing.T) {
+	var d Decoder
+	for _, ref := range []wire.CacheRef{
+		{TenantID: "t", Namespace: "n", Cache: "c"}, {TenantID: "t", Namespace: "n", Cache: "c"},
+		{TenantID: "t", Namespace: "c", Cache: "n"}, {TenantID: "u", Cache: "n"},
+	} {
+		want := Frame{ID: 1, Message: &wire.CacheGet{CacheRef: ref, Key: "k"}}
+		payload := payloadOf(t, want)
+		got, err := d.Request(payload)
+		clear(payload)
+		if diff := cmp.Diff(want, got); diff != "" || err != nil {
+			t.Errorf("%v: -want +got:\n%s", err, diff)
+		}
+	}
+	for range 2 {
+		if _, err := d.Request(payloadOf(t, Frame{ID: 1, Message: &wire.CacheGet{CacheRef: wire.CacheRef{Cache: "\xff"}}})); err == nil {
+			t.Error("accepted a name that is not UTF-8")
+		}
+	}
+}
+
 func TestCacheMessageInAnotherLayout(t *testing.T) {
 	// The fields are reordered, and one is unknown.
 	const payload = "\x01\x00\x00\x00\x00\x00\x00\x00\x00\x07\x08cache_ok" + "\xa3\x67version\x02\x61x\x80\x6arequest_id\x05"
-	f, err := DecodeResponse([]byte(payload))
+	f, err := new(Decoder).Response([]byte(payload))
 	if diff := cmp.Diff(wire.Message(&wire.CacheOK{RequestID: 5, Version: new(uint64(2))}), f.Message); diff != "" || err != nil {
 		t.Errorf("%v: -want +got:\n%s", err, diff)
 	}
@@ -68,7 +89,7 @@ func FuzzDecodeCacheMessage(f *testing.F) {
 		f.Add(m.MessageType(), append(b, 0))
 	}
 	f.Fuzz(func(t *testing.T, typ string, body []byte) {
-		got := decodeCacheMessage([]byte(typ), body)
+		got := new(Decoder).decodeCacheMessage([]byte(typ), body)
 		if got == nil {
 			return
 		}

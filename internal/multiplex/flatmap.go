@@ -146,11 +146,15 @@ func (r *mapReader) optional(name string) *uint64 {
 	return new(r.head(majorUint))
 }
 
-func (r *mapReader) text(name string) string {
+// text returns likely, which must be valid UTF-8, instead of an equal copy.
+func (r *mapReader) text(name, likely string) string {
 	if !r.has(name) {
 		return ""
 	}
 	b := r.take(r.head(majorText))
+	if string(b) == likely {
+		return likely
+	}
 	r.failed = r.failed || !utf8.Valid(b)
 	return string(b)
 }

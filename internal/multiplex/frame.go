@@ -98,14 +98,19 @@ func appendCBOR(dst []byte, v any) ([]byte, error) {
 // IsFrame reports whether a payload is a Frame. The error that ends a stream is a JSON message instead.
 func IsFrame(payload []byte) bool { return len(payload) >= prefixLen && payload[0] == version }
 
-// DecodeRequest decodes a client's frame. A message that is not a wire.ShardRequest becomes a *wire.Unknown. The ID
-// is also returned with an error, if it could be read.
-func DecodeRequest(payload []byte) (Frame, error) { return decode(payload, requests) }
+// Decoder decodes the frames of one stream. Its results do not alias the payload. The zero value is ready to use.
+type Decoder struct {
+	lastCache wire.CacheRef // its strings are reused while they match
+}
 
-// DecodeResponse decodes a broker's frame.
-func DecodeResponse(payload []byte) (Frame, error) { return decode(payload, responses) }
+// Request decodes a client's frame. A message that is not a wire.ShardRequest becomes a *wire.Unknown. The ID is also
+// returned with an error, if it could be read.
+func (d *Decoder) Request(payload []byte) (Frame, error) { return d.decode(payload, requests) }
 
-func decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {
+// Response decodes a broker's frame.
+func (d *Decoder) Response(payload []byte) (Frame, error) { return d.decode(payload, responses) }
+
+func (d *Decoder) decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {
 	if !IsFrame(payload) {
 		return f, fmt.Errorf("%w: not a multiplexed frame", wire.ErrMalformed)
 	}
@@ -118,26 +123,30 @@ func decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {
 		return f, nil
 	}
 	typ, body := body[:n], body[n:]
-	if flags&flagOrigin == 0 {
-		f.Message = decodeCacheMessage(typ, body)
-	}
-	decoded := f.Message != nil
-	if !decoded {
-		f.Message = wire.NewMessage(string(typ))
-	}
-	if _, isRequest := f.Message.(wire.ShardRequest); f.Message == nil || mode == requests && !isRequest {
-		f.Message = &wire.Unknown{Type: string(typ)}
-		return f, nil
-	}
 	if flags&flagOrigin != 0 {
 		f.Origin = new(wire.Origin)
 		body, err = mode.UnmarshalFirst(body, f.Origin)
 	}
-	if err == nil && !decoded {
-		err = mode.Unmarshal(body, f.Message)
+	if err == nil {
+		f.Message, err = d.decodeMessage(typ, body, mode)
 	}
 	if err != nil {
 		return f, fmt.Errorf("%w: %s: %w", wire.ErrMalformed, typ, err)
 	}
 	return f, nil
+}
+
+func (d *Decoder) decodeMessage(typ, body []byte, mode cbor.DecMode) (wire.Message, error) {
+	m := d.decodeCacheMessage(typ, body)
+	decoded := m != nil
+	if !decoded {
+		m = wire.NewMessage(string(typ))
+	}
+	switch _, isRequest := m.(wire.ShardRequest); {
+	case m == nil, mode == requests && !isRequest:
+		return &wire.Unknown{Type: string(typ)}, nil
+	case decoded:
+		return m, nil
+	}
+	return m, mode.Unmarshal(body, m)
 }

@@ -32,7 +32,7 @@ func payloadOf(tb testing.TB, f Frame) []byte {
 func TestRoundTripKeepsEmptyAndAbsentApart(t *testing.T) {
 	for _, want := range frames {
 		payload := payloadOf(t, want)
-		got, err := DecodeResponse(payload)
+		got, err := new(Decoder).Response(payload)
 		clear(payload)
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
 			t.Errorf("%v: -want +got:\n%s", err, diff)
@@ -52,7 +52,7 @@ func TestLimits(t *testing.T) {
 	if !errors.Is(err, ErrTooLarge) || string(got) != "kept" {
 		t.Errorf("oversized frame: %d bytes, %v", len(got), err)
 	}
-	f, err := DecodeRequest(payloadOf(t, Frame{ID: 8, Message: &wire.Commit{Changes: make([]wire.StateChange, maxRequestList+1)}}))
+	f, err := new(Decoder).Request(payloadOf(t, Frame{ID: 8, Message: &wire.Commit{Changes: make([]wire.StateChange, maxRequestList+1)}}))
 	if !errors.Is(err, wire.ErrMalformed) || f.ID != 8 {
 		t.Errorf("oversized list: ID %d, %v", f.ID, err)
 	}
@@ -63,14 +63,14 @@ func FuzzDecodeRequest(f *testing.F) {
 		f.Add(payloadOf(f, frame))
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		frame, err := DecodeRequest(payload)
+		frame, err := new(Decoder).Request(payload)
 		if err != nil {
 			return
 		}
 		switch m := frame.Message.(type) {
 		case nil, *wire.Unknown:
 		case wire.ShardRequest:
-			again, err := DecodeRequest(payloadOf(t, frame))
+			again, err := new(Decoder).Request(payloadOf(t, frame))
 			if r, ok := again.Message.(wire.ShardRequest); err != nil || !ok || r.Target() != m.Target() {
 				t.Errorf("forwarding changes the target of %+v: %v", m, err)
 			}

@@ -76,6 +76,20 @@ func (r *Reader) HasFrame() bool {
 	return err == nil && int64(h.Length) <= int64(r.r.Buffered()-wire.HeaderLen)
 }
 
+// Grow enlarges the buffer to size bytes, unless it is already that large.
+func (r *Reader) Grow(size int) { r.r = bufio.NewReaderSize(r.r, size) }
+
+// BufferedPayload is Payload without copying, or reports false and reads nothing if that would block. The result is
+// valid until the next read.
+func (r *Reader) BufferedPayload(h wire.Header) ([]byte, bool) {
+	if int64(h.Length) > int64(r.r.Buffered()) {
+		return nil, false
+	}
+	b, _ := r.r.Peek(int(h.Length))
+	_, _ = r.r.Discard(len(b))
+	return b, true
+}
+
 // Payload reads the payload of the frame whose header Next just returned. The
 // result uses the memory of into where it is large enough; more is allocated
 // as bytes arrive.

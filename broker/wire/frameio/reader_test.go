@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"runtime"
+	"strconv"
 	"testing"
 	"testing/iotest"
 
@@ -82,6 +83,33 @@ func TestHasFrame(t *testing.T) {
 		if got := r.HasFrame(); got != (n == len(second)) {
 			t.Errorf("with %d of %d bytes: %v", n, len(second), got)
 		}
+	}
+}
+
+func TestGrowKeepsBufferedFrames(t *testing.T) {
+	const frames = 50
+	var in []byte
+	for i := range frames {
+		in = append(in, frame(0, strconv.Itoa(i))...)
+	}
+	r, inPlace := NewReader(bytes.NewReader(in), 32), 0
+	for i := range frames {
+		if i%10 == 1 {
+			r.Grow(256)
+		}
+		h, err := r.Next()
+		payload, ok := r.BufferedPayload(h)
+		if ok {
+			inPlace++
+		} else if err == nil {
+			payload, err = r.Payload(h, nil)
+		}
+		if string(payload) != strconv.Itoa(i) || err != nil {
+			t.Fatalf("frame %d: %q, %v", i, payload, err)
+		}
+	}
+	if inPlace < frames-5 {
+		t.Errorf("only %d of %d payloads were buffered", inPlace, frames)
 	}
 }
 
