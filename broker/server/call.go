@@ -79,14 +79,15 @@ func (s *session) newCall(h *shardHandler[wire.ShardRequest], m wire.ShardReques
 }
 
 // begin admits a request on the read loop. It returns nil if it has responded; otherwise the caller must run the call.
-func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest, f *multiplex.Frame, batches [][]*call) *call {
+// x is nil unless the stream is multiplexed.
+func (s *session) begin(h *shardHandler[wire.ShardRequest], m wire.ShardRequest, f *multiplex.Frame, x *multiplexer) *call {
 	c := s.newCall(h, m)
 	c.id, c.proxy = f.ID, f.Proxy
 	if f.Origin != nil {
 		c.setOrigin(f.Origin)
 	}
 	err := s.checkCall(c)
-	if err == nil && !c.locateInBatch(batches) {
+	if err == nil && (x == nil || !x.locateInBatch(c)) {
 		if response := c.tryInline(); response != nil {
 			c.respondVia(func(send func()) {
 				s.waitBudget.announce()

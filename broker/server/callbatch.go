@@ -13,10 +13,10 @@ const (
 	busyReadBuffer = 32 << 10
 )
 
-// locateInBatch sets the call's shard if one of the batches has the same. The request had already arrived when that
-// shard was looked up, so the result is not stale.
-func (c *call) locateInBatch(batches [][]*call) bool {
-	for _, batch := range batches {
+// locateInBatch sets the call's shard if a pending batch has the same request type and shard. The request had already
+// arrived when that shard was looked up, so the result is not stale.
+func (x *multiplexer) locateInBatch(c *call) bool {
+	for _, batch := range x.batches {
 		first, t := batch[0], &c.target
 		if first.handler == c.handler && first.target.Name == t.Name && first.target.Namespace == t.Namespace && first.target.Tenant == t.Tenant &&
 			first.index == t.ShardOf(uint32(len(first.stream.Places())), first.stream.Routing) {

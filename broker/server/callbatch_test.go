@@ -13,10 +13,14 @@ import (
 )
 
 // batchedStream returns a multiplexed stream to a broker that serves state_get in batches, on two shards.
-func batchedStream(t *testing.T, serveAll func(context.Context, []*call, finishFunc)) (*harness, *control) {
+func batchedStream(t *testing.T, serveAll func(context.Context, []*call, finishFunc), configure ...func(*Config)) (*harness, *control) {
 	replaceHandler(t, echoKey)
 	handleShard(shardHandler[*wire.StateGet]{action: auth.StreamPublish, serveAll: serveAll})
-	h := start(t, nil)
+	h := start(t, func(c *Config) {
+		for _, change := range configure {
+			change(c)
+		}
+	})
 	h.memory("s", 2, nil)
 	k := h.dial().authed()
 	k.send(&wire.Multiplex{})
@@ -124,6 +128,14 @@ func TestBatchStartsBeforeTheReadLoopWaitsForItsBudget(t *testing.T) {
 		t.Fatal("the budget is in use")
 	}
 	defer budget.release(others)
+	k.write(stateGets(t, 0, 0, 0))
+	wantValues(t, k, 1, 2, 3)
+}
+
+func TestBatchStartsBeforeARequestIsThrottled(t *testing.T) {
+	_, k := batchedStream(t, respondWith(nil), func(c *Config) {
+		c.TenantLimits.Default = TenantLimit{PublishBytesPerSecond: 2000, PublishBurstBytes: 1}
+	})
 	k.write(stateGets(t, 0, 0, 0))
 	wantValues(t, k, 1, 2, 3)
 }

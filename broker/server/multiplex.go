@@ -86,7 +86,7 @@ func (x *multiplexer) read(polls context.Context, h wire.Header) error {
 	case !isRequest || handlers.shard[m.MessageType()] == nil:
 		x.reject(f.ID, wire.UnsupportedFor(f.Message))
 	default:
-		if c := s.begin(handlers.shard[m.MessageType()], m, &f, x.batches); c != nil {
+		if c := s.begin(handlers.shard[m.MessageType()], m, &f, x); c != nil {
 			x.start(polls, c)
 		}
 	}

@@ -146,7 +146,7 @@ func (r *mapReader) optional(name string) *uint64 {
 	return new(r.head(majorUint))
 }
 
-// text returns likely, which must be valid UTF-8, instead of an equal copy.
+// text reads a text field. It does not allocate if the value equals likely, which must be valid UTF-8.
 func (r *mapReader) text(name, likely string) string {
 	if !r.has(name) {
 		return ""

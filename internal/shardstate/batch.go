@@ -50,13 +50,13 @@ type Batch struct {
 	state   *State
 	copied  [Tables]bool
 	changes []Change
-	records []byte // of all calls of Tx.Append
+	records []byte // backs the records that commands append
 	tx      Tx
 }
 
 var batches = sync.Pool{New: func() any { return new(Batch) }}
 
-// Larger buffers are not reused.
+// Release does not keep a batch whose buffers exceed these sizes.
 const (
 	keptChanges     = 1 << 10
 	keptRecordBytes = 256 << 10
