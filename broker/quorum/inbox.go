@@ -3,7 +3,6 @@ package quorum
 import (
 	"bytes"
 	"errors"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -174,11 +173,7 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		}
 		// raft would also commit local entries beyond those that this request has matched.
 		a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
-		// raft compares its last entry with a cached term, even if that entry is buried. Force a mismatch, so that the leader
-		// resends the entry instead of committing a hole.
-		if b.g.log.isBuried(a.PrevLogEntry) {
-			a.PrevLogTerm = math.MaxUint64
-		}
+		b.g.log.overrideCachedTerm(a)
 		b.commitAhead(a)
 		answer, err := b.ask(raft.RPC{Command: a}, nil)
 		if said, ok := answer.(*raft.AppendEntriesResponse); ok {

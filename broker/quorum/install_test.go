@@ -51,6 +51,40 @@ func TestConflictingEntries(t *testing.T) {
 	}
 }
 
+// raft prefers its cached last entry to a snapshot that ends at the same index, even if their terms differ.
+func TestSnapshotEndsAtLastConflictingEntry(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, func(cfg *NodeConfig) { littleTrail(cfg); calm(cfg) })
+	old := c.put("before")
+	c.settled()
+	rest := c.others(old)
+	c.nw.Isolate(old.name)
+	var last *Proposal
+	for range 20 {
+		last = old.group.Propose([]byte("lost"))
+	}
+	if _, err := last.Wait(t.Context()); err == nil {
+		t.Fatal("a proposal without a majority was applied")
+	}
+	for c.leader(rest...).group.State().Last < old.group.State().Last {
+		c.put("kept", rest...)
+	}
+	c.settled(rest...)
+	for _, h := range rest {
+		testkit.Must(t, h.group.Snapshot(t.Context()))
+	}
+	// This leader keeps resending its first entry, which would replace the conflicting ones before the snapshot does.
+	leader := c.leader(rest...)
+	leader.stop()
+	leader.restart()
+	c.put("after", rest...)
+	c.nw.Rejoin(old.name)
+	c.settled()
+	if texts := old.machine.texts(); texts["after"] == 0 || texts["lost"] != 0 {
+		t.Errorf("the old leader has applied %v", texts)
+	}
+}
+
 // TestSlowRestore: while a follower fetches for long, its leader beats on, does not begin again although the
 // connection breaks, and keeps what comes after the snapshot.
 func TestSlowRestore(t *testing.T) {

@@ -3,6 +3,7 @@ package quorum
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -266,10 +267,16 @@ func (s *logStore) torn() bool {
 	return s.buried > 0
 }
 
-// isBuried reports whether raft believes in an entry that is in neither the log nor the snapshot.
-func (s *logStore) isBuried(index uint64) bool {
-	m, ok := s.at(index)
-	return ok && m.term == 0 && index > s.based()
+// overrideCachedTerm changes a request so that raft's consistency check agrees with the log. raft caches the term of its
+// last entry, and does not update it when it deletes that entry.
+func (s *logStore) overrideCachedTerm(args *raft.AppendEntriesRequest) {
+	switch prev, ok := s.at(args.PrevLogEntry); {
+	case !ok:
+	case prev.term == 0 && args.PrevLogEntry > s.based():
+		args.PrevLogTerm = math.MaxUint64 // never matches, so the leader resends the deleted entry
+	case prev.term == args.PrevLogTerm && args.PrevLogEntry == s.based():
+		args.PrevLogEntry, args.PrevLogTerm = 0, 0 // the snapshot matches, so raft need not check
+	}
 }
 
 // cut forgets the marks from an index on, all of which are buried.

@@ -98,5 +98,5 @@ func (b *inbox) commitAhead(args *raft.AppendEntriesRequest) {
 	}
 	empty := *args
 	empty.Entries, empty.LeaderCommitIndex = nil, commit
-	_, _ = b.ask(raft.RPC{Command: &empty}, nil) // whatever rejects it also rejects args
+	_, _ = b.ask(raft.RPC{Command: &empty}, nil) // if raft rejects this request, it also rejects args
 }
