@@ -47,8 +47,10 @@ func TestCacheMessagesMatchLibrary(t *testing.T) {
 func TestDecoderFollowsChangingNames(t *testing.T) {
 	var d Decoder
 	for _, ref := range []wire.CacheRef{
-		{TenantID: "t", Namespace: "n", Cache: "c"}, {TenantID: "t", Namespace: "n", Cache: "c"},
-		{TenantID: "t", Namespace: "c", Cache: "n"}, {TenantID: "u", Cache: "n"},
+		{TenantID: "t", Namespace: "n", Cache: "c"},
+		{TenantID: "t", Namespace: "n", Cache: "c"},
+		{TenantID: "t", Namespace: "c", Cache: "n"},
+		{TenantID: "u", Cache: "n"},
 	} {
 		want := Frame{ID: 1, Message: &wire.CacheGet{CacheRef: ref, Key: "k"}}
 		payload := payloadOf(t, want)
