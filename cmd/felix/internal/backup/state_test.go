@@ -24,7 +24,7 @@ type secondsProposer struct{ t *testing.T }
 
 func (x secondsProposer) Propose(s *stream.Shard, p *stream.Publish) {
 	results := make([]stream.Result, 1)
-	testkit.Must(x.t, s.Apply(1, commitEpoch.Add(time.Duration(s.Mark())*time.Second).UnixMicro(), []stream.Batch{{Command: p.Command}}, results))
+	testkit.Must(x.t, s.Apply(1, commitEpoch.Add(time.Duration(s.Mark())*time.Second).UnixMicro(), []stream.Batch{{Command: *p.Command}}, results))
 	p.Done(results[0])
 }
 
