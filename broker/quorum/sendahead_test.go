@@ -149,6 +149,18 @@ func TestFollowerAppliesWhileItStoresLaterEntries(t *testing.T) {
 	e.release()
 	_, err := e.proposal.Wait(t.Context())
 	testkit.Must(t, err)
+	// Otherwise raft could send both entries in one request, which cannot commit the first one ahead.
+	trans, committed := e.leader.group.trans, e.leader.group.State().Commit
+	testkit.Eventually(t, "raft to replicate the entry to every follower", func() bool {
+		trans.mu.Lock()
+		pipelines := slices.Clone(trans.pipelines)
+		trans.mu.Unlock()
+		return !slices.ContainsFunc(pipelines, func(p *pipeline) bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return p.next.PrevLogEntry < committed
+		})
+	})
 	e.leader.group.Propose([]byte("later"))
 	testkit.Eventually(t, "the follower to apply the committed entry", func() bool { return follower.machine.texts()[e.text] == 1 })
 }
