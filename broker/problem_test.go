@@ -98,8 +98,12 @@ func TestProblemsSayWhatToDo(t *testing.T) {
 			if (got == "ok") != c.passes {
 				t.Errorf("after the fault: %s", got)
 			}
-			if c.passes && (n.readyText("streams") != "" || n.shardText("s") != " " || len(n.log.with("INFO log is writable again", "after=")) != 1) {
-				t.Errorf("it is over, and still shown: %q", n.readyText("streams"))
+			if c.passes {
+				// The WAL can acknowledge a publish before its append has returned and cleared the problem.
+				testkit.Eventually(t, "recovery is logged", func() bool { return len(n.log.with("INFO log is writable again", "after=")) == 1 })
+				if ready, shard := n.readyText("streams"), n.shardText("s"); ready != "" || shard != " " {
+					t.Errorf("after recovery, readiness reports %q and the stream reports %q", ready, shard)
+				}
 			}
 			if l := n.log.with("WARN"); len(l) > 3 {
 				t.Errorf("the log says more than once what happened 50 times: %q", l)
