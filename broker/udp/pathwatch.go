@@ -28,9 +28,9 @@ const (
 type PathWatch struct {
 	began    bool
 	rtt      [3]time.Duration // changes whenever something is acknowledged
-	since    time.Time        // when it changed last
-	sent     uint64           // bytes, by then
-	received uint64           // packets, a while after that
+	sent     uint64           // bytes sent when rtt last changed
+	since    time.Time        // the last check at which no acknowledgement was due
+	received uint64           // packets received by the check after that
 	settled  bool             // received is set
 }
 
@@ -42,11 +42,14 @@ func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 		*w = PathWatch{began: true, rtt: rtt, since: now, sent: s.BytesSent}
 		return false
 	}
+	if s.BytesSent < w.sent+unheard { // idle time does not count against the next burst
+		w.since = now
+		return false
+	}
 	if !w.settled {
 		// What the peer sends from here on would acknowledge what was sent before.
 		w.settled, w.received = true, s.PacketsReceived
 		return false
 	}
-	return now.Sub(w.since) >= max(pathPatience, patienceTrips*s.SmoothedRTT) &&
-		s.BytesSent >= w.sent+unheard && s.PacketsReceived > w.received
+	return now.Sub(w.since) >= max(pathPatience, patienceTrips*s.SmoothedRTT) && s.PacketsReceived > w.received
 }

@@ -27,6 +27,8 @@ func TestPathWatch(t *testing.T) {
 		{"large datagrams do not arrive", srtt, []look{{94_016, 50, 1}, {98_000, 51, 1}, {99_000, 51, 1}, {99_000, 52, 1}, {99_029, 53, 1}}, 3},
 		{"neither does the peer", srtt, []look{{94_016, 50, 1}, {98_000, 51, 1}, {99_000, 51, 1}, {99_000, 51, 1}, {99_000, 51, 1}}, -1},
 		{"a slow path has more time", 600 * time.Millisecond, []look{{0, 50, 1}, {9_000, 51, 1}, {9_000, 52, 1}, {9_000, 53, 1}, {9_000, 54, 1}, {9_000, 55, 1}}, 5},
+		{"burst in flight after an idle period", srtt, []look{{1000, 10, 1}, {1000, 10, 1}, {1026, 11, 1}, {1026, 11, 1}, {9_000, 12, 1}, {9_000, 13, 2}}, -1},
+		{"burst lost after an idle period", srtt, []look{{1000, 10, 1}, {1000, 10, 1}, {1026, 11, 1}, {1026, 11, 1}, {9_000, 12, 1}, {12_000, 13, 1}, {14_000, 13, 1}}, 6},
 		{"an acknowledgement begins anew", srtt, []look{{0, 50, 1}, {9_000, 51, 1}, {9_000, 52, 1}, {18_000, 53, 2}, {18_000, 54, 2}, {18_000, 55, 2}}, -1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
