@@ -38,7 +38,7 @@ type Group struct {
 	rebuildTo uint64      // see divergenceRecord
 
 	passed   atomic.Uint64 // entries up to here are not the machine's, beyond what it has applied
-	snapping atomic.Bool   // a snapshot is being taken
+	snapping chan struct{} // holds one token during a snapshot or compaction
 	snapped  time.Time     // when the node last began one; the ticker's
 	election electionTrigger
 

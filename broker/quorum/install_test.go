@@ -1,6 +1,8 @@
 package quorum
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -200,6 +202,24 @@ func TestFarBehindInLargeEntries(t *testing.T) {
 	c.settled()
 	if _, restores, _ := away.machine.count(); restores != 0 {
 		t.Errorf("installed %d times, although the entries were there", restores)
+	}
+}
+
+func TestSnapshotWaitsForOneInProgress(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, nil)
+	c.put("entry")
+	g := c.leader().group
+	testkit.Eventually(t, "no snapshot is in progress", g.tryBeginSnapshot)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	if err := g.Snapshot(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Snapshot returned %v, want it to wait until its deadline", err)
+	}
+	g.endSnapshot()
+	testkit.Must(t, g.Snapshot(t.Context()))
+	if g.log.based() == 0 {
+		t.Error("no snapshot was taken")
 	}
 }
 

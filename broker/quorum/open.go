@@ -58,7 +58,8 @@ func (n *Node) claim(id uint32) error {
 func (n *Node) newGroup(id uint32, cfg GroupConfig) *Group {
 	g := &Group{
 		n: n, id: id, cfg: cfg, slg: n.cfg.Log.With("group", id), session: randomID(),
-		members: make(chan struct{}, 1), closing: make(chan struct{}), ended: make(chan struct{}), closed: make(chan struct{}),
+		members: make(chan struct{}, 1), snapping: make(chan struct{}, 1),
+		closing: make(chan struct{}), ended: make(chan struct{}), closed: make(chan struct{}),
 	}
 	g.watch = &watch{g: g}
 	g.asked = newProposals(g)

@@ -17,7 +17,7 @@ func TestReclaimRetainsLaterAndHeldEntries(t *testing.T) {
 	expectFirst := func(reclaim, want uint64) {
 		t.Helper()
 		h.node.Reclaim(map[string]uint64{"shard/x/0": 1, logKey(1): reclaim})
-		testkit.Eventually(t, "compaction ends", func() bool { return !h.group.snapping.Load() })
+		testkit.Eventually(t, "compaction ends", func() bool { return len(h.group.snapping) == 0 })
 		if first := h.group.log.store.First(); first != want {
 			t.Fatalf("after reclaiming up to %d the log starts at %d, want %d", reclaim, first, want)
 		}

@@ -10,19 +10,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Snapshot takes one now, so that entries before it can go. It does nothing when
-// nothing was applied since the last one.
+// Snapshot takes a snapshot, so that earlier entries can be removed. It first waits for a snapshot or
+// compaction in progress, and does nothing if no entry was applied since the last snapshot.
 func (g *Group) Snapshot(ctx context.Context) error {
-	if !g.snapping.CompareAndSwap(false, true) {
-		return fmt.Errorf("%w: a snapshot is being taken", ErrBusy)
+	select {
+	case g.snapping <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 	done := make(chan error, 1)
 	if !g.run(func() {
 		err := g.snapshot()
-		g.snapping.Store(false) // first: who has waited may ask for the next one
+		g.endSnapshot()
 		done <- err
 	}) {
-		g.snapping.Store(false)
+		g.endSnapshot()
 		return ErrClosed
 	}
 	select {
@@ -32,6 +34,18 @@ func (g *Group) Snapshot(ctx context.Context) error {
 		return ctx.Err()
 	}
 }
+
+// tryBeginSnapshot reports whether the caller may snapshot or compact. If so, it must call endSnapshot.
+func (g *Group) tryBeginSnapshot() bool {
+	select {
+	case g.snapping <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (g *Group) endSnapshot() { <-g.snapping }
 
 // snapshotAdvances reports whether a snapshot would cover more entries than the newest one does.
 // Barriers count, or the election of an idle group would pin the write-ahead log indefinitely.
@@ -78,17 +92,17 @@ func (g *Group) compactSoon() {
 
 // soon is the ticker's.
 func (g *Group) soon(otherwise string, do func() error) {
-	if time.Since(g.snapped) < snapshotPause || !g.snapping.CompareAndSwap(false, true) {
+	if time.Since(g.snapped) < snapshotPause || !g.tryBeginSnapshot() {
 		return
 	}
 	g.snapped = time.Now()
 	if !g.run(func() {
-		defer g.snapping.Store(false)
+		defer g.endSnapshot()
 		if err := do(); err != nil && !errors.Is(err, ErrClosed) {
 			g.slg.Warn(otherwise, "err", err)
 		}
 	}) {
-		g.snapping.Store(false)
+		g.endSnapshot()
 	}
 }
 
@@ -100,11 +114,11 @@ func (g *Group) pressed() {
 
 // release removes the entries up to index in the background, after a snapshot if they need one.
 func (g *Group) release(index uint64, warning string) {
-	if !g.snapping.CompareAndSwap(false, true) {
+	if !g.tryBeginSnapshot() {
 		return // the log asks again
 	}
 	if !g.run(func() {
-		defer g.snapping.Store(false)
+		defer g.endSnapshot()
 		var err error
 		if g.log.based() < index {
 			err = g.snapshot()
@@ -116,7 +130,7 @@ func (g *Group) release(index uint64, warning string) {
 			g.slg.Warn(warning, "err", err)
 		}
 	}) {
-		g.snapping.Store(false)
+		g.endSnapshot()
 	}
 }
 
