@@ -185,12 +185,14 @@ func TestTrimToMakesRoom(t *testing.T) {
 	}
 	sealed := len(d.bases(segmentSuffix)) - 1
 	d.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Times: -1, Err: syscall.ENOSPC})
-	if n, err := l.TrimTo(40); n != sealed || !errors.Is(err, ErrDiskFull) || l.Oldest() != 40 {
-		t.Errorf("%d of %d segments removed, oldest %d, %v", n, sealed, l.Oldest(), err)
+	// The total includes the background trim that follows a roll, which may remove the segments first.
+	removed := func() int { return int(l.Stats().TrimmedSegments) }
+	if _, err := l.TrimTo(40); removed() != sealed || !errors.Is(err, ErrDiskFull) || l.Oldest() != 40 {
+		t.Errorf("%d of %d segments removed, oldest %d, %v", removed(), sealed, l.Oldest(), err)
 	}
 	d.fs.Heal()
-	if n, err := l.TrimTo(40); n != 1 || err != nil {
-		t.Errorf("with room: %d removed, %v", n, err)
+	if _, err := l.TrimTo(40); removed() != sealed+1 || err != nil {
+		t.Errorf("with free space: %d of %d segments removed, %v", removed(), sealed+1, err)
 	}
 }
 

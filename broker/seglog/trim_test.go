@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestTrimByBytes(t *testing.T) {
@@ -139,6 +140,11 @@ func TestTrimUnderReader(t *testing.T) {
 	cfg.Committed = c.report
 	l, _ := mustOpen(t, cfg)
 	fillLog(t, l, c, 200, 100)
+	// Trim can read the index of a segment that is still being finished, and would be blocked with the reader.
+	testkit.Eventually(t, "closed segments are finished", func() bool {
+		segs := *l.segs.Load()
+		return segs[len(segs)-2].newest.Load() != noTime
+	})
 	slow := l.NewCursor(0)
 	if _, err := slow.Read(200, 500, nil); err != nil {
 		t.Fatal(err)
@@ -155,9 +161,9 @@ func TestTrimUnderReader(t *testing.T) {
 	}()
 	<-entered
 	l.SetRetention(Retention{MaxBytes: 1})
-	removed, err := l.Trim()
-	if err != nil || removed == 0 {
-		t.Fatalf("trim under a reader: %d, %v", removed, err)
+	// The background trim that follows a roll may remove the segments first.
+	if _, err := l.Trim(); err != nil || l.Stats().TrimmedSegments == 0 {
+		t.Fatalf("trim under a reader: %d removed, %v", l.Stats().TrimmedSegments, err)
 	}
 	if bases := d.bases(segmentSuffix); !slices.Equal(bases, []uint64{l.Oldest()}) {
 		t.Fatalf("files %v, oldest %d", bases, l.Oldest())

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,8 +32,12 @@ func TestPressure(t *testing.T) {
 		for _, key := range keys {
 			if key[0] == 'j' {
 				mustJournal(t, l, key).Release(1 << 40)
-			} else if e := mustEntries(t, l, key); e.TruncateTo(e.Last()+1) != nil {
-				t.Error("truncate")
+				continue
+			}
+			// The test can close the log while a last call is still running.
+			e := mustEntries(t, l, key)
+			if err := e.TruncateTo(e.Last() + 1); err != nil && !errors.Is(err, ErrClosed) {
+				t.Errorf("truncate %s: %v", key, err)
 			}
 		}
 	}
