@@ -1,9 +1,12 @@
 package broker_test
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // series are the values of one scrape by name and labels, as `name{label="value"}`; of
@@ -48,13 +51,19 @@ func nameOf(s string) string {
 // since is how much a series has grown since the broker started.
 func (n *node) since(s string) float64 { return n.scrape()[s] - n.fresh[s] }
 
-// want checks how much series have grown since the broker started.
+// want waits until series have grown by the given amounts since the broker started.
+// A response can reach the client before the broker has counted it.
 func (n *node) want(grown series) {
 	n.t.Helper()
-	now := n.scrape()
-	for _, s := range slices.Sorted(maps.Keys(grown)) {
-		if got := now[s] - n.fresh[s]; got != grown[s] {
-			n.t.Errorf("%s grew by %v, want %v", s, got, grown[s])
+	var wrong []string
+	testkit.Eventually(n.t, "the metrics match", func() bool {
+		now := n.scrape()
+		wrong = nil
+		for _, s := range slices.Sorted(maps.Keys(grown)) {
+			if got := now[s] - n.fresh[s]; got != grown[s] {
+				wrong = append(wrong, fmt.Sprintf("%s grew by %v, want %v", s, got, grown[s]))
+			}
 		}
-	}
+		return wrong == nil
+	}, func() string { return strings.Join(wrong, "\n") })
 }
