@@ -176,6 +176,8 @@ type Config struct {
 	Metrics *metrics.Metrics
 	// Log; nil: none.
 	Log *slog.Logger
+
+	quietFor time.Duration // tests lengthen it
 }
 
 // Validate reports every problem of the configuration at once.
@@ -277,6 +279,7 @@ func (c *Config) setDefaults() {
 	or(&c.PartialFrameBytes, 256<<20)
 	or(&c.PublishIngressWait, 2*time.Second)
 	or(&c.OverloadRetry, 250*time.Millisecond)
+	or(&c.quietFor, quietFor)
 	or(&c.MaxUnanswered, 4096)
 	or(&c.AnswerTimeout, 30*time.Second)
 	or(&c.MaxRecordBytes, wire.MaxRecord)

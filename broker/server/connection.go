@@ -240,7 +240,7 @@ func (c *connection) quiet(ctx context.Context) {
 		}
 		return
 	}
-	tick := time.NewTicker(quietFor)
+	tick := time.NewTicker(c.srv.cfg.quietFor)
 	defer tick.Stop()
 	for last := c.link.BytesSent(); ; {
 		select {

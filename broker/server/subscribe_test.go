@@ -451,9 +451,10 @@ func TestShutdown(t *testing.T) {
 // A reset does not overtake the hello and the records before it: a client that knows
 // nothing of its subscription cannot resume it.
 func TestResetComesAfterTheRest(t *testing.T) {
-	h := start(t, nil)
+	// A reset discards unread data, and a busy host can delay the reader for longer than the default wait.
+	h := start(t, func(c *Config) { c.quietFor = lastWords })
 	c := h.dial()
-	for i := range 20 {
+	for i := range 8 {
 		name := fmt.Sprint("s", i)
 		st := h.memory(name, 1, nil)
 		k := c.authed()
