@@ -40,6 +40,8 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(code)
 	}),
+		// controller-runtime leaks this goroutine if a manager stops before its informers have synced, as in the crash tests.
+		goleak.IgnoreTopFunction("sigs.k8s.io/controller-runtime/pkg/cache.newMultiNamespaceInformerHandlerRegistration.func1"),
 		// client-go keeps one transport for each configuration, with its idle connections, as long as the process lives.
 		goleak.IgnoreAnyFunction("net/http.(*http2clientConnReadLoop).run"),
 		goleak.IgnoreAnyFunction("net/http.(*http2ClientConn).readLoop"),
