@@ -59,7 +59,8 @@ summary() {
 	done
 	# Broker logs follow a failure message and can be long, so the tests' own lines are repeated.
 	for name in "${failed[@]}"; do
-		grep -E '^ +[a-z0-9_]+_test\.go:[0-9]+: ' "$logs/$name" | tail -n 40 | cut -c 1-1000 | sed "s/^ */$name: /" || true
+		grep -E '^ +[a-z0-9_]+_test\.go:[0-9]+: |^goleak: |^.Goroutine [0-9]+ in state' "$logs/$name" | awk '!seen[$0]++' |
+			tail -n 40 | cut -c 1-1000 | sed "s/^ */$name: /" || true
 	done
 	if [ ${#failed[@]} -gt 0 ]; then
 		echo "FAILED: ${failed[*]}"

@@ -18,4 +18,5 @@ if [ "${RACE:-1}" = 1 ]; then
 	fi
 fi
 gotestsum=$(hack/tool.sh gotestsum)
-exec "$gotestsum" --format "${TEST_FORMAT:-pkgname-and-test-fails}" --format-hide-empty-pkg --hide-summary=skipped,output -- "${flags[@]}" "$@"
+# Only the summary shows why a package failed outside its tests, such as a goroutine leak found by TestMain.
+exec "$gotestsum" --format "${TEST_FORMAT:-pkgname-and-test-fails}" --format-hide-empty-pkg --hide-summary=skipped -- "${flags[@]}" "$@"
