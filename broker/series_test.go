@@ -1,10 +1,13 @@
 package broker_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"felix.dev/felix/internal/testkit"
 )
@@ -55,15 +58,14 @@ func (n *node) since(s string) float64 { return n.scrape()[s] - n.fresh[s] }
 // A response can reach the client before the broker has counted it.
 func (n *node) want(grown series) {
 	n.t.Helper()
-	var wrong []string
-	testkit.Eventually(n.t, "the metrics match", func() bool {
+	testkit.Retry(n.t, "the metrics match", 4*time.Millisecond, func(context.Context) error {
 		now := n.scrape()
-		wrong = nil
+		var wrong []error
 		for _, s := range slices.Sorted(maps.Keys(grown)) {
 			if got := now[s] - n.fresh[s]; got != grown[s] {
-				wrong = append(wrong, fmt.Sprintf("%s grew by %v, want %v", s, got, grown[s]))
+				wrong = append(wrong, fmt.Errorf("%s grew by %v, want %v", s, got, grown[s]))
 			}
 		}
-		return wrong == nil
-	}, func() string { return strings.Join(wrong, "\n") })
+		return errors.Join(wrong...)
+	})
 }
