@@ -23,6 +23,7 @@ import (
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Broker is a running broker.
@@ -63,7 +64,7 @@ type Broker struct {
 	loaded   atomic.Bool // the streams of the catalog are known
 	opened   atomic.Bool // what readiness looks at is there
 	serving  atomic.Bool
-	once     sync.Once
+	once     iolock.Once
 	shutdown error         // guarded by once
 	down     chan struct{} // closed when Shutdown is through
 	failOnce sync.Once

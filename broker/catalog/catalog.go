@@ -8,11 +8,11 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // DefaultMaxStreams is how many streams a catalog holds if nothing else is said.
@@ -95,7 +95,7 @@ type Catalog struct {
 
 	current atomic.Pointer[State] // what readers see; always durable
 
-	mu          sync.Mutex               // one change at a time; held while the file is written
+	mu          iolock.Mutex             // one change at a time; held while the file is written
 	asked       map[string]*reservations // guarded by mu; by incarnation
 	reservedAll bool                     // guarded by mu; Reserve has written since Open
 	journal     journal                  // guarded by mu

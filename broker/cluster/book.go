@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // BookName is the file, in its data directory, in which a broker writes down which cluster it
@@ -32,7 +33,7 @@ type Book struct {
 	fs   vfs.FS
 	path string
 
-	writing sync.Mutex // one change of the file at a time
+	writing iolock.Mutex // one change of the file at a time
 
 	mu       sync.Mutex                  // guards what follows; never held while the disk is waited for
 	page     page                        // what is in the file, or is to be once the disk has room

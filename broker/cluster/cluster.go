@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Cluster is this broker's part in its cluster. Everything may be called from
@@ -41,7 +42,7 @@ type Cluster struct {
 	endOnce sync.Once
 	end     error // set before ended is closed
 
-	closeOnce sync.Once
+	closeOnce iolock.Once
 	closeErr  error
 }
 

@@ -3,9 +3,10 @@ package metrics
 import (
 	"errors"
 	"strconv"
-	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"felix.dev/felix/internal/iolock"
 )
 
 // CollectorConfig bounds what one scrape exports.
@@ -73,8 +74,8 @@ type collector struct {
 	src     Source
 	maxSubs int
 
-	mu   sync.Mutex  // one scrape at a time
-	book *streamBook // guarded by mu
+	mu   iolock.Mutex // one scrape at a time
+	book *streamBook  // guarded by mu
 }
 
 func newCollector(src Source, cfg CollectorConfig) *collector {

@@ -5,8 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-	"sync"
 	"time"
+
+	"felix.dev/felix/internal/iolock"
 )
 
 const (
@@ -34,7 +35,7 @@ type Conn struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	forget   func()
-	once     sync.Once
+	once     iolock.Once
 }
 
 // Close closes the connection. It does not wait for a peer that takes no bytes.

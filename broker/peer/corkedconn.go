@@ -3,14 +3,15 @@ package peer
 import (
 	"cmp"
 	"crypto/tls"
-	"sync"
+
+	"felix.dev/felix/internal/iolock"
 )
 
 // corkedConn is a TLS connection whose records share system calls.
 type corkedConn struct {
 	*tls.Conn
 	socket  *socket
-	writing sync.Mutex
+	writing iolock.Mutex
 }
 
 // Write sends p with as few system calls as possible. Otherwise each 16 KiB TLS record would wake the peer.

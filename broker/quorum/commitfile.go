@@ -5,11 +5,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 const (
@@ -34,7 +34,7 @@ type commitFile struct {
 	flushing   atomic.Bool   // a background flush is running
 	lastSync   time.Time     // used only by the node's ticker
 
-	mu        sync.Mutex
+	mu        iolock.Mutex
 	term      uint64   // of index
 	file      vfs.File // nil before the first write
 	lastWrite time.Time

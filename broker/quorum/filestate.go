@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"sync"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // FileState is for NodeConfig.State: values in a file that is replaced as a whole, on a
@@ -33,7 +33,7 @@ type fileState struct {
 	fs   vfs.FS
 	path string
 
-	mu     sync.Mutex // held across disk I/O
+	mu     iolock.Mutex // held across disk I/O
 	values map[string][]byte
 }
 

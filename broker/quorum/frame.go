@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 	"time"
+
+	"felix.dev/felix/internal/iolock"
 )
 
 // frameKind says what a frame asks or answers. Kinds keep their letters: brokers of
@@ -58,7 +59,7 @@ type wire struct {
 
 	checksHistory bool // the acceptor confirmed historyProtocol; set when dialing
 
-	mu sync.Mutex
+	mu iolock.Mutex
 	w  *bufio.Writer
 }
 

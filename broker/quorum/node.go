@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Node is this broker's part in all groups that it is a member of. Its methods may be
@@ -33,7 +34,7 @@ type Node struct {
 
 	process     uint64                       // random; distinguishes this Node from other runs of the same server
 	quarantined atomic.Pointer[[]Divergence] // written under scanning
-	scanning    sync.Mutex
+	scanning    iolock.Mutex
 
 	running sync.WaitGroup // goroutines of run
 	serving sync.WaitGroup // connections that others opened

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/iolock"
 )
 
 // pipelineDepth is how many requests with entries may be under way to one follower. More
@@ -43,7 +45,7 @@ type pipeline struct {
 	once   sync.Once
 	ahead  chan []*raft.Log // loop receives from it only while no request is in flight
 
-	mu    sync.Mutex                // serializes sending
+	mu    iolock.Mutex              // serializes sending
 	next  raft.AppendEntriesRequest // follows raft's last request; has no entries
 	early *sentAhead                // nil if there is none
 }

@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/internal/lineage"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // snapStore is a group's raft.SnapshotStore. It keeps the newest snapshot only, in one
@@ -28,7 +29,7 @@ type snapStore struct {
 	// sender is the history of the leader whose snapshot is being installed, nil if unknown.
 	sender atomic.Pointer[lineage.History]
 
-	publishing sync.Mutex // one publish at a time; disk I/O; before mu
+	publishing iolock.Mutex // one publish at a time; disk I/O; before mu
 
 	mu       sync.Mutex
 	newest   *raft.SnapshotMeta // nil: none

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/iolock"
 )
 
 // StateStore is a durable store of a few small values.
@@ -27,7 +29,7 @@ type stableStore struct {
 	g     *Group
 	store StateStore
 
-	mu     sync.Mutex // held while the store writes
+	mu     iolock.Mutex // held while the store writes
 	cached map[string][]byte
 	closed chan struct{}
 	once   sync.Once

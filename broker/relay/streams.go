@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/iolock"
 )
 
 const (
@@ -26,11 +26,11 @@ type Stream struct {
 	relay   *Relay
 	details atomic.Pointer[wire.StreamDetails] // nil: upstream is too old to say
 	asked   time.Time                          // when upstream was last asked for it; the keeper's
-	once    sync.Once
+	once    iolock.Once
 	retired chan struct{} // closed when it is not served any more
 
 	opened    atomic.Pointer[[]*shard]  // replaced under growing
-	growing   sync.Mutex                // also held to close retired, so that a retired stream gains no shards
+	growing   iolock.Mutex              // also held to close retired, so that a retired stream gains no shards
 	grown     atomic.Pointer[time.Time] // when shards were last added; nil if never
 	refreshed atomic.Pointer[refresh]
 

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Group is this broker's replica of one quorum group: the machine that its entries are
@@ -45,7 +46,7 @@ type Group struct {
 	stop    context.CancelFunc
 	tasks   sync.WaitGroup
 	started atomic.Bool
-	closing sync.Once
+	closing iolock.Once
 }
 
 // stuck is why entries cannot be applied.

@@ -1,12 +1,12 @@
 package replica
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Log is what a replica needs of a shard's log.
@@ -58,7 +58,7 @@ type openable struct {
 	open func() (Log, error)
 	now  atomic.Pointer[Log]
 
-	mu     sync.Mutex // one reopening, and Close against it; disk I/O
+	mu     iolock.Mutex // one reopening, and Close against it; disk I/O
 	closed bool
 }
 

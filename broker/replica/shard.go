@@ -3,12 +3,12 @@ package replica
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/iolock"
 )
 
 // shard is one shard of a group on this broker.
@@ -33,16 +33,16 @@ type shard struct {
 
 	// mu is held while the shard is applied to and while it is repaired: an entry for it
 	// waits for the repair. Disk and network I/O.
-	mu sync.Mutex
+	mu iolock.Mutex
 
 	// positionMu guards what a checkpoint contains. Unlike mu, it is not held across retries or network I/O.
-	positionMu sync.Mutex
+	positionMu iolock.Mutex
 	applied    atomic.Uint64 // see checkpoint
 	sums       []StateSum    // of earlier revisions
 	lostState  atomic.Bool
 
-	saveMu sync.Mutex // guards the state file
-	saved  uint64     // its revision is at least this
+	saveMu iolock.Mutex // guards the state file
+	saved  uint64       // its revision is at least this
 
 	// The applying goroutine's, of one entry.
 	batches []stream.Batch

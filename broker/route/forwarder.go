@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Forwarder is the sending side of a broker. Its methods may be called from any goroutine.
@@ -28,7 +29,7 @@ type Forwarder struct {
 
 	kick    chan struct{} // capacity 1: there is something fresh
 	closing chan struct{}
-	once    sync.Once
+	once    iolock.Once
 	tasks   sync.WaitGroup // the watcher and the links
 }
 

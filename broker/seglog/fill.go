@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // fill keeps the appender and the zero-filler of a segment apart: the filler only
@@ -11,7 +12,7 @@ import (
 // for a chunk under way if it has caught up with it (a write of at most
 // prefillSizes.chunk, never a flush).
 type fill struct {
-	mu      sync.Mutex
+	mu      iolock.Mutex
 	done    *sync.Cond // on mu; nil until the filler first runs
 	claimed int64      // appender's: everything below is, or is about to be, its bytes
 	filled  int64      // size of the file: below are zeros or records

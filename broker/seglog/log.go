@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 const (
@@ -29,7 +30,7 @@ type Log struct {
 	log *slog.Logger
 
 	// appendMu serialises Append, and Close against it.
-	appendMu sync.Mutex
+	appendMu iolock.Mutex
 	pending  *repair // what Open could not do, to be done before the next append; nil: nothing
 	syncDirs bool    // the directory may hold names that are not durable yet
 	badTail  bool    // a failed append left bytes behind the end, to be cut first
@@ -92,9 +93,9 @@ type Log struct {
 	ageTimer      *time.Timer // the keeper's: wakes it to apply the age limit
 	ageDue        atomic.Bool // ageTimer has fired
 
-	syncMu    sync.Mutex // one Sync at a time, and none while the log is reset
-	trimMu    sync.Mutex // one retention pass at a time
-	unlinking *segment   // trimmed, but its file is still there; guarded by trimMu
+	syncMu    iolock.Mutex // one Sync at a time, and none while the log is reset
+	trimMu    iolock.Mutex // one retention pass at a time
+	unlinking *segment     // trimmed, but its file is still there; guarded by trimMu
 
 	maxSegmentBytes atomic.Int64 // Config.SegmentBytes before MaxBytes reduced it
 	segmentBytes    atomic.Int64 // the size at which segments roll

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"sync"
 	"sync/atomic"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 var zeroBlock [4096]byte // never written to
@@ -47,16 +47,16 @@ type segment struct {
 	// closed and its index was seen; noTime before.
 	newest atomic.Int64
 
-	mu      sync.Mutex // guards what follows; may be held while the file is opened
-	file    vfs.File   // readers' handle; nil while nobody reads
-	refs    int        // reads under way
-	removed bool       // retention took it; its file is closed with the last reference
-	closed  bool       // the log was closed; likewise
+	mu      iolock.Mutex // guards what follows; may be held while the file is opened
+	file    vfs.File     // readers' handle; nil while nobody reads
+	refs    int          // reads under way
+	removed bool         // retention took it; its file is closed with the last reference
+	closed  bool         // the log was closed; likewise
 
 	// idxMu guards idx, and of the active segment's index the entries; the appender
 	// alone uses its other fields. It may be held while a closed segment's index is
 	// read or rebuilt.
-	idxMu sync.Mutex
+	idxMu iolock.Mutex
 	idx   *index // nil: not loaded; always there for the active segment
 }
 
@@ -92,8 +92,8 @@ type writer struct {
 	file vfs.File
 	fill fill
 
-	flushMu sync.Mutex // a flush is under way, or the file is being closed
-	closed  bool       // guarded by flushMu
+	flushMu iolock.Mutex // a flush is under way, or the file is being closed
+	closed  bool         // guarded by flushMu
 }
 
 // flush is nil for one that was closed: that was flushed as a whole before.

@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/internal/groups"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/iolock"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -89,7 +90,7 @@ type Server struct {
 	tasks   sync.WaitGroup     // the accept loop, the connections and who watches them
 	closing chan struct{}      // closed by Close
 	endLife context.CancelFunc // called by Close
-	once    sync.Once
+	once    iolock.Once
 
 	failed   chan struct{} // closed when no more connections are accepted, unasked
 	failure  error         // why; set before failed is closed

@@ -3,11 +3,11 @@ package stream
 import (
 	"cmp"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/iolock"
 )
 
 // A shard checks retention when its oldest record is due to expire, within these limits.
@@ -19,7 +19,7 @@ const (
 
 // retention schedules the retention checks of an unreplicated shard.
 type retention struct {
-	mu      sync.Mutex // held during a check, so that Close waits for it
+	mu      iolock.Mutex // held during a check, so that Close waits for it
 	log     *seglog.Log
 	failed  func(error)
 	bySize  bool // the size limit removes records

@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Shard is one ordered log of a stream and everyone who reads it. All methods may
@@ -32,7 +33,7 @@ type Shard struct {
 	expired   atomic.Uint64 // records below it are not delivered, even from the tail ring
 	// appendMu keeps retention from rolling a segment, and so from storing the producer
 	// state, while that state lags behind the log.
-	appendMu sync.Mutex
+	appendMu iolock.Mutex
 
 	// The sequencer's own: whoever holds queue.running.
 	next      uint64 // offset of the next record
@@ -58,7 +59,7 @@ type Shard struct {
 	}
 
 	closing chan struct{}
-	once    sync.Once
+	once    iolock.Once
 	tasks   sync.WaitGroup
 }
 

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/internal/iolock"
 )
 
 // Entry is one entry of a store.
@@ -22,7 +24,7 @@ type Entry struct {
 type Entries struct {
 	stream
 
-	writing sync.Mutex // one change at a time; held while a commit is waited for
+	writing iolock.Mutex // one change at a time; held while a commit is waited for
 	result  chan outcome
 	at      []uint32 // where the entries of an append are in their batch; guarded by writing
 	stray   bool     // an append failed when a part of it was in the log; guarded by writing

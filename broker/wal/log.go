@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // Log is an open write-ahead log. Everything may be called from any goroutine.
@@ -57,7 +58,7 @@ type Log struct {
 	stopping chan struct{}
 	stopped  chan struct{} // the committer has ended
 	wg       sync.WaitGroup
-	closed   sync.Once
+	closed   iolock.Once
 	closeErr error
 
 	spareCount   uint64 // the keeper's, for names

@@ -112,8 +112,8 @@ var level = map[string]int{
 	"cmd/kubectl-felix":  13,
 }
 
-// inputPackages read user input. They depend on no layer, so every layer may import them.
-var inputPackages = []string{"internal/flagparse", "internal/parse", "internal/usertext", "internal/yamlfile"}
+// leafPackages depend on no layer, so every layer may import them.
+var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/usertext", "internal/yamlfile"}
 
 // only narrows a package further than its level does: it may import only these Felix packages.
 var only = map[string][]string{
@@ -253,7 +253,7 @@ func forbidden(home, imported string, standard map[string]bool) string {
 		}
 		return fmt.Sprintf("%s may import only the external modules %v", home, allowed)
 	}
-	if slices.Contains(inputPackages, target) {
+	if slices.Contains(leafPackages, target) {
 		return ""
 	}
 	targetHome, placed := homeOf(target)

@@ -46,7 +46,7 @@ func locksIn(t ast.Expr, name string) []string {
 	case *ast.StarExpr:
 		return locksIn(t.X, name)
 	case *ast.SelectorExpr:
-		if pkg, ok := t.X.(*ast.Ident); ok && pkg.Name == "sync" && slices.Contains([]string{"Mutex", "RWMutex"}, t.Sel.Name) {
+		if pkg, ok := t.X.(*ast.Ident); ok && (pkg.Name == "sync" || pkg.Name == "iolock") && slices.Contains([]string{"Mutex", "RWMutex"}, t.Sel.Name) {
 			return []string{name}
 		}
 	case *ast.StructType:

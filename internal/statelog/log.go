@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/iolock"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -15,7 +16,7 @@ import (
 type Log struct {
 	cfg Config
 
-	mu        sync.Mutex // serializes Commit, Settle and Close
+	mu        iolock.Mutex // serializes Commit, Settle and Close
 	log       *seglog.Log
 	unsaved   int64 // bytes logged since the last snapshot began
 	failure   error // permanent

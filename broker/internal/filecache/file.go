@@ -4,10 +4,10 @@ import (
 	"container/list"
 	"errors"
 	"io/fs"
-	"sync"
 	"sync/atomic"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // file is an open file that may have no descriptor.
@@ -22,7 +22,7 @@ type file struct {
 	unlinked atomic.Bool
 	element  *list.Element // in cache.open while handle is set; guarded by cache.mu
 
-	mu      sync.RWMutex // held shared during operations on handle
+	mu      iolock.RWMutex // held shared during operations on handle
 	handle  vfs.File
 	path    string
 	syncErr error // of the sync before an eviction

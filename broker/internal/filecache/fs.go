@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 const assumedLimit = 1024
@@ -22,7 +23,7 @@ type FS struct {
 	vfs.FS
 
 	limit int
-	queue sync.Mutex // held by the one caller that waits for a descriptor
+	queue iolock.Mutex // held by the one caller that waits for a descriptor
 
 	mu     sync.Mutex
 	inUse  int                // descriptors that are open or being opened; at most limit

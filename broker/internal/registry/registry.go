@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/internal/notify"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/iolock"
 )
 
 // closeConcurrency limits how many streams flush their logs at a time during shutdown.
@@ -65,7 +66,7 @@ type Registry struct {
 
 	feed     sync.Mutex      // held from reading the store's changes until they are queued
 	started  chan struct{}   // closed by Start
-	changing sync.RWMutex    // read-locked during Create, Update and Delete, so that Drain can wait for them
+	changing iolock.RWMutex  // read-locked during Create, Update and Delete, so that Drain can wait for them
 	ctx      context.Context // the registry's lifetime
 	stop     context.CancelFunc
 	tasks    sync.WaitGroup

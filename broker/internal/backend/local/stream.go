@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +14,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/iolock"
 )
 
 // shardConcurrency limits how many shards of a stream are opened or closed at a time.
@@ -24,7 +24,7 @@ const shardConcurrency = 8
 type localStream struct {
 	*Backend
 
-	mu   sync.Mutex // serializes Configure and Fence, so that an older entry cannot undo a fence
+	mu   iolock.Mutex // serializes Configure and Fence, so that an older entry cannot undo a fence
 	view atomic.Pointer[view]
 }
 

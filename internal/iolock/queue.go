@@ -1,0 +1,62 @@
+package iolock
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// queue is a reader-writer lock that serves callers in order. It allocates its state on first use, so that it costs one
+// word outside a simulation.
+type queue struct{ state atomic.Pointer[queueState] }
+
+type queueState struct {
+	mu            sync.Mutex
+	changed       sync.Cond
+	next, serving uint64 // tickets
+	readers       int
+	writer        bool
+}
+
+func (q *queue) lock() *queueState {
+	if q.state.Load() == nil {
+		s := new(queueState)
+		s.changed.L = &s.mu
+		q.state.CompareAndSwap(nil, s)
+	}
+	s := q.state.Load()
+	s.mu.Lock()
+	return s
+}
+
+func (q *queue) acquire(exclusive, wait bool) bool {
+	s := q.lock()
+	defer s.mu.Unlock()
+	ticket := s.next
+	blocked := func() bool { return s.serving != ticket || s.writer || exclusive && s.readers > 0 }
+	if !wait && blocked() {
+		return false
+	}
+	for s.next++; blocked(); {
+		s.changed.Wait()
+	}
+	s.serving++
+	if s.writer = exclusive; !exclusive {
+		s.readers++
+		s.changed.Broadcast() // the next caller may be a reader too
+	}
+	return true
+}
+
+func (q *queue) release(exclusive bool) {
+	s := q.lock()
+	defer s.mu.Unlock()
+	switch {
+	case exclusive && s.writer:
+		s.writer = false
+	case !exclusive && s.readers > 0:
+		s.readers--
+	default:
+		panic("iolock: unlock of an unlocked lock")
+	}
+	s.changed.Broadcast()
+}
