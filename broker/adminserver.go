@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/transport/network"
 )
 
 // openHealth runs before the slow steps, so that liveness probes pass during recovery.
@@ -96,8 +97,7 @@ func (b *Broker) serveHTTP(ctx context.Context, what, addr string, cfg *admin.Co
 	if err != nil {
 		return nil, none, err
 	}
-	var lc net.ListenConfig
-	if ln, err = lc.Listen(ctx, "tcp", addr); err != nil {
+	if ln, err = network.Listen(ctx, b.cfg.Network, &net.ListenConfig{}, addr); err != nil {
 		return nil, none, fmt.Errorf("broker: %s: %w", what, err)
 	}
 	serve, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -150,7 +150,7 @@ func (b *Broker) probe() admin.BrokerFacts {
 	out := admin.BrokerFacts{Ready: b.serving.Load(), Certificates: b.certificates()}
 	if m := b.member; m != nil {
 		out.Ready = out.Ready && m.check().Ready
-		out.Disk = nodeinfo.Disk(b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)
+		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)
 	}
 	return out
 }

@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/transport/network"
 )
 
 // Duration is a time.Duration that is text in the file: "30s".
@@ -75,6 +76,10 @@ type Config struct {
 
 	// FS is where the logs of streams are; nil: on the disk, like everything else.
 	FS vfs.FS `json:"-"`
+	// Network and Volume are for Felix's own simulations. Leave them nil. Network replaces the operating system's sockets.
+	// Volume holds the data directory, except for development files and a generated certificate, and is the default of FS.
+	Network network.Host `json:"-"`
+	Volume  vfs.FS       `json:"-"`
 	// Now is the clock of records, of retention and of who is a member; nil: time.Now.
 	Now func() time.Time `json:"-"`
 	// Log; nil: none. Registry is where metrics are registered and what /metrics
@@ -224,8 +229,11 @@ func (c *Config) setDefaults() {
 	}
 	c.Auth.Kubernetes = c.Auth.Kubernetes.withDefaults()
 	c.Relay = c.Relay.withDefaults()
+	if c.Volume == nil {
+		c.Volume = vfs.OS
+	}
 	if c.FS == nil {
-		c.FS = vfs.OS
+		c.FS = c.Volume
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

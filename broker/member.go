@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -33,6 +32,7 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -63,7 +63,7 @@ type member struct {
 
 func (m *member) open(ctx context.Context) error {
 	b, cfg := m.b, m.b.cfg.Cluster
-	instance, err := datadir.Instance(b.cfg.path(datadir.InstanceFile))
+	instance, err := datadir.Instance(b.cfg.Volume, b.cfg.path(datadir.InstanceFile))
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (m *member) open(ctx context.Context) error {
 	m.openBackends(store, imported)
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
 		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Log: b.log,
-		Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
+		State: b.raftState(), Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
 		Timings: quorum.Timings{
 			Heartbeat: time.Duration(cfg.Heartbeat), Election: time.Duration(cfg.Election), Lease: time.Duration(cfg.Lease),
 		},
@@ -121,6 +121,14 @@ func (m *member) open(ctx context.Context) error {
 	return nil
 }
 
+// raftState returns the store for Raft terms and votes, or nil for bbolt, which needs the operating system's files.
+func (b *Broker) raftState() func(path string) (quorum.StateStore, error) {
+	if b.cfg.Volume == vfs.OS {
+		return nil
+	}
+	return quorum.FileState(b.cfg.FS)
+}
+
 // listen opens the peer listener. Connections wait until start.
 func (m *member) listen(ctx context.Context, book *cluster.Book) error {
 	b, cfg := m.b, m.b.cfg.Cluster
@@ -131,7 +139,7 @@ func (m *member) listen(ctx context.Context, book *cluster.Book) error {
 	}
 	m.peers, err = peer.Listen(ctx, peer.Config{
 		NodeID: m.self.Node, Cluster: book.Cluster, Listen: cfg.Listen, Certificate: m.files.Certificate, CAs: m.files.CAs,
-		Resolve: book.Resolve, DialNet: cfg.DialNet, MaxCallBytes: 2 * wire.MaxPayload, Log: b.log,
+		Resolve: book.Resolve, DialNet: cfg.DialNet, Network: b.cfg.Network, MaxCallBytes: 2 * wire.MaxPayload, Log: b.log,
 	})
 	return err
 }
@@ -175,7 +183,7 @@ func (m *member) start(ctx context.Context) error {
 	m.peers.Serve()
 	if err := m.cluster.Start(ctx); err != nil {
 		if b.cfg.Cluster.Rejoin && errors.Is(err, cluster.ErrRemoved) {
-			err = errors.Join(err, cmp.Or(datadir.MarkRemoved(b.cfg.DataDir), errQuarantine))
+			err = errors.Join(err, cmp.Or(datadir.MarkRemoved(b.cfg.Volume, b.cfg.DataDir), errQuarantine))
 		}
 		return err
 	}
@@ -298,13 +306,13 @@ func (m *member) close(ctx context.Context) error {
 
 // standaloneCatalog returns the catalog that a formerly standalone broker imports into the cluster it bootstraps, or nil.
 func (b *Broker) standaloneCatalog() (*catalog.State, error) {
-	switch _, err := os.Stat(b.cfg.path(datadir.CatalogFile)); {
+	switch _, err := b.cfg.Volume.Stat(b.cfg.path(datadir.CatalogFile)); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil //nolint:nilnil // documented
 	case err != nil:
 		return nil, fmt.Errorf("broker: catalog: %w", err)
 	}
-	c, err := catalog.Open(catalog.Config{Path: b.cfg.path(datadir.CatalogFile), MaxStreams: b.cfg.Limits.MaxStreams, MustExist: true, Log: b.log})
+	c, err := catalog.Open(catalog.Config{FS: b.cfg.Volume, Path: b.cfg.path(datadir.CatalogFile), MaxStreams: b.cfg.Limits.MaxStreams, MustExist: true, Log: b.log})
 	if err != nil {
 		return nil, err
 	}

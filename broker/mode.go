@@ -79,7 +79,7 @@ type standalone struct{ b *Broker }
 
 func (s standalone) open(ctx context.Context) error {
 	b := s.b
-	store, err := metadata.OpenFile(b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.reserve, b.log)
+	store, err := metadata.OpenFile(b.cfg.Volume, b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.reserve, b.log)
 	if err != nil {
 		return err
 	}

@@ -126,7 +126,7 @@ func (u *Upstream) client(tenant string, c *Config) (client.Config, error) {
 	}
 	cfg := client.Config{
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
-		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport,
+		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network,
 		// A publisher is told by his own client before he is by a relay that waits for upstream.
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 	}

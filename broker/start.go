@@ -78,12 +78,12 @@ func (b *Broker) openData(context.Context) (err error) {
 	if b.cfg.DataDir == "" {
 		return nil
 	}
-	if b.lock, err = datadir.Acquire(b.cfg.DataDir); err != nil {
+	if b.lock, err = datadir.Acquire(b.cfg.Volume, b.cfg.DataDir); err != nil {
 		return err
 	}
 	b.reserve = datadir.OpenReserve(b.cfg.FS, b.cfg.DataDir, b.cfg.diskReserve(), b.log)
 	b.cfg.FS = b.reserve.FS(b.cfg.FS)
-	return datadir.Quarantine(b.cfg.DataDir, b.log)
+	return datadir.Quarantine(b.cfg.Volume, b.cfg.DataDir, b.log)
 }
 
 func (b *Broker) openMetrics(context.Context) (err error) {
@@ -114,7 +114,7 @@ func (b *Broker) openWAL(context.Context) error {
 		}
 		return fmt.Errorf("broker: %w", err)
 	}
-	b.wal, b.journals = l, local.NewJournals(l, b.cfg.DataDir, b.log)
+	b.wal, b.journals = l, local.NewJournals(l, b.cfg.FS, b.cfg.DataDir, b.log)
 	b.log.Debug("write-ahead log is open", slog.Int("journals", len(recovery.Journals)), slog.Int("groups", len(recovery.Entries)))
 	return nil
 }
@@ -174,7 +174,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 	}
 	cfg.Metrics = b.metrics
 	if b.cfg.DataDir != "" {
-		if cfg.StatelessResetKey, err = datadir.ResetKey(b.cfg.path(datadir.ResetKeyFile)); err != nil {
+		if cfg.StatelessResetKey, err = datadir.ResetKey(b.cfg.Volume, b.cfg.path(datadir.ResetKeyFile)); err != nil {
 			return err
 		}
 	}

@@ -42,9 +42,6 @@ type responseWaiter struct {
 	deadline time.Time
 }
 
-// resultChannels holds empty channels for responseWaiter.done.
-var resultChannels sync.Pool
-
 // requestStream returns the connection's request stream, and opens it in the background if there is none.
 func (cn *conn) requestStream() *requestStream {
 	for {
@@ -69,11 +66,11 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 	if !cn.featuresHi.Has(wire.FeatureHiMultiplex) {
 		return nil, &UnsupportedError{What: f.Message.MessageType()}
 	}
-	done, ok := resultChannels.Get().(chan requestResult)
+	done, ok := cn.client.resultChannels.Get().(chan requestResult)
 	if !ok {
 		done = make(chan requestResult, 1)
 	}
-	defer resultChannels.Put(done)
+	defer cn.client.resultChannels.Put(done)
 	rs := cn.requestStream()
 	if err := rs.send(&f, responseWaiter{done, deadline}); err != nil {
 		return nil, err

@@ -26,7 +26,8 @@ type Client struct {
 	routes *routes
 	shared *sharedPublishers
 
-	requestRoutes requestRoutes
+	requestRoutes  requestRoutes
+	resultChannels sync.Pool // of empty channels for responseWaiter.done
 
 	mu sync.Mutex
 	// Guarded by mu.

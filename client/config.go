@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/network"
 )
 
 // Default values for Config.
@@ -41,6 +42,8 @@ type Config struct {
 	NoDirectPublish bool
 	// Peers is for internal use by brokers, which connect to each other through their peer port. Leave it nil.
 	Peers *transport.PeerDialer
+	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
+	Network network.Host
 
 	// Tenant is the tenant that the token was issued for.
 	Tenant string

@@ -121,7 +121,7 @@ func (cn *conn) watch() {
 			}
 			link, isQUIC := cn.link.(transport.QUIC)
 			if isQUIC && silence.suspect(stats) && !cn.client.pool.alone(cn.addr) &&
-				portClosed(link.Context(), link.RemoteAddr().String()) && link.ConnectionStats().PacketsReceived == stats.PacketsReceived {
+				portClosed(link.Context(), cn.client.cfg.Network, link.RemoteAddr().String()) && link.ConnectionStats().PacketsReceived == stats.PacketsReceived {
 				cn.close("broker's port is closed")
 			}
 			if isQUIC && pause.unusual(stats.PacketsReceived) && cn.client.pool.canMoveSubscribers(cn) && sendProbe(link) {

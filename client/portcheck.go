@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"felix.dev/felix/internal/transport/network"
 )
 
 const (
@@ -23,10 +25,10 @@ var errPortClosed = fmt.Errorf("no broker listens on the UDP port: %w", syscall.
 // portClosed reports whether a host rejects datagrams to addr, as it does once a broker's process has died. This gives QUIC
 // the equivalent of a TCP reset. The client's shared socket is not connected, so it does not receive ICMP errors itself.
 // They are not authenticated, so callers check only a broker that is already silent.
-func portClosed(ctx context.Context, addr string) bool {
+func portClosed(ctx context.Context, from network.Host, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, portCheckWait)
 	defer cancel()
-	socket, err := (&net.Dialer{}).DialContext(ctx, "udp", addr)
+	socket, err := network.Dial(ctx, from, &net.Dialer{}, "udp", addr)
 	if err != nil {
 		return false
 	}
@@ -40,7 +42,7 @@ func portClosed(ctx context.Context, addr string) bool {
 }
 
 // whilePortOpen returns a context that is cancelled when addr's port is found closed. stop waits for the checks to end.
-func whilePortOpen(parent context.Context, addr string) (_ context.Context, stop func()) {
+func whilePortOpen(parent context.Context, from network.Host, addr string) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var checking sync.WaitGroup
 	checking.Go(func() {
@@ -50,7 +52,7 @@ func whilePortOpen(parent context.Context, addr string) (_ context.Context, stop
 				return
 			case <-time.After(pause):
 			}
-			if portClosed(ctx, addr) {
+			if portClosed(ctx, from, addr) {
 				cancel(errPortClosed)
 			}
 		}

@@ -27,7 +27,7 @@ func TestOpenPortIsNotReportedClosed(t *testing.T) {
 	t.Parallel()
 	brokers, _ := cluster(t, fakebroker.Hooks{})
 	silenceBroker(t, brokers[0])
-	if portClosed(t.Context(), brokers[0].Addr()) {
+	if portClosed(t.Context(), nil, brokers[0].Addr()) {
 		t.Error("the port of a silent broker counts as closed")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
@@ -58,16 +60,16 @@ type dialer struct {
 	tcp       *tcpmux.Config
 	endpoint  *quic.Transport // nil with TransportTCP
 	peers     *transport.PeerDialer
+	network   network.Host
 	tcpConns  sync.WaitGroup
 }
 
 func newDialer(ctx context.Context, cfg *Config) (*dialer, error) {
-	d := &dialer{transport: cfg.Transport, quic: newQUIC(cfg), tcp: newTCP(cfg), peers: cfg.Peers}
+	d := &dialer{transport: cfg.Transport, quic: newQUIC(cfg), tcp: newTCP(cfg), peers: cfg.Peers, network: cfg.Network}
 	if d.transport == TransportTCP {
 		return d, nil
 	}
-	// The wildcard socket is dual-stack, or IPv4 on a host without IPv6.
-	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: cfg.Log})
+	socket, err := listenUDP(ctx, cfg)
 	switch {
 	case err != nil && d.transport == TransportAuto:
 		cfg.Log.Warn("failed to open a UDP socket; using TCP", "error", err)
@@ -75,11 +77,21 @@ func newDialer(ctx context.Context, cfg *Config) (*dialer, error) {
 		return d, nil
 	case err != nil:
 		return nil, err
-	case !report.GSO:
-		cfg.Log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
 	}
 	d.endpoint = &quic.Transport{Conn: socket}
 	return d, nil
+}
+
+// listenUDP opens a wildcard socket, which is dual-stack, or IPv4 on a host without IPv6.
+func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, error) {
+	if cfg.Network != nil {
+		return cfg.Network.ListenPacket(":0")
+	}
+	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: cfg.Log})
+	if err == nil && !report.GSO {
+		cfg.Log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
+	}
+	return socket, err
 }
 
 // dial connects to a resolved address. With checkPort, a QUIC handshake ends early if the port is closed.
@@ -90,7 +102,7 @@ func (d *dialer) dial(ctx context.Context, addr string, conf *tls.Config, checkP
 		}
 		if checkPort {
 			var stop func()
-			ctx, stop = whilePortOpen(ctx, addr)
+			ctx, stop = whilePortOpen(ctx, d.network, addr)
 			defer stop()
 		}
 		return d.dialQUIC(ctx, addr, conf)
@@ -134,7 +146,7 @@ func (d *dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (tr
 
 func (d *dialer) multiplex(ctx context.Context, addr string, conf *tls.Config) (*tcpmux.Conn, error) {
 	if d.peers == nil {
-		return tcpmux.Dial(ctx, addr, conf, d.tcp)
+		return tcpmux.Dial(ctx, d.network, addr, conf, d.tcp)
 	}
 	secured, err := d.peers.DialAddr(ctx, addr)
 	if err != nil {

@@ -22,7 +22,7 @@ func (t *Transport) accept() {
 		raw, err := t.listener.Accept()
 		switch {
 		case err == nil:
-			s := newSocket(raw)
+			s := newSocket(raw, t.cfg.DeadAfter)
 			if !t.greet(s) || !t.start(func() { t.receive(s) }) {
 				_ = s.Close() // the transport is closed
 			}

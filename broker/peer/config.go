@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"time"
+
+	"felix.dev/felix/internal/transport/network"
 )
 
 // Config says who a broker is among its peers. Zero values are the defaults in brackets.
@@ -32,6 +34,8 @@ type Config struct {
 	Resolve func(node string) (addr string, ok bool)
 	// DialNet makes the connection below TLS (nil: TCP). Tests put faults there.
 	DialNet func(ctx context.Context, addr string) (net.Conn, error)
+	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
+	Network network.Host
 
 	// HandshakeTimeout bounds all that comes before a connection can be used: dialing,
 	// TLS, the hello and its answer, on both sides [5 s].
@@ -131,7 +135,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.DialNet == nil {
 		d := net.Dialer{KeepAliveConfig: keepAlive, Control: deadAfter(c.DeadAfter)}
-		c.DialNet = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
+		c.DialNet = func(ctx context.Context, addr string) (net.Conn, error) {
+			return network.Dial(ctx, c.Network, &d, "tcp", addr)
+		}
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

@@ -70,7 +70,7 @@ func (t *Transport) approach(ctx context.Context, addr string, h hello) (*Conn, 
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	s := newSocket(raw)
+	s := newSocket(raw, t.cfg.DeadAfter)
 	c, err := t.sayHello(ctx, s, addr, h)
 	if err != nil {
 		_ = s.Close() // err says why

@@ -4,11 +4,12 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/rawio"
 )
 
@@ -25,13 +26,16 @@ type socket struct {
 	reader  io.Reader
 	closing atomic.Bool
 
-	mu     sync.Mutex // held while writing
+	mu     iolock.Mutex // held while writing
 	direct rawio.Writer
 	corked *bufpool.Buffer // collects the writes between cork and uncork; otherwise nil
 	err    error           // of a write, after which the TLS stream is incomplete
 }
 
-func newSocket(conn net.Conn) *socket {
+func newSocket(conn net.Conn, deadAfter time.Duration) *socket {
+	if simulated, ok := conn.(network.UserTimeout); ok {
+		simulated.SetUserTimeout(deadAfter)
+	}
 	s := &socket{Conn: conn, reader: rawio.NewReader(conn)}
 	s.direct.Init(conn)
 	return s

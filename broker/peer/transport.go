@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"felix.dev/felix/internal/transport/network"
 )
 
 // Transport is one broker's end of all connections with its peers. Safe for
@@ -50,7 +52,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	l, err := (&net.ListenConfig{KeepAliveConfig: keepAlive, Control: deadAfter(cfg.DeadAfter)}).Listen(ctx, "tcp", cfg.Listen)
+	l, err := network.Listen(ctx, cfg.Network, &net.ListenConfig{KeepAliveConfig: keepAlive, Control: deadAfter(cfg.DeadAfter)}, cfg.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("peer: %w", err)
 	}

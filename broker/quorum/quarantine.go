@@ -194,28 +194,10 @@ func (n *Node) scanQuarantine() error {
 func (n *Node) DeleteQuarantined() error {
 	var errs []error
 	for _, d := range n.Quarantined() {
-		if err := removeTree(n.cfg.FS, filepath.Join(n.cfg.QuarantineDir, d.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// The order of deletion leaves diverged.json until last.
+		if err := vfs.RemoveAll(n.cfg.FS, filepath.Join(n.cfg.QuarantineDir, d.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, fmt.Errorf("quorum: delete quarantined replica: %w", err))
 		}
 	}
 	return errors.Join(append(errs, n.scanQuarantine())...)
-}
-
-// removeTree deletes in reverse name order, so an interrupted deletion leaves diverged.json.
-func removeTree(fsys vfs.FS, dir string) error {
-	files, err := fsys.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	for _, f := range slices.Backward(files) {
-		if path := filepath.Join(dir, f.Name()); f.IsDir() {
-			err = removeTree(fsys, path)
-		} else {
-			err = fsys.Remove(path)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return fsys.Remove(dir)
 }

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport/network"
 )
 
 // Authenticator judges tokens. An error that is no *auth.Error and not the
@@ -67,6 +68,8 @@ type Config struct {
 	StatelessResetKey *quic.StatelessResetKey
 	// DisableGRO receives datagrams one by one (false).
 	DisableGRO bool
+	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
+	Network network.Host
 	// DisableTCP serves QUIC only (false).
 	DisableTCP bool
 	// HTTP enables the listener of the HTTP data API (none).

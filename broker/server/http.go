@@ -59,7 +59,7 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 		return nil
 	}
 	cfg := &httpapi.ListenerConfig{
-		Addr: h.Listen, Handler: s.httpHandler, AllowedOrigins: h.AllowedOrigins, Admit: s.admitHTTP, Crowded: s.connLimiter.crowded,
+		Addr: h.Listen, Network: s.cfg.Network, Handler: s.httpHandler, AllowedOrigins: h.AllowedOrigins, Admit: s.admitHTTP, Crowded: s.connLimiter.crowded,
 		HeaderTimeout: s.cfg.AuthTimeout, IdleTimeout: s.cfg.IdleTimeout, Log: s.log,
 	}
 	if !h.Plaintext {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"sync"
 	"time"
@@ -76,7 +77,7 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 
 // socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener.
 type socket struct {
-	conn      *udp.Conn
+	conn      net.PacketConn
 	transport *quic.Transport
 	tcp       *tcpmux.Listener  // nil if only QUIC is served
 	http      *httpapi.Listener // nil without Config.HTTP

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
@@ -16,15 +17,15 @@ const portAttempts = 16
 
 // bind opens the UDP socket, and a TCP socket with the same address. The listener is nil if TCP is disabled or its port
 // is unavailable: a configuration written for QUIC alone must still start.
-func bind(ctx context.Context, cfg *Config) (*udp.Conn, udp.Report, net.Listener, error) {
+func bind(ctx context.Context, cfg *Config) (net.PacketConn, udp.Report, net.Listener, error) {
 	_, port, _ := net.SplitHostPort(cfg.Addr) // udp.Listen reports a malformed address
 	for attempt := 1; ; attempt++ {
-		conn, report, err := udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
+		conn, report, err := listenUDP(ctx, cfg)
 		if err != nil || cfg.DisableTCP {
 			return conn, report, nil, err
 		}
 		addr := conn.LocalAddr().String()
-		tcp, err := (&net.ListenConfig{KeepAlive: -1}).Listen(ctx, "tcp", addr)
+		tcp, err := network.Listen(ctx, cfg.Network, &net.ListenConfig{KeepAlive: -1}, addr)
 		switch {
 		case err == nil:
 		case port == "0" && errors.Is(err, syscall.EADDRINUSE) && attempt < portAttempts:
@@ -35,6 +36,14 @@ func bind(ctx context.Context, cfg *Config) (*udp.Conn, udp.Report, net.Listener
 		}
 		return conn, report, tcp, nil
 	}
+}
+
+func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, udp.Report, error) {
+	if cfg.Network != nil {
+		conn, err := cfg.Network.ListenPacket(cfg.Addr)
+		return conn, udp.Report{}, err
+	}
+	return udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
 }
 
 func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {

@@ -20,7 +20,7 @@ import (
 
 func (h *harness) dialTCP(t *testing.T) (*tcpmux.Conn, error) {
 	cfg := Config{}.WithDefaults()
-	c, err := tcpmux.Dial(t.Context(), h.server.Addr().String(), &tls.Config{InsecureSkipVerify: true}, tcpConfig(&cfg, newWindows(0)))
+	c, err := tcpmux.Dial(t.Context(), nil, h.server.Addr().String(), &tls.Config{InsecureSkipVerify: true}, tcpConfig(&cfg, newWindows(0)))
 	if err == nil {
 		t.Cleanup(func() {
 			testkit.Must(t, c.CloseWithError(0, ""))

@@ -34,6 +34,17 @@ var (
 	})
 )
 
+// Prepare creates the shared encoder and decoder, which is otherwise done on first use.
+func Prepare() error {
+	enc, err := encoder()
+	if err != nil {
+		return err
+	}
+	enc.EncodeAll([]byte{0}, nil) // allocates its state
+	_, err = decoder()
+	return err
+}
+
 // Append appends a sequence of whole frames to dst, and compresses those that benefit.
 func Append(dst, frames []byte) ([]byte, error) {
 	enc, err := encoder()

@@ -17,8 +17,8 @@ const instanceBytes = 8
 
 // Instance reads or creates the identity of a data directory. A broker that lost its data
 // gets a new identity, so it cannot vote on behalf of the lost logs.
-func Instance(path string) (string, error) {
-	b, err := vfs.ReadFile(vfs.OS, path)
+func Instance(fsys vfs.FS, path string) (string, error) {
+	b, err := vfs.ReadFile(fsys, path)
 	if err == nil {
 		id := strings.TrimSpace(string(b))
 		if raw, err := hex.DecodeString(id); err != nil || len(raw) != instanceBytes {
@@ -32,7 +32,7 @@ func Instance(path string) (string, error) {
 	raw := make([]byte, instanceBytes)
 	_, _ = rand.Read(raw) // documented never to fail
 	id := hex.EncodeToString(raw)
-	if err := vfs.WriteFileAtomic(vfs.OS, path, []byte(id+"\n"), 0o640); err != nil {
+	if err := vfs.WriteFileAtomic(fsys, path, []byte(id+"\n"), 0o640); err != nil {
 		return "", fmt.Errorf("broker: instance: %w", err)
 	}
 	return id, nil
@@ -40,9 +40,9 @@ func Instance(path string) (string, error) {
 
 // ResetKey reads or creates the QUIC stateless reset key. With the same key after a restart,
 // clients learn immediately that their connections are gone.
-func ResetKey(path string) (*quic.StatelessResetKey, error) {
+func ResetKey(fsys vfs.FS, path string) (*quic.StatelessResetKey, error) {
 	var key quic.StatelessResetKey
-	b, err := vfs.ReadFile(vfs.OS, path)
+	b, err := vfs.ReadFile(fsys, path)
 	switch {
 	case err == nil && len(b) == len(key):
 		copy(key[:], b)
@@ -51,7 +51,7 @@ func ResetKey(path string) (*quic.StatelessResetKey, error) {
 		return nil, fmt.Errorf("broker: reset key: %w", err)
 	}
 	_, _ = rand.Read(key[:]) // documented never to fail
-	if err := vfs.WriteFileAtomic(vfs.OS, path, key[:], 0o600); err != nil {
+	if err := vfs.WriteFileAtomic(fsys, path, key[:], 0o600); err != nil {
 		return nil, fmt.Errorf("broker: reset key: %w", err)
 	}
 	return &key, nil

@@ -42,13 +42,13 @@ func ShardDir(dataDir string, e *catalog.Entry, shard int) string {
 }
 
 // StreamDirs lists the directories of all stream incarnations. The last element of each path is the incarnation.
-func StreamDirs(dataDir string) ([]string, error) {
+func StreamDirs(fsys vfs.FS, dataDir string) ([]string, error) {
 	const depth = 4 // tenant, namespace, stream, incarnation
 	dirs := []string{filepath.Join(dataDir, StreamsDir)}
 	for range depth {
 		var children []string
 		for _, dir := range dirs {
-			entries, err := vfs.OS.ReadDir(dir)
+			entries, err := fsys.ReadDir(dir)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) { // lost+found, a link to a file
 				return nil, fmt.Errorf("broker: data directory: %w", err)
 			}
@@ -64,13 +64,13 @@ func StreamDirs(dataDir string) ([]string, error) {
 }
 
 // FindStream returns the directories of an incarnation whose stream name is unknown. It scans all streams.
-func FindStream(dataDir, incarnation string) ([]string, error) {
-	dirs, err := StreamDirs(dataDir)
+func FindStream(fsys vfs.FS, dataDir, incarnation string) ([]string, error) {
+	dirs, err := StreamDirs(fsys, dataDir)
 	return slices.DeleteFunc(dirs, func(dir string) bool { return filepath.Base(dir) != incarnation }), err
 }
 
 // HasStreams reports whether the directory contains stream data.
-func HasStreams(dataDir string) (bool, error) {
-	dirs, err := StreamDirs(dataDir)
+func HasStreams(fsys vfs.FS, dataDir string) (bool, error) {
+	dirs, err := StreamDirs(fsys, dataDir)
 	return len(dirs) > 0, err
 }

@@ -16,10 +16,13 @@ var ErrLocked = errors.New("the data directory is in use by another broker")
 // Lock grants exclusive use of a data directory. The operating system releases it when the process exits.
 type Lock struct{ f *os.File }
 
-// Acquire creates the data directory if necessary and locks it.
-func Acquire(dir string) (*Lock, error) {
-	if err := vfs.MkdirAllSync(vfs.OS, dir, dirPerm); err != nil {
+// Acquire creates the data directory if necessary and locks it. A simulated volume belongs to one broker and needs no lock.
+func Acquire(fsys vfs.FS, dir string) (*Lock, error) {
+	if err := vfs.MkdirAllSync(fsys, dir, dirPerm); err != nil {
 		return nil, fmt.Errorf("broker: data directory: %w", err)
+	}
+	if fsys != vfs.OS {
+		return &Lock{}, nil
 	}
 	path := filepath.Join(dir, LockFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -37,4 +40,9 @@ func Acquire(dir string) (*Lock, error) {
 }
 
 // Release unlocks the directory.
-func (l *Lock) Release() error { return l.f.Close() }
+func (l *Lock) Release() error {
+	if l.f == nil {
+		return nil
+	}
+	return l.f.Close()
+}

@@ -24,30 +24,32 @@ const (
 )
 
 // MarkDeleted writes the deletion marker into a stream's directory.
-func MarkDeleted(dir string) error {
-	if err := vfs.MkdirAllSync(vfs.OS, dir, dirPerm); err != nil {
+func MarkDeleted(fsys vfs.FS, dir string) error {
+	if err := vfs.MkdirAllSync(fsys, dir, dirPerm); err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, DeletedMarker), nil, 0o640)
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, DeletedMarker), nil, 0o640)
 }
 
 // UnmarkDeleted removes the deletion marker, if there is one.
-func UnmarkDeleted(dir string) error { return removeIfExists(filepath.Join(dir, DeletedMarker)) }
+func UnmarkDeleted(fsys vfs.FS, dir string) error {
+	return removeIfExists(fsys, filepath.Join(dir, DeletedMarker))
+}
 
 // MarkServed records that a memory shard is served from dir, and reports whether this is the first time.
-func MarkServed(dir string) (bool, error) {
+func MarkServed(fsys vfs.FS, dir string) (bool, error) {
 	path := filepath.Join(dir, servedMarker)
-	_, err := vfs.OS.Stat(path)
+	_, err := fsys.Stat(path)
 	if err == nil {
 		return false, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return false, fmt.Errorf("broker: memory shard: %w", err)
 	}
-	if err := vfs.MkdirAllSync(vfs.OS, dir, dirPerm); err != nil {
+	if err := vfs.MkdirAllSync(fsys, dir, dirPerm); err != nil {
 		return false, fmt.Errorf("broker: memory shard: %w", err)
 	}
-	if err := vfs.WriteFileAtomic(vfs.OS, path, nil, 0o640); err != nil {
+	if err := vfs.WriteFileAtomic(fsys, path, nil, 0o640); err != nil {
 		return false, fmt.Errorf("broker: memory shard: %w", err)
 	}
 	return true, nil
@@ -61,10 +63,10 @@ type transferMarker struct {
 }
 
 // MarkTransferred records that the shard in dir was transferred to another broker during an owner epoch.
-func MarkTransferred(dir string, epoch uint64, to string) error {
+func MarkTransferred(fsys vfs.FS, dir string, epoch uint64, to string) error {
 	b, err := json.Marshal(transferMarker{Epoch: epoch, To: to})
 	if err == nil {
-		err = vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, transferMarkerFile), b, 0o640)
+		err = vfs.WriteFileAtomic(fsys, filepath.Join(dir, transferMarkerFile), b, 0o640)
 	}
 	if err != nil {
 		return fmt.Errorf("broker: shard transfer marker: %w", err)
@@ -74,9 +76,9 @@ func MarkTransferred(dir string, epoch uint64, to string) error {
 
 // WasTransferred reports whether the shard was transferred in the move that p describes. It
 // removes the marker of any other move.
-func WasTransferred(dir string, p *catalog.ShardPlace) (bool, error) {
+func WasTransferred(fsys vfs.FS, dir string, p *catalog.ShardPlace) (bool, error) {
 	path := filepath.Join(dir, transferMarkerFile)
-	b, err := vfs.ReadFile(vfs.OS, path)
+	b, err := vfs.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -90,16 +92,16 @@ func WasTransferred(dir string, p *catalog.ShardPlace) (bool, error) {
 	if h.Epoch == p.Epoch && h.To == p.Moving {
 		return true, nil
 	}
-	return false, RemoveTransferMarker(dir)
+	return false, RemoveTransferMarker(fsys, dir)
 }
 
 // RemoveTransferMarker removes the transfer marker, if there is one.
-func RemoveTransferMarker(dir string) error {
-	return removeIfExists(filepath.Join(dir, transferMarkerFile))
+func RemoveTransferMarker(fsys vfs.FS, dir string) error {
+	return removeIfExists(fsys, filepath.Join(dir, transferMarkerFile))
 }
 
-func removeIfExists(path string) error {
-	if err := vfs.OS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func removeIfExists(fsys vfs.FS, path string) error {
+	if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("broker: data directory: %w", err)
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -26,24 +25,24 @@ const removedMarker = "instance.removed"
 var instanceData = []string{StreamsDir, inventory.Dir, RaftDir, WALDir, CatalogFile, cluster.BookName}
 
 // MarkRemoved irrevocably schedules the data for quarantine. It needs no free space.
-func MarkRemoved(dir string) error {
-	if err := vfs.OS.Rename(filepath.Join(dir, InstanceFile), filepath.Join(dir, removedMarker)); err != nil {
+func MarkRemoved(fsys vfs.FS, dir string) error {
+	if err := fsys.Rename(filepath.Join(dir, InstanceFile), filepath.Join(dir, removedMarker)); err != nil {
 		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
 	}
-	return syncDir(dir)
+	return syncDir(fsys, dir)
 }
 
 // Quarantine performs or resumes a scheduled quarantine. It deletes earlier quarantined
 // instances, which would otherwise fill the disk.
-func Quarantine(dir string, log *slog.Logger) error {
+func Quarantine(fsys vfs.FS, dir string, log *slog.Logger) error {
 	mark := filepath.Join(dir, removedMarker)
-	text, err := vfs.ReadFile(vfs.OS, mark)
+	text, err := vfs.ReadFile(fsys, mark)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	id := cmp.Or(strings.Trim(filepath.Base(strings.TrimSpace(string(text))), "."), "unknown")
 	if err == nil {
-		err = moveToQuarantine(dir, id)
+		err = moveToQuarantine(fsys, dir, id)
 	}
 	if err != nil {
 		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
@@ -53,40 +52,40 @@ func Quarantine(dir string, log *slog.Logger) error {
 	return nil
 }
 
-func moveToQuarantine(dir, id string) error {
+func moveToQuarantine(fsys vfs.FS, dir, id string) error {
 	all := filepath.Join(dir, QuarantineDir)
-	before, err := vfs.OS.ReadDir(all)
+	before, err := fsys.ReadDir(all)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	for _, e := range before {
 		if e.Name() != id {
-			if err := os.RemoveAll(filepath.Join(all, e.Name())); err != nil {
+			if err := vfs.RemoveAll(fsys, filepath.Join(all, e.Name())); err != nil {
 				return err
 			}
 		}
 	}
 	to := filepath.Join(all, id)
-	if err := vfs.MkdirAllSync(vfs.OS, to, dirPerm); err != nil {
+	if err := vfs.MkdirAllSync(fsys, to, dirPerm); err != nil {
 		return err
 	}
 	for _, name := range instanceData {
-		err := vfs.OS.Rename(filepath.Join(dir, name), filepath.Join(to, name))
+		err := fsys.Rename(filepath.Join(dir, name), filepath.Join(to, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // never created, or already moved
 			return err
 		}
 	}
-	if err := errors.Join(syncDir(to), syncDir(dir)); err != nil {
+	if err := errors.Join(syncDir(fsys, to), syncDir(fsys, dir)); err != nil {
 		return err
 	}
-	if err := vfs.OS.Rename(filepath.Join(dir, removedMarker), filepath.Join(to, InstanceFile)); err != nil {
+	if err := fsys.Rename(filepath.Join(dir, removedMarker), filepath.Join(to, InstanceFile)); err != nil {
 		return err
 	}
-	return errors.Join(syncDir(to), syncDir(dir))
+	return errors.Join(syncDir(fsys, to), syncDir(fsys, dir))
 }
 
-func syncDir(dir string) error {
-	if err := vfs.OS.SyncDir(dir); err != nil {
+func syncDir(fsys vfs.FS, dir string) error {
+	if err := fsys.SyncDir(dir); err != nil {
 		return fmt.Errorf("broker: sync %s: %w", dir, err)
 	}
 	return nil

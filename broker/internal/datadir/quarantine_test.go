@@ -29,7 +29,7 @@ func TestQuarantine(t *testing.T) {
 			}
 			put(InstanceFile, "0123456789abcdef\n")
 			put(filepath.Join(QuarantineDir, "of-before", "file"), "x")
-			if err := MarkRemoved(dir); err != nil {
+			if err := MarkRemoved(vfs.OS, dir); err != nil {
 				t.Fatal(err)
 			}
 			for i := range crash + 1 { // moved by a start that did not come to its end
@@ -39,7 +39,7 @@ func TestQuarantine(t *testing.T) {
 				}
 			}
 			for range 2 { // the second time there is nothing to do
-				if err := Quarantine(dir, slog.New(slog.DiscardHandler)); err != nil {
+				if err := Quarantine(vfs.OS, dir, slog.New(slog.DiscardHandler)); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 const (
@@ -48,20 +48,28 @@ type Reserve struct {
 	held   atomic.Int64
 	filled chan struct{} // wakes Run when the disk becomes full
 
-	mu   sync.Mutex // serializes resizing
-	file vfs.File   // nil until it could be created
+	mu   iolock.Mutex // serializes resizing
+	file vfs.File     // nil until it could be created
+}
+
+type usageReporter interface {
+	Usage(dir string) (total, free int64, err error)
+}
+
+// UsageOf returns the file system's own Usage method, or [Usage] if it has none.
+func UsageOf(fsys vfs.FS) func(dir string) (total, free int64, err error) {
+	if u, ok := fsys.(usageReporter); ok {
+		return u.Usage
+	}
+	return Usage
 }
 
 // OpenReserve reserves up to size bytes in dir. It returns nil if size is not positive or the
 // file system does not report its usage. A file system other than vfs.OS does so with a method
 // like [Usage].
 func OpenReserve(fsys vfs.FS, dir string, size int64, log *slog.Logger) *Reserve {
-	r := &Reserve{fs: fsys, dir: dir, usage: Usage, log: log, filled: make(chan struct{}, 1)}
-	if u, ok := fsys.(interface {
-		Usage(dir string) (total, free int64, err error)
-	}); ok {
-		r.usage = u.Usage
-	} else if fsys != vfs.OS {
+	r := &Reserve{fs: fsys, dir: dir, usage: UsageOf(fsys), log: log, filled: make(chan struct{}, 1)}
+	if _, ok := fsys.(usageReporter); !ok && fsys != vfs.OS {
 		return nil
 	}
 	total, _, err := r.usage(dir)

@@ -22,19 +22,19 @@ func Sweep(logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logge
 	for i := range entries {
 		known[StreamDir(dataDir, &entries[i])] = true
 	}
-	dirs, err := StreamDirs(dataDir)
+	dirs, err := StreamDirs(logs, dataDir)
 	if err != nil {
 		return err
 	}
 	for _, dir := range dirs {
-		_, err := vfs.OS.Stat(filepath.Join(dir, DeletedMarker))
+		_, err := logs.Stat(filepath.Join(dir, DeletedMarker))
 		marked := err == nil
 		if err != nil && known[dir] && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("broker: data directory: %w", err)
 		}
 		switch {
 		case known[dir] && marked: // the deletion did not reach the catalog
-			if err := vfs.OS.Remove(filepath.Join(dir, DeletedMarker)); err != nil {
+			if err := logs.Remove(filepath.Join(dir, DeletedMarker)); err != nil {
 				return fmt.Errorf("broker: data directory: %w", err)
 			}
 		case known[dir]:
@@ -51,7 +51,7 @@ func Sweep(logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logge
 
 // SweepTombstoned removes the directories of the incarnations that a cluster has deleted.
 func SweepTombstoned(logs vfs.FS, dataDir string, deleted func(incarnation string) bool) error {
-	dirs, err := StreamDirs(dataDir)
+	dirs, err := StreamDirs(logs, dataDir)
 	for _, dir := range dirs {
 		if deleted(filepath.Base(dir)) {
 			err = errors.Join(err, RemoveStream(logs, dir))
@@ -86,15 +86,15 @@ func RemoveStream(logs vfs.FS, dir string) error {
 			continue
 		}
 		shard := filepath.Join(dir, e.Name())
-		if err := errors.Join(RemoveTransferMarker(shard), removeIfExists(filepath.Join(shard, servedMarker))); err != nil {
+		if err := errors.Join(RemoveTransferMarker(logs, shard), removeIfExists(logs, filepath.Join(shard, servedMarker))); err != nil {
 			return err
 		}
 		if err := RemoveLog(logs, shard); err != nil {
 			return err
 		}
 	}
-	if err := UnmarkDeleted(dir); err != nil {
+	if err := UnmarkDeleted(logs, dir); err != nil {
 		return err
 	}
-	return removeIfExists(dir)
+	return removeIfExists(logs, dir)
 }

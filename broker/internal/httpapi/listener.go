@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
@@ -22,6 +23,7 @@ const (
 // ListenerConfig configures a Listener.
 type ListenerConfig struct {
 	Addr    string
+	Network network.Host
 	Handler http.Handler
 	// TLS is nil for plain HTTP.
 	TLS            *tls.Config
@@ -44,7 +46,7 @@ type connKey struct{}
 
 // Listen opens the port. ctx applies only to that.
 func Listen(ctx context.Context, cfg *ListenerConfig) (*Listener, error) {
-	socket, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.Addr)
+	socket, err := network.Listen(ctx, cfg.Network, &net.ListenConfig{}, cfg.Addr)
 	if err != nil {
 		return nil, err
 	}

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"sync"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/iolock"
 )
 
 // File is the Store of a standalone broker.
@@ -18,10 +18,11 @@ type File struct {
 	Feed
 
 	catalog *catalog.Catalog
+	volume  vfs.FS
 	dataDir string
 	reserve *datadir.Reserve
 
-	mu        sync.Mutex // serializes changes
+	mu        iolock.Mutex // serializes changes
 	deletions map[catalog.Name]*deletion
 }
 
@@ -32,12 +33,12 @@ type deletion struct {
 }
 
 // OpenFile opens the catalog in dataDir, or a catalog in memory if dataDir is empty.
-func OpenFile(dataDir string, maxStreams int, reserve *datadir.Reserve, log *slog.Logger) (*File, error) {
-	cfg := catalog.Config{InMemory: dataDir == "", MaxStreams: maxStreams, FS: reserve.FS(vfs.OS), Log: log}
+func OpenFile(volume vfs.FS, dataDir string, maxStreams int, reserve *datadir.Reserve, log *slog.Logger) (*File, error) {
+	cfg := catalog.Config{InMemory: dataDir == "", MaxStreams: maxStreams, FS: reserve.FS(volume), Log: log}
 	if !cfg.InMemory {
 		cfg.Path = filepath.Join(dataDir, datadir.CatalogFile)
 		var err error
-		if cfg.MustExist, err = datadir.HasStreams(dataDir); err != nil {
+		if cfg.MustExist, err = datadir.HasStreams(volume, dataDir); err != nil {
 			return nil, err
 		}
 	}
@@ -45,7 +46,7 @@ func OpenFile(dataDir string, maxStreams int, reserve *datadir.Reserve, log *slo
 	if err != nil {
 		return nil, err
 	}
-	f := &File{catalog: c, dataDir: dataDir, reserve: reserve, deletions: make(map[catalog.Name]*deletion)}
+	f := &File{catalog: c, volume: volume, dataDir: dataDir, reserve: reserve, deletions: make(map[catalog.Name]*deletion)}
 	for e := range c.State().All() {
 		f.Add(e.Spec.Name)
 	}
@@ -167,7 +168,7 @@ func (f *File) ReportEnds(_ context.Context, e *catalog.Entry, ends []catalog.Sh
 func (f *File) writeTombstone(e *catalog.Entry, ends []catalog.ShardEnd) error {
 	dir, onDisk := datadir.StreamDir(f.dataDir, e), e.Spec.Durability == catalog.Durable
 	if onDisk {
-		if err := f.reserve.Do(func() error { return datadir.MarkDeleted(dir) }); err != nil {
+		if err := f.reserve.Do(func() error { return datadir.MarkDeleted(f.volume, dir) }); err != nil {
 			return fmt.Errorf("broker: delete %s: %w", e.Spec.Name.Describe(), err)
 		}
 	}
@@ -177,7 +178,7 @@ func (f *File) writeTombstone(e *catalog.Entry, ends []catalog.ShardEnd) error {
 	}
 	_, err := f.catalog.Delete(e.Spec.Name, offsets)
 	if err != nil && onDisk {
-		err = errors.Join(err, datadir.UnmarkDeleted(dir))
+		err = errors.Join(err, datadir.UnmarkDeleted(f.volume, dir))
 	}
 	return err
 }

@@ -16,9 +16,9 @@ import (
 )
 
 // Disk returns a cluster member's disk usage and its current write error, if any.
-func Disk(dataDir string, reserve *datadir.Reserve, c *cluster.Cluster, streams *registry.Registry, w *wal.Log) (disk admin.Disk) {
+func Disk(volume vfs.FS, dataDir string, reserve *datadir.Reserve, c *cluster.Cluster, streams *registry.Registry, w *wal.Log) (disk admin.Disk) {
 	var err error
-	disk.Total, disk.Free, err = datadir.Usage(dataDir)
+	disk.Total, disk.Free, err = datadir.UsageOf(volume)(dataDir)
 	if reserve.Full() {
 		err = datadir.ErrFull
 	}

@@ -8,12 +8,14 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"felix.dev/felix/internal/transport/network"
 )
 
 // Dial connects to addr. ctx limits only the dial and the handshake.
-func Dial(ctx context.Context, addr string, tlsConf *tls.Config, cfg *Config) (*Conn, error) {
+func Dial(ctx context.Context, from network.Host, addr string, tlsConf *tls.Config, cfg *Config) (*Conn, error) {
 	began := time.Now()
-	raw, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr)
+	raw, err := network.Dial(ctx, from, &net.Dialer{KeepAlive: -1}, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

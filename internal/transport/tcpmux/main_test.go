@@ -69,7 +69,7 @@ func listen(t *testing.T, cfg *Config) (*Listener, *tls.Config) {
 
 func tcpPair(t *testing.T, cfg *Config) (client, server *Conn) {
 	l, conf := listen(t, cfg)
-	client, err := Dial(t.Context(), l.Addr().String(), conf, cfg)
+	client, err := Dial(t.Context(), nil, l.Addr().String(), conf, cfg)
 	testkit.Must(t, err)
 	return closeAtEnd(t, client), closeAtEnd(t, <-l.ready)
 }

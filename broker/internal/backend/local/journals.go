@@ -12,7 +12,9 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/iolock"
 )
 
 // checkpointConcurrency is low because checkpoints compete with publishes for the disk.
@@ -22,10 +24,11 @@ const checkpointConcurrency = 2
 // stays in its journal until the shard's own log is flushed.
 type Journals struct {
 	wal     *wal.Log
+	fs      vfs.FS
 	dataDir string
 	log     *slog.Logger
 
-	carrying sync.Mutex // serializes moving, dropping and attaching journals
+	carrying iolock.Mutex // serializes moving, dropping and attaching journals
 
 	mu   sync.Mutex
 	uses map[string]*journalUse // by key
@@ -41,8 +44,8 @@ type journalUse struct {
 }
 
 // NewJournals returns the journals in w.
-func NewJournals(w *wal.Log, dataDir string, log *slog.Logger) *Journals {
-	return &Journals{wal: w, dataDir: dataDir, log: log, uses: make(map[string]*journalUse)}
+func NewJournals(w *wal.Log, fsys vfs.FS, dataDir string, log *slog.Logger) *Journals {
+	return &Journals{wal: w, fs: fsys, dataDir: dataDir, log: log, uses: make(map[string]*journalUse)}
 }
 
 const journalPrefix = "shard/"
@@ -159,6 +162,6 @@ func (j *Journals) relieveOne(key string) error {
 // deleted reports whether the directory of a journal's stream has been removed.
 func (j *Journals) deleted(key string) (bool, error) {
 	incarnation, _, _ := strings.Cut(strings.TrimPrefix(key, journalPrefix), "/")
-	dirs, err := datadir.FindStream(j.dataDir, incarnation)
+	dirs, err := datadir.FindStream(j.fs, j.dataDir, incarnation)
 	return err == nil && len(dirs) == 0, err
 }

@@ -1,0 +1,40 @@
+package faultfs
+
+import (
+	"maps"
+	"slices"
+)
+
+// Clone returns a copy without faults or open files, as the next process finds it after a kill. Unlike a Keep image, the
+// copy still loses its unflushed changes in a later power loss.
+func (f *FS) Clone(seed uint64) *FS {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clone := New(seed)
+	clone.root = cloner{}.node(f.root)
+	return clone
+}
+
+// cloner maps nodes to their copies, so that a file with several names stays one file.
+type cloner map[*node]*node
+
+func (c cloner) node(n *node) *node {
+	if out, ok := c[n]; ok || n == nil {
+		return out
+	}
+	out := &node{dir: n.dir, data: slices.Clone(n.data), disk: slices.Clone(n.disk), dirty: maps.Clone(n.dirty), holes: maps.Clone(n.holes)}
+	c[n] = out
+	out.names, out.durable = c.names(n.names), c.names(n.durable)
+	for _, s := range n.pending {
+		out.pending = append(out.pending, c.names(s))
+	}
+	return out
+}
+
+func (c cloner) names(names map[string]*node) map[string]*node {
+	out := maps.Clone(names)
+	for name, n := range names {
+		out[name] = c.node(n)
+	}
+	return out
+}

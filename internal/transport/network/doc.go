@@ -1,0 +1,2 @@
+// Package network lets a simulation replace the operating system's sockets.
+package network

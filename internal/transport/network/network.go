@@ -1,0 +1,39 @@
+package network
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+// Host opens the sockets of one process. A nil Host stands for the operating system.
+type Host interface {
+	// Listen opens a TCP listener.
+	Listen(addr string) (net.Listener, error)
+	// ListenPacket opens a UDP socket.
+	ListenPacket(addr string) (net.PacketConn, error)
+	// DialContext connects over "tcp" or "udp".
+	DialContext(ctx context.Context, protocol, addr string) (net.Conn, error)
+}
+
+// Listen opens a TCP listener on h. options apply to the operating system's sockets.
+func Listen(ctx context.Context, h Host, options *net.ListenConfig, addr string) (net.Listener, error) {
+	if h != nil {
+		return h.Listen(addr)
+	}
+	return options.Listen(ctx, "tcp", addr)
+}
+
+// Dial connects from h. options apply to the operating system's sockets.
+func Dial(ctx context.Context, h Host, options *net.Dialer, protocol, addr string) (net.Conn, error) {
+	if h != nil {
+		return h.DialContext(ctx, protocol, addr)
+	}
+	return options.DialContext(ctx, protocol, addr)
+}
+
+// UserTimeout is implemented by a Host's TCP connections in place of the TCP_USER_TIMEOUT socket option.
+type UserTimeout interface {
+	// SetUserTimeout makes the connection fail after its peer has been unreachable for d.
+	SetUserTimeout(d time.Duration)
+}
