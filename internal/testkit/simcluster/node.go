@@ -1,0 +1,243 @@
+package simcluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simdisk"
+	"felix.dev/felix/internal/testkit/simnet"
+)
+
+// restartDelay is the time after which Launch restarts a broker that has exited.
+const restartDelay = 2 * time.Second
+
+// Node is a host with a disk, on which a broker or relay can run.
+type Node struct {
+	Name string
+	// Config applies from the next start. The node sets Network, Volume, Now and, if it is nil, Log.
+	Config broker.Config
+
+	c       *Cluster
+	disk    *simdisk.Disk
+	skew    atomic.Int64
+	boots   uint64
+	process atomic.Pointer[process] // nil while the node is down
+}
+
+// process is the time from a start of a node to its stop or kill.
+type process struct {
+	host    *simnet.Host
+	cancel  context.CancelFunc
+	killed  atomic.Bool
+	broker  atomic.Pointer[broker.Broker] // nil unless it serves
+	exit    atomic.Pointer[error]         // why the broker last exited
+	started chan struct{}                 // closed after the first attempt to start
+	done    chan struct{}
+	err     error // of the last shutdown; set before done is closed
+}
+
+// Start starts the broker and waits until it serves. The broker is not restarted if it exits.
+func (n *Node) Start() *Node {
+	n.c.t.Helper()
+	if err := n.TryStart(testkit.Timeout); err != nil {
+		n.c.t.Fatalf("start %s: %v", n.Name, err)
+	}
+	return n
+}
+
+// TryStart is like Start, but returns the error. The node is then down.
+func (n *Node) TryStart(timeout time.Duration) error {
+	p := n.boot(false)
+	select {
+	case <-p.started:
+	case <-time.After(timeout):
+		p.cancel()
+		<-p.started
+	}
+	if p.broker.Load() != nil {
+		return nil
+	}
+	err := n.Err()
+	return errors.Join(err, n.TryStop())
+}
+
+// Launch starts the broker in the background, and restarts it whenever it exits, as Kubernetes does.
+func (n *Node) Launch() { n.boot(true) }
+
+func (n *Node) boot(restart bool) *process {
+	if n.Running() {
+		panic("simcluster: " + n.Name + " is already running")
+	}
+	n.boots++
+	ctx, cancel := context.WithCancel(context.Background())
+	p := &process{host: n.c.Net.Host(n.Name), cancel: cancel, started: make(chan struct{}), done: make(chan struct{})}
+	cfg := n.Config
+	if cfg.Cluster != nil {
+		cfg.Cluster = new(*cfg.Cluster)
+		cfg.Cluster.Join = slices.Clone(cfg.Cluster.Join)
+	}
+	cfg.Network, cfg.Volume, cfg.Now = p.host, n.disk, n.Now
+	if cfg.Log == nil {
+		cfg.Log = until(n.c.Log.With("at", n.Name), &p.killed)
+	}
+	n.process.Store(p)
+	n.c.tasks.Go(func() {
+		defer close(p.done)
+		p.run(ctx, &cfg, func() { close(p.started) })
+		for restart {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(restartDelay):
+				p.run(ctx, &cfg, func() {})
+			}
+		}
+	})
+	return p
+}
+
+// run runs one broker until it fails or ctx ends.
+func (p *process) run(ctx context.Context, cfg *broker.Config, started func()) {
+	exited := func(err error) {
+		cfg.Log.Error("broker exited", "error", err)
+		p.exit.Store(&err)
+	}
+	b, err := broker.Start(ctx, *cfg)
+	if err != nil {
+		exited(err)
+		started()
+		return
+	}
+	p.broker.Store(b)
+	started()
+	shutdown := func() error {
+		limit := testkit.Timeout
+		if p.killed.Load() {
+			limit = 0
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+		defer cancel()
+		return b.Shutdown(ctx)
+	}
+	stop := context.AfterFunc(ctx, func() { _ = shutdown() }) // the second call returns the error
+	if err := b.Wait(); err != nil {
+		exited(err)
+	}
+	stop()
+	p.err = shutdown()
+	p.broker.Store(nil)
+}
+
+// Stop shuts the broker down gracefully, if it runs.
+func (n *Node) Stop() {
+	if err := n.TryStop(); err != nil {
+		n.c.t.Errorf("shut down %s: %v", n.Name, err)
+	}
+}
+
+// TryStop is like Stop, but returns the error.
+func (n *Node) TryStop() error {
+	p := n.process.Load()
+	if p == nil {
+		return nil
+	}
+	p.cancel()
+	<-p.done
+	n.process.Store(nil)
+	p.host.Kill()
+	return p.err
+}
+
+// Kill ends the process at once. Unsynced writes stay in the page cache. Injected disk faults end, except for a lack
+// of space and the latency.
+func (n *Node) Kill() {
+	if p := n.process.Swap(nil); p != nil {
+		p.host.Kill()
+		n.abandon(p, n.disk.Clone(n.c.seed+n.boots))
+	}
+}
+
+// PowerOff is like Kill, but the host stops responding, and a random part of the unsynced writes is lost.
+func (n *Node) PowerOff() {
+	n.c.Net.Host(n.Name).PowerOff()
+	n.abandon(n.process.Swap(nil), n.SnapshotVolume())
+}
+
+// abandon gives the node a disk that a killed process cannot reach. p may be nil.
+func (n *Node) abandon(p *process, contents *faultfs.FS) {
+	old := n.disk
+	n.disk = old.With(contents)
+	if p != nil {
+		p.killed.Store(true)
+		old.Heal()
+		p.cancel()
+	}
+}
+
+// SnapshotVolume returns what a power loss would leave on the disk.
+func (n *Node) SnapshotVolume() *faultfs.FS {
+	return n.disk.CrashImage(faultfs.Random, n.c.seed+n.boots)
+}
+
+// RestoreVolume kills the broker and replaces its disk with a copy of a snapshot.
+func (n *Node) RestoreVolume(snapshot *faultfs.FS) {
+	n.Kill()
+	n.disk = simdisk.Of(snapshot.Clone(n.c.seed))
+}
+
+// ReplaceVolume kills the broker and gives it an empty disk. The bootstrap broker then joins like any other member.
+func (n *Node) ReplaceVolume() {
+	n.RestoreVolume(faultfs.New(n.c.seed))
+	if own := n.Config.Cluster; own != nil && own.Join == nil {
+		for _, other := range n.c.Members() {
+			own.Join = append(own.Join, other.Config.Cluster.Listen)
+		}
+	}
+}
+
+// Disk returns the current disk. Kill and the methods that change the volume replace it.
+func (n *Node) Disk() *simdisk.Disk { return n.disk }
+
+// Running reports whether the node was started and has not been stopped or killed.
+func (n *Node) Running() bool { return n.process.Load() != nil }
+
+// Broker returns the broker, or nil unless it serves.
+func (n *Node) Broker() *broker.Broker {
+	if p := n.process.Load(); p != nil {
+		return p.broker.Load()
+	}
+	return nil
+}
+
+// Err returns why the running node's broker last exited or failed to start, or nil.
+func (n *Node) Err() error {
+	if p := n.process.Load(); p != nil && p.exit.Load() != nil {
+		return *p.exit.Load()
+	}
+	return nil
+}
+
+// Now returns the time of the node's wall clock.
+func (n *Node) Now() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) }
+
+// StepClock moves the node's wall clock. Timers are not affected.
+func (n *Node) StepClock(by time.Duration) { n.skew.Add(int64(by)) }
+
+// Client returns a client that first connects to this node.
+func (n *Node) Client(change ...func(*client.Config)) *client.Client {
+	n.c.t.Helper()
+	return n.c.Dial([]*Node{n}, change...)
+}
+
+// Admin returns a client of the node's admin API.
+func (n *Node) Admin() *admin.Client {
+	return &admin.Client{BaseURL: "http://" + n.Config.Admin.Listen, Token: n.c.Token, HTTP: n.c.HTTP()}
+}

@@ -1,0 +1,99 @@
+package simdisk
+
+import (
+	"io/fs"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/vfs/faultfs"
+)
+
+const (
+	// Capacity is the size of a disk that is not full.
+	Capacity = 4 << 30
+	// SyncLatency is the duration of a sync on a healthy disk.
+	SyncLatency = 200 * time.Microsecond
+)
+
+// Disk is a vfs.FS. Its methods are safe for concurrent use.
+type Disk struct {
+	*faultfs.FS
+
+	capacity atomic.Int64
+	latency  atomic.Int64
+}
+
+// New returns an empty disk.
+func New(seed uint64) *Disk { return Of(faultfs.New(seed)) }
+
+// Of returns a healthy disk with the given contents, such as a crash image.
+func Of(contents *faultfs.FS) *Disk {
+	d := &Disk{FS: contents}
+	d.capacity.Store(Capacity)
+	d.SetSyncLatency(SyncLatency)
+	return d
+}
+
+// With returns a disk that has d's capacity and latency, and other contents.
+func (d *Disk) With(contents *faultfs.FS) *Disk {
+	next := Of(contents)
+	next.latency.Store(d.latency.Load())
+	if capacity := d.capacity.Load(); capacity != Capacity {
+		next.limit(capacity)
+	}
+	return next
+}
+
+// SetSyncLatency sets the duration of later syncs.
+func (d *Disk) SetSyncLatency(latency time.Duration) { d.latency.Store(int64(latency)) }
+
+// SetFree sets the free space, as if another program had used the rest.
+func (d *Disk) SetFree(bytes int64) { d.limit(d.Used() + bytes) }
+
+func (d *Disk) limit(capacity int64) {
+	d.capacity.Store(capacity)
+	d.SetSpace(capacity)
+}
+
+// Heal removes injected faults, and restores the free space and the latency.
+func (d *Disk) Heal() {
+	d.FS.Heal()
+	d.capacity.Store(Capacity)
+	d.SetSyncLatency(SyncLatency)
+}
+
+// Usage returns the size and the free space.
+func (d *Disk) Usage(string) (total, free int64, err error) {
+	return Capacity, max(d.capacity.Load()-d.Used(), 0), nil
+}
+
+func (d *Disk) delay() { time.Sleep(time.Duration(d.latency.Load())) }
+
+// SyncDir implements vfs.FS.
+func (d *Disk) SyncDir(name string) error {
+	d.delay()
+	return d.FS.SyncDir(name)
+}
+
+// OpenFile implements vfs.FS.
+func (d *Disk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := d.FS.OpenFile(name, flag, perm)
+	if err != nil {
+		return nil, err
+	}
+	return file{f, d}, nil
+}
+
+type file struct {
+	vfs.File
+
+	disk *Disk
+}
+
+func (f file) Datasync() error {
+	f.disk.delay()
+	return f.File.Datasync()
+}
+
+func (f file) PunchHole(offset, length int64) error { return vfs.PunchHole(f.File, offset, length) }

@@ -1,0 +1,202 @@
+package simnet
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"os"
+	"syscall"
+	"time"
+
+	"felix.dev/felix/internal/transport/network"
+)
+
+// windowBytes is how much a TCP sender can write before the receiver must read.
+const windowBytes = 512 << 10
+
+// segment is one write, or the end of the connection if data is nil.
+type segment struct {
+	data []byte
+	at   time.Time // of arrival
+}
+
+// conn is one end of a TCP connection. Network.mu guards it.
+type conn struct {
+	host *Host
+	addr *net.TCPAddr
+	peer *conn
+
+	in       []segment
+	inBytes  int
+	err      error     // non-nil once this end has closed or failed
+	endedAt  time.Time // when the peer learns of err
+	stranded bool
+
+	readDeadline, writeDeadline time.Time
+	readable, writable          signal
+
+	userTimeout time.Duration
+	unreachable *time.Timer // runs while the path is broken
+}
+
+var _ network.UserTimeout = (*conn)(nil)
+
+func (c *conn) outbound() link { return link{c.host.name, c.peer.host.name} }
+
+// blocked reports whether this end's segments cannot reach the peer.
+func (c *conn) blocked() bool { return c.stranded || c.host.n.cut(c.outbound()) }
+
+func (c *conn) wake() {
+	c.readable.notify()
+	c.writable.notify()
+}
+
+func (c *conn) Read(p []byte) (int, error) {
+	n := c.host.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for {
+		var arrival time.Time
+		switch {
+		case c.err != nil:
+			return 0, opError("read", "tcp", c.err)
+		case expired(c.readDeadline):
+			return 0, opError("read", "tcp", os.ErrDeadlineExceeded)
+		case len(c.in) == 0 || c.peer.blocked():
+		case !expired(c.in[0].at):
+			arrival = c.in[0].at
+		case c.in[0].data == nil:
+			return 0, io.EOF
+		default:
+			return c.take(p), nil
+		}
+		n.wait(&c.readable, arrival, c.readDeadline)
+	}
+}
+
+func (c *conn) take(p []byte) (taken int) {
+	for taken < len(p) && len(c.in) > 0 && c.in[0].data != nil && expired(c.in[0].at) {
+		s := &c.in[0]
+		n := copy(p[taken:], s.data)
+		if taken, s.data = taken+n, s.data[n:]; len(s.data) == 0 {
+			*s, c.in = segment{}, c.in[1:]
+		}
+	}
+	c.inBytes -= taken
+	c.peer.writable.notify()
+	return taken
+}
+
+func (c *conn) Write(p []byte) (written int, _ error) {
+	n := c.host.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for written < len(p) {
+		var reset time.Time
+		if c.peer.err != nil && !c.peer.blocked() {
+			reset = c.peer.endedAt
+		}
+		switch free := windowBytes - c.peer.inBytes; {
+		case c.err != nil:
+			return written, opError("write", "tcp", c.err)
+		case expired(c.writeDeadline):
+			return written, opError("write", "tcp", os.ErrDeadlineExceeded)
+		case expired(reset):
+			return written, opError("write", "tcp", syscall.EPIPE)
+		case free == 0:
+			n.wait(&c.writable, reset, c.writeDeadline)
+		default:
+			data := bytes.Clone(p[written:min(len(p), written+free)])
+			delay, lost := n.transit(c.outbound())
+			if lost {
+				c.fail(syscall.ECONNRESET)
+				continue
+			}
+			c.send(segment{data, time.Now().Add(delay)})
+			written += len(data)
+		}
+	}
+	return written, nil
+}
+
+func (c *conn) send(s segment) {
+	to := c.peer
+	to.in, to.inBytes = append(to.in, s), to.inBytes+len(s.data)
+	if len(to.in) == 1 {
+		to.readable.notify()
+	}
+}
+
+// fail ends this side. The peer reads what was sent before, and then the end of the stream.
+func (c *conn) fail(err error) {
+	if c.err != nil {
+		return
+	}
+	delay, _ := c.host.n.transit(c.outbound())
+	c.err, c.endedAt = err, time.Now().Add(delay)
+	c.send(segment{at: c.endedAt})
+	c.watchPath()
+	c.wake()
+	c.peer.wake()
+	if c.peer.err != nil {
+		delete(c.host.n.conns, c)
+		delete(c.host.n.conns, c.peer)
+	}
+}
+
+// watchPath starts or stops the user timeout.
+func (c *conn) watchPath() {
+	broken := c.err == nil && c.userTimeout > 0 && (c.blocked() || c.peer.blocked())
+	switch {
+	case broken && c.unreachable == nil:
+		c.unreachable = time.AfterFunc(c.userTimeout, func() { c.update(func() { c.fail(syscall.ETIMEDOUT) }) })
+	case !broken && c.unreachable != nil:
+		c.unreachable.Stop()
+		c.unreachable = nil
+	}
+}
+
+func (c *conn) update(f func()) {
+	c.host.n.mu.Lock()
+	defer c.host.n.mu.Unlock()
+	f()
+}
+
+func (c *conn) Close() error {
+	c.update(func() {
+		c.fail(net.ErrClosed)
+		c.err = net.ErrClosed
+	})
+	return nil
+}
+
+func (c *conn) SetUserTimeout(d time.Duration) {
+	c.update(func() {
+		c.userTimeout = d
+		c.watchPath()
+	})
+}
+
+func (c *conn) LocalAddr() net.Addr  { return c.addr }
+func (c *conn) RemoteAddr() net.Addr { return c.peer.addr }
+
+func (c *conn) SetDeadline(t time.Time) error {
+	_ = c.SetReadDeadline(t) // never fails
+	return c.SetWriteDeadline(t)
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.update(func() {
+		c.readDeadline = t
+		c.readable.notify()
+	})
+	return nil
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.update(func() {
+		c.writeDeadline = t
+		c.writable.notify()
+	})
+	return nil
+}

@@ -1,0 +1,121 @@
+package simnet
+
+import (
+	"slices"
+	"syscall"
+	"time"
+)
+
+// link is one direction between two hosts.
+type link struct{ from, to string }
+
+type rule struct {
+	cut           bool
+	delay, jitter time.Duration
+	oneIn         int
+}
+
+// Cut blocks both directions between a and b.
+func (n *Network) Cut(a, b string) { n.set(func(r *rule) { r.cut = true }, link{a, b}, link{b, a}) }
+
+// CutOneWay blocks one direction. A TCP handshake needs both.
+func (n *Network) CutOneWay(from, to string) { n.set(func(r *rule) { r.cut = true }, link{from, to}) }
+
+// Partition cuts the links between hosts of different groups.
+func (n *Network) Partition(groups ...[]string) {
+	for i, group := range groups {
+		for _, a := range group {
+			for _, b := range slices.Concat(groups[i+1:]...) {
+				n.Cut(a, b)
+			}
+		}
+	}
+}
+
+// Delay adds a delay and a random part of jitter to one direction. Jitter reorders datagrams.
+func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
+	n.set(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
+}
+
+// Flaky makes one in oneIn writes between a and b fail: a datagram is lost, and a TCP connection is reset. 0 means none.
+func (n *Network) Flaky(a, b string, oneIn int) {
+	n.set(func(r *rule) { r.oneIn = oneIn }, link{a, b}, link{b, a})
+}
+
+// Heal removes the faults of the link between a and b. It does not end an isolation.
+func (n *Network) Heal(a, b string) { n.set(func(r *rule) { *r = rule{} }, link{a, b}, link{b, a}) }
+
+// HealAll removes the faults of all links and ends all isolations.
+func (n *Network) HealAll() {
+	n.change(func() {
+		clear(n.links)
+		clear(n.isolated)
+	})
+}
+
+// Isolate cuts a host off from all others.
+func (n *Network) Isolate(name string) { n.change(func() { n.isolated[name] = true }) }
+
+// Rejoin ends Isolate.
+func (n *Network) Rejoin(name string) { n.change(func() { delete(n.isolated, name) }) }
+
+// Reset resets the TCP connections between a and b.
+func (n *Network) Reset(a, b string) {
+	n.between(a, b, func(c *conn) { c.fail(syscall.ECONNRESET) })
+}
+
+// Strand permanently stalls the existing TCP connections between a and b, as a firewall does that has lost its state.
+func (n *Network) Strand(a, b string) { n.between(a, b, func(c *conn) { c.stranded = true }) }
+
+// between calls f for both ends of each connection.
+func (n *Network) between(a, b string, f func(*conn)) {
+	n.change(func() {
+		for c := range n.conns {
+			if l := c.outbound(); l == (link{a, b}) || l == (link{b, a}) {
+				f(c)
+			}
+		}
+	})
+}
+
+func (n *Network) set(change func(*rule), links ...link) {
+	n.change(func() {
+		for _, l := range links {
+			r := n.links[l]
+			change(&r)
+			n.links[l] = r
+		}
+	})
+}
+
+// change runs f with mu held, and applies the result to dials and connections.
+func (n *Network) change(f func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f()
+	n.applyRules()
+}
+
+func (n *Network) applyRules() {
+	n.changed.notify()
+	for c := range n.conns {
+		c.watchPath()
+		c.wake()
+	}
+}
+
+// cut reports whether nothing passes a link. The caller holds mu.
+func (n *Network) cut(l link) bool {
+	down := func(name string) bool { return n.isolated[name] || n.hosts[name] != nil && n.hosts[name].off }
+	return l.from != l.to && (n.links[l].cut || down(l.from) || down(l.to))
+}
+
+// transit returns the delay of one write, and whether it is lost. The caller holds mu.
+func (n *Network) transit(l link) (delay time.Duration, lost bool) {
+	r := n.links[l]
+	delay = Latency + r.delay
+	if r.jitter > 0 {
+		delay += time.Duration(n.rand.Int64N(int64(r.jitter)))
+	}
+	return delay, r.oneIn > 0 && n.rand.IntN(r.oneIn) == 0
+}

@@ -1,0 +1,105 @@
+package simnet
+
+import (
+	"math/rand/v2"
+	"net"
+	"os"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// Latency is the one-way delay of a link without faults.
+const Latency = 100 * time.Microsecond
+
+const firstPort = 20000
+
+var loopback = net.IPv4(127, 0, 0, 1)
+
+// Network connects hosts.
+type Network struct {
+	mu        sync.Mutex
+	rand      *rand.Rand
+	changed   signal // of a rule
+	hosts     map[string]*Host
+	links     map[link]rule
+	isolated  map[string]bool
+	lastPort  int
+	owners    map[int]string // host name by port, also after the socket has closed
+	listeners map[int]*listener
+	sockets   map[int]*packetConn
+	conns     map[*conn]struct{}
+}
+
+// New returns a network without faults. The seed determines jitter and losses.
+func New(seed uint64) *Network {
+	return &Network{
+		rand:  rand.New(rand.NewPCG(seed, 0)), //nolint:gosec // it must be repeatable
+		hosts: map[string]*Host{}, links: map[link]rule{}, isolated: map[string]bool{}, lastPort: firstPort, owners: map[int]string{},
+		listeners: map[int]*listener{}, sockets: map[int]*packetConn{}, conns: map[*conn]struct{}{},
+	}
+}
+
+// allocate returns an unused port. The caller holds mu.
+func (n *Network) allocate(owner string) int {
+	for n.lastPort++; n.owners[n.lastPort] != ""; {
+		n.lastPort++
+	}
+	n.owners[n.lastPort] = owner
+	return n.lastPort
+}
+
+func portOf(addr string) (int, error) {
+	_, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(port)
+}
+
+func opError(op, protocol string, err error) error {
+	if errno, ok := err.(syscall.Errno); ok { //nolint:errorlint // only a bare errno is wrapped
+		err = os.NewSyscallError(op, errno)
+	}
+	return &net.OpError{Op: op, Net: protocol, Err: err}
+}
+
+// signal wakes the goroutines that wait for a change. Network.mu guards it.
+type signal struct{ ch chan struct{} }
+
+func (s *signal) next() <-chan struct{} {
+	if s.ch == nil {
+		s.ch = make(chan struct{})
+	}
+	return s.ch
+}
+
+func (s *signal) notify() {
+	if s.ch != nil {
+		close(s.ch)
+		s.ch = nil
+	}
+}
+
+// wait releases mu until s is notified or the earlier of two times is reached. Zero times do not count.
+func (n *Network) wait(s *signal, a, b time.Time) {
+	changed := s.next()
+	n.mu.Unlock()
+	defer n.mu.Lock()
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		a = b
+	}
+	if a.IsZero() {
+		<-changed
+		return
+	}
+	timer := time.NewTimer(time.Until(a))
+	defer timer.Stop()
+	select {
+	case <-changed:
+	case <-timer.C:
+	}
+}
+
+func expired(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }

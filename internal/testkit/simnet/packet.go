@@ -1,0 +1,164 @@
+package simnet
+
+import (
+	"bytes"
+	"net"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// socketBytes is the receive buffer of a UDP socket.
+const socketBytes = 8 << 20
+
+// datagram is a payload, or an ICMP error for a closed port if from is nil.
+type datagram struct {
+	data []byte
+	from net.Addr
+	at   time.Time // of arrival
+}
+
+// packetConn is a UDP socket. Network.mu guards it.
+type packetConn struct {
+	host     *Host
+	addr     *net.UDPAddr
+	remote   *net.UDPAddr // nil unless the socket is connected
+	in       []datagram   // in order of arrival
+	inBytes  int
+	closed   bool
+	deadline time.Time
+	readable signal
+}
+
+// ListenPacket implements network.Host.
+func (h *Host) ListenPacket(addr string) (net.PacketConn, error) {
+	c, err := h.listenPacket(addr, nil)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (h *Host) dialUDP(port int) (net.Conn, error) {
+	c, err := h.listenPacket(":0", &net.UDPAddr{IP: loopback, Port: port})
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (h *Host) listenPacket(addr string, remote *net.UDPAddr) (*packetConn, error) {
+	h.n.mu.Lock()
+	defer h.n.mu.Unlock()
+	port, err := h.bind("udp", addr, func(port int) bool { return h.n.sockets[port] != nil })
+	if err != nil {
+		return nil, err
+	}
+	c := &packetConn{host: h, addr: &net.UDPAddr{IP: loopback, Port: port}, remote: remote}
+	h.n.sockets[port] = c
+	return c, nil
+}
+
+func (c *packetConn) ReadFrom(p []byte) (int, net.Addr, error) {
+	n := c.host.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for {
+		var arrival time.Time
+		switch {
+		case c.closed:
+			return 0, nil, opError("read", "udp", net.ErrClosed)
+		case expired(c.deadline):
+			return 0, nil, opError("read", "udp", os.ErrDeadlineExceeded)
+		case len(c.in) == 0:
+		case !expired(c.in[0].at):
+			arrival = c.in[0].at
+		default:
+			d := c.in[0]
+			c.in[0], c.in, c.inBytes = datagram{}, c.in[1:], c.inBytes-len(d.data)
+			if d.from == nil {
+				return 0, nil, opError("read", "udp", syscall.ECONNREFUSED)
+			}
+			return copy(p, d.data), d.from, nil
+		}
+		n.wait(&c.readable, arrival, c.deadline)
+	}
+}
+
+func (c *packetConn) WriteTo(p []byte, to net.Addr) (int, error) {
+	n := c.host.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	addr, ok := to.(*net.UDPAddr)
+	switch {
+	case c.closed:
+		return 0, opError("write", "udp", net.ErrClosed)
+	case !ok || addr == nil:
+		return 0, opError("write", "udp", syscall.EINVAL)
+	}
+	there := link{c.host.name, n.owners[addr.Port]}
+	delay, lost := n.transit(there)
+	switch receiver := n.sockets[addr.Port]; {
+	case lost || n.cut(there):
+	case receiver != nil:
+		receiver.receive(datagram{bytes.Clone(p), c.addr, time.Now().Add(delay)})
+	case c.remote != nil && !n.cut(link{there.to, there.from}):
+		c.receive(datagram{at: time.Now().Add(2 * delay)})
+	}
+	return len(p), nil
+}
+
+func (c *packetConn) receive(d datagram) {
+	if c.inBytes+len(d.data) > socketBytes {
+		return
+	}
+	i := len(c.in)
+	for i > 0 && c.in[i-1].at.After(d.at) {
+		i--
+	}
+	c.in, c.inBytes = slices.Insert(c.in, i, d), c.inBytes+len(d.data)
+	if i == 0 {
+		c.readable.notify()
+	}
+}
+
+func (c *packetConn) Read(p []byte) (int, error) {
+	n, _, err := c.ReadFrom(p)
+	return n, err
+}
+
+func (c *packetConn) Write(p []byte) (int, error) { return c.WriteTo(p, c.remote) }
+
+func (c *packetConn) Close() error {
+	c.host.n.mu.Lock()
+	defer c.host.n.mu.Unlock()
+	c.close()
+	return nil
+}
+
+func (c *packetConn) close() {
+	if !c.closed {
+		c.closed = true
+		delete(c.host.n.sockets, c.addr.Port)
+		c.readable.notify()
+	}
+}
+
+func (c *packetConn) SetReadDeadline(t time.Time) error {
+	c.host.n.mu.Lock()
+	defer c.host.n.mu.Unlock()
+	c.deadline = t
+	c.readable.notify()
+	return nil
+}
+
+func (c *packetConn) LocalAddr() net.Addr              { return c.addr }
+func (c *packetConn) RemoteAddr() net.Addr             { return c.remote }
+func (c *packetConn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }
+func (c *packetConn) SetWriteDeadline(time.Time) error { return nil }
+
+// quic-go logs a warning for a socket without these two methods.
+
+func (c *packetConn) SetReadBuffer(int) error  { return nil }
+func (c *packetConn) SetWriteBuffer(int) error { return nil }

@@ -1,0 +1,73 @@
+package testkit
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"felix.dev/felix/internal/framezip"
+	"felix.dev/felix/internal/iolock"
+)
+
+// frozenAfter is the real time for which a simulated clock may stand still. It only turns a hang into a failure.
+const frozenAfter = 3 * time.Minute
+
+func init() { iolock.Simulate() }
+
+// Simulate runs a test in simulated time, in a testing/synctest bubble. The test must use package simnet instead of
+// sockets, and cannot call t.Run or t.Parallel. It fails if it leaves a goroutine behind.
+func Simulate(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	Must(t, framezip.Prepare()) // channels that a bubble creates cannot be used outside it
+	var ticks atomic.Int64
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go watchClock(ctx, t.Name(), &ticks)
+	synctest.Test(t, func(t *testing.T) {
+		done := make(chan struct{})
+		t.Cleanup(func() { // runs last
+			time.Sleep(Timeout) // the clock stops when the test ends, so pending timeouts must expire first
+			close(done)
+		})
+		go func() {
+			for {
+				select {
+				case <-time.After(time.Second):
+					ticks.Add(1)
+				case <-done:
+					return
+				}
+			}
+		}()
+		test(t)
+	})
+}
+
+// Simulated reports whether the caller runs in simulated time, which starts in the year 2000.
+func Simulated() bool { return time.Now().Year() < 2020 }
+
+// watchClock ends the process if a simulated clock stops, and prints the goroutines that stop it.
+func watchClock(ctx context.Context, test string, ticks *atomic.Int64) {
+	for last := int64(-1); ticks.Load() != last; {
+		last = ticks.Load()
+		select {
+		case <-time.After(frozenAfter):
+		case <-ctx.Done():
+			return
+		}
+	}
+	dump := make([]byte, 64<<20)
+	var busy []string
+	for stack := range strings.SplitSeq(string(dump[:runtime.Stack(dump, true)]), "\n\n") {
+		if head, _, _ := strings.Cut(stack, "\n"); strings.Contains(head, "bubble") && !strings.Contains(head, "(durable)") {
+			busy = append(busy, stack)
+		}
+	}
+	panic(fmt.Sprintf("%s: the simulated clock has stopped. A loop does not wait, or a lock that is held across I/O is not from package iolock.\n\n%s",
+		test, strings.Join(busy, "\n\n")))
+}
