@@ -1,6 +1,6 @@
 // Package history records what publishers and subscribers observe and checks it against the delivery guarantees.
 //
-// The package generates no load and injects no faults. Test clients report to a [Recorder], and [Check] returns each
+// The package injects no faults, and only [Cache] generates load. Test clients report to a [Recorder], and [Check] returns each
 // [Violation] in the resulting [History]. The checks use only wire offsets, including those of control records.
 //
 // # Invariants
