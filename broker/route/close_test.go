@@ -62,6 +62,27 @@ func TestClose(t *testing.T) {
 	}
 }
 
+// Close visits the shards one by one. A publisher that one shard has rejected must not be accepted by another.
+func TestCloseStopsAllShardsBeforeRejectingPublishes(t *testing.T) {
+	run(t, nil, func(t *testing.T, c *cluster) {
+		f := c.nodes["b"].f
+		keys := []Key{shard0, {Incarnation: shard0.Incarnation, Shard: 1}}
+		for i, k := range keys {
+			c.nobody(k, "")
+			other := f.Place(keys[1-i])
+			f.Place(k).Publish(&stream.Publish{Records: wire.RecordsOf([]byte("queued")), Done: func(stream.Result) {
+				if newCall(t, "late").publish(other).pending() {
+					t.Errorf("shard %d accepted a publish after shard %d reported draining", 1-i, i)
+				}
+			}})
+		}
+		synctest.Wait()
+		if err := f.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // What is closed or removed while it is being connected to ends as well.
 func TestCloseWhileNobodyAnswers(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {

@@ -20,12 +20,13 @@ type Forwarder struct {
 	m   *metrics.Forward
 
 	held atomic.Int64 // publishes that wait for somebody to take them
+	// closed stops all shards at once, before Close rejects their queued publishes one by one.
+	closed atomic.Bool
 
 	mu     sync.Mutex
 	places map[Key]*Place
 	links  map[string]*link // by node
 	fresh  []*Place         // to be looked at
-	closed bool
 
 	kick    chan struct{} // capacity 1: there is something fresh
 	closing chan struct{}
@@ -61,9 +62,6 @@ func (f *Forwarder) Place(k Key) *Place {
 	p := f.places[k]
 	if p == nil {
 		p = &Place{f: f, key: k}
-		if f.closed {
-			p.removed = draining()
-		}
 		f.places[k] = p
 	}
 	return p
@@ -171,8 +169,8 @@ func (f *Forwarder) allLinks() []*link {
 // refused with an unknown outcome. What shards of this broker were given is theirs.
 func (f *Forwarder) Close(ctx context.Context) error {
 	f.once.Do(func() {
+		f.closed.Store(true)
 		f.mu.Lock()
-		f.closed = true
 		places := make([]*Place, 0, len(f.places))
 		for _, p := range f.places {
 			places = append(places, p)

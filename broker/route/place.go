@@ -133,6 +133,8 @@ func (p *Place) refusing(e *entry) error {
 	switch {
 	case p.removed != nil:
 		return p.removed
+	case p.f.closed.Load():
+		return draining()
 	case p.to.shard != nil && len(p.waiting) == 0: // the shard's own bounds
 		return nil
 	case len(p.waiting)+len(p.back)+p.underway >= cfg.ShardEntries,
