@@ -173,6 +173,7 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		}
 		// raft would also commit local entries beyond those that this request has matched.
 		a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
+		b.g.log.skipSnapshotted(a)
 		b.g.log.overrideCachedTerm(a)
 		b.commitAhead(a)
 		answer, err := b.ask(raft.RPC{Command: a}, nil)

@@ -267,6 +267,19 @@ func (s *logStore) torn() bool {
 	return s.buried > 0
 }
 
+// skipSnapshotted removes from a request the entries that the snapshot covers. They are committed, so they match the
+// leader's, but raft rejects a request whose entries it cannot look up.
+func (s *logStore) skipSnapshotted(args *raft.AppendEntriesRequest) {
+	base := s.based()
+	if args.PrevLogEntry >= base {
+		return
+	}
+	for len(args.Entries) > 0 && args.Entries[0].Index <= base {
+		args.Entries = args.Entries[1:]
+	}
+	args.PrevLogEntry, args.PrevLogTerm = 0, 0
+}
+
 // overrideCachedTerm changes a request so that raft's consistency check agrees with the log. raft caches the term of its
 // last entry, and does not update it when it deletes that entry.
 func (s *logStore) overrideCachedTerm(args *raft.AppendEntriesRequest) {
