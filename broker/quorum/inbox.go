@@ -289,6 +289,9 @@ func (b *inbox) handleInstall(r request) {
 		} else {
 			err = orUnexpected(err)
 		}
+		if err == nil && done { // the snapshot replaces the entries that could not be stored
+			b.g.watch.forgetFailure(watchLog)
+		}
 		b.g.installed(i.LastLogIndex, time.Since(began), err)
 	}
 	for _, asks := range b.finishInstall(r.install) {

@@ -65,6 +65,15 @@ func (w *watch) begin(what watched) func(error) {
 	}
 }
 
+// forgetFailure clears the error of a write that will not be retried. A poisoned log stays reported until a restart.
+func (w *watch) forgetFailure(what watched) {
+	w.mu.Lock()
+	if f := w.failing[what]; f != nil && !errors.Is(f.Err, wal.ErrPoisoned) {
+		w.failing[what] = nil
+	}
+	w.settle()
+}
+
 // check looks for what does not come back.
 func (w *watch) check(now time.Time) {
 	for what := range watches {
