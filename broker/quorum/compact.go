@@ -58,23 +58,50 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 	case low <= first && high < last:
 		return s.compact(high)
 	case low <= first:
-		return s.empty(last)
+		return s.empty()
 	}
 	s.bury(low)
 	return nil
 }
 
-func (s *logStore) empty(last uint64) error {
-	if held := s.store.Last(); held != 0 {
-		if err := s.store.TruncateTo(held + 1); err != nil {
-			return err
-		}
+func (s *logStore) empty() error {
+	s.mu.Lock()
+	s.invalidate()
+	s.mu.Unlock()
+	return s.purge()
+}
+
+// invalidate hides every entry from raft without writing to the disk. The caller holds s.mu.
+func (s *logStore) invalidate() {
+	s.buryLocked(0)
+	s.dropTo(s.baseIndex)
+	s.obsolete = true
+}
+
+// purge removes invalidated entries from the store, and must succeed before any other write. It removes them all at
+// once, because the entry that conflicts with the snapshot identifies the later ones as invalid after a restart.
+func (s *logStore) purge() error {
+	if !s.isObsolete() {
+		return nil
 	}
-	s.bury(0)
+	s.purging.Lock()
+	defer s.purging.Unlock()
+	if !s.isObsolete() { // a concurrent call has finished, and the store may have new entries
+		return nil
+	}
+	if err := s.store.TruncateTo(s.store.Last() + 1); err != nil {
+		return err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.dropTo(min(s.baseIndex, last))
+	s.obsolete = false
 	return nil
+}
+
+func (s *logStore) isObsolete() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.obsolete
 }
 
 // compact removes the entries up to high, but for those that followers may need soon.
@@ -84,6 +111,10 @@ func (s *logStore) compact(high uint64) error {
 
 func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	s.mu.Lock()
+	if s.obsolete {
+		s.mu.Unlock()
+		return s.purge()
+	}
 	high = min(high, s.baseIndex)
 	if time.Since(s.pressed) < pressTime {
 		clear(s.holds)
@@ -116,11 +147,14 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	return nil
 }
 
-// overdue tells whether entries stayed for holds that have ended. raft compacts after a
-// snapshot only, and where nothing is appended none is taken.
+// overdue reports whether the store has invalidated entries, or entries that were retained for holds that have ended.
+// raft compacts only after a snapshot, and an idle group takes none.
 func (s *logStore) overdue(now time.Time) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if s.obsolete {
+		return true
+	}
 	if !s.late {
 		return false
 	}
@@ -164,7 +198,7 @@ func (s *logStore) dropTo(index uint64) {
 	s.first += n
 }
 
-// snapshotAt says that there is a snapshot up to an entry.
+// snapshotAt records a new snapshot, and invalidates the entries if they do not continue it.
 func (s *logStore) snapshotAt(index, term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,6 +206,9 @@ func (s *logStore) snapshotAt(index, term uint64) {
 	s.sinceBase = 0
 	for i := max(index+1, s.first); len(s.marks) > 0 && i <= s.last(); i++ {
 		s.sinceBase += int64(s.marks[i-s.first].size)
+	}
+	if !s.continuesSnapshot() {
+		s.invalidate()
 	}
 }
 

@@ -23,7 +23,8 @@ const forcedTermStep = 1000
 // raft.RecoverCluster is not used because it restores a snapshot into the state machine, and a
 // Machine restores only from another server.
 func (g *Group) forceSoleVoter() error {
-	last := max(g.log.store.Last(), g.log.based())
+	last, _ := g.log.LastIndex() // never fails
+	last = max(last, g.log.based())
 	if !g.cfg.ForceSoleVoter || last == 0 && len(g.cfg.Bootstrap) == 0 {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/iolock"
 )
 
 // entries is what a group needs of wal.Entries.
@@ -33,6 +34,8 @@ type logStore struct {
 	// stored is told of each StoreLogs.
 	stored func(n, bytes int, took time.Duration, err error)
 
+	purging iolock.Mutex // serializes purge; disk I/O; before mu
+
 	mu    sync.RWMutex
 	first uint64 // of marks
 	marks []mark
@@ -43,6 +46,7 @@ type logStore struct {
 	buried              int   // marks with term 0
 	holds               map[string]hold
 	late                bool // the last compaction left entries for holds
+	obsolete            bool // every entry in store is invalid and awaits purge
 	pressed             time.Time
 	closed              bool
 }
@@ -82,7 +86,25 @@ func openLog(g *Group, store entries, baseIndex, baseTerm uint64) (*logStore, er
 		}
 		s.push(markOf(e.Term, raft.LogType(e.Type), e.Data))
 	}
+	if !s.continuesSnapshot() { // an install was interrupted; purge follows later, because the disk may be full
+		s.invalidate()
+		s.dropTo(last)
+	}
 	return s, nil
+}
+
+// continuesSnapshot reports whether the entries belong to the snapshot's history. Entries from before an install do not
+// if they end before the snapshot or conflict with it. The caller holds s.mu.
+func (s *logStore) continuesSnapshot() bool {
+	switch {
+	case len(s.marks) == 0:
+		return true
+	case s.last() < s.baseIndex:
+		return false
+	case s.first <= s.baseIndex:
+		return s.marks[s.baseIndex-s.first].term == s.baseTerm
+	}
+	return s.marks[0].term >= s.baseTerm || s.marks[0].term == 0 // term 0: a write is replacing the entry
 }
 
 // push appends a mark; s.mu is held, or nobody else knows s.
@@ -203,7 +225,7 @@ func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 		size += len(l.Data)
 	}
 	from := logs[0].Index
-	if err := s.leap(from); err != nil {
+	if err := s.purge(); err != nil {
 		return size, false, err
 	}
 	if last := s.store.Last(); last != 0 && from <= last {
@@ -229,23 +251,15 @@ func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 	return size, offered, nil
 }
 
-// leap removes entries that end before an installed snapshot, if it could not be done as
-// that was installed, or a crash came first: what comes next follows the snapshot, not them.
-func (s *logStore) leap(from uint64) error {
-	s.mu.RLock()
-	last, base := s.last(), s.baseIndex
-	s.mu.RUnlock()
-	if last == 0 || last+1 >= from || last > base {
-		return nil
-	}
-	return s.empty(last)
-}
-
 // bury marks the entries from an index on as gone: raft goes on believing in them
 // until it has stored others.
 func (s *logStore) bury(from uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.buryLocked(from)
+}
+
+func (s *logStore) buryLocked(from uint64) {
 	for i := max(from, s.first); len(s.marks) > 0 && i <= s.last(); i++ {
 		m := &s.marks[i-s.first]
 		if m.term == 0 {
