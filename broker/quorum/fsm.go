@@ -93,7 +93,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return frozen{s}, nil
+	return frozen{Snapshot: s, applied: f.applied.Load()}, nil
 }
 
 // Restore has the machine take over the snapshot that is being installed.
@@ -116,15 +116,26 @@ func (f *fsm) Restore(manifest io.ReadCloser) error {
 }
 
 // frozen is a machine's snapshot, a raft.FSMSnapshot.
-type frozen struct{ Snapshot }
+type frozen struct {
+	Snapshot
+
+	applied uint64 // index of the last entry that the state includes
+}
 
 // Persist implements raft.FSMSnapshot.
 func (z frozen) Persist(sink raft.SnapshotSink) error {
+	// raft labels the snapshot with its own applied index. That index is behind the state if an install failed after
+	// Machine.Restore, until the install is repeated or the log catches up.
+	own, ok := sink.(*snapSink)
+	if ok && own.meta.Index < z.applied {
+		return fmt.Errorf("quorum: the state is at entry %d but the log is applied only up to %d; waiting to catch up with the leader",
+			z.applied, own.meta.Index)
+	}
 	manifest, err := z.Snapshot.Persist()
 	if err != nil {
 		return err
 	}
-	if own, ok := sink.(*snapSink); ok {
+	if ok {
 		own.own, own.history = true, own.s.history()
 	}
 	_, err = sink.Write(manifest)
