@@ -66,7 +66,7 @@ func (p *pipeline) sendAhead(logs []*raft.Log) {
 	}
 	defer p.mu.Unlock()
 	args := p.next
-	if args.Term != logs[0].Term || args.PrevLogEntry+1 != logs[0].Index || !p.t.leads(args.Term) {
+	if args.Term != logs[0].Term || args.PrevLogEntry+1 != logs[0].Index {
 		return
 	}
 	args.Entries, args.LeaderCommitIndex = logs, p.t.g.raft.CommitIndex()

@@ -25,6 +25,9 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	if int64(len(data)) != args.Size {
 		return fmt.Errorf("quorum: snapshot has %d bytes, not %d", len(data), args.Size)
 	}
+	if !t.leads(args.Term) { // otherwise the snapshot may be a later leader's
+		return ErrNotLeader
+	}
 	t.g.log.hold(string(id), args.LastLogIndex)
 	defer t.g.log.letGo(string(id))
 	return t.insist(l, id, args.Term, func() error { return t.sendInstall(l, id, args, resp, data) })

@@ -162,6 +162,9 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 	if err != nil {
 		return entriesSent{}, err
 	}
+	if !t.leads(args.Term) { // checked last: otherwise the commit index or the entries may be a later leader's
+		return entriesSent{}, ErrNotLeader
+	}
 	answer := make(chan entriesAnswer, 1)
 	match, term := args.PrevLogEntry+uint64(len(args.Entries)), args.Term
 	t.progress.tell(id, term, args.LeaderCommitIndex)
