@@ -171,19 +171,11 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		if err := b.g.admitWrite(r.c, a.Term); err != nil {
 			return nil, err
 		}
-		// raft would also commit local entries beyond those that this request has matched.
-		a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
-		b.g.log.skipSnapshotted(a)
-		b.g.log.overrideCachedTerm(a)
-		b.commitAhead(a)
-		answer, err := b.ask(raft.RPC{Command: a}, nil)
-		if said, ok := answer.(*raft.AppendEntriesResponse); ok {
-			if said.Success {
-				b.g.bindToLeader(a.Term, a.LeaderCommitIndex)
-			}
-			return encodeAppended(said), err
+		response, err := b.appendEntries(a)
+		if response == nil {
+			return nil, err
 		}
-		return nil, orUnexpected(err)
+		return encodeAppended(response), err
 	case frameVote, framePreVote:
 		body, admitted, err := b.g.admitCandidate(r.c, r.f.body)
 		if !admitted { // term 0: neither server adopts the other's term
@@ -218,6 +210,21 @@ func (b *inbox) handle(r request) ([]byte, error) {
 	default:
 		return nil, errFrame
 	}
+}
+
+// appendEntries passes an admitted leader's request to raft. The response is nil only with an error.
+func (b *inbox) appendEntries(request *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	a := new(rewriteAppend(*request, b.g.log.view(request.PrevLogEntry)))
+	b.commitAhead(a)
+	answer, err := b.ask(raft.RPC{Command: a}, nil)
+	response, ok := answer.(*raft.AppendEntriesResponse)
+	if !ok {
+		return nil, orUnexpected(err)
+	}
+	if response.Success {
+		b.g.bindToLeader(a.Term, a.LeaderCommitIndex)
+	}
+	return response, err
 }
 
 func orUnexpected(err error) error {

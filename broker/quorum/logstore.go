@@ -3,7 +3,6 @@ package quorum
 import (
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
@@ -281,28 +280,13 @@ func (s *logStore) torn() bool {
 	return s.buried > 0
 }
 
-// skipSnapshotted removes from a request the entries that the snapshot covers. They are committed, so they match the
-// leader's, but raft rejects a request whose entries it cannot look up.
-func (s *logStore) skipSnapshotted(args *raft.AppendEntriesRequest) {
-	base := s.based()
-	if args.PrevLogEntry >= base {
-		return
-	}
-	for len(args.Entries) > 0 && args.Entries[0].Index <= base {
-		args.Entries = args.Entries[1:]
-	}
-	args.PrevLogEntry, args.PrevLogTerm = 0, 0
-}
-
-// overrideCachedTerm changes a request so that raft's consistency check agrees with the log. raft caches the term of its
-// last entry, and does not update it when it deletes that entry.
-func (s *logStore) overrideCachedTerm(args *raft.AppendEntriesRequest) {
-	switch prev, ok := s.at(args.PrevLogEntry); {
-	case !ok:
-	case prev.term == 0 && args.PrevLogEntry > s.based():
-		args.PrevLogTerm = math.MaxUint64 // never matches, so the leader resends the deleted entry
-	case prev.term == args.PrevLogTerm && args.PrevLogEntry == s.based():
-		args.PrevLogEntry, args.PrevLogTerm = 0, 0 // the snapshot matches, so raft need not check
+// view returns what rewriteAppend needs for a request whose entries follow the index prev.
+func (s *logStore) view(prev uint64) logView {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return logView{
+		snapshotIndex: s.baseIndex, snapshotTerm: s.baseTerm,
+		prevDeleted: prev >= s.first && prev-s.first < uint64(len(s.marks)) && s.marks[prev-s.first].term == 0,
 	}
 }
 

@@ -1,0 +1,41 @@
+package quorum
+
+import (
+	"math"
+
+	"github.com/hashicorp/raft"
+)
+
+// noTerm is the term of no entry. raft rejects a request that has it as PrevLogTerm.
+const noTerm = math.MaxUint64
+
+// logView is the part of a follower's state that decides how a request is rewritten.
+type logView struct {
+	snapshotIndex, snapshotTerm uint64 // of the snapshot's last entry; 0 if there is no snapshot
+	prevDeleted                 bool   // the entry at PrevLogEntry was deleted and is not replaced yet
+}
+
+// rewriteAppend returns the request that makes hashicorp/raft treat a as the Raft paper specifies. It does not modify
+// the entries. docs/internals/raft-library.md gives the reason for each rule.
+func rewriteAppend(a raft.AppendEntriesRequest, log logView) raft.AppendEntriesRequest {
+	// raft would also commit local entries beyond those that the request has matched.
+	a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
+
+	if a.PrevLogEntry > log.snapshotIndex {
+		if log.prevDeleted { // raft may still have the entry's term cached
+			a.PrevLogTerm = noTerm
+		}
+		return a
+	}
+
+	// The snapshot is committed, so it matches the leader's log. raft cannot look up the entries that it covers.
+	for len(a.Entries) > 0 && a.Entries[0].Index <= log.snapshotIndex {
+		a.PrevLogEntry, a.PrevLogTerm, a.Entries = a.Entries[0].Index, a.Entries[0].Term, a.Entries[1:]
+	}
+	if a.PrevLogEntry == log.snapshotIndex && a.PrevLogEntry > 0 && a.PrevLogTerm != log.snapshotTerm {
+		a.PrevLogTerm = noTerm // the histories have diverged
+		return a
+	}
+	a.PrevLogEntry, a.PrevLogTerm = 0, 0 // raft skips its check, which could use the cached term of a replaced entry
+	return a
+}
