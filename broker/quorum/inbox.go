@@ -282,7 +282,12 @@ func (b *inbox) handleInstall(r request) {
 	if err == nil {
 		err = b.g.admitWrite(r.c, i.Term)
 	}
-	if err == nil && (i.LastLogIndex > b.g.raft.AppliedIndex() || i.Term < b.g.raft.CurrentTerm()) {
+	switch {
+	case err != nil: // reported below
+	case i.LastLogIndex <= b.g.raft.AppliedIndex() && i.Term >= b.g.raft.CurrentTerm(): // only confirmed
+	case b.g.log.contains(i.LastLogIndex, i.LastLogTerm):
+		term, done, err = b.commitUpTo(i)
+	default:
 		began := time.Now()
 		b.g.installing(r.install)
 		var answer any
@@ -308,6 +313,19 @@ func (b *inbox) handleInstall(r request) {
 			asks.c.answer(asks.f, frameOK, encodeSaid(term, done))
 		}
 	}
+}
+
+// commitUpTo commits the log up to the last entry of a snapshot instead of installing it. raft would empty the log,
+// including later entries that this replica has acknowledged.
+func (b *inbox) commitUpTo(i *raft.InstallSnapshotRequest) (term uint64, done bool, err error) {
+	response, err := b.appendEntries(&raft.AppendEntriesRequest{
+		RPCHeader: i.RPCHeader, Term: i.Term,
+		PrevLogEntry: i.LastLogIndex, PrevLogTerm: i.LastLogTerm, LeaderCommitIndex: i.LastLogIndex,
+	})
+	if err != nil {
+		return 0, false, err
+	}
+	return response.Term, response.Success, nil
 }
 
 // finishInstall has the next one be another, and returns who waits for this one.

@@ -156,6 +156,12 @@ func (s *logStore) at(index uint64) (mark, bool) {
 	return mark{}, false
 }
 
+// contains reports whether the log has an entry with this index and term.
+func (s *logStore) contains(index, term uint64) bool {
+	m, ok := s.at(index)
+	return ok && m.term == term
+}
+
 // GetLog gives an entry, a command without its data.
 func (s *logStore) GetLog(index uint64, into *raft.Log) error {
 	m, ok := s.at(index)
