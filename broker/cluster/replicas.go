@@ -204,7 +204,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	if err != nil {
 		return fmt.Errorf("cluster: create state machine of group %d: %w", g.ID, err)
 	}
-	cfg := quorum.GroupConfig{Machine: m, OnDiverged: r.wake.now, OnLeader: func(l quorum.Leadership) {
+	cfg := quorum.GroupConfig{Machine: m, MinTerm: g.Term, OnDiverged: r.wake.now, OnLeader: func(l quorum.Leadership) {
 		if onLeader != nil {
 			onLeader(l)
 		}

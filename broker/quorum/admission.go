@@ -91,7 +91,8 @@ func (g *Group) admitted(c *inbound, term uint64) bool {
 
 // admitWrite returns errUnverified unless a leader may change the log. It compares the
 // histories again when the leader changes, because another one may have written in between.
-func (g *Group) admitWrite(c *inbound, term uint64) error {
+// commit is the commit index that the request implies.
+func (g *Group) admitWrite(c *inbound, term, commit uint64) error {
 	from := leaderTerm{c.process, term}
 	h := g.admission.get(from)
 	switch {
@@ -102,7 +103,13 @@ func (g *Group) admitWrite(c *inbound, term uint64) error {
 		return errUnverified
 	}
 	g.admission.followed = h
-	return nil
+	if term < g.raft.CurrentTerm() { // raft rejects the request
+		return nil
+	}
+	if h != nil {
+		commit = max(commit, h.Commit)
+	}
+	return g.learnFloor(position{term: term, index: commit})
 }
 
 // admitCandidate removes the candidate's history from a vote request, and reports whether

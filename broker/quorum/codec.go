@@ -64,6 +64,7 @@ const (
 	flagAbsent     = 1 << 3 // the group is not open there
 	flagLater      = 1 << 4 // not answered in time
 	flagUnverified = 1 << 5 // the leader must present its history
+	flagFloor      = 1 << 6 // the voter enforces its vote floor
 )
 
 func bit(on bool, value uint64) uint64 {
@@ -137,7 +138,7 @@ func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
 	return v, d.end()
 }
 
-// encodeSaid is the answer to votes and installs: a term and yes or no.
+// encodeSaid encodes the response to a snapshot install.
 func encodeSaid(term uint64, yes bool) []byte { return appendUints(nil, term, bit(yes, flagSuccess)) }
 
 func decodeSaid(body []byte) (term uint64, yes bool, err error) {

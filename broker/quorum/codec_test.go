@@ -106,6 +106,7 @@ func FuzzDecode(f *testing.F) {
 		_ = decodeAppended(b, leaderName, &r)
 		_, _ = decodeVote(b, leaderName)
 		_, _, _ = decodeSaid(b)
+		_, _ = decodeBallot(b)
 		(&beats{of: map[uint32]*beat{0: {}, 1: {term: 1}}}).answered(time.Now(), b, nil)
 		_, _, _ = decodeSnap(b)
 		_, _, _, _ = parseTarget(string(b))

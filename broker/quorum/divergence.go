@@ -35,10 +35,11 @@ func (d Divergence) Name() string {
 type divergenceRecord struct {
 	Divergence
 
-	Version   int    `json:"version"`
-	RebuildTo uint64 `json:"rebuild_to"` // the replica may not lead with a shorter log
-	Saved     bool   `json:"saved"`      // the quarantine directory is complete
-	Cleared   bool   `json:"cleared"`    // the replica's log and snapshot are deleted
+	Version     int    `json:"version"`
+	RebuildTo   uint64 `json:"rebuild_to"`             // index of the vote floor
+	RebuildTerm uint64 `json:"rebuild_term,omitempty"` // term of the vote floor; earlier releases omit it
+	Saved       bool   `json:"saved"`                  // the quarantine directory is complete
+	Cleared     bool   `json:"cleared"`                // the replica's log and snapshot are deleted
 }
 
 func readDivergence(fsys vfs.FS, dir string) (r divergenceRecord, err error) {
@@ -82,9 +83,10 @@ func (g *Group) onDiverged(from Server, body []byte) error {
 	if _, leader := g.raft.LeaderWithID(); leader != "" {
 		return errOtherLeader
 	}
+	barrier, _ := theirs.At(theirs.Commit)
 	r := divergenceRecord{
 		Divergence: Divergence{Group: g.id, Detected: time.Now().UTC(), Leader: from.Node, Commit: ours.Commit},
-		Version:    divergenceVersion, RebuildTo: theirs.Commit,
+		Version:    divergenceVersion, RebuildTo: theirs.Commit, RebuildTerm: barrier.Number,
 	}
 	if err := r.write(g.n.cfg.FS, g.n.groupDir(g.id)); err != nil {
 		return fmt.Errorf("quorum: group %d: record divergence: %w", g.id, err)
@@ -97,6 +99,3 @@ func (g *Group) onDiverged(from Server, body []byte) error {
 	}
 	return nil
 }
-
-// rebuilding reports whether the replica was quarantined and has not caught up yet.
-func (g *Group) rebuilding() bool { return g.raft.LastIndex() < g.rebuildTo }

@@ -239,7 +239,9 @@ func TestDivergedCandidateGetsNoVote(t *testing.T) {
 	var granted bool
 	testkit.Eventually(t, "a response to the vote request", func() bool {
 		var err error
-		_, granted, _, err = stale.group.trans.askVote(frameVote, follower.group.trans.LocalAddr(), encodeVote(s.Term+100, s.Last, s.Term+99, true))
+		var b ballot
+		b, err = stale.group.trans.askVote(frameVote, follower.group.trans.LocalAddr(), encodeVote(s.Term+100, s.Last, s.Term+99, true))
+		granted = b.granted
 		return err == nil
 	})
 	if now := follower.group.State(); granted || now.Term >= s.Term+100 || now.Diverged || !stale.group.State().Unverified {
@@ -376,7 +378,7 @@ func TestHistoryFormatsVersion1(t *testing.T) {
 		t.Errorf("commit file: %s", got)
 	}
 	got, err := readDivergence(testNode().cfg.FS, "testdata")
-	want := divergenceRecord{Divergence{3, time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), "n1", 40}, 1, 25, true, false}
+	want := divergenceRecord{Divergence{3, time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), "n1", 40}, 1, 25, 0, true, false}
 	if err != nil || got != want || got.Name() != "g3-20260102T030405.000Z" {
 		t.Errorf("got %+v, %v", got, err)
 	}

@@ -16,6 +16,8 @@
 //   - A server is identified by its node ID and its data directory's instance ID. State and
 //     connections that belong to another instance are rejected, so a wiped volume never
 //     votes under its former identity.
+//   - A replica that starts with an empty log votes or campaigns only for a log that has reached
+//     its vote floor. See floor.go. Otherwise a server votes without consulting its configuration.
 //   - The term and the Raft state change only on raft's main loop.
 //   - ErrNotLeader, ErrStuck, ErrBusy, ErrTooLarge and ErrClosed mean that nothing was
 //     appended. Every proposal completes within NodeConfig.ProposeTimeout.

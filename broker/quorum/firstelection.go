@@ -24,8 +24,8 @@ func (t *transport) defersElection(target raft.ServerID, request []byte) bool {
 	objections, asked := make(chan bool, len(servers)), 0
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter && s.ID != target && string(s.ID) != g.n.self && g.n.run(func() {
-			term, _, _, err := t.askVote(framePreVote, s.Address, request) // changes no state
-			objections <- err == nil && term == 0 || errors.Is(err, errAbsent)
+			b, err := t.askVote(framePreVote, s.Address, request) // changes no state
+			objections <- err == nil && b.term == 0 || errors.Is(err, errAbsent)
 		}) {
 			asked++
 		}

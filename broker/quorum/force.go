@@ -28,12 +28,13 @@ func (g *Group) forceSoleVoter() error {
 	if !g.cfg.ForceSoleVoter || last == 0 && len(g.cfg.Bootstrap) == 0 {
 		return nil
 	}
-	if last < g.rebuildTo { // no majority is left to rebuild from; the quarantined data is kept
+	if g.quarantined && !g.mayCampaign() { // no majority is left to rebuild from; the quarantined data is kept
 		if err := g.forgetDivergence(); err != nil {
 			return err
 		}
-		g.slg.Warn("recovering from a replica that was only partly rebuilt", "entries", last, "of", g.rebuildTo)
-		g.rebuildTo = 0
+		g.slg.Warn("recovering from a replica that was only partly rebuilt", "entries", last, "of", g.floor.Load().index)
+		g.quarantined = false
+		g.floor.Store(nil)
 	}
 	term, _ := g.stable.GetUint64([]byte(keyTerm)) // 0 if none is stored
 	term += forcedTermStep

@@ -31,11 +31,12 @@ type Group struct {
 	announcer *announcer
 	commits   *commitFile
 
-	session   uint64 // random for each Open; tags the terms that this server leads
-	opened    time.Time
-	admission admission
-	diverged  atomic.Bool // the replica awaits quarantine
-	rebuildTo uint64      // see divergenceRecord
+	session     uint64 // random for each Open; tags the terms that this server leads
+	opened      time.Time
+	admission   admission
+	diverged    atomic.Bool              // the replica awaits quarantine
+	quarantined bool                     // the replica has been emptied after a divergence
+	floor       atomic.Pointer[position] // see floor.go; nil if there is none
 
 	passed   atomic.Uint64 // entries up to here are not the machine's, beyond what it has applied
 	snapping chan struct{} // holds one token during a snapshot or compaction
@@ -94,7 +95,7 @@ func (g *Group) State() State {
 	s, leads := g.leadership()
 	s.Applied, s.Commit, s.Last = g.applied(commit), commit, g.raft.LastIndex()
 	s.Voter, s.Restoring = g.voter(), g.fsm.busy.Load()
-	s.Diverged, s.Rebuilding = g.diverged.Load(), s.Last < g.rebuildTo
+	s.Diverged, s.Rebuilding = g.diverged.Load(), g.quarantined && !g.mayCampaign()
 	s.Unverified = s.Diverged || !leads && !s.LeaderKnown && (commit == 0 || g.admission.rejected.Load())
 	return s
 }

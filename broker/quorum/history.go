@@ -15,7 +15,7 @@ import (
 // termIDBytes is the size of the ID that a leader stores in the first entry of its term.
 const termIDBytes = 8
 
-var errRebuilding = errors.New("quorum: this replica cannot lead until it is rebuilt")
+var errRebuilding = errors.New("quorum: this replica cannot lead until it has caught up")
 
 // randomID returns a non-zero value that no restored copy of this server can repeat.
 func randomID() uint64 {
@@ -30,8 +30,7 @@ func (g *Group) tagTerm(first *raft.Log) error {
 	if first.Type != raft.LogNoop || first.AppendedAt.IsZero() {
 		return nil
 	}
-	// A partly rebuilt log may end at an old configuration in which this server is the only voter.
-	if first.Index <= g.rebuildTo {
+	if !g.mayCampaign() { // a sole voter elects itself without a request
 		return errRebuilding
 	}
 	first.Data = binary.BigEndian.AppendUint64(nil, g.session)

@@ -168,7 +168,7 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := b.g.admitWrite(r.c, a.Term); err != nil {
+		if err := b.g.admitWrite(r.c, a.Term, a.LeaderCommitIndex); err != nil {
 			return nil, err
 		}
 		response, err := b.appendEntries(a)
@@ -177,28 +177,8 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		}
 		return encodeAppended(response), err
 	case frameVote, framePreVote:
-		body, admitted, err := b.g.admitCandidate(r.c, r.f.body)
-		if !admitted { // term 0: neither server adopts the other's term
-			return encodeSaid(0, false), err
-		}
-		v, err := decodeVote(body, r.c.name)
-		if err != nil {
-			return nil, err
-		}
-		if r.f.kind == framePreVote {
-			answer, err := b.ask(raft.RPC{Command: &raft.RequestPreVoteRequest{
-				RPCHeader: v.RPCHeader, Term: v.Term, LastLogIndex: v.LastLogIndex, LastLogTerm: v.LastLogTerm,
-			}}, nil)
-			if said, ok := answer.(*raft.RequestPreVoteResponse); ok {
-				return encodeSaid(said.Term, said.Granted), err
-			}
-			return nil, orUnexpected(err)
-		}
-		answer, err := b.ask(raft.RPC{Command: v}, nil)
-		if said, ok := answer.(*raft.RequestVoteResponse); ok {
-			return encodeSaid(said.Term, said.Granted), err
-		}
-		return nil, orUnexpected(err)
+		answer, err := b.vote(r)
+		return answer.encode(), err
 	case frameDiverged:
 		return nil, b.g.onDiverged(r.c.from, r.f.body)
 	case frameTimeoutNow:
@@ -280,7 +260,7 @@ func (b *inbox) handleInstall(r request) {
 	term, done := r.install.term, true
 	i, manifest, err := decodeInstall(r.f.body, r.c.name)
 	if err == nil {
-		err = b.g.admitWrite(r.c, i.Term)
+		err = b.g.admitWrite(r.c, i.Term, i.LastLogIndex)
 	}
 	switch {
 	case err != nil: // reported below

@@ -42,16 +42,11 @@ func (g *Group) member(s Server) (Member, bool) {
 
 // voter tells whether this server is one.
 func (g *Group) voter() bool {
-	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter && string(s.ID) == g.n.self {
-			return true
-		}
-	}
-	return false
+	return hasVoter(g.raft.GetConfiguration().Configuration(), raft.ServerID(g.n.self))
 }
 
 // mayLead tells whether this server may be made leader.
-func (g *Group) mayLead() bool { return g.voter() && !g.muted() && !g.log.torn() && !g.rebuilding() }
+func (g *Group) mayLead() bool { return g.voter() && !g.muted() && !g.log.torn() && g.mayCampaign() }
 
 // CaughtUp says, on the leader, whether a member has all but the last few entries,
 // and how many it lacks.

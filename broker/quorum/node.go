@@ -53,6 +53,9 @@ type GroupConfig struct {
 	// server holds nothing of the group; all of them may be given the same list. A server
 	// that joins a group that exists is given none: the leader adds it.
 	Bootstrap []Server
+	// MinTerm is a term that the group is known to have reached. A replica that opens empty rejects leaders of earlier
+	// terms. Set it if this server may have deleted a replica of the group before.
+	MinTerm uint64
 	// ForceSoleVoter makes this server the only member without the consent of a majority. Entries
 	// that it lacks are lost. The caller must ensure that the other members never reach it again.
 	ForceSoleVoter bool

@@ -134,7 +134,7 @@ func (g *Group) openStores() (manifest []byte, err error) {
 	if g.log, err = openLog(g, store, base, baseTerm); err != nil {
 		return nil, err
 	}
-	if g.stable, err = g.openState(filepath.Join(dir, stableFile), base > 0 || store.Last() > 0 || g.rebuildTo > 0); err != nil {
+	if g.stable, err = g.openState(filepath.Join(dir, stableFile), base > 0 || store.Last() > 0 || g.quarantined); err != nil {
 		return nil, err
 	}
 	g.snaps = &snapStore{g: g, fs: fsys, dir: dir, taken: g.log.snapshotAt}
@@ -200,6 +200,9 @@ func (g *Group) startRaft() (err error) {
 	c.Logger = &raftLog{log: g.slg}
 	if err := g.bootstrap(); err != nil {
 		return fmt.Errorf("quorum: group %d: bootstrap: %w", g.id, err)
+	}
+	if err := g.openFloor(); err != nil {
+		return err
 	}
 	if err := g.forceSoleVoter(); err != nil {
 		return fmt.Errorf("quorum: group %d: force a sole voter: %w", g.id, err)

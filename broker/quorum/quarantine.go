@@ -25,6 +25,7 @@ type Quarantiner interface {
 
 // quarantine empties a replica that has diverged, after saving its data. It resumes after a
 // crash. The term and vote are retained, so the server keeps its identity and membership.
+// The barrier that confirmed the divergence becomes its vote floor.
 func (g *Group) quarantine() error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	r, err := readDivergence(fsys, dir)
@@ -35,9 +36,13 @@ func (g *Group) quarantine() error {
 		g.slg.Warn("cancelling the quarantine of a diverged replica, because the forced recovery continues its history")
 		return g.forgetDivergence()
 	}
-	g.rebuildTo = r.RebuildTo
-	if err != nil || r.Cleared {
+	if err != nil {
 		return err
+	}
+	g.quarantined = true
+	g.floor.Store(&position{term: r.RebuildTerm, index: r.RebuildTo})
+	if r.Cleared {
+		return nil
 	}
 	store, err := g.n.entriesOf(logKey(g.id))
 	if err != nil {

@@ -43,6 +43,7 @@ const (
 	keyVoteTerm = "LastVoteTerm"
 	keyVoted    = "LastVoteCand"
 	keyServer   = "FelixServer"
+	keyFloor    = "FelixVoteFloor"
 )
 
 // errNotFound has the text that raft looks for.
@@ -51,7 +52,7 @@ var errNotFound = errors.New("not found")
 // openStable reads all values and checks whose they are; a store without any becomes self's.
 func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 	s := &stableStore{g: g, store: store, cached: map[string][]byte{}, closed: make(chan struct{})}
-	for _, key := range []string{keyServer, keyTerm, keyVoteTerm, keyVoted} {
+	for _, key := range []string{keyServer, keyTerm, keyVoteTerm, keyVoted, keyFloor} {
 		sealed, err := store.Get(key)
 		if err != nil {
 			return nil, g.damaged(path, "value "+key, err)
@@ -60,7 +61,7 @@ func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 			continue
 		}
 		v, ok := unseal(key, sealed)
-		if !ok || (key == keyTerm || key == keyVoteTerm) && len(v) != 8 {
+		if !ok || (key == keyTerm || key == keyVoteTerm) && len(v) != 8 || key == keyFloor && len(v) != 16 {
 			return nil, g.damaged(path, "checksum of value "+key, nil)
 		}
 		s.cached[key] = v

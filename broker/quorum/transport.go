@@ -230,47 +230,6 @@ func (t *transport) encodeAppend(args *raft.AppendEntriesRequest) ([][]byte, err
 	return parts, nil
 }
 
-// RequestVote implements raft.Transport.
-func (t *transport) RequestVote(_ raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	term, yes, from, err := t.askVote(frameVote, addr, encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, args.LeadershipTransfer))
-	if err == nil {
-		*resp = raft.RequestVoteResponse{RPCHeader: header(from), Term: term, Granted: yes}
-	}
-	return err
-}
-
-// RequestPreVote implements raft.WithPreVote.
-func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	request := encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, false)
-	if t.defersElection(id, request) {
-		return nil // resp grants nothing
-	}
-	term, yes, from, err := t.askVote(framePreVote, addr, request)
-	if err == nil {
-		*resp = raft.RequestPreVoteResponse{RPCHeader: header(from), Term: term, Granted: yes}
-	}
-	return err
-}
-
-func (t *transport) askVote(kind frameKind, addr raft.ServerAddress, body []byte) (term uint64, yes bool, from []byte, err error) {
-	if t.g.log.torn() || t.g.rebuilding() {
-		return 0, false, nil, errMuted
-	}
-	l, err := t.link(addr)
-	if err != nil {
-		return 0, false, nil, err
-	}
-	if body, err = t.withHistory(l, body); err != nil {
-		return 0, false, nil, err
-	}
-	f, err := l.senders[connControl].ask(2*t.g.n.cfg.Timings.Election, kind, t.g.id, body)
-	if err != nil {
-		return 0, false, nil, err
-	}
-	term, yes, err = decodeSaid(f.body)
-	return term, yes, l.name, err
-}
-
 // TimeoutNow has a voter stand for election at once.
 func (t *transport) TimeoutNow(_ raft.ServerID, addr raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	l, err := t.link(addr)

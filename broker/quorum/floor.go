@@ -1,0 +1,86 @@
+package quorum
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// A replica keeps its server ID when it is deleted and assigned again, and when it is quarantined. It has then forgotten
+// entries that it acknowledged, and a server with an outdated configuration still counts it as a voter. This file has
+// the rule that makes that safe:
+//
+//	A replica that starts with an empty log supports only a log that has reached its vote floor.
+//
+// The floor is the position that a current leader had committed after the replica lost its log. Until a leader has
+// supplied it, the replica supports no log. Support means granting a vote, and for the replica's own log, standing for
+// election. docs/internals/replication.md has the reasoning.
+
+// position identifies a log by its last entry.
+type position struct{ term, index uint64 }
+
+// bootstrapped is the position of a log that has only its first configuration.
+var bootstrapped = position{term: 1, index: 1}
+
+// reached reports whether a log is at least as up to date as another, in Raft's order.
+func (p position) reached(other position) bool {
+	if other.term == 0 || p.term == other.term { // earlier releases stored no term for a rebuild
+		return p.index >= other.index
+	}
+	return p.term > other.term
+}
+
+// mayElect reports whether a replica may support a candidate's log. floor is nil if none is stored. Raft's own
+// conditions apply as well.
+func mayElect(floor *position, own, candidate position) bool {
+	if floor == nil {
+		return own.index > 0 // the replica bootstrapped the group, or an earlier release filled its log
+	}
+	return own.reached(*floor) || candidate.reached(*floor)
+}
+
+// mayVoteFor applies mayElect to this replica.
+func (g *Group) mayVoteFor(candidate position) bool {
+	return mayElect(g.floor.Load(), g.log.position(), candidate)
+}
+
+// mayCampaign reports whether this replica may stand for election. A partial log may end at an old configuration, even
+// one in which this server is the only voter.
+func (g *Group) mayCampaign() bool { return g.mayVoteFor(g.log.position()) }
+
+// blank reports whether the replica has neither entries nor a floor.
+func (g *Group) blank() bool { return g.floor.Load() == nil && g.log.position().index == 0 }
+
+// openFloor loads the floor. A blank replica adopts GroupConfig.MinTerm, so that a deposed leader cannot supply it.
+func (g *Group) openFloor() error {
+	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil { // a quarantine has set a later one
+		g.floor.Store(&position{term: binary.BigEndian.Uint64(b), index: binary.BigEndian.Uint64(b[8:])})
+	}
+	if term, _ := g.stable.GetUint64([]byte(keyTerm)); !g.blank() || term >= g.cfg.MinTerm { // 0 if none is stored
+		return nil
+	}
+	return g.stable.Set([]byte(keyTerm), binary.BigEndian.AppendUint64(nil, g.cfg.MinTerm))
+}
+
+// learnFloor stores a leader's term and commit index as the floor of a blank replica. It precedes the first entry. Only
+// the inbox's loop may call it.
+func (g *Group) learnFloor(floor position) error {
+	if !g.blank() {
+		return nil
+	}
+	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, floor.term), floor.index)
+	if err := g.stable.Set([]byte(keyFloor), b); err != nil {
+		return fmt.Errorf("quorum: store the vote floor: %w", err)
+	}
+	g.floor.Store(&floor)
+	return nil
+}
+
+// position returns the last entry of the log or the snapshot. Its term is 0 if the entry is being overwritten.
+func (s *logStore) position() position {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if last := s.last(); last > s.baseIndex {
+		return position{term: s.marks[last-s.first].term, index: last}
+	}
+	return position{term: s.baseTerm, index: s.baseIndex}
+}

@@ -1,0 +1,126 @@
+package quorum
+
+import (
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// ballot is the response to a vote or pre-vote request.
+type ballot struct {
+	term    uint64 // 0 if the request did not reach raft, so that neither server adopts the other's term
+	granted bool
+	checked bool // the voter enforces its vote floor, which earlier releases do not
+}
+
+func (b ballot) encode() []byte {
+	return appendUints(nil, b.term, bit(b.granted, flagSuccess)|bit(b.checked, flagFloor))
+}
+
+func decodeBallot(body []byte) (ballot, error) {
+	d := decoder{b: body}
+	term, flags := d.uint(), d.uint()
+	return ballot{term: term, granted: flags&flagSuccess != 0, checked: flags&flagFloor != 0}, d.end()
+}
+
+// vote responds to a vote or pre-vote request.
+func (b *inbox) vote(r request) (ballot, error) {
+	g := b.g
+	body, admitted, err := g.admitCandidate(r.c, r.f.body)
+	if !admitted {
+		return ballot{}, err
+	}
+	v, err := decodeVote(body, r.c.name)
+	if err != nil {
+		return ballot{}, err
+	}
+	own, candidate := g.log.position(), position{term: v.LastLogTerm, index: v.LastLogIndex}
+	if candidate == bootstrapped && g.cfg.MinTerm == 0 { // the first election, if only one voter was given the list
+		if err := g.learnFloor(bootstrapped); err != nil {
+			return ballot{}, err
+		}
+	}
+	if !g.mayVoteFor(candidate) {
+		return ballot{}, nil
+	}
+	// raft rejects a candidate whose ID is not a voter in the local configuration, which may be outdated. It takes the
+	// candidate's identity from Addr.
+	v.ID = anyVoter(g.raft.GetConfiguration().Configuration())
+	var command any = v
+	if r.f.kind == framePreVote {
+		command = &raft.RequestPreVoteRequest{RPCHeader: v.RPCHeader, Term: v.Term, LastLogIndex: v.LastLogIndex, LastLogTerm: v.LastLogTerm}
+	}
+	answer, err := b.ask(raft.RPC{Command: command}, nil)
+	switch a := answer.(type) {
+	case *raft.RequestPreVoteResponse:
+		return ballot{term: a.Term, granted: a.Granted, checked: true}, err
+	case *raft.RequestVoteResponse:
+		// raft stores a vote's term before its candidate. After a crash in between, it would grant the previous
+		// candidate a vote without comparing logs.
+		return ballot{term: a.Term, granted: a.Granted && candidate.reached(own), checked: true}, err
+	}
+	return ballot{}, orUnexpected(err)
+}
+
+func anyVoter(c raft.Configuration) []byte {
+	if i := slices.IndexFunc(c.Servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter }); i >= 0 {
+		return []byte(c.Servers[i].ID)
+	}
+	return nil
+}
+
+func hasVoter(c raft.Configuration, id raft.ServerID) bool {
+	return slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return s.ID == id && s.Suffrage == raft.Voter })
+}
+
+// RequestVote implements raft.Transport.
+func (t *transport) RequestVote(_ raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	b, err := t.canvass(frameVote, addr, args.Term, encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, args.LeadershipTransfer))
+	if err == nil {
+		*resp = raft.RequestVoteResponse{RPCHeader: header([]byte(addr)), Term: b.term, Granted: b.granted}
+	}
+	return err
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	request := encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, false)
+	if t.defersElection(id, request) {
+		return nil // resp grants nothing
+	}
+	b, err := t.canvass(framePreVote, addr, args.Term, request)
+	if err == nil {
+		*resp = raft.RequestPreVoteResponse{RPCHeader: header([]byte(addr)), Term: b.term, Granted: b.granted}
+	}
+	return err
+}
+
+// canvass requests a vote. It does not count the vote of an empty replica on an earlier release, which it recognizes
+// because such a replica also grants a pre-vote to an empty log.
+func (t *transport) canvass(kind frameKind, addr raft.ServerAddress, term uint64, request []byte) (ballot, error) {
+	b, err := t.askVote(kind, addr, request)
+	if err != nil || !b.granted || b.checked || t.g.log.position() == bootstrapped {
+		return b, err
+	}
+	empty, err := t.askVote(framePreVote, addr, encodeVote(term, 0, 0, false))
+	b.granted = !empty.granted
+	return b, err
+}
+
+func (t *transport) askVote(kind frameKind, addr raft.ServerAddress, request []byte) (ballot, error) {
+	if t.g.log.torn() || !t.g.mayCampaign() {
+		return ballot{}, errMuted
+	}
+	l, err := t.link(addr)
+	if err != nil {
+		return ballot{}, err
+	}
+	if request, err = t.withHistory(l, request); err != nil {
+		return ballot{}, err
+	}
+	f, err := l.senders[connControl].ask(2*t.g.n.cfg.Timings.Election, kind, t.g.id, request)
+	if err != nil {
+		return ballot{}, err
+	}
+	return decodeBallot(f.body)
+}
