@@ -2,7 +2,15 @@ package quorum
 
 import (
 	"testing"
+
+	"felix.dev/felix/broker/peer"
 )
+
+// listenOnSocket opens a transport on a real socket.
+func (c *cluster) listenOnSocket(cfg peer.Config) *peer.Transport {
+	cfg.Network = nil
+	return c.nw.Listen(cfg)
+}
 
 // BenchmarkPropose is entries through three brokers of one process, whose disks are in
 // memory, with a number of them in flight.
@@ -13,7 +21,7 @@ func BenchmarkPropose(b *testing.B) {
 	}{{"256B/1", 256, 1}, {"4KiB/64", 4 << 10, 64}, {"256KiB/8", 256 << 10, 8}} {
 		b.Run(bench.name, func(b *testing.B) {
 			c := prepare(b, 3, func(cfg *NodeConfig) { cfg.Timings = Timings{} })
-			c.direct = true
+			c.listen = c.listenOnSocket
 			c.begin()
 			for _, h := range c.hosts {
 				h.machine.forget = true

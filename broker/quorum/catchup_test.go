@@ -31,17 +31,19 @@ func awaitApplied(h *host, text string) {
 // Each failed write moves the leader's next request back by one entry, here to entries that the follower has compacted.
 func TestCompactedFollowerCatchesUpAfterFullDisk(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, calm)
-	for i := range 20 {
-		c.put(fmt.Sprint("entry ", i))
-	}
-	c.settled()
-	follower := c.others(c.leader())[0]
-	compactFully(follower)
-	follower.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC, Times: 3})
-	c.put("during", c.others(follower)...)
-	awaitApplied(follower, "during")
-	if stuck := follower.group.State().Stuck; stuck != nil {
-		t.Errorf("the follower still reports %v", stuck)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		for i := range 20 {
+			c.put(fmt.Sprint("entry ", i))
+		}
+		c.settled()
+		follower := c.others(c.leader())[0]
+		compactFully(follower)
+		follower.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC, Times: 3})
+		c.put("during", c.others(follower)...)
+		awaitApplied(follower, "during")
+		if stuck := follower.group.State().Stuck; stuck != nil {
+			t.Errorf("the follower still reports %v", stuck)
+		}
+	})
 }

@@ -32,72 +32,75 @@ func TestValidate(t *testing.T) {
 // TestMetrics: each is told.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	var mu sync.Mutex
-	told := map[string]bool{}
-	say := func(what string) {
+	testkit.Simulate(t, func(t *testing.T) {
+		var mu sync.Mutex
+		told := map[string]bool{}
+		say := func(what string) {
+			mu.Lock()
+			defer mu.Unlock()
+			told[what] = true
+		}
+		c := newCluster(t, 3, func(cfg *NodeConfig) {
+			littleTrail(cfg)
+			cfg.AppendTimeout = time.Second
+			cfg.Metrics = Metrics{
+				Leadership: func(uint32, bool) { say("leadership") },
+				Proposed:   func(uint32, time.Duration, error) { say("proposed") },
+				Stored:     func(uint32, int, int, time.Duration, error) { say("stored") },
+				Snapshot:   func(uint32, time.Duration, error) { say("snapshot") },
+				Installed:  func(uint32, time.Duration, error) { say("installed") },
+				Stuck:      func(uint32, bool) { say("stuck") },
+			}
+		})
+		away := c.others(c.put("before"))[0]
+		away.stop()
+		var leader *host
+		for range 5 {
+			leader = c.put("meanwhile", c.others(away)...)
+		}
+		for _, h := range c.others(away) {
+			if err := h.group.Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		away.restart()
+		c.settled()
+		_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
+		p := leader.group.Propose([]byte("x"))
+		// It is given up a moment after the state says stuck: let the disk go on in between, and it is applied.
+		_, err := p.Wait(t.Context())
+		release()
+		if !errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("the proposal that hung: %v", err)
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		told[what] = true
-	}
-	c := newCluster(t, 3, func(cfg *NodeConfig) {
-		littleTrail(cfg)
-		calm(cfg)
-		cfg.AppendTimeout = time.Second
-		cfg.Metrics = Metrics{
-			Leadership: func(uint32, bool) { say("leadership") },
-			Proposed:   func(uint32, time.Duration, error) { say("proposed") },
-			Stored:     func(uint32, int, int, time.Duration, error) { say("stored") },
-			Snapshot:   func(uint32, time.Duration, error) { say("snapshot") },
-			Installed:  func(uint32, time.Duration, error) { say("installed") },
-			Stuck:      func(uint32, bool) { say("stuck") },
+		want := map[string]bool{"leadership": true, "proposed": true, "stored": true, "snapshot": true, "installed": true, "stuck": true}
+		if diff := cmp.Diff(want, told); diff != "" {
+			t.Errorf("told (-want +got):\n%s", diff)
 		}
 	})
-	away := c.others(c.put("before"))[0]
-	away.stop()
-	var leader *host
-	for range 5 {
-		leader = c.put("meanwhile", c.others(away)...)
-	}
-	for _, h := range c.others(away) {
-		if err := h.group.Snapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	away.restart()
-	c.settled()
-	_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
-	p := leader.group.Propose([]byte("x"))
-	// It is given up a moment after the state says stuck: let the disk go on in between, and it is applied.
-	_, err := p.Wait(t.Context())
-	release()
-	if !errors.Is(err, ErrOutcomeUnknown) {
-		t.Errorf("the proposal that hung: %v", err)
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	want := map[string]bool{"leadership": true, "proposed": true, "stored": true, "snapshot": true, "installed": true, "stuck": true}
-	if diff := cmp.Diff(want, told); diff != "" {
-		t.Errorf("told (-want +got):\n%s", diff)
-	}
 }
 
 // TestNodeClosesWhileStuck: not for ever.
 func TestNodeClosesWhileStuck(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, quickToWorry)
-	leader := c.put("before")
-	_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
-	defer release()
-	leader.group.Propose([]byte("into the void"))
-	testkit.Eventually(t, "it to be stuck", func() bool { return leader.group.State().Stuck != nil })
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	g := leader.group
-	if err := leader.node.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("close: %v", err)
-	}
-	release()
-	<-g.closed
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, quickToWorry)
+		leader := c.put("before")
+		_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
+		defer release()
+		leader.group.Propose([]byte("into the void"))
+		testkit.Eventually(t, "it to be stuck", func() bool { return leader.group.State().Stuck != nil })
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		g := leader.group
+		if err := leader.node.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("close: %v", err)
+		}
+		release()
+		<-g.closed
+	})
 }
 
 func TestRaftLog(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/internal/lineage"
 	"felix.dev/felix/broker/vfs/faultfs"
@@ -92,31 +91,24 @@ func (h *host) awaitEntry(text string) {
 
 func TestRollbackLeavesOneHistory(t *testing.T) {
 	t.Parallel()
-	kinds := []struct {
-		name    string
-		compact bool
-		volumes
-	}{
-		{"same term", false, recordVolumes(t, 0, false)},
-		{"higher term", false, recordVolumes(t, 3, false)},
-		{"compacted", true, recordVolumes(t, 3, true)},
-	}
-	var cases errgroup.Group // the cases mostly wait for elections
-	cases.SetLimit(4)        // on a busy host, the heartbeats and handshakes of more clusters starve each other
-	for rolledBack := range 1 << 3 {
-		for i, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
-			for k := range testkit.Cases(1, len(kinds)) {
-				kind := kinds[(rolledBack+i+k)%len(kinds)]
-				cases.Go(func() error {
-					t.Run(fmt.Sprintf("%03b %v %s", rolledBack, order, kind.name), func(t *testing.T) {
-						checkRollback(t, kind.restore(t, rolledBack), rolledBack, order, kind.compact)
+	for _, kind := range []struct {
+		name      string
+		elections int
+		compact   bool
+	}{{"same term", 0, false}, {"higher term", 3, false}, {"compacted", 3, true}} {
+		var v volumes
+		testkit.Simulate(t, func(t *testing.T) { v = recordVolumes(t, kind.elections, kind.compact) })
+		for rolledBack := range 1 << 3 {
+			for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+				t.Run(fmt.Sprintf("%03b %v %s", rolledBack, order, kind.name), func(t *testing.T) {
+					t.Parallel()
+					testkit.Simulate(t, func(t *testing.T) {
+						checkRollback(t, v.restore(t, rolledBack), rolledBack, order, kind.compact)
 					})
-					return nil
 				})
 			}
 		}
 	}
-	_ = cases.Wait()
 }
 
 func checkRollback(t *testing.T, c *cluster, rolledBack int, order [3]int, compact bool) {
@@ -151,106 +143,112 @@ func checkRollback(t *testing.T, c *cluster, rolledBack int, order [3]int, compa
 // Either history may win when all servers start together.
 func TestRollbackWithSimultaneousStart(t *testing.T) {
 	t.Parallel()
-	v := recordVolumes(t, 2, false)
-	for _, rolledBack := range []int{0b011, 0b101, 0b110} {
-		c := v.restore(t, rolledBack)
-		for _, h := range c.hosts {
-			h.restart()
+	testkit.Simulate(t, func(t *testing.T) {
+		v := recordVolumes(t, 2, false)
+		for _, rolledBack := range []int{0b011, 0b101, 0b110} {
+			c := v.restore(t, rolledBack)
+			for _, h := range c.hosts {
+				h.restart()
+			}
+			c.put("after")
+			for _, h := range c.hosts {
+				h.awaitEntry("after")
+			}
+			c.settled()
 		}
-		c.put("after")
-		for _, h := range c.hosts {
-			h.awaitEntry("after")
-		}
-		c.settled()
-	}
+	})
 }
 
 func TestRestoredReplicaDefersToNewerReplica(t *testing.T) {
 	t.Parallel()
-	c := recordVolumes(t, 0, false).restore(t, 0b011)
-	c.tune = func(cfg *NodeConfig) { cfg.Timings = Timings{Heartbeat: time.Hour, Election: time.Hour} }
-	a, b, newer := c.hosts[0], c.hosts[1], c.hosts[2]
-	defers := func(h *host) bool {
-		s := h.group.State()
-		return h.group.trans.defersElection(raft.ServerID(b.self().String()), encodeVote(s.Term+1, s.Last, s.Term, false))
-	}
-	a.restart()
-	if defers(a) {
-		t.Error("deferred to a server that is down")
-	}
-	newer.start()
-	testkit.Eventually(t, "deferral to a starting server", func() bool { return defers(a) })
-	newer.join(nil)
-	if !defers(a) || defers(newer) {
-		t.Error("only the restored replica must defer")
-	}
-	a.group.opened = time.Time{}
-	if defers(a) {
-		t.Error("the deferral does not expire")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := recordVolumes(t, 0, false).restore(t, 0b011)
+		c.tune = func(cfg *NodeConfig) { cfg.Timings = Timings{Heartbeat: time.Hour, Election: time.Hour} }
+		a, b, newer := c.hosts[0], c.hosts[1], c.hosts[2]
+		defers := func(h *host) bool {
+			s := h.group.State()
+			return h.group.trans.defersElection(raft.ServerID(b.self().String()), encodeVote(s.Term+1, s.Last, s.Term, false))
+		}
+		a.restart()
+		if defers(a) {
+			t.Error("deferred to a server that is down")
+		}
+		newer.start()
+		testkit.Eventually(t, "deferral to a starting server", func() bool { return defers(a) })
+		newer.join(nil)
+		if !defers(a) || defers(newer) {
+			t.Error("only the restored replica must defer")
+		}
+		a.group.opened = time.Time{}
+		if defers(a) {
+			t.Error("the deferral does not expire")
+		}
+	})
 }
 
 // The old leader keeps running, partitioned, while both followers are rolled back.
 func TestRunningLeaderDiverges(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	c.put("before")
-	c.settled()
-	backup := c.images()
-	old := c.put("lost")
-	c.settled()
-	c.nw.Isolate(old.name)
-	for _, h := range c.others(old) {
-		h.kill()
-		h.disk = backup[slices.Index(c.hosts, h)]
-	}
-	c.world = newWorld(t)
-	for _, h := range c.others(old) {
-		h.restart()
-	}
-	c.put("after", c.others(old)...)
-	c.nw.Rejoin(old.name)
-	for _, h := range c.hosts {
-		h.awaitEntry("after")
-		if list := h.node.Quarantined(); h.machine.texts()["lost"] > 0 || (len(list) > 0) != (h == old) {
-			t.Errorf("%s applied %v and quarantined %v", h.name, h.machine.texts(), list)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.put("before")
+		c.settled()
+		backup := c.images()
+		old := c.put("lost")
+		c.settled()
+		c.nw.Isolate(old.name)
+		for _, h := range c.others(old) {
+			h.kill()
+			h.disk = backup[slices.Index(c.hosts, h)]
 		}
-	}
+		c.world = newWorld(t)
+		for _, h := range c.others(old) {
+			h.restart()
+		}
+		c.put("after", c.others(old)...)
+		c.nw.Rejoin(old.name)
+		for _, h := range c.hosts {
+			h.awaitEntry("after")
+			if list := h.node.Quarantined(); h.machine.texts()["lost"] > 0 || (len(list) > 0) != (h == old) {
+				t.Errorf("%s applied %v and quarantined %v", h.name, h.machine.texts(), list)
+			}
+		}
+	})
 }
 
 // The follower loses power just after an acknowledgement, and then meets only the server
 // that was not rolled back, which has the higher term and the longer log.
 func TestDivergedCandidateGetsNoVote(t *testing.T) {
 	t.Parallel()
-	c := recordVolumes(t, 4, false).restore(t, 0b011)
-	stale := c.hosts[2]
-	c.hosts[0].restart()
-	c.hosts[1].restart()
-	leader := c.put("acknowledged")
-	follower := c.others(leader, stale)[0]
-	image := follower.disk.CrashImage(faultfs.Drop, 1)
-	follower.kill()
-	leader.kill()
-	follower.disk = image
-	follower.restart()
-	stale.restart()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := recordVolumes(t, 4, false).restore(t, 0b011)
+		stale := c.hosts[2]
+		c.hosts[0].restart()
+		c.hosts[1].restart()
+		leader := c.put("acknowledged")
+		follower := c.others(leader, stale)[0]
+		image := follower.disk.CrashImage(faultfs.Drop, 1)
+		follower.kill()
+		leader.kill()
+		follower.disk = image
+		follower.restart()
+		stale.restart()
 
-	s := stale.group.State()
-	var granted bool
-	testkit.Eventually(t, "a response to the vote request", func() bool {
-		var err error
-		var b ballot
-		b, err = stale.group.trans.askVote(frameVote, follower.group.trans.LocalAddr(), encodeVote(s.Term+100, s.Last, s.Term+99, true))
-		granted = b.granted
-		return err == nil
+		s := stale.group.State()
+		var granted bool
+		testkit.Eventually(t, "a response to the vote request", func() bool {
+			b, err := stale.group.trans.askVote(frameVote, follower.group.trans.LocalAddr(), encodeVote(s.Term+100, s.Last, s.Term+99, true))
+			granted = b.granted
+			return err == nil
+		})
+		if now := follower.group.State(); granted || now.Term >= s.Term+100 || now.Diverged || !stale.group.State().Unverified {
+			t.Fatalf("vote granted: %v\n%s", granted, c)
+		}
+		leader.restart()
+		for _, h := range c.hosts {
+			h.awaitEntry("acknowledged")
+		}
 	})
-	if now := follower.group.State(); granted || now.Term >= s.Term+100 || now.Diverged || !stale.group.State().Unverified {
-		t.Fatalf("vote granted: %v\n%s", granted, c)
-	}
-	leader.restart()
-	for _, h := range c.hosts {
-		h.awaitEntry("acknowledged")
-	}
 }
 
 // commandRecorder is a state machine that records what it is asked to quarantine.
@@ -272,89 +270,97 @@ func (r *commandRecorder) Quarantine(_ string, _ []byte, commands iter.Seq2[[]by
 
 func TestQuarantineResumesAfterCrash(t *testing.T) {
 	t.Parallel()
-	c := recordVolumes(t, 0, false).restore(t, 0b011)
-	h := c.hosts[2]
-	c.hosts[0].restart()
-	c.hosts[1].restart()
-	c.put("after")
-	h.restart()
-	testkit.Eventually(t, "divergence", func() bool { return h.group.State().Diverged && c.leader().group.Diverged(h.self()) })
-	before := h.group.State()
-	for _, h := range c.hosts {
-		h.stop()
-	}
-	diverged := h.disk
-	for step, interrupted := 0, true; interrupted; step++ {
-		h.disk = diverged.CrashImage(faultfs.Drop, 1)
-		h.start()
-		h.disk.Inject(faultfs.Fault{Op: faultfs.OpRename, Skip: step, Times: -1, Name: func(name string) bool { return !strings.HasPrefix(name, "/data/wal") }})
-		m := &commandRecorder{Machine: c.world.machine(h.self())}
-		_, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: m})
-		interrupted = err != nil
-		image := h.disk.CrashImage(faultfs.Drop, 1)
-		h.stop()
-		h.disk = image
-		h.start()
-		g, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: m})
-		if err != nil {
-			t.Fatalf("step %d: %v", step, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := recordVolumes(t, 0, false).restore(t, 0b011)
+		h := c.hosts[2]
+		c.hosts[0].restart()
+		c.hosts[1].restart()
+		c.put("after")
+		h.restart()
+		testkit.Eventually(t, "divergence", func() bool { return h.group.State().Diverged && c.leader().group.Diverged(h.self()) })
+		before := h.group.State()
+		for _, h := range c.hosts {
+			h.stop()
 		}
-		s, list := g.State(), h.node.Quarantined()
-		if s.Last != 0 || s.Term != before.Term || !s.Rebuilding || len(list) != 1 || !slices.Contains(m.commands, "lost") {
-			t.Fatalf("step %d: state %+v, quarantined %v with commands %q", step, s, list, m.commands)
+		diverged := h.disk
+		for step, interrupted := 0, true; interrupted; step++ {
+			h.disk = diverged.CrashImage(faultfs.Drop, 1)
+			h.start()
+			h.disk.Inject(faultfs.Fault{Op: faultfs.OpRename, Skip: step, Times: -1, Name: func(name string) bool { return !strings.HasPrefix(name, "/data/wal") }})
+			m := &commandRecorder{Machine: c.world.machine(h.self())}
+			_, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: m})
+			interrupted = err != nil
+			image := h.disk.CrashImage(faultfs.Drop, 1)
+			h.stop()
+			h.disk = image
+			h.start()
+			g, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: m})
+			if err != nil {
+				t.Fatalf("step %d: %v", step, err)
+			}
+			s, list := g.State(), h.node.Quarantined()
+			if s.Last != 0 || s.Term != before.Term || !s.Rebuilding || len(list) != 1 || !slices.Contains(m.commands, "lost") {
+				t.Fatalf("step %d: state %+v, quarantined %v with commands %q", step, s, list, m.commands)
+			}
+			log, _, err := wal.Open(wal.Config{FS: h.disk, Dir: filepath.Join("/data/diverged", list[0].Name(), "wal")})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if saved, err := log.Entries(logKey(1)); err != nil || saved.First() != 1 || saved.Last() != before.Last {
+				t.Errorf("step %d: the saved log is incomplete: %v", step, err)
+			}
+			if err := errors.Join(log.Close(), h.node.DeleteQuarantined()); err != nil || len(h.node.Quarantined()) != 0 {
+				t.Errorf("step %d: delete: %v, remaining %v", step, err, h.node.Quarantined())
+			}
+			h.stop()
 		}
-		log, _, err := wal.Open(wal.Config{FS: h.disk, Dir: filepath.Join("/data/diverged", list[0].Name(), "wal")})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if saved, err := log.Entries(logKey(1)); err != nil || saved.First() != 1 || saved.Last() != before.Last {
-			t.Errorf("step %d: the saved log is incomplete: %v", step, err)
-		}
-		if err := errors.Join(log.Close(), h.node.DeleteQuarantined()); err != nil || len(h.node.Quarantined()) != 0 {
-			t.Errorf("step %d: delete: %v, remaining %v", step, err, h.node.Quarantined())
-		}
-		h.stop()
-	}
+	})
 }
 
 func TestRebuildingSoleVoterDoesNotCommit(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, nil)
-	h := c.put("before")
-	before := h.group.State()
-	h.stop()
-	r := divergenceRecord{Version: divergenceVersion, RebuildTo: before.Last + 1, Saved: true, Cleared: true}
-	if err := r.write(h.disk, "/data/quorum/g1"); err != nil {
-		t.Fatal(err)
-	}
-	h.restart()
-	testkit.Eventually(t, "two elections", func() bool { s := h.group.State(); return s.Term >= before.Term+2 || s.Commit > 0 })
-	if s := h.group.State(); s.Commit > 0 || s.Last != before.Last {
-		t.Errorf("state %+v", s)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		h := c.put("before")
+		before := h.group.State()
+		h.stop()
+		r := divergenceRecord{Version: divergenceVersion, RebuildTo: before.Last + 1, Saved: true, Cleared: true}
+		if err := r.write(h.disk, "/data/quorum/g1"); err != nil {
+			t.Fatal(err)
+		}
+		h.restart()
+		testkit.Eventually(t, "two elections", func() bool { s := h.group.State(); return s.Term >= before.Term+2 || s.Commit > 0 })
+		if s := h.group.State(); s.Commit > 0 || s.Last != before.Last {
+			t.Errorf("state %+v", s)
+		}
+	})
 }
 
 func TestPeriodicCheckFindsDivergence(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, noTrailingLog)
-	c.mayDiverge = true
-	h := c.others(c.put("before"))[0]
-	c.settled()
-	c.compact(h)
-	h.group.snaps.mu.Lock()
-	h.group.snaps.terms[len(h.group.snaps.terms)-1].ID += 2
-	h.group.snaps.mu.Unlock()
-	c.leader().group.recheck()
-	testkit.Eventually(t, "divergence", func() bool { return h.group.State().Diverged })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, noTrailingLog)
+		c.mayDiverge = true
+		h := c.others(c.put("before"))[0]
+		c.settled()
+		c.compact(h)
+		h.group.snaps.mu.Lock()
+		h.group.snaps.terms[len(h.group.snaps.terms)-1].ID += 2
+		h.group.snaps.mu.Unlock()
+		c.leader().group.recheck()
+		testkit.Eventually(t, "divergence", func() bool { return h.group.State().Diverged })
+	})
 }
 
 func TestAdvanceTerm(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	if err := c.put("before").group.AdvanceTerm(t.Context(), 50); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "a leader after term 50", func() bool { return c.leader().group.State().Term > 50 })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		if err := c.put("before").group.AdvanceTerm(t.Context(), 50); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "a leader after term 50", func() bool { return c.leader().group.State().Term > 50 })
+	})
 }
 
 func TestEmptyStableFile(t *testing.T) {

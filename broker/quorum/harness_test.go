@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -14,34 +13,29 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer"
-	"felix.dev/felix/broker/peer/faultnet"
-	"felix.dev/felix/broker/peer/pki"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simdisk"
+	"felix.dev/felix/internal/testkit/simpeer"
 )
 
 // patience is how long a test waits for what must happen.
 const patience = 2 * time.Minute
 
-// fast are the timings of tests: as fast as a busy machine can do.
+// fast are the default timings, with a shorter commit interval.
 var fast = Timings{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, Lease: 500 * time.Millisecond, Commit: 250 * time.Millisecond}
-
-// calm is for tests that hold a leader to stay: the machine they run on is slow at times.
-func calm(cfg *NodeConfig) {
-	cfg.Timings = Timings{Heartbeat: 2 * time.Second, Election: 2 * time.Second, Lease: 2 * time.Second, Commit: 250 * time.Millisecond}
-}
 
 // cluster is some brokers of one test with one group, unless it opens more.
 type cluster struct {
 	t      testing.TB
-	nw     *faultnet.Network
-	ca     string
+	nw     *simpeer.Network
 	hosts  []*host
 	world  *world
 	tune   func(*NodeConfig)
 	first  []Server // the group's
-	direct bool     // no faults, and no cost of them
+	listen func(peer.Config) *peer.Transport
 
 	mayDiverge bool
 }
@@ -52,7 +46,7 @@ type host struct {
 	name    string
 	life    int // of its volume
 	disk    *faultfs.FS
-	certs   *pki.Files
+	fs      vfs.FS // disk, with a sync latency in simulated time
 	peer    *peer.Transport
 	log     *wal.Log
 	node    *Node
@@ -72,10 +66,8 @@ func newCluster(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 // prepare makes a cluster that does not run yet.
 func prepare(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 	t.Helper()
-	c := &cluster{t: t, nw: faultnet.New(t, testkit.Seed(t)), ca: t.TempDir(), world: newWorld(t), tune: tune}
-	if err := pki.CreateCA(c.ca, time.Now()); err != nil {
-		t.Fatal(err)
-	}
+	c := &cluster{t: t, nw: simpeer.New(t), world: newWorld(t), tune: tune}
+	c.listen = c.nw.Listen
 	for range n {
 		h := c.add()
 		c.first = append(c.first, h.self())
@@ -95,14 +87,6 @@ func (c *cluster) begin() {
 func (c *cluster) add() *host {
 	c.t.Helper()
 	h := &host{c: c, name: "n" + strconv.Itoa(len(c.hosts)+1), disk: faultfs.New(1)}
-	dir := filepath.Join(c.t.TempDir(), "certs")
-	if err := pki.Issue(c.ca, dir, h.name, time.Now()); err != nil {
-		c.t.Fatal(err)
-	}
-	var err error
-	if h.certs, err = pki.Open(pki.In(dir), nil); err != nil {
-		c.t.Fatal(err)
-	}
 	c.hosts = append(c.hosts, h)
 	c.t.Cleanup(h.stop)
 	return h
@@ -112,7 +96,7 @@ func (h *host) self() Server { return Server{Node: h.name, Instance: "i" + strco
 
 func (h *host) config() NodeConfig {
 	cfg := NodeConfig{
-		Self: h.self(), Dir: "/data/quorum", FS: h.disk, State: FileState(h.disk), WAL: h.log, Peer: h.peer, Timings: fast,
+		Self: h.self(), Dir: "/data/quorum", FS: h.fs, State: FileState(h.fs), WAL: h.log, Peer: h.peer, Timings: fast,
 	}
 	if os.Getenv("FELIX_TEST_LOG") != "" {
 		cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", h.name)
@@ -126,22 +110,13 @@ func (h *host) config() NodeConfig {
 // start starts the broker with what is on its disk, without groups.
 func (h *host) start() {
 	h.c.t.Helper()
-	view := h.c.nw.Node(h.name)
-	dial := view.Dial
-	if h.c.direct {
-		dial = nil
+	h.peer, h.fs = h.c.listen(h.c.nw.Config(h.name)), h.disk
+	if testkit.Simulated() {
+		h.fs = simdisk.Of(h.disk)
 	}
 	var err error
-	h.peer, err = peer.Listen(h.c.t.Context(), peer.Config{
-		NodeID: h.name, Listen: "127.0.0.1:0", Certificate: h.certs.Certificate, CAs: h.certs.CAs,
-		Resolve: view.Resolve, DialNet: dial,
-	})
-	if err != nil {
-		h.c.t.Fatal(err)
-	}
-	view.SetAddr(h.peer.Addr().String())
 	var node atomic.Pointer[Node]
-	h.log, _, err = wal.Open(wal.Config{FS: h.disk, Dir: "/data/wal", FileBytes: 4 << 20, MaxBytes: 32 << 20, Pressure: func(keys []string) {
+	h.log, _, err = wal.Open(wal.Config{FS: h.fs, Dir: "/data/wal", FileBytes: 4 << 20, MaxBytes: 32 << 20, Pressure: func(keys []string) {
 		if n := node.Load(); n != nil {
 			n.Pressure(keys)
 		}
@@ -185,12 +160,7 @@ func (h *host) stop() { h.end(patience) }
 
 // kill ends it as far as others see: nothing of it gets out any more.
 func (h *host) kill() {
-	h.c.nw.Isolate(h.name)
-	for _, o := range h.c.hosts {
-		if o != h {
-			h.c.nw.Reset(h.name, o.name)
-		}
-	}
+	h.c.nw.Host(h.name).Kill()
 	h.end(patience)
 	h.c.nw.Rejoin(h.name)
 }

@@ -30,27 +30,9 @@ func newManualCluster(t *testing.T) (c *cluster, leader, follower *host) {
 		}
 	})
 	leader, follower = c.hosts[0], c.hosts[1]
-	r, from := leader.group.raft, header(follower.group.trans.self)
-	deliver := func(command any) {
-		done := make(chan raft.RPCResponse, 1)
-		leader.group.trans.incoming <- raft.RPC{Command: command, RespChan: done}
-		<-done
+	leader.group.trans.incoming <- raft.RPC{
+		Command: &raft.TimeoutNowRequest{RPCHeader: header(follower.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
 	}
-	// Raft would repeat a failed election only after an hour.
-	var retryAt time.Time
-	testkit.Eventually(t, "the election", func() bool {
-		if r.State() == raft.Leader {
-			return true
-		}
-		if time.Now().After(retryAt) {
-			if r.State() == raft.Candidate { // it ignores TimeoutNow until a higher term ends its election
-				deliver(&raft.RequestVoteRequest{RPCHeader: from, Term: r.CurrentTerm() + 1, LeadershipTransfer: true})
-			}
-			deliver(&raft.TimeoutNowRequest{RPCHeader: from})
-			retryAt = time.Now().Add(2 * time.Second)
-		}
-		return false
-	})
 	c.put("first", leader)
 	c.settled()
 	return c, leader, follower
@@ -92,19 +74,21 @@ func blockMainLoop(t *testing.T, leader, h *host) (release func()) {
 // index and term as a different entry of the successor.
 func TestDeposedLeaderAppendsNothingInNewTerm(t *testing.T) {
 	t.Parallel()
-	_, old, successor := newManualCluster(t)
-	r := old.group.raft
-	term, last := r.CurrentTerm(), r.LastIndex()
-	sendHeartbeat(t, successor, old, term+1)
-	testkit.Eventually(t, "the new term", func() bool { return r.CurrentTerm() > term })
+	testkit.Simulate(t, func(t *testing.T) {
+		_, old, successor := newManualCluster(t)
+		r := old.group.raft
+		term, last := r.CurrentTerm(), r.LastIndex()
+		sendHeartbeat(t, successor, old, term+1)
+		testkit.Eventually(t, "the new term", func() bool { return r.CurrentTerm() > term })
 
-	// This proposal passed Group.put's leadership check just before the heartbeat.
-	if err := r.Apply([]byte("late"), 0).Error(); !errors.Is(err, raft.ErrNotLeader) {
-		t.Errorf("proposal returned %v, want ErrNotLeader", err)
-	}
-	if entry, ok := old.group.log.at(last + 1); ok {
-		t.Errorf("the leader of term %d appended an entry in term %d", term, entry.term)
-	}
+		// This proposal passed Group.put's leadership check just before the heartbeat.
+		if err := r.Apply([]byte("late"), 0).Error(); !errors.Is(err, raft.ErrNotLeader) {
+			t.Errorf("proposal returned %v, want ErrNotLeader", err)
+		}
+		if entry, ok := old.group.log.at(last + 1); ok {
+			t.Errorf("the leader of term %d appended an entry in term %d", term, entry.term)
+		}
+	})
 }
 
 func TestTermChangesOnlyOnMainLoop(t *testing.T) {
@@ -112,24 +96,26 @@ func TestTermChangesOnlyOnMainLoop(t *testing.T) {
 	for name, index := range map[string]int{"leader": 0, "follower": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, leader, _ := newManualCluster(t)
-			h, successor := c.hosts[index], c.hosts[2]
-			term := h.group.raft.CurrentTerm()
-			release := blockMainLoop(t, leader, h)
-			if sendHeartbeat(t, successor, h, term+1) {
-				t.Error("a new term was acknowledged while the main loop was blocked")
-			}
-			if got := h.group.raft.CurrentTerm(); got != term {
-				t.Errorf("term changed from %d to %d while the main loop was blocked", term, got)
-			}
-			if s := h.group.State(); s.Leading || !s.LeaderKnown || s.Leader != successor.self() {
-				t.Errorf("state %+v does not name the new leader", s)
-			}
-			release()
-			testkit.Eventually(t, "the new term", func() bool { return h.group.raft.CurrentTerm() == term+1 })
-			if !sendHeartbeat(t, successor, h, term+1) || sendHeartbeat(t, leader, h, term) {
-				t.Error("want the new term acknowledged and the old term rejected")
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				c, leader, _ := newManualCluster(t)
+				h, successor := c.hosts[index], c.hosts[2]
+				term := h.group.raft.CurrentTerm()
+				release := blockMainLoop(t, leader, h)
+				if sendHeartbeat(t, successor, h, term+1) {
+					t.Error("a new term was acknowledged while the main loop was blocked")
+				}
+				if got := h.group.raft.CurrentTerm(); got != term {
+					t.Errorf("term changed from %d to %d while the main loop was blocked", term, got)
+				}
+				if s := h.group.State(); s.Leading || !s.LeaderKnown || s.Leader != successor.self() {
+					t.Errorf("state %+v does not name the new leader", s)
+				}
+				release()
+				testkit.Eventually(t, "the new term", func() bool { return h.group.raft.CurrentTerm() == term+1 })
+				if !sendHeartbeat(t, successor, h, term+1) || sendHeartbeat(t, leader, h, term) {
+					t.Error("want the new term acknowledged and the old term rejected")
+				}
+			})
 		})
 	}
 }
@@ -138,38 +124,42 @@ func TestTermChangesOnlyOnMainLoop(t *testing.T) {
 // path could overwrite the result of an election with the old term.
 func TestMainLoopWaitsForHeartbeatFastPath(t *testing.T) {
 	t.Parallel()
-	_, leader, follower := newManualCluster(t)
-	release := blockMainLoop(t, leader, follower)
-	trans := follower.group.trans
-	fastPath := trans.heartbeat
-	var called atomic.Bool
-	trans.SetHeartbeatHandler(func(rpc raft.RPC) {
-		defer called.Store(true)
-		release()
-		select {
-		case trans.incoming <- raft.RPC{
-			Command: &raft.TimeoutNowRequest{RPCHeader: header(leader.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
-		}:
-			t.Error("the main loop started an election during the fast path")
-		case <-time.After(500 * time.Millisecond):
-		}
-		fastPath(rpc)
+	testkit.Simulate(t, func(t *testing.T) {
+		_, leader, follower := newManualCluster(t)
+		release := blockMainLoop(t, leader, follower)
+		trans := follower.group.trans
+		fastPath := trans.heartbeat
+		var called atomic.Bool
+		trans.SetHeartbeatHandler(func(rpc raft.RPC) {
+			defer called.Store(true)
+			release()
+			select {
+			case trans.incoming <- raft.RPC{
+				Command: &raft.TimeoutNowRequest{RPCHeader: header(leader.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
+			}:
+				t.Error("the main loop started an election during the fast path")
+			case <-time.After(500 * time.Millisecond):
+			}
+			fastPath(rpc)
+		})
+		sendHeartbeat(t, leader, follower, leader.group.raft.CurrentTerm())
+		testkit.Eventually(t, "the fast path", called.Load)
 	})
-	sendHeartbeat(t, leader, follower, leader.group.raft.CurrentTerm())
-	testkit.Eventually(t, "the fast path", called.Load)
 }
 
 // raft starts an election when LastContact is older than the heartbeat timeout.
 func TestHeartbeatsResetElectionTimerDuringSlowWrite(t *testing.T) {
 	t.Parallel()
-	_, leader, follower := newManualCluster(t)
-	blockMainLoop(t, leader, follower)
-	r := follower.group.raft
-	for range 3 {
-		before := r.LastContact()
-		if !sendHeartbeat(t, leader, follower, r.CurrentTerm()) {
-			t.Fatal("heartbeat was not acknowledged")
+	testkit.Simulate(t, func(t *testing.T) {
+		_, leader, follower := newManualCluster(t)
+		blockMainLoop(t, leader, follower)
+		r := follower.group.raft
+		for range 3 {
+			before := r.LastContact()
+			if !sendHeartbeat(t, leader, follower, r.CurrentTerm()) {
+				t.Fatal("heartbeat was not acknowledged")
+			}
+			testkit.Eventually(t, "raft to record the contact", func() bool { return r.LastContact().After(before) })
 		}
-		testkit.Eventually(t, "raft to record the contact", func() bool { return r.LastContact().After(before) })
-	}
+	})
 }

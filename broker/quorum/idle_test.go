@@ -12,7 +12,7 @@ import (
 // process and with the default timings: CPU seconds in a second. Run it with -benchtime 100x.
 func BenchmarkIdle(b *testing.B) {
 	c := prepare(b, 3, func(cfg *NodeConfig) { cfg.Timings = Timings{} })
-	c.direct = true
+	c.listen = c.listenOnSocket
 	c.begin()
 	for id := uint32(2); id <= 9; id++ {
 		for _, h := range c.hosts {

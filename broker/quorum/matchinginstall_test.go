@@ -14,42 +14,44 @@ import (
 // The leader may have counted the follower's later entries towards a commit.
 func TestSnapshotWithinLogKeepsAcknowledgedEntries(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, steady)
-	leader := c.put("before")
-	c.settled()
-	g, state := leader.group, leader.group.State()
-	follower := c.others(leader)[0]
-	id, addr := raft.ServerID(follower.self().String()), raft.ServerAddress(follower.self().String())
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, steady)
+		leader := c.put("before")
+		c.settled()
+		g, state := leader.group, leader.group.State()
+		follower := c.others(leader)[0]
+		id, addr := raft.ServerID(follower.self().String()), raft.ServerAddress(follower.self().String())
 
-	// The leader's own write is held, so the follower stores both entries without learning of a commit.
-	entered, release := leader.disk.Hold(faultfs.OpWrite, inWAL)
-	defer release()
-	g.Propose([]byte("first"))
-	<-entered
-	var appended raft.AppendEntriesResponse
-	testkit.Must(t, g.trans.AppendEntries(id, addr, &raft.AppendEntriesRequest{
-		Term: state.Term, PrevLogEntry: state.Last, PrevLogTerm: state.Term, LeaderCommitIndex: state.Last,
-		Entries: []*raft.Log{
-			{Index: state.Last + 1, Term: state.Term, Data: []byte("first")},
-			{Index: state.Last + 2, Term: state.Term, Data: []byte("second")},
-		},
-	}, &appended))
-	if !appended.Success {
-		t.Fatal("the follower rejected the entries")
-	}
+		// The leader's own write is held, so the follower stores both entries without learning of a commit.
+		entered, release := leader.disk.Hold(faultfs.OpWrite, inWAL)
+		defer release()
+		g.Propose([]byte("first"))
+		<-entered
+		var appended raft.AppendEntriesResponse
+		testkit.Must(t, g.trans.AppendEntries(id, addr, &raft.AppendEntriesRequest{
+			Term: state.Term, PrevLogEntry: state.Last, PrevLogTerm: state.Term, LeaderCommitIndex: state.Last,
+			Entries: []*raft.Log{
+				{Index: state.Last + 1, Term: state.Term, Data: []byte("first")},
+				{Index: state.Last + 2, Term: state.Term, Data: []byte("second")},
+			},
+		}, &appended))
+		if !appended.Success {
+			t.Fatal("the follower rejected the entries")
+		}
 
-	data := []byte("{}")
-	var installed raft.InstallSnapshotResponse
-	testkit.Must(t, g.trans.InstallSnapshot(id, addr, &raft.InstallSnapshotRequest{
-		SnapshotVersion: raft.SnapshotVersionMax, Term: state.Term, LastLogIndex: state.Last + 1, LastLogTerm: state.Term,
-		Configuration: raft.EncodeConfiguration(g.raft.GetConfiguration().Configuration()), ConfigurationIndex: 1,
-		Size: int64(len(data)),
-	}, &installed, bytes.NewReader(data)))
-	if !installed.Success {
-		t.Error("the follower rejected the snapshot")
-	}
-	if _, err := follower.group.log.load(state.Last+2, state.Term); err != nil {
-		t.Fatalf("the follower lost an entry that it had acknowledged: %v", err)
-	}
-	awaitApplied(follower, "first")
+		data := []byte("{}")
+		var installed raft.InstallSnapshotResponse
+		testkit.Must(t, g.trans.InstallSnapshot(id, addr, &raft.InstallSnapshotRequest{
+			SnapshotVersion: raft.SnapshotVersionMax, Term: state.Term, LastLogIndex: state.Last + 1, LastLogTerm: state.Term,
+			Configuration: raft.EncodeConfiguration(g.raft.GetConfiguration().Configuration()), ConfigurationIndex: 1,
+			Size: int64(len(data)),
+		}, &installed, bytes.NewReader(data)))
+		if !installed.Success {
+			t.Error("the follower rejected the snapshot")
+		}
+		if _, err := follower.group.log.load(state.Last+2, state.Term); err != nil {
+			t.Fatalf("the follower lost an entry that it had acknowledged: %v", err)
+		}
+		awaitApplied(follower, "first")
+	})
 }

@@ -13,7 +13,7 @@ import (
 // uncommitted entries before and after the snapshot's index.
 func installOverConflict(t *testing.T) (*cluster, *host) {
 	t.Helper()
-	c := newCluster(t, 3, func(cfg *NodeConfig) { littleTrail(cfg); calm(cfg) })
+	c := newCluster(t, 3, littleTrail)
 	old := c.put("before")
 	c.settled()
 	rest := c.others(old)

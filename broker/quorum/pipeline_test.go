@@ -6,34 +6,36 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // steady disables the timers that would replace a leader whose disk is held.
 func steady(cfg *NodeConfig) {
-	calm(cfg)
 	cfg.AppendTimeout, cfg.ProposeTimeout = time.Hour, time.Hour
 }
 
 func TestPipelineSendsBacklogLargerThanOneRequest(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, func(cfg *NodeConfig) {
-		steady(cfg)
-		cfg.Timings.Commit = time.Hour // this timer would send the remainder
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *NodeConfig) {
+			steady(cfg)
+			cfg.Timings.Commit = time.Hour // this timer would send the remainder
+		})
+		leader := c.put("before")
+		c.settled()
+		entered, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
+		defer release()
+		last := leader.group.Propose([]byte("delays the others"))
+		<-entered
+		for range 4 {
+			last = leader.group.Propose(make([]byte, requestBytes*2/3))
+		}
+		release()
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		if _, err := last.Wait(ctx); err != nil {
+			t.Fatal(err)
+		}
+		c.settled()
 	})
-	leader := c.put("before")
-	c.settled()
-	entered, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
-	defer release()
-	last := leader.group.Propose([]byte("delays the others"))
-	<-entered
-	for range 4 {
-		last = leader.group.Propose(make([]byte, requestBytes*2/3))
-	}
-	release()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if _, err := last.Wait(ctx); err != nil {
-		t.Fatal(err)
-	}
-	c.settled()
 }

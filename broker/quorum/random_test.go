@@ -19,30 +19,29 @@ import (
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
 	seed := testkit.Seed(t)
-	steps := 25
-	if testing.Short() {
-		steps = 8
-	}
+	const steps = 25
 	for _, n := range []int{3, 5} {
 		t.Run(fmt.Sprint(n, " brokers"), func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, n, func(cfg *NodeConfig) {
-				cfg.SnapshotEntries, cfg.TrailingBytes = 40, 512
-				cfg.AppendTimeout, cfg.ProposeTimeout = time.Second, 3*time.Second
+			testkit.Simulate(t, func(t *testing.T) {
+				c := newCluster(t, n, func(cfg *NodeConfig) {
+					cfg.SnapshotEntries, cfg.TrailingBytes = 40, 512
+					cfg.AppendTimeout, cfg.ProposeTimeout = time.Second, 3*time.Second
+				})
+				c.leader()
+				chaos := &chaos{c: c, r: rand.New(rand.NewPCG(seed, uint64(n))), held: map[*host][]func(){}}
+				writers := startWriters(c, 4)
+				for range steps {
+					chaos.step()
+					time.Sleep(time.Duration(50+chaos.r.IntN(300)) * time.Millisecond)
+				}
+				chaos.heal()
+				c.put("the last one")
+				writers.stop()
+				c.put("the very last one")
+				c.settled()
+				writers.check()
 			})
-			c.leader()
-			chaos := &chaos{c: c, r: rand.New(rand.NewPCG(seed, uint64(n))), held: map[*host][]func(){}}
-			writers := startWriters(c, 4)
-			for range steps {
-				chaos.step()
-				time.Sleep(time.Duration(50+chaos.r.IntN(300)) * time.Millisecond)
-			}
-			chaos.heal()
-			c.put("the last one")
-			writers.stop()
-			c.put("the very last one")
-			c.settled()
-			writers.check()
 		})
 	}
 }

@@ -62,55 +62,63 @@ func (e heldEntry) expectAppliedOnce(c *cluster) {
 
 func TestEntrySentAheadCommitsAfterLeaderWrite(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, steady)
-	e := holdEntry(c)
-	for _, h := range c.hosts {
-		if s := h.group.State(); s.Commit > e.leader.group.State().Last || h.machine.texts()[e.text] != 0 {
-			t.Errorf("%s committed before the leader's write: %+v", h.name, s)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, steady)
+		e := holdEntry(c)
+		for _, h := range c.hosts {
+			if s := h.group.State(); s.Commit > e.leader.group.State().Last || h.machine.texts()[e.text] != 0 {
+				t.Errorf("%s committed before the leader's write: %+v", h.name, s)
+			}
 		}
-	}
-	e.release()
-	if _, err := e.proposal.Wait(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	e.expectAppliedOnce(c)
+		e.release()
+		if _, err := e.proposal.Wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		e.expectAppliedOnce(c)
+	})
 }
 
 func TestLeaderLosesEntrySentAhead(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, steady)
-	e := holdEntry(c)
-	image := e.leader.disk.CrashImage(faultfs.Drop, 1)
-	c.nw.Isolate(e.leader.name)
-	e.release()
-	e.leader.kill()
-	e.leader.disk = image
-	e.leader.restart()
-	e.expectAppliedOnce(c)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, steady)
+		e := holdEntry(c)
+		image := e.leader.disk.CrashImage(faultfs.Drop, 1)
+		c.nw.Isolate(e.leader.name)
+		e.release()
+		e.leader.kill()
+		e.leader.disk = image
+		e.leader.restart()
+		e.expectAppliedOnce(c)
+	})
 }
 
 func TestFullDiskAfterSendingAheadIsUnknownOutcome(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, steady)
-	e := holdEntry(c)
-	e.leader.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC})
-	e.release()
-	if _, err := e.proposal.Wait(t.Context()); !errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrStuck) {
-		t.Errorf("got %v, want only ErrOutcomeUnknown", err)
-	}
-	if stuck := e.leader.group.State().Stuck; errors.Is(stuck, ErrOutcomeUnknown) {
-		t.Errorf("later proposals would be rejected with %v", stuck)
-	}
-	e.expectAppliedOnce(c)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, steady)
+		e := holdEntry(c)
+		e.leader.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC})
+		e.release()
+		if _, err := e.proposal.Wait(t.Context()); !errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrStuck) {
+			t.Errorf("got %v, want only ErrOutcomeUnknown", err)
+		}
+		if stuck := e.leader.group.State().Stuck; errors.Is(stuck, ErrOutcomeUnknown) {
+			t.Errorf("later proposals would be rejected with %v", stuck)
+		}
+		e.expectAppliedOnce(c)
+	})
 }
 
 func TestFullDiskWithoutFollowersRejectsEntry(t *testing.T) {
 	t.Parallel()
-	leader := newCluster(t, 1, nil).put("before")
-	leader.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC})
-	if _, err := leader.group.Propose([]byte("rejected")).Wait(t.Context()); !errors.Is(err, ErrStuck) || errors.Is(err, ErrOutcomeUnknown) {
-		t.Errorf("got %v, want only ErrStuck", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		leader := newCluster(t, 1, nil).put("before")
+		leader.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC})
+		if _, err := leader.group.Propose([]byte("rejected")).Wait(t.Context()); !errors.Is(err, ErrStuck) || errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("got %v, want only ErrStuck", err)
+		}
+	})
 }
 
 func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {
@@ -140,46 +148,50 @@ func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {
 
 func TestFollowerAppliesWhileItStoresLaterEntries(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, steady)
-	e := holdEntry(c)
-	e.leader.group.announcer.leading.Store(false) // only the next entry carries the commit index
-	follower := c.others(e.leader)[0]
-	_, release := follower.disk.Hold(faultfs.OpWrite, inWAL)
-	defer release()
-	e.release()
-	_, err := e.proposal.Wait(t.Context())
-	testkit.Must(t, err)
-	// Otherwise raft could send both entries in one request, which cannot commit the first one ahead.
-	trans, committed := e.leader.group.trans, e.leader.group.State().Commit
-	testkit.Eventually(t, "raft to replicate the entry to every follower", func() bool {
-		trans.mu.Lock()
-		pipelines := slices.Clone(trans.pipelines)
-		trans.mu.Unlock()
-		return !slices.ContainsFunc(pipelines, func(p *pipeline) bool {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			return p.next.PrevLogEntry < committed
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, steady)
+		e := holdEntry(c)
+		e.leader.group.announcer.leading.Store(false) // only the next entry carries the commit index
+		follower := c.others(e.leader)[0]
+		_, release := follower.disk.Hold(faultfs.OpWrite, inWAL)
+		defer release()
+		e.release()
+		_, err := e.proposal.Wait(t.Context())
+		testkit.Must(t, err)
+		// Otherwise raft could send both entries in one request, which cannot commit the first one ahead.
+		trans, committed := e.leader.group.trans, e.leader.group.State().Commit
+		testkit.Eventually(t, "raft to replicate the entry to every follower", func() bool {
+			trans.mu.Lock()
+			pipelines := slices.Clone(trans.pipelines)
+			trans.mu.Unlock()
+			return !slices.ContainsFunc(pipelines, func(p *pipeline) bool {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				return p.next.PrevLogEntry < committed
+			})
 		})
+		e.leader.group.Propose([]byte("later"))
+		testkit.Eventually(t, "the follower to apply the committed entry", func() bool { return follower.machine.texts()[e.text] == 1 })
 	})
-	e.leader.group.Propose([]byte("later"))
-	testkit.Eventually(t, "the follower to apply the committed entry", func() bool { return follower.machine.texts()[e.text] == 1 })
 }
 
 // raft still reports a conflicting entry as its last one if it could not store the replacement. A later leader may have
 // that entry and commit it.
 func TestDeletedLastEntryIsReplicatedAgain(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, steady)
-	e := holdEntry(c)
-	follower := c.others(e.leader)[0]
-	last := follower.group.State().Last
-	testkit.Must(t, follower.group.log.DeleteRange(last, last))
-	e.release()
-	_, err := e.proposal.Wait(t.Context())
-	testkit.Must(t, err)
-	c.put("after")
-	testkit.Eventually(t, "the follower to apply the next entry", func() bool { return follower.machine.texts()["after"] > 0 })
-	if n := follower.machine.texts()[e.text]; n != 1 {
-		t.Errorf("the follower applied the entry %d times", n)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, steady)
+		e := holdEntry(c)
+		follower := c.others(e.leader)[0]
+		last := follower.group.State().Last
+		testkit.Must(t, follower.group.log.DeleteRange(last, last))
+		e.release()
+		_, err := e.proposal.Wait(t.Context())
+		testkit.Must(t, err)
+		c.put("after")
+		testkit.Eventually(t, "the follower to apply the next entry", func() bool { return follower.machine.texts()["after"] > 0 })
+		if n := follower.machine.texts()[e.text]; n != 1 {
+			t.Errorf("the follower applied the entry %d times", n)
+		}
+	})
 }

@@ -13,94 +13,102 @@ import (
 // TestWrongInstance: a connection that is meant for a server that was there before is refused.
 func TestWrongInstance(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	a, b := c.hosts[0], c.hosts[1]
-	was := b.self()
-	was.Instance = "before"
-	_, err := a.node.dialPeer(was, connControl)
-	if err == nil || !strings.Contains(err.Error(), "not instance before") {
-		t.Errorf("dialed an instance that is gone: %v", err)
-	}
-	if _, err := a.node.linkTo(was).senders[connData].ask(time.Second, frameAppend, 1, nil); err == nil {
-		t.Error("asked an instance that is gone")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		a, b := c.hosts[0], c.hosts[1]
+		was := b.self()
+		was.Instance = "before"
+		_, err := a.node.dialPeer(was, connControl)
+		if err == nil || !strings.Contains(err.Error(), "not instance before") {
+			t.Errorf("dialed an instance that is gone: %v", err)
+		}
+		if _, err := a.node.linkTo(was).senders[connData].ask(time.Second, frameAppend, 1, nil); err == nil {
+			t.Error("asked an instance that is gone")
+		}
+	})
 }
 
 // TestUnknownGroup: requests for a group that is not open are answered.
 func TestUnknownGroup(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, calm)
-	l := c.hosts[0].node.linkTo(c.hosts[1].self())
-	for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-		if _, err := l.senders[connData].ask(patience, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
-			t.Errorf("request %c: %v", kind, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		l := c.hosts[0].node.linkTo(c.hosts[1].self())
+		for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
+			if _, err := l.senders[connData].ask(patience, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
+				t.Errorf("request %c: %v", kind, err)
+			}
 		}
-	}
-	if a := l.beats.send(77, 1, always{}, nil); !errors.Is(a.err, errAbsent) {
-		t.Errorf("heartbeat: %+v", a)
-	}
-	// What does not parse is refused too, and the connection goes on.
-	for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-		if _, err := l.senders[connControl].ask(patience, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
-			t.Errorf("malformed request %c: %v", kind, err)
+		if a := l.beats.send(77, 1, always{}, nil); !errors.Is(a.err, errAbsent) {
+			t.Errorf("heartbeat: %+v", a)
 		}
-	}
-	c.put("after")
+		// What does not parse is refused too, and the connection goes on.
+		for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
+			if _, err := l.senders[connControl].ask(patience, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
+				t.Errorf("malformed request %c: %v", kind, err)
+			}
+		}
+		c.put("after")
+	})
 }
 
 // TestStrandedConnections: those that died without a word are given up, and what was
 // dialed before is forgotten.
 func TestStrandedConnections(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, calm)
-	leader := c.put("before")
-	c.settled()
-	for i, h := range c.others(leader) {
-		c.nw.Strand(leader.name, h.name)
-		c.put(fmt.Sprint("after ", i))
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.put("before")
 		c.settled()
-	}
-	leader = c.leader()
-	testkit.Eventually(t, "connections to be forgotten", func() bool {
-		leader.node.mu.Lock()
-		defer leader.node.mu.Unlock()
-		return len(leader.node.conns) <= 2*2*int(connKinds)
+		for i, h := range c.others(leader) {
+			c.nw.Strand(leader.name, h.name)
+			c.put(fmt.Sprint("after ", i))
+			c.settled()
+		}
+		leader = c.leader()
+		testkit.Eventually(t, "connections to be forgotten", func() bool {
+			leader.node.mu.Lock()
+			defer leader.node.mu.Unlock()
+			return len(leader.node.conns) <= 2*2*int(connKinds)
+		})
 	})
 }
 
 // TestHeartbeatsShareFrames: those of many groups go together, and no more often than they must.
 func TestHeartbeatsShareFrames(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, calm)
-	l := c.hosts[0].node.linkTo(c.hosts[1].self())
-	sender := &l.senders[connControl]
-	if _, err := sender.ask(patience, frameVote, 77); err == nil { // connects
-		t.Fatal("a group that is not there answered")
-	}
-	sender.mu.Lock()
-	before := sender.lastID
-	sender.mu.Unlock()
-	began := time.Now()
-	const rounds, groups = 5, 50
-	for range rounds {
-		done := make(chan beatAnswer, groups)
-		for g := range uint32(groups) {
-			go func() { done <- l.beats.send(1000+g, 1, always{}, nil) }()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		l := c.hosts[0].node.linkTo(c.hosts[1].self())
+		sender := &l.senders[connControl]
+		if _, err := sender.ask(patience, frameVote, 77); err == nil { // connects
+			t.Fatal("a group that is not there answered")
 		}
-		for range groups {
-			if a := <-done; !errors.Is(a.err, errAbsent) {
-				t.Fatalf("heartbeat: %+v", a)
+		sender.mu.Lock()
+		before := sender.lastID
+		sender.mu.Unlock()
+		began := time.Now()
+		const rounds, groups = 5, 50
+		for range rounds {
+			done := make(chan beatAnswer, groups)
+			for g := range uint32(groups) {
+				go func() { done <- l.beats.send(1000+g, 1, always{}, nil) }()
+			}
+			for range groups {
+				if a := <-done; !errors.Is(a.err, errAbsent) {
+					t.Fatalf("heartbeat: %+v", a)
+				}
 			}
 		}
-	}
-	took := time.Since(began)
-	sender.mu.Lock()
-	frames := sender.lastID - before
-	sender.mu.Unlock()
-	// Goroutines that come late take the next frame; other groups' own frames are few.
-	if most := uint64(took/l.node.cfg.Timings.pace()) + 6; frames > most || frames < rounds {
-		t.Errorf("%d rounds of %d heartbeats took %d frames in %v, at most %d were to be", rounds, groups, frames, took, most)
-	}
+		took := time.Since(began)
+		sender.mu.Lock()
+		frames := sender.lastID - before
+		sender.mu.Unlock()
+		// Goroutines that come late take the next frame; other groups' own frames are few.
+		if most := uint64(took/l.node.cfg.Timings.pace()) + 6; frames > most || frames < rounds {
+			t.Errorf("%d rounds of %d heartbeats took %d frames in %v, at most %d were to be", rounds, groups, frames, took, most)
+		}
+	})
 }
 
 type always struct{}

@@ -14,38 +14,40 @@ import (
 // raft does not advance its applied index after a failed install, although the state machine has restored the snapshot.
 func TestSnapshotIndexCoversStateAfterFailedInstall(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, func(cfg *NodeConfig) { littleTrail(cfg); calm(cfg) })
-	leader := c.put("before")
-	c.settled()
-	follower := c.others(leader)[0]
-	awaitApplied(follower, "before")
-	c.nw.Isolate(follower.name)
-	for i := range 20 {
-		c.put(fmt.Sprint("entry ", i), c.others(follower)...)
-	}
-	compactFully(leader)
-	index := leader.group.log.based()
-	name := snapName(index, leader.group.State().Term)
-	follower.disk.Inject(faultfs.Fault{
-		Op: faultfs.OpOpen, Name: func(n string) bool { return strings.Contains(n, name) }, Err: syscall.ENOSPC, Times: -1,
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, littleTrail)
+		leader := c.put("before")
+		c.settled()
+		follower := c.others(leader)[0]
+		awaitApplied(follower, "before")
+		c.nw.Isolate(follower.name)
+		for i := range 20 {
+			c.put(fmt.Sprint("entry ", i), c.others(follower)...)
+		}
+		compactFully(leader)
+		index := leader.group.log.based()
+		name := snapName(index, leader.group.State().Term)
+		follower.disk.Inject(faultfs.Fault{
+			Op: faultfs.OpOpen, Name: func(n string) bool { return strings.Contains(n, name) }, Err: syscall.ENOSPC, Times: -1,
+		})
+		c.nw.Reset(leader.name, follower.name)
+		c.nw.Rejoin(follower.name)
+		testkit.Eventually(t, "the restore", func() bool { return follower.group.fsm.applied.Load() == index })
+
+		if err := follower.group.Snapshot(t.Context()); err == nil {
+			t.Error("Snapshot succeeded although the state is ahead of the log")
+		}
+		expectSnapshotCoversState(t, follower)
+
+		follower.disk.Heal()
+		c.put("after")
+		c.settled()
+		testkit.Must(t, follower.group.Snapshot(t.Context()))
+		expectSnapshotCoversState(t, follower)
+		follower.stop()
+		follower.restart()
+		c.settled() // the state machine fails the test if it receives an entry twice
 	})
-	c.nw.Reset(leader.name, follower.name)
-	c.nw.Rejoin(follower.name)
-	testkit.Eventually(t, "the restore", func() bool { return follower.group.fsm.applied.Load() == index })
-
-	if err := follower.group.Snapshot(t.Context()); err == nil {
-		t.Error("Snapshot succeeded although the state is ahead of the log")
-	}
-	expectSnapshotCoversState(t, follower)
-
-	follower.disk.Heal()
-	c.put("after")
-	c.settled()
-	testkit.Must(t, follower.group.Snapshot(t.Context()))
-	expectSnapshotCoversState(t, follower)
-	follower.stop()
-	follower.restart()
-	c.settled() // the state machine fails the test if it receives an entry twice
 }
 
 func expectSnapshotCoversState(t *testing.T, h *host) {

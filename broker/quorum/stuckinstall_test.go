@@ -9,19 +9,21 @@ import (
 // An idle group stores no entry after the snapshot, so no later write clears the error.
 func TestSnapshotInstallClearsLogWriteError(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, func(cfg *NodeConfig) { littleTrail(cfg); calm(cfg) })
-	leader := c.put("before")
-	c.settled()
-	follower := c.others(leader)[0]
-	rest := c.others(follower)
-	failLogWrites(follower)
-	c.put("missed", rest...)
-	testkit.Eventually(t, "the follower to report its disk", func() bool { return follower.group.State().Stuck != nil })
-	c.settled(rest...)
-	for _, h := range rest {
-		compactFully(h)
-	}
-	awaitApplied(follower, "missed")
-	follower.disk.Heal()
-	testkit.Eventually(t, "the follower to stop reporting its disk", func() bool { return follower.group.State().Stuck == nil })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, littleTrail)
+		leader := c.put("before")
+		c.settled()
+		follower := c.others(leader)[0]
+		rest := c.others(follower)
+		failLogWrites(follower)
+		c.put("missed", rest...)
+		testkit.Eventually(t, "the follower to report its disk", func() bool { return follower.group.State().Stuck != nil })
+		c.settled(rest...)
+		for _, h := range rest {
+			compactFully(h)
+		}
+		awaitApplied(follower, "missed")
+		follower.disk.Heal()
+		testkit.Eventually(t, "the follower to stop reporting its disk", func() bool { return follower.group.State().Stuck == nil })
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestGroupContinuesAfterFailedTransfer(t *testing.T) {
@@ -26,22 +27,24 @@ func TestGroupContinuesAfterFailedTransfer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, 3, calm)
-			leader := c.put("first")
-			c.settled()
-			target := c.others(leader)[0]
-			fail(c, target)
-			for range 2 {
-				if err := leader.group.Transfer(t.Context(), target.self()); err == nil {
-					t.Fatal("transfer succeeded")
+			testkit.Simulate(t, func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				leader := c.put("first")
+				c.settled()
+				target := c.others(leader)[0]
+				fail(c, target)
+				for range 2 {
+					if err := leader.group.Transfer(t.Context(), target.self()); err == nil {
+						t.Fatal("transfer succeeded")
+					}
 				}
-			}
-			if _, err := leader.group.Propose([]byte("after")).Wait(t.Context()); err != nil {
-				t.Fatalf("proposal after the failed transfers: %v", err)
-			}
-			if err := leader.group.Transfer(t.Context(), c.others(leader, target)[0].self()); err != nil {
-				t.Errorf("transfer to the healthy follower: %v", err)
-			}
+				if _, err := leader.group.Propose([]byte("after")).Wait(t.Context()); err != nil {
+					t.Fatalf("proposal after the failed transfers: %v", err)
+				}
+				if err := leader.group.Transfer(t.Context(), c.others(leader, target)[0].self()); err != nil {
+					t.Errorf("transfer to the healthy follower: %v", err)
+				}
+			})
 		})
 	}
 }
