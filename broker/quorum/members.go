@@ -13,6 +13,9 @@ import (
 // there are always some on their way.
 const caughtUpEntries = 128
 
+// removalPoll is how often awaitRemoval checks the commit index.
+const removalPoll = 5 * time.Millisecond
+
 // Members are those of the newest configuration, which may not be committed yet.
 func (g *Group) Members() ([]Member, error) {
 	f := g.raft.GetConfiguration()
@@ -122,6 +125,23 @@ func (g *Group) Remove(ctx context.Context, s Server) error {
 		}
 		return g.raft.RemoveServer(raft.ServerID(s.String()), 0, timeout), nil
 	})
+}
+
+// awaitRemoval delays an entry that leaves its recipient without a vote until the entry is committed. If only that
+// server had the entry when this leader failed, it would neither campaign nor vote for the others' shorter logs.
+func (t *transport) awaitRemoval(id raft.ServerID, args *raft.AppendEntriesRequest) {
+	for _, e := range args.Entries {
+		if e.Type != raft.LogConfiguration || e.Term != args.Term || hasVoter(raft.DecodeConfiguration(e.Data), id) {
+			continue
+		}
+		for e.Index > t.g.raft.CommitIndex() && t.leads(args.Term) {
+			select {
+			case <-time.After(removalPoll):
+			case <-t.g.closing:
+				return
+			}
+		}
+	}
 }
 
 // change makes one change of members and waits for its commit. ask returns nil when

@@ -158,6 +158,7 @@ type entriesAnswer struct {
 }
 
 func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntriesRequest) (entriesSent, error) {
+	t.awaitRemoval(id, args)
 	parts, err := t.encodeAppend(args)
 	if err != nil {
 		return entriesSent{}, err
