@@ -142,6 +142,10 @@ func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
 func (c *Cluster) act(ctx context.Context, r *replica, term uint64, v *view, s step) error {
 	switch s.kind {
 	case stepReport:
+		// A broker deletes its replica once the catalog omits it, so the membership must be committed.
+		if err := r.group.Ready(ctx); err != nil {
+			return err
+		}
 		result, err := c.Propose(ctx, catalog.ReportGroup{ID: r.id, Term: term, Leader: c.cfg.Self.Node, Members: catalogMembers(v.members)})
 		if err == nil && errors.Is(result.Err, catalog.ErrStale) {
 			return nil // another one leads by now
