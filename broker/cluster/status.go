@@ -95,12 +95,14 @@ func (c *Cluster) Status(ctx context.Context) Status {
 func (c *Cluster) LastStatus() Status {
 	lastReports := c.around.lastReports()
 	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
-	leader, _ := c.metadataLeader()
 	s := statusOf(c.State(), lastReports, func(group uint32) (string, uint64) {
 		node, term, _ := c.Leader(group)
 		return node, term
 	})
-	s.Asked, s.Leader, s.Problem = c.cfg.Self.Node, leader, c.noLeaderReason()
+	s.Asked, s.Problem = c.cfg.Self.Node, c.noLeaderReason()
+	if s.Leader, _ = c.metadataLeader(); len(s.Groups) > 0 {
+		s.Leader = s.Groups[catalog.MetadataGroup].Leader
+	}
 	s.Index, _ = c.machine.progress()
 	return s
 }

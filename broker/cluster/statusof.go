@@ -43,10 +43,11 @@ func groupStatus(
 ) GroupStatus {
 	out := GroupStatus{ID: g.ID, Target: g.Target}
 	out.Leader, out.Term = leader(g.ID)
-	var led *groupReport
-	if w, ok := lastReports[out.Leader]; ok {
-		if led = w.report.group(g.ID); led != nil && !led.Leading {
-			led = nil // it says something else
+	led := lastReports[out.Leader].report.group(g.ID)
+	if led == nil || !led.Leading || lastReports[out.Leader].failed != "" {
+		led = nil
+		if !followed(lastReports, g.ID, out.Leader) {
+			out.Leader = ""
 		}
 	}
 	members := g.Members
@@ -81,6 +82,16 @@ func groupStatus(
 		return slices.Compare([]string{a.Node, a.Instance}, []string{b.Node, b.Instance})
 	})
 	return out
+}
+
+// followed reports whether a reachable broker follows a leader.
+func followed(lastReports map[string]lastReport, group uint32, leader string) bool {
+	for _, w := range lastReports {
+		if own := w.report.group(group); w.failed == "" && own != nil && own.Leader == leader {
+			return true
+		}
+	}
+	return false
 }
 
 // ownLastReport is what a member says about its replica of a group.

@@ -126,6 +126,16 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 			"c up=true sync=false stop=true {Replicas:0 Leads:0 Shards:0 Voter:false} it is not yet a voter of groups 0 1",
 		}},
+		{"the leader is dead and has no successor", func(_ *testing.T, s *scene) {
+			s.lastReports["a"] = lastReport{report: s.lastReports["a"].report, at: noon, failed: "connection refused"}
+			for _, node := range []string{"b", "c"} {
+				s.lastReports[node].report.Groups[0].Leader, s.lastReports[node].report.Groups[1].Leader = "", ""
+			}
+		}, []string{
+			"a up=false sync=false stop=false " + one + " it is unreachable; stopping it would leave no majority in groups 0 1",
+			"b up=true sync=false stop=false " + one + " no known leader for groups 0 1; stopping it would leave no majority in groups 0 1",
+			"c up=true sync=false stop=false " + one + " no known leader for groups 0 1; stopping it would leave no majority in groups 0 1",
+		}},
 		{"nobody leads", func(_ *testing.T, s *scene) { s.lastReports["a"].report.Groups[1].Leading = false }, []string{
 			"a up=true sync=false stop=false " + leads + " no known leader for group 1; stopping it would leave no majority in group 1",
 			"b up=true sync=false stop=false " + one + " no known leader for group 1; stopping it would leave no majority in group 1",
