@@ -20,6 +20,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/transport/network"
+	"felix.dev/felix/internal/tuning"
 )
 
 // Duration is a time.Duration that is text in the file: "30s".
@@ -76,10 +77,11 @@ type Config struct {
 
 	// FS is where the logs of streams are; nil: on the disk, like everything else.
 	FS vfs.FS `json:"-"`
-	// Network and Volume are for Felix's own simulations. Leave them nil. Network replaces the operating system's sockets.
-	// Volume holds the data directory, except for development files and a generated certificate, and is the default of FS.
-	Network network.Host `json:"-"`
-	Volume  vfs.FS       `json:"-"`
+	// Network, Volume and Tuning are for Felix's own simulations. Leave them unset. Network replaces the operating system's
+	// sockets. Volume holds the data directory, except development files and a generated certificate, and is the default of FS.
+	Network network.Host   `json:"-"`
+	Volume  vfs.FS         `json:"-"`
+	Tuning  tuning.Storage `json:"-"`
 	// Now is the clock of records, of retention and of who is a member; nil: time.Now.
 	Now func() time.Time `json:"-"`
 	// Log; nil: none. Registry is where metrics are registered and what /metrics

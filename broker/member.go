@@ -84,6 +84,7 @@ func (m *member) open(ctx context.Context) error {
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
 		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Log: b.log,
 		State: b.raftState(), Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
+		SnapshotEntries: b.cfg.Tuning.SnapshotEntries, TrailingBytes: b.cfg.Tuning.TrailingBytes,
 		Timings: quorum.Timings{
 			Heartbeat: time.Duration(cfg.Heartbeat), Election: time.Duration(cfg.Election), Lease: time.Duration(cfg.Lease),
 		},

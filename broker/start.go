@@ -107,7 +107,10 @@ func (b *Broker) openWAL(context.Context) error {
 	if b.cfg.DataDir == "" || b.cfg.Relay != nil {
 		return nil
 	}
-	l, recovery, err := wal.Open(wal.Config{FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), Pressure: b.relieve, Reclaim: b.reclaimWAL, Synced: b.walSynced, Log: b.log})
+	l, recovery, err := wal.Open(wal.Config{
+		FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), FileBytes: b.cfg.Tuning.WALFileBytes, MaxBytes: b.cfg.Tuning.WALMaxBytes,
+		Pressure: b.relieve, Reclaim: b.reclaimWAL, Synced: b.walSynced, Log: b.log,
+	})
 	if err != nil {
 		if _, damaged := errors.AsType[*wal.CorruptionError](err); damaged {
 			err = fmt.Errorf("%w; the write-ahead log may hold the only copy of recently acknowledged records: to start without them, move the directory %s elsewhere", err, b.cfg.path(datadir.WALDir))

@@ -31,6 +31,7 @@ var level = map[string]int{
 	"internal/clusterid": 0,
 	"internal/freeport":  0,
 	"internal/transport": 0,
+	"internal/tuning":    0,
 
 	"broker/wire/frameio":  1,
 	"internal/framezip":    1,

@@ -1,0 +1,22 @@
+// Package sim explores overlapping faults in simulated clusters. Run it with `make sim`.
+//
+// A seed determines the size and settings of a cluster, its workload, the kinds of fault that may occur and their
+// schedule. It does not determine the order of goroutines, so a failure may need several runs to recur. A failed run
+// prints its schedule and the end of the brokers' logs.
+//
+// # Checks
+//
+//   - No acknowledged record is lost, duplicated or changed, and no offset is reused. Consumer groups lose no record,
+//     caches are linearizable, and commits are atomic. Package history has the details.
+//   - When all brokers but one are healthy, every Quorum stream and the catalog accept a write within majorityLimit.
+//   - When all brokers are healthy, they are in sync within syncLimit, and their replicas are equal.
+//
+// # Failure limits
+//
+// Any number of brokers may crash, lose power, be partitioned or have a faulty disk. The schedule stays within the
+// limits of docs/concepts/guarantees.md and docs/operations/divergence.md:
+//
+//   - At most one volume is lost between two moments at which all brokers are in sync.
+//   - A volume is rolled back only while the other brokers are in sync, and not across a membership change.
+//   - Runs that lose or roll back volumes have no Durable stream.
+package sim

@@ -1,0 +1,180 @@
+//go:debug tlsmlkem=0
+
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+	"felix.dev/felix/internal/tuning"
+)
+
+// fixedSeeds is the number of seeds that run unless SIM_SEEDS is set.
+const fixedSeeds = 24
+
+// failedSeeds have each found a fault.
+var failedSeeds = []uint64{}
+
+// TestExplore runs SIM_SEEDS consecutive seeds, starting at FELIX_SEED.
+func TestExplore(t *testing.T) {
+	count, seeds := fixedSeeds, slices.Clone(failedSeeds)
+	if text := os.Getenv("SIM_SEEDS"); text != "" {
+		var err error
+		count, err = strconv.Atoi(text)
+		testkit.Must(t, err)
+		seeds = nil
+	}
+	for first, i := testkit.Seed(t), 0; i < count; i++ {
+		seeds = append(seeds, first+uint64(i))
+	}
+	for _, seed := range slices.Compact(slices.Sorted(slices.Values(seeds))) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) { explore(t, seed) })
+		})
+	}
+}
+
+// run is one simulation. Only the test's goroutine uses it.
+type run struct {
+	t    *testing.T
+	rand *rand.Rand
+	c    *simcluster.Cluster
+	load *workload
+
+	groups, replicas, voters int
+	brokers                  []*simcluster.Node // that have not been removed
+	faults                   []fault            // in effect, oldest first
+
+	leaving    map[string]bool // brokers that may be draining
+	removing   map[string]bool // brokers that may have been removed
+	volumeLost bool            // since all brokers were last in sync
+	rolledBack bool
+	snapshots  map[string]*faultfs.FS // by broker; taken since the last membership change
+}
+
+func explore(t *testing.T, seed uint64) {
+	r := &run{
+		t: t, rand: rand.New(rand.NewPCG(seed, 0)), c: simcluster.New(t, seed),
+		leaving: map[string]bool{}, removing: map[string]bool{}, snapshots: map[string]*faultfs.FS{},
+	}
+	size := 3 + r.rand.IntN(5)
+	r.groups, r.replicas, r.voters = 1+r.rand.IntN(4), 3, pick(r, 3, 5, 5)
+	if size >= 5 && r.oneIn(6) {
+		r.replicas = 5
+	}
+	keepVolumes := r.oneIn(2)
+	faults, operations := r.enable(faultSteps, keepVolumes), r.enable(operationSteps, keepVolumes)
+	r.logf("repeat with: make sim SEED=%d SEEDS=1", seed)
+	r.logf("%d brokers, %d groups, %d replicas, %d voters", size, r.groups, r.replicas, r.voters)
+	for range size {
+		r.addBroker().Start()
+	}
+	r.settle()
+	r.load = startWorkload(r, keepVolumes)
+	for range 10 + r.rand.IntN(15) {
+		// Faults often end at the moment when others begin, so that a broker has no time to catch up.
+		for range pick(r, 0, 1, 1, 2) {
+			pick(r, faults...).do(r)
+		}
+		r.healSome()
+		if !r.oneIn(4) {
+			pick(r, operations...).do(r)
+		}
+		r.pause(pick(r, 5*time.Millisecond, 200*time.Millisecond, 2*time.Second, 2*time.Second, 6*time.Second))
+		switch {
+		case r.oneIn(5):
+			r.checkMajority()
+		case r.oneIn(12):
+			r.settle()
+		}
+	}
+	r.settle()
+	r.load.finish()
+	r.verifyReplicas()
+}
+
+// step is a kind of fault or operation.
+type step struct {
+	do        func(*run)
+	weight    int
+	losesData bool // of Durable shards
+}
+
+// enable draws the steps of this run, each repeated by its weight. Leaving kinds out lets the others go deeper.
+func (r *run) enable(steps []step, keepVolumes bool) (enabled []step) {
+	for len(enabled) == 0 {
+		for _, s := range steps {
+			if r.oneIn(2) && (!s.losesData || !keepVolumes) {
+				enabled = append(enabled, slices.Repeat([]step{s}, s.weight)...)
+			}
+		}
+	}
+	return enabled
+}
+
+func (r *run) addBroker() *simcluster.Node {
+	n := r.c.Add(fmt.Sprint("n", len(r.c.Members())+1), func(cfg *broker.Config) {
+		cfg.Cluster.Groups, cfg.Cluster.Replicas, cfg.Cluster.Voters = r.groups, r.replicas, r.voters
+		cfg.Streams.SegmentBytes = 64 << 10
+		cfg.Tuning = tuning.Storage{
+			WALFileBytes: 256 << 10, WALMaxBytes: pick[int64](r, 1<<20, 0),
+			SnapshotEntries: pick[uint64](r, 16, 128, 0), TrailingBytes: pick[int64](r, 1, 16<<10, 0),
+		}
+	})
+	r.brokers = append(r.brokers, n)
+	return n
+}
+
+func pick[T any](r *run, choices ...T) T { return choices[r.rand.IntN(len(choices))] }
+
+func (r *run) oneIn(n int) bool { return r.rand.IntN(n) == 0 }
+
+func (r *run) fork() *rand.Rand { return rand.New(rand.NewPCG(r.rand.Uint64(), 0)) }
+
+// logf adds a line to the schedule.
+func (r *run) logf(format string, args ...any) {
+	r.t.Helper()
+	text := fmt.Sprintf(format, args...)
+	r.t.Log(time.Now().UTC().Format("15:04:05.000"), text)
+	r.c.Log.Info("SCHEDULE " + text)
+}
+
+// pause waits for between half and all of d.
+func (r *run) pause(d time.Duration) {
+	time.Sleep(d/2 + time.Duration(r.rand.Int64N(int64(d/2))))
+}
+
+// healthy returns the brokers without a fault.
+func (r *run) healthy() []*simcluster.Node {
+	return slices.DeleteFunc(slices.Clone(r.brokers), func(n *simcluster.Node) bool {
+		return r.removing[n.Name] || slices.ContainsFunc(r.faults, func(f fault) bool { return f.node == n })
+	})
+}
+
+// administer sends a request to a healthy broker. It may fail because of the faults.
+func (r *run) administer(what string, request func(context.Context, *admin.Client) error) error {
+	ctx, cancel := context.WithTimeout(r.t.Context(), 3*time.Second)
+	defer cancel()
+	via := r.brokers
+	if healthy := r.healthy(); len(healthy) > 0 {
+		via = healthy
+	}
+	n := pick(r, via...)
+	err := request(ctx, n.Admin())
+	if what != "" {
+		r.logf("%s, through %s: error %v", what, n.Name, err)
+	}
+	return err
+}

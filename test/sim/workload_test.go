@@ -1,0 +1,136 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+	"felix.dev/felix/test/chaos/history"
+)
+
+const (
+	namespace       = "default"
+	recreatedStream = "recreated"
+)
+
+func adminName(stream string) admin.Name {
+	return admin.Name{Tenant: simcluster.Tenant, Namespace: namespace, Stream: stream}
+}
+
+func clientName(stream string) client.Stream {
+	return client.Stream{Namespace: namespace, Name: stream}
+}
+
+// workload runs clients and records what they observe.
+type workload struct {
+	r       *run
+	history *history.Recorder
+	streams []*stream
+	client  *client.Client // of the test's goroutine
+
+	writers, readers tasks
+	checks           []func() // run after the writers have stopped
+}
+
+// tasks is a set of goroutines that stop together.
+type tasks struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	sync.WaitGroup
+}
+
+func (t *tasks) stop() {
+	t.cancel()
+	t.Wait()
+}
+
+// repeat calls f with random pauses of up to maxPause.
+func (t *tasks) repeat(rng *rand.Rand, maxPause time.Duration, f func(context.Context)) {
+	t.Go(func() {
+		for {
+			select {
+			case <-time.After(time.Duration(1 + rng.Int64N(int64(maxPause)))):
+				f(t.ctx)
+			case <-t.ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+func startWorkload(r *run, durable bool) *workload {
+	w := &workload{r: r, history: history.NewRecorder()}
+	w.writers.ctx, w.writers.cancel = context.WithCancel(r.t.Context())
+	w.readers.ctx, w.readers.cancel = context.WithCancel(r.t.Context())
+	r.t.Cleanup(w.readers.stop)
+	r.t.Cleanup(w.writers.stop)
+	w.client = w.dial(r.brokers...)
+	edge := w.client
+	if r.oneIn(3) {
+		edge = w.dial(r.c.AddRelay("relay", r.brokers).Start())
+	}
+	for i := range r.groups {
+		w.addStream(fmt.Sprint("quorum-", i), "Quorum", edge)
+	}
+	if durable && r.oneIn(2) {
+		w.addStream("durable", "Durable", edge)
+	}
+	for _, start := range []func(){w.startGroup, w.startCache, w.startCommits, w.startRecreated} {
+		if r.oneIn(2) {
+			start()
+		}
+	}
+	return w
+}
+
+func (w *workload) clientConfig(nodes ...*simcluster.Node) client.Config {
+	cfg := w.r.c.ClientConfig(nodes...)
+	cfg.Transport, cfg.NoDirectPublish = pick(w.r, client.TransportQUIC, client.TransportTCP), w.r.oneIn(2)
+	w.r.rand.Shuffle(len(cfg.Addrs), func(i, j int) { cfg.Addrs[i], cfg.Addrs[j] = cfg.Addrs[j], cfg.Addrs[i] })
+	return cfg
+}
+
+func (w *workload) dial(nodes ...*simcluster.Node) *client.Client {
+	return w.r.c.Dial(nodes, func(cfg *client.Config) { *cfg = w.clientConfig(nodes...) })
+}
+
+func (w *workload) create(name, durability string) {
+	testkit.Must(w.r.t, w.r.administer("", func(ctx context.Context, a *admin.Client) error {
+		_, _, err := a.CreateStream(ctx, admin.StreamSpec{Name: adminName(name), Durability: durability}, "")
+		return err
+	}))
+}
+
+// settle records the outcome of a write.
+func settle(p history.Published, offset uint64, err error) {
+	switch {
+	case err == nil:
+		p.Acked(offset)
+	case errors.Is(err, client.ErrOutcomeUnknown), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		p.Unknown()
+	default:
+		p.Refused()
+	}
+}
+
+// finish stops the clients and checks what they have observed.
+func (w *workload) finish() {
+	w.writers.stop()
+	time.Sleep(time.Second) // for the writes in flight
+	for _, check := range w.checks {
+		check()
+	}
+	w.readers.stop()
+	h := w.history.History()
+	w.r.logf("%s", history.Tally(h))
+	if violations := history.Check(h); len(violations) > 0 {
+		w.r.t.Fatalf("the history violates the guarantees:\n%s", history.Report(violations[:min(len(violations), 10)]))
+	}
+}
