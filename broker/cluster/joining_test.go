@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,212 +10,232 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // A broker with another cluster's data refuses to join, and says so.
 func TestAnotherClustersData(t *testing.T) {
-	w := newTestCluster(t)
-	a, x := w.house("a").must(founds), w.house("x").must(founds)
-	x.stop()
-	x.must(joins(a)) // it has its cluster, and needs nobody of the list
-	// As a member of a cluster that is away it asks the list.
-	y := w.house("y")
-	y.must(joins(x))
-	w.whole(x, y)
-	x.stop()
-	y.stop()
-	if err := y.start(waitTimeout, joins(a)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.cluster.State().Cluster()) {
-		t.Errorf("got %v", err)
-	}
-	if n := len(a.cluster.State().Brokers()); n != 1 {
-		t.Errorf("the cluster has %d brokers", n)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		a, x := w.house("a").must(founds), w.house("x").must(founds)
+		x.stop()
+		x.must(joins(a)) // it has its cluster, and needs nobody of the list
+		// As a member of a cluster that is away it asks the list.
+		y := w.house("y")
+		y.must(joins(x))
+		w.whole(x, y)
+		x.stop()
+		y.stop()
+		if err := y.start(waitTimeout, joins(a)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.cluster.State().Cluster()) {
+			t.Errorf("got %v", err)
+		}
+		if n := len(a.cluster.State().Brokers()); n != 1 {
+			t.Errorf("the cluster has %d brokers", n)
+		}
+	})
 }
 
 // A broker with streams of its own does not join with them.
 func TestStreamsOfItsOwn(t *testing.T) {
-	w := newTestCluster(t)
-	a := w.house("a").must(founds)
-	single, err := catalog.Open(catalog.Config{InMemory: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	name := catalog.Name{Tenant: "t", Namespace: "n", Stream: "s"}
-	if _, _, err := single.Create(catalog.StreamSpec{Name: name}, ""); err != nil {
-		t.Fatal(err)
-	}
-	own := func(c *Config) { c.Import = single.State() }
-	if err := w.house("b").start(waitTimeout, joins(a), own); !errors.Is(err, ErrForeign) {
-		t.Errorf("got %v", err)
-	}
-	c := w.house("c").must(founds, own)
-	e, err := c.cluster.State().Get(name)
-	if err != nil || len(e.Places) != 1 || e.Places[0].Owner != "c" || c.cluster.State().Importing() {
-		t.Errorf("founding with streams: %+v, %v", e, err)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		a := w.house("a").must(founds)
+		single, err := catalog.Open(catalog.Config{InMemory: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		name := catalog.Name{Tenant: "t", Namespace: "n", Stream: "s"}
+		if _, _, err := single.Create(catalog.StreamSpec{Name: name}, ""); err != nil {
+			t.Fatal(err)
+		}
+		own := func(c *Config) { c.Import = single.State() }
+		if err := w.house("b").start(waitTimeout, joins(a), own); !errors.Is(err, ErrForeign) {
+			t.Errorf("got %v", err)
+		}
+		c := w.house("c").must(founds, own)
+		e, err := c.cluster.State().Get(name)
+		if err != nil || len(e.Places) != 1 || e.Places[0].Owner != "c" || c.cluster.State().Importing() {
+			t.Errorf("founding with streams: %+v, %v", e, err)
+		}
+	})
 }
 
 // A data directory keeps its node id.
 func TestAnotherNodesData(t *testing.T) {
-	w := newTestCluster(t)
-	a := w.house("a").must(founds)
-	a.stop()
-	b := &house{w: w, node: "b", instance: a.instance, dir: a.dir}
-	if err := b.start(waitTimeout); !errors.Is(err, ErrForeign) {
-		t.Errorf("got %v", err)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		a := w.house("a").must(founds)
+		a.stop()
+		b := &house{w: w, node: "b", instance: a.instance, disk: a.disk}
+		if err := b.start(waitTimeout); !errors.Is(err, ErrForeign) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 // All brokers start at once with one configuration, of which one is to found: there
 // is one cluster in the end, whoever comes first.
 func TestAllStartAtOnce(t *testing.T) {
-	w := newTestCluster(t)
-	var all []*house
-	for _, node := range []string{"a", "b", "c"} {
-		all = append(all, w.house(node))
-	}
-	list := joins(all...)
-	for i, h := range all {
-		// Even two that are to found do not make two clusters.
-		if err := h.open(list, func(c *Config) { c.Found = i < 2 }); err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		var all []*house
+		for _, node := range []string{"a", "b", "c"} {
+			all = append(all, w.house(node))
 		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	started := make(chan error, len(all))
-	for _, h := range slices.Backward(all) {
-		go func() { started <- h.cluster.Start(ctx) }()
-	}
-	for range all {
-		if err := <-started; err != nil {
-			t.Fatal(err)
+		list := joins(all...)
+		for i, h := range all {
+			// Even two that are to found do not make two clusters.
+			if err := h.open(list, func(c *Config) { c.Found = i < 2 }); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	w.whole(all...)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		defer cancel()
+		started := make(chan error, len(all))
+		for _, h := range slices.Backward(all) {
+			go func() { started <- h.cluster.Start(ctx) }()
+		}
+		for range all {
+			if err := <-started; err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.whole(all...)
+	})
 }
 
 // Who is to found does not while somebody of the list has not answered: that one
 // may belong to a cluster.
 func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
-	w := newTestCluster(t)
-	a, b := w.house("a"), w.house("b")
-	err := a.start(time.Second, founds, joins(a, b))
-	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "b.test:1") {
-		t.Errorf("got %v", err)
-	}
-	if a.cluster.State().Cluster() != "" {
-		t.Error("it has founded a cluster")
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		a, b := w.house("a"), w.house("b")
+		err := a.start(time.Second, founds, joins(a, b))
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "b.test:1") {
+			t.Errorf("got %v", err)
+		}
+		if a.cluster.State().Cluster() != "" {
+			t.Error("it has founded a cluster")
+		}
+	})
 }
 
 // A broker whose part of the metadata group is gone does not pretend to be new.
 func TestMetadataIsGone(t *testing.T) {
-	w := newTestCluster(t)
-	all := w.found(3)
-	all[1].stop()
-	book := all[1].dir
-	all[1].dir = t.TempDir()
-	copyFile(t, book+"/"+BookName, all[1].dir+"/"+BookName)
-	err := all[1].start(waitTimeout)
-	var e *Error
-	if !errors.As(err, &e) || e.Code != CodeDamaged {
-		t.Errorf("got %v", err)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		all := w.found(3)
+		all[1].stop()
+		path := filepath.Join(dataDir, BookName)
+		book, err := vfs.ReadFile(all[1].disk, path)
+		testkit.Must(t, err)
+		all[1].disk = w.newDisk()
+		testkit.Must(t, vfs.WriteFileAtomic(all[1].disk, path, book, 0o600))
+		err = all[1].start(waitTimeout)
+		var e *Error
+		if !errors.As(err, &e) || e.Code != CodeDamaged {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 // Brokers are stopped and started one after the other, as an upgrade does, each
 // once the others are in sync; nothing that was counted is lost.
 func TestRollingRestart(t *testing.T) {
-	w := newTestCluster(t)
-	all := w.found(3)
-	counted := 0
-	for _, h := range all {
-		for range 10 {
-			if err := add(t.Context(), all, 1); err != nil {
-				t.Fatal(err)
-			}
-			counted++
-		}
-		h.stop()
-		w.until("the others say that no other may be stopped", func() error {
-			for _, other := range all {
-				if other == h {
-					continue
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		all := w.found(3)
+		counted := 0
+		for _, h := range all {
+			for range 10 {
+				if err := add(t.Context(), all, 1); err != nil {
+					t.Fatal(err)
 				}
-				for _, b := range other.cluster.Status(t.Context()).Brokers {
-					if b.NodeID != h.node && b.CanStop {
-						return errAt(other, "says that %s can stop", b.NodeID)
+				counted++
+			}
+			h.stop()
+			w.until("the others say that no other may be stopped", func() error {
+				for _, other := range all {
+					if other == h {
+						continue
+					}
+					for _, b := range other.cluster.Status(t.Context()).Brokers {
+						if b.NodeID != h.node && b.CanStop {
+							return errAt(other, "says that %s can stop", b.NodeID)
+						}
 					}
 				}
-			}
-			return nil
-		})
-		h.must()
-		w.whole(all...)
-	}
-	for _, h := range all {
-		w.until("everything is there", func() error {
-			if n := h.machines.sum(1); n != counted {
-				return errAt(h, "has counted %d of %d", n, counted)
-			}
-			return nil
-		})
-	}
+				return nil
+			})
+			h.must()
+			w.whole(all...)
+		}
+		for _, h := range all {
+			w.until("everything is there", func() error {
+				if n := h.machines.sum(1); n != counted {
+					return errAt(h, "has counted %d of %d", n, counted)
+				}
+				return nil
+			})
+		}
+	})
 }
 
 // A raft file that is damaged is said, and ends the broker; rebuilt from the
 // others it is whole again.
 func TestDamagedRaftFiles(t *testing.T) {
-	w := newTestCluster(t)
-	all := w.found(3)
-	for _, group := range []string{"g0", "g1"} {
-		all[2].stop()
-		file := filepath.Join(all[2].dir, "groups", group, "stable.bolt")
-		if err := os.WriteFile(file, []byte("this is no bolt file, and never was"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		err := all[2].start(waitTimeout)
-		if err == nil {
-			select {
-			case <-all[2].cluster.Done():
-				err = all[2].cluster.Err()
-			case <-time.After(waitTimeout):
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		all := w.found(3)
+		for _, group := range []string{"g0", "g1"} {
+			all[2].stop()
+			file := filepath.Join(dataDir, "groups", group, "stable.bolt")
+			if err := vfs.WriteFileAtomic(all[2].disk, file, []byte("this is not a state file, and never was"), 0o600); err != nil {
+				t.Fatal(err)
 			}
+			err := all[2].start(waitTimeout)
+			if err == nil {
+				select {
+				case <-all[2].cluster.Done():
+					err = all[2].cluster.Err()
+				case <-time.After(waitTimeout):
+				}
+			}
+			if err == nil || !strings.Contains(err.Error(), file) {
+				t.Errorf("%s: got %v", group, err)
+			}
+			all[2].stop()
+			all[2].wipe()
+			all[2].must(joins(all[0]))
+			w.whole(all...)
 		}
-		if err == nil || !strings.Contains(err.Error(), file) {
-			t.Errorf("%s: got %v", group, err)
-		}
-		all[2].stop()
-		all[2].wipe()
-		all[2].must(joins(all[0]))
-		w.whole(all...)
-	}
-}
-
-func copyFile(t *testing.T, from, to string) {
-	t.Helper()
-	data, err := os.ReadFile(from)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(to, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	})
 }
 
 // The bootstrap broker leads the metadata group before it has created the cluster in the catalog.
 func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
-	w := newTestCluster(t)
-	a, b := w.house("a"), w.house("b")
-	if err := errors.Join(a.open(founds), b.open(joins(a))); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.cluster.openMetadata(t.Context(), true); err != nil {
-		t.Fatal(err)
-	}
-	w.until("a leads the metadata group", func() error { return a.cluster.metadataReady(t.Context()) })
-	if _, err := a.cluster.admit(t.Context(), joinRequest{Protocol: protocol, Broker: b.cluster.cfg.Broker}); err == nil || final(err) {
-		t.Errorf("got %v, want a retryable error", err)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		a, b := w.house("a"), w.house("b")
+		if err := errors.Join(a.open(founds), b.open(joins(a))); err != nil {
+			t.Fatal(err)
+		}
+		if err := a.cluster.openMetadata(t.Context(), true); err != nil {
+			t.Fatal(err)
+		}
+		w.until("a leads the metadata group", func() error { return a.cluster.metadataReady(t.Context()) })
+		if _, err := a.cluster.admit(t.Context(), joinRequest{Protocol: protocol, Broker: b.cluster.cfg.Broker}); err == nil || final(err) {
+			t.Errorf("got %v, want a retryable error", err)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/testkit"
 )
 
 // mover notes what it is to bring, and fails the first time.
@@ -30,48 +31,51 @@ func (m *mover) move(_ context.Context, s ShardMove) error {
 // Shards with one owner leave a broker that is drained: durable ones are brought by
 // their new owner, which tries again, those in memory just go.
 func TestShardsLeaveABrokerThatIsDrained(t *testing.T) {
-	w := newTestCluster(t)
-	movers := map[string]*mover{"a": {}, "b": {}}
-	moving := func(node string) func(*Config) { return func(c *Config) { c.MoveShard = movers[node].move } }
-	a := w.house("a").must(founds, moving("a"))
-	b := w.house("b").must(joins(a), moving("b"))
-	w.whole(a, b)
-	name := func(s string) catalog.Name { return catalog.Name{Tenant: "t", Namespace: "n", Stream: s} }
-	for i, d := range []catalog.Durability{catalog.Durable, catalog.Memory} {
-		r, err := b.cluster.Propose(t.Context(), catalog.CreateStream{
-			Spec:        catalog.StreamSpec{Name: name(string(d)), Shards: 2, Durability: d},
-			Incarnation: strings.Repeat(fmt.Sprint(i), 32), Places: []catalog.ShardPlace{{Owner: "a"}, {Owner: "b"}},
-		})
-		if err != nil || r.Err != nil || !r.Created {
-			t.Fatalf("got %+v, %v", r, err)
-		}
-	}
-	if err := b.cluster.SetDraining(t.Context(), "a", true); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.cluster.SetDraining(t.Context(), "b", true); !errors.Is(err, ErrRefused) {
-		t.Errorf("the last one is drained, too: %v", err)
-	}
-	w.until("nothing is left", func() error {
-		for _, s := range b.cluster.Status(t.Context()).Brokers {
-			if s.NodeID == "a" && s.Holds.Shards+s.Holds.Replicas != 0 {
-				return errAt(a, "holds %+v", s.Holds)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		movers := map[string]*mover{"a": {}, "b": {}}
+		moving := func(node string) func(*Config) { return func(c *Config) { c.MoveShard = movers[node].move } }
+		a := w.house("a").must(founds, moving("a"))
+		b := w.house("b").must(joins(a), moving("b"))
+		w.whole(a, b)
+		name := func(s string) catalog.Name { return catalog.Name{Tenant: "t", Namespace: "n", Stream: s} }
+		for i, d := range []catalog.Durability{catalog.Durable, catalog.Memory} {
+			r, err := b.cluster.Propose(t.Context(), catalog.CreateStream{
+				Spec:        catalog.StreamSpec{Name: name(string(d)), Shards: 2, Durability: d},
+				Incarnation: strings.Repeat(fmt.Sprint(i), 32), Places: []catalog.ShardPlace{{Owner: "a"}, {Owner: "b"}},
+			})
+			if err != nil || r.Err != nil || !r.Created {
+				t.Fatalf("got %+v, %v", r, err)
 			}
 		}
-		return nil
-	})
-	for _, d := range []string{"Durable", "Memory"} {
-		e, err := b.cluster.State().Get(name(d))
-		if err != nil {
+		if err := b.cluster.SetDraining(t.Context(), "a", true); err != nil {
 			t.Fatal(err)
 		}
-		if p := e.Places[0]; p.Owner != "b" || p.Epoch != 2 || p.Moving != "" || e.Places[1].Epoch != 1 {
-			t.Errorf("%s: got %+v", d, e.Places)
+		if err := b.cluster.SetDraining(t.Context(), "b", true); !errors.Is(err, ErrRefused) {
+			t.Errorf("the last one is drained, too: %v", err)
 		}
-	}
-	movers["b"].mu.Lock()
-	defer movers["b"].mu.Unlock()
-	if got := strings.Join(movers["b"].asked, ", "); got != "Durable/0 from a at 1, Durable/0 from a at 1" {
-		t.Errorf("asked for %s", got)
-	}
+		w.until("nothing is left", func() error {
+			for _, s := range b.cluster.Status(t.Context()).Brokers {
+				if s.NodeID == "a" && s.Holds.Shards+s.Holds.Replicas != 0 {
+					return errAt(a, "holds %+v", s.Holds)
+				}
+			}
+			return nil
+		})
+		for _, d := range []string{"Durable", "Memory"} {
+			e, err := b.cluster.State().Get(name(d))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if p := e.Places[0]; p.Owner != "b" || p.Epoch != 2 || p.Moving != "" || e.Places[1].Epoch != 1 {
+				t.Errorf("%s: got %+v", d, e.Places)
+			}
+		}
+		movers["b"].mu.Lock()
+		defer movers["b"].mu.Unlock()
+		if got := strings.Join(movers["b"].asked, ", "); got != "Durable/0 from a at 1, Durable/0 from a at 1" {
+			t.Errorf("asked for %s", got)
+		}
+	})
 }

@@ -11,88 +11,95 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Changes from every broker while the metadata leader is killed: each that is
 // answered is there, once, and each that is not says so.
 func TestChangesOverALeadersDeath(t *testing.T) {
-	w := newTestCluster(t)
-	all := w.found(3)
-	leader, _ := all[0].cluster.metadataLeader()
-	var alive []*house
-	var dies *house
-	for _, h := range all {
-		if h.node == leader {
-			dies = h
-		} else {
-			alive = append(alive, h)
-		}
-	}
-	type outcome struct {
-		name catalog.Name
-		r    catalog.Result
-		err  error
-	}
-	const each = 20
-	outcomes := make(chan outcome, each*len(alive))
-	half := make(chan struct{})
-	var wg sync.WaitGroup
-	for i, h := range alive {
-		wg.Go(func() {
-			for n := range each {
-				if i == 0 && n == each/2 {
-					close(half)
-				}
-				name := catalog.Name{Tenant: "t", Namespace: h.node, Stream: fmt.Sprint("s", n)}
-				r, err := h.cluster.Propose(t.Context(), catalog.CreateStream{
-					Spec: catalog.StreamSpec{Name: name, Durability: catalog.Memory}, Incarnation: fmt.Sprintf("%032x", i*each+n),
-					Places: []catalog.ShardPlace{{Owner: h.node}},
-				})
-				if err == nil && r.Err == nil { // a stream that is there when its change is answered
-					_, err = h.cluster.State().Get(name)
-				}
-				outcomes <- outcome{name, r, err}
-			}
-		})
-	}
-	<-half
-	dies.kill()
-	wg.Wait()
-	close(outcomes)
-	for o := range outcomes {
-		switch {
-		case errors.Is(o.err, ErrOutcomeUnknown), errors.Is(o.err, ErrNoLeader):
-		case o.err != nil, o.r.Err != nil, !o.r.Created:
-			t.Errorf("%v: %+v, %v", o.name, o.r, o.err)
-		default:
-			if _, err := alive[0].cluster.State().Get(o.name); err != nil {
-				w.until("it is everywhere", func() error {
-					_, err := alive[0].cluster.State().Get(o.name)
-					return err
-				})
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		all := w.found(3)
+		leader, _ := all[0].cluster.metadataLeader()
+		var alive []*house
+		var dies *house
+		for _, h := range all {
+			if h.node == leader {
+				dies = h
+			} else {
+				alive = append(alive, h)
 			}
 		}
-	}
-	dies.must()
-	w.whole(all...)
+		type outcome struct {
+			name catalog.Name
+			r    catalog.Result
+			err  error
+		}
+		const each = 20
+		outcomes := make(chan outcome, each*len(alive))
+		half := make(chan struct{})
+		var wg sync.WaitGroup
+		for i, h := range alive {
+			wg.Go(func() {
+				for n := range each {
+					if i == 0 && n == each/2 {
+						close(half)
+					}
+					name := catalog.Name{Tenant: "t", Namespace: h.node, Stream: fmt.Sprint("s", n)}
+					r, err := h.cluster.Propose(t.Context(), catalog.CreateStream{
+						Spec: catalog.StreamSpec{Name: name, Durability: catalog.Memory}, Incarnation: fmt.Sprintf("%032x", i*each+n),
+						Places: []catalog.ShardPlace{{Owner: h.node}},
+					})
+					if err == nil && r.Err == nil { // a stream that is there when its change is answered
+						_, err = h.cluster.State().Get(name)
+					}
+					outcomes <- outcome{name, r, err}
+				}
+			})
+		}
+		<-half
+		dies.kill()
+		wg.Wait()
+		close(outcomes)
+		for o := range outcomes {
+			switch {
+			case errors.Is(o.err, ErrOutcomeUnknown), errors.Is(o.err, ErrNoLeader):
+			case o.err != nil, o.r.Err != nil, !o.r.Created:
+				t.Errorf("%v: %+v, %v", o.name, o.r, o.err)
+			default:
+				if _, err := alive[0].cluster.State().Get(o.name); err != nil {
+					w.until("it is everywhere", func() error {
+						_, err := alive[0].cluster.State().Get(o.name)
+						return err
+					})
+				}
+			}
+		}
+		dies.must()
+		w.whole(all...)
+	})
 }
 
 func TestSync(t *testing.T) {
-	w := newTestCluster(t)
-	all := w.found(3)
-	for i := range 10 {
-		n := 100 + i
-		if _, err := all[i%3].cluster.Propose(t.Context(), catalog.SetSettings{Settings: catalog.Settings{MaxStreams: n}}); err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		all := w.found(3)
+		for i := range 10 {
+			n := 100 + i
+			if _, err := all[i%3].cluster.Propose(t.Context(), catalog.SetSettings{Settings: catalog.Settings{MaxStreams: n}}); err != nil {
+				t.Fatal(err)
+			}
+			other := all[(i+1)%3].cluster
+			if err := w.answer(func() error { return other.Sync(t.Context()) }); err != nil {
+				t.Fatal(err)
+			}
+			if got := other.State().Settings().MaxStreams; got != n {
+				t.Errorf("got %d, want %d", got, n)
+			}
 		}
-		other := all[(i+1)%3].cluster
-		if err := w.answer(func() error { return other.Sync(t.Context()) }); err != nil {
-			t.Fatal(err)
-		}
-		if got := other.State().Settings().MaxStreams; got != n {
-			t.Errorf("got %d, want %d", got, n)
-		}
-	}
+	})
 }
 
 func TestErrorsTravel(t *testing.T) {
@@ -174,21 +181,24 @@ func TestBrokersOfAnEarlierRelease(t *testing.T) {
 }
 
 func TestAllSupportRequiresAReportFromEveryBroker(t *testing.T) {
-	c := newTestCluster(t).house("a").must(founds).cluster
-	version := catalog.Knows()
-	if !c.AllSupport(version) || c.AllSupport(version+1) {
-		t.Error("a cluster of one must support exactly the versions of its broker")
-	}
-	if err := told(c.Propose(t.Context(), catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: c.cfg.Broker.Peer}})); err != nil {
-		t.Fatal(err)
-	}
-	for _, reported := range []int{version - 1, version} {
-		if c.AllSupport(version) {
-			t.Errorf("supported before b reported version %d", reported)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newTestCluster(t).house("a").must(founds).cluster
+		version := catalog.Knows()
+		if !c.AllSupport(version) || c.AllSupport(version+1) {
+			t.Error("a cluster of one must support exactly the versions of its broker")
 		}
-		c.around.hear(&report{Node: "b", Instance: "1", Commands: reported})
-	}
-	if !c.AllSupport(version) {
-		t.Error("not supported after every broker reported the version")
-	}
+		if err := told(c.Propose(t.Context(), catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: c.cfg.Broker.Peer}})); err != nil {
+			t.Fatal(err)
+		}
+		for _, reported := range []int{version - 1, version} {
+			if c.AllSupport(version) {
+				t.Errorf("supported before b reported version %d", reported)
+			}
+			c.around.hear(&report{Node: "b", Instance: "1", Commands: reported})
+		}
+		if !c.AllSupport(version) {
+			t.Error("not supported after every broker reported the version")
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/testkit"
 )
 
 func resumes(c *Config) { c.ResumeOffset = func(uint64) uint64 { return 1 << 50 } }
@@ -36,88 +37,94 @@ func requireFenced(t *testing.T, err error) {
 }
 
 func TestForcedRecoveryResumesAfterInterruptions(t *testing.T) {
-	w := newTestCluster(t)
-	all := w.found(3)
-	a, b, c := all[0], all[1], all[2]
-	old := a.cluster.State().Cluster()
-	request := recovers(old, b)
-	b.stop()
-	c.stop()
-	if err := b.open(recovers("other", b)); !errors.Is(err, ErrForeign) {
-		t.Fatalf("with the id of another cluster: %v", err)
-	}
-	if err := b.open(request, func(c *Config) { c.Timings.Call = waitTimeout }); !errors.Is(err, ErrRefused) {
-		t.Fatalf("while another member is running: %v", err)
-	}
-	a.stop()
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		all := w.found(3)
+		a, b, c := all[0], all[1], all[2]
+		old := a.cluster.State().Cluster()
+		request := recovers(old, b)
+		b.stop()
+		c.stop()
+		if err := b.open(recovers("other", b)); !errors.Is(err, ErrForeign) {
+			t.Fatalf("with the id of another cluster: %v", err)
+		}
+		if err := b.open(request); !errors.Is(err, ErrRefused) {
+			t.Fatalf("while another member is running: %v", err)
+		}
+		a.stop()
 
-	// A member that has the same request does not block the recovery.
-	if err := a.open(request); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.open(request); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	requireFenced(t, a.cluster.Start(ctx))
-	a.stop()
-	b.stop() // before any Raft state has changed
+		// A member that has the same request does not block the recovery.
+		if err := a.open(request); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.open(request); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		defer cancel()
+		requireFenced(t, a.cluster.Start(ctx))
+		a.stop()
+		b.stop() // before any Raft state has changed
 
-	id := b.must(resumes).cluster.State().Cluster()
-	interrupted := errors.New("interrupted")
-	if err := b.cluster.FinishRecovery(ctx, func(context.Context) error { return interrupted }); !errors.Is(err, interrupted) {
-		t.Fatal(err)
-	}
-	a.wipe()
-	if err := a.start(500*time.Millisecond, request, founds, joins(b)); err == nil {
-		t.Fatal("a broker joined before the recovery had finished")
-	}
-	a.stop()
-	b.stop()
+		id := b.must(resumes).cluster.State().Cluster()
+		interrupted := errors.New("interrupted")
+		if err := b.cluster.FinishRecovery(ctx, func(context.Context) error { return interrupted }); !errors.Is(err, interrupted) {
+			t.Fatal(err)
+		}
+		a.wipe()
+		if err := a.start(500*time.Millisecond, request, founds, joins(b)); err == nil {
+			t.Fatal("a broker joined before the recovery had finished")
+		}
+		a.stop()
+		b.stop()
 
-	finishRecovery(t, b.must(request))
-	requireFenced(t, c.start(waitTimeout))
-	c.stop()
-	b.stop()
-	requireFenced(t, c.start(waitTimeout)) // although the recovered cluster is down
-	c.stop()
+		finishRecovery(t, b.must(request))
+		requireFenced(t, c.start(waitTimeout))
+		c.stop()
+		b.stop()
+		requireFenced(t, c.start(waitTimeout)) // although the recovered cluster is down
+		c.stop()
 
-	b.must(request)
-	if got := b.cluster.State().Cluster(); got != id || !clusterid.Supersedes(id, old) || b.cluster.cfg.Book.Recovering() {
-		t.Fatalf("cluster %s became %s and then %s", old, id, got)
-	}
-	c.wipe()
-	a.must(request, founds, joins(b))
-	c.must(joins(b))
-	w.balanced(all...)
+		b.must(request)
+		if got := b.cluster.State().Cluster(); got != id || !clusterid.Supersedes(id, old) || b.cluster.cfg.Book.Recovering() {
+			t.Fatalf("cluster %s became %s and then %s", old, id, got)
+		}
+		c.wipe()
+		a.must(request, founds, joins(b))
+		c.must(joins(b))
+		w.balanced(all...)
+	})
 }
 
 func TestForcedRecoveryFencesAPartitionedMajority(t *testing.T) {
-	w := newTestCluster(t)
-	// With one replica per group, the survivor has no state of two groups.
-	single := func(c *Config) { c.Settings.Replicas = 1 }
-	a := w.house("a").must(single, founds)
-	b, c := w.house("b").must(joins(a)), w.house("c").must(joins(a))
-	c.stop()
-	w.net.Partition([]string{"a", "b"}, []string{"c"})
-	finishRecovery(t, c.must(recovers(a.cluster.State().Cluster(), c)))
-	for group := uint32(1); group <= 3; group++ {
-		if err := add(t.Context(), []*house{c}, group); err != nil {
-			t.Fatalf("group %d: %v", group, err)
-		}
-	}
-	w.net.HealAll()
-	for _, h := range []*house{a, b} {
-		w.until("the old member stops", func() error {
-			if h.cluster.Err() == nil {
-				return errAt(h, "is running")
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		// With one replica per group, the survivor has no state of two groups.
+		single := func(c *Config) { c.Settings.Replicas = 1 }
+		a := w.house("a").must(single, founds)
+		b, c := w.house("b").must(joins(a)), w.house("c").must(joins(a))
+		c.stop()
+		w.net.Partition([]string{"a", "b"}, []string{"c"})
+		finishRecovery(t, c.must(recovers(a.cluster.State().Cluster(), c)))
+		for group := uint32(1); group <= 3; group++ {
+			if err := add(t.Context(), []*house{c}, group); err != nil {
+				t.Fatalf("group %d: %v", group, err)
 			}
-			return nil
-		})
-		requireFenced(t, h.cluster.Err())
-	}
-	if err := c.cluster.Err(); err != nil {
-		t.Fatal(err)
-	}
+		}
+		w.net.HealAll()
+		for _, h := range []*house{a, b} {
+			w.until("the old member stops", func() error {
+				if h.cluster.Err() == nil {
+					return errAt(h, "is running")
+				}
+				return nil
+			})
+			requireFenced(t, h.cluster.Err())
+		}
+		if err := c.cluster.Err(); err != nil {
+			t.Fatal(err)
+		}
+	})
 }

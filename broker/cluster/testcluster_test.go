@@ -10,35 +10,30 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/peer"
-	"felix.dev/felix/broker/peer/faultnet"
-	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simdisk"
+	"felix.dev/felix/internal/testkit/simpeer"
 )
 
 // waitTimeout is how long a test waits for what must happen.
 const waitTimeout = 2 * time.Minute
 
-// clusterSlots limits the clusters that run at once. Under the race detector, each needs up to a third of a core. With much
-// less, TLS handshakes exceed the call timeout and their retries starve the elections.
-var clusterSlots = make(chan struct{}, runtime.GOMAXPROCS(0))
+// dataDir is the data directory on each broker's disk.
+const dataDir = "/data"
 
 // testCluster is where brokers of a test live: a network, a CA and stable names.
 type testCluster struct {
-	t     *testing.T
-	net   *faultnet.Network
-	certs string
-	times quorum.Timings
+	t   *testing.T
+	net *simpeer.Network
 
 	mu    sync.Mutex
 	names map[string]string // address by stable name
@@ -46,29 +41,19 @@ type testCluster struct {
 
 func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
-	t.Parallel()
-	clusterSlots <- struct{}{}
-	t.Cleanup(func() { <-clusterSlots })
-	w := &testCluster{
-		t: t, net: faultnet.New(t, testkit.Seed(t)), certs: t.TempDir(), names: make(map[string]string),
-		// Many brokers share a process, and a busy one is not to change leaders all the time.
-		times: quorum.Timings{Heartbeat: time.Second, Election: time.Second, Lease: time.Second, Commit: 100 * time.Millisecond},
-	}
-	if err := pki.CreateCA(w.certs, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	return w
+	return &testCluster{t: t, net: simpeer.New(t), names: make(map[string]string)}
 }
 
 // dial knows the stable names, which it looks up each time, as a resolver does.
 func (w *testCluster) dial(node string) func(context.Context, string) (net.Conn, error) {
+	host := w.net.Host(node)
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		w.mu.Lock()
 		if at, ok := w.names[addr]; ok {
 			addr = at
 		}
 		w.mu.Unlock()
-		return w.net.Node(node).Dial(ctx, addr)
+		return host.DialContext(ctx, "tcp", addr)
 	}
 }
 
@@ -77,7 +62,7 @@ type house struct {
 	w        *testCluster
 	node     string
 	instance string
-	dir      string
+	disk     *simdisk.Disk
 	numbered bool // it registers its number instead of its name
 
 	cluster  *Cluster
@@ -86,7 +71,14 @@ type house struct {
 }
 
 func (w *testCluster) house(node string) *house {
-	return &house{w: w, node: node, instance: newInstance(), dir: w.t.TempDir()}
+	return &house{w: w, node: node, instance: newInstance(), disk: w.newDisk()}
+}
+
+// newDisk returns a disk with an empty data directory.
+func (w *testCluster) newDisk() *simdisk.Disk {
+	disk := simdisk.New(1)
+	testkit.Must(w.t, vfs.MkdirAllSync(disk, dataDir, 0o750))
+	return disk
 }
 
 func newInstance() string {
@@ -97,7 +89,7 @@ func newInstance() string {
 
 // wipe empties the data directory.
 func (h *house) wipe() {
-	h.instance, h.dir = newInstance(), h.w.t.TempDir()
+	h.instance, h.disk = newInstance(), h.w.newDisk()
 }
 
 func (h *house) name() string { return h.node + ".test:1" }
@@ -106,39 +98,26 @@ func (h *house) name() string { return h.node + ".test:1" }
 func (h *house) open(change ...func(*Config)) error {
 	t := h.w.t
 	t.Helper()
-	certs := filepath.Join(t.TempDir(), "certs")
-	if err := pki.Issue(h.w.certs, certs, h.node, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	files, err := pki.Open(pki.In(certs), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	book, err := OpenBook(vfs.OS, h.dir)
+	book, err := OpenBook(h.disk, dataDir)
 	if err != nil {
 		return err
 	}
 	log := testLog(t, h.node)
-	tr, err := peer.Listen(t.Context(), peer.Config{
-		NodeID: h.node, Listen: "127.0.0.1:0", Certificate: files.Certificate, CAs: files.CAs, Cluster: book.Cluster, Resolve: book.Resolve,
-		DialNet: h.w.dial(h.node), Log: log,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	peerConfig := h.w.net.Config(h.node)
+	peerConfig.Cluster, peerConfig.Resolve, peerConfig.DialNet, peerConfig.Log = book.Cluster, book.Resolve, h.w.dial(h.node), log
+	tr := h.w.net.Listen(peerConfig)
 	addr := tr.Addr().String()
-	h.w.net.Node(h.node).SetAddr(addr)
 	h.w.mu.Lock()
 	h.w.names[h.name()] = addr
 	h.w.mu.Unlock()
-	l, _, err := wal.Open(wal.Config{Dir: filepath.Join(h.dir, "wal"), FileBytes: 1 << 20, Log: log})
+	l, _, err := wal.Open(wal.Config{FS: h.disk, Dir: filepath.Join(dataDir, "wal"), FileBytes: 1 << 20, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
 	self := quorum.Server{Node: h.node, Instance: h.instance}
 	node, err := quorum.NewNode(quorum.NodeConfig{
-		Self: self, Dir: filepath.Join(h.dir, "groups"), WAL: l, Peer: tr, Log: log,
-		Timings: h.w.times,
+		Self: self, Dir: filepath.Join(dataDir, "groups"), FS: h.disk, State: quorum.FileState(h.disk), WAL: l, Peer: tr, Log: log,
+		Timings: quorum.Timings{Commit: 100 * time.Millisecond},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -211,11 +190,6 @@ func (h *house) must(change ...func(*Config)) *house {
 		h.w.t.Fatalf("%s: %v", h.node, err)
 	}
 	return h
-}
-
-// calm has groups elect late: for tests that hold a leader to stay, while the machine may be busy.
-func (w *testCluster) calm() {
-	w.times.Heartbeat, w.times.Election, w.times.Lease = 3*time.Second, 3*time.Second, 3*time.Second
 }
 
 // found makes a cluster of brokers a, b, c and so on, and waits until it is whole.
