@@ -4,35 +4,40 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestDigestDependsOnlyOnOffsetsAndPayloads(t *testing.T) {
-	b := newFixture(t, 1, nil)
-	a := b.lead(0)
-	batched, single, changed := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{}), b.openShard(a, 2, Opening{})
-	a.must(batched, "a", "b", "c", "d")
-	a.must(changed, "a", "b", "x", "d")
-	for _, payload := range []string{"a", "b", "c", "d"} {
-		a.must(single, payload)
-	}
-	for _, tc := range []struct {
-		from, to, next uint64
-		maxBytes       int
-	}{{0, 4, 4, 1000}, {1, 3, 3, 1000}, {0, 4, 2, 20}, {3, 4, 4, 1}} {
-		digest := func(key ShardKey) Digest {
-			d, err := a.g.Digest(t.Context(), key, tc.from, tc.to, tc.maxBytes)
-			if err != nil || d.Next != tc.next || d.Records != tc.next-tc.from || d.End != 4 {
-				t.Fatalf("%+v: got %+v, %v", tc, d, err)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 1, nil)
+		a := b.lead(0)
+		batched, single, changed := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{}), b.openShard(a, 2, Opening{})
+		a.must(batched, "a", "b", "c", "d")
+		a.must(changed, "a", "b", "x", "d")
+		for _, payload := range []string{"a", "b", "c", "d"} {
+			a.must(single, payload)
+		}
+		for _, tc := range []struct {
+			from, to, next uint64
+			maxBytes       int
+		}{{0, 4, 4, 1000}, {1, 3, 3, 1000}, {0, 4, 2, 20}, {3, 4, 4, 1}} {
+			digest := func(key ShardKey) Digest {
+				d, err := a.g.Digest(t.Context(), key, tc.from, tc.to, tc.maxBytes)
+				if err != nil || d.Next != tc.next || d.Records != tc.next-tc.from || d.End != 4 {
+					t.Fatalf("%+v: got %+v, %v", tc, d, err)
+				}
+				return d
 			}
-			return d
+			if digest(batched) != digest(single) {
+				t.Errorf("%+v: batching changes the digest", tc)
+			}
+			if differ := digest(batched) != digest(changed); differ != (tc.from <= 2 && tc.next > 2) {
+				t.Errorf("%+v: digests differ: %v", tc, differ)
+			}
 		}
-		if digest(batched) != digest(single) {
-			t.Errorf("%+v: batching changes the digest", tc)
-		}
-		if differ := digest(batched) != digest(changed); differ != (tc.from <= 2 && tc.next > 2) {
-			t.Errorf("%+v: digests differ: %v", tc, differ)
-		}
-	}
+	})
 }
 
 func TestQuarantineListsShardsOfSnapshotAndLog(t *testing.T) {

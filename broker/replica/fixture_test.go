@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/iolock"
 	"felix.dev/felix/internal/statelog"
 )
 
@@ -64,8 +65,8 @@ type node struct {
 	cfg     Config
 
 	g        *Group
-	applying sync.Mutex // held for one call of the machine
-	applied  int        // guarded by bed.mu, as are the next three
+	applying iolock.Mutex // held for one call of the machine
+	applied  int          // guarded by bed.mu, as are the next three
 	paused   bool
 	stopped  bool
 	loop     sync.WaitGroup

@@ -27,22 +27,26 @@ type history struct {
 // Whatever happens to replicas, in whatever order, what was acknowledged is on all of
 // them at its offset, and they are the same.
 func TestRandomHistories(t *testing.T) {
+	t.Parallel()
 	seed := testkit.Seed(t)
 	for run := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed+run), func(t *testing.T) {
-			h := &history{
-				fixture: newFixture(t, 3, nil), rng: rand.New(rand.NewPCG(seed+run, 3)),
-				acked: map[ShardKey]map[uint64]string{}, next: map[ShardKey]uint64{}, last: map[ShardKey]string{},
-			}
-			h.lead(0)
-			for i, s := range []testSpec{{MaxBytes: 60 << 10}, {MaxBytes: 60 << 10}, {MaxBytes: 1 << 30, MaxAge: time.Minute, KeepAll: true}} {
-				h.keys = append(h.keys, h.openShard(h.nodes[0], i, Opening{First: uint64(i), Spec: spec(s)}))
-				h.acked[h.keys[i]] = map[uint64]string{}
-			}
-			for range 150 {
-				h.step()
-			}
-			h.finish()
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				h := &history{
+					fixture: newFixture(t, 3, nil), rng: rand.New(rand.NewPCG(seed+run, 3)),
+					acked: map[ShardKey]map[uint64]string{}, next: map[ShardKey]uint64{}, last: map[ShardKey]string{},
+				}
+				h.lead(0)
+				for i, s := range []testSpec{{MaxBytes: 60 << 10}, {MaxBytes: 60 << 10}, {MaxBytes: 1 << 30, MaxAge: time.Minute, KeepAll: true}} {
+					h.keys = append(h.keys, h.openShard(h.nodes[0], i, Opening{First: uint64(i), Spec: spec(s)}))
+					h.acked[h.keys[i]] = map[uint64]string{}
+				}
+				for range 150 {
+					h.step()
+				}
+				h.finish()
+			})
 		})
 	}
 }

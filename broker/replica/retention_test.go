@@ -10,67 +10,73 @@ import (
 )
 
 func TestRetentionExpiresQuietShard(t *testing.T) {
-	b := newFixture(t, 3, nil)
-	a := b.lead(0)
-	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxAge: time.Hour})})
-	empty := a.shard(key).Info().LogBytes
-	stalled, err := a.shard(key).Subscribe(stream.SubscribeOptions{ID: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stalled.Close()
-	if r := a.wait(a.begin(key, numbered(0, "old"))); r.Err != nil {
-		t.Fatal(r.Err)
-	}
-	b.later.Store(int64(40 * time.Minute))
-	a.must(key, "new")
-	for want, minutes := range []time.Duration{50, 80, 120} {
-		b.later.Store(int64(minutes * time.Minute))
-		a.g.proposeTrims()
-		b.settle()
-		for _, k := range b.nodes {
-			if want == 2 {
-				k.awaitLogBytes(t, key, empty)
-			}
-			if i := k.shard(key).Info(); i.Oldest != uint64(want) || (i.LogBytes == empty) != (want == 2) {
-				t.Errorf("%s after %d minutes: %+v, want oldest offset %d", k.name, minutes, i, want)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 3, nil)
+		a := b.lead(0)
+		key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxAge: time.Hour})})
+		empty := a.shard(key).Info().LogBytes
+		stalled, err := a.shard(key).Subscribe(stream.SubscribeOptions{ID: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stalled.Close()
+		if r := a.wait(a.begin(key, numbered(0, "old"))); r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		b.later.Store(int64(40 * time.Minute))
+		a.must(key, "new")
+		for want, minutes := range []time.Duration{50, 80, 120} {
+			b.later.Store(int64(minutes * time.Minute))
+			a.g.proposeTrims()
+			b.settle()
+			for _, k := range b.nodes {
+				if want == 2 {
+					k.awaitLogBytes(t, key, empty)
+				}
+				if i := k.shard(key).Info(); i.Oldest != uint64(want) || (i.LogBytes == empty) != (want == 2) {
+					t.Errorf("%s after %d minutes: %+v, want oldest offset %d", k.name, minutes, i, want)
+				}
 			}
 		}
-	}
-	if _, st := stalled.Next(1<<10, 1<<10); st != stream.Ended || stalled.End().Reason != stream.EndTooOld {
-		t.Errorf("stalled subscriber: status %v, want too_old", st)
-	}
-	if r := a.wait(a.begin(key, numbered(0, "old"))); r.Err != nil || r.Offset != 0 {
-		t.Errorf("duplicate of an expired batch: %+v", r)
-	}
-	if got := a.must(key, "next"); got != 2 {
-		t.Errorf("next offset %d, want 2", got)
-	}
-	b.same(key)
+		if _, st := stalled.Next(1<<10, 1<<10); st != stream.Ended || stalled.End().Reason != stream.EndTooOld {
+			t.Errorf("stalled subscriber: status %v, want too_old", st)
+		}
+		if r := a.wait(a.begin(key, numbered(0, "old"))); r.Err != nil || r.Offset != 0 {
+			t.Errorf("duplicate of an expired batch: %+v", r)
+		}
+		if got := a.must(key, "next"); got != 2 {
+			t.Errorf("next offset %d, want 2", got)
+		}
+		b.same(key)
+	})
 }
 
 func TestRetentionBySizeKeepsTailRing(t *testing.T) {
-	b := newFixture(t, 3, nil)
-	a := b.lead(0)
-	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxAge: time.Hour, MaxBytes: 16 << 10})})
-	lagging, err := a.shard(key).Subscribe(stream.SubscribeOptions{ID: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lagging.Close()
-	for range 10 {
-		a.must(key, string(make([]byte, 4<<10)))
-	}
-	for range 2 { // the second check starts from the advanced oldest offset
-		a.g.proposeTrims()
-		b.settle()
-	}
-	if a.shard(key).Oldest() == 0 {
-		t.Fatal("the size limit removed nothing")
-	}
-	if _, st := lagging.Next(64<<10, 64<<10); st == stream.Ended || st == stream.Idle {
-		t.Errorf("lagging subscriber: status %v, want records", st)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 3, nil)
+		a := b.lead(0)
+		key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxAge: time.Hour, MaxBytes: 16 << 10})})
+		lagging, err := a.shard(key).Subscribe(stream.SubscribeOptions{ID: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lagging.Close()
+		for range 10 {
+			a.must(key, string(make([]byte, 4<<10)))
+		}
+		for range 2 { // the second check starts from the advanced oldest offset
+			a.g.proposeTrims()
+			b.settle()
+		}
+		if a.shard(key).Oldest() == 0 {
+			t.Fatal("the size limit removed nothing")
+		}
+		if _, st := lagging.Next(64<<10, 64<<10); st == stream.Ended || st == stream.Idle {
+			t.Errorf("lagging subscriber: status %v, want records", st)
+		}
+	})
 }
 
 func (k *node) awaitLogBytes(t *testing.T, key ShardKey, limit int64) {
@@ -79,17 +85,20 @@ func (k *node) awaitLogBytes(t *testing.T, key ShardKey, limit int64) {
 }
 
 func TestFreeingSpaceDoesNotBlockApply(t *testing.T) {
-	b := newFixture(t, 3, nil)
-	a := b.lead(0)
-	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 32 << 10})})
-	for range 20 {
-		a.must(key, string(make([]byte, 4<<10)))
-	}
-	entered, release := a.fs.Hold(faultfs.OpRemove, faultfs.HasSuffix(".log"))
-	defer release()
-	a.g.proposeTrims()
-	<-entered
-	a.must(key, "during the removal")
-	release()
-	a.awaitLogBytes(t, key, 32<<10)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 3, nil)
+		a := b.lead(0)
+		key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 32 << 10})})
+		for range 20 {
+			a.must(key, string(make([]byte, 4<<10)))
+		}
+		entered, release := a.fs.Hold(faultfs.OpRemove, faultfs.HasSuffix(".log"))
+		defer release()
+		a.g.proposeTrims()
+		<-entered
+		a.must(key, "during the removal")
+		release()
+		a.awaitLogBytes(t, key, 32<<10)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/testkit"
 )
 
 func isFull(r stream.Result) bool {
@@ -23,88 +24,94 @@ func numbered(sequence uint64, payload string) *stream.Publish {
 // The leader refuses what a full shard has no room for, whoever leads; nothing is removed for its
 // size, and all of it once it is too old.
 func TestAFullShard(t *testing.T) {
-	b := newFixture(t, 3, nil)
-	a := b.lead(0)
-	set := testSpec{MaxBytes: 100 << 10, KeepAll: true}
-	key := b.openShard(a, 0, Opening{Spec: spec(set)})
-	big := strings.Repeat("x", 10<<10)
-	if r := a.wait(a.begin(key, numbered(0, big))); r.Err != nil {
-		t.Fatal(r.Err)
-	}
-	for range 8 {
-		a.must(key, big)
-	}
-	for i := range 2 {
-		k := b.lead(i)
-		if r := k.publish(key, big); !isFull(r) || !strings.Contains(r.Err.Error(), "102400 bytes") {
-			t.Fatalf("leader %d: %v", i, r.Err)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 3, nil)
+		a := b.lead(0)
+		set := testSpec{MaxBytes: 100 << 10, KeepAll: true}
+		key := b.openShard(a, 0, Opening{Spec: spec(set)})
+		big := strings.Repeat("x", 10<<10)
+		if r := a.wait(a.begin(key, numbered(0, big))); r.Err != nil {
+			t.Fatal(r.Err)
 		}
-		if r := k.wait(k.begin(key, numbered(0, big))); r.Err != nil || r.Offset != 0 {
-			t.Errorf("leader %d: a repeat of the first batch: %+v", i, r)
+		for range 8 {
+			a.must(key, big)
 		}
-		if r := k.wait(k.begin(key, numbered(1, big))); !isFull(r) {
-			t.Errorf("leader %d: the second batch of a producer: %v", i, r.Err)
+		for i := range 2 {
+			k := b.lead(i)
+			if r := k.publish(key, big); !isFull(r) || !strings.Contains(r.Err.Error(), "102400 bytes") {
+				t.Fatalf("leader %d: %v", i, r.Err)
+			}
+			if r := k.wait(k.begin(key, numbered(0, big))); r.Err != nil || r.Offset != 0 {
+				t.Errorf("leader %d: a repeat of the first batch: %+v", i, r)
+			}
+			if r := k.wait(k.begin(key, numbered(1, big))); !isFull(r) {
+				t.Errorf("leader %d: the second batch of a producer: %v", i, r.Err)
+			}
+			k.g.proposeTrims()
 		}
-		k.g.proposeTrims()
-	}
-	b.same(key)
-	if s := a.shard(key); s.Oldest() != 0 || s.Mark() != 9 {
-		t.Errorf("there is %d to %d", s.Oldest(), s.Mark())
-	}
+		b.same(key)
+		if s := a.shard(key); s.Oldest() != 0 || s.Mark() != 9 {
+			t.Errorf("there is %d to %d", s.Oldest(), s.Mark())
+		}
 
-	c := b.lead(2)
-	set.MaxAge = time.Hour
-	if err := c.g.Configure(t.Context(), key, spec(set)); err != nil {
-		t.Fatal(err)
-	}
-	c.g.proposeTrims()
-	if r := c.publish(key, big); !isFull(r) {
-		t.Errorf("nothing is an hour old: %v", r.Err)
-	}
-	b.later.Store(int64(2 * time.Hour))
-	c.g.proposeTrims()
-	for _, k := range b.nodes {
-		k.awaitLogBytes(t, key, 1<<10)
-	}
-	if r := c.wait(c.begin(key, numbered(1, big))); r.Err != nil || r.Offset != 10 { // behind the start of its term
-		t.Errorf("with room: %+v", r)
-	}
-	b.settle()
-	for _, k := range b.nodes {
-		i := k.shard(key).Info()
-		if d := cmp.Diff([]uint64{9, 11}, []uint64{i.Oldest, i.Mark}); d != "" || i.LogBytes > 20<<10 {
-			t.Errorf("%s has %d bytes (-want +got):\n%s", k.name, i.LogBytes, d)
+		c := b.lead(2)
+		set.MaxAge = time.Hour
+		if err := c.g.Configure(t.Context(), key, spec(set)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	set.MaxBytes = 1 << 20
-	if err := c.g.Configure(t.Context(), key, spec(set)); err != nil {
-		t.Fatal(err)
-	}
-	for range 20 {
-		c.must(key, big)
-	}
-	b.same(key)
+		c.g.proposeTrims()
+		if r := c.publish(key, big); !isFull(r) {
+			t.Errorf("nothing is an hour old: %v", r.Err)
+		}
+		b.later.Store(int64(2 * time.Hour))
+		c.g.proposeTrims()
+		for _, k := range b.nodes {
+			k.awaitLogBytes(t, key, 1<<10)
+		}
+		if r := c.wait(c.begin(key, numbered(1, big))); r.Err != nil || r.Offset != 10 { // behind the start of its term
+			t.Errorf("with room: %+v", r)
+		}
+		b.settle()
+		for _, k := range b.nodes {
+			i := k.shard(key).Info()
+			if d := cmp.Diff([]uint64{9, 11}, []uint64{i.Oldest, i.Mark}); d != "" || i.LogBytes > 20<<10 {
+				t.Errorf("%s has %d bytes (-want +got):\n%s", k.name, i.LogBytes, d)
+			}
+		}
+		set.MaxBytes = 1 << 20
+		if err := c.g.Configure(t.Context(), key, spec(set)); err != nil {
+			t.Fatal(err)
+		}
+		for range 20 {
+			c.must(key, big)
+		}
+		b.same(key)
+	})
 }
 
 // What is under way takes room, and gives it back if it is not written.
 func TestRoomOfWhatIsUnderWay(t *testing.T) {
-	b := newFixture(t, 1, nil)
-	a := b.lead(0)
-	key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 100 << 10, KeepAll: true})})
-	a.pause(true)
-	answers := b.publishMany(a, key, 12, 10<<10)
-	for i, c := range answers[9:] {
-		if r := a.wait(c); !isFull(r) {
-			t.Errorf("publish %d: %+v", 9+i, r)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 1, nil)
+		a := b.lead(0)
+		key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 100 << 10, KeepAll: true})})
+		a.pause(true)
+		answers := b.publishMany(a, key, 12, 10<<10)
+		for i, c := range answers[9:] {
+			if r := a.wait(c); !isFull(r) {
+				t.Errorf("publish %d: %+v", 9+i, r)
+			}
 		}
-	}
-	a.pause(false)
-	for i, c := range answers[:9] {
-		if r := a.wait(c); r.Err != nil || r.Offset != uint64(i) {
-			t.Errorf("publish %d: %+v", i, r)
+		a.pause(false)
+		for i, c := range answers[:9] {
+			if r := a.wait(c); r.Err != nil || r.Offset != uint64(i) {
+				t.Errorf("publish %d: %+v", i, r)
+			}
 		}
-	}
-	if n := a.g.find(key).flying.Load(); n != 0 {
-		t.Errorf("%d bytes are under way", n)
-	}
+		if n := a.g.find(key).flying.Load(); n != 0 {
+			t.Errorf("%d bytes are under way", n)
+		}
+	})
 }

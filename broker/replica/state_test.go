@@ -42,120 +42,132 @@ func (k *node) corruptState(key ShardKey) {
 }
 
 func TestStateConvergesAfterCrashesInstallsAndRepairs(t *testing.T) {
-	rng := testkit.Rand(t)
-	b := newFixture(t, 3, nil)
-	leader := 0
-	a := b.lead(leader)
-	key, count := b.openShard(a, 0, Opening{}), uint64(0)
-	write := func() {
-		for range rng.IntN(4) {
-			if rng.IntN(3) == 0 {
-				a.must(key, "plain")
-			} else if count++; a.increment(key, rng.IntN(2) == 0) != count {
-				t.Fatalf("command %d returned another count", count)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		b := newFixture(t, 3, nil)
+		leader := 0
+		a := b.lead(leader)
+		key, count := b.openShard(a, 0, Opening{}), uint64(0)
+		write := func() {
+			for range rng.IntN(4) {
+				if rng.IntN(3) == 0 {
+					a.must(key, "plain")
+				} else if count++; a.increment(key, rng.IntN(2) == 0) != count {
+					t.Fatalf("command %d returned another count", count)
+				}
 			}
 		}
-	}
-	for range testkit.Cases(60, 1000) {
-		write()
-		b.settle()
-		f := b.nodes[(leader+1+rng.IntN(2))%3]
-		f.pause(true)
-		write()
-		switch rng.IntN(5) {
-		case 0:
-			f.snapshot()
-		case 1: // the leader is beyond its manifest
-			a.snapshot()
+		for range testkit.Cases(60, 1000) {
 			write()
-			testkit.Must(t, f.install(a))
-		case 2:
-			if f.snapshot(); f.shard(key).Tables().Revision() > 0 {
+			b.settle()
+			f := b.nodes[(leader+1+rng.IntN(2))%3]
+			f.pause(true)
+			write()
+			switch rng.IntN(5) {
+			case 0:
+				f.snapshot()
+			case 1: // the leader is beyond its manifest
+				a.snapshot()
+				write()
+				testkit.Must(t, f.install(a))
+			case 2:
+				if f.snapshot(); f.shard(key).Tables().Revision() > 0 {
+					f.stop()
+					f.corruptState(key)
+					f.open()
+				}
+			case 3:
+				f.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.ENOSPC})
+				f.pause(false)
+				b.settle()
+				f.fs.Heal()
+			}
+			if rng.IntN(2) == 0 {
+				image := f.fs.CrashImage(faultfs.Random, rng.Uint64())
 				f.stop()
-				f.corruptState(key)
+				f.fs = image
 				f.open()
 			}
-		case 3:
-			f.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.ENOSPC})
 			f.pause(false)
-			b.settle()
-			f.fs.Heal()
+			b.until("the repair ends", func() bool { return f.g.Status().Repairing == 0 })
+			b.same(key) // also leaves state files that are ahead of the manifests
+			if e, _ := f.shard(key).Tables().Get(shardstate.TableCounters, "n"); e.Version != count {
+				t.Fatalf("%s counted %d of %d commands", f.name, e.Version, count)
+			}
+			leader = rng.IntN(3)
+			a = b.lead(leader)
 		}
-		if rng.IntN(2) == 0 {
-			image := f.fs.CrashImage(faultfs.Random, rng.Uint64())
-			f.stop()
-			f.fs = image
-			f.open()
-		}
-		f.pause(false)
-		b.until("the repair ends", func() bool { return f.g.Status().Repairing == 0 })
-		b.same(key) // also leaves state files that are ahead of the manifests
-		if e, _ := f.shard(key).Tables().Get(shardstate.TableCounters, "n"); e.Version != count {
-			t.Fatalf("%s counted %d of %d commands", f.name, e.Version, count)
-		}
-		leader = rng.IntN(3)
-		a = b.lead(leader)
-	}
+	})
 }
 
 func TestInstallOfAShardThatWasDroppedMeanwhile(t *testing.T) {
-	b := newFixture(t, 2, nil)
-	a, f := b.lead(0), b.nodes[1]
-	f.pause(true)
-	key := b.openShard(a, 0, Opening{})
-	a.increment(key, true)
-	a.snapshot()
-	a.increment(key, true)
-	testkit.Must(t, a.g.Drop(t.Context(), key))
-	testkit.Must(t, f.install(a))
-	f.pause(false)
-	for _, k := range b.nodes {
-		b.until("the files are removed", func() bool { _, err := k.fs.Stat(shardPath(key)); return err != nil })
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 2, nil)
+		a, f := b.lead(0), b.nodes[1]
+		f.pause(true)
+		key := b.openShard(a, 0, Opening{})
+		a.increment(key, true)
+		a.snapshot()
+		a.increment(key, true)
+		testkit.Must(t, a.g.Drop(t.Context(), key))
+		testkit.Must(t, f.install(a))
+		f.pause(false)
+		for _, k := range b.nodes {
+			b.until("the files are removed", func() bool { _, err := k.fs.Stat(shardPath(key)); return err != nil })
+		}
+	})
 }
 
 func TestTrimAppliesOnEveryReplica(t *testing.T) {
-	b := newFixture(t, 2, nil)
-	a := b.lead(0)
-	key := b.openShard(a, 0, Opening{})
-	a.must(key, "a", "b")
-	a = b.lead(1)
-	_, err := a.shard(key).Trim(t.Context(), stream.Trim{Before: 1, Expected: 2})
-	if e, ok := errors.AsType[*stream.OffsetMismatchError](err); !ok || e.Tail != 3 {
-		t.Fatalf("the generation-start record must count: %v", err)
-	}
-	_, err = a.shard(key).Trim(t.Context(), stream.Trim{Before: 1, Expected: 3})
-	testkit.Must(t, err)
-	for _, k := range b.nodes {
-		b.until("the log is trimmed", func() bool { return k.g.find(key).log.Oldest() == 1 })
-	}
-	b.same(key)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 2, nil)
+		a := b.lead(0)
+		key := b.openShard(a, 0, Opening{})
+		a.must(key, "a", "b")
+		a = b.lead(1)
+		_, err := a.shard(key).Trim(t.Context(), stream.Trim{Before: 1, Expected: 2})
+		if e, ok := errors.AsType[*stream.OffsetMismatchError](err); !ok || e.Tail != 3 {
+			t.Fatalf("the generation-start record must count: %v", err)
+		}
+		_, err = a.shard(key).Trim(t.Context(), stream.Trim{Before: 1, Expected: 3})
+		testkit.Must(t, err)
+		for _, k := range b.nodes {
+			b.until("the log is trimmed", func() bool { return k.g.find(key).log.Oldest() == 1 })
+		}
+		b.same(key)
+	})
 }
 
 func TestDeposedLeaderServesNoStaleState(t *testing.T) {
-	r := newTestCluster(t, 3, "", nil)
-	key := r.open(0, Opening{})
-	commit := func(except *host, value string) (by *host, s *stream.Shard) {
-		r.until("a commit that can be read", func() bool {
-			for _, by = range r.hosts {
-				if s, _ = by.g.Load().Shard(key); s == nil || by == except {
-					continue
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		r := newTestCluster(t, 3, "", nil)
+		key := r.open(0, Opening{})
+		commit := func(except *host, value string) (by *host, s *stream.Shard) {
+			r.until("a commit that can be read", func() bool {
+				for _, by = range r.hosts {
+					if s, _ = by.g.Load().Shard(key); s == nil || by == except {
+						continue
+					}
+					if _, err := s.Commit(t.Context(), stream.Commit{Changes: []stream.StateChange{{Key: value, Value: []byte(value)}}}); err == nil {
+						v, err := s.StateGet(t.Context(), "old")
+						return err == nil && string(v.Value) == "old"
+					}
 				}
-				if _, err := s.Commit(t.Context(), stream.Commit{Changes: []stream.StateChange{{Key: value, Value: []byte(value)}}}); err == nil {
-					v, err := s.StateGet(t.Context(), "old")
-					return err == nil && string(v.Value) == "old"
-				}
-			}
-			return false
-		})
-		return by, s
-	}
-	old, s := commit(nil, "old")
-	r.nw.Isolate(old.name)
-	if v, err := s.StateGet(t.Context(), "new"); !errors.Is(err, stream.ErrNotLeader) {
-		t.Errorf("an isolated leader returned %+v, %v", v, err)
-	}
-	commit(old, "new")
+				return false
+			})
+			return by, s
+		}
+		old, s := commit(nil, "old")
+		r.nw.Isolate(old.name)
+		if v, err := s.StateGet(t.Context(), "new"); !errors.Is(err, stream.ErrNotLeader) {
+			t.Errorf("an isolated leader returned %+v, %v", v, err)
+		}
+		commit(old, "new")
+	})
 }
 
 func TestGoldenStateFormats(t *testing.T) {
@@ -184,32 +196,35 @@ func FuzzCheckpoint(f *testing.F) {
 }
 
 func TestStateDigestFindsDifferencesAndCorruption(t *testing.T) {
-	b := newFixture(t, 2, nil)
-	a, f := b.lead(0), b.nodes[1]
-	key := b.openShard(a, 0, Opening{})
-	compare := func(want bool) {
-		t.Helper()
-		x, xErr := a.g.StateDigest(key)
-		y, yErr := f.g.StateDigest(key)
-		if equal, ok := x.Compare(y); equal != want || !ok || xErr != nil || yErr != nil {
-			t.Errorf("%+v, %v and %+v, %v: equal %v, comparable %v", x, xErr, y, yErr, equal, ok)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 2, nil)
+		a, f := b.lead(0), b.nodes[1]
+		key := b.openShard(a, 0, Opening{})
+		compare := func(want bool) {
+			t.Helper()
+			x, xErr := a.g.StateDigest(key)
+			y, yErr := f.g.StateDigest(key)
+			if equal, ok := x.Compare(y); equal != want || !ok || xErr != nil || yErr != nil {
+				t.Errorf("%+v, %v and %+v, %v: equal %v, comparable %v", x, xErr, y, yErr, equal, ok)
+			}
 		}
-	}
-	a.increment(key, false)
-	b.settle()
-	f.pause(true)
-	a.increment(key, false)
-	f.snapshot()
-	f.corruptState(key)
-	if _, err := f.g.StateDigest(key); !errors.Is(err, shardstate.ErrCorrupt) {
-		t.Errorf("with a corrupt file: %v", err)
-	}
-	compare(true) // the file was rewritten, and lag is no difference
+		a.increment(key, false)
+		b.settle()
+		f.pause(true)
+		a.increment(key, false)
+		f.snapshot()
+		f.corruptState(key)
+		if _, err := f.g.StateDigest(key); !errors.Is(err, shardstate.ErrCorrupt) {
+			t.Errorf("with a corrupt file: %v", err)
+		}
+		compare(true) // the file was rewritten, and lag is no difference
 
-	c, err := f.g.find(key).checkpoint()
-	batch := c.Tables.Begin()
-	batch.Load(shardstate.Change{Key: "extra"})
-	c.Tables = batch.Finish()
-	testkit.Must(t, errors.Join(err, f.g.find(key).moveTo(c)))
-	compare(false)
+		c, err := f.g.find(key).checkpoint()
+		batch := c.Tables.Begin()
+		batch.Load(shardstate.Change{Key: "extra"})
+		c.Tables = batch.Finish()
+		testkit.Must(t, errors.Join(err, f.g.find(key).moveTo(c)))
+		compare(false)
+	})
 }

@@ -15,23 +15,21 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer"
-	"felix.dev/felix/broker/peer/faultnet"
-	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simdisk"
+	"felix.dev/felix/internal/testkit/simpeer"
 )
 
 // testCluster is three brokers with a group each over raft and a network that fails.
 type testCluster struct {
 	t     testing.TB
-	nw    *faultnet.Network
-	ca    string
+	nw    *simpeer.Network
 	hosts []*host
 	first []quorum.Server
 	tune  func(*quorum.NodeConfig, *Config)
@@ -41,9 +39,8 @@ type host struct {
 	r     *testCluster
 	name  string
 	fs    vfs.FS
-	fault *faultfs.FS
+	fault *simdisk.Disk // nil on real resources
 	dir   string
-	certs *pki.Files
 
 	peer    *peer.Transport
 	log     *wal.Log
@@ -53,37 +50,17 @@ type host struct {
 	q       *quorum.Group
 }
 
-// fast are the timings of tests: as fast as a busy machine can do.
-var fast = quorum.Timings{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, Lease: 500 * time.Millisecond, Commit: 250 * time.Millisecond}
-
-// calm is for tests that hold a leader to stay.
-func calm(n *quorum.NodeConfig, _ *Config) {
-	const late = 2 * time.Second
-	n.Timings = quorum.Timings{Heartbeat: late, Election: late, Lease: late, Commit: fast.Commit}
-}
-
-// newTestCluster starts brokers on disks in memory, or under dir if that is given.
+// newTestCluster starts brokers on simulated disks and sockets. If dir is set, they use that directory and real sockets.
 func newTestCluster(t testing.TB, n int, dir string, tune func(*quorum.NodeConfig, *Config)) *testCluster {
 	t.Helper()
-	r := &testCluster{t: t, nw: faultnet.New(t, testkit.Seed(t)), ca: t.TempDir(), tune: tune}
-	if err := pki.CreateCA(r.ca, time.Now()); err != nil {
-		t.Fatal(err)
-	}
+	r := &testCluster{t: t, nw: simpeer.New(t), tune: tune}
 	for i := range n {
 		h := &host{r: r, name: fmt.Sprint("n", i+1), dir: "/data"}
 		if dir != "" {
 			h.fs, h.dir = vfs.OS, filepath.Join(dir, h.name)
 		} else {
-			h.fault = faultfs.New(uint64(i))
+			h.fault = simdisk.New(uint64(i))
 			h.fs = h.fault
-		}
-		certs := t.TempDir()
-		if err := pki.Issue(r.ca, certs, h.name, time.Now()); err != nil {
-			t.Fatal(err)
-		}
-		var err error
-		if h.certs, err = pki.Open(pki.In(certs), nil); err != nil {
-			t.Fatal(err)
 		}
 		r.hosts = append(r.hosts, h)
 		r.first = append(r.first, h.self())
@@ -110,14 +87,13 @@ func (h *host) start() {
 	if os.Getenv("FELIX_TEST_LOG") != "" {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", h.name)
 	}
-	view := h.r.nw.Node(h.name)
-	var err error
-	h.peer, err = peer.Listen(t.Context(), peer.Config{
-		NodeID: h.name, Listen: "127.0.0.1:0", Certificate: h.certs.Certificate, CAs: h.certs.CAs, Resolve: view.Resolve, DialNet: view.Dial,
-	})
-	must(err)
-	view.SetAddr(h.peer.Addr().String())
+	peerConfig := h.r.nw.Config(h.name)
+	if h.fault == nil {
+		peerConfig.Network = nil
+	}
+	h.peer = h.r.nw.Listen(peerConfig)
 	must(vfs.MkdirAllSync(h.fs, h.dir, 0o750))
+	var err error
 	var node atomic.Pointer[quorum.Node]
 	h.log, _, err = wal.Open(wal.Config{FS: h.fs, Dir: filepath.Join(h.dir, "wal"), Log: log, Pressure: func(keys []string) {
 		if n := node.Load(); n != nil {
@@ -125,7 +101,8 @@ func (h *host) start() {
 		}
 	}})
 	must(err)
-	ncfg := quorum.NodeConfig{Self: h.self(), Dir: filepath.Join(h.dir, "quorum"), FS: h.fs, WAL: h.log, Peer: h.peer, Timings: fast, Log: log}
+	ncfg := quorum.NodeConfig{Self: h.self(), Dir: filepath.Join(h.dir, "quorum"), FS: h.fs, WAL: h.log, Peer: h.peer, Log: log}
+	ncfg.Timings.Commit = 250 * time.Millisecond
 	if h.fault != nil {
 		ncfg.State = quorum.FileState(h.fs)
 	}
@@ -209,14 +186,8 @@ func (h *host) stop() {
 
 // kill ends it as far as others see.
 func (h *host) kill() {
-	h.r.nw.Isolate(h.name)
-	for _, o := range h.r.hosts {
-		if o != h {
-			h.r.nw.Reset(h.name, o.name)
-		}
-	}
+	h.r.nw.Host(h.name).Kill()
 	h.stop()
-	h.r.nw.Rejoin(h.name)
 }
 
 func (r *testCluster) until(what string, ok func() bool) {
