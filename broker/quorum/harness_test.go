@@ -158,7 +158,7 @@ func (h *host) up() bool { return h.node != nil }
 // stop ends the broker in order.
 func (h *host) stop() { h.end(patience) }
 
-// kill ends it as far as others see: nothing of it gets out any more.
+// kill closes the broker's sockets and then stops it. It also ends an isolation.
 func (h *host) kill() {
 	h.c.nw.Host(h.name).Kill()
 	h.end(patience)

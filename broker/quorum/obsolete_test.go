@@ -62,52 +62,60 @@ func expectLogEndsAtSnapshot(t *testing.T, g *Group) {
 
 func TestCatchesUpAfterCrashBeforeLogIsEmptied(t *testing.T) {
 	t.Parallel()
-	c, old := installOverConflict(t)
-	crashAndReplaceDisk(old)
-	old.restart()
-	expectLogEndsAtSnapshot(t, old.group)
-	expectCatchUp(c, old)
+	testkit.Simulate(t, func(t *testing.T) {
+		c, old := installOverConflict(t)
+		crashAndReplaceDisk(old)
+		old.restart()
+		expectLogEndsAtSnapshot(t, old.group)
+		expectCatchUp(c, old)
+	})
 }
 
 func TestOpensOnFullDiskBeforeLogIsEmptied(t *testing.T) {
 	t.Parallel()
-	c, old := installOverConflict(t)
-	crashAndReplaceDisk(old)
-	old.start()
-	failLogWrites(old)
-	old.join(nil)
-	expectLogEndsAtSnapshot(t, old.group)
-	old.disk.Heal()
-	testkit.Eventually(t, "the idle replica to free the entries", func() bool { return old.group.log.store.First() != 1 })
-	expectCatchUp(c, old)
+	testkit.Simulate(t, func(t *testing.T) {
+		c, old := installOverConflict(t)
+		crashAndReplaceDisk(old)
+		old.start()
+		failLogWrites(old)
+		old.join(nil)
+		expectLogEndsAtSnapshot(t, old.group)
+		old.disk.Heal()
+		testkit.Eventually(t, "the idle replica to free the entries", func() bool { return old.group.log.store.First() != 1 })
+		expectCatchUp(c, old)
+	})
 }
 
 func TestCatchesUpAfterEmptyingLogFails(t *testing.T) {
 	t.Parallel()
-	c, old := installOverConflict(t)
-	if !old.group.log.torn() {
-		t.Error("the replica could be elected with entries that the snapshot has replaced")
-	}
-	old.disk.Heal()
-	expectCatchUp(c, old)
+	testkit.Simulate(t, func(t *testing.T) {
+		c, old := installOverConflict(t)
+		if !old.group.log.torn() {
+			t.Error("the replica could be elected with entries that the snapshot has replaced")
+		}
+		old.disk.Heal()
+		expectCatchUp(c, old)
+	})
 }
 
 func TestForcedRecoveryIgnoresEntriesReplacedBySnapshot(t *testing.T) {
 	t.Parallel()
-	c, old := installOverConflict(t)
-	crashAndReplaceDisk(old)
-	for _, h := range c.others(old) {
-		h.kill()
-	}
-	old.start()
-	old.machine = c.world.machine(old.self())
-	var err error
-	old.group, err = old.node.Open(t.Context(), 1, GroupConfig{Machine: old.machine, ForceSoleVoter: true})
-	testkit.Must(t, err)
-	c.put("after", old)
-	if texts := old.machine.texts(); texts["kept"] == 0 || texts["lost"] != 0 {
-		t.Errorf("the survivor has applied %v", texts)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c, old := installOverConflict(t)
+		crashAndReplaceDisk(old)
+		for _, h := range c.others(old) {
+			h.kill()
+		}
+		old.start()
+		old.machine = c.world.machine(old.self())
+		var err error
+		old.group, err = old.node.Open(t.Context(), 1, GroupConfig{Machine: old.machine, ForceSoleVoter: true})
+		testkit.Must(t, err)
+		c.put("after", old)
+		if texts := old.machine.texts(); texts["kept"] == 0 || texts["lost"] != 0 {
+			t.Errorf("the survivor has applied %v", texts)
+		}
+	})
 }
 
 func TestLogKeepsOnlyEntriesThatContinueSnapshot(t *testing.T) {
