@@ -58,7 +58,7 @@ func TestStateConvergesAfterCrashesInstallsAndRepairs(t *testing.T) {
 				}
 			}
 		}
-		for range testkit.Cases(60, 1000) {
+		for range testkit.Cases(300, 1000) {
 			write()
 			b.settle()
 			f := b.nodes[(leader+1+rng.IntN(2))%3]
