@@ -156,6 +156,7 @@ func TestHeartbeatsResetElectionTimerDuringSlowWrite(t *testing.T) {
 		r := follower.group.raft
 		for range 3 {
 			before := r.LastContact()
+			time.Sleep(time.Millisecond) // sendHeartbeat takes no simulated time
 			if !sendHeartbeat(t, leader, follower, r.CurrentTerm()) {
 				t.Fatal("heartbeat was not acknowledged")
 			}
