@@ -99,6 +99,7 @@ func (c *packetConn) WriteTo(p []byte, to net.Addr) (int, error) {
 	}
 	there := link{c.host.name, n.owners[addr.Port]}
 	delay, lost := n.transit(there)
+	delay += noise()
 	switch receiver := n.sockets[addr.Port]; {
 	case lost || n.cut(there):
 	case receiver != nil:
@@ -107,6 +108,13 @@ func (c *packetConn) WriteTo(p []byte, to net.Addr) (int, error) {
 		c.receive(datagram{at: time.Now().Add(2 * delay)})
 	}
 	return len(p), nil
+}
+
+// noise returns a delay of under 64 microseconds that is the same for all datagrams of a burst. A round-trip time that
+// never changes would look like a lost path to udp.PathWatch.
+func noise() time.Duration {
+	const goldenRatio = 0x9e3779b97f4a7c15
+	return time.Duration(uint64(time.Now().UnixNano())*goldenRatio>>58) * time.Microsecond
 }
 
 func (c *packetConn) receive(d datagram) {
