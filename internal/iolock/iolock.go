@@ -104,3 +104,13 @@ func (o *Once) Do(f func()) {
 		f()
 	}
 }
+
+// OnceValue is a sync.OnceValue whose function may wait for I/O.
+func OnceValue[T any](f func() T) func() T {
+	var once Once
+	var value T
+	return func() T {
+		once.Do(func() { value = f() })
+		return value
+	}
+}

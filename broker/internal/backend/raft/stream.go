@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -14,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/iolock"
 )
 
 // quorumStream implements backend.Stream.
@@ -50,7 +50,7 @@ func (s *quorumStream) Configure(ctx context.Context, e *catalog.Entry) error {
 		return fmt.Errorf("broker: stream %s: %w", e.Spec.Name, err)
 	}
 	// A stale catalog may list a deleted stream. Reopening its shards would reuse offsets.
-	syncCatalog := sync.OnceValue(func() error {
+	syncCatalog := iolock.OnceValue(func() error {
 		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 		defer cancel()
 		return s.cfg.Store.Cluster.Sync(ctx)
