@@ -72,6 +72,9 @@ func (n *Node) TryStart(timeout time.Duration) error {
 // Launch starts the broker in the background, and restarts it whenever it exits, as Kubernetes does.
 func (n *Node) Launch() { n.boot(true) }
 
+// Spawn starts the broker in the background. The broker is not restarted if it exits.
+func (n *Node) Spawn() { n.boot(false) }
+
 func (n *Node) boot(restart bool) *process {
 	if n.Running() {
 		panic("simcluster: " + n.Name + " is already running")
