@@ -18,8 +18,9 @@ import (
 // TestCacheSeeds checks that a Quorum cache is linearizable, and that a watch misses no write,
 // while its leader is partitioned and killed.
 func TestCacheSeeds(t *testing.T) {
-	trySeeds(t, func(t *testing.T, rng *rand.Rand) {
-		c, nw := newInproc(t, 3, rng.Uint64())
+	t.Parallel()
+	simulateSeeds(t, func(t *testing.T, rng *rand.Rand) {
+		c := startSimulated(t, 3, rng)
 		name := nameOf("kv").CacheName()
 		testkit.Must(t, c.administer(func(ctx context.Context, a *admin.Client) error {
 			_, _, err := a.CreateCache(ctx, admin.CacheSpec{CacheName: name, Durability: "Quorum"}, "")
@@ -47,17 +48,13 @@ func TestCacheSeeds(t *testing.T) {
 			goal := h.Puts() + 50
 			c.until("puts succeed", func() bool { return h.Puts() > goal || t.Failed() })
 		}
-		faults := 6
-		if testing.Short() {
-			faults = 2
-		}
-		for i := range faults {
+		for i := range 6 {
 			progress()
 			victim := leader()
 			heal := victim.startMember
 			if i%2 == 0 {
-				nw.Isolate(victim.node())
-				heal = func() { nw.Rejoin(victim.node()) }
+				c.isolate(victim)
+				heal = c.heal
 			} else {
 				victim.killMember()
 			}

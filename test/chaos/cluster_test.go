@@ -21,39 +21,39 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
-// member is one broker of a cluster, in a process of its own or in this one.
+// member is a broker or relay: a process or a simulated node.
 type member interface {
 	node() string
 	clientAddr() string
 	adminAddr() string
-	// startMember runs it and does not wait until it serves; killMember ends it at once. Nothing happens if it is so.
+	// startMember starts the broker in the background, unless it is running.
 	startMember()
+	// killMember ends the broker at once, if it is running.
 	killMember()
+	// running reports whether the broker was started and has not been stopped or killed.
 	running() bool
+	// exitStatus reports whether the broker has exited since its last start, and why.
+	exitStatus() (exited bool, err error)
 }
 
-// cluster is brokers, wherever they run, and how they are reached.
+// cluster is a set of brokers, and the credentials of their clients.
 type cluster struct {
 	t         *testing.T
-	dir       string
+	sim       *simulation // nil if the brokers are processes
+	dir       string      // of the processes
 	members   []member
 	token, ca string
 	relay     member // if set, the clients of a liveStream connect to it
 }
 
-// small makes rolls, trims, reads from logs and lag notices frequent.
-func small(_ string, c *broker.Config) {
-	c.Streams = broker.StreamDefaults{SegmentBytes: 256 << 10, TailBytes: 256 << 10, QueueEntries: 64}
-	c.Cluster.Groups = 2
-}
-
-// steady has leaders stay when the machine has other things to do for a moment: for tests that compare terms.
-func steady(_ string, c *broker.Config) { c.Cluster.Heartbeat = broker.Duration(2 * time.Second) }
+// steady prevents elections when the host is briefly overloaded.
+func steady(c *broker.Config) { c.Cluster.Heartbeat = broker.Duration(2 * time.Second) }
 
 // prepare makes the files of a cluster as `felix dev-cluster` does, and changes the configurations. There are no members yet.
-func prepare(t *testing.T, brokers int, change ...func(node string, c *broker.Config)) (c *cluster, configs []broker.Config) {
+func prepare(t *testing.T, brokers int, change ...func(*broker.Config)) (c *cluster, configs []broker.Config) {
 	t.Helper()
 	felix, err := felixBinary()
 	if err != nil {
@@ -79,8 +79,8 @@ func prepare(t *testing.T, brokers int, change ...func(node string, c *broker.Co
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, f := range slices.Concat([]func(string, *broker.Config){small}, change) {
-			f(cfg.NodeID, &cfg)
+		for _, f := range slices.Concat([]func(*broker.Config){small}, change) {
+			f(&cfg)
 		}
 		configs = append(configs, cfg)
 	}
@@ -88,7 +88,7 @@ func prepare(t *testing.T, brokers int, change ...func(node string, c *broker.Co
 }
 
 // newProcesses is a cluster of processes that run and serve.
-func newProcesses(t *testing.T, brokers int, change ...func(node string, c *broker.Config)) *cluster {
+func newProcesses(t *testing.T, brokers int, change ...func(*broker.Config)) *cluster {
 	t.Helper()
 	c, configs := prepare(t, brokers, change...)
 	for _, cfg := range configs {
@@ -160,29 +160,34 @@ func (c *cluster) startAll() {
 	}
 }
 
-// member finds one by its name.
-func (c *cluster) member(node string) member {
-	c.t.Helper()
-	for _, m := range c.members {
-		if m.node() == node {
-			return m
-		}
-	}
-	c.t.Fatalf("there is no broker %q", node)
-	return nil
-}
-
-func (p *process) over() bool {
+func (p *process) exitStatus() (exited bool, err error) {
 	select {
 	case <-p.exited:
-		return true
+		return true, p.err
 	default:
-		return false
+		return false, nil
 	}
 }
 
 func (c *cluster) http(m member) *admin.Client {
-	return &admin.Client{BaseURL: "http://" + m.adminAddr(), Token: c.token, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}}
+	hc := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	if c.sim != nil {
+		hc = c.sim.HTTP()
+	}
+	hc.Timeout = patience
+	return &admin.Client{BaseURL: "http://" + m.adminAddr(), Token: c.token, HTTP: hc}
+}
+
+// clientConfig returns the default settings of a client of the given brokers.
+func (c *cluster) clientConfig(members ...member) client.Config {
+	cfg := client.Config{Tenant: tenant, Token: c.token, CAFile: c.ca, Transport: client.Transport(testkit.Transport())}
+	if c.sim != nil {
+		cfg = c.sim.ClientConfig()
+	}
+	for _, m := range members {
+		cfg.Addrs = append(cfg.Addrs, m.clientAddr())
+	}
+	return cfg
 }
 
 // anyHTTP asks somebody who is running.
@@ -226,12 +231,8 @@ func (c *cluster) create(name, durability string, change ...func(*admin.StreamSp
 // dial makes a client that comes in at a broker and knows the others, as soon as one of them is there. It lives as long as the test.
 func (c *cluster) dial(first member, change ...func(*client.Config)) *client.Client {
 	c.t.Helper()
-	cfg := client.Config{Addrs: []string{first.clientAddr()}, Tenant: tenant, Token: c.token, CAFile: c.ca, PublishTimeout: patience}
-	for _, m := range c.members {
-		if m != first {
-			cfg.Addrs = append(cfg.Addrs, m.clientAddr())
-		}
-	}
+	cfg := c.clientConfig(append([]member{first}, c.others(first)...)...)
+	cfg.PublishTimeout = patience
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -239,7 +240,7 @@ func (c *cluster) dial(first member, change ...func(*client.Config)) *client.Cli
 	var last any
 	c.until("a client is connected", func() bool {
 		var err error
-		if cl, err = dialClient(c.t.Context(), cfg); err != nil && !errors.Is(err, client.ErrRetryable) {
+		if cl, err = client.Dial(c.t.Context(), cfg); err != nil && !errors.Is(err, client.ErrRetryable) {
 			c.t.Fatal(err)
 		}
 		last = err

@@ -5,7 +5,6 @@ package chaos
 import (
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
@@ -18,19 +17,9 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		if path, err := felixBinary(); err == nil && os.Getenv(binaryVariable) == "" {
-			_ = os.RemoveAll(filepath.Dir(path))
-		}
+		_ = os.RemoveAll(buildDir)
 		os.Exit(code)
 	}))
-}
-
-// long skips a scenario that only `make soak` and a full `make test-chaos` run.
-func long(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("not part of the short chaos run")
-	}
 }
 
 // rounds is how often the broker is killed.
@@ -38,7 +27,7 @@ func rounds(t *testing.T) int {
 	t.Helper()
 	s := os.Getenv("FELIX_CHAOS_ROUNDS")
 	if s == "" {
-		return 50
+		return testkit.Cases(10, 50)
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 {
@@ -91,6 +80,7 @@ const overlap = 1_000
 // TestKillUnderLoad kills the broker again and again while it is published to and read
 // from, and verifies after each restart.
 func TestKillUnderLoad(t *testing.T) {
+	t.Parallel()
 	rng := testkit.Rand(t)
 	p := newProcess(t)
 	p.start()
@@ -145,6 +135,7 @@ func TestKillUnderLoad(t *testing.T) {
 // TestTerminateUnderLoad asks the broker to end under load: everything it has taken is
 // answered, its logs are clean, and readers and publishers go on with the next one.
 func TestTerminateUnderLoad(t *testing.T) {
+	t.Parallel()
 	rng := testkit.Rand(t)
 	p := newProcess(t)
 	p.idle = 30 * time.Second // nobody dies here: who is silent for a while has other things to do
@@ -172,7 +163,7 @@ func TestTerminateUnderLoad(t *testing.T) {
 // TestPauseUnderLoad stops the broker's process for a while, for less and for longer
 // than a connection lives without a sign of it, and kills it while it is stopped.
 func TestPauseUnderLoad(t *testing.T) {
-	long(t)
+	t.Parallel()
 	rng := testkit.Rand(t)
 	p := newProcess(t)
 	p.start()

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,9 @@ func newCrowd(c *cluster) *crowd {
 	return w
 }
 
+// defaultPause limits the CPU time of a simulation, which is proportional to the number of requests.
+const defaultPause = 50 * time.Millisecond
+
 // flow is one publisher.
 type flow struct {
 	stream string
@@ -62,7 +66,7 @@ type flow struct {
 	via    member
 	how    client.PublisherConfig
 	burst  int           // records at once; they are answered before the next burst
-	pause  time.Duration // between bursts
+	pause  time.Duration // between bursts; 0: defaultPause
 	size   int           // of a record at most; 0: 600
 	until  chan struct{} // closed when it is to end before the others; nil: it ends with them
 }
@@ -89,20 +93,17 @@ func (w *crowd) publish(f flow, rng *rand.Rand) {
 	w.acks = append(w.acks, acks)
 	w.mu.Unlock()
 	acks.over.Add(1)
+	rng = rand.New(rand.NewPCG(rng.Uint64(), 0)) // a generator is not safe for concurrent use
 	w.publishing.Go(func() {
 		defer acks.over.Done()
 		numbers := make([]uint64, shards)
-		pace := time.NewTicker(max(f.pause, time.Millisecond))
-		defer pace.Stop()
-		for {
+		for w.c.pause(w.ctx, cmp.Or(f.pause, defaultPause)) {
 			select {
 			case <-w.quit:
 				return
 			case <-f.until:
 				return
-			case <-w.ctx.Done():
-				return
-			case <-pace.C:
+			default:
 			}
 			var under []underWay
 			for range f.burst {

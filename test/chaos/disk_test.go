@@ -3,167 +3,138 @@
 package chaos
 
 import (
-	"io/fs"
-	"os"
-	"strings"
-	"sync"
-	"syscall"
+	"slices"
+	"testing"
 	"time"
 
-	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
-// disk is the real file system with faults: flushes that are slow, hang or fail, and no room. Package faultfs has more of them,
-// and keeps all in memory: a cluster under load needs too much of that.
-type disk struct {
-	vfs.FS
+type role string
 
-	mu sync.Mutex
-	// All guarded by mu.
-	delay  time.Duration // of each flush
-	hang   chan struct{} // closed when flushes go on; nil: they do
-	full   bool
-	fails  int                    // how many flushes fail
-	only   func(name string) bool // which files all of it is for; nil: all
-	failed int                    // how many flushes did fail
-	hung   int                    // how many did hang
+const (
+	onLeader   role = "leader"
+	onFollower role = "follower"
+)
+
+// simulateDiskFault runs fault against one broker under load. It then heals the disk and requires the broker to catch up.
+func simulateDiskFault(t *testing.T, target role, fault func(w *crowd, n *simNode)) {
+	t.Helper()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		c.create(streamQuorum, "Quorum")
+		w := newCrowd(c)
+		for _, m := range c.members {
+			w.follow(streamQuorum, 0, m)
+			w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 4}, burst: 16}, rng)
+		}
+		w.underWay()
+		leader := c.leader(streamQuorum, 0)
+		n := simulated(leader)
+		if target == onFollower {
+			n = simulated(c.others(leader)[0])
+		}
+		w.logf("disk fault on %s, leader %s", n.Name, leader.node())
+		c.wakeWorkloads()
+		fault(w, n)
+		w.logf("heal the disk")
+		n.healDisk()
+		w.underWay()
+		c.startAll()
+		c.untilInSync()
+		w.logf("in sync")
+		w.underWay()
+		w.finish()
+	})
 }
 
-func newDisk() *disk { return &disk{FS: vfs.OS} }
+var fullDisks = map[string]func(*simNode){"no free space": (*simNode).fillDisk, "every write fails": (*simNode).failWrites}
 
-// slow delays each flush.
-func (d *disk) slow(by time.Duration) { d.set(func() { d.delay = by }) }
+// Another broker takes over, publishes continue, and the status reports the fault.
+func TestDiskFullOnTheLeader(t *testing.T) {
+	t.Parallel()
+	for name, fill := range fullDisks {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simulateDiskFault(t, onLeader, func(w *crowd, n *simNode) {
+				fill(n)
+				w.underWay()
+				w.c.leader(streamQuorum, 0, n)
+				w.c.until("the status reports the fault", func() bool {
+					s, err := w.c.statusAt(w.c.others(n)[0])
+					return err == nil && slices.ContainsFunc(s.Brokers, func(b admin.ClusterBroker) bool {
+						return b.Node == n.Name && (!b.InSync || b.Trouble != "")
+					})
+				})
+			})
+		})
+	}
+}
 
-// stuck has flushes hang until heal.
-func (d *disk) stuck() {
-	d.set(func() {
-		if d.hang == nil {
-			d.hang = make(chan struct{})
+func TestDiskFullOnAFollower(t *testing.T) {
+	t.Parallel()
+	for name, fill := range fullDisks {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simulateDiskFault(t, onFollower, func(w *crowd, n *simNode) {
+				fill(n)
+				w.underWay()
+				w.letRun(testkit.Rand(w.t), 2*time.Second, 3*time.Second)
+				w.underWay()
+			})
+		})
+	}
+}
+
+// A leader whose syncs hang is replaced, and publishes continue.
+func TestFlushHangsOnTheLeader(t *testing.T) {
+	t.Parallel()
+	simulateDiskFault(t, onLeader, func(w *crowd, n *simNode) {
+		blocked := n.hangSyncs()
+		w.underWay()
+		w.c.leader(streamQuorum, 0, n)
+		if len(blocked) == 0 {
+			w.t.Error("no sync was blocked")
 		}
 	})
 }
 
-// fill has everything that needs room fail until heal.
-func (d *disk) fill() { d.set(func() { d.full = true }) }
-
-// failFlush has the next flush of a file fail whose name contains part.
-func (d *disk) failFlush(part string) {
-	d.set(func() { d.fails, d.only = 1, func(name string) bool { return strings.Contains(name, part) } })
-}
-
-// letGo ends flushes that hang, and leaves the other faults.
-func (d *disk) letGo() {
-	d.set(func() {
-		if d.hang != nil {
-			close(d.hang)
-			d.hang = nil
+func TestFlushHangsOnAFollower(t *testing.T) {
+	t.Parallel()
+	simulateDiskFault(t, onFollower, func(w *crowd, n *simNode) {
+		n.hangSyncs()
+		for range 5 {
+			w.underWay()
 		}
 	})
 }
 
-// heal ends every fault.
-func (d *disk) heal() {
-	d.letGo()
-	d.set(func() { d.delay, d.full, d.fails, d.only = 0, false, 0, nil })
+// A sync of the leader's write-ahead log fails, and the broker is restarted. No acknowledged record is lost.
+func TestFlushFailsOnTheLeader(t *testing.T) {
+	t.Parallel()
+	simulateDiskFault(t, onLeader, func(w *crowd, n *simNode) {
+		w.c.until("a sync has failed", n.failSync("wal"))
+		w.underWay()
+		n.killMember()
+		n.startMember()
+		w.c.untilReady(n)
+	})
 }
 
-func (d *disk) set(f func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	f()
-}
-
-// met counts the flushes that failed or hung.
-func (d *disk) met() (failed, hung int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.failed, d.hung
-}
-
-// room says why something that needs room fails.
-func (d *disk) room(op, name string) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.full {
-		return &fs.PathError{Op: op, Path: name, Err: syscall.ENOSPC}
+func TestSlowDisk(t *testing.T) {
+	t.Parallel()
+	for _, target := range []role{onLeader, onFollower} {
+		t.Run(string(target), func(t *testing.T) {
+			t.Parallel()
+			simulateDiskFault(t, target, func(w *crowd, n *simNode) {
+				n.Disk().SetSyncLatency(200 * time.Millisecond)
+				for range 3 {
+					w.underWay()
+				}
+			})
+		})
 	}
-	return nil
-}
-
-// flush waits as long as a flush takes, and says why it fails.
-func (d *disk) flush(name string) error {
-	d.mu.Lock()
-	if d.only != nil && !d.only(name) {
-		d.mu.Unlock()
-		return nil
-	}
-	delay, hang := d.delay, d.hang
-	if hang != nil {
-		d.hung++
-	}
-	var err error
-	if d.fails > 0 {
-		d.fails--
-		d.failed++
-		err = &fs.PathError{Op: "fdatasync", Path: name, Err: syscall.EIO}
-	}
-	d.mu.Unlock()
-	if hang != nil {
-		<-hang
-	}
-	if delay > 0 {
-		time.Sleep(delay)
-	}
-	return err
-}
-
-func (d *disk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	if flag&os.O_CREATE != 0 {
-		if err := d.room("open", name); err != nil {
-			return nil, err
-		}
-	}
-	f, err := d.FS.OpenFile(name, flag, perm)
-	if err != nil {
-		return nil, err
-	}
-	return &diskFile{File: f, d: d}, nil
-}
-
-func (d *disk) MkdirAll(name string, perm fs.FileMode) error {
-	if _, err := d.Stat(name); err != nil {
-		if err := d.room("mkdir", name); err != nil {
-			return err
-		}
-	}
-	return d.FS.MkdirAll(name, perm)
-}
-
-type diskFile struct {
-	vfs.File
-
-	d *disk
-}
-
-func (f *diskFile) WriteAt(b []byte, off int64) (int, error) {
-	if err := f.d.room("write", f.Name()); err != nil {
-		return 0, err
-	}
-	return f.File.WriteAt(b, off)
-}
-
-func (f *diskFile) Truncate(size int64) error {
-	if now, err := f.Size(); err == nil && size > now {
-		if err := f.d.room("truncate", f.Name()); err != nil {
-			return err
-		}
-	}
-	return f.File.Truncate(size)
-}
-
-func (f *diskFile) Datasync() error {
-	if err := f.d.flush(f.Name()); err != nil {
-		return err
-	}
-	return f.File.Datasync()
 }

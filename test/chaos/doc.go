@@ -1,18 +1,38 @@
-// Package chaos kills, stops, pauses and partitions brokers under load. It then checks the stored records against the
-// publishers' acknowledgements and the subscribers' deliveries. It covers a standalone broker, clusters of processes and
-// in-process clusters. TestLifecycle runs every administrative operation under load, and the random-fault tests draw the
-// same operations.
+// Package chaos kills, pauses, partitions and administers brokers under load, and injects disk and clock faults. It then
+// checks the stored records against the publishers' acknowledgements and the subscribers' deliveries.
 //
 // The tests need the build tag chaos: run `make test-chaos`. These variables control them:
 //
-//	FELIX_SEED          the seed of all random choices (1)
-//	CHAOS_FOR           how long the random-fault tests continue with further seeds (0)
-//	FELIX_CHAOS_ROUNDS  how often the standalone broker is killed (50)
-//	FELIX_BINARY        a felix binary to test instead of this tree's
+//	FELIX_SEED                 the seed of all random choices (1)
+//	CHAOS_FOR                  the real time that the three random-fault tests share for further seeds (0)
+//	FELIX_SOAK                 if set, selects more rounds and cases, and enforces time limits in real time too
+//	FELIX_TEST_TRANSPORT       the clients' transport, quic or tcp (quic)
+//	FELIX_TEST_LOG             if set, prints the whole log of simulated brokers
+//	FELIX_CHAOS_ROUNDS         how often the standalone broker is killed (10, or 50 in a soak run)
+//	FELIX_CHAOS_CLIENTS        the clients that reconnect at once (200)
+//	FELIX_CHAOS_SUBSCRIPTIONS  the subscriptions through relays (1500)
+//	FELIX_BINARY               the felix binary of the tests on real processes (built from this tree)
 //
 // A seed repeats the faults but not the scheduling between them, so a failure may need several runs to recur.
 //
-// # Invariants checked
+// # Simulated and real brokers
+//
+// Most scenarios run on package simcluster, with default broker timings and exact time limits. Their CPU time is
+// proportional to the number of requests, so workloads pause between bursts. A fault first ends these pauses, so that it
+// meets requests in flight. Partitions separate brokers from each other, but not from clients.
+//
+// These scenarios need the operating system, and run `felix serve` on real sockets and files:
+//
+//	TestKillUnderLoad, TestTerminateUnderLoad, TestPauseUnderLoad  signals to a standalone broker, and `felix inspect`
+//	TestLeaderKilledInFlight/processes                             SIGKILL of a leader
+//	TestProcessSeeds, TestRetentionAndAPausedFollower              SIGSTOP and other signals in a cluster
+//	TestFollowerFarBehind                                          the peak memory of a process
+//	TestPostgresLifecycle                                          a PostgreSQL server
+//
+// The lifecycle tests run every administrative operation under load. TestNetworkSeeds and TestProcessSeeds draw the same
+// operations among their faults.
+//
+// # Invariants
 //
 //   - An acknowledged record stays at its acknowledged offset.
 //   - Offsets have no gaps, and an offset has the same record on every broker at all times.
@@ -23,9 +43,4 @@
 //   - A log is repairable after a crash and clean after a shutdown.
 //
 // Package history checks them for clusters, and ledger_test.go for the standalone broker.
-//
-// # Limits
-//
-// In-process brokers share one scheduler and heap, and their simulated full disk rejects every write, also those that
-// need no space. Power loss is tested in the storage packages, with vfs/faultfs.
 package chaos

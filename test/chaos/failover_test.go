@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -64,16 +65,30 @@ func (c *cluster) expect(sub *client.Subscription, from, to int) {
 	}
 }
 
-// The leader is killed in the middle of 64 publishes in flight of each publisher, through itself and through others: all
-// of idempotent ones are acknowledged, nothing is lost, nothing repeated; others hear of each within 10 s.
+// The leader is killed while each publisher has 64 publishes in flight. Idempotent publishes are all acknowledged, without
+// loss or duplicates. Every other publish gets a result within 10 s.
 func TestLeaderKilledInFlight(t *testing.T) {
-	rng := testkit.Rand(t)
-	c := newProcesses(t, 3)
+	t.Parallel()
+	t.Run("simulated", func(t *testing.T) {
+		t.Parallel()
+		testkit.Simulate(t, func(t *testing.T) {
+			rng := testkit.Rand(t)
+			killLeaderInFlight(startSimulated(t, 3, rng), rng)
+		})
+	})
+	t.Run("processes", func(t *testing.T) {
+		t.Parallel()
+		killLeaderInFlight(newProcesses(t, 3), testkit.Rand(t))
+	})
+}
+
+func killLeaderInFlight(c *cluster, rng *rand.Rand) {
+	t := c.t
 	c.create(streamQuorum, "Quorum")
 	w := newCrowd(c)
 	for _, m := range c.members {
 		w.follow(streamQuorum, 0, m)
-		w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 1}, burst: 64}, rng)
+		w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 1}, burst: 64, pause: c.interval(25 * time.Millisecond)}, rng)
 	}
 	for range 3 {
 		c.startAll()
@@ -105,151 +120,165 @@ func TestLeaderKilledInFlight(t *testing.T) {
 	w.finish()
 }
 
-// TestFailoverTimes kills the leader ten times and shows how long it takes until a publish is acknowledged again. Times are shown,
-// not judged: the machine has other things to do.
+// TestFailoverTimes kills the leader ten times and logs the time until the next acknowledgement.
 func TestFailoverTimes(t *testing.T) {
-	long(t)
-	c := newProcesses(t, 3)
-	c.create(streamQuorum, "Quorum")
-	var took []time.Duration
-	for range 10 {
-		c.startAll()
-		c.untilInSync()
-		leader := c.leader(streamQuorum, 0)
-		cl := c.dial(c.others(leader)[0])
-		p, err := cl.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		publish := func() {
-			pending, err := p.Publish(t.Context(), client.Message{Payload: []byte("x")})
-			if err == nil {
-				_, err = pending.Wait(t.Context())
-			}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startSimulated(t, 3, testkit.Rand(t))
+		c.create(streamQuorum, "Quorum")
+		var took []time.Duration
+		for range 10 {
+			c.startAll()
+			c.untilInSync()
+			leader := c.leader(streamQuorum, 0)
+			cl := c.dial(c.others(leader)[0])
+			p, err := cl.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true})
 			if err != nil {
 				t.Fatal(err)
 			}
+			publish := func() {
+				pending, err := p.Publish(t.Context(), client.Message{Payload: []byte("x")})
+				if err == nil {
+					_, err = pending.Wait(t.Context())
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			publish()
+			leader.killMember()
+			begin := time.Now()
+			publish()
+			took = append(took, time.Since(begin))
 		}
-		publish()
-		leader.killMember()
-		begin := time.Now()
-		publish()
-		took = append(took, time.Since(begin))
-	}
-	slices.Sort(took)
-	t.Logf("from the kill to the next acknowledged publish, %d kills: median %v, least %v, most %v",
-		len(took), took[len(took)/2].Round(time.Millisecond), took[0].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+		slices.Sort(took)
+		t.Logf("from the kill to the next acknowledged publish, %d kills: median %v, least %v, most %v",
+			len(took), took[len(took)/2].Round(time.Millisecond), took[0].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+	})
 }
 
-// The new leader has all of the history, not only what it has replicated itself.
+// The new leader serves all records, including those of earlier terms.
 func TestHistoryFromTheNewLeader(t *testing.T) {
-	c := newProcesses(t, 3)
-	c.create(streamQuorum, "Quorum")
-	c.publishAll(c.dial(c.members[0]), streamQuorum, 0, 100, 10)
-	leader := c.leader(streamQuorum, 0)
-	leader.killMember()
-	for _, m := range c.others(leader) {
-		c.expect(c.subscribe(c.dial(m), streamQuorum, client.Earliest()), 0, 100)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startSimulated(t, 3, testkit.Rand(t))
+		c.create(streamQuorum, "Quorum")
+		c.publishAll(c.dial(c.members[0]), streamQuorum, 0, 100, 10)
+		leader := c.leader(streamQuorum, 0)
+		leader.killMember()
+		for _, m := range c.others(leader) {
+			c.expect(c.subscribe(c.dial(m), streamQuorum, client.Earliest()), 0, 100)
+		}
+	})
 }
 
-// A reader from the end that has got nothing yet goes on where it began, over a change of the leader.
+// A subscription at the latest offset that has received nothing yet resumes at its start offset after a failover.
 func TestLatestOverAFailover(t *testing.T) {
-	long(t)
+	t.Parallel()
 	for _, before := range []int{0, 15} {
 		t.Run(fmt.Sprintf("%d records before", before), func(t *testing.T) {
-			c := newProcesses(t, 3)
-			c.create(streamQuorum, "Quorum")
-			c.publishAll(c.dial(c.members[0]), streamQuorum, 0, before, 1)
-			leader := c.leader(streamQuorum, 0)
-			var subs []*client.Subscription
-			for _, m := range c.members {
-				subs = append(subs, c.subscribe(c.dial(m), streamQuorum, client.Latest()))
-			}
-			leader.killMember()
-			c.publishAll(c.dial(c.others(leader)[0]), streamQuorum, before, before+3, 1)
-			for _, sub := range subs {
-				if sub.StartOffset() > sub.LiveOffset() {
-					t.Errorf("it starts at %d, live is %d", sub.StartOffset(), sub.LiveOffset())
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				c := startSimulated(t, 3, testkit.Rand(t))
+				c.create(streamQuorum, "Quorum")
+				c.publishAll(c.dial(c.members[0]), streamQuorum, 0, before, 1)
+				leader := c.leader(streamQuorum, 0)
+				var subs []*client.Subscription
+				for _, m := range c.members {
+					subs = append(subs, c.subscribe(c.dial(m), streamQuorum, client.Latest()))
 				}
-				c.expect(sub, before, before+3)
-			}
-		})
-	}
-}
-
-// From the end means from the end, on every broker, while records flow.
-func TestLatestWhileRecordsFlow(t *testing.T) {
-	long(t)
-	rng := testkit.Rand(t)
-	c := newProcesses(t, 3)
-	c.create(streamQuorum, "Quorum")
-	w := newCrowd(c)
-	w.publish(flow{stream: streamQuorum, via: c.members[0], how: client.PublisherConfig{Idempotent: true}, burst: 4}, rng)
-	c.until("there is a history", func() bool { return w.rec.AckCount() >= 15 })
-	for range 5 {
-		for _, m := range c.members {
-			r, stop := w.latest(streamQuorum, 0, m)
-			c.until("it gets records", func() bool { return r.Count() > 0 || w.ctx.Err() != nil })
-			stop()
-		}
-	}
-	w.finish()
-}
-
-// Kill -9 of all brokers, and a reader that keeps its subscription: it goes on at the next record.
-func TestReaderOverAHardRestart(t *testing.T) {
-	long(t)
-	for _, durability := range []string{"Quorum", "Durable"} {
-		t.Run(durability, func(t *testing.T) {
-			c := newProcesses(t, 3)
-			c.create(streamOwned, durability)
-			cl := c.dial(c.members[1])
-			c.publishAll(cl, streamOwned, 0, 20, 4)
-			lost := make(chan error, 100)
-			sub := c.subscribe(cl, streamOwned, client.Earliest(), func(s *client.SubscribeConfig) {
-				s.OnLost = func(err error) {
-					select {
-					case lost <- err:
-					default:
+				leader.killMember()
+				c.publishAll(c.dial(c.others(leader)[0]), streamQuorum, before, before+3, 1)
+				for _, sub := range subs {
+					if sub.StartOffset() > sub.LiveOffset() {
+						t.Errorf("it starts at %d, live is %d", sub.StartOffset(), sub.LiveOffset())
 					}
+					c.expect(sub, before, before+3)
 				}
 			})
-			c.expect(sub, 0, 20)
-			for _, m := range c.members {
-				m.killMember()
-			}
-			c.startAll()
-			c.publishAll(c.dial(c.members[0]), streamOwned, 20, 40, 4)
-			c.expect(sub, 20, 40)
-			if err := <-lost; err == nil {
-				t.Error("it was lost without a reason")
-			}
 		})
 	}
 }
 
-// A client that has one address is told, within 10 s, that its broker is gone.
+// A subscription at the latest offset starts after all acknowledged records, on every broker and under load.
+func TestLatestWhileRecordsFlow(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		c.create(streamQuorum, "Quorum")
+		w := newCrowd(c)
+		w.publish(flow{stream: streamQuorum, via: c.members[0], how: client.PublisherConfig{Idempotent: true}, burst: 4, pause: time.Millisecond}, rng)
+		c.until("there is a history", func() bool { return w.rec.AckCount() >= 15 })
+		for range 5 {
+			for _, m := range c.members {
+				r, stop := w.latest(streamQuorum, 0, m)
+				c.until("it gets records", func() bool { return r.Count() > 0 || w.ctx.Err() != nil })
+				stop()
+			}
+		}
+		w.finish()
+	})
+}
+
+// After all brokers are killed and restarted, a subscription resumes at the next record.
+func TestReaderOverAHardRestart(t *testing.T) {
+	t.Parallel()
+	for _, durability := range []string{"Quorum", "Durable"} {
+		t.Run(durability, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				c := startSimulated(t, 3, testkit.Rand(t))
+				c.create(streamOwned, durability)
+				cl := c.dial(c.members[1])
+				c.publishAll(cl, streamOwned, 0, 20, 4)
+				lost := make(chan error, 100)
+				sub := c.subscribe(cl, streamOwned, client.Earliest(), func(s *client.SubscribeConfig) {
+					s.OnLost = func(err error) {
+						select {
+						case lost <- err:
+						default:
+						}
+					}
+				})
+				c.expect(sub, 0, 20)
+				for _, m := range c.members {
+					m.killMember()
+				}
+				c.startAll()
+				c.publishAll(c.dial(c.members[0]), streamOwned, 20, 40, 4)
+				c.expect(sub, 20, 40)
+				if err := <-lost; err == nil {
+					t.Error("it was lost without a reason")
+				}
+			})
+		})
+	}
+}
+
+// A client with one address gets the result of a publish within 10 s of the kill of that broker.
 func TestOnlyBrokerKilled(t *testing.T) {
-	long(t)
-	c := newProcesses(t, 3)
-	c.create(streamQuorum, "Quorum")
-	leader := c.leader(streamQuorum, 0)
-	cl := c.dial(leader, only, func(cfg *client.Config) { cfg.PublishTimeout = client.DefaultPublishTimeout })
-	c.publishAll(cl, streamQuorum, 0, 1, 1)
-	p, err := cl.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	leader.killMember()
-	begin := time.Now()
-	pending, err := p.Publish(t.Context(), client.Message{Payload: []byte("1")})
-	if err == nil {
-		_, err = pending.Wait(t.Context())
-	}
-	testkit.TimeLimit(t, "the result of the publish", time.Since(begin), 10*time.Second)
-	// Its address is all that it was given, and it has learned the others: it may have gone there.
-	if err != nil && !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
-		t.Errorf("got %v", err)
-	}
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startSimulated(t, 3, testkit.Rand(t))
+		c.create(streamQuorum, "Quorum")
+		leader := c.leader(streamQuorum, 0)
+		cl := c.dial(leader, only, func(cfg *client.Config) { cfg.PublishTimeout = client.DefaultPublishTimeout })
+		c.publishAll(cl, streamQuorum, 0, 1, 1)
+		p, err := cl.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		leader.killMember()
+		begin := time.Now()
+		pending, err := p.Publish(t.Context(), client.Message{Payload: []byte("1")})
+		if err == nil {
+			_, err = pending.Wait(t.Context())
+		}
+		testkit.TimeLimit(t, "the result of the publish", time.Since(begin), 10*time.Second)
+		// Its address is all that it was given, and it has learned the others: it may have gone there.
+		if err != nil && !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

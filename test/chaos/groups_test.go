@@ -29,18 +29,18 @@ type groupLoad struct {
 }
 
 // untilStopped runs loops, and returns a function that ends them and waits.
-func untilStopped(t *testing.T, loops ...func(context.Context)) func() {
-	ctx, cancel := context.WithCancel(t.Context())
+func (c *cluster) untilStopped(loops ...func(context.Context)) func() {
+	ctx, cancel := context.WithCancel(c.t.Context())
 	var wg sync.WaitGroup
 	for _, loop := range loops {
 		wg.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+			for c.pause(ctx, 50*time.Millisecond) {
 				loop(ctx)
 			}
 		})
 	}
 	stop := func() { cancel(); wg.Wait() }
-	t.Cleanup(stop)
+	c.t.Cleanup(stop)
 	return stop
 }
 
@@ -54,7 +54,7 @@ func startGroupLoad(c *cluster, rng *rand.Rand, name, durability string) *groupL
 	})
 	publisher, err := shared.NewPublisher(l.stream, client.PublisherConfig{Idempotent: true})
 	testkit.Must(c.t, err)
-	l.stopPublisher = untilStopped(c.t, func(ctx context.Context) {
+	l.stopPublisher = c.untilStopped(func(ctx context.Context) {
 		sequence++
 		id := fmt.Sprint(sequence)
 		pending, err := publisher.Publish(ctx, client.Message{Payload: []byte(id)})
@@ -71,7 +71,7 @@ func startGroupLoad(c *cluster, rng *rand.Rand, name, durability string) *groupL
 		g, rng := c.dial(m).Group(l.stream, "polled"), rand.New(rand.NewPCG(rng.Uint64(), 0))
 		loops = append(loops, func(ctx context.Context) { l.poll(ctx, g, rng) })
 	}
-	l.stopConsumers = untilStopped(c.t, loops...)
+	l.stopConsumers = c.untilStopped(loops...)
 	return l
 }
 
@@ -121,49 +121,48 @@ func (l *groupLoad) finish() {
 	t.Logf("%s: %d confirmed acknowledgements", l.stream, l.polled.Acks())
 }
 
-func groupRounds() int {
-	if testing.Short() {
-		return 1
-	}
-	return testkit.Cases(3, 20)
-}
-
 func TestConsumerGroupsSurviveKills(t *testing.T) {
 	t.Parallel()
-	rng, c := testkit.Rand(t), newProcesses(t, 3)
-	quorum, durable := startGroupLoad(c, rng, streamQuorum, "Quorum"), startGroupLoad(c, rng, streamOwned, "Durable")
-	for range groupRounds() {
-		durable.awaitProgress(rng)
-		c.leader(streamQuorum, 0).killMember()
-		quorum.awaitProgress(rng)
-		for _, m := range c.members {
-			m.killMember()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		quorum, durable := startGroupLoad(c, rng, streamQuorum, "Quorum"), startGroupLoad(c, rng, streamOwned, "Durable")
+		for range testkit.Cases(3, 20) {
+			durable.awaitProgress(rng)
+			c.leader(streamQuorum, 0).killMember()
+			quorum.awaitProgress(rng)
+			for _, m := range c.members {
+				m.killMember()
+			}
+			c.startAll()
+			quorum.awaitProgress(rng)
 		}
-		c.startAll()
-		quorum.awaitProgress(rng)
-	}
-	quorum.finish()
-	durable.finish()
+		quorum.finish()
+		durable.finish()
+	})
 }
 
 func TestConsumerGroupsSurvivePartitions(t *testing.T) {
 	t.Parallel()
-	rng := testkit.Rand(t)
-	c, nw := newInproc(t, 3, rng.Uint64())
-	l := startGroupLoad(c, rng, streamQuorum, "Quorum")
-	for range groupRounds() {
-		l.awaitProgress(rng)
-		leader := c.leader(streamQuorum, 0)
-		oneWay := rng.IntN(2) == 0 // followers still receive entries, which the leader cannot confirm
-		for _, follower := range c.others(leader) {
-			nw.CutOneWay(follower.node(), leader.node())
-			if !oneWay {
-				nw.CutOneWay(leader.node(), follower.node())
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		l := startGroupLoad(c, rng, streamQuorum, "Quorum")
+		for range testkit.Cases(3, 20) {
+			l.awaitProgress(rng)
+			leader := c.leader(streamQuorum, 0)
+			oneWay := rng.IntN(2) == 0 // followers still receive entries, which the leader cannot confirm
+			c.wakeWorkloads()
+			for _, follower := range c.others(leader) {
+				c.sim.Net.CutOneWay(follower.node(), leader.node())
+				if !oneWay {
+					c.sim.Net.CutOneWay(leader.node(), follower.node())
+				}
 			}
+			l.awaitProgress(rng)
+			c.heal()
+			c.untilInSync()
 		}
-		l.awaitProgress(rng)
-		nw.HealAll()
-		c.untilInSync()
-	}
-	l.finish()
+		l.finish()
+	})
 }

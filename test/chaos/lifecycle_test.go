@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
@@ -15,47 +16,81 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestLifecycle runs every operation against every durability in every mode, with clients running.
+// lifecycleBrokers is one more than the number of replicas, so that a drain moves replicas.
+const lifecycleBrokers = 4
+
+// TestLifecycle runs every operation against every durability except Postgres in every mode, with clients running.
 func TestLifecycle(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"standalone", "cluster", "relay"} {
+		for _, op := range operations {
+			if op.clusterOnly && mode == "standalone" {
+				continue
+			}
+			t.Run(mode+"/"+op.name, func(t *testing.T) {
+				t.Parallel()
+				testkit.Simulate(t, func(t *testing.T) {
+					if mode == "standalone" {
+						c := newSimulation(t, testkit.Rand(t))
+						c.members = []member{c.wrap(c.sim.AddStandalone("n1", small))}
+						c.startAll()
+						c.runOperation(&op, "Memory", "Durable")
+						return
+					}
+					c := startSimulated(t, lifecycleBrokers, testkit.Rand(t))
+					if mode == "relay" {
+						c.relay = c.startRelays(1)[0]
+					}
+					c.runOperation(&op, "Memory", "Durable", "Quorum")
+				})
+			})
+		}
+	}
+}
+
+// TestPostgresLifecycle is TestLifecycle for Postgres streams, which need real processes.
+func TestPostgresLifecycle(t *testing.T) {
+	t.Parallel()
 	dsnFile := startDatabase(t)
-	databases := func(_ string, c *broker.Config) { c.Postgres = broker.Postgres{Dir: filepath.Dir(dsnFile), Flat: true} }
+	databases := func(c *broker.Config) { c.Postgres = broker.Postgres{Dir: filepath.Dir(dsnFile), Flat: true} }
+	runAll := func(t *testing.T, c cluster) {
+		for _, op := range operations {
+			if !op.clusterOnly || len(c.members) > 1 {
+				t.Run(op.name, func(t *testing.T) {
+					c.t = t
+					c.runOperation(&op, "Postgres")
+				})
+			}
+		}
+	}
 	t.Run("standalone", func(t *testing.T) {
 		c, configs := prepare(t, 1, databases)
 		configs[0].Cluster = nil
 		c.members = []member{c.newMember(configs[0])}
 		c.startAll()
-		runOperations(t, *c, "Memory", "Durable", "Postgres")
+		runAll(t, *c)
 	})
-	c := newProcesses(t, 4, steady, databases) // one more than the replicas, so that a drain moves them
-	t.Run("cluster", func(t *testing.T) { runOperations(t, *c, "Memory", "Durable", "Quorum", "Postgres") })
-	like := c.process(0).config()
-	like.Postgres = broker.Postgres{}
-	c.relay = c.newRelays(1, like)[0]
-	t.Run("relay", func(t *testing.T) { runOperations(t, *c, "Memory", "Durable", "Quorum", "Postgres") })
+	c := newProcesses(t, lifecycleBrokers, steady, databases)
+	t.Run("cluster", func(t *testing.T) { runAll(t, *c) })
+	c.relay = c.startRelayProcess(c.process(0).config())
+	t.Run("relay", func(t *testing.T) { runAll(t, *c) })
 }
 
-func runOperations(t *testing.T, c cluster, durabilities ...string) {
-	t.Helper()
-	for _, op := range operations {
-		if op.clusterOnly && len(c.members) == 1 {
-			continue
-		}
-		t.Run(op.name, func(t *testing.T) {
-			c.t = t
-			if len(c.members) > 1 {
-				c.untilSettled()
-			}
-			var streams []*liveStream
-			for _, d := range durabilities {
-				name := op.name + "-" + d
-				defer c.deleteStream(name)
-				streams = append(streams, c.createLive(name, d, op.change != nil))
-			}
-			op.apply(&c, streams)
-			for _, s := range streams {
-				s.finish()
-			}
-		})
+// runOperation applies an operation to one stream of each durability under load.
+func (c *cluster) runOperation(op *operation, durabilities ...string) {
+	c.t.Helper()
+	if len(c.members) > 1 {
+		c.untilSettled()
+	}
+	var streams []*liveStream
+	for _, d := range durabilities {
+		name := op.name + "-" + d
+		defer c.deleteStream(name)
+		streams = append(streams, c.createLive(name, d, op.change != nil))
+	}
+	op.apply(c, streams)
+	for _, s := range streams {
+		s.finish()
 	}
 }
 
@@ -63,7 +98,7 @@ func runOperations(t *testing.T, c cluster, durabilities ...string) {
 func (c *cluster) untilSettled() {
 	c.t.Helper()
 	var last any
-	c.until("placement has settled", func() bool {
+	c.poll("placement has settled", 250*time.Millisecond, func() bool {
 		s, err := c.status()
 		last = s
 		return err == nil && inSync(&s, len(c.members)) && len(s.Moves) == 0 &&

@@ -128,13 +128,11 @@ func (s *liveStream) followShards(cl *client.Client, known uint32) {
 }
 
 func (s *liveStream) publish(kind string, p *client.Publisher) {
-	for {
+	for s.c.pause(s.ctx, s.c.interval(20*time.Millisecond)) {
 		select {
 		case <-s.quit:
 			return
-		case <-s.ctx.Done():
-			return
-		case <-time.After(20 * time.Millisecond):
+		default:
 		}
 		burst := map[*liveRecord]*client.Pending{}
 		for range 6 {

@@ -14,151 +14,161 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A minority refuses writes, says why, and its clients move over: who knows the others is acknowledged, who does not is told within the
-// time that a broker holds a publish. What the deposed leader had taken and the others had not never reaches a reader.
+// An isolated leader rejects publishes with a reason, and clients that know other brokers move to them. No subscriber
+// receives a record that only the isolated leader has stored.
 func TestMinorityRefuses(t *testing.T) {
-	long(t)
-	rng := testkit.Rand(t)
-	c, nw := newInproc(t, 3, rng.Uint64())
-	c.create(streamQuorum, "Quorum")
-	w := newCrowd(c)
-	for range 3 {
-		leader := c.leader(streamQuorum, 0)
-		// Readers and publishers on both sides; some know nobody else.
-		stuck := w.pinned(streamQuorum, leader)
-		w.follow(streamQuorum, 0, c.others(leader)[0])
-		stop := w.burst(flow{stream: streamQuorum, via: leader, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 2}, burst: 32}, rng)
-		w.underWay()
-		nw.Isolate(leader.node())
-		told := stuck.refused()
-		c.until("the minority refuses", func() bool { return stuck.refused() > told+2 || w.ctx.Err() != nil })
-		if err := stuck.last(); !errors.Is(err, client.ErrRetryable) && !errors.Is(err, client.ErrOutcomeUnknown) {
-			t.Errorf("the minority says %v", err)
-		} else {
-			t.Logf("the minority says: %v", err)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		c.create(streamQuorum, "Quorum")
+		w := newCrowd(c)
+		for range 3 {
+			leader := c.leader(streamQuorum, 0)
+			// Readers and publishers on both sides; some know nobody else.
+			stuck := w.pinned(streamQuorum, leader)
+			w.follow(streamQuorum, 0, c.others(leader)[0])
+			stop := w.burst(flow{stream: streamQuorum, via: leader, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 2}, burst: 32}, rng)
+			w.underWay()
+			c.isolate(leader)
+			told := stuck.refused()
+			c.until("the minority refuses", func() bool { return stuck.refused() > told+2 || w.ctx.Err() != nil })
+			if err := stuck.last(); !errors.Is(err, client.ErrRetryable) && !errors.Is(err, client.ErrOutcomeUnknown) {
+				t.Errorf("the minority says %v", err)
+			} else {
+				t.Logf("the minority says: %v", err)
+			}
+			w.underWay()
+			c.leader(streamQuorum, 0, leader)
+			stuck.stop()
+			c.heal()
+			c.untilInSync()
+			w.underWay()
+			stop()
 		}
-		w.underWay()
-		c.leader(streamQuorum, 0, leader)
-		stuck.stop()
-		nw.Rejoin(leader.node())
-		c.untilInSync()
-		w.underWay()
-		stop()
-	}
-	w.finish()
+		w.finish()
+	})
 }
 
-// Links are cut in one direction: the leader's to one, to both, and from both.
+// Publishes continue while links of the leader are cut in one direction, to or from one or both followers.
 func TestOneWayCuts(t *testing.T) {
-	long(t)
-	rng := testkit.Rand(t)
-	c, nw := newInproc(t, 3, rng.Uint64())
-	c.create(streamQuorum, "Quorum")
-	w := newCrowd(c)
-	for _, m := range c.members {
-		w.follow(streamQuorum, 0, m)
-		w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true}, burst: 8, pause: 10 * time.Millisecond}, rng)
-	}
-	for _, cut := range []func(l string, others []string){
-		func(l string, o []string) { nw.CutOneWay(l, o[0]) },
-		func(l string, o []string) { nw.CutOneWay(o[0], l) },
-		func(l string, o []string) { nw.CutOneWay(l, o[0]); nw.CutOneWay(l, o[1]) },
-		func(l string, o []string) { nw.CutOneWay(o[0], l); nw.CutOneWay(o[1], l) },
-	} {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		c.create(streamQuorum, "Quorum")
+		w := newCrowd(c)
+		for _, m := range c.members {
+			w.follow(streamQuorum, 0, m)
+			w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true}, burst: 8}, rng)
+		}
+		nw := c.sim.Net
+		for _, cut := range []func(l string, others []string){
+			func(l string, o []string) { nw.CutOneWay(l, o[0]) },
+			func(l string, o []string) { nw.CutOneWay(o[0], l) },
+			func(l string, o []string) { nw.CutOneWay(l, o[0]); nw.CutOneWay(l, o[1]) },
+			func(l string, o []string) { nw.CutOneWay(o[0], l); nw.CutOneWay(o[1], l) },
+		} {
+			w.underWay()
+			leader := c.leader(streamQuorum, 0)
+			others := c.others(leader)
+			c.wakeWorkloads()
+			cut(leader.node(), []string{others[0].node(), others[1].node()})
+			w.letRun(rng, time.Second, 3*time.Second)
+			w.underWay() // a majority can talk, so it goes on
+			c.heal()
+		}
 		w.underWay()
-		leader := c.leader(streamQuorum, 0)
-		others := c.others(leader)
-		cut(leader.node(), []string{others[0].node(), others[1].node()})
-		w.letRun(rng, time.Second, 3*time.Second)
-		w.underWay() // a majority can talk, so it goes on
-		nw.HealAll()
-	}
-	w.underWay()
-	w.finish()
+		w.finish()
+	})
 }
 
-// Nobody can talk to anybody for a while: then everybody is answered soon, whatever was under way.
+// After all brokers were cut off from each other, every publisher receives acknowledgements again.
 func TestRecoversAfterFullPartition(t *testing.T) {
-	long(t)
-	rng := testkit.Rand(t)
-	c, nw := newInproc(t, 3, rng.Uint64())
-	w := gather(c, rng)
-	for range 8 {
-		w.underWay()
-		w.letRun(rng, 0, 200*time.Millisecond)
-		i := rng.IntN(len(c.members))
-		one, other, third := c.members[i].node(), c.members[(i+1)%len(c.members)].node(), c.members[(i+2)%len(c.members)].node()
-		nw.Isolate(one)
-		w.letRun(rng, 0, time.Second)
-		nw.Cut(other, third)
-		w.letRun(rng, 0, 4*time.Second)
-		nw.Rejoin(one)
-		nw.HealAll()
-		begin := time.Now()
-		w.underWay()
-		t.Logf("%v until everybody was acknowledged again", time.Since(begin).Round(time.Millisecond))
-	}
-	w.finish()
-}
-
-// One slow follower does not slow acknowledgements: a majority is the leader and the faster one.
-func TestSlowFollower(t *testing.T) {
-	long(t)
-	rng := testkit.Rand(t)
-	c, nw := newInproc(t, 3, rng.Uint64(), steady)
-	c.create(streamQuorum, "Quorum")
-	c.untilBalanced() // or the slow one might come to lead
-	leader := c.leader(streamQuorum, 0)
-	p, err := c.dial(leader).NewPublisher(streamOf(streamQuorum), client.PublisherConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p90 := func() time.Duration { // a few may have waited for the machine
-		var took []time.Duration
-		for range 200 {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		w := gather(c, rng)
+		for range 8 {
+			w.underWay()
+			w.letRun(rng, 0, 200*time.Millisecond)
+			i := rng.IntN(len(c.members))
+			one, other, third := c.members[i], c.members[(i+1)%len(c.members)].node(), c.members[(i+2)%len(c.members)].node()
+			c.isolate(one)
+			w.letRun(rng, 0, time.Second)
+			c.sim.Net.Cut(other, third)
+			w.letRun(rng, 0, 4*time.Second)
+			c.heal()
 			begin := time.Now()
-			pending, err := p.Publish(t.Context(), client.Message{Payload: []byte("x")})
-			if err == nil {
-				_, err = pending.Wait(t.Context())
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			took = append(took, time.Since(begin))
+			w.underWay()
+			t.Logf("%v until everybody was acknowledged again", time.Since(begin).Round(time.Millisecond))
 		}
-		slices.Sort(took)
-		return took[len(took)*90/100]
-	}
-	before := p90()
-	slow := c.others(leader)[0].node()
-	nw.Delay(leader.node(), slow, time.Second, 0)
-	nw.Delay(slow, leader.node(), time.Second, 0)
-	after := p90()
-	t.Logf("p90 of a publish: %v, and %v with a follower that is a second away", before, after)
-	testkit.TimeLimit(t, "a publish with a slow follower (p90)", after, 900*time.Millisecond)
+		w.finish()
+	})
 }
 
-// A broker that was alone for long comes back and unseats nobody: groups that others lead keep leader and term.
-func TestIsolatedBrokerReturns(t *testing.T) {
-	long(t)
-	rng := testkit.Rand(t)
-	c, nw := newInproc(t, 3, rng.Uint64(), steady)
-	c.create(streamQuorum, "Quorum")
-	for _, m := range c.members {
-		c.untilBalanced()
-		c.untilInSync()
-		witness := c.others(m)[0]
-		others := c.ledByOthers(witness, m, nil)
-		nw.Isolate(m.node())
-		timer := time.NewTimer(15 * time.Second)
-		<-timer.C
-		before := c.ledByOthers(witness, m, others) // what two of three did meanwhile was not its doing
-		nw.Rejoin(m.node())
-		c.untilInSync()
-		if after := c.ledByOthers(witness, m, before); terms(before) != terms(after) {
-			t.Errorf("the groups that %s did not lead were led %s, and are led %s since it is back", m.node(), terms(before), terms(after))
+// A slow follower does not delay acknowledgements, because the leader and the other follower are a majority.
+func TestSlowFollower(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		c.create(streamQuorum, "Quorum")
+		c.untilBalanced() // or the slow one might come to lead
+		leader := c.leader(streamQuorum, 0)
+		p, err := c.dial(leader).NewPublisher(streamOf(streamQuorum), client.PublisherConfig{})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		p90 := func() time.Duration {
+			var took []time.Duration
+			for range 200 {
+				begin := time.Now()
+				pending, err := p.Publish(t.Context(), client.Message{Payload: []byte("x")})
+				if err == nil {
+					_, err = pending.Wait(t.Context())
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				took = append(took, time.Since(begin))
+			}
+			slices.Sort(took)
+			return took[len(took)*90/100]
+		}
+		before := p90()
+		slow := c.others(leader)[0].node()
+		c.sim.Net.Delay(leader.node(), slow, time.Second, 0)
+		c.sim.Net.Delay(slow, leader.node(), time.Second, 0)
+		after := p90()
+		t.Logf("p90 of a publish: %v, and %v with a follower that is a second away", before, after)
+		testkit.TimeLimit(t, "a publish with a slow follower (p90)", after, 900*time.Millisecond)
+	})
+}
+
+// A broker that returns from a long isolation changes no leader or term of the groups that other brokers lead.
+func TestIsolatedBrokerReturns(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		c.create(streamQuorum, "Quorum")
+		for _, m := range c.members {
+			c.untilBalanced()
+			c.untilInSync()
+			witness := c.others(m)[0]
+			others := c.ledByOthers(witness, m, nil)
+			c.isolate(m)
+			time.Sleep(15 * time.Second)
+			before := c.ledByOthers(witness, m, others) // what two of three did meanwhile was not its doing
+			c.heal()
+			c.untilInSync()
+			if after := c.ledByOthers(witness, m, before); terms(before) != terms(after) {
+				t.Errorf("the groups that %s did not lead were led %s, and are led %s since it is back", m.node(), terms(before), terms(after))
+			}
+		}
+	})
 }
 
 // ledByOthers is how a broker sees the groups that another one does not lead, or those that were seen before.
@@ -196,54 +206,55 @@ func (c *cluster) untilBalanced() {
 	}, &last)
 }
 
-// The wall clocks are stepped, forwards and backwards, of the leader and of a follower: nobody's lease depends on them, and what is
-// retained by age is not gone early.
+// Steps of the wall clocks of the leader and of a follower, in both directions, affect neither leases nor records.
 func TestClockSteps(t *testing.T) {
-	long(t)
-	rng := testkit.Rand(t)
-	c, _ := newInproc(t, 3, rng.Uint64())
-	c.create(streamQuorum, "Quorum")
-	w := newCrowd(c)
-	w.follow(streamQuorum, 0, c.members[0])
-	w.publish(flow{stream: streamQuorum, via: c.members[1], how: client.PublisherConfig{Idempotent: true}, burst: 16, pause: 10 * time.Millisecond}, rng)
-	w.underWay()
-	for _, step := range []time.Duration{time.Hour, -2 * time.Hour, 24 * time.Hour, -24 * time.Hour} {
-		c.inproc(c.leader(streamQuorum, 0)).clock.step(step)
-		w.letRun(rng, 500*time.Millisecond, time.Second)
-		c.inproc(c.others(c.leader(streamQuorum, 0))[0]).clock.step(-step)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		rng := testkit.Rand(t)
+		c := startSimulated(t, 3, rng)
+		c.create(streamQuorum, "Quorum")
+		w := newCrowd(c)
+		w.follow(streamQuorum, 0, c.members[0])
+		w.publish(flow{stream: streamQuorum, via: c.members[1], how: client.PublisherConfig{Idempotent: true}, burst: 16}, rng)
 		w.underWay()
-	}
-	w.finish()
+		for _, step := range []time.Duration{time.Hour, -2 * time.Hour, 24 * time.Hour, -24 * time.Hour} {
+			simulated(c.leader(streamQuorum, 0)).StepClock(step)
+			w.letRun(rng, 500*time.Millisecond, time.Second)
+			simulated(c.others(c.leader(streamQuorum, 0))[0]).StepClock(-step)
+			w.underWay()
+		}
+		w.finish()
+	})
 }
 
 // TestNetworkSeeds disturbs network, disks and clocks at random, under load.
 func TestNetworkSeeds(t *testing.T) {
-	trySeeds(t, func(t *testing.T, rng *rand.Rand) {
-		c, nw := newInproc(t, 3, rng.Uint64())
+	t.Parallel()
+	simulateSeeds(t, func(t *testing.T, rng *rand.Rand) {
+		c := startSimulated(t, 3, rng)
 		w := gather(c, rng)
 		ops := newAdministrator(w, rng, "Quorum", "Durable")
 		w.underWay()
 		for range 4 + rng.IntN(4) {
 			ops.around(func() {
-				what, heal := misfortune(c, nw, rng)
+				what, heal := injectFault(c, rng)
 				w.logf("%s", what)
 				w.letRun(rng, 0, 4*time.Second)
 				if rng.IntN(4) == 0 { // two at once
-					what, also := misfortune(c, nw, rng)
+					what, also := injectFault(c, rng)
 					w.logf("and %s", what)
 					w.letRun(rng, 0, 2*time.Second)
 					also()
 				}
 				heal()
-				nw.HealAll()
+				c.heal()
 			})
 			if rng.IntN(3) > 0 {
 				w.underWay()
 			}
 		}
 		for _, m := range c.members {
-			c.inproc(m).disk.heal()
-			nw.Rejoin(m.node())
+			simulated(m).healDisk()
 		}
 		c.startAll()
 		c.untilInSync()
@@ -253,20 +264,22 @@ func TestNetworkSeeds(t *testing.T) {
 	})
 }
 
-// misfortune begins something that heal ends.
-func misfortune(c *cluster, nw network, rng *rand.Rand) (what string, heal func()) {
+// injectFault starts a random fault. The caller ends it with heal, and with cluster.heal for the network.
+func injectFault(c *cluster, rng *rand.Rand) (what string, heal func()) {
 	c.t.Helper()
 	i := rng.IntN(len(c.members))
 	one, other := c.members[i], c.members[(i+1+rng.IntN(len(c.members)-1))%len(c.members)]
-	p, nothing := c.inproc(one), func() {}
+	nw, p, nothing := c.sim.Net, simulated(one), func() {}
+	fill := []func(*simNode){(*simNode).fillDisk, (*simNode).failWrites}[rng.IntN(2)]
+	c.wakeWorkloads()
 	switch rng.IntN(12) {
 	case 0:
-		nw.Isolate(one.node())
-		return "isolate " + one.node(), func() { nw.Rejoin(one.node()) }
+		c.isolate(one)
+		return "isolate " + one.node(), nothing
 	case 1:
 		leader := c.leader(streamQuorum, 0)
-		nw.Isolate(leader.node())
-		return "isolate the leader " + leader.node(), func() { nw.Rejoin(leader.node()) }
+		c.isolate(leader)
+		return "isolate the leader " + leader.node(), nothing
 	case 2:
 		nw.Cut(one.node(), other.node())
 		return "cut " + one.node() + " and " + other.node(), nothing
@@ -281,40 +294,29 @@ func misfortune(c *cluster, nw network, rng *rand.Rand) (what string, heal func(
 		nw.Flaky(one.node(), other.node(), 50)
 		return "lose connections of " + one.node() + " and " + other.node(), nothing
 	case 6:
-		p.clock.step(time.Duration(rng.Int64N(int64(2*time.Hour))) - time.Hour)
+		p.StepClock(time.Duration(rng.Int64N(int64(2*time.Hour))) - time.Hour)
 		return "step the clock of " + one.node(), nothing
 	case 7:
 		by := time.Duration(rng.Int64N(int64(100 * time.Millisecond)))
-		p.disk.slow(by)
-		return "flushes of " + one.node() + " take " + by.String(), p.disk.heal
+		p.Disk().SetSyncLatency(by)
+		return "flushes of " + one.node() + " take " + by.String(), p.healDisk
 	case 8:
-		p.disk.stuck()
-		return "flushes of " + one.node() + " hang", p.disk.heal
+		p.hangSyncs()
+		return "flushes of " + one.node() + " hang", p.healDisk
 	case 9:
-		p.disk.fill()
-		return "the disk of " + one.node() + " is full", p.disk.heal
+		fill(p)
+		return "the disk of " + one.node() + " is full", p.healDisk
 	case 10:
 		for _, m := range c.members {
-			c.inproc(m).disk.fill()
+			fill(simulated(m))
 		}
 		return "every disk is full", func() {
 			for _, m := range c.members {
-				c.inproc(m).disk.heal()
+				simulated(m).healDisk()
 			}
 		}
 	default:
 		p.killMember()
 		return "kill " + one.node(), one.startMember
 	}
-}
-
-// network is what a misfortune needs of one.
-type network interface {
-	Isolate(node string)
-	Rejoin(node string)
-	Cut(a, b string)
-	CutOneWay(from, to string)
-	Delay(from, to string, delay, jitter time.Duration)
-	Flaky(a, b string, oneIn int)
-	HealAll()
 }

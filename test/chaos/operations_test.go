@@ -76,6 +76,7 @@ func (c *cluster) administer(request func(context.Context, *admin.Client) error)
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		attempt++
+		c.wakeWorkloads()
 		err := request(ctx, c.http(c.members[attempt%len(c.members)]))
 		if e, ok := errors.AsType[*admin.Error](err); ok && e.Retry == admin.RetryFatal {
 			permanent, err = err, nil
@@ -104,6 +105,7 @@ func endSubscriptions(c *cluster, streams []*liveStream) {
 			list, err := c.http(m).Subscriptions(c.t.Context(), admin.SubscriptionQuery{Stream: nameOf(s.name)})
 			testkit.Must(c.t, err)
 			for _, sub := range list.Subscriptions {
+				c.wakeWorkloads()
 				testkit.Must(c.t, ignoreNotFound(c.http(m).EndSubscription(c.t.Context(), sub.ID)))
 			}
 		}
@@ -153,12 +155,13 @@ func drainOwners(c *cluster, streams []*liveStream) {
 		s.locked(func() { s.mayLose = s.durability == "Memory" })
 	}
 	for _, s := range streams {
-		if s.durability == "Postgres" {
-			continue // every broker serves it
-		}
 		owner := c.leader(s.name, 0)
 		testkit.Must(c.t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.DrainBroker(ctx, owner.node(), "") }))
-		c.leader(s.name, 0, owner)
+		if s.durability == "Postgres" { // every broker serves it, so the shard does not move
+			c.untilDrained(owner)
+		} else {
+			c.leader(s.name, 0, owner)
+		}
 		testkit.Must(c.t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.UndrainBroker(ctx, owner.node(), "") }))
 	}
 }

@@ -35,12 +35,12 @@ func (w *crowd) pinned(stream string, m member) *pinned {
 	w.shards[shard] = true
 	w.mu.Unlock()
 	p.over.Go(func() {
-		for n := uint64(1); ctx.Err() == nil; n++ {
+		for n := uint64(1); w.c.pause(ctx, defaultPause); n++ {
 			p.publish(ctx, stream, m, history.ID{Source: source, Number: n})
 		}
 	})
 	p.over.Go(func() {
-		for i := 0; ctx.Err() == nil; i++ {
+		for i := 0; w.c.pause(ctx, defaultPause); i++ {
 			p.read(ctx, shard, m, i)
 		}
 	})
@@ -49,7 +49,7 @@ func (w *crowd) pinned(stream string, m member) *pinned {
 
 // publish publishes one record with a client of its own.
 func (p *pinned) publish(ctx context.Context, stream string, m member, id history.ID) {
-	cl, err := dialClient(ctx, p.config(m))
+	cl, err := client.Dial(ctx, p.config(m))
 	if err != nil {
 		return
 	}
@@ -70,7 +70,7 @@ func (p *pinned) publish(ctx context.Context, stream string, m member, id histor
 
 // read reads for a moment what the broker gives as committed. That it gives nothing is no fault.
 func (p *pinned) read(ctx context.Context, shard history.Shard, m member, round int) {
-	cl, err := dialClient(ctx, p.config(m))
+	cl, err := client.Dial(ctx, p.config(m))
 	if err != nil {
 		return
 	}
@@ -104,9 +104,9 @@ func (p *pinned) read(ctx context.Context, shard history.Shard, m member, round 
 }
 
 func (p *pinned) config(m member) client.Config {
-	return client.Config{
-		Addrs: []string{m.clientAddr()}, Tenant: tenant, Token: p.w.c.token, CAFile: p.w.c.ca, PublishTimeout: 10 * time.Second,
-	}
+	cfg := p.w.c.clientConfig(m)
+	cfg.PublishTimeout = 10 * time.Second
+	return cfg
 }
 
 // refused counts the publishes that failed, last is why the last one did.

@@ -36,7 +36,10 @@ const (
 	patience = 90 * time.Second
 )
 
-// felixBinary is felix: FELIX_BINARY, or built once for all tests; its folder goes with the tests.
+// buildDir is the directory that felixBinary has created, if any. TestMain removes it.
+var buildDir string
+
+// felixBinary returns FELIX_BINARY, or builds felix once for all tests.
 var felixBinary = sync.OnceValues(func() (string, error) {
 	if path := os.Getenv(binaryVariable); path != "" {
 		return path, nil
@@ -45,6 +48,7 @@ var felixBinary = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	buildDir = dir
 	path := filepath.Join(dir, "felix")
 	cmd := exec.Command("go", "build", "-o", path, "felix.dev/felix/cmd/felix")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -289,7 +293,7 @@ func isConnectError(err error) bool {
 func (p *process) dial(change ...func(*client.Config)) *client.Client {
 	p.t.Helper()
 	cfg := client.Config{
-		Addrs: []string{p.addr}, Tenant: tenant, Token: p.token, CAFile: p.ca,
+		Addrs: []string{p.addr}, Tenant: tenant, Token: p.token, CAFile: p.ca, Transport: client.Transport(testkit.Transport()),
 		IdleTimeout: p.idle, KeepAlive: 200 * time.Millisecond, PublishTimeout: patience,
 	}
 	for _, f := range change {
@@ -297,9 +301,9 @@ func (p *process) dial(change ...func(*client.Config)) *client.Client {
 	}
 	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
 	defer cancel()
-	c, err := dialClient(ctx, cfg)
+	c, err := client.Dial(ctx, cfg)
 	for isConnectError(err) && ctx.Err() == nil { // this process may have been held up itself for as long as idle
-		c, err = dialClient(ctx, cfg)
+		c, err = client.Dial(ctx, cfg)
 	}
 	if err != nil {
 		p.t.Fatal(err)

@@ -4,47 +4,56 @@ package chaos
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
+	"path"
 	"slices"
 	"testing"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// snapshotVolume copies a stopped broker's data directory. The result restores the copy.
-func (p *process) snapshotVolume() (rollBack func()) {
-	p.t.Helper()
-	snapshot := filepath.Join(p.dir, "snapshot")
-	if err := os.CopyFS(snapshot, os.DirFS(p.data())); err != nil {
-		p.t.Fatal(err)
+// snapshotVolume copies a stopped broker's disk. The result restores the copy.
+func (n *simNode) snapshotVolume() (rollBack func()) {
+	snapshot := n.Disk().Clone(0)
+	return func() { n.RestoreVolume(snapshot) }
+}
+
+// glob returns the paths below dir that match one pattern for each level.
+func (n *simNode) glob(dir string, patterns ...string) (found []string) {
+	if len(patterns) == 0 {
+		return []string{dir}
 	}
-	return func() {
-		p.wipe()
-		if err := os.Rename(snapshot, p.data()); err != nil {
-			p.t.Fatal(err)
+	entries, _ := n.Disk().ReadDir(dir) // a file has no entries
+	for _, e := range entries {
+		if ok, _ := path.Match(patterns[0], e.Name()); ok {
+			found = append(found, n.glob(path.Join(dir, e.Name()), patterns[1:]...)...)
 		}
 	}
+	return found
 }
 
 // TestVolumeRollback restores older copies of some volumes without telling the brokers.
 // Soak runs cover every subset of volumes in every start order.
 func TestVolumeRollback(t *testing.T) {
+	t.Parallel()
 	subsets := [][]int{{1, 2}, {0, 1}, {0, 2}, {0}, {1}, {2}, {0, 1, 2}, {}}
 	orders := [][]int{{1, 2, 0}, {0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {2, 0, 1}, {2, 1, 0}}
 	for _, subset := range subsets[:testkit.Cases(1, len(subsets))] {
 		for _, order := range orders[:testkit.Cases(1, len(orders))] {
-			t.Run(fmt.Sprint(subset, order), func(t *testing.T) { rollBackVolumes(t, subset, order) })
+			t.Run(fmt.Sprint(subset, order), func(t *testing.T) {
+				t.Parallel()
+				testkit.Simulate(t, func(t *testing.T) { rollBackVolumes(t, subset, order) })
+			})
 		}
 	}
 }
 
 func rollBackVolumes(t *testing.T, subset, order []int) {
 	const stream = "orders"
-	c := newProcesses(t, 3)
-	first, second, last := c.process(order[0]), c.process(order[1]), c.process(order[2])
+	c := startSimulated(t, 3, testkit.Rand(t))
+	first, second, last := simulated(c.members[order[0]]), simulated(c.members[order[1]]), simulated(c.members[order[2]])
 	c.create(stream, "Quorum")
 	c.publishAll(c.dial(first), stream, 0, 100, 10)
 	c.untilConsistent(100)
@@ -53,7 +62,7 @@ func rollBackVolumes(t *testing.T, subset, order []int) {
 		m.killMember()
 	}
 	for _, i := range subset {
-		rollBack = append(rollBack, c.process(i).snapshotVolume())
+		rollBack = append(rollBack, simulated(c.members[i]).snapshotVolume())
 	}
 
 	c.startAll()
@@ -98,7 +107,7 @@ func rollBackVolumes(t *testing.T, subset, order []int) {
 	if err != nil || forked && len(st.Diverged) != len(st.Groups) || !forked && len(st.Diverged) > 0 {
 		t.Fatalf("forked: %v, diverged replicas: %+v, %v", forked, st.Diverged, err)
 	}
-	if segments, _ := filepath.Glob(filepath.Join(last.data(), "diverged/*/streams/*/*", stream, "*/0/*.log")); (len(segments) > 0) != forked {
+	if segments := last.glob(simcluster.DataDir, "diverged", "*", "streams", "*", "*", stream, "*", "0", "*.log"); (len(segments) > 0) != forked {
 		t.Errorf("forked: %v, quarantined segments: %v", forked, segments)
 	}
 }

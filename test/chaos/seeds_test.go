@@ -16,7 +16,7 @@ import (
 )
 
 // trySeeds runs the seed of FELIX_SEED. With CHAOS_FOR it continues with the following seeds, until one fails or a third of
-// that time has passed: three tests share the time.
+// that real time has passed. Three tests share the time.
 func trySeeds(t *testing.T, run func(t *testing.T, rng *rand.Rand)) {
 	t.Helper()
 	total, err := time.ParseDuration(cmp.Or(os.Getenv("CHAOS_FOR"), "0"))
@@ -30,6 +30,12 @@ func trySeeds(t *testing.T, run func(t *testing.T, rng *rand.Rand)) {
 			return
 		}
 	}
+}
+
+// simulateSeeds is like trySeeds, but runs each seed in simulated time.
+func simulateSeeds(t *testing.T, run func(t *testing.T, rng *rand.Rand)) {
+	t.Helper()
+	trySeeds(t, func(t *testing.T, rng *rand.Rand) { testkit.Simulate(t, func(t *testing.T) { run(t, rng) }) })
 }
 
 // The streams of a seed.
@@ -64,14 +70,15 @@ func gather(c *cluster, rng *rand.Rand) *crowd {
 		{stream: streamOwned, how: idempotent, burst: 16},
 		{stream: streamOwned, burst: 1},
 	} {
-		f.via, f.pause = anybody(), 25*time.Millisecond
-		w.publish(f, rand.New(rand.NewPCG(rng.Uint64(), 0)))
+		f.via, f.pause = anybody(), c.interval(25*time.Millisecond)
+		w.publish(f, rng)
 	}
 	return w
 }
 
 // TestProcessSeeds kills, pauses, ends and empties brokers that are processes, at random, under load.
 func TestProcessSeeds(t *testing.T) {
+	t.Parallel()
 	trySeeds(t, func(t *testing.T, rng *rand.Rand) {
 		c := newProcesses(t, 3)
 		w := gather(c, rng)

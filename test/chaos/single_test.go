@@ -34,7 +34,7 @@ func (w *crowd) underWay() {
 		seen[i] = a.get()
 	}
 	var last any
-	w.c.until("every publisher is acknowledged again", func() bool {
+	w.c.poll("every publisher is acknowledged again", 5*time.Millisecond, func() bool {
 		for i, a := range acks {
 			if a.get() == seen[i] {
 				last = fmt.Sprintf("publisher %d has %d acknowledgements", i, seen[i])

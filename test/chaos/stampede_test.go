@@ -17,95 +17,95 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A broker with many connections and subscriptions is killed: all of them are back within a minute, at the others, and traffic
-// that was there before goes on meanwhile. They do not all come at the same moment. FELIX_CHAOS_CLIENTS is how many there are (200, with 500
-// subscriptions: a small machine has as much to do with the clients as with the brokers).
+// A broker with many subscriptions is killed. All resume at other brokers within a minute, but not at the same moment, and
+// an existing publisher continues. FELIX_CHAOS_CLIENTS is the number of clients (200, with 500 subscriptions).
 func TestAllComeBackAtOnce(t *testing.T) {
-	long(t)
-	clients := 200
-	if s := os.Getenv("FELIX_CHAOS_CLIENTS"); s != "" {
-		var err error
-		if clients, err = strconv.Atoi(s); err != nil {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		clients := 200
+		if s := os.Getenv("FELIX_CHAOS_CLIENTS"); s != "" {
+			var err error
+			if clients, err = strconv.Atoi(s); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c := startSimulated(t, 3, testkit.Rand(t))
+		c.create(streamQuorum, "Quorum")
+		c.untilBalanced() // or the lead, and with it all readers, might go to another broker before this one is killed
+		leader := c.leader(streamQuorum, 0)
+		others := c.others(leader)
+		// What was there before.
+		established := c.dial(others[0])
+		p, err := established.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	c := newProcesses(t, 3)
-	c.create(streamQuorum, "Quorum")
-	c.untilBalanced() // or the lead, and with it all readers, might go to another broker before this one is killed
-	leader := c.leader(streamQuorum, 0)
-	others := c.others(leader)
-	// What was there before.
-	established := c.dial(others[0])
-	p, err := established.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer cancel()
-	var first, last atomic.Int64 // of those that came back, since the kill
-	var lost, back atomic.Int64
-	var killed atomic.Pointer[time.Time]
-	subscriptions := 0
-	for i := range clients {
-		cl := c.dial(leader)
-		for range 2 + i%2 {
-			subscriptions++
-			sub := c.subscribe(cl, streamQuorum, client.Latest(), func(s *client.SubscribeConfig) {
-				s.OnLost = func(error) { lost.Add(1) }
-				s.OnResumed = func(client.Resumed) {
-					at := killed.Load()
-					if at == nil {
-						return // it was lost to a busy machine, and will be again
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		var first, last atomic.Int64 // of those that came back, since the kill
+		var lost, back atomic.Int64
+		var killed atomic.Pointer[time.Time]
+		subscriptions := 0
+		for i := range clients {
+			cl := c.dial(leader)
+			for range 2 + i%2 {
+				subscriptions++
+				sub := c.subscribe(cl, streamQuorum, client.Latest(), func(s *client.SubscribeConfig) {
+					s.OnLost = func(error) { lost.Add(1) }
+					s.OnResumed = func(client.Resumed) {
+						at := killed.Load()
+						if at == nil {
+							return
+						}
+						since := int64(time.Since(*at))
+						first.CompareAndSwap(0, since)
+						for was := last.Load(); was < since; was = last.Load() {
+							if last.CompareAndSwap(was, since) {
+								break
+							}
+						}
+						back.Add(1)
 					}
-					since := int64(time.Since(*at))
-					first.CompareAndSwap(0, since)
-					for was := last.Load(); was < since; was = last.Load() {
-						if last.CompareAndSwap(was, since) {
-							break
+				})
+				running.Go(func() {
+					for ctx.Err() == nil {
+						if _, err := sub.NextBatch(ctx); err != nil && ctx.Err() == nil {
+							t.Error(err)
+							return
 						}
 					}
-					back.Add(1)
-				}
-			})
-			running.Go(func() {
-				for ctx.Err() == nil {
-					if _, err := sub.NextBatch(ctx); err != nil && ctx.Err() == nil {
-						t.Error(err)
-						return
-					}
-				}
-			})
+				})
+			}
 		}
-	}
-	leader = c.leader(streamQuorum, 0) // the same, unless the machine has held it up for long
-	now := time.Now()
-	killed.Store(&now)
-	leader.killMember()
-	var waits []time.Duration
-	for back.Load() < int64(subscriptions) && time.Since(now) < patience {
-		begin := time.Now()
-		pending, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, len(waits))})
-		if err == nil {
-			_, err = pending.Wait(ctx)
+		now := time.Now()
+		killed.Store(&now)
+		leader.killMember()
+		var waits []time.Duration
+		for back.Load() < int64(subscriptions) && time.Since(now) < patience {
+			begin := time.Now()
+			pending, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, len(waits))})
+			if err == nil {
+				_, err = pending.Wait(ctx)
+			}
+			if err != nil {
+				t.Fatalf("the publisher that was there before: %v", err)
+			}
+			waits = append(waits, time.Since(begin))
+			time.Sleep(defaultPause)
 		}
-		if err != nil {
-			t.Fatalf("the publisher that was there before: %v", err)
+		slices.Sort(waits)
+		t.Logf("%d connections, %d subscriptions: %d lost, %d back; the first after %v, the last after %v; publishes meanwhile: median %v, longest %v",
+			clients, subscriptions, lost.Load(), back.Load(), time.Duration(first.Load()).Round(time.Millisecond),
+			time.Duration(last.Load()).Round(time.Millisecond), waits[len(waits)/2].Round(time.Millisecond), waits[len(waits)-1].Round(time.Millisecond))
+		if back.Load() < int64(subscriptions) {
+			t.Errorf("%d of %d subscriptions resumed", back.Load(), subscriptions)
 		}
-		waits = append(waits, time.Since(begin))
-		time.Sleep(5 * time.Millisecond)
-	}
-	slices.Sort(waits)
-	t.Logf("%d connections, %d subscriptions: %d lost, %d back; the first after %v, the last after %v; publishes meanwhile: median %v, longest %v",
-		clients, subscriptions, lost.Load(), back.Load(), time.Duration(first.Load()).Round(time.Millisecond),
-		time.Duration(last.Load()).Round(time.Millisecond), waits[len(waits)/2].Round(time.Millisecond), waits[len(waits)-1].Round(time.Millisecond))
-	if back.Load() < int64(subscriptions) {
-		t.Errorf("%d of %d subscriptions resumed", back.Load(), subscriptions)
-	}
-	testkit.TimeLimit(t, "resuming all subscriptions", time.Duration(last.Load()), time.Minute)
-	if spread := time.Duration(last.Load() - first.Load()); spread < 20*time.Millisecond {
-		t.Errorf("all have come within %v", spread)
-	}
+		testkit.TimeLimit(t, "resuming all subscriptions", time.Duration(last.Load()), time.Minute)
+		if spread := time.Duration(last.Load() - first.Load()); spread < 20*time.Millisecond {
+			t.Errorf("all have come within %v", spread)
+		}
+	})
 }

@@ -18,9 +18,10 @@ import (
 func (c *cluster) untilReady(m member) {
 	c.t.Helper()
 	var last any
-	c.until("broker "+m.node()+" serves", func() bool {
-		if p, is := m.(*process); is && p.over() {
-			c.t.Fatalf("broker %s ended instead of serving: %v", m.node(), p.err)
+	// Frequent polls let the caller check the state at the moment of readiness.
+	c.poll("broker "+m.node()+" serves", 5*time.Millisecond, func() bool {
+		if exited, err := m.exitStatus(); exited {
+			c.t.Fatalf("broker %s exited instead of serving: %v", m.node(), err)
 		}
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		defer cancel()
@@ -32,17 +33,25 @@ func (c *cluster) untilReady(m member) {
 	}, &last)
 }
 
-// until polls for a condition. what is there when the time is up is shown.
+// until polls a condition. After a timeout it fails the test and prints the last values.
 func (c *cluster) until(what string, ok func() bool, last ...*any) {
+	c.t.Helper()
+	c.poll(what, 50*time.Millisecond, ok, last...)
+}
+
+func (c *cluster) poll(what string, interval time.Duration, ok func() bool, last ...*any) {
 	c.t.Helper()
 	const long = 10 * time.Second
 	begin := time.Now()
-	testkit.Eventually(c.t, what, ok, func() string {
+	testkit.Retry(c.t, what, interval, func(context.Context) error {
+		if ok() {
+			return nil
+		}
 		var values strings.Builder
 		for _, l := range last {
-			fmt.Fprintf(&values, "last: %+v\n", *l)
+			fmt.Fprintf(&values, "; last: %+v", *l)
 		}
-		return values.String()
+		return fmt.Errorf("the condition is false%s", &values)
 	})
 	if took := time.Since(begin); took > long {
 		c.t.Logf("%s it took %v until %s", time.Now().Format("15:04:05.000"), took.Round(time.Millisecond), what)
@@ -79,7 +88,9 @@ func (c *cluster) leader(stream string, shard uint32, except ...member) member {
 func (c *cluster) ownerAt(m member, stream string, shard uint32) (string, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Second)
 	defer cancel()
-	cl, err := dialClient(ctx, client.Config{Addrs: []string{m.clientAddr()}, Tenant: tenant, Token: c.token, CAFile: c.ca, DialTimeout: time.Second})
+	cfg := c.clientConfig(m)
+	cfg.DialTimeout = time.Second
+	cl, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return "", err
 	}
