@@ -118,7 +118,7 @@ func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
 		return serverOf(b), ok
 	}
 	v := view{
-		self: c.cfg.Self, members: members, want: wanted{voters: g.Target}, server: server,
+		self: c.cfg.Self, members: members, want: wanted{voters: g.Target}, server: server, successor: r.successor,
 		up: func(node string) bool {
 			s, ok := server(node)
 			return ok && c.around.up(s)
@@ -160,6 +160,7 @@ func (c *Cluster) act(ctx context.Context, r *replica, term uint64, v *view, s s
 	case stepRemove:
 		return r.group.Remove(ctx, s.server)
 	case stepTransfer:
+		r.successor = s.server.Node
 		return r.group.Transfer(ctx, s.server)
 	default:
 		return fmt.Errorf("cluster: no such step: %s", s.kind)

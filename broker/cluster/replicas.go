@@ -38,7 +38,8 @@ type replicas struct {
 
 // replica is one that is open.
 type replica struct {
-	lastStep time.Time // of the last membership change; used only by stepOnce
+	lastStep  time.Time // of the last membership change; used only by stepOnce
+	successor string    // see view.successor; used only by stepOnce
 
 	id    uint32
 	group *quorum.Group

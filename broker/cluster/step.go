@@ -19,6 +19,8 @@ type view struct {
 	members  []quorum.Member // as raft has them
 	reported []quorum.Member // as the catalog has them
 	want     wanted
+	// successor is the target of the previous leadership transfer, if there was one.
+	successor string
 	// server is the registered server of a node.
 	server func(node string) (quorum.Server, bool)
 	// up tells whether a node was heard of lately.
@@ -162,9 +164,11 @@ func stepOut(v view) step {
 	return step{stepRemove, goes, "the catalog assigns it no replica"}
 }
 
-// handOver gives the leadership to the best of those that stay.
+// handOver transfers the leadership to a voter that stays. It tries them in turn, because a voter that reaches only this
+// leader loses its election.
 func handOver(v view) step {
-	for _, node := range v.want.voters {
+	next := slices.Index(v.want.voters, v.successor) + 1
+	for _, node := range slices.Concat(v.want.voters[next:], v.want.voters[:next]) {
 		s, _ := v.server(node)
 		if ok, _ := v.caughtUp(s); ok && s != v.self && v.up(node) {
 			return step{stepTransfer, s, "the leader must be removed as a voter"}

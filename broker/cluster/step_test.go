@@ -82,6 +82,15 @@ func TestNextStep(t *testing.T) {
 	}
 }
 
+func TestLeadershipTransfersTryEachVoter(t *testing.T) {
+	v := tableView("a1", "a1 b1 c1 d1", "", "b c d", "", "a1 b1 c1 d1", "", "")
+	for _, want := range []string{"b", "c", "d", "b"} {
+		if v.successor = nextStep(v).server.Node; v.successor != want {
+			t.Fatalf("transfer to %q, want %s", v.successor, want)
+		}
+	}
+}
+
 func (s step) brief() string {
 	if s.kind == stepNone {
 		return "none"
