@@ -13,7 +13,11 @@ import (
 // this server for a leader, or a candidate, that can do its work.
 var errMuted = errors.New("quorum: request not sent because the group is stuck on this broker")
 
+var errNotStored = errors.New("quorum: the follower could not store the request")
+
 const (
+	// resendAfter is the interval at which a request is sent again to a follower whose storage fails.
+	resendAfter = time.Second
 	// requestBytes bounds the entries of one request, but for a single larger one.
 	requestBytes = 1 << 20
 	// appendTimeout bounds the wait for a follower's disk. Others do not wait with it.
@@ -112,20 +116,29 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		if err != nil {
 			return err
 		}
-		return t.await(sent, resp)
+		err = t.await(sent, resp)
+		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term && resp.LastLog == args.PrevLogEntry {
+			return errNotStored // the logs match, so the write failed
+		}
+		return err
 	})
 }
 
-// insist repeats a request until the follower answers it, whatever it says, for as long
-// as this server leads and the follower belongs: raft itself waits longer after each
-// failure, up to ten seconds, also when the follower has been back for nine.
+// insist repeats a request at a fixed interval while a member is unreachable or cannot store it. raft's own backoff
+// grows to 10 s, which would delay a follower that has recovered.
 func (t *transport) insist(l *link, id raft.ServerID, term uint64, ask func() error) error {
 	for {
-		err := t.verified(l, term, ask)
-		if err == nil || !absent(err) && !errors.Is(err, errUnverified) || !t.leads(term) || !t.belongs(id) {
+		err, pause := t.verified(l, term, ask), retryAfter
+		switch {
+		case err == nil || !t.leads(term) || !t.belongs(id):
+			return err
+		case absent(err) || errors.Is(err, errUnverified):
+		case errors.Is(err, errNotStored):
+			pause = resendAfter
+		default:
 			return err
 		}
-		timer := time.NewTimer(retryAfter)
+		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
 		case <-t.g.closing:
