@@ -14,7 +14,7 @@ var faultSteps = []step{
 	{do: nodeFault("kill", kill), weight: 6},
 	{do: nodeFault("power off", powerOff), weight: 4},
 	{do: nodeFault("stop", stop), weight: 2},
-	{do: nodeFault("isolate from the brokers", isolate), weight: 4},
+	{do: (*run).isolate, weight: 4},
 	{do: nodeFault("slow down the disk of", slowDisk), weight: 2},
 	{do: nodeFault("fill the disk of", fillDisk), weight: 3},
 	{do: nodeFault("fail writes on", failWrites), weight: 3},
@@ -29,9 +29,10 @@ var faultSteps = []step{
 
 // fault is a fault in effect.
 type fault struct {
-	what string
-	node *simcluster.Node // nil for a fault of links
-	heal func()
+	what  string
+	node  *simcluster.Node // nil unless one broker is at fault
+	heal  func()
+	links func() // applies a fault of links; nil for other faults
 }
 
 // nodeFault returns a step that applies a fault to a healthy broker.
@@ -40,7 +41,7 @@ func nodeFault(what string, begin func(*run, *simcluster.Node) (heal func())) fu
 		if healthy := r.healthy(); len(healthy) > 0 {
 			n := pick(r, healthy...)
 			r.logf("%s %s", what, n.Name)
-			r.faults = append(r.faults, fault{what + " " + n.Name, n, begin(r, n)})
+			r.faults = append(r.faults, fault{what: what + " " + n.Name, node: n, heal: begin(r, n)})
 		}
 	}
 }
@@ -75,11 +76,6 @@ func stop(r *run, n *simcluster.Node) func() {
 		r.logf("stop %s: %v", n.Name, err)
 	}
 	return n.Launch
-}
-
-// isolate leaves the broker reachable for clients.
-func isolate(r *run, n *simcluster.Node) func() {
-	return r.cut([]*simcluster.Node{n}, r.brokers, r.oneIn(4))
 }
 
 func slowDisk(r *run, n *simcluster.Node) func() {
@@ -130,63 +126,11 @@ func stepClock(r *run, n *simcluster.Node) func() {
 	return func() { n.StepClock(-by) }
 }
 
-// cut cuts the links between two sets of brokers, or only those from the first set.
-func (r *run) cut(from, to []*simcluster.Node, oneWay bool) (heal func()) {
-	from, to = slices.Clone(from), slices.Clone(to)
-	each := func(f func(a, b string)) {
-		for _, a := range from {
-			for _, b := range to {
-				f(a.Name, b.Name)
-			}
-		}
-	}
-	if oneWay {
-		each(r.c.Net.CutOneWay)
-	} else {
-		each(r.c.Net.Cut)
-	}
-	return func() { each(r.c.Net.Heal) }
-}
-
-// partition splits the brokers in two. Sometimes one broker still reaches both sides.
-func (r *run) partition() {
-	nodes := slices.Clone(r.brokers)
-	r.rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-	nodes = nodes[r.rand.IntN(2):]
-	split, oneWay := 1+r.rand.IntN(len(nodes)-1), r.oneIn(4)
-	r.logf("partition %v from %v, one way: %v", names(nodes[:split]), names(nodes[split:]), oneWay)
-	r.faults = append(r.faults, fault{what: "partition", heal: r.cut(nodes[:split], nodes[split:], oneWay)})
-}
-
-func names(nodes []*simcluster.Node) (list []string) {
-	for _, n := range nodes {
-		list = append(list, n.Name)
-	}
-	return list
-}
-
-func (r *run) degradeLink() {
-	a, b := pick(r, r.brokers...).Name, pick(r, append(names(r.brokers), simcluster.ClientHost)...)
-	how := pick(r, "delay", "loss", "reset", "stall")
-	r.logf("%s between %s and %s", how, a, b)
-	switch how {
-	case "delay":
-		r.c.Net.Delay(a, b, pick(r, 20*time.Millisecond, 400*time.Millisecond), 20*time.Millisecond)
-	case "loss":
-		r.c.Net.Flaky(a, b, 30)
-	case "reset":
-		r.c.Net.Reset(a, b)
-	case "stall":
-		r.c.Net.Strand(a, b)
-	}
-	r.faults = append(r.faults, fault{what: how, heal: func() { r.c.Net.Heal(a, b) }})
-}
-
 // blackout cuts the power of all healthy brokers at once.
 func (r *run) blackout() {
 	r.logf("blackout")
 	for _, n := range r.healthy() {
-		r.faults = append(r.faults, fault{"power off " + n.Name, n, powerOff(r, n)})
+		r.faults = append(r.faults, fault{what: "power off " + n.Name, node: n, heal: powerOff(r, n)})
 	}
 }
 

@@ -76,6 +76,7 @@ func (r *run) join() {
 		n := r.addBroker()
 		r.logf("add %s", n.Name)
 		clear(r.snapshots)
+		r.applyLinks()
 		n.Launch()
 	}
 }

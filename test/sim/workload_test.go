@@ -87,6 +87,7 @@ func startWorkload(r *run, durable bool) *workload {
 			start()
 		}
 	}
+	time.Sleep(100 * time.Millisecond) // a watch resumes only once it has begun
 	return w
 }
 
