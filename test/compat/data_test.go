@@ -23,29 +23,31 @@ const recordsBefore, recordsAfter = 1500, 1600
 
 func TestStoredData(t *testing.T) {
 	t.Parallel()
-	for name, signal := range map[string]syscall.Signal{"clean stop": syscall.SIGTERM, "kill -9": syscall.SIGKILL} {
-		t.Run("standalone/"+name, func(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, released *build) {
+		for name, signal := range map[string]syscall.Signal{"clean stop": syscall.SIGTERM, "kill -9": syscall.SIGKILL} {
+			t.Run("standalone/"+name, func(t *testing.T) {
+				t.Parallel()
+				checkReopens(t, newStandalone(t, released), signal, map[string][]string{
+					"durable":  {"--shards", "3", "--retain-age", "168h", "--on-full", "CatchUp"},
+					"interval": {"--shards", "2", "--routing", "jump_hash", "--fsync", "Interval"},
+				}, nil)
+			})
+			t.Run("cluster/"+name, func(t *testing.T) {
+				t.Parallel()
+				checkReopens(t, newCluster(t, released, 3), signal, map[string][]string{
+					"quorum":  {"--shards", "3", "--durability", "Quorum"},
+					"durable": {"--shards", "3"},
+				}, nil)
+			})
+		}
+		t.Run("postgres", func(t *testing.T) {
 			t.Parallel()
-			checkReopens(t, newStandalone(t), signal, map[string][]string{
-				"durable":  {"--shards", "3", "--retain-age", "168h", "--on-full", "CatchUp"},
-				"interval": {"--shards", "2", "--routing", "jump_hash", "--fsync", "Interval"},
-			}, nil)
-		})
-		t.Run("cluster/"+name, func(t *testing.T) {
-			t.Parallel()
-			checkReopens(t, newCluster(t, 3), signal, map[string][]string{
-				"quorum":  {"--shards", "3", "--durability", "Quorum"},
-				"durable": {"--shards", "3"},
-			}, nil)
-		})
-	}
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		d, dsnFile := newStandalone(t), startPostgres(t)
-		d.felix(t, released, "postgres", "migrate", "--dsn-file", dsnFile)
-		checkReopens(t, d, syscall.SIGTERM, map[string][]string{"events": {"--durability", "Postgres", "--dsn-file", dsnFile}}, func() {
-			// The schema is migrated first, while released brokers still use it.
-			d.felix(t, current, "postgres", "migrate", "--dsn-file", dsnFile)
+			d, dsnFile := newStandalone(t, released), startPostgres(t)
+			d.felix(t, released, "postgres", "migrate", "--dsn-file", dsnFile)
+			checkReopens(t, d, syscall.SIGTERM, map[string][]string{"events": {"--durability", "Postgres", "--dsn-file", dsnFile}}, func() {
+				// The schema is migrated first, while released brokers still use it.
+				d.felix(t, current, "postgres", "migrate", "--dsn-file", dsnFile)
+			})
 		})
 	})
 }
@@ -53,29 +55,31 @@ func TestStoredData(t *testing.T) {
 // TestRaftSnapshot recovers a group from a released snapshot and the log entries that follow it.
 func TestRaftSnapshot(t *testing.T) {
 	t.Parallel()
-	d := newCluster(t, 1) // one group holds both streams
-	d.startAll(t, released)
-	d.felix(t, released, "stream", "create", "orders", "--durability", "Quorum")
-	d.felix(t, released, "stream", "create", "filler", "--durability", "Quorum")
-	d.publish(t, released, "orders", 0, recordsBefore)
+	forEachRelease(t, func(t *testing.T, released *build) {
+		d := newCluster(t, released, 1) // one group holds both streams
+		d.startAll(t, released)
+		d.felix(t, released, "stream", "create", "orders", "--durability", "Quorum")
+		d.felix(t, released, "stream", "create", "filler", "--durability", "Quorum")
+		d.publish(t, released, "orders", 0, recordsBefore)
 
-	// The release takes a snapshot after 32 MiB of log entries.
-	cli := d.cli
-	cli.Stdin = strings.NewReader(strings.Repeat(strings.Repeat("x", 512<<10)+"\n", 66))
-	output(t, cli.Start(t, released.felix, "pub", "filler", "--idempotent", "--quiet"))
-	testkit.Retry(t, "the group takes a snapshot", pollInterval, func(ctx context.Context) error {
-		_, metrics, err := d.brokers[0].request(ctx, http.MethodGet, "/metrics", d.token)
-		if err == nil && !snapshotTaken.MatchString(metrics) {
-			return errors.New("felix_quorum_snapshots_total is still 0")
-		}
-		return err
+		// The release takes a snapshot after 32 MiB of log entries.
+		cli := d.cli
+		cli.Stdin = strings.NewReader(strings.Repeat(strings.Repeat("x", 512<<10)+"\n", 66))
+		output(t, cli.Start(t, released.felix, "pub", "filler", "--idempotent", "--quiet"))
+		testkit.Retry(t, "the group takes a snapshot", pollInterval, func(ctx context.Context) error {
+			_, metrics, err := d.brokers[0].request(ctx, http.MethodGet, "/metrics", d.token)
+			if err == nil && !snapshotTaken.MatchString(metrics) {
+				return errors.New("felix_quorum_snapshots_total is still 0")
+			}
+			return err
+		})
+		d.publish(t, released, "orders", recordsBefore, recordsAfter)
+		written := d.read(t, released, "orders", recordsAfter)
+		stop(t, syscall.SIGKILL, d.brokers...)
+
+		d.startAll(t, current)
+		checkOffsetsKept(t, "orders", written, d.read(t, current, "orders", recordsAfter))
 	})
-	d.publish(t, released, "orders", recordsBefore, recordsAfter)
-	written := d.read(t, released, "orders", recordsAfter)
-	stop(t, syscall.SIGKILL, d.brokers...)
-
-	d.startAll(t, current)
-	checkOffsetsKept(t, "orders", written, d.read(t, current, "orders", recordsAfter))
 }
 
 var snapshotTaken = regexp.MustCompile(`(?m)^felix_quorum_snapshots_total [1-9]`)
@@ -83,6 +87,7 @@ var snapshotTaken = regexp.MustCompile(`(?m)^felix_quorum_snapshots_total [1-9]`
 // checkReopens fills streams, given as name and creation flags, with the released build and restarts every broker with
 // the current one. If migrate is not nil, it runs halfway through the released build's publishes.
 func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams map[string][]string, migrate func()) {
+	released := d.released
 	d.startAll(t, released)
 	d.felix(t, released, "stream", "create", "deleted")
 	d.felix(t, released, "stream", "delete", "deleted")
@@ -118,7 +123,7 @@ func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams ma
 func (d *deployment) catalog(t *testing.T) (items []string) {
 	t.Helper()
 	var streams []object
-	testkit.Must(t, json.Unmarshal([]byte(d.felix(t, released, "stream", "list", "-o", "json")), &streams))
+	testkit.Must(t, json.Unmarshal([]byte(d.felix(t, d.released, "stream", "list", "-o", "json")), &streams))
 	for _, s := range streams {
 		delete(s, "shards") // leaders and sizes change
 		items = append(items, leaves(as[string](as[object](s["spec"])["stream"]), s)...)

@@ -25,9 +25,10 @@ import (
 
 const pollInterval = 50 * time.Millisecond
 
-// deployment is a standalone broker or a cluster. The released binary generates its configuration, keys,
-// certificates and token; each broker can then run either build.
+// deployment is a standalone broker or a cluster. A released binary generates its configuration, keys,
+// certificates and token; each broker can then run any build.
 type deployment struct {
+	released  *build
 	cli       proc.Runner
 	token     string
 	clustered bool
@@ -39,16 +40,21 @@ type broker struct {
 	process             *proc.Process
 }
 
-func newStandalone(t *testing.T) *deployment           { return newDeployment(t, 1, false) }
-func newCluster(t *testing.T, brokers int) *deployment { return newDeployment(t, brokers, true) }
+func newStandalone(t *testing.T, released *build) *deployment {
+	return newDeployment(t, released, 1, false)
+}
+
+func newCluster(t *testing.T, released *build, brokers int) *deployment {
+	return newDeployment(t, released, brokers, true)
+}
 
 var loopbackAddr = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
-func newDeployment(t *testing.T, brokers int, clustered bool) *deployment {
+func newDeployment(t *testing.T, released *build, brokers int, clustered bool) *deployment {
 	t.Helper()
 	dir := t.TempDir()
 	contextFile := filepath.Join(dir, "context.yaml")
-	d := &deployment{cli: proc.Runner{Dir: dir, Env: []string{"FELIX_CONTEXT=" + contextFile}}, clustered: clustered}
+	d := &deployment{released: released, cli: proc.Runner{Dir: dir, Env: []string{"FELIX_CONTEXT=" + contextFile}}, clustered: clustered}
 	d.felix(t, released, "dev-cluster", "--prepare", "--free-ports", "--data", dir, "--brokers", strconv.Itoa(brokers))
 
 	// dev-cluster does not reserve the ports that it picks, so a parallel test could take them.
@@ -84,7 +90,7 @@ func newDeployment(t *testing.T, brokers int, clustered bool) *deployment {
 }
 
 // felix runs the command line of a build against the deployment.
-func (d *deployment) felix(t *testing.T, with build, args ...string) string {
+func (d *deployment) felix(t *testing.T, with *build, args ...string) string {
 	t.Helper()
 	return output(t, d.cli.Start(t, with.felix, args...))
 }
@@ -96,12 +102,12 @@ func output(t *testing.T, p *proc.Process) string {
 	return p.Stdout()
 }
 
-func (d *deployment) start(t *testing.T, b *broker, with build) {
+func (d *deployment) start(t *testing.T, b *broker, with *build) {
 	t.Helper()
 	b.process = d.cli.Start(t, with.felix, "serve", "--config", b.config, "--log-level", "warn")
 }
 
-func (d *deployment) startAll(t *testing.T, with build) {
+func (d *deployment) startAll(t *testing.T, with *build) {
 	t.Helper()
 	for _, b := range d.brokers {
 		d.start(t, b, with)

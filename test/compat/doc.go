@@ -1,6 +1,6 @@
-// Package compat checks the working tree against the released commit: public interfaces, stored data and rolling
+// Package compat checks the working tree against every released commit: public interfaces, stored data and rolling
 // upgrades. docs/reference/compatibility.md lists the guarantees and the test for each.
 //
-// The tests need the build tag compat, bin/felix, PostgreSQL and the released commit in the git history.
+// The tests need the build tag compat, bin/felix, PostgreSQL and the released commits in the git history.
 // Run them with "make test-compat".
 package compat

@@ -32,8 +32,8 @@ var flagProbes = []flagProbe{
 	},
 }
 
-// unusedDefault matches defaults that the release showed in its help but never applied: "stream update" changes only
-// the settings that are given.
+// unusedDefault matches defaults that the first release showed in its help but never applied: "stream update" changes
+// only the settings that are given.
 var unusedDefault = regexp.MustCompile(`^felix stream update --(fsync|on-full|retain-on-full|shards) default `)
 
 func TestFlags(t *testing.T) {
@@ -44,18 +44,24 @@ func TestFlags(t *testing.T) {
 		t.Run(p.Program, func(t *testing.T) {
 			var source bytes.Buffer
 			testkit.Must(t, tmpl.Execute(&source, p))
-			before, err := cached(fmt.Sprintf("flags-%.8x", sha256.Sum256(source.Bytes())), func(path string) error {
-				return os.WriteFile(path, []byte(p.run(t, released, source.Bytes())), 0o644)
+			after := strings.Split(p.run(t, current, source.Bytes()), "\n")
+			forEachRelease(t, func(t *testing.T, released *build) {
+				before, err := released.cached(fmt.Sprintf("flags-%.8x", sha256.Sum256(source.Bytes())), func(path string) error {
+					return os.WriteFile(path, []byte(p.run(t, released, source.Bytes())), 0o644)
+				})
+				testkit.Must(t, err)
+				promised := strings.Split(string(testkit.ReadFile(t, before)), "\n")
+				if released == releases[0] {
+					promised = slices.DeleteFunc(promised, unusedDefault.MatchString)
+				}
+				checkKept(t, promised, after)
 			})
-			testkit.Must(t, err)
-			promised := slices.DeleteFunc(strings.Split(string(testkit.ReadFile(t, before)), "\n"), unusedDefault.MatchString)
-			checkKept(t, promised, strings.Split(p.run(t, current, source.Bytes()), "\n"))
 		})
 	}
 }
 
 // run adds source to the program through a build overlay, which leaves the tree unchanged, and returns its output.
-func (p flagProbe) run(t *testing.T, b build, source []byte) string {
+func (p flagProbe) run(t *testing.T, b *build, source []byte) string {
 	t.Helper()
 	dir := t.TempDir()
 	probe, overlay := filepath.Join(dir, "probe.go"), filepath.Join(dir, "overlay.json")

@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"golang.org/x/exp/apidiff"
@@ -23,12 +22,7 @@ import (
 // packageSet maps a directory of the module to its package.
 type packageSet map[string]*types.Package
 
-var (
-	releasedPackages = sync.OnceValues(func() (packageSet, error) { return loadPackages(released) })
-	currentPackages  = sync.OnceValues(func() (packageSet, error) { return loadPackages(current) })
-)
-
-func loadPackages(b build) (packageSet, error) {
+func loadPackages(b *build) (packageSet, error) {
 	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Dir: b.dir, Env: append(os.Environ(), buildEnv...)}
 	loaded, err := packages.Load(cfg, "./api/...", "./broker/...", "./client/...", "./controllers/...", "./"+settingsPackage)
 	set := packageSet{}
@@ -41,35 +35,36 @@ func loadPackages(b build) (packageSet, error) {
 	return set, err
 }
 
-func bothPackageSets(t *testing.T) (before, after packageSet) {
+// packageSet returns the type information of the build's public packages. It loads them on first use.
+func (b *build) packageSet(t *testing.T) packageSet {
 	t.Helper()
-	before, err := releasedPackages()
-	testkit.Must(t, err)
-	after, err = currentPackages()
-	testkit.Must(t, err)
-	return before, after
+	b.loadOnce.Do(func() { b.packages, b.loadErr = loadPackages(b) })
+	testkit.Must(t, b.loadErr)
+	return b.packages
 }
 
 func TestGoAPI(t *testing.T) {
 	t.Parallel()
-	before, after := bothPackageSets(t)
-	if before["client"] == nil {
-		t.Fatal("the released packages were not loaded")
-	}
-	for _, dir := range slices.Sorted(maps.Keys(before)) {
-		if slices.Contains(strings.Split(dir, "/"), "internal") {
-			continue
+	forEachRelease(t, func(t *testing.T, released *build) {
+		before, after := released.packageSet(t), current.packageSet(t)
+		if before["client"] == nil {
+			t.Fatal("the released packages were not loaded")
 		}
-		if after[dir] == nil {
-			t.Errorf("%s: package removed", dir)
-			continue
-		}
-		for _, change := range apidiff.Changes(before[dir], after[dir]).Changes {
-			if !change.Compatible && !onlyAliased(change.Message, after) {
-				t.Errorf("%s: %s", dir, change.Message)
+		for _, dir := range slices.Sorted(maps.Keys(before)) {
+			if slices.Contains(strings.Split(dir, "/"), "internal") {
+				continue
+			}
+			if after[dir] == nil {
+				t.Errorf("%s: package removed", dir)
+				continue
+			}
+			for _, change := range apidiff.Changes(before[dir], after[dir]).Changes {
+				if !change.Compatible && !onlyAliased(change.Message, after) {
+					t.Errorf("%s: %s", dir, change.Message)
+				}
 			}
 		}
-	}
+	})
 }
 
 var (

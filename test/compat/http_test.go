@@ -19,28 +19,33 @@ import (
 // TestAdminEndpoints compares the routes and metrics that a running broker of each build serves.
 func TestAdminEndpoints(t *testing.T) {
 	t.Parallel()
-	paths := stringLiterals(t, `^/(v1/.*[^/]|metrics|healthz|readyz)$`, released.dir, "broker/admin")
-	observe := func(b build) (routes, series []string) {
-		d := newCluster(t, 1)
-		d.startAll(t, b)
-		d.felix(t, b, "stream", "create", "orders", "--durability", "Quorum")
-		d.felix(t, b, "pub", "orders", "--idempotent", "record")
-		_, metrics, err := d.brokers[0].request(t.Context(), http.MethodGet, "/metrics", d.token)
-		testkit.Must(t, err)
-		return allowedMethods(t, d, paths), metricShapes(metrics)
-	}
-	routesBefore, seriesBefore := observe(released)
-	routesAfter, seriesAfter := observe(current)
-	t.Run("routes", func(t *testing.T) { checkKept(t, routesBefore, routesAfter) })
-	t.Run("metrics", func(t *testing.T) { checkKept(t, seriesBefore, seriesAfter) })
+	forEachRelease(t, func(t *testing.T, released *build) {
+		paths := stringLiterals(t, `^/(v1/.*[^/]|metrics|healthz|readyz)$`, released.dir, "broker/admin")
+		observe := func(b *build) (routes, series []string) {
+			d := newCluster(t, released, 1)
+			d.startAll(t, b)
+			d.felix(t, b, "stream", "create", "orders", "--durability", "Quorum")
+			d.felix(t, b, "pub", "orders", "--idempotent", "record")
+			_, metrics, err := d.brokers[0].request(t.Context(), http.MethodGet, "/metrics", d.token)
+			testkit.Must(t, err)
+			return allowedMethods(t, d, paths), metricShapes(metrics)
+		}
+		routesBefore, seriesBefore := observe(released)
+		routesAfter, seriesAfter := observe(current)
+		t.Run("routes", func(t *testing.T) { checkKept(t, routesBefore, routesAfter) })
+		t.Run("metrics", func(t *testing.T) { checkKept(t, seriesBefore, seriesAfter) })
+	})
 }
 
 // TestMetricNames reads the source, to include the operator's metrics and those that an idle broker does not export.
 func TestMetricNames(t *testing.T) {
-	const name = `^felix_[a-z0-9_]+$`
-	for _, dir := range []string{"broker/metrics", "controllers"} {
-		checkKept(t, stringLiterals(t, name, released.dir, dir), stringLiterals(t, name, current.dir, dir))
-	}
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, released *build) {
+		const name = `^felix_[a-z0-9_]+$`
+		for _, dir := range []string{"broker/metrics", "controllers"} {
+			checkKept(t, stringLiterals(t, name, released.dir, dir), stringLiterals(t, name, current.dir, dir))
+		}
+	})
 }
 
 var wildcard = regexp.MustCompile(`\{\w+\}`)

@@ -15,26 +15,30 @@ const settingsPackage = "cmd/felix/internal/settings"
 
 func TestConfigurationKeys(t *testing.T) {
 	t.Parallel()
-	keys := func(set packageSet) []string {
-		return slices.Concat(keysOf(set["broker"], "Config"), keysOf(set[settingsPackage], "ContextFile"))
-	}
-	before, after := bothPackageSets(t)
-	checkKept(t, keys(before), keys(after))
+	forEachRelease(t, func(t *testing.T, released *build) {
+		keys := func(set packageSet) []string {
+			return slices.Concat(keysOf(set["broker"], "Config"), keysOf(set[settingsPackage], "ContextFile"))
+		}
+		before, after := released.packageSet(t), current.packageSet(t)
+		checkKept(t, keys(before), keys(after))
+	})
 }
 
 // TestAdminJSONFields covers struct tags, which apidiff ignores.
 func TestAdminJSONFields(t *testing.T) {
 	t.Parallel()
-	keys := func(p *types.Package) (all []string) {
-		for _, name := range p.Scope().Names() {
-			if o := p.Scope().Lookup(name); o.Exported() && strings.Contains(o.Type().Underlying().String(), "json:") {
-				all = append(all, keysOf(p, name)...)
+	forEachRelease(t, func(t *testing.T, released *build) {
+		keys := func(p *types.Package) (all []string) {
+			for _, name := range p.Scope().Names() {
+				if o := p.Scope().Lookup(name); o.Exported() && strings.Contains(o.Type().Underlying().String(), "json:") {
+					all = append(all, keysOf(p, name)...)
+				}
 			}
+			return all
 		}
-		return all
-	}
-	before, after := bothPackageSets(t)
-	checkKept(t, keys(before["broker/admin"]), keys(after["broker/admin"]))
+		before, after := released.packageSet(t), current.packageSet(t)
+		checkKept(t, keys(before["broker/admin"]), keys(after["broker/admin"]))
+	})
 }
 
 // keysOf lists the JSON keys of a named type, or nil if the type does not exist.

@@ -14,32 +14,38 @@ import (
 )
 
 func TestChartValues(t *testing.T) {
-	const values, schema = "charts/felix/values.yaml", "charts/felix/values.schema.json"
-	checkKept(t, leaves("values", readYAML(t, released.dir, values)), leaves("values", readYAML(t, current.dir, values)))
-	checkSchema(t, "values", readYAML(t, released.dir, schema), readYAML(t, current.dir, schema))
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, released *build) {
+		const values, schema = "charts/felix/values.yaml", "charts/felix/values.schema.json"
+		checkKept(t, leaves("values", readYAML(t, released.dir, values)), leaves("values", readYAML(t, current.dir, values)))
+		checkSchema(t, "values", readYAML(t, released.dir, schema), readYAML(t, current.dir, schema))
+	})
 }
 
 func TestCRDs(t *testing.T) {
-	for _, dir := range []string{"config/crd/bases", "charts/felix/files/crds"} {
-		files, err := fs.Glob(os.DirFS(released.dir), dir+"/*.yaml")
-		if err != nil || len(files) == 0 {
-			t.Fatalf("no released CRDs in %s: %v", dir, err)
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, released *build) {
+		for _, dir := range []string{"config/crd/bases", "charts/felix/files/crds"} {
+			files, err := fs.Glob(os.DirFS(released.dir), dir+"/*.yaml")
+			if err != nil || len(files) == 0 {
+				t.Fatalf("no released CRDs in %s: %v", dir, err)
+			}
+			for _, file := range files {
+				t.Run(file, func(t *testing.T) {
+					before, schemasBefore := readCRD(t, released, file)
+					after, schemasAfter := readCRD(t, current, file)
+					checkKept(t, before, after)
+					for version, schema := range schemasBefore {
+						checkSchema(t, version, schema, schemasAfter[version])
+					}
+				})
+			}
 		}
-		for _, file := range files {
-			t.Run(file, func(t *testing.T) {
-				before, schemasBefore := readCRD(t, released, file)
-				after, schemasAfter := readCRD(t, current, file)
-				checkKept(t, before, after)
-				for version, schema := range schemasBefore {
-					checkSchema(t, version, schema, schemasAfter[version])
-				}
-			})
-		}
-	}
+	})
 }
 
 // readCRD returns a CRD's names, scope, versions and subresources, and the schema of each version.
-func readCRD(t *testing.T, b build, file string) (items []string, schemas map[string]object) {
+func readCRD(t *testing.T, b *build, file string) (items []string, schemas map[string]object) {
 	t.Helper()
 	spec := as[object](readYAML(t, b.dir, file)["spec"])
 	for _, key := range []string{"group", "names", "scope"} {

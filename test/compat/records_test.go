@@ -35,7 +35,7 @@ func pubArgs(stream string) []string {
 }
 
 // publish publishes the records numbered from first up to end and waits for their acknowledgements.
-func (d *deployment) publish(t *testing.T, with build, stream string, first, end int) {
+func (d *deployment) publish(t *testing.T, with *build, stream string, first, end int) {
 	t.Helper()
 	var input strings.Builder
 	for n := first; n < end; n++ {
@@ -47,7 +47,7 @@ func (d *deployment) publish(t *testing.T, with build, stream string, first, end
 }
 
 // read reads a whole stream and checks it with checkRecords.
-func (d *deployment) read(t *testing.T, with build, stream string, count int) []record {
+func (d *deployment) read(t *testing.T, with *build, stream string, count int) []record {
 	t.Helper()
 	var printed string
 	// A follower may not have applied the last acknowledged records yet.

@@ -10,15 +10,15 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 	"testing"
 
 	"felix.dev/felix/test/internal/proc"
 )
 
 const (
-	module        = "felix.dev/felix"
-	releaseCommit = "bd82a1befeeb3ebe48a82e3b60664651ccfe1c48"
-	// releaseVersion is stamped into the released binary, so that the cluster status tells the two builds apart.
+	module = "felix.dev/felix"
+	// releaseVersion is stamped into the released binaries, so that the cluster status tells them from the current one.
 	releaseVersion = "released"
 )
 
@@ -26,9 +26,36 @@ const (
 var buildEnv = []string{"CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath", "GOWORK=off"}
 
 // build is a source tree and the felix binary built from it.
-type build struct{ dir, felix string }
+type build struct {
+	commit string // empty for the working tree
+	// recordsOnly is set for a release without record metadata, consumer groups, caches, commits, trims and backups.
+	recordsOnly bool
 
-var released, current build
+	dir, felix string
+
+	loadOnce sync.Once
+	packages packageSet
+	loadErr  error
+}
+
+// releases lists the released commits, oldest first.
+var releases = []*build{
+	{commit: "bd82a1befeeb3ebe48a82e3b60664651ccfe1c48", recordsOnly: true},
+	{commit: "eedd08985e80e7a1a9fd1a513da65ca7a9c5312a"},
+}
+
+var current = &build{}
+
+// forEachRelease runs test as a parallel subtest for every release.
+func forEachRelease(t *testing.T, test func(t *testing.T, released *build)) {
+	t.Helper()
+	for _, released := range releases {
+		t.Run(released.commit[:7], func(t *testing.T) {
+			t.Parallel()
+			test(t, released)
+		})
+	}
+}
 
 func TestMain(m *testing.M) {
 	if err := prepareBuilds(context.Background()); err != nil {
@@ -43,25 +70,36 @@ func prepareBuilds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	current = build{dir: root, felix: filepath.Join(root, "bin", "felix")}
-	if released.dir, err = cached("src", func(path string) error { return extractRelease(ctx, path) }); err != nil {
-		return err
-	}
+	current.dir, current.felix = root, filepath.Join(root, "bin", "felix")
 	if _, err := os.Stat(current.felix); err != nil {
 		return fmt.Errorf("run 'make build' first: %w", err)
 	}
-	released.felix, err = cached("felix-"+runtime.GOOS+"-"+runtime.GOARCH, func(path string) error {
-		_, err := proc.Runner{Dir: released.dir, Env: buildEnv}.Try(ctx,
+	errs := make([]error, len(releases))
+	var wg sync.WaitGroup
+	for i, released := range releases {
+		wg.Go(func() { errs[i] = released.prepare(ctx) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// prepare extracts and compiles a release, unless it is cached.
+func (b *build) prepare(ctx context.Context) (err error) {
+	if b.dir, err = b.cached("src", func(path string) error { return b.extract(ctx, path) }); err != nil {
+		return err
+	}
+	b.felix, err = b.cached("felix-"+runtime.GOOS+"-"+runtime.GOARCH, func(path string) error {
+		_, err := proc.Runner{Dir: b.dir, Env: buildEnv}.Try(ctx,
 			"go", "build", "-ldflags", "-s -w -X main.version="+releaseVersion, "-o", path, "./cmd/felix")
 		return err
 	})
 	return err
 }
 
-func extractRelease(ctx context.Context, dir string) error {
+func (b *build) extract(ctx context.Context, dir string) error {
 	repo := proc.Runner{Dir: current.dir}
-	if _, err := repo.Try(ctx, "git", "archive", "--output", dir+".tar", releaseCommit); err != nil {
-		return fmt.Errorf("cannot read released commit %.7s; in a shallow clone, run 'git fetch --unshallow': %w", releaseCommit, err)
+	if _, err := repo.Try(ctx, "git", "archive", "--output", dir+".tar", b.commit); err != nil {
+		return fmt.Errorf("cannot read released commit %.7s; in a shallow clone, run 'git fetch --unshallow': %w", b.commit, err)
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
@@ -72,7 +110,7 @@ func extractRelease(ctx context.Context, dir string) error {
 
 // cached returns the path of a file or directory derived from the release, calling create if it is missing.
 // The result is renamed into place, so interrupted and concurrent runs never see a partial one.
-func cached(name string, create func(path string) error) (path string, err error) {
+func (b *build) cached(name string, create func(path string) error) (path string, err error) {
 	dir := os.Getenv("XDG_CACHE_HOME")
 	if dir == "" {
 		home, err := os.UserHomeDir()
@@ -81,7 +119,7 @@ func cached(name string, create func(path string) error) (path string, err error
 		}
 		dir = filepath.Join(home, ".cache")
 	}
-	dir = filepath.Join(dir, "felix", "compat", releaseCommit[:12])
+	dir = filepath.Join(dir, "felix", "compat", b.commit[:12])
 	path = filepath.Join(dir, name)
 	if _, err := os.Stat(path); err == nil {
 		return path, nil

@@ -20,31 +20,33 @@ import (
 // throughout, and every record must arrive once and in order.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	d := newCluster(t, 3)
-	d.startAll(t, released)
-	quorum := startLoad(t, d)
+	forEachRelease(t, func(t *testing.T, released *build) {
+		d := newCluster(t, released, 3)
+		d.startAll(t, released)
+		quorum := startLoad(t, d)
 
-	for i, b := range d.brokers {
-		d.awaitHealthy(t)
-		stop(t, syscall.SIGTERM, b)
-		quorum.awaitProgress(t) // in the second round the majority is one broker of each build
-		d.start(t, b, current)
-		d.awaitHealthy(t)
-		d.awaitUpgraded(t, i+1)
-		quorum.awaitProgress(t)
+		for i, b := range d.brokers {
+			d.awaitHealthy(t)
+			stop(t, syscall.SIGTERM, b)
+			quorum.awaitProgress(t) // in the second round the majority is one broker of each build
+			d.start(t, b, current)
+			d.awaitHealthy(t)
+			d.awaitUpgraded(t, i+1)
+			quorum.awaitProgress(t)
 
-		// A catalog change, and shards owned by both builds, used by the clients of both.
-		stream := "created-after-" + b.name
-		d.felix(t, current, "stream", "create", stream, "--shards", "3")
-		d.publish(t, current, stream, 0, 100)
-		d.publish(t, released, stream, 100, 200)
-		d.read(t, current, stream, 200)
-	}
+			// A catalog change, and shards owned by both builds, used by the clients of both.
+			stream := "created-after-" + b.name
+			d.felix(t, current, "stream", "create", stream, "--shards", "3")
+			d.publish(t, current, stream, 0, 100)
+			d.publish(t, released, stream, 100, 200)
+			d.read(t, current, stream, 200)
+		}
 
-	quorum.finish(t, d)
-	for _, b := range d.brokers {
-		d.read(t, released, "created-after-"+b.name, 200)
-	}
+		quorum.finish(t, d)
+		for _, b := range d.brokers {
+			d.read(t, released, "created-after-"+b.name, 200)
+		}
+	})
 }
 
 // awaitUpgraded waits until the cluster status shows that want brokers run the current build.
@@ -78,11 +80,11 @@ type load struct {
 func startLoad(t *testing.T, d *deployment) *load {
 	t.Helper()
 	l := &load{stream: "orders"}
-	d.felix(t, released, "stream", "create", l.stream, "--shards", "3", "--durability", "Quorum")
+	d.felix(t, d.released, "stream", "create", l.stream, "--shards", "3", "--durability", "Quorum")
 	cli := d.cli
-	l.subscriber = cli.Start(t, released.felix, "sub", l.stream, "--from", "earliest", "--json")
+	l.subscriber = cli.Start(t, d.released.felix, "sub", l.stream, "--from", "earliest", "--json")
 	cli.Stdin = &l.input
-	l.publisher = cli.Start(t, released.felix, pubArgs(l.stream)...)
+	l.publisher = cli.Start(t, d.released.felix, pubArgs(l.stream)...)
 	l.awaitProgress(t)
 	return l
 }
