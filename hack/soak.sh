@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test postgres clients felixctl chaos dist controllers e2e)
+all=(test postgres clients felixctl rust chaos dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -25,6 +25,7 @@ for name; do
 	postgres) step postgres 25 make test-postgres ;;
 	clients) step clients 20 env FELIX_CLIENTS=latest make conformance ;;
 	felixctl) step felixctl 30 test/conformance/felixctl.sh ;;
+	rust) step rust 30 test/conformance/rust.sh ;;
 	chaos) step chaos 125 env CHAOS_FOR="${CHAOS_FOR:-20m}" make test-chaos ;;
 	dist) step dist 45 make dist ;;
 	controllers) step controllers 75 make test-controllers test-chart ;;

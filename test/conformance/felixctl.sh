@@ -20,30 +20,11 @@ if [ ! -x "$prefix/bin/felixctl" ]; then
 		fail "NOT RUN: cargo could not install felixctl $version" 3
 fi
 
-# Neither the environment nor the user's configuration may change the defaults.
-for name in "${!FELIX_@}"; do unset "$name"; done
-dir=$(mktemp -d)
-export HOME=$dir XDG_CONFIG_HOME=$dir
-context=$dir/data/dev/context.yaml
+# shellcheck source=devbroker.sh
+. "$root/test/conformance/devbroker.sh"
+start_broker "$felix"
+cli stream create orders >/dev/null
 
-"$felix" serve --dev --data "$dir/data" --listen 127.0.0.1:0 --admin 127.0.0.1:0 >"$dir/broker.log" 2>&1 &
-broker=$!
-cleanup() {
-	[ $? = 0 ] || tail -n 30 "$dir/broker.log" >&2
-	kill "$broker" 2>/dev/null || true
-	wait "$broker" || true
-	rm -rf "$dir"
-}
-trap cleanup EXIT
-
-deadline=$((SECONDS + 60))
-until [ -s "$context" ] && FELIX_CONTEXT=$context "$felix" stream create orders >/dev/null; do
-	kill -0 "$broker" 2>/dev/null || fail "the broker exited"
-	[ "$SECONDS" -lt "$deadline" ] || fail "the broker did not become ready"
-	sleep 0.1
-done
-
-setting() { sed -n "s/^$1: //p" "$context"; }
 felixctl() {
 	timeout 60 "$prefix/bin/felixctl" --brokers "$(setting addr)" --tenant "$(setting tenant)" --namespace default \
 		--token "$(setting token)" --ca-file "$dir/data/tls/tls.crt" "$@" </dev/null
@@ -59,7 +40,6 @@ printf '%s\n' "${records[@]}" | cmp - "$dir/received" || fail "sub printed diffe
 echo "felixctl $version: published and received ${#records[@]} records"
 
 # Idempotent producers continue across added shards. Several keys make sure that one of them moves.
-cli() { FELIX_CONTEXT=$context "$felix" "$@"; }
 cli stream create growing --shards 2 >/dev/null
 producers=()
 for key in a b c d; do
