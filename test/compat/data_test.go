@@ -4,12 +4,16 @@ package compat
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -30,63 +34,165 @@ func TestStoredData(t *testing.T) {
 				checkReopens(t, newStandalone(t, released), signal, map[string][]string{
 					"durable":  {"--shards", "3", "--retain-age", "168h", "--on-full", "CatchUp"},
 					"interval": {"--shards", "2", "--routing", "jump_hash", "--fsync", "Interval"},
-				}, nil)
+				}, nil, "Durable")
 			})
 			t.Run("cluster/"+name, func(t *testing.T) {
 				t.Parallel()
 				checkReopens(t, newCluster(t, released, 3), signal, map[string][]string{
 					"quorum":  {"--shards", "3", "--durability", "Quorum"},
 					"durable": {"--shards", "3"},
-				}, nil)
+				}, nil, "Durable", "Quorum")
 			})
 		}
 		t.Run("postgres", func(t *testing.T) {
 			t.Parallel()
 			d, dsnFile := newStandalone(t, released), startPostgres(t)
+			d.dsnFile = dsnFile
 			d.felix(t, released, "postgres", "migrate", "--dsn-file", dsnFile)
 			checkReopens(t, d, syscall.SIGTERM, map[string][]string{"events": {"--durability", "Postgres", "--dsn-file", dsnFile}}, func() {
 				// The schema is migrated first, while released brokers still use it.
 				d.felix(t, current, "postgres", "migrate", "--dsn-file", dsnFile)
-			})
+			}, "Postgres")
 		})
 	})
+}
+
+// TestSuccessiveUpgrades runs every release in turn and then the current build on the same data directories, so that
+// each log has segments of all formats.
+func TestSuccessiveUpgrades(t *testing.T) {
+	t.Parallel()
+	d := newCluster(t, releases[len(releases)-1], 1) // the first release's token has no cache permissions
+	written := map[string][]record{"Durable": nil, "Quorum": nil}
+	var state fixtures
+	for i, b := range append(slices.Clone(releases), current) {
+		d.startAll(t, b)
+		for name, before := range written {
+			if i == 0 {
+				d.felix(t, b, "stream", "create", name, "--shards", "2", "--durability", name)
+			}
+			d.publish(t, b, name, len(before), len(before)+recordsBefore)
+			written[name] = d.read(t, b, name, len(before)+recordsBefore)
+			checkOffsetsKept(t, name, before, written[name])
+		}
+		state.verify(t, d, b)
+		if state == nil {
+			state = createFixtures(t, d, b, "Durable", "Quorum")
+		}
+		state.write(t, d, b)
+		stop(t, syscall.SIGTERM, d.brokers...)
+	}
 }
 
 // TestRaftSnapshot recovers a group from a released snapshot and the log entries that follow it.
 func TestRaftSnapshot(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released *build) {
-		d := newCluster(t, released, 1) // one group holds both streams
+		d := newCluster(t, released, 1) // one group holds all streams
 		d.startAll(t, released)
 		d.felix(t, released, "stream", "create", "orders", "--durability", "Quorum")
-		d.felix(t, released, "stream", "create", "filler", "--durability", "Quorum")
 		d.publish(t, released, "orders", 0, recordsBefore)
+		state := createFixtures(t, d, released, "Quorum")
+		state.write(t, d, released)
 
-		// The release takes a snapshot after 32 MiB of log entries.
-		cli := d.cli
-		cli.Stdin = strings.NewReader(strings.Repeat(strings.Repeat("x", 512<<10)+"\n", 66))
-		output(t, cli.Start(t, released.felix, "pub", "filler", "--idempotent", "--quiet"))
-		testkit.Retry(t, "the group takes a snapshot", pollInterval, func(ctx context.Context) error {
-			_, metrics, err := d.brokers[0].request(ctx, http.MethodGet, "/metrics", d.token)
-			if err == nil && !snapshotTaken.MatchString(metrics) {
-				return errors.New("felix_quorum_snapshots_total is still 0")
-			}
-			return err
-		})
+		d.takeSnapshot(t)
 		d.publish(t, released, "orders", recordsBefore, recordsAfter)
+		state.write(t, d, released)
 		written := d.read(t, released, "orders", recordsAfter)
 		stop(t, syscall.SIGKILL, d.brokers...)
 
 		d.startAll(t, current)
 		checkOffsetsKept(t, "orders", written, d.read(t, current, "orders", recordsAfter))
+		state.verify(t, d, current)
+		state.write(t, d, current)
 	})
 }
 
-var snapshotTaken = regexp.MustCompile(`(?m)^felix_quorum_snapshots_total [1-9]`)
+// TestSnapshotInstall adds a current broker to a released cluster whose Raft log is compacted. The new broker copies the
+// records and state from the released one, and then serves them alone.
+func TestSnapshotInstall(t *testing.T) {
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, released *build) {
+		d := newCluster(t, released, 2)
+		first, added := d.brokers[0], d.brokers[1]
+		config := readYAML(t, first.config)
+		as[object](config["cluster"])["groups"] = 1
+		delete(as[object](config["cluster"]), "join") // otherwise the bootstrap waits for the other broker
+		first.writeConfig(t, config)
+		d.brokers = []*broker{first}
+		d.startAll(t, released)
+		d.felix(t, released, "stream", "create", "orders", "--durability", "Quorum")
+		d.publish(t, released, "orders", 0, recordsBefore)
+		written := d.read(t, released, "orders", recordsBefore)
+		state := createFixtures(t, d, released, "Quorum")
+		state.write(t, d, released)
+		d.takeSnapshot(t)
+
+		d.brokers = []*broker{first, added}
+		d.start(t, added, current)
+		d.awaitHealthy(t)
+		d.awaitCounter(t, added, "felix_quorum_installs_total")
+		d.felix(t, current, "cluster", "drain", first.name)
+
+		checkOffsetsKept(t, "orders", written, d.read(t, current, "orders", recordsBefore))
+		state.verify(t, d, current)
+	})
+}
+
+// takeSnapshot makes the only group of a released broker take a Raft snapshot, which it does after 32 MiB of entries.
+func (d *deployment) takeSnapshot(t *testing.T) {
+	t.Helper()
+	d.felix(t, d.released, "stream", "create", "filler", "--durability", "Quorum")
+	cli := d.cli
+	cli.Stdin = strings.NewReader(strings.Repeat(strings.Repeat("x", 512<<10)+"\n", 66))
+	output(t, cli.Start(t, d.released.felix, "pub", "filler", "--idempotent", "--quiet"))
+	d.awaitCounter(t, d.brokers[0], "felix_quorum_snapshots_total")
+}
+
+// awaitCounter waits until one of a broker's counters is positive.
+func (d *deployment) awaitCounter(t *testing.T, b *broker, name string) {
+	t.Helper()
+	positive := regexp.MustCompile(`(?m)^` + name + ` [1-9]`)
+	testkit.Retry(t, name+" of "+b.name, pollInterval, func(ctx context.Context) error {
+		_, metrics, err := b.request(ctx, http.MethodGet, "/metrics", d.token)
+		if err == nil && !positive.MatchString(metrics) {
+			return errors.New("the counter is still 0")
+		}
+		return err
+	})
+}
+
+// awaitFormats waits until a standalone broker has stored the fixtures in the formats that only background work produces.
+// Otherwise a test could pass without having opened them.
+func awaitFormats(t *testing.T, b *broker) {
+	t.Helper()
+	want := []string{"segment version 1", "segment version 2", "segment version 3", "start.mark", "snapshot", "inventory"}
+	testkit.Retry(t, "the release stores every format", pollInterval, func(context.Context) error {
+		found := map[string]bool{}
+		err := filepath.WalkDir(b.data, func(path string, entry fs.DirEntry, err error) error {
+			if err != nil {
+				return err
+			}
+			found[entry.Name()] = true
+			if filepath.Ext(path) != ".log" {
+				return nil
+			}
+			segment, err := os.ReadFile(path)
+			if len(segment) >= 10 {
+				found[fmt.Sprint("segment version ", binary.BigEndian.Uint16(segment[8:]))] = true
+			}
+			return err
+		})
+		if missing := slices.DeleteFunc(slices.Clone(want), func(name string) bool { return found[name] }); len(missing) > 0 {
+			return errors.Join(err, fmt.Errorf("missing %q", missing))
+		}
+		return nil
+	})
+}
 
 // checkReopens fills streams, given as name and creation flags, with the released build and restarts every broker with
-// the current one. If migrate is not nil, it runs halfway through the released build's publishes.
-func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams map[string][]string, migrate func()) {
+// the current one. If migrate is not nil, it runs halfway through the released build's publishes. The released build
+// also writes fixtures with the given durabilities.
+func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams map[string][]string, migrate func(), durabilities ...string) {
 	released := d.released
 	d.startAll(t, released)
 	d.felix(t, released, "stream", "create", "deleted")
@@ -95,9 +201,15 @@ func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams ma
 		d.felix(t, released, append([]string{"stream", "create", name}, flags...)...)
 		d.publish(t, released, name, 0, recordsBefore/2)
 	}
+	state := createFixtures(t, d, released, durabilities...)
+	state.write(t, d, released)
+	if len(state) > 0 && !d.clustered && d.dsnFile == "" {
+		awaitFormats(t, d.brokers[0])
+	}
 	if migrate != nil {
 		migrate()
 	}
+	state.write(t, d, released)
 	catalog := d.catalog(t)
 	written := map[string][]record{}
 	for name := range streams {
@@ -117,6 +229,8 @@ func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams ma
 		d.publish(t, current, name, recordsBefore, recordsAfter)
 		checkOffsetsKept(t, name, written[name], d.read(t, released, name, recordsAfter))
 	}
+	state.verify(t, d, current)
+	state.write(t, d, released)
 }
 
 // catalog lists the identity and settings of every stream.

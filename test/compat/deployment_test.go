@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/internal/proc"
 )
@@ -30,14 +32,16 @@ const pollInterval = 50 * time.Millisecond
 type deployment struct {
 	released  *build
 	cli       proc.Runner
+	client    client.Config
 	token     string
+	dsnFile   string // set if the deployment has a PostgreSQL server
 	clustered bool
 	brokers   []*broker
 }
 
 type broker struct {
-	name, config, admin string
-	process             *proc.Process
+	name, config, data, admin string
+	process                   *proc.Process
 }
 
 func newStandalone(t *testing.T, released *build) *deployment {
@@ -69,24 +73,37 @@ func newDeployment(t *testing.T, released *build, brokers int, clustered bool) *
 		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		return readYAML(t, file)
 	}
-	d.token = as[string](reservePorts(contextFile)["token"])
+	settings := reservePorts(contextFile)
+	d.token = as[string](settings["token"])
+	d.client = client.Config{
+		Addrs: strings.Split(as[string](settings["addr"]), ","), CAFile: filepath.Join(dir, as[string](settings["ca_file"])),
+		Tenant: as[string](settings["tenant"]), Token: d.token,
+		DialTimeout: testkit.Timeout, RequestTimeout: testkit.Timeout, PublishTimeout: testkit.Timeout,
+	}
 	for i := range brokers {
 		b := &broker{name: fmt.Sprintf("n%d", i+1)}
 		b.config = filepath.Join(dir, b.name, "broker.yaml")
 		config := reservePorts(b.config)
+		b.data = as[string](config["data_dir"])
 		b.admin = as[string](as[object](config["admin"])["listen"])
-		config["streams"] = object{"segment_bytes": 64 << 10} // so that logs have closed segments too
+		// Small enough that logs have closed segments. Retention discards part of a segment only if it exceeds 64 KiB.
+		config["streams"] = object{"segment_bytes": 80 << 10}
 		if clustered {
 			as[object](config["cluster"])["groups"] = brokers
 		} else {
 			delete(config, "cluster")
 		}
-		text, err := yaml.Marshal(config)
-		testkit.Must(t, err)
-		testkit.Must(t, os.WriteFile(b.config, text, 0o600))
+		b.writeConfig(t, config)
 		d.brokers = append(d.brokers, b)
 	}
 	return d
+}
+
+func (b *broker) writeConfig(t *testing.T, config object) {
+	t.Helper()
+	text, err := yaml.Marshal(config)
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(b.config, text, 0o600))
 }
 
 // felix runs the command line of a build against the deployment.
@@ -104,6 +121,11 @@ func output(t *testing.T, p *proc.Process) string {
 
 func (d *deployment) start(t *testing.T, b *broker, with *build) {
 	t.Helper()
+	if !with.recordsOnly {
+		config := readYAML(t, b.config)
+		config["record_publishers"] = true
+		b.writeConfig(t, config)
+	}
 	b.process = d.cli.Start(t, with.felix, "serve", "--config", b.config, "--log-level", "warn")
 }
 

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestShardsMoveBetweenReleases moves Durable shards from the current build to the released one and back.
+// TestShardsMoveBetweenReleases moves Durable shards and their state from the current build to the released one and back.
 func TestShardsMoveBetweenReleases(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released *build) {
@@ -19,6 +19,8 @@ func TestShardsMoveBetweenReleases(t *testing.T) {
 		d.startAll(t, released)
 		d.felix(t, released, "stream", "create", "moved", "--shards", "2")
 		d.publish(t, released, "moved", 0, 500)
+		state := createFixtures(t, d, released, "Durable")
+		state.write(t, d, released)
 		stop(t, syscall.SIGTERM, d.brokers[0])
 		d.start(t, d.brokers[0], current)
 
@@ -35,6 +37,8 @@ func TestShardsMoveBetweenReleases(t *testing.T) {
 				return err
 			})
 			d.read(t, current, "moved", 500)
+			state.verify(t, d, released)
+			state.write(t, d, current)
 			d.felix(t, current, "cluster", "undrain", from.name)
 		}
 	})

@@ -49,7 +49,12 @@ func (d *deployment) publish(t *testing.T, with *build, stream string, first, en
 // read reads a whole stream and checks it with checkRecords.
 func (d *deployment) read(t *testing.T, with *build, stream string, count int) []record {
 	t.Helper()
-	var printed string
+	return checkRecords(t, stream, d.printAll(t, with, stream, count), count)
+}
+
+// printAll returns the JSON lines of a whole stream, which is expected to have count records.
+func (d *deployment) printAll(t *testing.T, with *build, stream string, count int) (printed string) {
+	t.Helper()
 	// A follower may not have applied the last acknowledged records yet.
 	testkit.Retry(t, "read every record of "+stream, pollInterval, func(context.Context) error {
 		printed = d.felix(t, with, "sub", stream, "--from", "earliest", "--to-end", "--json", "--quiet")
@@ -58,7 +63,7 @@ func (d *deployment) read(t *testing.T, with *build, stream string, count int) [
 		}
 		return nil
 	})
-	return checkRecords(t, stream, printed, count)
+	return printed
 }
 
 // checkRecords verifies that a subscriber printed exactly the first count records, with each key on one shard and

@@ -28,7 +28,8 @@ var buildEnv = []string{"CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath", "G
 // build is a source tree and the felix binary built from it.
 type build struct {
 	commit string // empty for the working tree
-	// recordsOnly is set for a release without record metadata, consumer groups, caches, commits, trims and backups.
+	// recordsOnly is set for a release without record metadata, consumer groups, caches, commits, trims, backups and
+	// forced recovery.
 	recordsOnly bool
 
 	dir, felix string
@@ -49,7 +50,18 @@ var current = &build{}
 // forEachRelease runs test as a parallel subtest for every release.
 func forEachRelease(t *testing.T, test func(t *testing.T, released *build)) {
 	t.Helper()
-	for _, released := range releases {
+	forEach(t, releases, test)
+}
+
+// forEachStatefulRelease is like forEachRelease, but omits the releases that store only records.
+func forEachStatefulRelease(t *testing.T, test func(t *testing.T, released *build)) {
+	t.Helper()
+	forEach(t, slices.DeleteFunc(slices.Clone(releases), func(b *build) bool { return b.recordsOnly }), test)
+}
+
+func forEach(t *testing.T, builds []*build, test func(t *testing.T, released *build)) {
+	t.Helper()
+	for _, released := range builds {
 		t.Run(released.commit[:7], func(t *testing.T) {
 			t.Parallel()
 			test(t, released)

@@ -17,13 +17,15 @@ import (
 )
 
 // TestRollingUpgrade replaces three brokers one at a time. The same released publishers and subscribers run
-// throughout, and every record must arrive once and in order.
+// throughout, and every record must arrive once and in order. Fixtures are verified and extended after each broker.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released *build) {
 		d := newCluster(t, released, 3)
 		d.startAll(t, released)
 		quorum := startLoad(t, d)
+		state := createFixtures(t, d, released, "Durable", "Quorum")
+		state.write(t, d, released)
 
 		for i, b := range d.brokers {
 			d.awaitHealthy(t)
@@ -40,9 +42,12 @@ func TestRollingUpgrade(t *testing.T) {
 			d.publish(t, current, stream, 0, 100)
 			d.publish(t, released, stream, 100, 200)
 			d.read(t, current, stream, 200)
+			state.verify(t, d, current)
+			state.write(t, d, released)
 		}
 
 		quorum.finish(t, d)
+		d.felix(t, current, "cluster", "verify")
 		for _, b := range d.brokers {
 			d.read(t, released, "created-after-"+b.name, 200)
 		}
@@ -75,6 +80,7 @@ type load struct {
 	stream                string
 	input                 recordSource
 	publisher, subscriber *proc.Process
+	consumer              *proc.Process // member of a consumer group; nil if the release has no groups
 }
 
 func startLoad(t *testing.T, d *deployment) *load {
@@ -83,6 +89,9 @@ func startLoad(t *testing.T, d *deployment) *load {
 	d.felix(t, d.released, "stream", "create", l.stream, "--shards", "3", "--durability", "Quorum")
 	cli := d.cli
 	l.subscriber = cli.Start(t, d.released.felix, "sub", l.stream, "--from", "earliest", "--json")
+	if !d.released.recordsOnly {
+		l.consumer = cli.Start(t, d.released.felix, "sub", l.stream, "--group", "workers", "--json")
+	}
 	cli.Stdin = &l.input
 	l.publisher = cli.Start(t, d.released.felix, pubArgs(l.stream)...)
 	l.awaitProgress(t)
@@ -118,7 +127,31 @@ func (l *load) finish(t *testing.T, d *deployment) {
 	l.subscriber.Signal(t, syscall.SIGTERM)
 	delivered := checkRecords(t, l.stream, output(t, l.subscriber), count)
 	checkOffsetsKept(t, l.stream, delivered, d.read(t, current, l.stream, count))
+	if l.consumer != nil {
+		l.finishConsumer(t, delivered)
+	}
 	t.Logf("%d records published, delivered and stored", count)
+}
+
+// finishConsumer waits until the consumer group has received every record. A group can receive a record twice.
+func (l *load) finishConsumer(t *testing.T, want []record) {
+	t.Helper()
+	testkit.Retry(t, "the consumer group receives every record", pollInterval, func(context.Context) error {
+		l.consumer.RequireRunning(t)
+		printed := l.consumer.Stdout()
+		consumed := map[record]bool{}
+		for _, r := range decodeLines[record](t, printed[:strings.LastIndexByte(printed, '\n')+1]) {
+			consumed[r] = true
+		}
+		for _, r := range want {
+			if !consumed[r] {
+				return fmt.Errorf("missing %+v", r)
+			}
+		}
+		return nil
+	})
+	l.consumer.Signal(t, syscall.SIGTERM)
+	output(t, l.consumer)
 }
 
 // recordSource yields numbered input lines, at most 500 a second, until closed is set.
