@@ -79,6 +79,7 @@ func newDeployment(t *testing.T, released *build, brokers int, clustered bool) *
 		Addrs: strings.Split(as[string](settings["addr"]), ","), CAFile: filepath.Join(dir, as[string](settings["ca_file"])),
 		Tenant: as[string](settings["tenant"]), Token: d.token,
 		DialTimeout: testkit.Timeout, RequestTimeout: testkit.Timeout, PublishTimeout: testkit.Timeout,
+		IdleTimeout: testkit.Timeout, SilenceTimeout: testkit.Timeout / 2,
 	}
 	for i := range brokers {
 		b := &broker{name: fmt.Sprintf("n%d", i+1)}
@@ -90,6 +91,10 @@ func newDeployment(t *testing.T, released *build, brokers int, clustered bool) *
 		config["streams"] = object{"segment_bytes": 80 << 10}
 		if clustered {
 			as[object](config["cluster"])["groups"] = brokers
+			if brokers > 1 {
+				// A leader that steps down on a busy host leaves the outcome of a commit or a group poll unknown.
+				as[object](config["cluster"])["heartbeat"] = "4s"
+			}
 		} else {
 			delete(config, "cluster")
 		}
