@@ -95,12 +95,20 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 	return err
 }
 
-// canvass requests a vote. It does not count the vote of an empty replica on an earlier release, which it recognizes
-// because such a replica also grants a pre-vote to an empty log.
+// canvass requests a vote and returns the ballot that counts.
 func (t *transport) canvass(kind frameKind, addr raft.ServerAddress, term uint64, request []byte) (ballot, error) {
 	b, err := t.askVote(kind, addr, request)
-	if err != nil || !b.granted || b.checked || t.g.log.position() == bootstrapped {
+	if err != nil {
 		return b, err
+	}
+	return t.discountEmpty(b, addr, term)
+}
+
+// discountEmpty revokes the vote of an empty replica on an earlier release. Only such a replica also grants a pre-vote
+// to an empty log.
+func (t *transport) discountEmpty(b ballot, addr raft.ServerAddress, term uint64) (ballot, error) {
+	if !b.granted || b.checked || t.g.log.position() == bootstrapped {
+		return b, nil
 	}
 	empty, err := t.askVote(framePreVote, addr, encodeVote(term, 0, 0, false))
 	b.granted = !empty.granted

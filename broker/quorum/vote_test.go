@@ -174,6 +174,22 @@ func TestEmptyReplicaRejectsADeposedLeader(t *testing.T) {
 	})
 }
 
+func TestVoteOfAnEmptyEarlierReleaseIsNotCounted(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		_, leader, _, old, added := outdatedVoter(t)
+		old.recreate()
+		old.group.floor.Store(&position{}) // it then votes like an earlier release
+		term := leader.group.State().Term + 1
+		for voter, want := range map[*host]bool{old: false, added: true} {
+			b, err := leader.group.trans.discountEmpty(ballot{term: term, granted: true}, voter.group.trans.LocalAddr(), term)
+			if err != nil || b.granted != want {
+				t.Errorf("vote of %s: %+v, %v", voter.name, b, err)
+			}
+		}
+	})
+}
+
 func TestOneVoterCanBootstrapAGroup(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

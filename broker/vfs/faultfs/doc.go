@@ -8,6 +8,8 @@
 // this moment. The original is unaffected, so a test can take several images and then shut
 // down normally.
 //
+// Clone returns the file system that the next process finds after a kill.
+//
 // Each file has visible contents and durable contents, tracked in 512-byte sectors that are
 // written atomically. A write marks sectors dirty. File.Datasync makes the dirty sectors
 // and the file size durable. The crash mode determines what survives:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
@@ -13,6 +12,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/iolock"
 )
 
 // admitPublish rejects a publish before it is proposed if a majority could not store it. The
@@ -41,7 +41,7 @@ func (b *Backend) AdmitEntry(id uint32, data []byte) error {
 // Calls must not overlap.
 func (b *Backend) Reclaim(ctx context.Context) error {
 	// A stale catalog could have lower limits than the current ones.
-	syncCatalog := sync.OnceValue(func() error { return b.cfg.Store.Cluster.Sync(ctx) })
+	syncCatalog := iolock.OnceValue(func() error { return b.cfg.Store.Cluster.Sync(ctx) })
 	var errs []error
 	for id := range b.groups {
 		g := b.groups[id].Load()
