@@ -41,7 +41,8 @@ func bind(ctx context.Context, cfg *Config) (net.PacketConn, udp.Report, net.Lis
 func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, udp.Report, error) {
 	if cfg.Network != nil {
 		conn, err := cfg.Network.ListenPacket(cfg.Addr)
-		return conn, udp.Report{}, err
+		// A simulated socket has no kernel limits to warn about.
+		return conn, udp.Report{GSO: true, ReadBuffer: udp.DefaultBuffer, WriteBuffer: udp.DefaultBuffer, Wanted: udp.DefaultBuffer}, err
 	}
 	return udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
 }
