@@ -13,6 +13,7 @@ type rule struct {
 	cut           bool
 	delay, jitter time.Duration
 	oneIn         int
+	maxDatagram   int
 }
 
 // Cut blocks both directions between a and b.

@@ -30,6 +30,8 @@ type Network struct {
 	listeners map[int]*listener
 	sockets   map[int]*packetConn
 	conns     map[*conn]struct{}
+	probeMTU  bool
+	oversized int
 }
 
 // New returns a network without faults. The seed determines jitter and losses.

@@ -37,7 +37,7 @@ func (h *Host) ListenPacket(addr string) (net.PacketConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c, nil
+	return h.n.withMTUDiscovery(c), nil
 }
 
 func (h *Host) dialUDP(port int) (net.Conn, error) {
@@ -101,7 +101,7 @@ func (c *packetConn) WriteTo(p []byte, to net.Addr) (int, error) {
 	delay, lost := n.transit(there)
 	delay += noise()
 	switch receiver := n.sockets[addr.Port]; {
-	case lost || n.cut(there):
+	case lost || n.cut(there) || n.dropOversized(there, len(p)):
 	case receiver != nil:
 		receiver.receive(datagram{bytes.Clone(p), c.addr, time.Now().Add(delay)})
 	case c.remote != nil && !n.cut(link{there.to, there.from}):
