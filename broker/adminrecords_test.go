@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 )
 
@@ -14,7 +15,7 @@ func TestOperatorAccessesRecordsWithoutToken(t *testing.T) {
 	b := run(t, t.TempDir())
 	mux := http.NewServeMux()
 	mux.HandleFunc("/v1/streams/{tenant}/", func(w http.ResponseWriter, r *http.Request) {
-		if err := b.broker.adminRecords(w, r, true); err != nil {
+		if err := b.broker.AdminRecords(w, r, true); err != nil {
 			t.Error(err)
 		}
 	})
@@ -23,7 +24,7 @@ func TestOperatorAccessesRecordsWithoutToken(t *testing.T) {
 		{http.MethodGet, "?from=earliest", "", `"payload":"hello"`},
 	} {
 		w := httptest.NewRecorder()
-		mux.ServeHTTP(w, httptest.NewRequestWithContext(b.ctx(), step.method, "/v1/streams/dev/default/demo/records"+step.query, strings.NewReader(step.body)))
+		mux.ServeHTTP(w, httptest.NewRequestWithContext(bounded(t), step.method, "/v1/streams/dev/default/demo/records"+step.query, strings.NewReader(step.body)))
 		if !strings.Contains(w.Body.String(), step.want) {
 			t.Fatalf("%s: status %d: %s", step.method, w.Code, w.Body)
 		}
@@ -31,8 +32,9 @@ func TestOperatorAccessesRecordsWithoutToken(t *testing.T) {
 }
 
 func TestAdminPortHonorsRequiredClientCertificates(t *testing.T) {
-	b := &Broker{cfg: Config{TLS: TLS{ClientCAFile: "ca.crt"}}}
-	err := b.adminRecords(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil), false)
+	b := new(broker.Broker)
+	b.Config().TLS.ClientCAFile = "ca.crt"
+	err := b.AdminRecords(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil), false)
 	if !errors.Is(err, &admin.Error{Code: admin.CodeForbidden}) {
 		t.Errorf("got %v, want forbidden", err)
 	}

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
 )
@@ -21,7 +22,7 @@ func TestOperatorByCertificate(t *testing.T) {
 	old, next := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	file := filepath.Join(t.TempDir(), "ca.crt")
 	testkit.WriteCAs(t, file, old)
-	r := run(t, t.TempDir(), func(c *Config) { c.Admin.TLS, c.Admin.ClientCAFile = true, file })
+	r := run(t, t.TempDir(), func(c *broker.Config) { c.Admin.TLS, c.Admin.ClientCAFile = true, file })
 	as := func(certs ...tls.Certificate) error {
 		pool := x509.NewCertPool()
 		text, err := os.ReadFile(r.broker.CAFile())
@@ -31,7 +32,7 @@ func TestOperatorByCertificate(t *testing.T) {
 		client := admin.Client{BaseURL: "https://" + r.broker.AdminAddr().String(), HTTP: &http.Client{Transport: &http.Transport{
 			DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool, Certificates: certs, ServerName: "localhost"},
 		}}}
-		_, err = client.Streams(r.ctx(), "", "")
+		_, err = client.Streams(bounded(t), "", "")
 		return err
 	}
 	if err := as(old.Client(admin.OperatorURI)); err != nil {
@@ -55,13 +56,13 @@ func TestOperatorByCertificate(t *testing.T) {
 	}
 }
 
-func get(ctx context.Context, t *testing.T, url string) (status int, body string) {
+func get(ctx context.Context, t *testing.T, via *http.Client, url string) (status int, body string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Do(req)
+	resp, err := via.Do(req)
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -74,14 +75,14 @@ func get(ctx context.Context, t *testing.T, url string) (status int, body string
 }
 
 func TestHealthPort(t *testing.T) {
-	r := run(t, t.TempDir(), func(c *Config) { c.Health.Listen = "127.0.0.1:0" })
+	r := run(t, t.TempDir(), func(c *broker.Config) { c.Health.Listen = "127.0.0.1:0" })
 	base := "http://" + r.broker.HealthAddr().String()
 	for path, want := range map[string]int{"/healthz": 200, "/readyz": 200, "/metrics": 200, "/v1/streams": 404} {
-		if got, body := get(r.ctx(), t, base+path); got != want {
+		if got, body := get(bounded(t), t, r.admin().HTTP, base+path); got != want {
 			t.Errorf("%s: got %d, %s", path, got, body)
 		}
 	}
-	if _, body := get(r.ctx(), t, base+"/metrics"); !strings.Contains(body, "felix_") {
+	if _, body := get(bounded(t), t, r.admin().HTTP, base+"/metrics"); !strings.Contains(body, "felix_") {
 		t.Errorf("no metrics in %.200q", body)
 	}
 }
@@ -90,39 +91,35 @@ func TestHealthPort(t *testing.T) {
 // that killed it would only make it wait from the start.
 func TestLivenessDoesNotDependOnOthers(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	b := c.add("a", func(cfg *Config) {
-		cfg.Cluster.Join = []string{testkit.FreeAddr(t)} // nobody is there
-		cfg.Health.Listen = testkit.FreeAddr(t)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		b := addMember(c, "a", func(cfg *broker.Config) {
+			cfg.Cluster.Join = []string{c.Net.FreeAddr("absent")}
+			cfg.Health.Listen = c.Net.FreeAddr("a")
+		})
+		ctx, started := t.Context(), startInBackground(b)
+		base := "http://" + b.Config.Health.Listen
+		testkit.Eventually(t, "the broker lives and is not ready", func() bool {
+			live, _ := get(ctx, t, c.HTTP(), base+"/healthz")
+			ready, body := get(ctx, t, c.HTTP(), base+"/readyz")
+			return live == http.StatusOK && ready == http.StatusServiceUnavailable && strings.Contains(body, "cluster")
+		})
+		if err := <-started; err == nil {
+			t.Error("it started without a cluster")
+		}
 	})
-	ctx, cancel := context.WithCancel(t.Context())
-	started := make(chan error, 1)
-	go func() {
-		_, err := Start(ctx, b.cfg)
-		started <- err
-	}()
-	base := "http://" + b.cfg.Health.Listen
-	testkit.Eventually(t, "the broker lives and is not ready", func() bool {
-		live, _ := get(ctx, t, base+"/healthz")
-		ready, body := get(ctx, t, base+"/readyz")
-		return live == http.StatusOK && ready == http.StatusServiceUnavailable && strings.Contains(body, "cluster")
-	})
-	cancel()
-	if err := <-started; err == nil {
-		t.Error("it started without a cluster")
-	}
 }
 
 func TestAdminConfigThatDoesNothing(t *testing.T) {
 	for _, tc := range []struct {
-		change func(*Config)
+		change func(*broker.Config)
 		want   string
 	}{
-		{func(c *Config) { c.Admin.ClientCAFile = "ca.crt" }, "client_ca_file"},
-		{func(c *Config) { c.Admin = Admin{ClientCAFile: "ca.crt", TLS: true, Disabled: true} }, "client_ca_file"},
-		{func(c *Config) { c.Health.Listen = "8080" }, "health: listen"},
+		{func(c *broker.Config) { c.Admin.ClientCAFile = "ca.crt" }, "client_ca_file"},
+		{func(c *broker.Config) { c.Admin = broker.Admin{ClientCAFile: "ca.crt", TLS: true, Disabled: true} }, "client_ca_file"},
+		{func(c *broker.Config) { c.Health.Listen = "8080" }, "health: listen"},
 	} {
-		c := Config{Dev: true}
+		c := broker.Config{Dev: true}
 		tc.change(&c)
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: got %v", tc.want, err)

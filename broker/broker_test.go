@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/client"
@@ -32,13 +33,13 @@ func TestDevelopmentMode(t *testing.T) {
 		}
 	}
 	c := r.client()
-	r.publish(c, devStream, 0, 10)
-	r.read(c, devStream, client.Earliest(), 0, 10)
-	list, err := r.admin().Streams(r.ctx(), "", "")
+	publishNumbers(t, c, devStream, 0, 10)
+	readNumbers(t, c, devStream, client.Earliest(), 0, 10)
+	list, err := r.admin().Streams(bounded(t), "", "")
 	if err != nil || len(list) != 1 || list[0].Spec.Name != named(devStream) || list[0].Shards[0].NextOffset != 10 {
 		t.Errorf("streams: %+v, %v", list, err)
 	}
-	ready, err := r.admin().Readiness(r.ctx())
+	ready, err := r.admin().Readiness(bounded(t))
 	if err != nil || !ready.Ready {
 		t.Errorf("readiness: %+v, %v", ready, err)
 	}
@@ -49,19 +50,19 @@ func TestDevelopmentMode(t *testing.T) {
 	again := run(t, dir)
 	again.dev.Token = token // the key is the same one
 	c = again.client()
-	again.publish(c, devStream, 10, 1)
-	again.read(c, devStream, client.At(5), 5, 6)
+	publishNumbers(t, c, devStream, 10, 1)
+	readNumbers(t, c, devStream, client.At(5), 5, 6)
 }
 
 func TestMetricsAreServed(t *testing.T) {
-	r := run(t, t.TempDir(), func(c *Config) { c.Version = "v1.2.3" })
+	r := run(t, t.TempDir(), func(c *broker.Config) { c.Version = "v1.2.3" })
 	c := r.client()
-	r.publish(c, devStream, 0, 3)
-	r.read(c, devStream, client.Earliest(), 0, 3)
+	publishNumbers(t, c, devStream, 0, 3)
+	readNumbers(t, c, devStream, client.Earliest(), 0, 3)
 	scrape := func() string {
 		transport := &http.Transport{}
 		defer transport.CloseIdleConnections()
-		req, err := http.NewRequestWithContext(r.ctx(), http.MethodGet, "http://"+r.dev.Admin+"/metrics", nil)
+		req, err := http.NewRequestWithContext(bounded(t), http.MethodGet, "http://"+r.dev.Admin+"/metrics", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,10 +91,10 @@ func TestMetricsAreServed(t *testing.T) {
 func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	r := run(t, dir)
-	if _, err := Start(t.Context(), devConfig(dir)); !errors.Is(err, ErrLocked) {
+	if _, err := broker.Start(t.Context(), devConfig(dir)); !errors.Is(err, broker.ErrLocked) {
 		t.Errorf("second broker: %v", err)
 	}
-	r.publish(r.client(), devStream, 0, 1)
+	publishNumbers(t, r.client(), devStream, 0, 1)
 	r.stop()
 	run(t, dir)
 }
@@ -108,15 +109,15 @@ func TestFailedStartIsUndone(t *testing.T) {
 	defer func() { _ = taken.Close() }()
 	cfg := devConfig(dir)
 	cfg.Admin.Listen = taken.Addr().String()
-	if _, err := Start(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "admin") {
+	if _, err := broker.Start(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "admin") {
 		t.Fatalf("admin port taken: %v", err)
 	}
 	r := run(t, dir)
-	r.publish(r.client(), devStream, 0, 1)
+	publishNumbers(t, r.client(), devStream, 0, 1)
 }
 
 func TestAdminOverTLS(t *testing.T) {
-	r := run(t, t.TempDir(), func(c *Config) { c.Admin.TLS = true })
+	r := run(t, t.TempDir(), func(c *broker.Config) { c.Admin.TLS = true })
 	if !strings.HasPrefix(r.dev.Admin, "https://") {
 		t.Errorf("context file names %q", r.dev.Admin)
 	}
@@ -126,8 +127,8 @@ func TestRunUntilTold(t *testing.T) {
 	dir := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- Run(ctx, devConfig(dir)) }()
-	testkit.Eventually(t, "it serves", func() bool { _, err := os.Stat(DevContext(dir)); return err == nil })
+	go func() { done <- broker.Run(ctx, devConfig(dir)) }()
+	testkit.Eventually(t, "it serves", func() bool { _, err := os.Stat(broker.DevContext(dir)); return err == nil })
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -138,16 +139,16 @@ func TestRunUntilTold(t *testing.T) {
 func TestBrokerWithoutStorage(t *testing.T) {
 	first := run(t, t.TempDir()) // for its certificate and key file
 	jwks := filepath.Join(t.TempDir(), "keys.json")
-	set, err := first.broker.keys.dev.JWKS()
+	set, err := first.broker.DevKeys().JWKS()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(jwks, set, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b, err := Start(t.Context(), Config{
-		Listen: "127.0.0.1:0", Admin: Admin{Disabled: true}, Auth: Auth{Keys: map[string]string{devTenant: jwks}},
-		TLS: TLS{CertFile: filepath.Join(first.dir, datadir.TLSDir, "tls.crt"), KeyFile: filepath.Join(first.dir, datadir.TLSDir, "tls.key")},
+	b, err := broker.Start(t.Context(), broker.Config{
+		Listen: "127.0.0.1:0", Admin: broker.Admin{Disabled: true}, Auth: broker.Auth{Keys: map[string]string{tenant: jwks}},
+		TLS: broker.TLS{CertFile: filepath.Join(first.dir, datadir.TLSDir, "tls.crt"), KeyFile: filepath.Join(first.dir, datadir.TLSDir, "tls.key")},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -158,14 +159,14 @@ func TestBrokerWithoutStorage(t *testing.T) {
 	if b.AdminAddr() != nil {
 		t.Error("there is an admin server")
 	}
-	if _, _, err := b.Admin().CreateStream(r.ctx(), admin.StreamSpec{Name: named("d")}, ""); err == nil {
+	if _, _, err := b.Admin().CreateStream(bounded(t), admin.StreamSpec{Name: named("d")}, ""); err == nil {
 		t.Error("a durable stream was made without storage")
 	}
-	st, _, err := b.Admin().CreateStream(r.ctx(), admin.StreamSpec{Name: named("m"), Durability: "Memory"}, "")
+	st, _, err := b.Admin().CreateStream(bounded(t), admin.StreamSpec{Name: named("m"), Durability: "Memory"}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := r.client().Publish(r.ctx(), streamOf("m"), client.Message{Payload: []byte("x")})
+	got, err := r.client().Publish(bounded(t), streamOf("m"), client.Message{Payload: []byte("x")})
 	if err != nil || got.Offset != st.Shards[0].NextOffset {
 		t.Errorf("%+v, %v", got, err)
 	}

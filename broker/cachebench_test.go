@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -13,8 +13,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/internal/cache"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/testkit"
 )
@@ -34,14 +36,20 @@ func measureOverwrites(b *testing.B, durability string, writes int) {
 	const keys, restarts = 1000, 5
 	ctx, cfg := b.Context(), devConfig(b.TempDir())
 	if durability == "Quorum" {
-		cfg = newTestCluster(b).add("a").cfg
+		dir := b.TempDir()
+		ca, paths := filepath.Join(dir, "ca"), pki.In(dir)
+		testkit.Must(b, pki.CreateCA(ca, time.Now()))
+		testkit.Must(b, pki.Issue(ca, dir, "a", time.Now()))
+		cfg.NodeID, cfg.Listen = "a", testkit.FreeAddr(b)
+		cfg.Advertise = cfg.Listen
+		cfg.Cluster = &broker.Cluster{Listen: testkit.FreeAddr(b), Groups: dataGroups, CAFile: paths.CA, CertFile: paths.Cert, KeyFile: paths.Key}
 	}
-	cfg.Streams = StreamDefaults{}
-	broker, err := Start(ctx, cfg)
+	cfg.Streams = broker.StreamDefaults{}
+	started, err := broker.Start(ctx, cfg)
 	testkit.Must(b, err)
-	entry, _, err := broker.Admin().CreateStream(ctx, cacheSpec("c", durability, 1), "")
+	entry, _, err := started.Admin().CreateStream(ctx, cacheSpec("c", durability, 1), "")
 	testkit.Must(b, err)
-	shard := servedCacheShard(b, broker)
+	shard := servedCacheShard(b, started)
 	var g errgroup.Group
 	start := time.Now()
 	for key := range keys {
@@ -55,11 +63,11 @@ func measureOverwrites(b *testing.B, durability string, writes int) {
 
 	var times []float64
 	for range restarts {
-		testkit.Must(b, broker.Shutdown(ctx))
+		testkit.Must(b, started.Shutdown(ctx))
 		began := time.Now()
-		broker, err = Start(ctx, cfg)
+		started, err = broker.Start(ctx, cfg)
 		testkit.Must(b, err)
-		if n, _ := cache.Usage(servedCacheShard(b, broker).Tables()); n != keys {
+		if n, _ := cache.Usage(servedCacheShard(b, started).Tables()); n != keys {
 			b.Errorf("%d keys after a restart", n)
 		}
 		times = append(times, time.Since(began).Seconds()*1000)
@@ -67,13 +75,13 @@ func measureOverwrites(b *testing.B, durability string, writes int) {
 	b.ReportMetric(times[0], "first-restart-ms")
 	slices.Sort(times)
 	b.ReportMetric(times[restarts/2], "median-restart-ms")
-	testkit.Must(b, broker.Shutdown(ctx))
+	testkit.Must(b, started.Shutdown(ctx))
 }
 
-func servedCacheShard(b *testing.B, broker *Broker) (shard *stream.Shard) {
+func servedCacheShard(b *testing.B, started *broker.Broker) (shard *stream.Shard) {
 	b.Helper()
 	testkit.Eventually(b, "the cache is served", func() bool {
-		for shard = range broker.streams.CacheShards {
+		for shard = range started.Streams().CacheShards {
 			if _, err := shard.ReadState(b.Context()); err == nil {
 				return true
 			}

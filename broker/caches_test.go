@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"bytes"
@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func cacheSpec(name, durability string, shards uint32) admin.StreamSpec {
@@ -109,92 +110,100 @@ func exerciseCache(t *testing.T, c *client.Cache, p string) (version uint64) {
 
 func TestCacheStandaloneAndRelayed(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	spec := cacheSpec("s", "Durable", 3)
-	core.create(spec)
-	relay := c.relay("relay", []*memberBroker{core}).start()
-	direct := core.client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }).Cache("default", "s")
-	relayed := relay.client().Cache("default", "s")
-	version := exerciseCache(t, direct, "direct/")
-	exerciseCache(t, relayed, "relayed/")
-	for reason, size := range map[string][2]int{wire.ReasonCacheKeyTooLarge: {wire.MaxCacheKey + 1, 0}, wire.ReasonCacheValueTooLarge: {1, wire.MaxCacheValue + 1}} {
-		_, err := direct.Put(ctx, strings.Repeat("k", size[0]), make([]byte, size[1]), 0)
-		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeLimitExceeded || e.Reason != reason {
-			t.Errorf("want %s, got %v", reason, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		spec := cacheSpec("s", "Durable", 3)
+		createStream(t, core, spec)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+		direct := core.Client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }).Cache("default", "s")
+		relayed := relay.Client().Cache("default", "s")
+		version := exerciseCache(t, direct, "direct/")
+		exerciseCache(t, relayed, "relayed/")
+		for reason, size := range map[string][2]int{wire.ReasonCacheKeyTooLarge: {wire.MaxCacheKey + 1, 0}, wire.ReasonCacheValueTooLarge: {1, wire.MaxCacheValue + 1}} {
+			_, err := direct.Put(ctx, strings.Repeat("k", size[0]), make([]byte, size[1]), 0)
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeLimitExceeded || e.Reason != reason {
+				t.Errorf("want %s, got %v", reason, err)
+			}
 		}
-	}
 
-	w := startWatch(t, relayed, client.WatchConfig{Key: "k"})
-	w.expect("ready")
-	core.stop()
-	core.start()
-	expectKey(t, direct, "direct/a", "2", version)
-	putKey(t, direct, "k", "restarted")
-	w.expect("put k restarted")
-	testkit.Must(t, core.broker.Admin().DeleteStream(ctx, spec.Name))
-	if e, open := <-w.events; open || !errors.Is(w.err, io.EOF) {
-		t.Errorf("after the deletion: %+v, %v", e, w.err)
-	}
+		w := startWatch(t, relayed, client.WatchConfig{Key: "k"})
+		w.expect("ready")
+		core.Stop()
+		core.Start()
+		expectKey(t, direct, "direct/a", "2", version)
+		putKey(t, direct, "k", "restarted")
+		w.expect("put k restarted")
+		testkit.Must(t, core.Broker().Admin().DeleteStream(ctx, spec.Name))
+		if e, open := <-w.events; open || !errors.Is(w.err, io.EOF) {
+			t.Errorf("after the deletion: %+v, %v", e, w.err)
+		}
+	})
 }
 
 func TestCacheInClusterBehindOneAddress(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t)
-	c.lead(c.z)
-	c.a.create(cacheSpec("quorum", "Quorum", 2))
-	c.a.create(cacheSpec("durable", "Durable", 3))
-	quorum, durable := c.client().Cache("default", "quorum"), c.client().Cache("default", "durable")
-	version := exerciseCache(t, quorum, "q/")
-	versions := map[string]uint64{}
-	for key := range strings.FieldsSeq("a b c d e f g h i j") {
-		versions[key] = putKey(t, durable, key, key)
-	}
-	w := startWatch(t, quorum, client.WatchConfig{Key: "k"})
-	w.expect("ready")
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t)
+		c.lead(c.z)
+		createStream(t, c.a, cacheSpec("quorum", "Quorum", 2))
+		createStream(t, c.a, cacheSpec("durable", "Durable", 3))
+		quorum, durable := c.client().Cache("default", "quorum"), c.client().Cache("default", "durable")
+		version := exerciseCache(t, quorum, "q/")
+		versions := map[string]uint64{}
+		for key := range strings.FieldsSeq("a b c d e f g h i j") {
+			versions[key] = putKey(t, durable, key, key)
+		}
+		w := startWatch(t, quorum, client.WatchConfig{Key: "k"})
+		w.expect("ready")
 
-	testkit.Must(t, c.a.broker.member.clusterAPI().SetDraining(c.ctx(), "z", true))
-	testkit.Eventually(t, "the Durable shard moves", func() bool { return c.a.broker.member.cluster.State().ShardsOwnedBy("z") == 0 })
-	c.z.stop()
-	expectKey(t, quorum, "q/a", "2", version)
-	for key, version := range versions {
-		expectKey(t, durable, key, key, version)
-	}
-	putKey(t, quorum, "k", "moved")
-	w.expect("put k moved")
+		testkit.Must(t, c.a.Broker().ClusterAPI().SetDraining(bounded(t), "z", true))
+		testkit.Eventually(t, "the Durable shard moves", func() bool { return c.a.Broker().Cluster().State().ShardsOwnedBy("z") == 0 })
+		c.z.Stop()
+		expectKey(t, quorum, "q/a", "2", version)
+		for key, version := range versions {
+			expectKey(t, durable, key, key, version)
+		}
+		putKey(t, quorum, "k", "moved")
+		w.expect("put k moved")
+	})
 }
 
 func TestCacheCompactionKeepsValuesAndResetsOldWatches(t *testing.T) {
 	t.Parallel()
-	ctx, _, core, _ := relayTest(t)
-	spec := cacheSpec("c", "Durable", 1)
-	spec.Cache.HistoryBytes = 64 << 10
-	core.create(spec)
-	c := core.client().Cache("default", "c")
-	putKey(t, c, "cold", "1")
-	for range 20 {
-		putKey(t, c, "hot", strings.Repeat(" ", 32<<10))
-	}
-	core.stop()
-	core.start()
-	testkit.Eventually(t, "compaction", func() bool {
-		st, err := core.broker.Admin().Stream(ctx, spec.Name)
-		return err == nil && st.Shards[0].OldestOffset > 10
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, _, core := startCore(t)
+		spec := cacheSpec("c", "Durable", 1)
+		spec.Cache.HistoryBytes = 64 << 10
+		createStream(t, core, spec)
+		c := core.Client().Cache("default", "c")
+		putKey(t, c, "cold", "1")
+		for range 20 {
+			putKey(t, c, "hot", strings.Repeat(" ", 32<<10))
+		}
+		core.Stop()
+		core.Start()
+		testkit.Eventually(t, "compaction", func() bool {
+			st, err := core.Broker().Admin().Stream(ctx, spec.Name)
+			return err == nil && st.Shards[0].OldestOffset > 10
+		})
+		expectKey(t, c, "cold", "1", 0)
+		startWatch(t, c, client.WatchConfig{From: map[uint32]uint64{0: 0}}).expect("reset", "put cold 1", "put hot", "ready")
 	})
-	expectKey(t, c, "cold", "1", 0)
-	startWatch(t, c, client.WatchConfig{From: map[uint32]uint64{0: 0}}).expect("reset", "put cold 1", "put hot", "ready")
 }
 
 func TestCachePermissionsAreThoseOfItsFelixCache(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	spec := cacheSpec("s", "Durable", 1)
-	spec.Owner = admin.Owner{Namespace: "shop", Name: "sessions", UID: "1"}
-	core.create(spec)
-	for _, b := range []*memberBroker{core, c.relay("relay", []*memberBroker{core}).start()} {
-		for cache, want := range map[string]string{"s": "shop/sessions", "unowned": devTenant + "/unowned"} {
-			if namespace, name, err := b.broker.cacheObject(ctx, devTenant, "default", cache); namespace+"/"+name != want {
-				t.Errorf("%s: got %s/%s, %v; want %s", b.node, namespace, name, err, want)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		spec := cacheSpec("s", "Durable", 1)
+		spec.Owner = admin.Owner{Namespace: "shop", Name: "sessions", UID: "1"}
+		createStream(t, core, spec)
+		for _, b := range []*simcluster.Node{core, c.AddRelay("relay", []*simcluster.Node{core}).Start()} {
+			for cache, want := range map[string]string{"s": "shop/sessions", "unowned": tenant + "/unowned"} {
+				if namespace, name, err := b.Broker().CacheObject(ctx, tenant, "default", cache); namespace+"/"+name != want {
+					t.Errorf("%s: got %s/%s, %v; want %s", b.Name, namespace, name, err, want)
+				}
 			}
 		}
-	}
+	})
 }

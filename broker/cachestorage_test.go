@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"slices"
@@ -12,41 +12,45 @@ import (
 
 func TestCacheOverwritesAreReclaimedFromWAL(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	a := c.add("a").start()
-	c.settled(1)
-	a.create(cacheSpec("c", "Quorum", 1))
-	value := strings.Repeat("v", 256<<10)
-	for range 2 { // after a restart, the idle groups contain only their elections
-		cache := a.client().Cache("default", "c")
-		var version uint64
-		for range 96 {
-			version = putKey(t, cache, "k", value)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		a := addMember(c, "a").Start()
+		c.AwaitInSync()
+		createStream(t, a, cacheSpec("c", "Quorum", 1))
+		value := strings.Repeat("v", 256<<10)
+		for range 2 { // after a restart, the idle groups contain only their elections
+			cache := a.Client().Cache("default", "c")
+			var version uint64
+			for range 96 {
+				version = putKey(t, cache, "k", value)
+			}
+			testkit.Eventually(t, "the WAL shrinks", func() bool { return a.Broker().WAL().Stats().Bytes < 20<<20 })
+			a.Stop()
+			a.Start()
+			expectKey(t, a.Client().Cache("default", "c"), "k", value, version)
 		}
-		testkit.Eventually(t, "the WAL shrinks", func() bool { return a.broker.wal.Stats().Bytes < 20<<20 })
-		a.stop()
-		a.start()
-		expectKey(t, a.client().Cache("default", "c"), "k", value, version)
-	}
+	})
 }
 
 // Expiry appends records, which would move the end of a shard away from that of its backup.
 func TestPendingRestoreIsExcludedFromCacheExpiry(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	b := c.add("a").start().broker
-	c.settled(1)
-	backups := adminapi.Backups{Streams: b.api}
-	for finished, durability := range []string{"Durable", "Quorum"} {
-		spec := cacheSpec(durability, durability, 1)
-		s, err := backups.BeginRestore(t.Context(), admin.RestoreRequest{Spec: spec, Source: "backup", FirstOffsets: []uint64{0}})
-		testkit.Must(t, err)
-		testkit.Eventually(t, "the shard opens", func() bool { return b.streams.Get(spec.CatalogName()).Status(0).Route.Local != nil })
-		if n := len(slices.Collect(b.streams.CacheShards)); n != finished {
-			t.Errorf("%s: expiry covers %d shards during the restore, want %d", durability, n, finished)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		b := addMember(c, "a").Start().Broker()
+		c.AwaitInSync()
+		backups := adminapi.Backups{Streams: b.API()}
+		for finished, durability := range []string{"Durable", "Quorum"} {
+			spec := cacheSpec(durability, durability, 1)
+			s, err := backups.BeginRestore(t.Context(), admin.RestoreRequest{Spec: spec, Source: "backup", FirstOffsets: []uint64{0}})
+			testkit.Must(t, err)
+			testkit.Eventually(t, "the shard opens", func() bool { return b.Streams().Get(spec.CatalogName()).Status(0).Route.Local != nil })
+			if n := len(slices.Collect(b.Streams().CacheShards)); n != finished {
+				t.Errorf("%s: expiry covers %d shards during the restore, want %d", durability, n, finished)
+			}
+			_, err = backups.FinishRestore(t.Context(), spec.Name, admin.FinishRestoreRequest{Incarnation: s.Incarnation, NextOffsets: []uint64{0}})
+			testkit.Must(t, err)
+			testkit.Eventually(t, "expiry covers the shard", func() bool { return len(slices.Collect(b.Streams().CacheShards)) == finished+1 })
 		}
-		_, err = backups.FinishRestore(t.Context(), spec.Name, admin.FinishRestoreRequest{Incarnation: s.Incarnation, NextOffsets: []uint64{0}})
-		testkit.Must(t, err)
-		testkit.Eventually(t, "expiry covers the shard", func() bool { return len(slices.Collect(b.streams.CacheShards)) == finished+1 })
-	}
+	})
 }

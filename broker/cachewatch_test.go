@@ -18,7 +18,7 @@ var testCache = wire.CacheRef{TenantID: tenant, Namespace: "default", Cache: "c"
 
 func (n *node) createCache() admin.CacheName {
 	n.t.Helper()
-	name := adminName(testCache.Cache).CacheName()
+	name := named(testCache.Cache).CacheName()
 	_, _, err := n.http().CreateCache(n.ctx(), admin.CacheSpec{CacheName: name}, "")
 	testkit.Must(n.t, err)
 	return name
@@ -75,7 +75,7 @@ func TestCacheWatchMessages(t *testing.T) {
 		}
 		s, err := p.conn.AcceptUniStream(n.ctx())
 		testkit.Must(t, err)
-		testkit.Must(t, s.SetReadDeadline(time.Now().Add(patience)))
+		testkit.Must(t, s.SetReadDeadline(time.Now().Add(testWait)))
 		events := frameio.NewReader(s, 0)
 		events.SetLimit(wire.MaxPayload)
 		expect(events, &wire.EventStreamHello{SubscriptionID: c.started.SubscriptionID})

@@ -1,9 +1,8 @@
-package broker
+package broker_test
 
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"testing"
 
@@ -15,70 +14,71 @@ import (
 
 func TestClusterWideSubscriptions(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	a := c.add("a", func(cfg *Config) { cfg.Admin = Admin{Listen: "127.0.0.1:0"} }).start()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	api := &admin.Client{BaseURL: "http://" + a.broker.AdminAddr().String(), Token: c.token, HTTP: &http.Client{Transport: &http.Transport{}}}
-	defer api.HTTP.CloseIdleConnections()
-	b := c.add("b").start()
-	for name, node := range map[string]string{"idle": "a", "busy": "b"} {
-		st, _, err := api.CreateStream(ctx, admin.StreamSpec{Name: named(name), Shards: 2}, "")
-		testkit.Must(t, err)
-		i := slices.IndexFunc(st.Shards, func(s admin.Shard) bool { return s.Owner == node })
-		if i < 0 {
-			t.Fatalf("no shard is on broker %s: %+v", node, st.Shards)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		a := addMember(c, "a").Start()
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		api := a.Admin()
+		b := addMember(c, "b").Start()
+		for name, node := range map[string]string{"idle": "a", "busy": "b"} {
+			st, _, err := api.CreateStream(ctx, admin.StreamSpec{Name: named(name), Shards: 2}, "")
+			testkit.Must(t, err)
+			i := slices.IndexFunc(st.Shards, func(s admin.Shard) bool { return s.Owner == node })
+			if i < 0 {
+				t.Fatalf("no shard is on broker %s: %+v", node, st.Shards)
+			}
+			_, err = a.Client().Subscribe(ctx, streamOf(name), client.SubscribeConfig{Shard: st.Shards[i].Shard})
+			testkit.Must(t, err)
 		}
-		_, err = a.client().Subscribe(ctx, streamOf(name), client.SubscribeConfig{Shard: st.Shards[i].Shard})
-		testkit.Must(t, err)
-	}
-	list := func(query admin.SubscriptionQuery) admin.SubscriptionList {
-		t.Helper()
-		l, err := api.Subscriptions(ctx, query)
-		if err != nil {
+		list := func(query admin.SubscriptionQuery) admin.SubscriptionList {
+			t.Helper()
+			l, err := api.Subscriptions(ctx, query)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return l
+		}
+		onB := func(s admin.Subscription) bool { return s.Node == "b" }
+		var all admin.SubscriptionList
+		testkit.Eventually(t, "broker a lists the subscriber on b", func() bool {
+			all = list(admin.SubscriptionQuery{Cluster: true})
+			return slices.ContainsFunc(all.Subscriptions, onB)
+		})
+		remote := all.Subscriptions[slices.IndexFunc(all.Subscriptions, onB)]
+		if local := list(admin.SubscriptionQuery{}); local.Total != all.Total-1 || remote.Stream != "busy" {
+			t.Errorf("local list %+v, cluster list %+v", local, all)
+		}
+		if l := list(admin.SubscriptionQuery{Cluster: true, Limit: 1}); len(l.Subscriptions) != 1 || l.Total != all.Total {
+			t.Errorf("limited list: %+v", l)
+		}
+		if l := list(admin.SubscriptionQuery{Cluster: true, Stream: named("idle")}); l.Total != 1 || l.Subscriptions[0].Node != "a" {
+			t.Errorf("list of one stream: %+v", l)
+		}
+
+		notFound := &admin.Error{Code: admin.CodeNotFound}
+		service := adminapi.ClusterSubscriptions{Streams: a.Broker().API()}
+		deny := func(context.Context, []admin.Name) ([]admin.Name, error) { return nil, nil }
+		if l, err := service.List(ctx, admin.SubscriptionQuery{Limit: 10}, deny); err != nil || l.Total+len(l.Subscriptions) != 0 {
+			t.Errorf("list without permission: %+v, %v", l, err)
+		}
+		if _, err := service.End(ctx, "b", remote.ID, deny); !errors.Is(err, notFound) {
+			t.Errorf("end without permission: %v", err)
+		}
+		if err := api.EndSubscriptionOn(ctx, "unknown", remote.ID); !errors.Is(err, notFound) {
+			t.Errorf("end on an unknown broker: %v", err)
+		}
+		if err := api.EndSubscriptionOn(ctx, "b", remote.ID); err != nil {
 			t.Fatal(err)
 		}
-		return l
-	}
-	onB := func(s admin.Subscription) bool { return s.Node == "b" }
-	var all admin.SubscriptionList
-	testkit.Eventually(t, "broker a lists the subscriber on b", func() bool {
-		all = list(admin.SubscriptionQuery{Cluster: true})
-		return slices.ContainsFunc(all.Subscriptions, onB)
-	})
-	remote := all.Subscriptions[slices.IndexFunc(all.Subscriptions, onB)]
-	if local := list(admin.SubscriptionQuery{}); local.Total != all.Total-1 || remote.Stream != "busy" {
-		t.Errorf("local list %+v, cluster list %+v", local, all)
-	}
-	if l := list(admin.SubscriptionQuery{Cluster: true, Limit: 1}); len(l.Subscriptions) != 1 || l.Total != all.Total {
-		t.Errorf("limited list: %+v", l)
-	}
-	if l := list(admin.SubscriptionQuery{Cluster: true, Stream: named("idle")}); l.Total != 1 || l.Subscriptions[0].Node != "a" {
-		t.Errorf("list of one stream: %+v", l)
-	}
+		testkit.Eventually(t, "the subscription has ended", func() bool {
+			_, err := b.Broker().API().Subscription(ctx, remote.ID)
+			return errors.Is(err, notFound)
+		})
 
-	notFound := &admin.Error{Code: admin.CodeNotFound}
-	service := adminapi.ClusterSubscriptions{Streams: a.broker.api}
-	deny := func(context.Context, []admin.Name) ([]admin.Name, error) { return nil, nil }
-	if l, err := service.List(ctx, admin.SubscriptionQuery{Limit: 10}, deny); err != nil || l.Total+len(l.Subscriptions) != 0 {
-		t.Errorf("list without permission: %+v, %v", l, err)
-	}
-	if _, err := service.End(ctx, "b", remote.ID, deny); !errors.Is(err, notFound) {
-		t.Errorf("end without permission: %v", err)
-	}
-	if err := api.EndSubscriptionOn(ctx, "unknown", remote.ID); !errors.Is(err, notFound) {
-		t.Errorf("end on an unknown broker: %v", err)
-	}
-	if err := api.EndSubscriptionOn(ctx, "b", remote.ID); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "the subscription has ended", func() bool {
-		_, err := b.broker.api.Subscription(ctx, remote.ID)
-		return errors.Is(err, notFound)
+		b.Stop()
+		if l := list(admin.SubscriptionQuery{Cluster: true}); !slices.Equal(l.MissingBrokers, []string{"b"}) || l.Total == 0 {
+			t.Errorf("list with broker b down: %+v", l)
+		}
 	})
-
-	b.stop()
-	if l := list(admin.SubscriptionQuery{Cluster: true}); !slices.Equal(l.MissingBrokers, []string{"b"}) || l.Total == 0 {
-		t.Errorf("list with broker b down: %+v", l)
-	}
 }

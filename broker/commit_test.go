@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"errors"
@@ -9,60 +9,63 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestShardRequestsThroughOneAddressAndARelay(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t)
-	for _, b := range []*memberBroker{c.a, c.b, c.z} {
-		testkit.Eventually(t, "shard state is enabled", func() bool { return b.broker.member.cluster.AllSupport(catalog.VersionShardState) })
-	}
-	c.create("ledger", "Quorum", 3)
-	c.create("trimmed", "Quorum", 1)
-	c.lead(c.z)
-	clients := []*client.Client{c.client(), c.relay("relay", []*memberBroker{c.a}).start().client()}
-	ctx, ledger := c.ctx(), streamOf("ledger")
-	versions := map[string]uint64{}
-	for i, through := range clients {
-		name := fmt.Sprint("log", i)
-		c.create(name, "Durable", 3)
-		checkConditionalWrites(t, through, streamOf(name))
-		for j := range 4 {
-			key := fmt.Sprint(i, j)
-			testkit.Eventually(t, "the commit is acknowledged", func() bool { // leadership may be rebalancing
-				var err error
-				versions[key], err = through.Commit(ctx, ledger, client.Commit{EntityKey: []byte(key), Changes: []client.StateChange{{Key: key}}})
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t)
+		for _, b := range []*simcluster.Node{c.a, c.b, c.z} {
+			testkit.Eventually(t, "shard state is enabled", func() bool { return b.Broker().Cluster().AllSupport(catalog.VersionShardState) })
+		}
+		c.create("ledger", "Quorum", 3)
+		c.create("trimmed", "Quorum", 1)
+		c.lead(c.z)
+		clients := []*client.Client{c.client(), c.AddRelay("relay", []*simcluster.Node{c.a}).Start().Client()}
+		ctx, ledger := bounded(t), streamOf("ledger")
+		versions := map[string]uint64{}
+		for i, through := range clients {
+			name := fmt.Sprint("log", i)
+			c.create(name, "Durable", 3)
+			checkConditionalWrites(t, through, streamOf(name))
+			for j := range 4 {
+				key := fmt.Sprint(i, j)
+				testkit.Eventually(t, "the commit is acknowledged", func() bool { // leadership may be rebalancing
+					var err error
+					versions[key], err = through.Commit(ctx, ledger, client.Commit{EntityKey: []byte(key), Changes: []client.StateChange{{Key: key}}})
+					return err == nil
+				})
+			}
+		}
+		var last uint64
+		for range 3 {
+			testkit.Eventually(t, "the publish is acknowledged", func() bool {
+				receipt, err := clients[0].Publish(ctx, streamOf("trimmed"), client.Message{})
+				last = receipt.Offset
 				return err == nil
 			})
 		}
-	}
-	var last uint64
-	for range 3 {
-		testkit.Eventually(t, "the publish is acknowledged", func() bool {
-			receipt, err := clients[0].Publish(ctx, streamOf("trimmed"), client.Message{})
-			last = receipt.Offset
-			return err == nil
-		})
-	}
-	c.z.stop()
-	for _, before := range []uint64{last - 1, last} { // the first also writes a generation-start record
-		testkit.Eventually(t, "the trim is acknowledged", func() bool {
-			_, err := clients[0].Trim(ctx, streamOf("trimmed"), client.Trim{Before: before})
-			return err == nil
-		})
-	}
-	wantEnd(t, clients[0], streamOf("trimmed"), 0, last+1)
-	for _, through := range clients {
-		for key, version := range versions {
-			if v, err := through.State(ctx, ledger, []byte(key), key); err != nil || !v.Found || v.Version != version {
-				t.Errorf("%s: got %+v, %v; want version %d", key, v, err, version)
+		c.z.Stop()
+		for _, before := range []uint64{last - 1, last} { // the first also writes a generation-start record
+			testkit.Eventually(t, "the trim is acknowledged", func() bool {
+				_, err := clients[0].Trim(ctx, streamOf("trimmed"), client.Trim{Before: before})
+				return err == nil
+			})
+		}
+		wantEnd(t, clients[0], streamOf("trimmed"), 0, last+1)
+		for _, through := range clients {
+			for key, version := range versions {
+				if v, err := through.State(ctx, ledger, []byte(key), key); err != nil || !v.Found || v.Version != version {
+					t.Errorf("%s: got %+v, %v; want version %d", key, v, err, version)
+				}
 			}
 		}
-	}
-	view, err := c.a.broker.api.InspectShard(&wire.ShardInspect{TenantID: devTenant, Namespace: ledger.Namespace, Name: ledger.Name})
-	if err != nil || view.Shards != 3 || view.Phase != "active" || view.Tail == nil {
-		t.Errorf("inspection: %+v, %v", view, err)
-	}
+		view, err := c.a.Broker().API().InspectShard(&wire.ShardInspect{TenantID: tenant, Namespace: ledger.Namespace, Name: ledger.Name})
+		if err != nil || view.Shards != 3 || view.Phase != "active" || view.Tail == nil {
+			t.Errorf("inspection: %+v, %v", view, err)
+		}
+	})
 }
 
 func checkConditionalWrites(t *testing.T, c *client.Client, s client.Stream) {
@@ -116,5 +119,5 @@ func wantEnd(t *testing.T, c *client.Client, s client.Stream, shard uint32, want
 }
 
 func refOf(s client.Stream) wire.StreamRef {
-	return wire.StreamRef{TenantID: devTenant, Namespace: s.Namespace, Stream: s.Name}
+	return wire.StreamRef{TenantID: tenant, Namespace: s.Namespace, Stream: s.Name}
 }

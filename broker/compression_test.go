@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -6,20 +6,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-func withOwnRegistry(cfg *Config) { cfg.Registry = prometheus.NewRegistry() }
-
 // checkCompression applies each setting under a running subscriber of the broker at.
-func checkCompression(t *testing.T, core, at *memberBroker, settings ...string) {
+func checkCompression(t *testing.T, core, at *simcluster.Node, settings ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), testWait)
 	defer cancel()
-	c, s := at.client(), streamOf("s")
+	c, s := at.Client(), streamOf("s")
 	sub, err := c.Subscribe(ctx, s, client.SubscribeConfig{})
 	testkit.Must(t, err)
 	defer sub.Close()
@@ -28,34 +25,38 @@ func checkCompression(t *testing.T, core, at *memberBroker, settings ...string) 
 	const records, sent = "felix_egress_records_total", "felix_egress_bytes_total"
 	n := 0.0
 	for _, setting := range settings {
-		_, err := core.broker.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Compression: &setting})
+		_, err := core.Broker().Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Compression: &setting})
 		testkit.Must(t, err)
 		testkit.Eventually(t, "compression "+setting, func() bool {
 			n++
-			payload, before := strings.Repeat(fmt.Sprint("record ", n), 500), at.metric(sent)
+			payload, before := strings.Repeat(fmt.Sprint("record ", n), 500), metric(t, at, sent)
 			_, err := pub.Publish(ctx, client.Message{Payload: []byte(payload)})
 			testkit.Must(t, err)
 			if e, err := sub.Next(ctx); err != nil || string(e.Payload) != payload {
 				t.Fatalf("record %v: got %.40q, %v", n, e.Payload, err)
 			}
-			testkit.Eventually(t, "the delivery to be counted", func() bool { return at.metric(records) == n })
-			return (int(at.metric(sent)-before) < len(payload)) == (setting == "zstd")
+			testkit.Eventually(t, "the delivery to be counted", func() bool { return metric(t, at, records) == n })
+			return (int(metric(t, at, sent)-before) < len(payload)) == (setting == "zstd")
 		})
 	}
 }
 
 func TestCompressionOfAQuorumStream(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t, withOwnRegistry)
-	c.create("s", "Quorum", 1)
-	c.lead(c.a)
-	checkCompression(t, c.a, c.a, "zstd", "none", "zstd")
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t)
+		c.create("s", "Quorum", 1)
+		c.lead(c.a)
+		checkCompression(t, c.a, c.a, "zstd", "none", "zstd")
+	})
 }
 
 func TestCompressionThroughARelay(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	_, err := core.broker.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Compression: new("zstd")})
-	testkit.Must(t, err)
-	checkCompression(t, core, c.relay("relay", []*memberBroker{core}, withOwnRegistry).start(), "zstd")
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		_, err := core.Broker().Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Compression: new("zstd")})
+		testkit.Must(t, err)
+		checkCompression(t, core, c.AddRelay("relay", []*simcluster.Node{core}).Start(), "zstd")
+	})
 }

@@ -46,15 +46,6 @@ func TestMisreadDataDirectoryKeepsOpening(t *testing.T) {
 	}
 }
 
-func TestMemberKeepsMisreadName(t *testing.T) {
-	b := newTestCluster(t).add("false").start()
-	b.stop()
-	b.cfg.NodeID = "no"
-	if got := b.start().broker.cfg.NodeID; got != "false" {
-		t.Errorf("got node %q, want false", got)
-	}
-}
-
 func TestRelayTransportIgnoresCase(t *testing.T) {
 	if got := readConfigText(t, "relay: {upstream: {transport: TCP}}").Relay.Upstream.Transport; got != "tcp" {
 		t.Errorf("got %q, want tcp", got)

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // pollFor claims records of shard 0 for an hour and checks their offsets.
@@ -40,9 +41,9 @@ func expectGroupError(t *testing.T, err error, want wire.Code) {
 func TestConsumerGroupSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	r := run(t, t.TempDir())
-	ctx, c := r.ctx(), r.client()
+	ctx, c := bounded(t), r.client()
 	r.create(admin.StreamSpec{Name: named("s")})
-	r.publish(c, "s", 0, 5)
+	publishNumbers(t, c, "s", 0, 5)
 	g := c.Group(streamOf("s"), "g")
 	held := pollFor(t, g, 0, 1, 2, 3)
 	testkit.Must(t, errors.Join(g.Ack(ctx, held[1]), g.DeadLetter(ctx, held[2]), c.Close()))
@@ -54,7 +55,7 @@ func TestConsumerGroupSurvivesRestart(t *testing.T) {
 	if err != nil || list.Lag != 3 || list.Groups[0].InFlight != 2 || list.Groups[0].DeadLetters != 1 {
 		t.Errorf("list: %+v, %v", list, err)
 	}
-	if m := r.broker.api.GroupMetrics(); len(m) != 1 || m[0].Lag != 3 {
+	if m := r.broker.API().GroupMetrics(); len(m) != 1 || m[0].Lag != 3 {
 		t.Errorf("metrics: %+v", m)
 	}
 	pollFor(t, g, 4)
@@ -75,15 +76,15 @@ func TestConsumerGroupRejectsInvalidRequests(t *testing.T) {
 	r.create(admin.StreamSpec{Name: named("s")})
 	r.create(admin.StreamSpec{Name: named("memory"), Durability: "Memory"})
 	for _, bad := range [][2]string{{"memory", "g"}, {"s", ""}, {"s", "a\nb"}, {"s", strings.Repeat("g", 256)}} {
-		expectGroupError(t, c.Consume(r.ctx(), streamOf(bad[0]), bad[1], client.ConsumeConfig{}, nil), wire.CodeInvalidRequest)
+		expectGroupError(t, c.Consume(bounded(t), streamOf(bad[0]), bad[1], client.ConsumeConfig{}, nil), wire.CodeInvalidRequest)
 	}
-	expectGroupError(t, c.Consume(r.ctx(), streamOf("unknown"), "g", client.ConsumeConfig{}, nil), wire.CodeNotFound)
+	expectGroupError(t, c.Consume(bounded(t), streamOf("unknown"), "g", client.ConsumeConfig{}, nil), wire.CodeNotFound)
 }
 
 func TestConsumerGroupSkipsExpiredRecords(t *testing.T) {
 	t.Parallel()
 	r := run(t, t.TempDir())
-	ctx, c := r.ctx(), r.client()
+	ctx, c := bounded(t), r.client()
 	r.create(admin.StreamSpec{Name: named("s"), Retention: admin.Retention{MaxBytes: 2 << 20}})
 	for range 27 {
 		_, err := c.Publish(ctx, streamOf("s"), client.Message{Payload: make([]byte, 32<<10)})
@@ -101,36 +102,38 @@ func TestConsumerGroupSkipsExpiredRecords(t *testing.T) {
 
 func TestConsumerGroupAcrossLeaderChangeAndRelay(t *testing.T) {
 	t.Parallel()
-	ctx, c := t.Context(), newTestCluster(t)
-	members := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
-	c.settled(3)
-	members[0].create(admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2})
-	(&running{t: t}).publish(members[0].client(), "s", 0, 3)
-	g := c.relay("relay", members).start().client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }).Group(streamOf("s"), "g")
-	testkit.Retry(t, "the cluster enables groups", 20*time.Millisecond, func(ctx context.Context) error {
-		_, _, err := g.Create(ctx, 0, client.Earliest())
-		return err
-	})
-	held := pollFor(t, g, 0, 1, 2)
-	testkit.Must(t, errors.Join(g.Nack(ctx, held[0], 0), g.Ack(ctx, held[1])))
-
-	var list admin.ConsumerGroupList
-	for _, m := range members {
-		testkit.Eventually(t, m.node+" lists both shards", func() bool {
-			list, _ = m.broker.api.ConsumerGroups(ctx, func(_ context.Context, all []admin.Name) ([]admin.Name, error) { return all, nil })
-			return len(list.Groups) == 1 && len(list.Groups[0].Shards) == 2 && list.Groups[0].Shards[0].InFlight == 1
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c := t.Context(), newCluster(t)
+		members := []*simcluster.Node{addMember(c, "a").Start(), addMember(c, "b").Start(), addMember(c, "z").Start()}
+		c.AwaitInSync()
+		createStream(t, members[0], admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2})
+		publishNumbers(t, members[0].Client(), "s", 0, 3)
+		g := c.AddRelay("relay", members).Start().Client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }).Group(streamOf("s"), "g")
+		testkit.Retry(t, "the cluster enables groups", 20*time.Millisecond, func(ctx context.Context) error {
+			_, _, err := g.Create(ctx, 0, client.Earliest())
+			return err
 		})
-	}
-	c.brokers[list.Groups[0].Shards[0].Broker].stop()
-	testkit.Retry(t, "the new leader knows the claim", 20*time.Millisecond, func(ctx context.Context) error { return g.Extend(ctx, held[2], time.Hour) })
-	pollFor(t, g, 0)
-	pollFor(t, g)
+		held := pollFor(t, g, 0, 1, 2)
+		testkit.Must(t, errors.Join(g.Nack(ctx, held[0], 0), g.Ack(ctx, held[1])))
+
+		var list admin.ConsumerGroupList
+		for _, m := range members {
+			testkit.Eventually(t, m.Name+" lists both shards", func() bool {
+				list, _ = m.Broker().API().ConsumerGroups(ctx, func(_ context.Context, all []admin.Name) ([]admin.Name, error) { return all, nil })
+				return len(list.Groups) == 1 && len(list.Groups[0].Shards) == 2 && list.Groups[0].Shards[0].InFlight == 1
+			})
+		}
+		c.Node(list.Groups[0].Shards[0].Broker).Stop()
+		testkit.Retry(t, "the new leader knows the claim", 20*time.Millisecond, func(ctx context.Context) error { return g.Extend(ctx, held[2], time.Hour) })
+		pollFor(t, g, 0)
+		pollFor(t, g)
+	})
 }
 
 func TestConsumeFollowsReshardingAndDeletion(t *testing.T) {
 	t.Parallel()
 	r := run(t, t.TempDir())
-	ctx, c := r.ctx(), r.client()
+	ctx, c := bounded(t), r.client()
 	r.create(admin.StreamSpec{Name: named("s")})
 	var seen, shards sync.Map
 	ended := make(chan error, 2)
@@ -154,7 +157,7 @@ func TestConsumeFollowsReshardingAndDeletion(t *testing.T) {
 		list, err := api.ConsumerGroups(ctx, admin.ConsumerGroupQuery{})
 		return err == nil && len(list.Groups) == 1 && list.Lag == 0 && list.Groups[0].DeadLetters == 1
 	}
-	r.publish(c, "s", 0, 20)
+	publishNumbers(t, c, "s", 0, 20)
 	testkit.Eventually(t, "shard 0 is consumed", drained)
 	_, err := r.admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(3))})
 	testkit.Must(t, err)
@@ -182,8 +185,8 @@ func TestConsumeExtendsClaimsAndReleasesPrefetchedRecords(t *testing.T) {
 	r := run(t, t.TempDir())
 	c := r.client()
 	r.create(admin.StreamSpec{Name: named("s")})
-	r.publish(c, "s", 0, 30)
-	ctx, stop := context.WithCancel(r.ctx())
+	publishNumbers(t, c, "s", 0, 30)
+	ctx, stop := context.WithCancel(bounded(t))
 	defer stop()
 	g := c.Group(streamOf("s"), "g")
 	const visibility = 4 * time.Second

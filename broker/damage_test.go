@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/datadir"
@@ -22,12 +23,12 @@ func damaged(t *testing.T, damage func(bad, good string)) *running {
 	good := r.create(admin.StreamSpec{Name: named("good")})
 	c := r.client()
 	for _, s := range []string{"good", "bad"} {
-		r.publish(c, s, 0, 100)
+		publishNumbers(t, c, s, 0, 100)
 	}
 	_ = c.Close()
 	r.stop()
 	of := func(st *admin.Stream) string {
-		return filepath.Join(dir, datadir.StreamsDir, devTenant, "default", st.Spec.Stream, st.Incarnation, "0")
+		return filepath.Join(dir, datadir.StreamsDir, tenant, "default", st.Spec.Stream, st.Incarnation, "0")
 	}
 	damage(of(&bad), of(&good))
 	return run(t, dir)
@@ -59,19 +60,19 @@ func flip(t *testing.T, path string, at int) {
 func TestDamagedLog(t *testing.T) {
 	r := damaged(t, func(bad, _ string) { flip(t, segmentIn(t, bad), 2000) })
 	c := r.client()
-	r.publish(c, "good", 100, 1)
-	r.read(c, "good", client.Earliest(), 0, 101)
+	publishNumbers(t, c, "good", 100, 1)
+	readNumbers(t, c, "good", client.Earliest(), 0, 101)
 
-	_, err := c.Publish(r.ctx(), streamOf("bad"), client.Message{Payload: []byte("x")})
+	_, err := c.Publish(bounded(t), streamOf("bad"), client.Message{Payload: []byte("x")})
 	if _, ok := errors.AsType[*client.Error](err); !ok {
 		t.Errorf("publish: %v", err)
 	}
-	r.read(c, "bad", client.Earliest(), 0, 10)
-	st, err := r.admin().Stream(r.ctx(), named("bad"))
+	readNumbers(t, c, "bad", client.Earliest(), 0, 10)
+	st, err := r.admin().Stream(bounded(t), named("bad"))
 	if err != nil || !strings.Contains(st.Shards[0].Error, "corrupt") {
 		t.Errorf("shown as %+v, %v", st, err)
 	}
-	ready, err := r.admin().Readiness(r.ctx())
+	ready, err := r.admin().Readiness(bounded(t))
 	if err != nil || !ready.Ready || !strings.Contains(ready.Checks[1].Message, "dev/default/bad") {
 		t.Errorf("readiness %+v, %v", ready, err)
 	}
@@ -89,17 +90,17 @@ func TestUnreadableLog(t *testing.T) {
 		}
 	})
 	c := r.client()
-	r.publish(c, "good", 100, 1)
-	_, err := c.Publish(r.ctx(), streamOf("bad"), client.Message{Payload: []byte("x")})
+	publishNumbers(t, c, "good", 100, 1)
+	_, err := c.Publish(bounded(t), streamOf("bad"), client.Message{Payload: []byte("x")})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code.String() != "shard_unavailable" {
 		t.Errorf("publish: %v", err)
 	}
-	st, err := r.admin().Stream(r.ctx(), named("bad"))
+	st, err := r.admin().Stream(bounded(t), named("bad"))
 	if err != nil || st.Shards[0].Error == "" {
 		t.Errorf("shown as %+v, %v", st, err)
 	}
 	// It can be deleted all the same; its successor starts beyond whatever it held.
-	if err := r.admin().DeleteStream(r.ctx(), named("bad")); err != nil {
+	if err := r.admin().DeleteStream(bounded(t), named("bad")); err != nil {
 		t.Fatal(err)
 	}
 	if st := r.create(admin.StreamSpec{Name: named("bad")}); st.Shards[0].NextOffset < 100 {
@@ -123,7 +124,7 @@ func TestDamagedCatalog(t *testing.T) {
 			dir := t.TempDir()
 			r := run(t, dir)
 			c := r.client()
-			r.publish(c, devStream, 0, 10)
+			publishNumbers(t, c, devStream, 0, 10)
 			_ = c.Close()
 			r.stop()
 			path := filepath.Join(dir, datadir.CatalogFile)
@@ -134,14 +135,14 @@ func TestDamagedCatalog(t *testing.T) {
 			if err := tt.damage(path); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := Start(t.Context(), devConfig(dir)); !tt.is(err) {
+			if _, err := broker.Start(t.Context(), devConfig(dir)); !tt.is(err) {
 				t.Fatalf("got %v", err)
 			}
 			if err := os.WriteFile(path, saved, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			r = run(t, dir)
-			r.read(r.client(), devStream, client.Earliest(), 0, 10)
+			readNumbers(t, r.client(), devStream, client.Earliest(), 0, 10)
 		})
 	}
 }

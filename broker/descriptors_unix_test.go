@@ -1,6 +1,6 @@
 //go:build unix
 
-package broker
+package broker_test
 
 import (
 	"fmt"
@@ -34,12 +34,12 @@ func TestMoreStreamsThanDescriptors(t *testing.T) {
 		for i := range streams {
 			name := fmt.Sprint("s", i)
 			if round == 0 {
-				if _, _, err := api.CreateStream(r.ctx(), admin.StreamSpec{Name: named(name), Durability: "Durable"}, ""); err != nil {
+				if _, _, err := api.CreateStream(bounded(t), admin.StreamSpec{Name: named(name), Durability: "Durable"}, ""); err != nil {
 					t.Fatal(err)
 				}
 			}
-			r.publish(c, name, round, 1)
-			r.read(c, name, client.Earliest(), 0, round+1)
+			publishNumbers(t, c, name, round, 1)
+			readNumbers(t, c, name, client.Earliest(), 0, round+1)
 		}
 		_ = c.Close()
 		r.stop()

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -11,18 +11,19 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simdisk"
 )
 
 // fullDisk is a disk on which files can be made and written over, and none can grow, as
 // long as it is full.
 type fullDisk struct {
-	vfs.FS
+	*simdisk.Disk
 
 	full atomic.Bool
 }
 
 func (d *fullDisk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	f, err := d.FS.OpenFile(name, flag, perm)
+	f, err := d.Disk.OpenFile(name, flag, perm)
 	return fullFile{f, d}, err
 }
 
@@ -46,72 +47,67 @@ func (f fullFile) WriteAt(b []byte, at int64) (int, error) {
 // once there is room.
 func TestRestartWithAFullDisk(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	disk := &fullDisk{FS: vfs.OS}
-	a := c.add("a").start()
-	c.add("b").start()
-	z := c.add("z", func(cfg *Config) { cfg.FS, cfg.Health.Listen = disk, testkit.FreeAddr(t) }).start()
-	c.settled(3)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-	defer cancel()
-	if _, _, err := a.broker.Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2}, ""); err != nil {
-		t.Fatal(err)
-	}
-	through := a.client()
-	published := 0
-	publish := keyedPublisher(ctx, t, through, "s", &published)
-	publish(20)
-	disk.full.Store(true)
-	publish(20)
-	z.stop()
-	started := make(chan *Broker, 1)
-	go func() {
-		b, err := Start(ctx, z.cfg)
-		if err != nil {
-			t.Errorf("start: %v", err)
-		}
-		started <- b
-	}()
-	publish(20)
-	full := func() bool {
-		st, err := a.broker.mode.clusterAPI().ClusterStatus(ctx)
-		if err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		a := addMember(c, "a").Start()
+		addMember(c, "b").Start()
+		z := addMember(c, "z")
+		disk := &fullDisk{Disk: z.Disk()}
+		z.Config.FS, z.Config.Health.Listen = disk, c.Net.FreeAddr("z")
+		z.Start()
+		c.AwaitInSync()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
+		defer cancel()
+		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2}, ""); err != nil {
 			t.Fatal(err)
 		}
-		for i := range st.Brokers {
-			if f := st.Brokers[i].Facts; st.Brokers[i].Node == "z" && f != nil {
-				return f.Disk.Full
+		through := a.Client()
+		published := 0
+		publish := keyedPublisher(ctx, t, through, "s", &published)
+		publish(20)
+		disk.full.Store(true)
+		publish(20)
+		z.Stop()
+		started := startInBackground(z)
+		publish(20)
+		full := func() bool {
+			st, err := a.Broker().ClusterAPI().ClusterStatus(ctx)
+			if err != nil {
+				t.Fatal(err)
 			}
-		}
-		return false
-	}
-	testkit.Eventually(t, "it says that its disk is full", full)
-	if status, body := get(ctx, t, "http://"+z.cfg.Health.Listen+"/healthz"); status != http.StatusOK { // a restart would not free disk space
-		t.Errorf("does it live? %d, %s", status, body)
-	}
-	if status, body := get(ctx, t, "http://"+z.cfg.Health.Listen+"/readyz"); status != http.StatusServiceUnavailable {
-		t.Errorf("is it ready? %d, %s", status, body)
-	}
-	disk.full.Store(false)
-	if z.broker = <-started; z.broker == nil {
-		t.FailNow()
-	}
-	testkit.Eventually(t, "it says that there is room", func() bool { return !full() })
-	publish(20)
-	c.settled(3)
-	n := 0
-	for shard := range uint32(2) {
-		n += c.count(ctx, z, "s", shard)
-	}
-	if n != published {
-		t.Errorf("%d records of %d are there", n, published)
-	}
-	testkit.Eventually(t, "z is in sync", func() bool {
-		for _, b := range a.broker.member.cluster.Status(ctx).Brokers {
-			if b.NodeID == "z" {
-				return b.InSync
+			for i := range st.Brokers {
+				if f := st.Brokers[i].Facts; st.Brokers[i].Node == "z" && f != nil {
+					return f.Disk.Full
+				}
 			}
+			return false
 		}
-		return false
+		testkit.Eventually(t, "it says that its disk is full", full)
+		if status, body := get(ctx, t, c.HTTP(), "http://"+z.Config.Health.Listen+"/healthz"); status != http.StatusOK { // a restart would not free disk space
+			t.Errorf("does it live? %d, %s", status, body)
+		}
+		if status, body := get(ctx, t, c.HTTP(), "http://"+z.Config.Health.Listen+"/readyz"); status != http.StatusServiceUnavailable {
+			t.Errorf("is it ready? %d, %s", status, body)
+		}
+		disk.full.Store(false)
+		testkit.Must(t, <-started)
+		testkit.Eventually(t, "it says that there is room", func() bool { return !full() })
+		publish(20)
+		c.AwaitInSync()
+		n := 0
+		for shard := range uint32(2) {
+			n += countRecords(ctx, t, z, "s", shard)
+		}
+		if n != published {
+			t.Errorf("%d records of %d are there", n, published)
+		}
+		testkit.Eventually(t, "z is in sync", func() bool {
+			for _, b := range a.Broker().Cluster().Status(ctx).Brokers {
+				if b.NodeID == "z" {
+					return b.InSync
+				}
+			}
+			return false
+		})
 	})
 }

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/testdisk"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 const (
@@ -21,13 +22,9 @@ const (
 	bulkRecords  = 48 // of 128 KiB: three times the reserve
 )
 
-// limitedDisk gives a broker a disk that the test can fill, and adds it to disks.
-func limitedDisk(disks *[]*testdisk.Disk) func(*Config) {
-	return func(cfg *Config) {
-		disk := testdisk.New(cfg.DataDir, 1<<30)
-		*disks = append(*disks, disk)
-		cfg.FS, cfg.DiskReserveBytes, cfg.Streams.SegmentBytes = disk, smallReserve, 512<<10
-	}
+// smallFiles makes the disk reserve and the segments small enough for bulkRecords to matter.
+func smallFiles(cfg *broker.Config) {
+	cfg.DiskReserveBytes, cfg.Streams.SegmentBytes = smallReserve, 512<<10
 }
 
 func publishBulk(ctx context.Context, t *testing.T, c *client.Client, name string) {
@@ -41,8 +38,8 @@ func publishBulk(ctx context.Context, t *testing.T, c *client.Client, name strin
 }
 
 // publishOnce publishes through a broker without a client's retries.
-func publishOnce(b *Broker, name string) error {
-	s, err := b.streams.Stream(stream.Name(named(name).CatalogName()))
+func publishOnce(b *broker.Broker, name string) error {
+	s, err := b.Streams().Stream(stream.Name(named(name).CatalogName()))
 	if err != nil {
 		return err
 	}
@@ -54,7 +51,7 @@ func publishOnce(b *Broker, name string) error {
 }
 
 // checkFullDisk verifies that stream s rejects publishes and serves its records to a new subscriber.
-func checkFullDisk(ctx context.Context, t *testing.T, b *Broker, c *client.Client) {
+func checkFullDisk(ctx context.Context, t *testing.T, b *broker.Broker, c *client.Client) {
 	t.Helper()
 	testkit.Eventually(t, "publishers get a disk-full error", func() bool {
 		e, ok := errors.AsType[*stream.Error](publishOnce(b, "s"))
@@ -69,7 +66,7 @@ func checkFullDisk(ctx context.Context, t *testing.T, b *Broker, c *client.Clien
 		}
 	}
 	testkit.Eventually(t, "the broker is ready and reports the full disk", func() bool {
-		checks := b.readiness(ctx)
+		checks := b.Readiness(ctx)
 		return !slices.ContainsFunc(checks, func(c admin.Check) bool { return !c.Ready }) &&
 			slices.ContainsFunc(checks, func(c admin.Check) bool { return c.Name == "disk" })
 	})
@@ -79,84 +76,84 @@ func checkFullDisk(ctx context.Context, t *testing.T, b *Broker, c *client.Clien
 }
 
 // eachRemedy runs a test for each way to free the space of stream s.
-func eachRemedy(t *testing.T, test func(t *testing.T, free func(context.Context, *Broker) error)) {
+func eachRemedy(t *testing.T, test func(t *testing.T, free func(context.Context, *broker.Broker) error)) {
 	t.Helper()
-	for name, free := range map[string]func(context.Context, *Broker) error{
-		"delete": func(ctx context.Context, b *Broker) error { return b.Admin().DeleteStream(ctx, named("s")) },
-		"retention": func(ctx context.Context, b *Broker) error {
+	for name, free := range map[string]func(context.Context, *broker.Broker) error{
+		"delete": func(ctx context.Context, b *broker.Broker) error { return b.Admin().DeleteStream(ctx, named("s")) },
+		"retention": func(ctx context.Context, b *broker.Broker) error {
 			_, err := b.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Retention: &admin.Retention{MaxBytes: 512 << 10}})
 			return err
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, free)
+			testkit.Simulate(t, func(t *testing.T) { test(t, free) })
 		})
 	}
 }
 
 func TestFullDiskStandalone(t *testing.T) {
 	t.Parallel()
-	eachRemedy(t, func(t *testing.T, free func(context.Context, *Broker) error) {
+	eachRemedy(t, func(t *testing.T, free func(context.Context, *broker.Broker) error) {
 		t.Helper()
-		var disks []*testdisk.Disk
-		r := run(t, t.TempDir(), limitedDisk(&disks))
-		r.create(admin.StreamSpec{Name: named("s")})
-		publishBulk(r.ctx(), t, r.client(), "s")
-		r.stop()
-		disks[0].SetFree(0)
-		r = run(t, r.dir, func(cfg *Config) { cfg.FS, cfg.DiskReserveBytes = disks[0], smallReserve })
-		disks[0].SetFree(0)
-		checkFullDisk(r.ctx(), t, r.broker, r.client())
-		testkit.Must(t, free(r.ctx(), r.broker))
-		testkit.Eventually(t, "publishing resumes", func() bool { return publishOnce(r.broker, devStream) == nil })
+		ctx, n := bounded(t), newCluster(t).AddStandalone("a", smallFiles).Start()
+		createStream(t, n, admin.StreamSpec{Name: named("s")})
+		createStream(t, n, admin.StreamSpec{Name: named("other")})
+		publishBulk(ctx, t, n.Client(), "s")
+		n.Stop()
+		n.Disk().SetFree(0)
+		n.Start()
+		n.Disk().SetFree(0)
+		checkFullDisk(ctx, t, n.Broker(), n.Client())
+		testkit.Must(t, free(ctx, n.Broker()))
+		testkit.Eventually(t, "publishing resumes", func() bool { return publishOnce(n.Broker(), "other") == nil })
 	})
 }
 
 // limitedCluster starts three brokers with the Quorum streams s, which holds bulkRecords, and other.
-func limitedCluster(t *testing.T) (ctx context.Context, brokers []*memberBroker, disks []*testdisk.Disk) {
+func limitedCluster(t *testing.T) (ctx context.Context, brokers []*simcluster.Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
 	t.Cleanup(cancel)
-	c := newTestCluster(t)
+	c := newCluster(t)
 	for _, node := range []string{"a", "b", "z"} {
-		brokers = append(brokers, c.add(node, limitedDisk(&disks)).start())
+		brokers = append(brokers, addMember(c, node, smallFiles).Start())
 	}
-	c.settled(3)
+	c.AwaitInSync()
 	for _, name := range []string{"s", "other"} {
-		_, _, err := brokers[0].broker.Admin().CreateStream(ctx, admin.StreamSpec{Name: named(name), Durability: "Quorum"}, "")
+		_, _, err := brokers[0].Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named(name), Durability: "Quorum"}, "")
 		testkit.Must(t, err)
 	}
-	publishBulk(ctx, t, brokers[0].client(), "s")
-	return ctx, brokers, disks
+	publishBulk(ctx, t, brokers[0].Client(), "s")
+	return ctx, brokers
 }
 
-func fillDisk(t *testing.T, b *memberBroker, disk *testdisk.Disk) {
+func fillDisk(t *testing.T, b *simcluster.Node) {
 	t.Helper()
 	testkit.Eventually(t, "the disk is full", func() bool {
-		disk.SetFree(0)
-		return b.broker.reserve.Full()
+		b.Disk().SetFree(0)
+		return b.Broker().Reserve().Full()
 	})
 }
 
 func TestFullDiskOnAllBrokers(t *testing.T) {
 	t.Parallel()
-	eachRemedy(t, func(t *testing.T, free func(context.Context, *Broker) error) {
+	eachRemedy(t, func(t *testing.T, free func(context.Context, *broker.Broker) error) {
 		t.Helper()
-		ctx, brokers, disks := limitedCluster(t)
-		for i, b := range brokers { // each restart needs elections
-			b.stop()
-			disks[i].SetFree(0)
-			b.start()
+		ctx, brokers := limitedCluster(t)
+		for _, b := range brokers { // each restart needs elections
+			b.Stop()
+			b.Disk().SetFree(0)
+			b.Start()
 		}
-		for i, b := range brokers {
-			fillDisk(t, b, disks[i])
+		for _, b := range brokers {
+			fillDisk(t, b)
 		}
 		a := brokers[0]
-		checkFullDisk(ctx, t, a.broker, a.client())
-		testkit.Must(t, free(ctx, a.broker))
+		checkFullDisk(ctx, t, a.Broker(), a.Client())
+		testkit.Must(t, free(ctx, a.Broker()))
 		for _, b := range brokers {
-			testkit.Eventually(t, "publishing resumes", func() bool { return !b.broker.reserve.Full() && publishOnce(b.broker, "other") == nil })
+			testkit.Eventually(t, "publishing resumes", func() bool { return !b.Broker().Reserve().Full() && publishOnce(b.Broker(), "other") == nil })
 		}
 	})
 }
@@ -164,23 +161,23 @@ func TestFullDiskOnAllBrokers(t *testing.T) {
 // The majority continues, and the full replica falls behind. It must free space before it can apply the trim or drop entry.
 func TestFullDiskOnOneBroker(t *testing.T) {
 	t.Parallel()
-	eachRemedy(t, func(t *testing.T, free func(context.Context, *Broker) error) {
+	eachRemedy(t, func(t *testing.T, free func(context.Context, *broker.Broker) error) {
 		t.Helper()
-		ctx, brokers, disks := limitedCluster(t)
+		ctx, brokers := limitedCluster(t)
 		a, z := brokers[0], brokers[2]
-		publishBulk(ctx, t, a.client(), "s")
-		e := z.broker.streams.Get(named("s").CatalogName())
+		publishBulk(ctx, t, a.Client(), "s")
+		e := z.Broker().Streams().Get(named("s").CatalogName())
 		testkit.Eventually(t, "z leads", func() bool {
-			_ = a.broker.member.cluster.TransferLeader(ctx, e.Entry.Places[0].Group, "z") // checked below
+			_ = a.Broker().Cluster().TransferLeader(ctx, e.Entry.Places[0].Group, "z") // checked below
 			return e.Status(0).Route.Local != nil
 		})
-		fillDisk(t, z, disks[2])
+		fillDisk(t, z)
 		testkit.Eventually(t, "leadership leaves the full disk", func() bool { return e.Status(0).Route.Node != "" })
-		publishBulk(ctx, t, a.client(), "s")
-		testkit.Eventually(t, "the replica stops storing records", z.broker.reserve.Low)
-		testkit.Must(t, free(ctx, a.broker))
+		publishBulk(ctx, t, a.Client(), "s")
+		testkit.Eventually(t, "the replica stops storing records", z.Broker().Reserve().Low)
+		testkit.Must(t, free(ctx, a.Broker()))
 		testkit.Eventually(t, "the replica has space and is in sync", func() bool {
-			return !z.broker.reserve.Full() && len(z.broker.member.cluster.Lacks()) == 0
+			return !z.Broker().Reserve().Full() && len(z.Broker().Cluster().Lacks()) == 0
 		})
 	})
 }

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -10,43 +10,57 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-const testWait = 2 * time.Minute
+const (
+	testWait  = testkit.Timeout
+	tenant    = simcluster.Tenant // also that of development mode
+	devStream = broker.DevStream
+)
+
+// bounded returns a context that ends after testWait.
+func bounded(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), testWait)
+	t.Cleanup(cancel)
+	return ctx
+}
 
 // running is a broker in development mode on free ports, with whatever is in dir.
 type running struct {
 	t      *testing.T
 	dir    string
-	broker *Broker
-	dev    devContext
+	broker *broker.Broker
+	dev    broker.DevContextFile
 }
 
-func devConfig(dir string) Config {
-	return Config{
-		DataDir: dir, Dev: true, Listen: "127.0.0.1:0", Admin: Admin{Listen: "127.0.0.1:0"},
-		Streams: StreamDefaults{SegmentBytes: 1 << 20},
+func devConfig(dir string) broker.Config {
+	return broker.Config{
+		DataDir: dir, Dev: true, Listen: "127.0.0.1:0", Admin: broker.Admin{Listen: "127.0.0.1:0"},
+		Streams: broker.StreamDefaults{SegmentBytes: 1 << 20},
 	}
 }
 
-func run(t *testing.T, dir string, change ...func(*Config)) *running {
+func run(t *testing.T, dir string, change ...func(*broker.Config)) *running {
 	t.Helper()
 	cfg := devConfig(dir)
 	for _, f := range change {
 		f(&cfg)
 	}
-	b, err := Start(t.Context(), cfg)
+	b, err := broker.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &running{t: t, dir: dir, broker: b}
 	t.Cleanup(r.stop)
-	doc, err := vfs.ReadFile(vfs.OS, DevContext(dir))
+	doc, err := vfs.ReadFile(vfs.OS, broker.DevContext(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,12 +81,6 @@ func (r *running) stop() {
 	}
 }
 
-func (r *running) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(r.t.Context(), testWait)
-	r.t.Cleanup(cancel)
-	return ctx
-}
-
 // patient has a client not take a broker for gone that is only slow, on a machine that is busy.
 func patient(cfg client.Config) client.Config {
 	cfg.DialTimeout, cfg.IdleTimeout, cfg.SilenceTimeout = 10*time.Second, 30*time.Second, 30*time.Second
@@ -82,7 +90,7 @@ func patient(cfg client.Config) client.Config {
 // client connects as the command line does.
 func (r *running) client() *client.Client {
 	r.t.Helper()
-	c, err := client.Dial(r.ctx(), patient(client.Config{
+	c, err := client.Dial(bounded(r.t), patient(client.Config{
 		Addrs: []string{r.dev.Addr}, Tenant: r.dev.Tenant, Token: r.dev.Token,
 		CAFile: filepath.Join(r.dir, datadir.DevDir, r.dev.CAFile),
 	}))
@@ -100,12 +108,12 @@ func (r *running) admin() *admin.Client {
 }
 
 func named(stream string) admin.Name {
-	return admin.Name{Tenant: devTenant, Namespace: catalog.DefaultNamespace, Stream: stream}
+	return admin.Name{Tenant: tenant, Namespace: catalog.DefaultNamespace, Stream: stream}
 }
 
 func (r *running) create(spec admin.StreamSpec) admin.Stream {
 	r.t.Helper()
-	st, created, err := r.admin().CreateStream(r.ctx(), spec, "")
+	st, created, err := r.admin().CreateStream(bounded(r.t), spec, "")
 	if err != nil || !created {
 		r.t.Fatalf("create %s: created %v, %v", spec.Name, created, err)
 	}
@@ -116,37 +124,37 @@ func streamOf(name string) client.Stream {
 	return client.Stream{Namespace: catalog.DefaultNamespace, Name: name}
 }
 
-// publish publishes n records, which say their own offsets, counted from first.
-func (r *running) publish(c *client.Client, stream string, first, n int) {
-	r.t.Helper()
+// publishNumbers publishes n records whose payloads are their expected offsets, starting at first.
+func publishNumbers(t *testing.T, c *client.Client, stream string, first, n int) {
+	t.Helper()
 	for i := first; i < first+n; i++ {
-		got, err := c.Publish(r.ctx(), streamOf(stream), client.Message{Payload: fmt.Append(nil, i)})
+		got, err := c.Publish(bounded(t), streamOf(stream), client.Message{Payload: fmt.Append(nil, i)})
 		if err != nil || !got.HasOffset || got.Offset != uint64(i) {
-			r.t.Fatalf("publish %d: %+v, %v", i, got, err)
+			t.Fatalf("publish %d: %+v, %v", i, got, err)
 		}
 	}
 }
 
-// read reads n records from a start; they say their own offsets.
-func (r *running) read(c *client.Client, stream string, from client.Start, first, n int) {
-	r.t.Helper()
-	sub, err := c.Subscribe(r.ctx(), streamOf(stream), client.SubscribeConfig{Start: from})
+// readNumbers subscribes and reads n records of publishNumbers.
+func readNumbers(t *testing.T, c *client.Client, stream string, from client.Start, first, n int) {
+	t.Helper()
+	sub, err := c.Subscribe(bounded(t), streamOf(stream), client.SubscribeConfig{Start: from})
 	if err != nil {
-		r.t.Fatal(err)
+		t.Fatal(err)
 	}
 	defer func() { _ = sub.Close() }()
-	r.expect(sub, first, n)
+	expectNumbers(t, sub, first, n)
 }
 
-func (r *running) expect(sub *client.Subscription, first, n int) {
-	r.t.Helper()
+func expectNumbers(t *testing.T, sub *client.Subscription, first, n int) {
+	t.Helper()
 	for i := first; i < first+n; i++ {
-		e, err := sub.Next(r.ctx())
+		e, err := sub.Next(bounded(t))
 		if err != nil {
-			r.t.Fatalf("record %d: %v", i, err)
+			t.Fatalf("record %d: %v", i, err)
 		}
 		if e.Offset != uint64(i) || string(e.Payload) != fmt.Sprint(i) {
-			r.t.Fatalf("record %d: got offset %d, %q", i, e.Offset, e.Payload)
+			t.Fatalf("record %d: got offset %d, %q", i, e.Offset, e.Payload)
 		}
 	}
 }

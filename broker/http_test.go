@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -8,25 +8,26 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/ssetest"
 )
 
-func withHTTP(cfg *Config) { cfg.HTTP = &HTTP{Listen: "127.0.0.1:0", Plaintext: true} }
+func withHTTP(cfg *broker.Config) { cfg.HTTP = &broker.HTTP{Listen: "127.0.0.1:0", Plaintext: true} }
 
 // httpRequest calls the API for the stream s, and retries errors that changed nothing.
-func (b *memberBroker) httpRequest(method, path, body, lastEventID string) (out io.Reader) {
-	t := b.c.t
+func httpRequest(t *testing.T, c *simcluster.Cluster, b *simcluster.Node, method, path, body, lastEventID string) (out io.Reader) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testWait)
 	t.Cleanup(cancel)
 	testkit.Eventually(t, method+" "+path, func() bool {
-		r, err := http.NewRequestWithContext(ctx, method, b.broker.HTTPURL()+"/v1/streams/dev/default/s/"+path, strings.NewReader(body))
+		r, err := http.NewRequestWithContext(ctx, method, b.Broker().HTTPURL()+"/v1/streams/dev/default/s/"+path, strings.NewReader(body))
 		testkit.Must(t, err)
-		r.Header, r.Close = http.Header{"Authorization": {"Bearer " + b.c.token}, "Last-Event-Id": {lastEventID}}, true
+		r.Header, r.Close = http.Header{"Authorization": {"Bearer " + c.Token}, "Last-Event-Id": {lastEventID}}, true
 		r.Header.Set("Content-Type", "application/x-ndjson")
-		response, err := new(http.Transport).RoundTrip(r)
+		response, err := c.HTTP().Transport.RoundTrip(r)
 		testkit.Must(t, err)
 		t.Cleanup(func() { response.Body.Close() })
 		if out = response.Body; response.StatusCode == http.StatusInternalServerError {
@@ -40,14 +41,14 @@ func (b *memberBroker) httpRequest(method, path, body, lastEventID string) (out 
 
 // eventSource reconnects like a browser.
 type eventSource struct {
-	at     *memberBroker
+	c      *simcluster.Cluster
+	at     *simcluster.Node
 	events *ssetest.Reader
 	id     string
 }
 
 // expect reads the payloads in [from, to), each exactly once.
-func (s *eventSource) expect(from, to int) {
-	t := s.at.c.t
+func (s *eventSource) expect(t *testing.T, from, to int) {
 	t.Helper()
 	unread := map[string]bool{}
 	for i := from; i < to; i++ {
@@ -55,14 +56,14 @@ func (s *eventSource) expect(from, to int) {
 	}
 	for len(unread) > 0 {
 		if s.events == nil {
-			s.events = ssetest.NewReader(s.at.httpRequest("GET", "events?from=earliest", "", s.id))
+			s.events = ssetest.NewReader(httpRequest(t, s.c, s.at, "GET", "events?from=earliest", "", s.id))
 		}
 		e, err := s.events.Next()
 		switch s.id = e.ID; {
 		case e.Type == "end":
 			s.events = nil
 		case e.Type != "start" && !unread[e.Data]:
-			t.Fatalf("%s: got %+v, %v; want one of %v", s.at.node, e, err, unread)
+			t.Fatalf("%s: got %+v, %v; want one of %v", s.at.Name, e, err, unread)
 		}
 		delete(unread, e.Data)
 	}
@@ -70,64 +71,68 @@ func (s *eventSource) expect(from, to int) {
 
 func TestHTTPAcrossLeaderChangesAndAddedShards(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t, withHTTP)
-	c.create("s", "Quorum", 1)
-	c.lead(c.z)
-	sources := []*eventSource{{at: c.a}, {at: c.b}, {at: c.z}}
-	published := 0
-	publish := keyedPublisher(t.Context(), t, c.client(), "s", &published)
-	var firstID string
-	for _, change := range []func(){
-		func() {},
-		func() { firstID = sources[2].id; c.lead(c.a) },
-		func() {
-			_, err := c.a.broker.Admin().UpdateStream(c.ctx(), named("s"), admin.StreamChange{Shards: new(uint32(3))})
-			testkit.Must(t, err)
-		},
-		func() { c.lead(c.z) },
-		func() { c.z.stop(); sources[2].at = c.b },
-	} {
-		change()
-		publish(12)
-		for _, s := range sources {
-			s.expect(published-12, published)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t, withHTTP)
+		c.create("s", "Quorum", 1)
+		c.lead(c.z)
+		sources := []*eventSource{{c: c.Cluster, at: c.a}, {c: c.Cluster, at: c.b}, {c: c.Cluster, at: c.z}}
+		published := 0
+		publish := keyedPublisher(t.Context(), t, c.client(), "s", &published)
+		var firstID string
+		for _, change := range []func(){
+			func() {},
+			func() { firstID = sources[2].id; c.lead(c.a) },
+			func() {
+				_, err := c.a.Broker().Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(3))})
+				testkit.Must(t, err)
+			},
+			func() { c.lead(c.z) },
+			func() { c.z.Stop(); sources[2].at = c.b },
+		} {
+			change()
+			publish(12)
+			for _, s := range sources {
+				s.expect(t, published-12, published)
+			}
 		}
-	}
-	if id := sources[0].id; strings.Count(id, ",") != 2 || strings.HasSuffix(id, ",") {
-		t.Errorf("the id %q does not cover the added shards", id)
-	}
-	(&eventSource{at: c.a, id: firstID}).expect(12, published)
-	for _, b := range []*memberBroker{c.a, c.b} {
-		if page, err := io.ReadAll(b.httpRequest("GET", "records?limit=12", "", "")); !strings.Contains(string(page), `"payload":"11"}]`) {
-			t.Errorf("%s: got %s, %v", b.node, page, err)
+		if id := sources[0].id; strings.Count(id, ",") != 2 || strings.HasSuffix(id, ",") {
+			t.Errorf("the id %q does not cover the added shards", id)
 		}
-	}
+		(&eventSource{c: c.Cluster, at: c.a, id: firstID}).expect(t, 12, published)
+		for _, b := range []*simcluster.Node{c.a, c.b} {
+			if page, err := io.ReadAll(httpRequest(t, c.Cluster, b, "GET", "records?limit=12", "", "")); !strings.Contains(string(page), `"payload":"11"}]`) {
+				t.Errorf("%s: got %s, %v", b.Name, page, err)
+			}
+		}
+	})
 }
 
 func TestHTTPOnARelay(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, withHTTP).start()
-	source := &eventSource{at: relay}
-	for i := range 20 {
-		if i == 5 {
-			_, err := core.broker.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, withHTTP).Start()
+		source := &eventSource{c: c, at: relay}
+		for i := range 20 {
+			if i == 5 {
+				_, err := core.Broker().Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+				testkit.Must(t, err)
+			}
+			var shard, offset int
+			_, err := fmt.Fscanf(httpRequest(t, c, relay, "POST", fmt.Sprint("records?key=", i), fmt.Sprint(i), ""), `{"shard":%d,"offset":%d`, &shard, &offset)
 			testkit.Must(t, err)
+			source.expect(t, i, i+1)
+			page, err := io.ReadAll(httpRequest(t, c, relay, "GET", fmt.Sprintf("records?shard=%d&from=%d", shard, offset), "", ""))
+			if !strings.Contains(string(page), fmt.Sprintf(`"payload":"%d"}]`, i)) {
+				t.Fatalf("record %d: got %s, %v", i, page, err)
+			}
 		}
-		var shard, offset int
-		_, err := fmt.Fscanf(relay.httpRequest("POST", fmt.Sprint("records?key=", i), fmt.Sprint(i), ""), `{"shard":%d,"offset":%d`, &shard, &offset)
-		testkit.Must(t, err)
-		source.expect(i, i+1)
-		page, err := io.ReadAll(relay.httpRequest("GET", fmt.Sprintf("records?shard=%d&from=%d", shard, offset), "", ""))
-		if !strings.Contains(string(page), fmt.Sprintf(`"payload":"%d"}]`, i)) {
-			t.Fatalf("record %d: got %s, %v", i, page, err)
-		}
-	}
+	})
 }
 
 func TestDevHTTPIsPlainOnlyOnLoopback(t *testing.T) {
 	for listen, want := range map[string]string{":80": "127.0.0.1:80 true", "[::1]:80": "[::1]:80 true", "0.0.0.0:80": "0.0.0.0:80 false"} {
-		if h := (Config{Dev: true, HTTP: &HTTP{Listen: listen}}).Effective().HTTP; fmt.Sprintf("%s %v", h.Listen, h.Plaintext) != want {
+		if h := (broker.Config{Dev: true, HTTP: &broker.HTTP{Listen: listen}}).Effective().HTTP; fmt.Sprintf("%s %v", h.Listen, h.Plaintext) != want {
 			t.Errorf("%s: got %+v, want %s", listen, h, want)
 		}
 	}
@@ -135,31 +140,35 @@ func TestDevHTTPIsPlainOnlyOnLoopback(t *testing.T) {
 
 func TestHTTPReplaysALargeBatchFromTheLog(t *testing.T) {
 	t.Parallel()
-	_, _, core, _ := relayTest(t)
-	const count = 40000
-	var lines strings.Builder
-	for i := range count {
-		fmt.Fprintln(&lines, i)
-	}
-	core.stop()
-	withHTTP(&core.cfg)
-	core.start().httpRequest("POST", "records", lines.String(), "")
-	core.stop()
-	core.start()
-	(&eventSource{at: core}).expect(0, count)
-	(&eventSource{at: core, id: "12345"}).expect(12345, count)
+	testkit.Simulate(t, func(t *testing.T) {
+		_, c, core := startCore(t)
+		const count = 40000
+		var lines strings.Builder
+		for i := range count {
+			fmt.Fprintln(&lines, i)
+		}
+		core.Stop()
+		withHTTP(&core.Config)
+		httpRequest(t, c, core.Start(), "POST", "records", lines.String(), "")
+		core.Stop()
+		core.Start()
+		(&eventSource{c: c, at: core}).expect(t, 0, count)
+		(&eventSource{c: c, at: core, id: "12345"}).expect(t, 12345, count)
+	})
 }
 
 func TestHTTPAfterARestartWhileAnotherBrokerIsDown(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t, withHTTP)
-	c.create("s", "Quorum", 1)
-	c.lead(c.a)
-	published := 0
-	keyedPublisher(t.Context(), t, c.client(), "s", &published)(3)
-	c.z.stop()
-	c.b.stop()
-	c.b.start()
-	c.lead(c.a)
-	(&eventSource{at: c.b}).expect(0, published)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t, withHTTP)
+		c.create("s", "Quorum", 1)
+		c.lead(c.a)
+		published := 0
+		keyedPublisher(t.Context(), t, c.client(), "s", &published)(3)
+		c.z.Stop()
+		c.b.Stop()
+		c.b.Start()
+		c.lead(c.a)
+		(&eventSource{c: c.Cluster, at: c.b}).expect(t, 0, published)
+	})
 }

@@ -25,8 +25,8 @@ import (
 
 const kubeAudience = "felix.dev/prod/broker"
 
-// cluster is the API server of a Kubernetes cluster, as far as a broker knows it.
-type cluster struct {
+// kubeAPI is the API server of a Kubernetes cluster, as far as a broker knows it.
+type kubeAPI struct {
 	*httptest.Server
 
 	mu      sync.Mutex
@@ -35,9 +35,9 @@ type cluster struct {
 	allowed map[string]bool // "user verb resource namespace/name"
 }
 
-func startCluster(t *testing.T) *cluster {
+func startKubeAPI(t *testing.T) *kubeAPI {
 	t.Helper()
-	c := &cluster{revoked: map[string]bool{}, allowed: map[string]bool{}}
+	c := &kubeAPI{revoked: map[string]bool{}, allowed: map[string]bool{}}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /apis/authentication.k8s.io/v1/tokenreviews", func(w http.ResponseWriter, r *http.Request) {
 		var in authenticationv1.TokenReview
@@ -62,7 +62,7 @@ func startCluster(t *testing.T) *cluster {
 	return c
 }
 
-func (c *cluster) serve(w http.ResponseWriter, r *http.Request, in any, answer func()) {
+func (c *kubeAPI) serve(w http.ResponseWriter, r *http.Request, in any, answer func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := json.NewDecoder(r.Body).Decode(in); err != nil || c.away {
@@ -74,14 +74,14 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request, in any, answer f
 	_ = json.NewEncoder(w).Encode(in) // who has gone needs none
 }
 
-func (c *cluster) set(do func()) {
+func (c *kubeAPI) set(do func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	do()
 }
 
 // allow grants or, without ok, takes back: "user verb resource namespace/name".
-func (c *cluster) allow(ok bool, what ...string) {
+func (c *kubeAPI) allow(ok bool, what ...string) {
 	c.set(func() {
 		for _, w := range what {
 			c.allowed[w] = ok
@@ -99,7 +99,7 @@ func kubeToken(account string) string {
 }
 
 // believes has a broker ask the cluster, and again soon.
-func (c *cluster) believes(ttl time.Duration) func(*broker.Config) {
+func (c *kubeAPI) believes(ttl time.Duration) func(*broker.Config) {
 	return func(cfg *broker.Config) {
 		cfg.Auth.Kubernetes = &broker.Kubernetes{
 			Audience: kubeAudience, APIServer: c.URL, AllowTTL: admin.Duration(ttl), DenyTTL: admin.Duration(time.Millisecond),
@@ -110,12 +110,12 @@ func (c *cluster) believes(ttl time.Duration) func(*broker.Config) {
 // A pod with nothing but its token may do what roles in its namespace say, about the
 // stream that its FelixStream owns; tokens of both kinds are good beside each other.
 func TestKubernetesIdentity(t *testing.T) {
-	c := startCluster(t)
+	c := startKubeAPI(t)
 	n := startNode(t, c.believes(time.Minute))
 	c.allow(true, "felix:operator manage felixbrokers prod/broker", "felix:operator manage felixstreams dev/owned")
 	operator := n.http()
 	operator.Token = kubeToken("felix:operator") // who owns a stream is for those to say who may change the cluster
-	spec := admin.StreamSpec{Name: adminName("owned"), Owner: admin.Owner{Namespace: "team", Name: "orders", UID: "1"}}
+	spec := admin.StreamSpec{Name: named("owned"), Owner: admin.Owner{Namespace: "team", Name: "orders", UID: "1"}}
 	if _, _, err := operator.CreateStream(n.ctx(), spec, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestKubernetesIdentity(t *testing.T) {
 	}
 	pod, err := client.Dial(n.ctx(), client.Config{
 		Addrs: []string{n.broker.Addr().String()}, Tenant: tenant, TokenFile: file, CAFile: n.broker.CAFile(),
-		DialTimeout: patience, IdleTimeout: 30 * time.Second,
+		DialTimeout: testWait, IdleTimeout: 30 * time.Second,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestKubernetesIdentity(t *testing.T) {
 
 // The admin takes the same tokens: verb manage, and subscribe to look.
 func TestKubernetesAdmin(t *testing.T) {
-	c := startCluster(t)
+	c := startKubeAPI(t)
 	n := startNode(t, c.believes(time.Minute))
 	n.create("mine")
 	n.create("theirs")
@@ -171,16 +171,16 @@ func TestKubernetesAdmin(t *testing.T) {
 		}
 	}
 	forbidden := &admin.Error{Code: admin.CodeForbidden}
-	if _, _, err := as("dev:boss").CreateStream(n.ctx(), admin.StreamSpec{Name: adminName("new")}, ""); err != nil {
+	if _, _, err := as("dev:boss").CreateStream(n.ctx(), admin.StreamSpec{Name: named("new")}, ""); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := as("dev:reader").CreateStream(n.ctx(), admin.StreamSpec{Name: adminName("new")}, ""); !errors.Is(err, forbidden) {
+	if _, _, err := as("dev:reader").CreateStream(n.ctx(), admin.StreamSpec{Name: named("new")}, ""); !errors.Is(err, forbidden) {
 		t.Errorf("got %v", err)
 	}
-	if err := as("dev:reader").DeleteStream(n.ctx(), adminName("mine")); !errors.Is(err, forbidden) {
+	if err := as("dev:reader").DeleteStream(n.ctx(), named("mine")); !errors.Is(err, forbidden) {
 		t.Errorf("got %v", err)
 	}
-	if _, err := as("dev:reader").Subscriptions(n.ctx(), admin.SubscriptionQuery{Stream: adminName("mine")}); !errors.Is(err, forbidden) {
+	if _, err := as("dev:reader").Subscriptions(n.ctx(), admin.SubscriptionQuery{Stream: named("mine")}); !errors.Is(err, forbidden) {
 		t.Errorf("got %v", err)
 	}
 	n.subscribe(n.dial(), "mine", client.Latest())
@@ -198,7 +198,7 @@ func TestKubernetesAdmin(t *testing.T) {
 
 // kubernetes meets all that an API server can say, also while clients are at work.
 func kubernetes(t *testing.T, w *witness) {
-	c := startCluster(t)
+	c := startKubeAPI(t)
 	n := w.start(t, c.believes(time.Millisecond))
 	app := kubeToken("dev:app")
 	c.allow(true, "dev:app publish felixstreams dev/demo", "dev:app subscribe felixstreams dev/demo")
@@ -208,7 +208,7 @@ func kubernetes(t *testing.T, w *witness) {
 	}
 	pod, err := client.Dial(n.ctx(), client.Config{
 		Addrs: []string{n.broker.Addr().String()}, Tenant: tenant, Token: app, CAFile: n.broker.CAFile(),
-		DialTimeout: patience, IdleTimeout: 30 * time.Second,
+		DialTimeout: testWait, IdleTimeout: 30 * time.Second,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -316,7 +317,7 @@ func disks(t *testing.T, w *witness) {
 	problem := func(kind string) string { return `felix_shard_problems{problem="` + kind + `"}` }
 
 	n.disk.Inject(faultfs.Fault{Op: faultfs.OpReadDir, Name: in("broken"), Times: -1})
-	if _, _, err := n.http().CreateStream(n.ctx(), admin.StreamSpec{Name: adminName("broken"), Shards: 2}, ""); err == nil {
+	if _, _, err := n.http().CreateStream(n.ctx(), admin.StreamSpec{Name: named("broken"), Shards: 2}, ""); err == nil {
 		t.Error("a stream was created on a broken disk")
 	}
 	if got := k.try("broken"); got != "shard_unavailable" {
@@ -545,15 +546,17 @@ func endsOfReaders(t *testing.T, w *witness) {
 
 	n.create("gone")
 	gone := filepath.Dir(n.logDir("gone"))
+	_, err := n.disk.Stat(gone)
+	testkit.Must(t, err)
 	s = n.subscribe(c, "gone", client.Latest())
-	if err := n.http().DeleteStream(n.ctx(), adminName("gone")); err != nil {
+	if err := n.http().DeleteStream(n.ctx(), named("gone")); err != nil {
 		t.Fatal(err)
 	}
 	ended("stream_deleted")
 	t.Logf("deleted: %v", n.readToEnd(s))
 	testkit.Eventually(t, "its log is removed", func() bool {
-		left, err := n.disk.ReadDir(gone)
-		return err == nil && len(left) == 0
+		_, err := n.disk.Stat(gone)
+		return errors.Is(err, os.ErrNotExist)
 	})
 
 	// Stalled for good.
@@ -580,7 +583,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 	testkit.Eventually(t, "it reads", func() bool { return n.since("felix_egress_log_reads_total") >= max(page, 1) })
 	const first = `felix_log_segments_trimmed_total`
 	trimmed := func() bool {
-		st, err := n.http().Stream(n.ctx(), adminName("trimmed"))
+		st, err := n.http().Stream(n.ctx(), named("trimmed"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -615,7 +618,7 @@ func badLogs(t *testing.T, w *witness) {
 // logDir is where a stream's log is.
 func (n *node) logDir(stream string) string {
 	n.t.Helper()
-	st, err := n.http().Stream(n.ctx(), adminName(stream))
+	st, err := n.http().Stream(n.ctx(), named(stream))
 	if err != nil {
 		n.t.Fatal(err)
 	}

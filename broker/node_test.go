@@ -27,11 +27,6 @@ import (
 	"felix.dev/felix/client"
 )
 
-const (
-	patience = 2 * time.Minute
-	tenant   = "dev"
-)
-
 // node is a broker as its users and its operator see it: over QUIC, over HTTP, in its
 // metrics and in its log. The logs of its streams are on a disk that can fail.
 type node struct {
@@ -82,7 +77,7 @@ func startNode(t *testing.T, change ...func(*broker.Config)) *node {
 // the test.
 func (n *node) stop() {
 	n.once.Do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testWait)
 		defer cancel()
 		if err := n.broker.Shutdown(ctx); err != nil {
 			n.t.Logf("shut down: %v", err)
@@ -91,7 +86,7 @@ func (n *node) stop() {
 }
 
 func (n *node) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(n.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(n.t.Context(), testWait)
 	n.t.Cleanup(cancel)
 	return ctx
 }
@@ -101,7 +96,7 @@ func (n *node) dial() *client.Client {
 	n.t.Helper()
 	c, err := client.Dial(n.ctx(), client.Config{
 		Addrs: []string{n.broker.Addr().String()}, Tenant: tenant, Token: n.token, CAFile: n.broker.CAFile(),
-		StreamWindow: 16 << 10, DialTimeout: patience, IdleTimeout: 30 * time.Second,
+		StreamWindow: 16 << 10, DialTimeout: testWait, IdleTimeout: 30 * time.Second,
 	})
 	if err != nil {
 		n.t.Fatal(err)
@@ -117,15 +112,9 @@ func (n *node) http() *admin.Client {
 	}
 }
 
-func adminName(stream string) admin.Name {
-	return admin.Name{Tenant: tenant, Namespace: "default", Stream: stream}
-}
-
-func streamOf(name string) client.Stream { return client.Stream{Namespace: "default", Name: name} }
-
 func (n *node) create(name string, change ...func(*admin.StreamSpec)) {
 	n.t.Helper()
-	spec := admin.StreamSpec{Name: adminName(name)}
+	spec := admin.StreamSpec{Name: named(name)}
 	for _, f := range change {
 		f(&spec)
 	}
@@ -176,7 +165,7 @@ func (n *node) readToEnd(s *client.Subscription) error {
 // readers are the subscriptions of a stream, the one furthest behind first.
 func (n *node) readers(stream string) []admin.Subscription {
 	n.t.Helper()
-	l, err := n.http().Subscriptions(n.ctx(), admin.SubscriptionQuery{Stream: adminName(stream), Sort: admin.SortLag})
+	l, err := n.http().Subscriptions(n.ctx(), admin.SubscriptionQuery{Stream: named(stream), Sort: admin.SortLag})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -279,7 +268,7 @@ type session struct {
 
 func (p *peer) open(first []byte) *session {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.t.Context(), testWait)
 	defer cancel()
 	s, err := p.conn.OpenStreamSync(ctx)
 	if err != nil {
@@ -313,7 +302,7 @@ func (p *peer) session(token string) *session {
 
 func (k *session) write(b []byte) {
 	k.t.Helper()
-	_ = k.s.SetWriteDeadline(time.Now().Add(patience))
+	_ = k.s.SetWriteDeadline(time.Now().Add(testWait))
 	if _, err := k.s.Write(b); err != nil {
 		k.t.Fatalf("write: %v", err)
 	}
@@ -322,7 +311,7 @@ func (k *session) write(b []byte) {
 // next reads an ack or a message.
 func (k *session) next() (*wire.Ack, wire.Message) {
 	k.t.Helper()
-	_ = k.s.SetReadDeadline(time.Now().Add(patience))
+	_ = k.s.SetReadDeadline(time.Now().Add(testWait))
 	h, err := k.frames.Next()
 	if err != nil {
 		k.t.Fatalf("read frame: %v", err)

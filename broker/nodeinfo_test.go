@@ -1,84 +1,88 @@
-package broker
+package broker_test
 
 import (
 	"context"
 	"slices"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // Any broker says what each of them is on: whether the kernel gives it the buffers that
 // it wants, what room its disk has, when its certificates end and whom it trusts.
 func TestNodeInfo(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	ca := testkit.NewCA(t, "clients")
-	file := t.TempDir() + "/ca.crt"
-	testkit.WriteCAs(t, file, ca)
-	a := c.add("a").start()
-	b := c.add("b", func(cfg *Config) {
-		cfg.Admin = Admin{Listen: "127.0.0.1:0", TLS: true, ClientCAFile: file}
-	}).start()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	api := a.broker.mode.clusterAPI()
-	var of map[string]*admin.BrokerFacts
-	testkit.Eventually(t, "both say what they are on, and are ready", func() bool {
-		for _, m := range []*memberBroker{a, b} {
-			m.broker.nodeInfo.Sample() // as happens every few seconds
-		}
-		st, err := api.ClusterStatus(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		of = map[string]*admin.BrokerFacts{}
-		for i := range st.Brokers {
-			of[st.Brokers[i].Node] = st.Brokers[i].Facts
-		}
-		return of["a"] != nil && of["b"] != nil && of["a"].Ready && of["b"].Ready
-	})
-	for node, f := range of {
-		if f.Started.IsZero() || f.UDP.Wanted == 0 || f.UDP.Receive == 0 || f.UDP.Send == 0 {
-			t.Errorf("%s: %+v", node, f)
-		}
-		if f.Disk.Total == 0 || f.Disk.Free == 0 || f.Disk.Full || f.Disk.Problem != "" {
-			t.Errorf("%s: disk %+v", node, f.Disk)
-		}
-		if len(f.Certificates) < 2 || f.Certificates[0].Name != "server" || f.Certificates[1].Name != "peer" {
-			t.Fatalf("%s: %+v", node, f.Certificates)
-		}
-		for _, k := range f.Certificates[:2] {
-			if k.Serial == "" || k.NotAfter.IsZero() {
-				t.Errorf("%s: %+v", node, k)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		ca := testkit.NewCA(t, "clients")
+		file := t.TempDir() + "/ca.crt"
+		testkit.WriteCAs(t, file, ca)
+		a := addMember(c, "a").Start()
+		b := addMember(c, "b", func(cfg *broker.Config) {
+			cfg.Admin = broker.Admin{Listen: "127.0.0.1:0", TLS: true, ClientCAFile: file}
+		}).Start()
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		api := a.Broker().ClusterAPI()
+		var of map[string]*admin.BrokerFacts
+		testkit.Eventually(t, "both say what they are on, and are ready", func() bool {
+			for _, m := range []*simcluster.Node{a, b} {
+				m.Broker().NodeInfo().Sample() // as happens every few seconds
+			}
+			st, err := api.ClusterStatus(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			of = map[string]*admin.BrokerFacts{}
+			for i := range st.Brokers {
+				of[st.Brokers[i].Node] = st.Brokers[i].Facts
+			}
+			return of["a"] != nil && of["b"] != nil && of["a"].Ready && of["b"].Ready
+		})
+		for node, f := range of {
+			if f.Started.IsZero() || f.UDP.Wanted == 0 || f.UDP.Receive == 0 || f.UDP.Send == 0 {
+				t.Errorf("%s: %+v", node, f)
+			}
+			if f.Disk.Total == 0 || f.Disk.Free == 0 || f.Disk.Full || f.Disk.Problem != "" {
+				t.Errorf("%s: disk %+v", node, f.Disk)
+			}
+			if len(f.Certificates) < 2 || f.Certificates[0].Name != "server" || f.Certificates[1].Name != "peer" {
+				t.Fatalf("%s: %+v", node, f.Certificates)
+			}
+			for _, k := range f.Certificates[:2] {
+				if k.Serial == "" || k.NotAfter.IsZero() {
+					t.Errorf("%s: %+v", node, k)
+				}
+			}
+			if len(f.Certificates[1].Trusts) != 1 {
+				t.Errorf("%s: %+v", node, f.Certificates[1])
 			}
 		}
-		if len(f.Certificates[1].Trusts) != 1 {
-			t.Errorf("%s: %+v", node, f.Certificates[1])
+		if len(of["a"].Certificates) != 2 {
+			t.Errorf("a: %+v", of["a"].Certificates)
 		}
-	}
-	if len(of["a"].Certificates) != 2 {
-		t.Errorf("a: %+v", of["a"].Certificates)
-	}
-	last := of["b"].Certificates[len(of["b"].Certificates)-1]
-	if last.Name != "admin" || !slices.Equal(last.Trusts, []string{ca.Cert().SerialNumber.Text(16)}) {
-		t.Errorf("b: %+v", last)
-	}
+		last := of["b"].Certificates[len(of["b"].Certificates)-1]
+		if last.Name != "admin" || !slices.Equal(last.Trusts, []string{ca.Cert().SerialNumber.Text(16)}) {
+			t.Errorf("b: %+v", last)
+		}
+	})
 }
 
 // A broker counts what it has to do: nobody has to be asked but itself.
 func TestLoad(t *testing.T) {
 	r := run(t, t.TempDir())
 	c := r.client()
-	before := r.broker.nodeInfo.Report().Load
-	r.publish(c, "demo", 0, 100)
-	r.read(c, "demo", client.Earliest(), 0, 100)
-	r.broker.nodeInfo.Sample()
-	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.nodeInfo.Report().Load.EgressBytes > before.EgressBytes })
-	after := r.broker.nodeInfo.Report().Load
+	before := r.broker.NodeInfo().Report().Load
+	publishNumbers(t, c, "demo", 0, 100)
+	readNumbers(t, c, "demo", client.Earliest(), 0, 100)
+	r.broker.NodeInfo().Sample()
+	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.NodeInfo().Report().Load.EgressBytes > before.EgressBytes })
+	after := r.broker.NodeInfo().Report().Load
 	if got := after.IngressBytes - before.IngressBytes; got != 190 { // ten of one digit, ninety of two
 		t.Errorf("%d bytes published, want 190", got)
 	}
@@ -93,32 +97,43 @@ func TestLoad(t *testing.T) {
 // Who asks about a stream hears who holds it.
 func TestShardsHaveReplicas(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	a := c.add("a").start()
-	c.add("b").start()
-	c.add("z").start()
-	c.settled(3)
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	owner := admin.Owner{Namespace: "shop", Name: "orders", UID: "u-1"}
-	for _, durability := range []catalog.Durability{catalog.Quorum, catalog.Durable} {
-		name := named("s-" + string(durability))
-		st, _, err := a.broker.Admin().CreateStream(ctx, admin.StreamSpec{Name: name, Durability: string(durability), Shards: 2, Owner: owner}, "")
-		if err != nil || st.Spec.Owner != owner {
-			t.Fatalf("got %+v, %v", st.Spec.Owner, err)
-		}
-		want := map[catalog.Durability]int{catalog.Quorum: 3, catalog.Durable: 1}[durability]
-		testkit.Eventually(t, "all replicas are in sync", func() bool {
-			st, err := a.broker.Admin().Stream(ctx, name)
-			if err != nil {
-				t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		a := addMember(c, "a").Start()
+		addMember(c, "b").Start()
+		addMember(c, "z").Start()
+		c.AwaitInSync()
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		owner := admin.Owner{Namespace: "shop", Name: "orders", UID: "u-1"}
+		for _, durability := range []catalog.Durability{catalog.Quorum, catalog.Durable} {
+			name := named("s-" + string(durability))
+			st, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: name, Durability: string(durability), Shards: 2, Owner: owner}, "")
+			if err != nil || st.Spec.Owner != owner {
+				t.Fatalf("got %+v, %v", st.Spec.Owner, err)
 			}
-			for _, k := range st.Shards {
-				if len(k.Replicas) != want || len(k.InSync) != want {
-					return false
+			want := map[catalog.Durability]int{catalog.Quorum: 3, catalog.Durable: 1}[durability]
+			testkit.Eventually(t, "all replicas are in sync", func() bool {
+				st, err := a.Broker().Admin().Stream(ctx, name)
+				if err != nil {
+					t.Fatal(err)
 				}
-			}
-			return st.Spec.Owner == owner
-		})
+				for _, k := range st.Shards {
+					if len(k.Replicas) != want || len(k.InSync) != want {
+						return false
+					}
+				}
+				return st.Spec.Owner == owner
+			})
+		}
+	})
+}
+
+func TestNodeInfoReportsKernelBuffers(t *testing.T) {
+	t.Parallel()
+	info := run(t, t.TempDir()).broker.NodeInfo()
+	info.Sample()
+	if buffers := info.Report().UDP; buffers.Wanted == 0 || buffers.Receive == 0 || buffers.Send == 0 {
+		t.Errorf("UDP buffers: %+v", buffers)
 	}
 }

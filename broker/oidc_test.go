@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -18,38 +19,46 @@ import (
 // The configuration is the example in the guide.
 func TestOIDCFromConfigurationFile(t *testing.T) {
 	t.Parallel()
-	c, r, key := newTestCluster(t), &running{t: t}, oidctest.NewKey(t, "1", "ES256")
+	key := oidctest.NewKey(t, "1", "ES256")
 	idp := oidctest.Start(t, key)
-	_, example, _ := strings.Cut(document(t, "guides/oidc.md"), "```yaml\n")
+	_, example, _ := strings.Cut(string(testkit.ReadFile(t, "../docs/guides/oidc.md")), "```yaml\n")
 	example, _, _ = strings.Cut(example, "```")
-	example = strings.NewReplacer("https://login.example.com/realms/shop", idp.URL, "shop", devTenant, "orders", "s").Replace(example)
-	file := filepath.Join(c.dir, "broker.yaml")
+	example = strings.NewReplacer("https://login.example.com/realms/shop", idp.URL, "shop", tenant, "orders", "s").Replace(example)
+	file := filepath.Join(t.TempDir(), "broker.yaml")
 	testkit.Must(t, os.WriteFile(file, []byte(example), 0o600))
-	documented, err := ReadConfig(file)
+	documented, err := broker.ReadConfig(file)
 	testkit.Must(t, err)
 	documented.Auth.OIDC[0].CA = idp.CA
 	var ahead atomic.Int64
-	b := c.lone("b", func(cfg *Config) {
-		cfg.Auth, cfg.Admin = documented.Auth, Admin{Listen: "127.0.0.1:0"}
-		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	}).start()
-	testkit.Eventually(t, "the issuer's keys", func() bool { return b.broker.keysCheck().Message == "" })
+	cfg := devConfig(t.TempDir())
+	cfg.Dev, cfg.Auth = false, documented.Auth
+	cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	b, err := broker.Start(t.Context(), cfg)
+	testkit.Must(t, err)
+	t.Cleanup((&running{t: t, broker: b}).stop)
+	dial := func(token string) *client.Client {
+		c, err := client.Dial(bounded(t), patient(client.Config{Addrs: []string{b.Addr().String()}, Tenant: tenant, Token: token, CAFile: b.CAFile()}))
+		testkit.Must(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	testkit.Eventually(t, "the issuer's keys", func() bool { return b.KeysCheck().Message == "" })
 	idp.Down.Store(true)
 
-	api := &admin.Client{BaseURL: "http://" + b.broker.AdminAddr().String(), Token: idp.Token(key, map[string]any{"groups": []string{"platform"}})}
-	_, _, err = api.CreateStream(r.ctx(), admin.StreamSpec{Name: named("s")}, "1")
+	api := &admin.Client{BaseURL: "http://" + b.AdminAddr().String(), Token: idp.Token(key, map[string]any{"groups": []string{"platform"}})}
+	_, _, err = api.CreateStream(bounded(t), admin.StreamSpec{Name: named("s")}, "1")
 	testkit.Must(t, err)
-	till := b.client(func(cfg *client.Config) { cfg.Token = idp.Token(key, map[string]any{"azp": "till"}) })
-	r.publish(till, "s", 0, 1)
-	if _, err := till.Subscribe(r.ctx(), streamOf("s"), client.SubscribeConfig{}); err == nil || !strings.Contains(err.Error(), "forbidden") {
+	till := dial(idp.Token(key, map[string]any{"azp": "till"}))
+	publishNumbers(t, till, "s", 0, 1)
+	if _, err := till.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{}); err == nil || !strings.Contains(err.Error(), "forbidden") {
 		t.Errorf("subscribe without the permission: %v", err)
 	}
-	sub := r.subscribeFromStart(b.client(func(cfg *client.Config) { cfg.Token = api.Token }), client.SubscribeConfig{})
-	r.expect(sub, 0, 1)
+	sub := subscribeFromStart(t, dial(api.Token), client.SubscribeConfig{})
+	expectNumbers(t, sub, 0, 1)
 
 	ahead.Store(int64(2 * time.Hour))
-	r.wantUnauthenticated(sub)
-	if _, err := till.Publish(r.ctx(), streamOf("s"), client.Message{}); reasonOf(err) != wire.ReasonTokenExpired {
+	wantUnauthenticated(t, sub)
+	if _, err := till.Publish(bounded(t), streamOf("s"), client.Message{}); reasonOf(err) != wire.ReasonTokenExpired {
 		t.Errorf("publish after expiry: %v", err)
 	}
 }

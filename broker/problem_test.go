@@ -35,7 +35,7 @@ func (n *node) readyText(check string) string {
 // shardText is what the list of streams says of a stream's shard.
 func (n *node) shardText(stream string) string {
 	n.t.Helper()
-	st, err := n.http().Stream(n.ctx(), adminName(stream))
+	st, err := n.http().Stream(n.ctx(), named(stream))
 	if err != nil {
 		n.t.Fatal(err)
 	}

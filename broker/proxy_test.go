@@ -1,7 +1,6 @@
-package broker
+package broker_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,66 +8,67 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
+
+// balancer is the host of the TCP forwarders.
+const balancer = "balancer"
 
 // hiddenCluster is three brokers that advertise closed ports. One TCP forwarder leads to a, or to b once a has stopped.
 type hiddenCluster struct {
-	*testCluster
+	*simcluster.Cluster
 
-	a, b, z *memberBroker
+	t       *testing.T
+	a, b, z *simcluster.Node
 	addr    string
 }
 
-func newHiddenCluster(t *testing.T, change ...func(*Config)) *hiddenCluster {
+func newHiddenCluster(t *testing.T, change ...func(*broker.Config)) *hiddenCluster {
 	t.Helper()
-	c := &hiddenCluster{testCluster: newTestCluster(t), addr: testkit.FreeAddr(t)}
-	change = append([]func(*Config){func(cfg *Config) { cfg.Advertise = testkit.FreeAddr(t) }}, change...)
-	c.a = c.add("a", change...).start()
-	c.b = c.add("b", change...).start()
-	c.z = c.add("z", change...).start()
-	c.settled(3)
-	testkit.ForwardTCP(t, c.addr, c.a.cfg.Listen, c.b.cfg.Listen)
+	c := &hiddenCluster{Cluster: newCluster(t), t: t}
+	c.addr = c.Net.FreeAddr(balancer)
+	change = append([]func(*broker.Config){func(cfg *broker.Config) { cfg.Advertise = c.Net.FreeAddr(balancer) }}, change...)
+	c.a = addMember(c.Cluster, "a", change...).Start()
+	c.b = addMember(c.Cluster, "b", change...).Start()
+	c.z = addMember(c.Cluster, "z", change...).Start()
+	c.AwaitInSync()
+	testkit.ForwardTCP(t, c.Net.Host(balancer), c.addr, c.a.Config.Listen, c.b.Config.Listen)
 	return c
 }
 
 func (c *hiddenCluster) client() *client.Client {
-	return c.a.client(func(cfg *client.Config) { cfg.Addrs, cfg.Transport = []string{c.addr}, client.TransportTCP })
-}
-
-func (c *hiddenCluster) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(c.t.Context(), testWait)
-	c.t.Cleanup(cancel)
-	return ctx
+	return c.a.Client(func(cfg *client.Config) { cfg.Addrs, cfg.Transport = []string{c.addr}, client.TransportTCP })
 }
 
 func (c *hiddenCluster) create(name, durability string, shards uint32) {
 	c.t.Helper()
-	_, _, err := c.a.broker.Admin().CreateStream(c.ctx(), admin.StreamSpec{Name: named(name), Durability: durability, Shards: shards}, "")
+	_, _, err := c.a.Broker().Admin().CreateStream(bounded(c.t), admin.StreamSpec{Name: named(name), Durability: durability, Shards: shards}, "")
 	testkit.Must(c.t, err)
 }
 
 // lead makes a broker the leader of all groups.
-func (c *hiddenCluster) lead(to *memberBroker) {
+func (c *hiddenCluster) lead(to *simcluster.Node) {
 	c.t.Helper()
-	m := c.a.broker.member
-	for _, g := range m.cluster.State().Groups() {
-		testkit.Eventually(c.t, to.node+" leads", func() bool {
-			leader, _, _ := m.cluster.Leader(g.ID)
-			if leader != to.node {
-				_ = m.clusterAPI().TransferLeader(c.ctx(), g.ID, to.node) // retried
+	m := c.a.Broker()
+	for _, g := range m.Cluster().State().Groups() {
+		testkit.Eventually(c.t, to.Name+" leads", func() bool {
+			leader, _, _ := m.Cluster().Leader(g.ID)
+			if leader != to.Name {
+				_ = m.ClusterAPI().TransferLeader(bounded(c.t), g.ID, to.Name) // retried
 			}
-			return leader == to.node
+			return leader == to.Name
 		})
 	}
 }
 
 func (c *hiddenCluster) subscribe(through *client.Client, name string, shard uint32) *client.Subscription {
 	c.t.Helper()
-	sub, err := through.Subscribe(c.ctx(), streamOf(name), client.SubscribeConfig{Shard: shard, Start: client.Earliest()})
+	sub, err := through.Subscribe(bounded(c.t), streamOf(name), client.SubscribeConfig{Shard: shard, Start: client.Earliest()})
 	testkit.Must(c.t, err)
 	return sub
 }
@@ -81,7 +81,7 @@ func (c *hiddenCluster) expect(sub *client.Subscription, shards client.Shards, f
 		if wire.ShardOf([]byte(want), true, shards.Count, shards.Routing) != sub.Shard() {
 			continue
 		}
-		if e, err := sub.Next(c.ctx()); err != nil || string(e.Payload) != want || e.Gap != 0 {
+		if e, err := sub.Next(bounded(c.t)); err != nil || string(e.Payload) != want || e.Gap != 0 {
 			c.t.Fatalf("shard %d: got %q with gap %d, %v; want %s", sub.Shard(), e.Payload, e.Gap, err, want)
 		}
 	}
@@ -89,14 +89,14 @@ func (c *hiddenCluster) expect(sub *client.Subscription, shards client.Shards, f
 
 func (c *hiddenCluster) shards(through *client.Client, name string) client.Shards {
 	c.t.Helper()
-	shards, err := through.Shards(c.ctx(), streamOf(name))
+	shards, err := through.Shards(bounded(c.t), streamOf(name))
 	testkit.Must(c.t, err)
 	return shards
 }
 
 // subscribers counts a broker's subscriptions.
-func (c *hiddenCluster) subscribers(at *memberBroker) (clients, brokers int) {
-	all, err := at.broker.Admin().Subscriptions(c.ctx(), admin.Name{})
+func (c *hiddenCluster) subscribers(at *simcluster.Node) (clients, brokers int) {
+	all, err := at.Broker().Admin().Subscriptions(bounded(c.t), admin.Name{})
 	testkit.Must(c.t, err)
 	for _, s := range all {
 		if strings.Contains(s.Principal, "/broker:") {
@@ -108,118 +108,126 @@ func (c *hiddenCluster) subscribers(at *memberBroker) (clients, brokers int) {
 
 func TestOneAddressAcrossLeaderChanges(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t)
-	const shardCount, clientCount = 4, 3
-	c.create("s", "Quorum", shardCount)
-	c.lead(c.z)
-	var subs []*client.Subscription
-	for range clientCount {
-		through := c.client()
-		for shard := range uint32(shardCount) {
-			subs = append(subs, c.subscribe(through, "s", shard))
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t)
+		const shardCount, clientCount = 4, 3
+		c.create("s", "Quorum", shardCount)
+		c.lead(c.z)
+		var subs []*client.Subscription
+		for range clientCount {
+			through := c.client()
+			for shard := range uint32(shardCount) {
+				subs = append(subs, c.subscribe(through, "s", shard))
+			}
 		}
-	}
-	published, writer := 0, c.client()
-	publish, shards := keyedPublisher(t.Context(), t, writer, "s", &published), c.shards(writer, "s")
-	round := func() {
-		t.Helper()
-		from := published
-		publish(24)
-		for _, sub := range subs {
-			c.expect(sub, shards, from, published)
+		published, writer := 0, c.client()
+		publish, shards := keyedPublisher(t.Context(), t, writer, "s", &published), c.shards(writer, "s")
+		round := func() {
+			t.Helper()
+			from := published
+			publish(24)
+			for _, sub := range subs {
+				c.expect(sub, shards, from, published)
+			}
 		}
-	}
-	round()
-	testkit.Eventually(t, "each shard crosses the cluster once", func() bool {
-		c.lead(c.z) // the balancer may have moved it
 		round()
-		atProxy, _ := c.subscribers(c.a)
-		direct, proxies := c.subscribers(c.z)
-		return atProxy == len(subs) && direct == 0 && proxies == shardCount
+		testkit.Eventually(t, "each shard crosses the cluster once", func() bool {
+			c.lead(c.z) // the balancer may have moved it
+			round()
+			atProxy, _ := c.subscribers(c.a)
+			direct, proxies := c.subscribers(c.z)
+			return atProxy == len(subs) && direct == 0 && proxies == shardCount
+		})
+		for _, to := range []*simcluster.Node{c.b, c.a, c.z} {
+			c.lead(to)
+			round()
+		}
+		c.z.Stop()
+		round()
+		c.z.Start()
+		c.AwaitInSync()
+		c.lead(c.z)
+		c.a.Stop()
+		round()
+		c.expect(c.subscribe(c.client(), "s", 1), shards, 0, published)
 	})
-	for _, to := range []*memberBroker{c.b, c.a, c.z} {
-		c.lead(to)
-		round()
-	}
-	c.z.stop()
-	round()
-	c.z.start()
-	c.settled(3)
-	c.lead(c.z)
-	c.a.stop()
-	round()
-	c.expect(c.subscribe(c.client(), "s", 1), shards, 0, published)
 }
 
 func TestOneAddressServesAllPublishers(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t)
-	through := c.client()
-	for _, durability := range []string{"Quorum", "Durable", "Memory"} {
-		// Reusing the name checks that mirrors do not outlive their stream.
-		c.create("s", durability, 3)
-		shards := c.shards(through, "s")
-		subs := []*client.Subscription{c.subscribe(through, "s", 0), c.subscribe(through, "s", 1), c.subscribe(through, "s", 2)}
-		for i, cfg := range []client.PublisherConfig{{}, {Unacked: true}, {AtLeastOnce: true}, {Idempotent: true}} {
-			p, err := through.NewPublisher(streamOf("s"), cfg)
-			testkit.Must(t, err)
-			for n := range 12 {
-				text := fmt.Append(nil, 12*i+n)
-				_, err := p.Publish(c.ctx(), client.Message{Payload: text, Key: text, Keyed: true})
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t)
+		through := c.client()
+		for _, durability := range []string{"Quorum", "Durable", "Memory"} {
+			// Reusing the name checks that mirrors do not outlive their stream.
+			c.create("s", durability, 3)
+			shards := c.shards(through, "s")
+			subs := []*client.Subscription{c.subscribe(through, "s", 0), c.subscribe(through, "s", 1), c.subscribe(through, "s", 2)}
+			for i, cfg := range []client.PublisherConfig{{}, {Unacked: true}, {AtLeastOnce: true}, {Idempotent: true}} {
+				p, err := through.NewPublisher(streamOf("s"), cfg)
 				testkit.Must(t, err)
+				for n := range 12 {
+					text := fmt.Append(nil, 12*i+n)
+					_, err := p.Publish(bounded(t), client.Message{Payload: text, Key: text, Keyed: true})
+					testkit.Must(t, err)
+				}
+				testkit.Must(t, p.Close(bounded(t)))
+				for _, sub := range subs {
+					c.expect(sub, shards, 12*i, 12*i+12)
+				}
 			}
-			testkit.Must(t, p.Close(c.ctx()))
+			testkit.Must(t, c.a.Broker().Admin().DeleteStream(bounded(t), named("s")))
 			for _, sub := range subs {
-				c.expect(sub, shards, 12*i, 12*i+12)
+				if _, err := sub.Next(bounded(t)); !errors.Is(err, io.EOF) {
+					t.Fatalf("%s, shard %d after deletion: %v, want EOF", durability, sub.Shard(), err)
+				}
 			}
 		}
-		testkit.Must(t, c.a.broker.Admin().DeleteStream(c.ctx(), named("s")))
-		for _, sub := range subs {
-			if _, err := sub.Next(c.ctx()); !errors.Is(err, io.EOF) {
-				t.Fatalf("%s, shard %d after deletion: %v, want EOF", durability, sub.Shard(), err)
-			}
-		}
-	}
+	})
 }
 
 func TestProxyServesAddedShardsAtASharedAddress(t *testing.T) {
 	t.Parallel()
-	shared := testkit.FreeAddr(t)
-	c := newHiddenCluster(t, func(cfg *Config) { cfg.Advertise = shared })
-	testkit.ForwardTCP(t, shared, c.a.cfg.Listen)
-	c.create("s", "Quorum", 1)
-	c.lead(c.z)
-	through, published := c.client(), 0
-	first := c.subscribe(through, "s", 0)
-	_, err := c.a.broker.Admin().UpdateStream(c.ctx(), named("s"), admin.StreamChange{Shards: new(uint32(2))})
-	testkit.Must(t, err)
-	keyedPublisher(c.ctx(), t, through, "s", &published)(12)
-	c.expect(first, c.shards(through, "s"), 0, published)
-	c.expect(c.subscribe(through, "s", 1), c.shards(through, "s"), 0, published)
+	testkit.Simulate(t, func(t *testing.T) {
+		const shared = "127.0.0.1:5000"
+		c := newHiddenCluster(t, func(cfg *broker.Config) { cfg.Advertise = shared })
+		testkit.ForwardTCP(t, c.Net.Host(balancer), shared, c.a.Config.Listen)
+		c.create("s", "Quorum", 1)
+		c.lead(c.z)
+		through, published := c.client(), 0
+		first := c.subscribe(through, "s", 0)
+		_, err := c.a.Broker().Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(2))})
+		testkit.Must(t, err)
+		keyedPublisher(bounded(t), t, through, "s", &published)(12)
+		c.expect(first, c.shards(through, "s"), 0, published)
+		c.expect(c.subscribe(through, "s", 1), c.shards(through, "s"), 0, published)
+	})
 }
 
 func TestProxiedSubscriberReturnsToTheLeader(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t)
-	c.create("s", "Quorum", 1)
-	c.lead(c.z)
-	through, published := c.client(), 0
-	sub, shards := c.subscribe(through, "s", 0), c.shards(through, "s")
-	publish := keyedPublisher(t.Context(), t, through, "s", &published)
-	// The first leader stays unreachable.
-	testkit.ForwardTCP(t, c.b.cfg.Advertise, c.b.cfg.Listen)
-	testkit.Eventually(t, "the subscriber is at the leader", func() bool {
-		c.lead(c.b)
-		publish(1)
-		c.expect(sub, shards, published-1, published)
-		proxied, _ := c.subscribers(c.a)
-		direct, _ := c.subscribers(c.b)
-		return proxied == 0 && direct == 1
-	})
-	testkit.Eventually(t, "a new subscriber starts at the leader", func() bool {
-		c.lead(c.b)
-		other := c.client()
-		c.subscribe(other, "s", 0) // never read, so it cannot switch
-		return slices.ContainsFunc(other.Connections(), func(i client.Info) bool { return i.Addr == c.b.cfg.Advertise && i.Subscriptions == 1 })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t)
+		c.create("s", "Quorum", 1)
+		c.lead(c.z)
+		through, published := c.client(), 0
+		sub, shards := c.subscribe(through, "s", 0), c.shards(through, "s")
+		publish := keyedPublisher(t.Context(), t, through, "s", &published)
+		// The first leader stays unreachable.
+		testkit.ForwardTCP(t, c.Net.Host(balancer), c.b.Config.Advertise, c.b.Config.Listen)
+		testkit.Eventually(t, "the subscriber is at the leader", func() bool {
+			c.lead(c.b)
+			publish(1)
+			c.expect(sub, shards, published-1, published)
+			proxied, _ := c.subscribers(c.a)
+			direct, _ := c.subscribers(c.b)
+			return proxied == 0 && direct == 1
+		})
+		testkit.Eventually(t, "a new subscriber starts at the leader", func() bool {
+			c.lead(c.b)
+			other := c.client()
+			c.subscribe(other, "s", 0) // never read, so it cannot switch
+			return slices.ContainsFunc(other.Connections(), func(i client.Info) bool { return i.Addr == c.b.Config.Advertise && i.Subscriptions == 1 })
+		})
 	})
 }

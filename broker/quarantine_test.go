@@ -1,12 +1,12 @@
-package broker
+package broker_test
 
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/internal/datadir"
@@ -18,58 +18,60 @@ import (
 // what it had.
 func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	rejoin := func(cfg *Config) { cfg.Cluster.Rejoin = true }
-	a := c.add("a", rejoin).start()
-	c.add("b", rejoin).start()
-	z := c.add("z", rejoin).start()
-	c.settled(3)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-	defer cancel()
-	if _, _, err := a.broker.Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2}, ""); err != nil {
-		t.Fatal(err)
-	}
-	through := a.client()
-	published := 0
-	publish := keyedPublisher(ctx, t, through, "s", &published)
-	publish(20)
-	instance := z.broker.member.self.Instance
-	if err := a.broker.member.cluster.SetDraining(ctx, "z", true); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "nothing is on z", func() bool { return c.holds(a, "z") == "" })
-	z.stop()
-	testkit.Eventually(t, "z is removed", func() bool { return a.broker.member.cluster.Remove(ctx, "z", false) == nil })
-	publish(20)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		rejoin := func(cfg *broker.Config) { cfg.Cluster.Rejoin = true }
+		a := addMember(c, "a", rejoin).Start()
+		addMember(c, "b", rejoin).Start()
+		z := addMember(c, "z", rejoin).Start()
+		c.AwaitInSync()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
+		defer cancel()
+		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2}, ""); err != nil {
+			t.Fatal(err)
+		}
+		through := a.Client()
+		published := 0
+		publish := keyedPublisher(ctx, t, through, "s", &published)
+		publish(20)
+		instance := z.Broker().Self().Instance
+		if err := a.Broker().Cluster().SetDraining(ctx, "z", true); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "nothing is on z", func() bool { return holdings(t, a, "z") == "" })
+		z.Stop()
+		testkit.Eventually(t, "z is removed", func() bool { return a.Broker().Cluster().Remove(ctx, "z", false) == nil })
+		publish(20)
 
-	z.cfg.Cluster.Rejoin = false
-	if b, err := Start(ctx, z.cfg); !errors.Is(err, cluster.ErrRemoved) {
-		t.Fatalf("nobody said that it may: got %v, %v", b, err)
-	}
-	z.cfg.Cluster.Rejoin = true
-	z.start()
-	c.settled(3)
-	if now := z.broker.member.self.Instance; now == instance {
-		t.Error("it is the same instance as before")
-	}
-	if b, ok := a.broker.member.cluster.State().Broker("z"); !ok || b.Instance != z.broker.member.self.Instance {
-		t.Errorf("got %+v", b)
-	}
-	if !a.broker.member.cluster.State().WasRemoved("z", instance) {
-		t.Error("the old instance might come back")
-	}
-	if _, err := os.Stat(filepath.Join(z.cfg.DataDir, datadir.QuarantineDir, instance, cluster.BookName)); err != nil {
-		t.Errorf("what it had is not set aside: %v", err)
-	}
-	publish(20)
-	n := 0
-	for shard := range uint32(2) {
-		n += c.count(ctx, z, "s", shard)
-	}
-	if n != published {
-		t.Errorf("%d records of %d are there", n, published)
-	}
-	if b := z.broker; b.Err() != nil || b.member.cluster.Err() != nil {
-		t.Errorf("got %v, %v", b.Err(), b.member.cluster.Err())
-	}
+		z.Config.Cluster.Rejoin = false
+		if err := z.TryStart(testWait); !errors.Is(err, cluster.ErrRemoved) {
+			t.Fatalf("nobody said that it may: got %v", err)
+		}
+		z.Config.Cluster.Rejoin = true
+		z.Start()
+		c.AwaitInSync()
+		if now := z.Broker().Self().Instance; now == instance {
+			t.Error("it is the same instance as before")
+		}
+		if b, ok := a.Broker().Cluster().State().Broker("z"); !ok || b.Instance != z.Broker().Self().Instance {
+			t.Errorf("got %+v", b)
+		}
+		if !a.Broker().Cluster().State().WasRemoved("z", instance) {
+			t.Error("the old instance might come back")
+		}
+		if _, err := z.Disk().Stat(filepath.Join(z.Config.DataDir, datadir.QuarantineDir, instance, cluster.BookName)); err != nil {
+			t.Errorf("what it had is not set aside: %v", err)
+		}
+		publish(20)
+		n := 0
+		for shard := range uint32(2) {
+			n += countRecords(ctx, t, z, "s", shard)
+		}
+		if n != published {
+			t.Errorf("%d records of %d are there", n, published)
+		}
+		if b := z.Broker(); b.Err() != nil || b.Cluster().Err() != nil {
+			t.Errorf("got %v, %v", b.Err(), b.Cluster().Err())
+		}
+	})
 }

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"fmt"
@@ -10,94 +10,98 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // Metadata survives forwarding, replication, a shard move and a restart while a broker is down.
 func TestRecordMetadata(t *testing.T) {
 	t.Parallel()
-	c := newHiddenCluster(t, func(cfg *Config) { cfg.RecordPublishers = true })
-	relay := c.relay("relay", []*memberBroker{c.a}).start()
-	proxied, relayed := c.client(), relay.client()
-	streams := []string{"Quorum", "Durable", "Memory"}
-	var messages []client.Message
-	for i := range 40 {
-		m := client.Message{Payload: fmt.Append(nil, i), Keyed: i%5 > 0}
-		if i%5 > 1 {
-			m.Key = fmt.Append(nil, i/2)
-		}
-		if i%3 == 1 {
-			m.Headers = []client.Header{{Name: "n", Value: m.Payload}, {Name: "n", Value: []byte{0xff}}}
-		}
-		messages = append(messages, m)
-	}
-	const shards = 3
-	stored := map[string][][]client.Event{}
-	for _, name := range streams {
-		c.create(name, name, shards)
-		live, err := relayed.Subscribe(c.ctx(), streamOf(name), client.SubscribeConfig{Metadata: true})
-		testkit.Must(t, err)
-		for i, through := range []*client.Client{proxied, relayed} {
-			p, err := through.NewPublisher(streamOf(name), client.PublisherConfig{Idempotent: true, Linger: time.Minute, MaxBatchRecords: 4})
-			testkit.Must(t, err)
-			for _, m := range messages[20*i:][:20] {
-				_, err := p.Publish(c.ctx(), m)
-				testkit.Must(t, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t, func(cfg *broker.Config) { cfg.RecordPublishers = true })
+		relay := c.AddRelay("relay", []*simcluster.Node{c.a}).Start()
+		proxied, relayed := c.client(), relay.Client()
+		streams := []string{"Quorum", "Durable", "Memory"}
+		var messages []client.Message
+		for i := range 40 {
+			m := client.Message{Payload: fmt.Append(nil, i), Keyed: i%5 > 0}
+			if i%5 > 1 {
+				m.Key = fmt.Append(nil, i/2)
 			}
-			testkit.Must(t, p.Close(c.ctx()))
+			if i%3 == 1 {
+				m.Headers = []client.Header{{Name: "n", Value: m.Payload}, {Name: "n", Value: []byte{0xff}}}
+			}
+			messages = append(messages, m)
 		}
-		got := make([]client.Message, len(messages))
-		for shard := range uint32(shards) {
-			events, _, err := relayed.Read(c.ctx(), streamOf(name), client.ReadConfig{Shard: shard})
+		const shards = 3
+		stored := map[string][][]client.Event{}
+		for _, name := range streams {
+			c.create(name, name, shards)
+			live, err := relayed.Subscribe(bounded(t), streamOf(name), client.SubscribeConfig{Metadata: true})
 			testkit.Must(t, err)
-			stored[name] = append(stored[name], events)
-			for _, e := range events {
-				i, err := strconv.Atoi(string(e.Payload))
-				m := e.Metadata
-				if err != nil || m.Publisher == "" || m.Time.IsZero() {
-					t.Fatalf("%s: record %q has metadata %+v", name, e.Payload, m)
+			for i, through := range []*client.Client{proxied, relayed} {
+				p, err := through.NewPublisher(streamOf(name), client.PublisherConfig{Idempotent: true, Linger: time.Minute, MaxBatchRecords: 4})
+				testkit.Must(t, err)
+				for _, m := range messages[20*i:][:20] {
+					_, err := p.Publish(bounded(t), m)
+					testkit.Must(t, err)
 				}
-				got[i] = client.Message{Payload: e.Payload, Key: m.Key, Keyed: m.Keyed, Headers: m.Headers}
+				testkit.Must(t, p.Close(bounded(t)))
 			}
-		}
-		if diff := cmp.Diff(messages, got, cmpopts.EquateEmpty()); diff != "" {
-			t.Fatalf("%s (-want +got):\n%s", name, diff)
-		}
-		c.expectEvents(live, stored[name][0])
-	}
-	replay := func(through *client.Client, names []string) {
-		for _, name := range names {
-			for shard, want := range stored[name] {
-				since := want[len(want)/2].Metadata.Time
-				first := slices.IndexFunc(want, func(e client.Event) bool { return e.Metadata.Time.Equal(since) })
-				sub, err := through.SubscribeSince(c.ctx(), streamOf(name), since, client.SubscribeConfig{Shard: uint32(shard), Metadata: true})
+			got := make([]client.Message, len(messages))
+			for shard := range uint32(shards) {
+				events, _, err := relayed.Read(bounded(t), streamOf(name), client.ReadConfig{Shard: shard})
 				testkit.Must(t, err)
-				c.expectEvents(sub, want[first:])
+				stored[name] = append(stored[name], events)
+				for _, e := range events {
+					i, err := strconv.Atoi(string(e.Payload))
+					m := e.Metadata
+					if err != nil || m.Publisher == "" || m.Time.IsZero() {
+						t.Fatalf("%s: record %q has metadata %+v", name, e.Payload, m)
+					}
+					got[i] = client.Message{Payload: e.Payload, Key: m.Key, Keyed: m.Keyed, Headers: m.Headers}
+				}
+			}
+			if diff := cmp.Diff(messages, got, cmpopts.EquateEmpty()); diff != "" {
+				t.Fatalf("%s (-want +got):\n%s", name, diff)
+			}
+			c.expectEvents(live, stored[name][0])
+		}
+		replay := func(through *client.Client, names []string) {
+			for _, name := range names {
+				for shard, want := range stored[name] {
+					since := want[len(want)/2].Metadata.Time
+					first := slices.IndexFunc(want, func(e client.Event) bool { return e.Metadata.Time.Equal(since) })
+					sub, err := through.SubscribeSince(bounded(t), streamOf(name), since, client.SubscribeConfig{Shard: uint32(shard), Metadata: true})
+					testkit.Must(t, err)
+					c.expectEvents(sub, want[first:])
+				}
 			}
 		}
-	}
-	replay(relayed, streams)
-	replay(proxied, streams)
-	relay.stop()
+		replay(relayed, streams)
+		replay(proxied, streams)
+		relay.Stop()
 
-	c.add("y").start()
-	testkit.Must(t, c.a.broker.member.cluster.SetDraining(c.ctx(), "b", true))
-	testkit.Eventually(t, "b is drained", func() bool { return c.holds(c.a, "b") == "" })
-	c.b.stop()
-	c.a.stop()
-	c.a.start()
-	c.lead(c.brokers["y"])
-	proxied = c.client()
-	replay(proxied, streams[:2])
-	_, err := proxied.Publish(c.ctx(), streamOf("Durable"), messages[1])
-	testkit.Must(t, err)
+		addMember(c.Cluster, "y").Start()
+		testkit.Must(t, c.a.Broker().Cluster().SetDraining(bounded(t), "b", true))
+		testkit.Eventually(t, "b is drained", func() bool { return holdings(t, c.a, "b") == "" })
+		c.b.Stop()
+		c.a.Stop()
+		c.a.Start()
+		c.lead(c.Node("y"))
+		proxied = c.client()
+		replay(proxied, streams[:2])
+		_, err := proxied.Publish(bounded(t), streamOf("Durable"), messages[1])
+		testkit.Must(t, err)
+	})
 }
 
 func (c *hiddenCluster) expectEvents(sub *client.Subscription, events []client.Event) {
 	c.t.Helper()
 	for _, want := range events {
-		got, err := sub.Next(c.ctx())
+		got, err := sub.Next(bounded(c.t))
 		testkit.Must(c.t, err)
 		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(got, "Skipped")); diff != "" {
 			c.t.Fatalf("shard %d (-want +got):\n%s", sub.Shard(), diff)

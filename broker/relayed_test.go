@@ -1,77 +1,31 @@
-package broker
+package broker_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// lone is a broker that is alone, with the keys and the certificate of the cluster.
-func (c *testCluster) lone(node string, change ...func(*Config)) *memberBroker {
-	c.t.Helper()
-	return c.add(node, append(change, func(cfg *Config) { cfg.Cluster = nil })...)
-}
-
-// relay prepares a relay of those brokers.
-func (c *testCluster) relay(node string, of []*memberBroker, change ...func(*Config)) *memberBroker {
-	c.t.Helper()
-	token := filepath.Join(c.dir, "relay.token")
-	if err := os.WriteFile(token, []byte(c.token), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
-	r := &Relay{Upstream: Upstream{CAFile: c.served.CA, TokenFile: token}}
-	for _, b := range of {
-		r.Upstream.Addrs = append(r.Upstream.Addrs, b.cfg.Listen)
-	}
-	return c.add(node, append([]func(*Config){func(cfg *Config) {
-		cfg.Cluster, cfg.DataDir, cfg.Relay = nil, "", r
-	}}, change...)...)
-}
-
-// on makes a stream at a broker.
-func (b *memberBroker) create(spec admin.StreamSpec) {
-	b.c.t.Helper()
-	testkit.Eventually(b.c.t, "the stream is made", func() bool { // a cluster that elects refuses it for now
-		_, _, err := b.broker.Admin().CreateStream(b.c.t.Context(), spec, "")
-		if e, ok := errors.AsType[*admin.Error](err); err != nil && (!ok || e.Retry == admin.RetryFatal) {
-			b.c.t.Fatal(err)
-		}
-		return err == nil
-	})
-}
-
-// readers counts the subscriptions of a stream at a broker.
-func (b *memberBroker) readers(stream string) int {
-	b.c.t.Helper()
-	all, err := b.broker.Admin().Subscriptions(b.c.t.Context(), named(stream))
+// countSubscribers counts the subscriptions of a stream at a broker.
+func countSubscribers(t *testing.T, b *simcluster.Node, stream string) int {
+	t.Helper()
+	all, err := b.Broker().Admin().Subscriptions(t.Context(), named(stream))
 	if err != nil {
 		return 0 // a relay does not have it any more
 	}
 	return len(all)
-}
-
-// relayTest is what most tests begin with.
-func relayTest(t *testing.T) (context.Context, *testCluster, *memberBroker, *running) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	t.Cleanup(cancel)
-	c := newTestCluster(t)
-	core := c.lone("core").start()
-	core.create(admin.StreamSpec{Name: named("s")})
-	return ctx, c, core, &running{t: t}
 }
 
 // A relay has one upstream subscription for a stream, whatever the number of its readers:
@@ -79,10 +33,10 @@ func relayTest(t *testing.T) (context.Context, *testCluster, *memberBroker, *run
 // the core.
 func TestRelayServesReadersFromOneSubscription(t *testing.T) {
 	t.Parallel()
-	_, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}).start()
-	at, through := core.client(), relay.client()
-	r.publish(at, "s", 0, 50)
+	_, c, core := startCore(t)
+	relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+	at, through := core.Client(), relay.Client()
+	publishNumbers(t, at, "s", 0, 50)
 	var subs []*client.Subscription
 	for i := range 20 {
 		start, first := client.Latest(), 50
@@ -101,14 +55,14 @@ func TestRelayServesReadersFromOneSubscription(t *testing.T) {
 		}
 		subs = append(subs, sub)
 	}
-	r.publish(through, "s", 50, 50)
+	publishNumbers(t, through, "s", 50, 50)
 	var wg sync.WaitGroup
 	for _, sub := range subs {
-		wg.Go(func() { r.expect(sub, int(sub.StartOffset()), 100-int(sub.StartOffset())) })
+		wg.Go(func() { expectNumbers(t, sub, int(sub.StartOffset()), 100-int(sub.StartOffset())) })
 	}
 	wg.Wait()
-	testkit.Eventually(t, "one subscription at the core", func() bool { return core.readers("s") == 1 })
-	if got := relay.readers("s"); got != len(subs) {
+	testkit.Eventually(t, "one subscription at the core", func() bool { return countSubscribers(t, core, "s") == 1 })
+	if got := countSubscribers(t, relay, "s"); got != len(subs) {
 		t.Errorf("%d readers at the relay", got)
 	}
 }
@@ -116,174 +70,184 @@ func TestRelayServesReadersFromOneSubscription(t *testing.T) {
 // What is older than the ring comes from upstream until the reader meets the ring.
 func TestRelayHistoryMeetsTheRing(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.Backfill = 8 }).start()
-	at, through := core.client(), relay.client()
-	const before = 3000
-	p, err := at.NewPublisher(streamOf("s"), client.PublisherConfig{MaxBatchRecords: 7})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range before {
-		if _, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, i)}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Relay.Backfill = 8 }).Start()
+		at, through := core.Client(), relay.Client()
+		const before = 3000
+		p, err := at.NewPublisher(streamOf("s"), client.PublisherConfig{MaxBatchRecords: 7})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := p.Close(ctx); err != nil {
-		t.Fatal(err)
-	}
-	live, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	for i := range 5 {
-		from := i * 700
-		wg.Go(func() {
-			sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(uint64(from))})
-			if err != nil {
-				t.Error(err)
-				return
+		for i := range before {
+			if _, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, i)}); err != nil {
+				t.Fatal(err)
 			}
-			r.expect(sub, from, before+200-from)
-		})
-	}
-	r.publish(through, "s", before, 200)
-	r.expect(live, before, 200)
-	wg.Wait()
-	testkit.Eventually(t, "history subscriptions are given back", func() bool { return core.readers("s") == 1 })
+		}
+		if err := p.Close(ctx); err != nil {
+			t.Fatal(err)
+		}
+		live, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var wg sync.WaitGroup
+		for i := range 5 {
+			from := i * 700
+			wg.Go(func() {
+				sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(uint64(from))})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				expectNumbers(t, sub, from, before+200-from)
+			})
+		}
+		publishNumbers(t, through, "s", before, 200)
+		expectNumbers(t, live, before, 200)
+		wg.Wait()
+		testkit.Eventually(t, "history subscriptions are given back", func() bool { return countSubscribers(t, core, "s") == 1 })
+	})
 }
 
 // What upstream says of a position is what the reader is told.
 func TestRelayRefusesPositionsAsUpstreamDoes(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	core.create(admin.StreamSpec{Name: named("ring"), Durability: "Memory", TailBytes: 64 << 10})
-	relay := c.relay("relay", []*memberBroker{core}).start()
-	at, through := core.client(), relay.client()
-	r.publish(at, "s", 0, 3)
-	for range 100 { // three times the ring
-		if _, err := at.Publish(ctx, streamOf("ring"), client.Message{Payload: make([]byte, 2000)}); err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		createStream(t, core, admin.StreamSpec{Name: named("ring"), Durability: "Memory", TailBytes: 64 << 10})
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+		at, through := core.Client(), relay.Client()
+		publishNumbers(t, at, "s", 0, 3)
+		for range 100 { // three times the ring
+			if _, err := at.Publish(ctx, streamOf("ring"), client.Message{Payload: make([]byte, 2000)}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, of := range []struct {
-		stream string
-		at     uint64
-	}{{"s", 4}, {"s", 99}, {"ring", 0}} {
-		var want, got *client.CursorError
-		_, err := at.Subscribe(ctx, streamOf(of.stream), client.SubscribeConfig{Start: client.At(of.at)})
-		errors.As(err, &want)
-		_, err = through.Subscribe(ctx, streamOf(of.stream), client.SubscribeConfig{Start: client.At(of.at)})
-		errors.As(err, &got)
-		if want == nil || got == nil || *want != *got {
-			t.Errorf("%s at %d: core says %v, relay %v", of.stream, of.at, want, got)
+		for _, of := range []struct {
+			stream string
+			at     uint64
+		}{{"s", 4}, {"s", 99}, {"ring", 0}} {
+			var want, got *client.CursorError
+			_, err := at.Subscribe(ctx, streamOf(of.stream), client.SubscribeConfig{Start: client.At(of.at)})
+			errors.As(err, &want)
+			_, err = through.Subscribe(ctx, streamOf(of.stream), client.SubscribeConfig{Start: client.At(of.at)})
+			errors.As(err, &got)
+			if want == nil || got == nil || *want != *got {
+				t.Errorf("%s at %d: core says %v, relay %v", of.stream, of.at, want, got)
+			}
 		}
-	}
-	_, err := through.Subscribe(ctx, streamOf("no-such"), client.SubscribeConfig{})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeNotFound {
-		t.Errorf("a stream that is not there: %v", err)
-	}
+		_, err := through.Subscribe(ctx, streamOf("no-such"), client.SubscribeConfig{})
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeNotFound {
+			t.Errorf("a stream that is not there: %v", err)
+		}
+	})
 }
 
 // A stream that is deleted upstream ends here as it does there; its successor is another.
 func TestRelayEndsWithTheStream(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}).start()
-	through := relay.client()
-	r.publish(through, "s", 0, 10)
-	sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.expect(sub, 0, 10)
-	if err := core.broker.Admin().DeleteStream(ctx, named("s")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := sub.Next(ctx); err != io.EOF { //nolint:errorlint // what is documented
-		t.Errorf("the reader of a deleted stream: %v", err)
-	}
-	core.create(admin.StreamSpec{Name: named("s")})
-	var first client.Receipt
-	testkit.Eventually(t, "the new stream takes records", func() bool {
-		first, err = through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("new")})
-		return err == nil
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+		through := relay.Client()
+		publishNumbers(t, through, "s", 0, 10)
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expectNumbers(t, sub, 0, 10)
+		if err := core.Broker().Admin().DeleteStream(ctx, named("s")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := sub.Next(ctx); err != io.EOF { //nolint:errorlint // what is documented
+			t.Errorf("the reader of a deleted stream: %v", err)
+		}
+		createStream(t, core, admin.StreamSpec{Name: named("s")})
+		var first client.Receipt
+		testkit.Eventually(t, "the new stream takes records", func() bool {
+			first, err = through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("new")})
+			return err == nil
+		})
+		if first.Offset < 10 {
+			t.Errorf("offset %d was used before", first.Offset)
+		}
+		sub, err = through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e, err := sub.Next(ctx); err != nil || e.Offset != first.Offset || string(e.Payload) != "new" {
+			t.Errorf("first record of the new stream: %+v, %v", e, err)
+		}
+		if _, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(5)}); err == nil {
+			t.Error("a position of the deleted stream is taken in the new one")
+		}
 	})
-	if first.Offset < 10 {
-		t.Errorf("offset %d was used before", first.Offset)
-	}
-	sub, err = through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if e, err := sub.Next(ctx); err != nil || e.Offset != first.Offset || string(e.Payload) != "new" {
-		t.Errorf("first record of the new stream: %+v, %v", e, err)
-	}
-	if _, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(5)}); err == nil {
-		t.Error("a position of the deleted stream is taken in the new one")
-	}
 }
 
 // What nobody uses goes: the upstream subscription, and then the stream.
 func TestRelayForgetsWhatNobodyUses(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.IdleTimeout = Duration(200 * time.Millisecond) }).start()
-	through := relay.client()
-	r.publish(through, "s", 0, 10)
-	r.read(through, "s", client.Earliest(), 0, 10)
-	testkit.Eventually(t, "nothing is left upstream", func() bool { return core.readers("s") == 0 && len(relay.broker.streams.List()) == 0 })
-	r.publish(through, "s", 10, 10)
-	r.read(through, "s", client.At(7), 7, 13)
-	if err := ctx.Err(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Relay.IdleTimeout = broker.Duration(200 * time.Millisecond) }).Start()
+		through := relay.Client()
+		publishNumbers(t, through, "s", 0, 10)
+		readNumbers(t, through, "s", client.Earliest(), 0, 10)
+		testkit.Eventually(t, "nothing is left upstream", func() bool { return countSubscribers(t, core, "s") == 0 && len(relay.Broker().Streams().List()) == 0 })
+		publishNumbers(t, through, "s", 10, 10)
+		readNumbers(t, through, "s", client.At(7), 7, 13)
+		if err := ctx.Err(); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // The metrics of a relay move when that happens which they count.
 func TestRelayCounts(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
-		cfg.Registry = prometheus.NewRegistry()
-		cfg.Relay.Backfill = 1
-	}).start()
-	value := func(name string) float64 {
-		v, err := gathered(relay, name)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
+			cfg.Registry = prometheus.NewRegistry()
+			cfg.Relay.Backfill = 1
+		}).Start()
+		value := func(name string) float64 {
+			v, err := gathered(relay, name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return v
+		}
+		through := relay.Client()
+		publishNumbers(t, core.Client(), "s", 0, 20)
+		readNumbers(t, through, "s", client.At(3), 3, 17)
+		history, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(3)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return v
-	}
-	through := relay.client()
-	r.publish(core.client(), "s", 0, 20)
-	r.read(through, "s", client.At(3), 3, 17)
-	history, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(3)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.publish(through, "s", 20, 5)
-	r.expect(history, 3, 22)
-	if _, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("25")}); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]func(v float64) bool{
-		"felix_relay_streams":                func(v float64) bool { return v == 1 },
-		"felix_relay_upstream_subscriptions": func(v float64) bool { return v == 1 },
-		"felix_relay_history_subscriptions":  func(v float64) bool { return v == 0 }, // again
-		"felix_relay_records_total":          func(v float64) bool { return v >= 6 && v <= 7+17 },
-		"felix_relay_bytes_total":            func(v float64) bool { return v >= 12 },
-		"felix_relay_publishes_total":        func(v float64) bool { return v == 6 },
-		"felix_relay_upstream_lost_total":    func(v float64) bool { return v == 0 },
-		"felix_publish_records_total":        func(v float64) bool { return v == 6 },
-	} {
-		testkit.Eventually(t, name, func() bool { return want(value(name)) })
-	}
-	core.stop()
-	testkit.Eventually(t, "a lost subscription is counted", func() bool { return value("felix_relay_upstream_lost_total") > 0 })
-	if _, err := through.Publish(ctx, streamOf("s"), client.Message{}); err == nil {
-		t.Error("a publish is taken without upstream")
-	}
-	testkit.Eventually(t, "a refused publish is counted", func() bool { return value("felix_relay_publishes_total") == 7 })
+		publishNumbers(t, through, "s", 20, 5)
+		expectNumbers(t, history, 3, 22)
+		if _, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("25")}); err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range map[string]func(v float64) bool{
+			"felix_relay_streams":                func(v float64) bool { return v == 1 },
+			"felix_relay_upstream_subscriptions": func(v float64) bool { return v == 1 },
+			"felix_relay_history_subscriptions":  func(v float64) bool { return v == 0 }, // again
+			"felix_relay_records_total":          func(v float64) bool { return v >= 6 && v <= 7+17 },
+			"felix_relay_bytes_total":            func(v float64) bool { return v >= 12 },
+			"felix_relay_publishes_total":        func(v float64) bool { return v == 6 },
+			"felix_relay_upstream_lost_total":    func(v float64) bool { return v == 0 },
+			"felix_publish_records_total":        func(v float64) bool { return v == 6 },
+		} {
+			testkit.Eventually(t, name, func() bool { return want(value(name)) })
+		}
+		core.Stop()
+		testkit.Eventually(t, "a lost subscription is counted", func() bool { return value("felix_relay_upstream_lost_total") > 0 })
+		if _, err := through.Publish(ctx, streamOf("s"), client.Message{}); err == nil {
+			t.Error("a publish is taken without upstream")
+		}
+		testkit.Eventually(t, "a refused publish is counted", func() bool { return value("felix_relay_publishes_total") == 7 })
+	})
 }

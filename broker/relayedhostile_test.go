@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"bytes"
@@ -10,12 +10,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	relaybackend "felix.dev/felix/broker/internal/backend/relay"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // reasonOf is the reason of a refusal; empty: it is none.
@@ -30,63 +32,69 @@ func reasonOf(err error) string {
 // makes them up keeps nobody from his streams.
 func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Limits.MaxStreams = 3 }).start()
-	through := relay.client()
-	for i := range 20 {
-		_, err := through.Subscribe(ctx, streamOf(fmt.Sprintf("made-up-%d", i)), client.SubscribeConfig{NoReconnect: true})
-		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeNotFound {
-			t.Fatalf("name %d: %v", i, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Limits.MaxStreams = 3 }).Start()
+		through := relay.Client()
+		for i := range 20 {
+			_, err := through.Subscribe(ctx, streamOf(fmt.Sprintf("made-up-%d", i)), client.SubscribeConfig{NoReconnect: true})
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeNotFound {
+				t.Fatalf("name %d: %v", i, err)
+			}
 		}
-	}
-	r.publish(through, "s", 0, 5)
-	// To ask how many shards a stream has does not open it.
-	for i := range 5 {
-		name := fmt.Sprintf("there-%d", i)
-		core.create(admin.StreamSpec{Name: named(name)})
-		if _, err := through.Shards(ctx, streamOf(name)); err != nil {
-			t.Errorf("%s: %v", name, err)
+		publishNumbers(t, through, "s", 0, 5)
+		// To ask how many shards a stream has does not open it.
+		for i := range 5 {
+			name := fmt.Sprintf("there-%d", i)
+			createStream(t, core, admin.StreamSpec{Name: named(name)})
+			if _, err := through.Shards(ctx, streamOf(name)); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
-	if open := relay.broker.streams.List(); len(open) != 1 {
-		t.Errorf("%d streams are open", len(open))
-	}
+		if open := relay.Broker().Streams().List(); len(open) != 1 {
+			t.Errorf("%d streams are open", len(open))
+		}
+	})
 }
 
 // A tenant for whom the relay has no token is not told that upstream is away.
 func TestRelayWithoutATokenForTheTenant(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
-		u := &cfg.Relay.Upstream
-		u.Tokens, u.TokenFile = map[string]string{"somebody-else": u.TokenFile}, ""
-	}).start()
-	_, err := relay.client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true})
-	if reasonOf(err) != "upstream_forbidden" {
-		t.Errorf("got %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
+			u := &cfg.Relay.Upstream
+			u.Tokens, u.TokenFile = map[string]string{"somebody-else": u.TokenFile}, ""
+		}).Start()
+		_, err := relay.Client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true})
+		if reasonOf(err) != "upstream_forbidden" {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 // Relays that are each other's upstream say so, and nobody waits for a time to run out.
 func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 	t.Parallel()
-	ctx, c, _, _ := relayTest(t)
 	for name, ring := range map[string]int{"itself": 1, "two": 2, "three": 3} {
 		t.Run(name, func(t *testing.T) {
-			var relays []*memberBroker
-			for i := range ring {
-				relays = append(relays, c.relay(fmt.Sprintf("%s-%d", name, i), nil))
-			}
-			for i, b := range relays {
-				b.cfg.Relay.Upstream.Addrs = []string{relays[(i+1)%ring].cfg.Listen}
-				b.start()
-			}
-			through := relays[0].client()
-			testkit.Eventually(t, "the loop is seen in time", func() bool { // where a relay is slow to begin, by the next one who asks
-				ctx, cancel := context.WithTimeout(ctx, relaybackend.OpenTimeout) // what asking itself would take
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				ctx, c := bounded(t), newCluster(t)
+				var relays []*simcluster.Node
+				for i := range ring {
+					relays = append(relays, c.AddRelay(fmt.Sprintf("%s-%d", name, i), nil))
+				}
+				for i, b := range relays {
+					b.Config.Relay.Upstream.Addrs = []string{relays[(i+1)%ring].Config.Listen}
+					b.Start()
+				}
+				through := relays[0].Client()
+				ctx, cancel := context.WithTimeout(ctx, relaybackend.OpenTimeout) // how long an undetected loop would take
 				defer cancel()
-				_, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true})
-				return reasonOf(err) == "relay_loop"
+				if _, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true}); reasonOf(err) != "relay_loop" {
+					t.Errorf("got %v, want relay_loop", err)
+				}
 			})
 		})
 	}
@@ -95,193 +103,196 @@ func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 // Readers who want the newest do not wait for large records that are older.
 func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
-		cfg.Registry, cfg.Streams.TailBytes = prometheus.NewRegistry(), 4<<20
-	}).start()
-	at, through := core.client(), relay.client()
-	const size, before = 512 << 10, 40
-	payload := bytes.Repeat([]byte("x"), size)
-	for range before {
-		if _, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: payload}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
+			cfg.Registry, cfg.Streams.TailBytes = prometheus.NewRegistry(), 4<<20
+		}).Start()
+		at, through := core.Client(), relay.Client()
+		const size, before = 512 << 10, 40
+		payload := bytes.Repeat([]byte("x"), size)
+		for range before {
+			if _, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: payload}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("new")}); err != nil {
-		t.Fatal(err)
-	}
-	if e, err := sub.Next(ctx); err != nil || e.Offset != before || string(e.Payload) != "new" {
-		t.Fatalf("the newest: %v", err)
-	}
-	fetched, err := gathered(relay, "felix_relay_bytes_total")
-	if err != nil || fetched > 4<<20 {
-		t.Errorf("%.0f bytes were fetched for it, %v", fetched, err)
-	}
-	old, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range before {
-		if e, err := old.Next(ctx); err != nil || e.Offset != uint64(i) || len(e.Payload) != size {
-			t.Fatalf("record %d: %v", i, err)
+		if _, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("new")}); err != nil {
+			t.Fatal(err)
 		}
-	}
+		if e, err := sub.Next(ctx); err != nil || e.Offset != before || string(e.Payload) != "new" {
+			t.Fatalf("the newest: %v", err)
+		}
+		fetched, err := gathered(relay, "felix_relay_bytes_total")
+		if err != nil || fetched > 4<<20 {
+			t.Errorf("%.0f bytes were fetched for it, %v", fetched, err)
+		}
+		old, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range before {
+			if e, err := old.Next(ctx); err != nil || e.Offset != uint64(i) || len(e.Payload) != size {
+				t.Fatalf("record %d: %v", i, err)
+			}
+		}
+	})
 }
 
 // Block holds through relays: a reader who takes nothing holds publishers at the core up,
 // loses nothing, and everybody goes on when he reads again.
 func TestRelayBlocksForItsReaders(t *testing.T) {
 	t.Parallel()
-	_, c, core, _ := relayTest(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*testWait) // megabytes through three brokers
-	defer cancel()
-	core.create(admin.StreamSpec{Name: named("paced"), Queue: admin.Queue{Entries: 4, OnFull: "Block"}})
-	// Who stays full or takes nothing for long is ended, and a slow machine may take that long for what fills him.
-	patient := func(cfg *Config) {
-		cfg.Streams.BlockTimeout, cfg.Egress.SlowConsumerTimeout = Duration(10*time.Minute), Duration(10*time.Minute)
-	}
-	core.stop()
-	patient(&core.cfg)
-	core.cfg.Streams.PublishWait = Duration(200 * time.Millisecond)
-	core.start()
-	near := c.relay("near", []*memberBroker{core}, patient).start()
-	far := c.relay("far", []*memberBroker{near}, patient).start()
-	early := core.client()
-	const before = 20 // what relays fetch first is no reader's to wait for
-	for range before {
-		if _, err := early.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("early")}); err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		_, c, core := startCore(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*testWait) // megabytes through three brokers
+		defer cancel()
+		createStream(t, core, admin.StreamSpec{Name: named("paced"), Queue: admin.Queue{Entries: 4, OnFull: "Block"}})
+		core.Stop()
+		core.Config.Streams.PublishWait = broker.Duration(200 * time.Millisecond)
+		core.Start()
+		near := c.AddRelay("near", []*simcluster.Node{core}).Start()
+		far := c.AddRelay("far", []*simcluster.Node{near}).Start()
+		early := core.Client()
+		const before = 20 // what relays fetch first is no reader's to wait for
+		for range before {
+			if _, err := early.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("early")}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	narrow := far.client(func(cfg *client.Config) { cfg.StreamWindow = 64 << 10 })
-	var lagged bool
-	sub, err := narrow.Subscribe(ctx, streamOf("paced"), client.SubscribeConfig{OnLagged: func(uint64, uint64) { lagged = true }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	publisher := core.client()
-	// A reader holds nobody up before he has caught up. Once the second of these is here, that was so on all the way.
-	const read = 2
-	for i := range read {
-		if _, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("read")}); err != nil {
-			t.Fatal(err)
-		}
-		if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(before+i) {
-			t.Fatalf("record %d: %+v, %v", i, e, err)
-		}
-	}
-	payload := make([]byte, 1<<20)
-	n, held := 0, false
-	for ; n < 300 && !held; n++ { // in the windows on the way there is room for some tens
-		_, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: payload})
-		if held = reasonOf(err) == stream.ReasonSubscriberBlocking; held {
-			break
-		}
+		narrow := far.Client(func(cfg *client.Config) { cfg.StreamWindow = 64 << 10 })
+		var lagged bool
+		sub, err := narrow.Subscribe(ctx, streamOf("paced"), client.SubscribeConfig{OnLagged: func(uint64, uint64) { lagged = true }})
 		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if !held {
-		t.Fatalf("%d MiB were published past a reader who took nothing", n)
-	}
-	t.Logf("%d MiB were on the way", n)
-	for i := range n {
-		if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(before+read+i) || e.Gap != 0 {
-			t.Fatalf("record %d: %v", i, err)
+		publisher := core.Client()
+		// A reader holds nobody up before he has caught up. Once the second of these is here, that was so on all the way.
+		const read = 2
+		for i := range read {
+			if _, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("read")}); err != nil {
+				t.Fatal(err)
+			}
+			if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(before+i) {
+				t.Fatalf("record %d: %+v, %v", i, e, err)
+			}
 		}
-	}
-	testkit.Eventually(t, "publishers go on", func() bool {
-		_, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("last")})
-		return err == nil
+		payload := make([]byte, 1<<20)
+		n, held := 0, false
+		for ; n < 300 && !held; n++ { // in the windows on the way there is room for some tens
+			_, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: payload})
+			if held = reasonOf(err) == stream.ReasonSubscriberBlocking; held {
+				break
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !held {
+			t.Fatalf("%d MiB were published past a reader who took nothing", n)
+		}
+		t.Logf("%d MiB were on the way", n)
+		for i := range n {
+			if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(before+read+i) || e.Gap != 0 {
+				t.Fatalf("record %d: %v", i, err)
+			}
+		}
+		testkit.Eventually(t, "publishers go on", func() bool {
+			_, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("last")})
+			return err == nil
+		})
+		if _, err := sub.Next(ctx); err != nil || lagged {
+			t.Errorf("the reader lost touch: %v, %v", lagged, err)
+		}
 	})
-	if _, err := sub.Next(ctx); err != nil || lagged {
-		t.Errorf("the reader lost touch: %v, %v", lagged, err)
-	}
 }
 
 // Readers of history whose clients take nothing are not in the way of others, and go on
 // when they take something.
 func TestRelaySlowReadersOfHistoryLoseTheirTurns(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
-		cfg.Relay.HistoryReaders, cfg.Relay.Backfill, cfg.Egress.SlowConsumerTimeout = 1, 1, Duration(10*time.Minute)
-	}).start()
-	at := core.client()
-	const size, n = 64 << 10, 40
-	for range n {
-		if _, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: make([]byte, size)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	read := func(sub *client.Subscription) {
-		for i := range n {
-			if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(i) || len(e.Payload) != size {
-				t.Fatalf("record %d: %v", i, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
+			cfg.Relay.HistoryReaders, cfg.Relay.Backfill, cfg.Egress.SlowConsumerTimeout = 1, 1, broker.Duration(10*time.Minute)
+		}).Start()
+		at := core.Client()
+		const size, n = 64 << 10, 40
+		for range n {
+			if _, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: make([]byte, size)}); err != nil {
+				t.Fatal(err)
 			}
 		}
-		_ = sub.Close()
-	}
-	subscribe := func() *client.Subscription {
-		narrow := relay.client(func(cfg *client.Config) { cfg.StreamWindow = size })
-		sub, err := narrow.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
-		if err != nil {
-			t.Fatal(err)
+		read := func(sub *client.Subscription) {
+			for i := range n {
+				if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(i) || len(e.Payload) != size {
+					t.Fatalf("record %d: %v", i, err)
+				}
+			}
+			_ = sub.Close()
 		}
-		return sub
-	}
-	var slow []*client.Subscription
-	for range 3 {
-		slow = append(slow, subscribe())
-	}
-	read(subscribe())
-	for _, sub := range slow {
-		read(sub)
-	}
+		subscribe := func() *client.Subscription {
+			narrow := relay.Client(func(cfg *client.Config) { cfg.StreamWindow = size })
+			sub, err := narrow.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return sub
+		}
+		var slow []*client.Subscription
+		for range 3 {
+			slow = append(slow, subscribe())
+		}
+		read(subscribe())
+		for _, sub := range slow {
+			read(sub)
+		}
+	})
 }
 
 // Rings have a bound together, whatever there are of them, and nobody loses anything when
 // it is reached.
 func TestRelayBoundsItsRings(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, _ := relayTest(t)
-	const bound = 2 << 20
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.RingBytes = bound }).start()
-	at, through := core.client(), relay.client()
-	const streams, size, n = 4, 64 << 10, 30
-	var subs []*client.Subscription
-	for i := range streams {
-		name := fmt.Sprintf("s%d", i)
-		core.create(admin.StreamSpec{Name: named(name)})
-		sub, err := through.Subscribe(ctx, streamOf(name), client.SubscribeConfig{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for range n {
-			if _, err := at.Publish(ctx, streamOf(name), client.Message{Payload: make([]byte, size)}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		const bound = 2 << 20
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Relay.RingBytes = bound }).Start()
+		at, through := core.Client(), relay.Client()
+		const streams, size, n = 4, 64 << 10, 30
+		var subs []*client.Subscription
+		for i := range streams {
+			name := fmt.Sprintf("s%d", i)
+			createStream(t, core, admin.StreamSpec{Name: named(name)})
+			sub, err := through.Subscribe(ctx, streamOf(name), client.SubscribeConfig{})
+			if err != nil {
 				t.Fatal(err)
 			}
+			for range n {
+				if _, err := at.Publish(ctx, streamOf(name), client.Message{Payload: make([]byte, size)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			subs = append(subs, sub)
 		}
-		subs = append(subs, sub)
-	}
-	held := func() (sum int64) {
-		for _, v := range relay.broker.streams.List() {
-			for _, k := range v.LocalShards() {
-				sum += k.RingBytes()
+		held := func() (sum int64) {
+			for _, v := range relay.Broker().Streams().List() {
+				for _, k := range v.LocalShards() {
+					sum += k.RingBytes()
+				}
+			}
+			return sum
+		}
+		testkit.Eventually(t, "the rings are within their bound", func() bool { h := held(); return h > 0 && h <= bound })
+		for i, sub := range subs {
+			for k := range n {
+				if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(k) || e.Gap != 0 {
+					t.Fatalf("stream %d, record %d: %v", i, k, err)
+				}
 			}
 		}
-		return sum
-	}
-	testkit.Eventually(t, "the rings are within their bound", func() bool { h := held(); return h > 0 && h <= bound })
-	for i, sub := range subs {
-		for k := range n {
-			if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(k) || e.Gap != 0 {
-				t.Fatalf("stream %d, record %d: %v", i, k, err)
-			}
-		}
-	}
+	})
 }

@@ -1,33 +1,37 @@
-package broker
+package broker_test
 
 import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestRelayKeepsStreamWithPublishInFlight(t *testing.T) {
 	t.Parallel()
-	c, disk, r := newTestCluster(t), faultfs.New(1), &running{t: t}
-	core := c.lone("core", func(cfg *Config) { cfg.FS = disk }).start()
-	core.create(admin.StreamSpec{Name: named("s")})
-	core.create(admin.StreamSpec{Name: named("later"), Durability: "Memory"})
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.IdleTimeout = Duration(time.Second) }).start()
-	through := relay.client()
-	pub, err := through.NewPublisher(streamOf("s"), client.PublisherConfig{})
-	testkit.Must(t, err)
-	syncing, release := disk.Hold(faultfs.OpDatasync, nil)
-	defer release()
-	pending, err := pub.Publish(r.ctx(), client.Message{Payload: []byte("slow")})
-	testkit.Must(t, err)
-	<-syncing
-	r.publish(through, "later", 0, 1)
-	testkit.Eventually(t, "the stream used later to time out", func() bool { return len(relay.broker.streams.List()) < 2 })
-	release()
-	_, err = pending.Wait(r.ctx())
-	testkit.Must(t, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		core := c.AddStandalone("core").Start()
+		createStream(t, core, admin.StreamSpec{Name: named("s")})
+		createStream(t, core, admin.StreamSpec{Name: named("later"), Durability: "Memory"})
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Relay.IdleTimeout = broker.Duration(time.Second) }).Start()
+		through := relay.Client()
+		pub, err := through.NewPublisher(streamOf("s"), client.PublisherConfig{})
+		testkit.Must(t, err)
+		syncing, release := core.Disk().Hold(faultfs.OpDatasync, nil)
+		defer release()
+		pending, err := pub.Publish(bounded(t), client.Message{Payload: []byte("slow")})
+		testkit.Must(t, err)
+		<-syncing
+		publishNumbers(t, through, "later", 0, 1)
+		testkit.Eventually(t, "the stream used later to time out", func() bool { return len(relay.Broker().Streams().List()) < 2 })
+		release()
+		_, err = pending.Wait(bounded(t))
+		testkit.Must(t, err)
+	})
 }

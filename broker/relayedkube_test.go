@@ -17,7 +17,7 @@ import (
 
 // relayOf starts a relay of upstream, with the certificate of the core, which comes there
 // with a token of Kubernetes.
-func (c *cluster) relayOf(upstream *broker.Broker, core *node, account string) *broker.Broker {
+func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string) *broker.Broker {
 	t := core.t
 	t.Helper()
 	token := filepath.Join(t.TempDir(), "token")
@@ -44,12 +44,12 @@ func (c *cluster) relayOf(upstream *broker.Broker, core *node, account string) *
 // without: permissions are looked up on the same object, also when the owner changes, when
 // the name on the wire is that of another's object, and through two relays.
 func TestRelayAsksForTheObjectOfTheCore(t *testing.T) {
-	c := startCluster(t)
+	c := startKubeAPI(t)
 	core := startNode(t, c.believes(time.Minute))
 	c.allow(true, "felix:operator manage felixbrokers prod/broker", "felix:operator manage felixstreams dev/owned")
 	operator := core.http()
 	operator.Token = kubeToken("felix:operator")
-	spec := admin.StreamSpec{Name: adminName("owned"), Owner: admin.Owner{Namespace: "team", Name: "orders", UID: "1"}}
+	spec := admin.StreamSpec{Name: named("owned"), Owner: admin.Owner{Namespace: "team", Name: "orders", UID: "1"}}
 	if _, _, err := operator.CreateStream(core.ctx(), spec, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestRelayAsksForTheObjectOfTheCore(t *testing.T) {
 		} {
 			pod, err := client.Dial(core.ctx(), client.Config{
 				Addrs: []string{at.Addr().String()}, Tenant: tenant, Token: kubeToken(account), CAFile: core.broker.CAFile(),
-				DialTimeout: patience, IdleTimeout: 30 * time.Second,
+				DialTimeout: testWait, IdleTimeout: 30 * time.Second,
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -91,12 +91,12 @@ func TestRelayAsksForTheObjectOfTheCore(t *testing.T) {
 }
 
 func TestSubscribeNamesRelaysMissingPermission(t *testing.T) {
-	c := startCluster(t)
+	c := startKubeAPI(t)
 	core := startNode(t, c.believes(time.Minute))
 	c.allow(true, "dev:app subscribe felixstreams dev/demo")
 	pod, err := client.Dial(core.ctx(), client.Config{
 		Addrs: []string{c.relayOf(core.broker, core, "dev:relay").Addr().String()}, Tenant: tenant, Token: kubeToken("dev:app"), CAFile: core.broker.CAFile(),
-		DialTimeout: patience, RequestTimeout: time.Hour, // retrying would outlast the context
+		DialTimeout: testWait, RequestTimeout: time.Hour, // retrying would outlast the context
 	})
 	testkit.Must(t, err)
 	defer func() { _ = pod.Close() }()

@@ -1,35 +1,23 @@
-package broker
+package broker_test
 
 import (
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
-
-// anyRelay connects to relays in an order of its own.
-func (c *testCluster) anyRelay(relays []*memberBroker, first int) *client.Client {
-	c.t.Helper()
-	var addrs []string
-	for i := range relays {
-		addrs = append(addrs, relays[(first+i)%len(relays)].cfg.Listen)
-	}
-	cl, err := client.Dial(c.t.Context(), client.Config{Addrs: addrs, Tenant: devTenant, Token: c.token, CAFile: c.served.CA, PublishTimeout: testWait})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() { _ = cl.Close() })
-	return cl
-}
 
 // crowd are readers that count what they were given, in order and once.
 type relayCrowd struct {
@@ -81,70 +69,71 @@ func (w *relayCrowd) least() int64 {
 // the core's leader and a relay go; and the core sends the stream once to each relay.
 func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	core := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
-	c.settled(3)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*testWait)
-	defer cancel()
-	core[0].create(admin.StreamSpec{Name: named("s"), Durability: "Quorum"})
-	relays := []*memberBroker{c.relay("r1", core), c.relay("r2", core), c.relay("r3", core)}
-	for _, r := range relays {
-		r.cfg.Relay.Pool = []string{relays[0].cfg.Listen, relays[1].cfg.Listen, relays[2].cfg.Listen}
-		r.start()
-	}
-	const readers, records = 30, 600
-	var clients []*client.Client
-	for i := range 6 {
-		clients = append(clients, c.anyRelay(relays, i))
-	}
-	w := &relayCrowd{t: t}
-	w.follow(ctx, func(i int) *client.Client { return clients[i%len(clients)] }, "s", readers, records)
-	testkit.Eventually(t, "the core sends the stream once to each relay", func() bool {
-		upstream := 0
-		for _, b := range core {
-			upstream += b.readers("s")
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startCluster(t)
+		core := c.Members()
+		ctx, cancel := context.WithTimeout(t.Context(), 3*testWait)
+		defer cancel()
+		createStream(t, core[0], admin.StreamSpec{Name: named("s"), Durability: "Quorum"})
+		relays := []*simcluster.Node{c.AddRelay("r1", core), c.AddRelay("r2", core), c.AddRelay("r3", core)}
+		for _, r := range relays {
+			r.Config.Relay.Pool = []string{relays[0].Config.Listen, relays[1].Config.Listen, relays[2].Config.Listen}
+			r.Start()
 		}
-		return upstream == len(relays)
-	})
-	p, err := clients[0].NewPublisher(streamOf("s"), client.PublisherConfig{Idempotent: true, MaxBatchRecords: 5, MaxInflight: 50})
-	if err != nil {
-		t.Fatal(err)
-	}
-	published := make(chan error, 1)
-	go func() {
-		for i := range records {
-			if _, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, i)}); err != nil {
-				published <- err
-				return
+		const readers, records = 30, 600
+		var clients []*client.Client
+		for i := range 6 {
+			clients = append(clients, c.Dial(slices.Concat(relays[i%len(relays):], relays[:i%len(relays)])))
+		}
+		w := &relayCrowd{t: t}
+		w.follow(ctx, func(i int) *client.Client { return clients[i%len(clients)] }, "s", readers, records)
+		testkit.Eventually(t, "the core sends the stream once to each relay", func() bool {
+			upstream := 0
+			for _, b := range core {
+				upstream += countSubscribers(t, b, "s")
 			}
-			time.Sleep(2 * time.Millisecond) // the load lasts as long as what happens meanwhile
-		}
-		published <- p.Close(ctx)
-	}()
-	testkit.Eventually(t, "the readers read", func() bool { return w.least() > 50 })
-	relays[0].stop()
-	testkit.Eventually(t, "the readers read on after a relay has gone", func() bool { return w.least() > 200 })
-	for _, b := range core {
-		if k := b.broker.streams.List()[0].Status(0).Shard; k != nil && k.Leads() {
-			b.stop()
-			break
-		}
-	}
-	if err := <-published; err != nil {
-		t.Error(err)
-	}
-	w.wg.Wait()
-	for _, r := range relays[1:] {
-		testkit.Eventually(t, "no reader reads history any more", func() bool {
-			n, err := gathered(r, "felix_relay_history_subscriptions")
-			return err == nil && n == 0
+			return upstream == len(relays)
 		})
-	}
+		p, err := clients[0].NewPublisher(streamOf("s"), client.PublisherConfig{Idempotent: true, MaxBatchRecords: 5, MaxInflight: 50})
+		if err != nil {
+			t.Fatal(err)
+		}
+		published := make(chan error, 1)
+		go func() {
+			for i := range records {
+				if _, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, i)}); err != nil {
+					published <- err
+					return
+				}
+				time.Sleep(2 * time.Millisecond) // the load lasts as long as what happens meanwhile
+			}
+			published <- p.Close(ctx)
+		}()
+		testkit.Eventually(t, "the readers read", func() bool { return w.least() > 50 })
+		relays[0].Stop()
+		testkit.Eventually(t, "the readers read on after a relay has gone", func() bool { return w.least() > 200 })
+		for _, b := range core {
+			if k := b.Broker().Streams().List()[0].Status(0).Shard; k != nil && k.Leads() {
+				b.Stop()
+				break
+			}
+		}
+		if err := <-published; err != nil {
+			t.Error(err)
+		}
+		w.wg.Wait()
+		for _, r := range relays[1:] {
+			testkit.Eventually(t, "no reader reads history any more", func() bool {
+				n, err := gathered(r, "felix_relay_history_subscriptions")
+				return err == nil && n == 0
+			})
+		}
+	})
 }
 
 // gathered is the value of a metric, of all its labels.
-func gathered(b *memberBroker, name string) (float64, error) {
-	families, err := b.broker.cfg.Registry.Gather()
+func gathered(b *simcluster.Node, name string) (float64, error) {
+	families, err := b.Broker().Config().Registry.Gather()
 	if err != nil {
 		return 0, err
 	}
@@ -164,167 +153,173 @@ func gathered(b *memberBroker, name string) (float64, error) {
 // their place in the ring there.
 func TestRelayDrainsToItsPool(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relays := []*memberBroker{c.relay("r1", []*memberBroker{core}), c.relay("r2", []*memberBroker{core}), c.relay("r3", []*memberBroker{core})}
-	for _, b := range relays {
-		b.cfg.Relay.Pool = []string{relays[0].cfg.Listen, relays[1].cfg.Listen, relays[2].cfg.Listen}
-		b.start()
-	}
-	// It knows one address, and learns the others. It goes to whom it is sent, however long that takes.
-	through := relays[0].client(func(cfg *client.Config) { cfg.DialStagger = cfg.DialTimeout })
-	testkit.Eventually(t, "the pool is in the topology", func() bool {
-		all, err := through.Topology(ctx)
-		return err == nil && len(all) == len(relays)
-	})
-	var wg sync.WaitGroup
-	var half sync.WaitGroup
-	done := make(chan struct{})
-	for range 8 {
-		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
-		if err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relays := []*simcluster.Node{c.AddRelay("r1", []*simcluster.Node{core}), c.AddRelay("r2", []*simcluster.Node{core}), c.AddRelay("r3", []*simcluster.Node{core})}
+		for _, b := range relays {
+			b.Config.Relay.Pool = []string{relays[0].Config.Listen, relays[1].Config.Listen, relays[2].Config.Listen}
+			b.Start()
 		}
-		half.Add(1)
-		wg.Go(func() {
-			r.expect(sub, 0, 20)
-			half.Done()
-			r.expect(sub, 20, 20)
-			<-done
+		// It knows one address, and learns the others.
+		through := relays[0].Client()
+		testkit.Eventually(t, "the pool is in the topology", func() bool {
+			all, err := through.Topology(ctx)
+			return err == nil && len(all) == len(relays)
 		})
-	}
-	r.publish(core.client(), "s", 0, 20)
-	half.Wait()
-	relays[0].stop()
-	r.publish(core.client(), "s", 20, 20)
-	testkit.Eventually(t, "they are spread over the others", func() bool {
-		return relays[1].readers("s") == 4 && relays[2].readers("s") == 4
+		var wg sync.WaitGroup
+		var half sync.WaitGroup
+		done := make(chan struct{})
+		for range 8 {
+			sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			half.Add(1)
+			wg.Go(func() {
+				expectNumbers(t, sub, 0, 20)
+				half.Done()
+				expectNumbers(t, sub, 20, 20)
+				<-done
+			})
+		}
+		publishNumbers(t, core.Client(), "s", 0, 20)
+		half.Wait()
+		relays[0].Stop()
+		publishNumbers(t, core.Client(), "s", 20, 20)
+		testkit.Eventually(t, "they are spread over the others", func() bool {
+			return countSubscribers(t, relays[1], "s") == 4 && countSubscribers(t, relays[2], "s") == 4
+		})
+		close(done)
+		wg.Wait()
 	})
-	close(done)
-	wg.Wait()
 }
 
 // A relay of a relay: offsets, history, publishes and ends pass through both.
 func TestRelayOfARelay(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	core.create(admin.StreamSpec{Name: named("keyed"), Shards: 4})
-	near := c.relay("near", []*memberBroker{core}).start()
-	far := c.relay("far", []*memberBroker{near}).start()
-	through := far.client()
-	r.publish(through, "s", 0, 100)
-	r.read(through, "s", client.Earliest(), 0, 100)
-	r.read(through, "s", client.At(30), 30, 70)
-	testkit.Eventually(t, "one subscription at the core and one at the relay", func() bool {
-		return core.readers("s") == 1 && near.readers("s") == 1
-	})
-	// Records of a key are on the shard that a publisher at the core would use.
-	key := func(i int) []byte { return fmt.Appendf(nil, "key-%d", i%40) }
-	for _, cl := range []*client.Client{core.client(), through} {
-		for _, idempotent := range []bool{false, true} {
-			p, err := cl.NewPublisher(streamOf("keyed"), client.PublisherConfig{Idempotent: idempotent})
-			if err != nil {
-				t.Fatal(err)
-			}
-			for i := range 80 {
-				if _, err := p.Publish(ctx, client.Message{Key: key(i), Keyed: true, Payload: key(i)}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		createStream(t, core, admin.StreamSpec{Name: named("keyed"), Shards: 4})
+		near := c.AddRelay("near", []*simcluster.Node{core}).Start()
+		far := c.AddRelay("far", []*simcluster.Node{near}).Start()
+		through := far.Client()
+		publishNumbers(t, through, "s", 0, 100)
+		readNumbers(t, through, "s", client.Earliest(), 0, 100)
+		readNumbers(t, through, "s", client.At(30), 30, 70)
+		testkit.Eventually(t, "one subscription at the core and one at the relay", func() bool {
+			return countSubscribers(t, core, "s") == 1 && countSubscribers(t, near, "s") == 1
+		})
+		// Records of a key are on the shard that a publisher at the core would use.
+		key := func(i int) []byte { return fmt.Appendf(nil, "key-%d", i%40) }
+		for _, cl := range []*client.Client{core.Client(), through} {
+			for _, idempotent := range []bool{false, true} {
+				p, err := cl.NewPublisher(streamOf("keyed"), client.PublisherConfig{Idempotent: idempotent})
+				if err != nil {
+					t.Fatal(err)
+				}
+				for i := range 80 {
+					if _, err := p.Publish(ctx, client.Message{Key: key(i), Keyed: true, Payload: key(i)}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := p.Close(ctx); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if err := p.Close(ctx); err != nil {
-				t.Fatal(err)
-			}
 		}
-	}
-	shardOf := map[string]uint32{}
-	n := 0
-	for shard := range uint32(4) {
-		sub, err := through.Subscribe(ctx, streamOf("keyed"), client.SubscribeConfig{Start: client.Earliest(), Shard: shard})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for sub.Position() < sub.LiveOffset() {
-			e, err := sub.Next(ctx)
+		shardOf := map[string]uint32{}
+		n := 0
+		for shard := range uint32(4) {
+			sub, err := through.Subscribe(ctx, streamOf("keyed"), client.SubscribeConfig{Start: client.Earliest(), Shard: shard})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if was, ok := shardOf[string(e.Payload)]; ok && was != shard {
-				t.Errorf("key %s is on shards %d and %d", e.Payload, was, shard)
+			for sub.Position() < sub.LiveOffset() {
+				e, err := sub.Next(ctx)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if was, ok := shardOf[string(e.Payload)]; ok && was != shard {
+					t.Errorf("key %s is on shards %d and %d", e.Payload, was, shard)
+				}
+				shardOf[string(e.Payload)] = shard
+				n++
 			}
-			shardOf[string(e.Payload)] = shard
-			n++
 		}
-	}
-	if n != 320 {
-		t.Errorf("%d records", n)
-	}
-	large := bytes.Repeat([]byte("large"), 200<<10)
-	got, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: large})
-	if err != nil {
-		t.Fatal(err)
-	}
-	sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(got.Offset)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if e, err := sub.Next(ctx); err != nil || !bytes.Equal(e.Payload, large) {
-		t.Errorf("a large record: %d bytes, %v", len(e.Payload), err)
-	}
+		if n != 320 {
+			t.Errorf("%d records", n)
+		}
+		large := bytes.Repeat([]byte("large"), 200<<10)
+		got, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: large})
+		if err != nil {
+			t.Fatal(err)
+		}
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(got.Offset)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e, err := sub.Next(ctx); err != nil || !bytes.Equal(e.Payload, large) {
+			t.Errorf("a large record: %d bytes, %v", len(e.Payload), err)
+		}
+	})
 }
 
 // A relay waits for upstream: what was published meanwhile is refused in time, readers
 // stay, and go on when it is there again.
 func TestRelayWithoutUpstream(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}).start()
-	through := relay.client()
-	sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.publish(through, "s", 0, 5)
-	r.expect(sub, 0, 5)
-	core.stop()
-	if _, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("5")}); err == nil {
-		t.Error("a publish is taken though upstream is away")
-	}
-	if _, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(2)}); err != nil {
-		t.Errorf("what is in the ring is refused: %v", err)
-	}
-	if got, err := through.Shards(ctx, streamOf("s")); err != nil || got.Count != 1 {
-		t.Errorf("what is open is not known any more: %+v, %v", got, err)
-	}
-	testkit.Eventually(t, "/readyz says so", func() bool { return strings.Contains(relay.broker.relay.upstream.Check().Message, "upstream") })
-	core.start()
-	testkit.Eventually(t, "publishes are taken again", func() bool {
-		_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("5")})
-		return err == nil
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+		through := relay.Client()
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		publishNumbers(t, through, "s", 0, 5)
+		expectNumbers(t, sub, 0, 5)
+		core.Stop()
+		if _, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("5")}); err == nil {
+			t.Error("a publish is taken though upstream is away")
+		}
+		if _, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(2)}); err != nil {
+			t.Errorf("what is in the ring is refused: %v", err)
+		}
+		if got, err := through.Shards(ctx, streamOf("s")); err != nil || got.Count != 1 {
+			t.Errorf("what is open is not known any more: %+v, %v", got, err)
+		}
+		testkit.Eventually(t, "/readyz says so", func() bool { return strings.Contains(relay.Broker().Upstream().Check().Message, "upstream") })
+		core.Start()
+		testkit.Eventually(t, "publishes are taken again", func() bool {
+			_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("5")})
+			return err == nil
+		})
+		if e, err := sub.Next(ctx); err != nil || e.Offset != 5 || e.Gap != 0 {
+			t.Errorf("the reader who stayed: %+v, %v", e, err)
+		}
 	})
-	if e, err := sub.Next(ctx); err != nil || e.Offset != 5 || e.Gap != 0 {
-		t.Errorf("the reader who stayed: %+v, %v", e, err)
-	}
 }
 
 func TestRelayConfig(t *testing.T) {
-	good := func() Config {
-		return Config{
-			Auth: Auth{Keys: map[string]string{"t": "t.jwks"}}, TLS: TLS{CertFile: "c", KeyFile: "k"},
-			Relay: &Relay{Upstream: Upstream{Addrs: []string{"core:5000"}, TokenFile: "token"}},
+	good := func() broker.Config {
+		return broker.Config{
+			Auth: broker.Auth{Keys: map[string]string{"t": "t.jwks"}}, TLS: broker.TLS{CertFile: "c", KeyFile: "k"},
+			Relay: &broker.Relay{Upstream: broker.Upstream{Addrs: []string{"core:5000"}, TokenFile: "token"}},
 		}
 	}
 	if cfg := good(); cfg.Validate() != nil {
 		t.Fatal(cfg.Validate())
 	}
-	for want, change := range map[string]func(*Config){
-		"no broker address":                func(c *Config) { c.Relay.Upstream.Addrs = nil },
-		"token_file or tokens is required": func(c *Config) { c.Relay.Upstream.TokenFile = "" },
-		"both are required":                func(c *Config) { c.Relay.Upstream.Tokens = map[string]string{"t": ""} },
-		"cannot be a cluster member":       func(c *Config) { c.Cluster = &Cluster{} },
-		"run in development mode":          func(c *Config) { c.Dev = true },
-		"on_full Block":                    func(c *Config) { c.Streams.OnFull = "Block" },
-		"mutually exclusive":               func(c *Config) { c.Relay.Pool, c.Relay.PoolSRV = []string{"a:1"}, "b" },
-		"must not be negative":             func(c *Config) { c.Relay.Backfill = -1 },
-		"pool: address":                    func(c *Config) { c.Relay.Pool = []string{"a"} },
+	for want, change := range map[string]func(*broker.Config){
+		"no broker address":                func(c *broker.Config) { c.Relay.Upstream.Addrs = nil },
+		"token_file or tokens is required": func(c *broker.Config) { c.Relay.Upstream.TokenFile = "" },
+		"both are required":                func(c *broker.Config) { c.Relay.Upstream.Tokens = map[string]string{"t": ""} },
+		"cannot be a cluster member":       func(c *broker.Config) { c.Cluster = &broker.Cluster{} },
+		"run in development mode":          func(c *broker.Config) { c.Dev = true },
+		"on_full Block":                    func(c *broker.Config) { c.Streams.OnFull = "Block" },
+		"mutually exclusive":               func(c *broker.Config) { c.Relay.Pool, c.Relay.PoolSRV = []string{"a:1"}, "b" },
+		"must not be negative":             func(c *broker.Config) { c.Relay.Backfill = -1 },
+		"pool: address":                    func(c *broker.Config) { c.Relay.Pool = []string{"a"} },
 	} {
 		cfg := good()
 		change(&cfg)

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"errors"
@@ -10,12 +10,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+	"felix.dev/felix/internal/testkit/simnet"
 )
 
 // A stream that was deleted and made anew while the relay could not see it is another one:
@@ -23,218 +26,226 @@ import (
 // records of the second as if they went on.
 func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}).start()
-	through := relay.client()
-	r.publish(through, "s", 0, 10)
-	sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: testWait})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.expect(sub, 0, 10)
-
-	core.stop()
-	at := core.cfg.Listen
-	core.cfg.Listen = testkit.FreeAddr(t) // where the relay does not look
-	core.start()
-	if err := core.broker.Admin().DeleteStream(ctx, named("s")); err != nil {
-		t.Fatal(err)
-	}
-	core.create(admin.StreamSpec{Name: named("s"), Shards: 2})
-	elsewhere := core.client()
-	for range 5 {
-		if _, err := elsewhere.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("new")}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+		through := relay.Client()
+		publishNumbers(t, through, "s", 0, 10)
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: testWait})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	core.stop()
-	core.cfg.Listen = at
-	core.start()
+		expectNumbers(t, sub, 0, 10)
 
-	_, err = sub.Next(ctx)
-	var gone *client.CursorError
-	if !errors.As(err, &gone) || gone.Reason != wire.CursorTooOld || gone.Requested != 10 {
-		t.Errorf("the reader of the first stream: %v", err)
-	}
-	shards, err := through.Shards(ctx, streamOf("s"))
-	if err != nil || shards.Count != 2 {
-		t.Errorf("the second stream: %+v, %v", shards, err)
-	}
-	sub, err = through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if e, err := sub.Next(ctx); err != nil || string(e.Payload) != "new" || e.Offset != gone.Available {
-		t.Errorf("its first record: %+v, %v; available was %d", e, err, gone.Available)
-	}
+		core.Stop()
+		at := core.Config.Listen
+		core.Config.Listen = c.Net.FreeAddr(core.Name) // where the relay does not look
+		core.Start()
+		if err := core.Broker().Admin().DeleteStream(ctx, named("s")); err != nil {
+			t.Fatal(err)
+		}
+		createStream(t, core, admin.StreamSpec{Name: named("s"), Shards: 2})
+		elsewhere := core.Client()
+		for range 5 {
+			if _, err := elsewhere.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("new")}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		core.Stop()
+		core.Config.Listen = at
+		core.Start()
+
+		_, err = sub.Next(ctx)
+		var gone *client.CursorError
+		if !errors.As(err, &gone) || gone.Reason != wire.CursorTooOld || gone.Requested != 10 {
+			t.Errorf("the reader of the first stream: %v", err)
+		}
+		shards, err := through.Shards(ctx, streamOf("s"))
+		if err != nil || shards.Count != 2 {
+			t.Errorf("the second stream: %+v, %v", shards, err)
+		}
+		sub, err = through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e, err := sub.Next(ctx); err != nil || string(e.Payload) != "new" || e.Offset != gone.Available {
+			t.Errorf("its first record: %+v, %v; available was %d", e, err, gone.Available)
+		}
+	})
 }
 
 // Readers who are behind wait for their turn to read from upstream, and all get everything.
 func TestRelayBoundsReadersOfHistory(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) {
-		cfg.Registry = prometheus.NewRegistry()
-		cfg.Relay.HistoryReaders, cfg.Relay.Backfill = 2, 1
-	}).start()
-	r.publish(core.client(), "s", 0, 300)
-	through := relay.client()
-	var wg sync.WaitGroup
-	for i := range 12 {
-		wg.Go(func() {
-			sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(uint64(i))})
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			defer func() { _ = sub.Close() }()
-			r.expect(sub, i, 300-i)
-		})
-	}
-	done := make(chan struct{})
-	go func() { wg.Wait(); close(done) }()
-	// Counted at the relay: the core hears of an end a moment later, when another one has begun.
-	most := 0.0
-	for over := false; !over; {
-		select {
-		case <-done:
-			over = true
-		default:
-			at, err := gathered(relay, "felix_relay_history_subscriptions")
-			if err != nil {
-				t.Fatal(err)
-			}
-			most = max(most, at)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
+			cfg.Registry = prometheus.NewRegistry()
+			cfg.Relay.HistoryReaders, cfg.Relay.Backfill = 2, 1
+		}).Start()
+		publishNumbers(t, core.Client(), "s", 0, 300)
+		through := relay.Client()
+		var wg sync.WaitGroup
+		for i := range 12 {
+			wg.Go(func() {
+				sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(uint64(i))})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				defer func() { _ = sub.Close() }()
+				expectNumbers(t, sub, i, 300-i)
+			})
 		}
-	}
-	if most > 2 {
-		t.Errorf("%v readers of history at a time, of which 2 may be", most)
-	}
+		done := make(chan struct{})
+		go func() { wg.Wait(); close(done) }()
+		// Counted at the relay: the core hears of an end a moment later, when another one has begun.
+		most := 0.0
+		for over := false; !over; {
+			select {
+			case <-done:
+				over = true
+			default:
+				at, err := gathered(relay, "felix_relay_history_subscriptions")
+				if err != nil {
+					t.Fatal(err)
+				}
+				most = max(most, at)
+				time.Sleep(simnet.Latency)
+			}
+		}
+		if most > 2 {
+			t.Errorf("%v readers of history at a time, of which 2 may be", most)
+		}
+	})
 }
 
 // Readers of history who leave while they wait for upstream give their turn back at once.
 func TestRelayReadersOfHistoryLeave(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	relay := c.relay("relay", []*memberBroker{core}, func(cfg *Config) { cfg.Relay.Backfill = 1 }).start()
-	at := core.client()
-	r.publish(at, "s", 0, 50)
-	through := relay.client()
-	live, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var subs []*client.Subscription
-	for range 10 {
-		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(5)})
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Relay.Backfill = 1 }).Start()
+		at := core.Client()
+		publishNumbers(t, at, "s", 0, 50)
+		through := relay.Client()
+		live, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.expect(sub, 5, 2)
-		subs = append(subs, sub)
-	}
-	for _, sub := range subs {
-		_ = sub.Close()
-	}
-	testkit.Eventually(t, "only the live reader is left", func() bool { return relay.readers("s") == 1 && core.readers("s") == 1 })
-	r.publish(at, "s", 50, 1)
-	r.expect(live, 50, 1)
+		var subs []*client.Subscription
+		for range 10 {
+			sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(5)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			expectNumbers(t, sub, 5, 2)
+			subs = append(subs, sub)
+		}
+		for _, sub := range subs {
+			_ = sub.Close()
+		}
+		testkit.Eventually(t, "only the live reader is left", func() bool { return countSubscribers(t, relay, "s") == 1 && countSubscribers(t, core, "s") == 1 })
+		publishNumbers(t, at, "s", 50, 1)
+		expectNumbers(t, live, 50, 1)
+	})
 }
 
 // A relay gives nobody more than it may have itself, and uses a better token as soon as
 // there is one.
 func TestRelayMayNot(t *testing.T) {
 	t.Parallel()
-	ctx, c, _, r := relayTest(t)
-	key, err := auth.GenerateKey(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	set, err := auth.NewKeySet(key.Public())
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys := filepath.Join(c.dir, "other.jwks")
-	if err := auth.WriteJWKS(vfs.OS, keys, set); err != nil {
-		t.Fatal(err)
-	}
-	other := c.lone("other", func(cfg *Config) { cfg.Auth.Keys[devTenant] = keys }).start() // believes another key
-	other.create(admin.StreamSpec{Name: named("s")})
-	mint := func(permissions ...string) string {
-		token, err := auth.Mint(key, auth.Claims{
-			Subject: "relay", Tenant: devTenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour), Permissions: permissions,
-		})
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, _ := startCore(t)
+		key, err := auth.GenerateKey(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return token
-	}
-	file := filepath.Join(c.dir, "narrow.token")
-	write := func(token string) {
-		if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+		set, err := auth.NewKeySet(key.Public())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	write(mint("stream.subscribe:stream:dev/default/s"))
-	relay := c.relay("relay", []*memberBroker{other}, func(cfg *Config) {
-		cfg.Relay.Upstream.TokenFile, cfg.Relay.Upstream.Tokens = "", map[string]string{devTenant: file}
-	}).start()
-	through := relay.client()
-	sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("0")})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeShardUnavailable || e.Retry == wire.RetryFatal {
-		t.Errorf("a publish that the relay may not pass on: %v", err)
-	}
-	write(mint("stream.subscribe:stream:dev/default/*", "stream.publish:stream:dev/default/*"))
-	other.stop() // connections are made with what is in the file then
-	other.start()
-	testkit.Eventually(t, "the new token is used", func() bool {
-		_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("0")})
-		return err == nil
+		keys := filepath.Join(t.TempDir(), "other.jwks")
+		if err := auth.WriteJWKS(vfs.OS, keys, set); err != nil {
+			t.Fatal(err)
+		}
+		other := c.AddStandalone("other", func(cfg *broker.Config) { cfg.Auth.Keys[tenant] = keys }).Start() // believes another key
+		createStream(t, other, admin.StreamSpec{Name: named("s")})
+		mint := func(permissions ...string) string {
+			token, err := auth.Mint(key, auth.Claims{
+				Subject: "relay", Tenant: tenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour), Permissions: permissions,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return token
+		}
+		file := filepath.Join(t.TempDir(), "narrow.token")
+		write := func(token string) {
+			if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write(mint("stream.subscribe:stream:dev/default/s"))
+		relay := c.AddRelay("relay", []*simcluster.Node{other}, func(cfg *broker.Config) {
+			cfg.Relay.Upstream.TokenFile, cfg.Relay.Upstream.Tokens = "", map[string]string{tenant: file}
+		}).Start()
+		through := relay.Client()
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("0")})
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeShardUnavailable || e.Retry == wire.RetryFatal {
+			t.Errorf("a publish that the relay may not pass on: %v", err)
+		}
+		write(mint("stream.subscribe:stream:dev/default/*", "stream.publish:stream:dev/default/*"))
+		other.Stop() // connections are made with what is in the file then
+		other.Start()
+		testkit.Eventually(t, "the new token is used", func() bool {
+			_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("0")})
+			return err == nil
+		})
+		expectNumbers(t, sub, 0, 1)
 	})
-	r.expect(sub, 0, 1)
 }
 
 // Upstream that comes back with less than it had, as from a backup, is believed: readers
 // who have more hear so, and what the relay still has of the rest is not served.
 func TestRelayOfUpstreamThatHasLostRecords(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	r.publish(core.client(), "s", 0, 5)
-	core.stop()
-	backup := filepath.Join(c.dir, "backup")
-	if err := os.CopyFS(backup, os.DirFS(core.cfg.DataDir)); err != nil {
-		t.Fatal(err)
-	}
-	core.start()
-	relay := c.relay("relay", []*memberBroker{core}).start()
-	through := relay.client()
-	sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: testWait})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.publish(core.client(), "s", 5, 5)
-	r.expect(sub, 0, 10)
-	core.stop()
-	core.cfg.DataDir = backup
-	core.start()
-	_, err = sub.Next(ctx)
-	if e, ok := errors.AsType[*client.CursorError](err); !ok || e.Reason != wire.CursorInFuture || e.Requested != 10 || e.Available != 5 {
-		t.Errorf("the reader who has more: %v", err)
-	}
-	if _, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("other")}); err != nil {
-		t.Fatal(err)
-	}
-	sub, err = through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(4)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, want := range []string{"4", "other"} {
-		if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(4+i) || string(e.Payload) != want {
-			t.Errorf("offset %d: %+v, %v", 4+i, e, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		publishNumbers(t, core.Client(), "s", 0, 5)
+		core.Stop()
+		backup := core.SnapshotVolume()
+		core.Start()
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+		through := relay.Client()
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: testWait})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		publishNumbers(t, core.Client(), "s", 5, 5)
+		expectNumbers(t, sub, 0, 10)
+		core.Stop()
+		core.RestoreVolume(backup)
+		core.Start()
+		_, err = sub.Next(ctx)
+		if e, ok := errors.AsType[*client.CursorError](err); !ok || e.Reason != wire.CursorInFuture || e.Requested != 10 || e.Available != 5 {
+			t.Errorf("the reader who has more: %v", err)
+		}
+		if _, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("other")}); err != nil {
+			t.Fatal(err)
+		}
+		sub, err = through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(4)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, want := range []string{"4", "other"} {
+			if e, err := sub.Next(ctx); err != nil || e.Offset != uint64(4+i) || string(e.Payload) != want {
+				t.Errorf("offset %d: %+v, %v", 4+i, e, err)
+			}
+		}
+	})
 }

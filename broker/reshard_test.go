@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -13,42 +13,54 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // eachPublishPath runs a test with the broker that administers streams and the broker that clients connect to.
-func eachPublishPath(t *testing.T, test func(t *testing.T, core, entry *memberBroker)) {
+func eachPublishPath(t *testing.T, test func(t *testing.T, core, entry *simcluster.Node)) {
+	t.Helper()
+	t.Parallel()
 	t.Run("direct", func(t *testing.T) {
-		core := newTestCluster(t).lone("core").start()
-		test(t, core, core)
+		t.Parallel()
+		testkit.Simulate(t, func(t *testing.T) {
+			core := newCluster(t).AddStandalone("core").Start()
+			test(t, core, core)
+		})
 	})
 	t.Run("forwarded", func(t *testing.T) {
-		c := newTestCluster(t)
-		a, b := c.add("a").start(), c.add("b").start()
-		c.add("z").start()
-		c.settled(3)
-		test(t, a, b)
+		t.Parallel()
+		testkit.Simulate(t, func(t *testing.T) {
+			c := newCluster(t)
+			a, b := addMember(c, "a").Start(), addMember(c, "b").Start()
+			addMember(c, "z").Start()
+			c.AwaitInSync()
+			test(t, a, b)
+		})
 	})
 	t.Run("relayed", func(t *testing.T) {
-		c := newTestCluster(t)
-		core := c.lone("core").start()
-		test(t, core, c.relay("relay", []*memberBroker{core}).start())
+		t.Parallel()
+		testkit.Simulate(t, func(t *testing.T) {
+			c := newCluster(t)
+			core := c.AddStandalone("core").Start()
+			test(t, core, c.AddRelay("relay", []*simcluster.Node{core}).Start())
+		})
 	})
 }
 
 // growingStream is a stream whose records are numbered, with the number as both key and payload.
 type growingStream struct {
 	t              *testing.T
-	core           *memberBroker
+	core           *simcluster.Node
 	reader, writer *client.Client
 	name           string
 	shards         uint32
 }
 
-func newGrowingStream(t *testing.T, core, entry *memberBroker, name string, shards uint32) *growingStream {
+func newGrowingStream(t *testing.T, core, entry *simcluster.Node, name string, shards uint32) *growingStream {
 	t.Helper()
-	core.create(admin.StreamSpec{Name: named(name), Shards: shards, Durability: "Durable"})
-	writer := entry.client(func(c *client.Config) { c.NoDirectPublish = true })
-	s := &growingStream{t: t, core: core, reader: core.client(), writer: writer, name: name, shards: shards}
+	createStream(t, core, admin.StreamSpec{Name: named(name), Shards: shards, Durability: "Durable"})
+	writer := entry.Client(func(c *client.Config) { c.NoDirectPublish = true })
+	s := &growingStream{t: t, core: core, reader: core.Client(), writer: writer, name: name, shards: shards}
 	s.awaitShards(s.writer)
 	return s
 }
@@ -63,7 +75,7 @@ func (s *growingStream) awaitShards(c *client.Client) {
 
 func (s *growingStream) grow(shards uint32) {
 	s.t.Helper()
-	if _, err := s.core.broker.Admin().UpdateStream(s.t.Context(), named(s.name), admin.StreamChange{Shards: &shards}); err != nil {
+	if _, err := s.core.Broker().Admin().UpdateStream(s.t.Context(), named(s.name), admin.StreamChange{Shards: &shards}); err != nil {
 		s.t.Fatal(err)
 	}
 	s.shards = shards
@@ -101,16 +113,22 @@ func shardOfKey(key string, shards uint32) uint32 {
 }
 
 func TestPublishWhileShardsAreAdded(t *testing.T) {
-	eachPublishPath(t, func(t *testing.T, core, entry *memberBroker) {
-		for name, cfg := range map[string]client.PublisherConfig{
-			"plain": {}, "idempotent": {Idempotent: true}, "unacked": {Unacked: true},
-		} {
-			t.Run(name, func(t *testing.T) { publishAcrossGrowth(t, newGrowingStream(t, core, entry, name, 2), cfg) })
-		}
-		t.Run("single shard", func(t *testing.T) {
-			publishAcrossGrowth(t, newGrowingStream(t, core, entry, "single", 1), client.PublisherConfig{})
+	t.Parallel()
+	for name, test := range map[string]struct {
+		shards uint32
+		cfg    client.PublisherConfig
+	}{
+		"plain":        {shards: 2},
+		"idempotent":   {2, client.PublisherConfig{Idempotent: true}},
+		"unacked":      {2, client.PublisherConfig{Unacked: true}},
+		"single shard": {shards: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachPublishPath(t, func(t *testing.T, core, entry *simcluster.Node) {
+				publishAcrossGrowth(t, newGrowingStream(t, core, entry, "s", test.shards), test.cfg)
+			})
 		})
-	})
+	}
 }
 
 func publishAcrossGrowth(t *testing.T, s *growingStream, cfg client.PublisherConfig) {
@@ -155,13 +173,14 @@ func publishAcrossGrowth(t *testing.T, s *growingStream, cfg client.PublisherCon
 		if time.Now().After(deadline) {
 			t.Fatal("the publisher still uses the old shard count")
 		}
+		time.Sleep(100 * time.Millisecond)
 		enqueue()
 	}
 }
 
 // A publisher that lost an acknowledgement resends the batch on a new QUIC stream, after the key has moved.
 func TestRetryAfterShardsAreAddedIsDeduplicated(t *testing.T) {
-	eachPublishPath(t, func(t *testing.T, core, entry *memberBroker) {
+	eachPublishPath(t, func(t *testing.T, core, entry *simcluster.Node) {
 		s := newGrowingStream(t, core, entry, "s", 2)
 		key := "k"
 		for shardOfKey(key, 5) < 2 {
@@ -202,34 +221,37 @@ func TestRetryAfterShardsAreAddedIsDeduplicated(t *testing.T) {
 }
 
 func TestFollowShardsStartsAtFirstRecord(t *testing.T) {
-	ctx, c, core, _ := relayTest(t)
-	s := newGrowingStream(t, core, c.relay("relay", []*memberBroker{core}).start(), "followed", 1)
-	first, err := s.writer.Subscribe(ctx, streamOf(s.name), client.SubscribeConfig{NoReconnect: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.grow(3)
-	keys := map[uint32]string{}
-	for key := "k"; len(keys) < 3; key += "k" {
-		keys[shardOfKey(key, 3)] = key
-	}
-	for _, key := range keys {
-		if _, err := s.reader.Publish(ctx, streamOf(s.name), client.Message{Key: []byte(key), Payload: []byte(key)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	subs := []*client.Subscription{first}
-	for sub, err := range s.writer.FollowShards(ctx, streamOf(s.name), 1, func(uint32) client.SubscribeConfig { return client.SubscribeConfig{} }) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		s := newGrowingStream(t, core, c.AddRelay("relay", []*simcluster.Node{core}).Start(), "followed", 1)
+		first, err := s.writer.Subscribe(ctx, streamOf(s.name), client.SubscribeConfig{NoReconnect: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if subs = append(subs, sub); len(subs) == 3 {
-			break
+		s.grow(3)
+		keys := map[uint32]string{}
+		for key := "k"; len(keys) < 3; key += "k" {
+			keys[shardOfKey(key, 3)] = key
 		}
-	}
-	for shard, want := range keys {
-		if e, err := subs[shard].Next(ctx); err != nil || string(e.Payload) != want {
-			t.Errorf("shard %d: got %q, %v, want %q", shard, e.Payload, err, want)
+		for _, key := range keys {
+			if _, err := s.reader.Publish(ctx, streamOf(s.name), client.Message{Key: []byte(key), Payload: []byte(key)}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
+		subs := []*client.Subscription{first}
+		for sub, err := range s.writer.FollowShards(ctx, streamOf(s.name), 1, func(uint32) client.SubscribeConfig { return client.SubscribeConfig{} }) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if subs = append(subs, sub); len(subs) == 3 {
+				break
+			}
+		}
+		for shard, want := range keys {
+			if e, err := subs[shard].Next(ctx); err != nil || string(e.Payload) != want {
+				t.Errorf("shard %d: got %q, %v, want %q", shard, e.Payload, err, want)
+			}
+		}
+	})
 }

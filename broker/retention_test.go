@@ -1,19 +1,21 @@
-package broker
+package broker_test
 
 import (
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func (r *running) firstShard(name string) *backend.Shard {
 	r.t.Helper()
-	v := r.broker.streams.Get(named(name).CatalogName())
+	v := r.broker.Streams().Get(named(name).CatalogName())
 	if v == nil {
 		r.t.Fatalf("no stream %s", name)
 	}
@@ -22,21 +24,21 @@ func (r *running) firstShard(name string) *backend.Shard {
 
 func TestRetentionHidesExpiredRecordsAtStart(t *testing.T) {
 	var later atomic.Int64
-	clock := func(c *Config) {
+	clock := func(c *broker.Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
 	}
 	dir := t.TempDir()
 	r := run(t, dir, clock)
 	r.create(admin.StreamSpec{Name: named("s"), Retention: admin.Retention{MaxAge: admin.Duration(time.Hour)}})
 	c := r.client()
-	r.publish(c, "s", 0, 3)
+	publishNumbers(t, c, "s", 0, 3)
 	later.Store(int64(40 * time.Minute))
-	r.publish(c, "s", 3, 2)
+	publishNumbers(t, c, "s", 3, 2)
 	_ = c.Close()
 	r.stop()
 	later.Store(int64(80 * time.Minute))
 	r = run(t, dir, clock)
-	r.read(r.client(), "s", client.Earliest(), 3, 2)
+	readNumbers(t, r.client(), "s", client.Earliest(), 3, 2)
 }
 
 func TestRetentionChangeAppliesInPlace(t *testing.T) {
@@ -54,12 +56,12 @@ func TestRetentionChangeAppliesInPlace(t *testing.T) {
 		r.create(admin.StreamSpec{Name: named(name), Retention: admin.Retention{MaxBytes: 2 << 20}})
 		const total = 27
 		for range total {
-			if _, err := c.Publish(r.ctx(), streamOf(name), client.Message{Payload: make([]byte, 32<<10)}); err != nil {
+			if _, err := c.Publish(bounded(t), streamOf(name), client.Message{Payload: make([]byte, 32<<10)}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		before := r.firstShard(name).Shard
-		if _, err := r.admin().UpdateStream(r.ctx(), named(name), test.change); err != nil {
+		if _, err := r.admin().UpdateStream(bounded(t), named(name), test.change); err != nil {
 			t.Fatal(err)
 		}
 		if r.firstShard(name).Shard != before {
@@ -74,25 +76,27 @@ func TestRetentionChangeAppliesInPlace(t *testing.T) {
 
 func TestRetentionByAgeAppliesToMemoryStreamAndRelay(t *testing.T) {
 	t.Parallel()
-	ctx, c, core, r := relayTest(t)
-	core.create(admin.StreamSpec{
-		Name: named("m"), Durability: "Memory", Retention: admin.Retention{MaxBytes: 1 << 20, MaxAge: admin.Duration(3 * time.Second)},
-	})
-	through := c.relay("relay", []*memberBroker{core}).start().client()
-	live, err := through.Subscribe(ctx, streamOf("m"), client.SubscribeConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.publish(through, "m", 0, 1)
-	r.expect(live, 0, 1)
-	testkit.Eventually(t, "the relay stops serving the expired record", func() bool {
-		sub, err := through.Subscribe(ctx, streamOf("m"), client.SubscribeConfig{Start: client.Earliest()})
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		createStream(t, core, admin.StreamSpec{
+			Name: named("m"), Durability: "Memory", Retention: admin.Retention{MaxBytes: 1 << 20, MaxAge: admin.Duration(3 * time.Second)},
+		})
+		through := c.AddRelay("relay", []*simcluster.Node{core}).Start().Client()
+		live, err := through.Subscribe(ctx, streamOf("m"), client.SubscribeConfig{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = sub.Close() }()
-		return sub.StartOffset() == 1
+		publishNumbers(t, through, "m", 0, 1)
+		expectNumbers(t, live, 0, 1)
+		testkit.Eventually(t, "the relay stops serving the expired record", func() bool {
+			sub, err := through.Subscribe(ctx, streamOf("m"), client.SubscribeConfig{Start: client.Earliest()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = sub.Close() }()
+			return sub.StartOffset() == 1
+		})
+		publishNumbers(t, through, "m", 1, 1)
+		expectNumbers(t, live, 1, 1)
 	})
-	r.publish(through, "m", 1, 1)
-	r.expect(live, 1, 1)
 }

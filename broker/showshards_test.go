@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -9,57 +9,60 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // Whichever broker of a cluster is asked, it says how a stream stands, also if others serve it; and if they do not
 // answer, that nothing is known, instead of nothing being there.
 func TestEveryBrokerShowsTheSameStream(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	a := c.add("a").start()
-	b := c.add("b").start()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	p := a.client()
-	for _, durability := range []string{"Durable", "Memory", "Quorum"} {
-		name := "s-" + strings.ToLower(durability)
-		if _, _, err := a.broker.Admin().CreateStream(ctx, admin.StreamSpec{Name: named(name), Durability: durability, Shards: 2}, ""); err != nil {
-			t.Fatal(err)
-		}
-		for i := range 10 {
-			if _, err := p.Publish(ctx, streamOf(name), client.Message{Key: fmt.Append(nil, i), Payload: []byte("x")}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		a := addMember(c, "a").Start()
+		b := addMember(c, "b").Start()
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		p := a.Client()
+		for _, durability := range []string{"Durable", "Memory", "Quorum"} {
+			name := "s-" + strings.ToLower(durability)
+			if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named(name), Durability: durability, Shards: 2}, ""); err != nil {
 				t.Fatal(err)
 			}
-		}
-		for _, at := range []*memberBroker{a, b} {
-			testkit.Eventually(t, at.node+" shows "+name, func() bool {
-				st, err := at.broker.Admin().Stream(ctx, named(name))
-				if err != nil {
-					return false
+			for i := range 10 {
+				if _, err := p.Publish(ctx, streamOf(name), client.Message{Key: fmt.Append(nil, i), Payload: []byte("x")}); err != nil {
+					t.Fatal(err)
 				}
-				records := uint64(0)
-				for _, k := range st.Shards {
-					records += k.NextOffset - k.OldestOffset
-					if k.Error != "" {
-						t.Logf("%s: %s (%s)", at.node, k.Error, k.Detail)
+			}
+			for _, at := range []*simcluster.Node{a, b} {
+				testkit.Eventually(t, at.Name+" shows "+name, func() bool {
+					st, err := at.Broker().Admin().Stream(ctx, named(name))
+					if err != nil {
+						return false
 					}
-				}
-				return records == 10
-			})
+					records := uint64(0)
+					for _, k := range st.Shards {
+						records += k.NextOffset - k.OldestOffset
+						if k.Error != "" {
+							t.Logf("%s: %s (%s)", at.Name, k.Error, k.Detail)
+						}
+					}
+					return records == 10
+				})
+			}
 		}
-	}
-	before, err := a.broker.Admin().Stream(ctx, named("s-memory"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.stop()
-	after, err := a.broker.Admin().Stream(ctx, named("s-memory"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, k := range after.Shards {
-		if known := k.Error == ""; known != (before.Shards[i].Owner == "a") {
-			t.Errorf("shard %d of broker %s: %q", i, before.Shards[i].Owner, k.Error)
+		before, err := a.Broker().Admin().Stream(ctx, named("s-memory"))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		b.Stop()
+		after, err := a.Broker().Admin().Stream(ctx, named("s-memory"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, k := range after.Shards {
+			if known := k.Error == ""; known != (before.Shards[i].Owner == "a") {
+				t.Errorf("shard %d of broker %s: %q", i, before.Shards[i].Owner, k.Error)
+			}
+		}
+	})
 }

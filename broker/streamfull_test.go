@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"errors"
@@ -8,10 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // refusedAsFull says whether a publisher was told that the stream is full; be it of a batch that was sent twice, whose
@@ -20,24 +22,24 @@ func refusedAsFull(err error) bool {
 	return err != nil && strings.Contains(err.Error(), stream.ReasonStreamFull)
 }
 
-// fill publishes records of 16 KiB until the stream takes no more, and gives how many it has.
-func (r *running) fill(c *client.Client, name string, have int) int {
-	r.t.Helper()
+// fillStream publishes records of 16 KiB until the stream takes no more, and gives how many it has.
+func fillStream(t *testing.T, c *client.Client, name string, have int) int {
+	t.Helper()
 	p, err := c.NewPublisher(streamOf(name), client.PublisherConfig{Idempotent: true}) // a change of leaders is not its concern
 	if err != nil {
-		r.t.Fatal(err)
+		t.Fatal(err)
 	}
-	defer func() { _ = p.Close(r.ctx()) }() // it tells of the refusal again
+	defer func() { _ = p.Close(bounded(t)) }() // it tells of the refusal again
 	for {
-		pending, err := p.Publish(r.ctx(), client.Message{Payload: make([]byte, 16<<10)})
+		pending, err := p.Publish(bounded(t), client.Message{Payload: make([]byte, 16<<10)})
 		if err == nil {
-			_, err = pending.Wait(r.ctx())
+			_, err = pending.Wait(bounded(t))
 		}
 		if refusedAsFull(err) {
 			return have
 		}
 		if err != nil {
-			r.t.Fatalf("publish %d: %v", have, err)
+			t.Fatalf("publish %d: %v", have, err)
 		}
 		have++
 	}
@@ -46,7 +48,7 @@ func (r *running) fill(c *client.Client, name string, have int) int {
 // oldest is the first offset that a stream of one shard has.
 func (r *running) oldest(name string) uint64 {
 	r.t.Helper()
-	st, err := r.admin().Stream(r.ctx(), named(name))
+	st, err := r.admin().Stream(bounded(r.t), named(name))
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -55,7 +57,7 @@ func (r *running) oldest(name string) uint64 {
 
 func (r *running) retain(name string, to admin.Retention) {
 	r.t.Helper()
-	if _, err := r.admin().UpdateStream(r.ctx(), named(name), admin.StreamChange{Retention: &to}); err != nil {
+	if _, err := r.admin().UpdateStream(bounded(r.t), named(name), admin.StreamChange{Retention: &to}); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -64,14 +66,14 @@ func (r *running) retain(name string, to admin.Retention) {
 // not over a change of its settings. Age, more bytes and the other policy make room.
 func TestAFullStream(t *testing.T) {
 	var later atomic.Int64 // how far the broker's clock is ahead
-	clock := func(c *Config) {
+	clock := func(c *broker.Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
 	}
 	dir := t.TempDir()
 	r := run(t, dir, clock)
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
 	r.create(admin.StreamSpec{Name: named("ledger"), Retention: keep})
-	n := r.fill(r.client(), "ledger", 0)
+	n := fillStream(t, r.client(), "ledger", 0)
 	if n != 15 { // the sixteenth has no room for its header
 		t.Errorf("%d records of 16 KiB in 256 KiB", n)
 	}
@@ -79,35 +81,35 @@ func TestAFullStream(t *testing.T) {
 
 	r = run(t, dir, clock)
 	c := r.client()
-	if again := r.fill(c, "ledger", n); again != n || r.oldest("ledger") != 0 {
+	if again := fillStream(t, c, "ledger", n); again != n || r.oldest("ledger") != 0 {
 		t.Fatalf("after a restart: %d records, %d before, from %d", again, n, r.oldest("ledger"))
 	}
 	keep.MaxBytes *= 2
 	r.retain("ledger", keep)
-	if n = r.fill(c, "ledger", n); n != 31 || r.oldest("ledger") != 0 {
+	if n = fillStream(t, c, "ledger", n); n != 31 || r.oldest("ledger") != 0 {
 		t.Errorf("with twice the bytes: %d records from %d", n, r.oldest("ledger"))
 	}
 
 	keep.MaxAge = admin.Duration(time.Hour)
 	r.retain("ledger", keep)
-	if again := r.fill(c, "ledger", n); again != n {
+	if again := fillStream(t, c, "ledger", n); again != n {
 		t.Errorf("nothing is an hour old: %d records", again)
 	}
 	later.Store(int64(2 * time.Hour))
-	if n = r.fill(c, "ledger", n); n <= 31 || r.oldest("ledger") == 0 {
+	if n = fillStream(t, c, "ledger", n); n <= 31 || r.oldest("ledger") == 0 {
 		t.Errorf("all was too old: %d records from %d", n, r.oldest("ledger"))
 	}
 
 	oldest := r.oldest("ledger")
 	r.retain("ledger", admin.Retention{MaxBytes: keep.MaxBytes, OnFull: "DropOldest"})
 	for range 64 {
-		if _, err := c.Publish(r.ctx(), streamOf("ledger"), client.Message{Payload: make([]byte, 16<<10)}); err != nil {
+		if _, err := c.Publish(bounded(t), streamOf("ledger"), client.Message{Payload: make([]byte, 16<<10)}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	testkit.Eventually(t, "the oldest are dropped", func() bool { return r.oldest("ledger") > oldest })
 	r.retain("ledger", keep)
-	if st, err := r.admin().Stream(r.ctx(), named("ledger")); err != nil || st.Spec.Retention != keep {
+	if st, err := r.admin().Stream(bounded(t), named("ledger")); err != nil || st.Spec.Retention != keep {
 		t.Errorf("%+v, %v", st.Spec.Retention, err)
 	}
 }
@@ -118,14 +120,14 @@ func TestAFullMemoryStream(t *testing.T) {
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
 	r.create(admin.StreamSpec{Name: named("ledger"), Durability: "Memory", Retention: keep})
 	c := r.client()
-	n := r.fill(c, "ledger", 0)
-	sub, err := c.Subscribe(r.ctx(), streamOf("ledger"), client.SubscribeConfig{Start: client.Earliest()})
+	n := fillStream(t, c, "ledger", 0)
+	sub, err := c.Subscribe(bounded(t), streamOf("ledger"), client.SubscribeConfig{Start: client.Earliest()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = sub.Close() }()
 	for i := range n {
-		if e, err := sub.Next(r.ctx()); err != nil || e.Offset != uint64(i) {
+		if e, err := sub.Next(bounded(t)); err != nil || e.Offset != uint64(i) {
 			t.Fatalf("record %d: %d, %v", i, e.Offset, err)
 		}
 	}
@@ -148,51 +150,51 @@ func fullFor(t *testing.T, c *client.Client, name string) {
 // leader has gone.
 func TestAFullStreamOfACluster(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	brokers := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
-	c.settled(3)
-	r := &running{t: t}
-	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
-	for _, durability := range []string{"Quorum", "Durable"} {
-		brokers[0].create(admin.StreamSpec{Name: named(durability), Durability: durability, Retention: keep})
-		if n := r.fill(brokers[0].client(), durability, 0); n != 15 {
-			t.Errorf("%s: %d records of 16 KiB in 256 KiB", durability, n)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startCluster(t)
+		brokers := c.Members()
+		keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
+		for _, durability := range []string{"Quorum", "Durable"} {
+			createStream(t, brokers[0], admin.StreamSpec{Name: named(durability), Durability: durability, Retention: keep})
+			if n := fillStream(t, brokers[0].Client(), durability, 0); n != 15 {
+				t.Errorf("%s: %d records of 16 KiB in 256 KiB", durability, n)
+			}
 		}
-	}
-	relay := c.relay("relay", brokers).start()
-	for _, b := range append(brokers, relay) {
-		fullFor(t, b.client(), "Quorum")
-		fullFor(t, b.client(), "Durable")
-	}
-	leader := -1
-	testkit.Eventually(t, "somebody leads", func() bool {
-		leader = slices.IndexFunc(brokers, func(b *memberBroker) bool {
-			v := b.broker.streams.Get(named("Quorum").CatalogName())
-			return v != nil && v.Status(0).Shard != nil && v.Status(0).Shard.Leads()
+		relay := c.AddRelay("relay", brokers).Start()
+		for _, b := range append(brokers, relay) {
+			fullFor(t, b.Client(), "Quorum")
+			fullFor(t, b.Client(), "Durable")
+		}
+		leader := -1
+		testkit.Eventually(t, "somebody leads", func() bool {
+			leader = slices.IndexFunc(brokers, func(b *simcluster.Node) bool {
+				v := b.Broker().Streams().Get(named("Quorum").CatalogName())
+				return v != nil && v.Status(0).Shard != nil && v.Status(0).Shard.Leads()
+			})
+			return leader >= 0
 		})
-		return leader >= 0
-	})
-	brokers[leader].stop()
-	left := brokers[(leader+1)%len(brokers)]
-	fullFor(t, left.client(), "Quorum")
-	keep.MaxBytes *= 2
-	testkit.Eventually(t, "the stream is changed", func() bool { // which a cluster that elects refuses
-		_, err := left.broker.Admin().UpdateStream(r.ctx(), named("Quorum"), admin.StreamChange{Retention: &keep})
-		return err == nil
-	})
-	p, err := left.client().NewPublisher(streamOf("Quorum"), client.PublisherConfig{Idempotent: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "there is room", func() bool { // as soon as its leader has heard of it
-		pending, err := p.Publish(r.ctx(), client.Message{Payload: make([]byte, 16<<10)})
-		if err == nil {
-			_, err = pending.Wait(r.ctx())
-		}
-		if err != nil && !refusedAsFull(err) {
+		brokers[leader].Stop()
+		left := brokers[(leader+1)%len(brokers)]
+		fullFor(t, left.Client(), "Quorum")
+		keep.MaxBytes *= 2
+		testkit.Eventually(t, "the stream is changed", func() bool { // which a cluster that elects refuses
+			_, err := left.Broker().Admin().UpdateStream(bounded(t), named("Quorum"), admin.StreamChange{Retention: &keep})
+			return err == nil
+		})
+		p, err := left.Client().NewPublisher(streamOf("Quorum"), client.PublisherConfig{Idempotent: true})
+		if err != nil {
 			t.Fatal(err)
 		}
-		return err == nil
+		testkit.Eventually(t, "there is room", func() bool { // as soon as its leader has heard of it
+			pending, err := p.Publish(bounded(t), client.Message{Payload: make([]byte, 16<<10)})
+			if err == nil {
+				_, err = pending.Wait(bounded(t))
+			}
+			if err != nil && !refusedAsFull(err) {
+				t.Fatal(err)
+			}
+			return err == nil
+		})
 	})
 }
 
@@ -202,12 +204,12 @@ func TestAFullStreamIsGivenShards(t *testing.T) {
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
 	r.create(admin.StreamSpec{Name: named("ledger"), Retention: keep})
 	four := uint32(4)
-	_, err := r.admin().UpdateStream(r.ctx(), named("ledger"), admin.StreamChange{Shards: &four})
+	_, err := r.admin().UpdateStream(bounded(t), named("ledger"), admin.StreamChange{Shards: &four})
 	if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeInvalidRequest || !strings.Contains(e.Message, "increase the retention") {
 		t.Errorf("got %v", err)
 	}
 	keep.MaxBytes *= 4
-	if _, err := r.admin().UpdateStream(r.ctx(), named("ledger"), admin.StreamChange{Shards: &four, Retention: &keep}); err != nil {
+	if _, err := r.admin().UpdateStream(bounded(t), named("ledger"), admin.StreamChange{Shards: &four, Retention: &keep}); err != nil {
 		t.Error(err)
 	}
 }
@@ -220,7 +222,7 @@ func TestRejectNewIsRefused(t *testing.T) {
 		"bypass the broker":         {Name: named("s"), Durability: "Postgres", Database: admin.Database{DSNFile: "/dsn"}, Retention: admin.Retention{MaxBytes: 1, OnFull: "RejectNew"}},
 		"DropOldest":                {Name: named("s"), Retention: admin.Retention{MaxBytes: 1, OnFull: "Explode"}},
 	} {
-		_, _, err := r.admin().CreateStream(r.ctx(), spec, "")
+		_, _, err := r.admin().CreateStream(bounded(t), spec, "")
 		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeInvalidRequest || !strings.Contains(e.Message, want) {
 			t.Errorf("want %q, got %v", want, err)
 		}

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/client"
@@ -16,16 +17,16 @@ import (
 func TestCreateIsIdempotent(t *testing.T) {
 	r := run(t, t.TempDir())
 	spec := admin.StreamSpec{Name: named("s"), Shards: 2}
-	first, created, err := r.admin().CreateStream(r.ctx(), spec, "req-1")
+	first, created, err := r.admin().CreateStream(bounded(t), spec, "req-1")
 	if err != nil || !created || len(first.Shards) != 2 {
 		t.Fatalf("%+v, %v, %v", first, created, err)
 	}
-	again, created, err := r.admin().CreateStream(r.ctx(), spec, "req-1")
+	again, created, err := r.admin().CreateStream(bounded(t), spec, "req-1")
 	if err != nil || created || again.Incarnation != first.Incarnation {
 		t.Errorf("%+v, %v, %v", again, created, err)
 	}
 	spec.Shards = 3
-	if _, _, err := r.admin().CreateStream(r.ctx(), spec, "req-2"); !errors.Is(err, &admin.Error{Code: admin.CodeAlreadyExists}) {
+	if _, _, err := r.admin().CreateStream(bounded(t), spec, "req-2"); !errors.Is(err, &admin.Error{Code: admin.CodeAlreadyExists}) {
 		t.Errorf("other settings: %v", err)
 	}
 }
@@ -38,21 +39,21 @@ func TestDeletedAndRecreated(t *testing.T) {
 			r := run(t, t.TempDir())
 			old := r.create(admin.StreamSpec{Name: named("s"), Durability: durability})
 			c := r.client()
-			r.publish(c, "s", 0, 50)
-			dir := filepath.Join(r.dir, datadir.StreamsDir, devTenant, "default", "s", old.Incarnation)
-			sub, err := c.Subscribe(r.ctx(), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+			publishNumbers(t, c, "s", 0, 50)
+			dir := filepath.Join(r.dir, datadir.StreamsDir, tenant, "default", "s", old.Incarnation)
+			sub, err := c.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := r.admin().DeleteStream(r.ctx(), named("s")); err != nil {
+			if err := r.admin().DeleteStream(bounded(t), named("s")); err != nil {
 				t.Fatal(err)
 			}
 			// Its readers get everything, then the end.
-			r.expect(sub, 0, 50)
-			if _, err := sub.Next(r.ctx()); !errors.Is(err, client.ErrClosed) && err == nil {
+			expectNumbers(t, sub, 0, 50)
+			if _, err := sub.Next(bounded(t)); !errors.Is(err, client.ErrClosed) && err == nil {
 				t.Error("the subscription goes on")
 			}
-			if err := r.admin().DeleteStream(r.ctx(), named("s")); !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
+			if err := r.admin().DeleteStream(bounded(t), named("s")); !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 				t.Errorf("deleted twice: %v", err)
 			}
 			testkit.Eventually(t, "its data is gone", func() bool { _, err := os.Stat(dir); return os.IsNotExist(err) })
@@ -62,15 +63,15 @@ func TestDeletedAndRecreated(t *testing.T) {
 			if first <= 50 || fresh.Incarnation == old.Incarnation {
 				t.Fatalf("starts at %d, incarnation %s", first, fresh.Incarnation)
 			}
-			r.publish(c, "s", int(first), 100)
+			publishNumbers(t, c, "s", int(first), 100)
 			for _, at := range []uint64{0, 49, 50, first - 1} {
-				_, err := c.Subscribe(r.ctx(), streamOf("s"), client.SubscribeConfig{Start: client.At(at)})
+				_, err := c.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{Start: client.At(at)})
 				cursor, ok := errors.AsType[*client.CursorError](err)
 				if !ok || cursor.Reason != "too_old" || cursor.Available != first {
 					t.Errorf("resume at %d: %v", at, err)
 				}
 			}
-			r.read(c, "s", client.At(first), int(first), 100)
+			readNumbers(t, c, "s", client.At(first), int(first), 100)
 		})
 	}
 }
@@ -82,12 +83,12 @@ func TestMemoryOffsetsAfterARestart(t *testing.T) {
 	r := run(t, dir)
 	r.create(admin.StreamSpec{Name: named("m"), Durability: "Memory"})
 	c := r.client()
-	r.publish(c, "m", 0, 10)
+	publishNumbers(t, c, "m", 0, 10)
 	_ = c.Close()
 	r.stop()
 
 	r = run(t, dir)
-	st, err := r.admin().Stream(r.ctx(), named("m"))
+	st, err := r.admin().Stream(bounded(t), named("m"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,8 +97,8 @@ func TestMemoryOffsetsAfterARestart(t *testing.T) {
 		t.Fatalf("starts at %d", first)
 	}
 	c = r.client()
-	r.publish(c, "m", int(first), 1)
-	_, err = c.Subscribe(r.ctx(), streamOf("m"), client.SubscribeConfig{Start: client.At(10)})
+	publishNumbers(t, c, "m", int(first), 1)
+	_, err = c.Subscribe(bounded(t), streamOf("m"), client.SubscribeConfig{Start: client.At(10)})
 	if cursor, ok := errors.AsType[*client.CursorError](err); !ok || cursor.Reason != "too_old" {
 		t.Errorf("old cursor: %v", err)
 	}
@@ -107,56 +108,56 @@ func TestUpdateStream(t *testing.T) {
 	r := run(t, t.TempDir())
 	r.create(admin.StreamSpec{Name: named("s")})
 	c := r.client()
-	r.publish(c, "s", 0, 5)
-	sub, err := c.Subscribe(r.ctx(), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+	publishNumbers(t, c, "s", 0, 5)
+	sub, err := c.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = sub.Close() }()
-	r.expect(sub, 0, 5)
+	expectNumbers(t, sub, 0, 5)
 
 	// More shards leave the others alone.
-	st, err := r.admin().UpdateStream(r.ctx(), named("s"), admin.StreamChange{Shards: new(uint32(3))})
+	st, err := r.admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(3))})
 	if err != nil || len(st.Shards) != 3 || st.Shards[0].NextOffset != 5 || st.Shards[0].Subscriptions != 1 {
 		t.Fatalf("%+v, %v", st, err)
 	}
-	r.publish(c, "s", 5, 1)
-	r.expect(sub, 5, 1)
-	if shards, err := c.Shards(r.ctx(), streamOf("s")); err != nil || shards.Count != 3 {
+	publishNumbers(t, c, "s", 5, 1)
+	expectNumbers(t, sub, 5, 1)
+	if shards, err := c.Shards(bounded(t), streamOf("s")); err != nil || shards.Count != 3 {
 		t.Errorf("%+v, %v", shards, err)
 	}
 
 	// Settings apply to the running subscription.
-	st, err = r.admin().UpdateStream(r.ctx(), named("s"), admin.StreamChange{Queue: &admin.Queue{Entries: 7, OnFull: "CatchUp"}})
+	st, err = r.admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Queue: &admin.Queue{Entries: 7, OnFull: "CatchUp"}})
 	if err != nil || st.Spec.Queue.Entries != 7 || st.Shards[0].NextOffset != 6 {
 		t.Fatalf("%+v, %v", st, err)
 	}
-	r.publish(c, "s", 6, 3)
-	r.expect(sub, 6, 3)
-	subs, err := r.admin().Subscriptions(r.ctx(), admin.SubscriptionQuery{})
+	publishNumbers(t, c, "s", 6, 3)
+	expectNumbers(t, sub, 6, 3)
+	subs, err := r.admin().Subscriptions(bounded(t), admin.SubscriptionQuery{})
 	if err != nil || len(subs.Subscriptions) != 1 || subs.Subscriptions[0].OnFull != "CatchUp" || subs.Subscriptions[0].Principal != "dev/developer" {
 		t.Fatalf("%+v, %v", subs, err)
 	}
 	// And an operator can end one reader: it comes back by itself.
-	if err := r.admin().EndSubscription(r.ctx(), subs.Subscriptions[0].ID); err != nil {
+	if err := r.admin().EndSubscription(bounded(t), subs.Subscriptions[0].ID); err != nil {
 		t.Fatal(err)
 	}
-	r.publish(c, "s", 9, 1)
-	r.expect(sub, 9, 1)
-	if err := r.admin().EndSubscription(r.ctx(), 1<<40); !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
+	publishNumbers(t, c, "s", 9, 1)
+	expectNumbers(t, sub, 9, 1)
+	if err := r.admin().EndSubscription(bounded(t), 1<<40); !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 		t.Errorf("a subscription that is not there: %v", err)
 	}
 
-	if _, err := r.admin().UpdateStream(r.ctx(), named("s"), admin.StreamChange{Shards: new(uint32(1))}); err == nil {
+	if _, err := r.admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(1))}); err == nil {
 		t.Error("shards were taken away")
 	}
 	r.create(admin.StreamSpec{Name: named("m"), Durability: "Memory"})
-	r.publish(c, "m", 0, 5)
-	if _, err := r.admin().UpdateStream(r.ctx(), named("m"), admin.StreamChange{TailBytes: new(int64(1 << 20))}); err != nil {
+	publishNumbers(t, c, "m", 0, 5)
+	if _, err := r.admin().UpdateStream(bounded(t), named("m"), admin.StreamChange{TailBytes: new(int64(1 << 20))}); err != nil {
 		t.Fatal(err)
 	}
-	r.read(c, "m", client.Earliest(), 0, 5)
-	if st, err := r.admin().UpdateStream(r.ctx(), named("m"), admin.StreamChange{Shards: new(uint32(2))}); err != nil || len(st.Shards) != 2 {
+	readNumbers(t, c, "m", client.Earliest(), 0, 5)
+	if st, err := r.admin().UpdateStream(bounded(t), named("m"), admin.StreamChange{Shards: new(uint32(2))}); err != nil || len(st.Shards) != 2 {
 		t.Errorf("more shards in memory: %+v, %v", st, err)
 	}
 }
@@ -166,10 +167,10 @@ func TestRefusedSpecs(t *testing.T) {
 	for _, spec := range []admin.StreamSpec{
 		{Name: named("bad/name")},
 		{Name: named("s"), Durability: "Quorum"},
-		{Name: named("s"), Durability: "Memory", Retention: admin.Retention{MaxAge: Duration(3600e9)}},
+		{Name: named("s"), Durability: "Memory", Retention: admin.Retention{MaxAge: broker.Duration(3600e9)}},
 		{Name: named("s"), Durability: "Memory", Queue: admin.Queue{OnFull: "CatchUp"}},
 	} {
-		if _, _, err := r.admin().CreateStream(r.ctx(), spec, ""); !errors.Is(err, &admin.Error{Code: admin.CodeInvalidRequest}) {
+		if _, _, err := r.admin().CreateStream(bounded(t), spec, ""); !errors.Is(err, &admin.Error{Code: admin.CodeInvalidRequest}) {
 			t.Errorf("%+v: %v", spec, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -9,10 +9,10 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // A broker that has handed a durable shard to another one takes nothing more for it, also
@@ -20,70 +20,71 @@ import (
 // have it. When the move is called off it goes on.
 func TestShardTransferIsPersistent(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	brokers := []*memberBroker{c.add("a").start(), c.add("b").start(), c.add("z").start()}
-	c.settled(3)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-	defer cancel()
-	if _, _, err := brokers[0].broker.Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Durable"}, ""); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := brokers[0].client().Publish(ctx, streamOf("s"), client.Message{Payload: []byte("one")}); err != nil {
-		t.Fatal(err)
-	}
-	entry := func(b *memberBroker) *catalog.Entry {
-		for _, e := range b.broker.member.cluster.State().List() {
-			return &e
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startCluster(t)
+		brokers := c.Members()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
+		defer cancel()
+		if _, _, err := brokers[0].Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Durable"}, ""); err != nil {
+			t.Fatal(err)
 		}
-		t.Fatal("no stream")
-		return nil
-	}
-	var owner, to *memberBroker
-	e := entry(brokers[0])
-	for _, b := range brokers {
-		if b.node == e.Places[0].Owner {
-			owner = b
+		if _, err := brokers[0].Client().Publish(ctx, streamOf("s"), client.Message{Payload: []byte("one")}); err != nil {
+			t.Fatal(err)
+		}
+		entry := func(b *simcluster.Node) *catalog.Entry {
+			for _, e := range b.Broker().Cluster().State().List() {
+				return &e
+			}
+			t.Fatal("no stream")
+			return nil
+		}
+		var owner, to *simcluster.Node
+		e := entry(brokers[0])
+		for _, b := range brokers {
+			if b.Name == e.Places[0].Owner {
+				owner = b
+			} else {
+				to = b
+			}
+		}
+		to.Stop() // so that it does not come to take the shard
+		move := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: e.Places[0].Epoch, To: to.Name}
+		propose := func(cmd catalog.Command) {
+			t.Helper()
+			testkit.Eventually(t, fmt.Sprintf("%T", cmd), func() bool {
+				r, err := owner.Broker().Cluster().Propose(ctx, cmd)
+				return err == nil && r.Err == nil
+			})
+		}
+		propose(catalog.BeginMove{MoveShard: move})
+		k := backend.Key(e, 0)
+		transfers := owner.Broker().Transfers()
+		if err := transfers.Sync(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if err := transfers.Local.Fence(ctx, k, to.Name); err != nil {
+			t.Fatal(err)
+		}
+		owner.Stop()
+		owner.Start()
+		testkit.Eventually(t, "the shard is open again", func() bool { return owner.Broker().Transfers().Local.Shard(k) != nil })
+		if entry(owner).Places[0].Moving == to.Name { // the cluster may have called it off meanwhile
+			if at := owner.Broker().Streams().Lookup(k); at.Local != nil {
+				t.Errorf("it serves a shard that it has handed over: %+v", at)
+			}
+			o := owner.Broker().Transfers().Local.Shard(k)
+			if o.Mark() != 1 || o.Segments.Next() != 1 {
+				t.Errorf("what is to be copied ends at %d, %d", o.Mark(), o.Segments.Next())
+			}
 		} else {
-			to = b
+			t.Log("the move was called off")
 		}
-	}
-	to.stop() // so that it does not come to take the shard
-	move := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: e.Places[0].Epoch, To: to.node}
-	propose := func(cmd catalog.Command) {
-		t.Helper()
-		testkit.Eventually(t, fmt.Sprintf("%T", cmd), func() bool {
-			r, err := owner.broker.member.cluster.Propose(ctx, cmd)
-			return err == nil && r.Err == nil
-		})
-	}
-	propose(catalog.BeginMove{MoveShard: move})
-	k := backend.Key(e, 0)
-	m := owner.broker.member
-	if err := m.transfers.Sync(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.transfers.Local.Fence(ctx, k, to.node); err != nil {
-		t.Fatal(err)
-	}
-	owner.stop()
-	owner.start()
-	testkit.Eventually(t, "the shard is open again", func() bool { return owner.broker.member.transfers.Local.Shard(k) != nil })
-	if entry(owner).Places[0].Moving == to.node { // the cluster may have called it off meanwhile
-		if at := owner.broker.streams.Lookup(k); at.Local != nil {
-			t.Errorf("it serves a shard that it has handed over: %+v", at)
+		propose(catalog.CancelMove{MoveShard: move})
+		testkit.Eventually(t, "it is served again", func() bool { return owner.Broker().Streams().Lookup(k).Local != nil })
+		if got, err := owner.Client().Publish(ctx, streamOf("s"), client.Message{Payload: []byte("two")}); err != nil || got.Offset != 1 {
+			t.Errorf("publish: %+v, %v", got, err)
 		}
-		o := owner.broker.member.transfers.Local.Shard(k)
-		if o.Mark() != 1 || o.Segments.Next() != 1 {
-			t.Errorf("what is to be copied ends at %d, %d", o.Mark(), o.Segments.Next())
-		}
-	} else {
-		t.Log("the move was called off")
-	}
-	propose(catalog.CancelMove{MoveShard: move})
-	testkit.Eventually(t, "it is served again", func() bool { return owner.broker.streams.Lookup(k).Local != nil })
-	if got, err := owner.client().Publish(ctx, streamOf("s"), client.Message{Payload: []byte("two")}); err != nil || got.Offset != 1 {
-		t.Errorf("publish: %+v, %v", got, err)
-	}
+	})
 }
 
 // A broker that a durable shard comes back to may still have records of its own that it
@@ -91,57 +92,59 @@ func TestShardTransferIsPersistent(t *testing.T) {
 // behind them.
 func TestMovedOntoWhatWasLeft(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	brokers := []*memberBroker{c.add("a").start(), c.add("b").start()}
-	c.settled(2)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-	defer cancel()
-	if _, _, err := brokers[0].broker.Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Durable"}, ""); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 3 {
-		if _, err := brokers[0].client().Publish(ctx, streamOf("s"), client.Message{Payload: fmt.Append(nil, i)}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		brokers := []*simcluster.Node{addMember(c, "a").Start(), addMember(c, "b").Start()}
+		c.AwaitInSync()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
+		defer cancel()
+		if _, _, err := brokers[0].Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Durable"}, ""); err != nil {
 			t.Fatal(err)
 		}
-	}
-	e := &brokers[0].broker.member.cluster.State().List()[0]
-	owner, to := brokers[0], brokers[1]
-	if e.Places[0].Owner == to.node {
-		owner, to = to, owner
-	}
-	cfg, err := to.broker.env.LogConfig(e, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg.FS, cfg.Fsync = vfs.OS, seglog.FsyncManual
-	left, _, err := seglog.Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	region := wire.AppendRecord(nil, []byte("never acknowledged"))
-	for i := range uint64(2) {
-		frame := append(wire.BeginOffsetFrame(nil, i, 1, len(region)), region...)
-		if err := left.Append([]seglog.Record{{Kind: seglog.KindEvents, Base: i, Count: 1, TimeMicros: 1, Frame: frame}}); err != nil {
+		for i := range 3 {
+			if _, err := brokers[0].Client().Publish(ctx, streamOf("s"), client.Message{Payload: fmt.Append(nil, i)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		e := &brokers[0].Broker().Cluster().State().List()[0]
+		owner, to := brokers[0], brokers[1]
+		if e.Places[0].Owner == to.Name {
+			owner, to = to, owner
+		}
+		cfg, err := to.Broker().Env().LogConfig(e, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := left.Close(); err != nil {
-		t.Fatal(err)
-	}
-	move := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: e.Places[0].Epoch, To: to.node}
-	if r, err := owner.broker.member.cluster.Propose(ctx, catalog.BeginMove{MoveShard: move}); err != nil || r.Err != nil {
-		t.Fatal(err, r.Err)
-	}
-	k := backend.Key(e, 0)
-	testkit.Eventually(t, "the shard is served where it was moved to", func() bool { return to.broker.streams.Lookup(k).Local != nil })
-	sub, err := to.client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = sub.Close() }()
-	for i := range 3 {
-		if got, err := sub.Next(ctx); err != nil || string(got.Payload) != fmt.Sprint(i) || got.Offset != uint64(i) {
-			t.Errorf("record %d: %q at %d, %v", i, got.Payload, got.Offset, err)
+		cfg.FS, cfg.Fsync = to.Disk(), seglog.FsyncManual
+		left, _, err := seglog.Open(cfg)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		region := wire.AppendRecord(nil, []byte("never acknowledged"))
+		for i := range uint64(2) {
+			frame := append(wire.BeginOffsetFrame(nil, i, 1, len(region)), region...)
+			if err := left.Append([]seglog.Record{{Kind: seglog.KindEvents, Base: i, Count: 1, TimeMicros: 1, Frame: frame}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := left.Close(); err != nil {
+			t.Fatal(err)
+		}
+		move := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: e.Places[0].Epoch, To: to.Name}
+		if r, err := owner.Broker().Cluster().Propose(ctx, catalog.BeginMove{MoveShard: move}); err != nil || r.Err != nil {
+			t.Fatal(err, r.Err)
+		}
+		k := backend.Key(e, 0)
+		testkit.Eventually(t, "the shard is served where it was moved to", func() bool { return to.Broker().Streams().Lookup(k).Local != nil })
+		sub, err := to.Client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = sub.Close() }()
+		for i := range 3 {
+			if got, err := sub.Next(ctx); err != nil || string(got.Payload) != fmt.Sprint(i) || got.Offset != uint64(i) {
+				t.Errorf("record %d: %q at %d, %v", i, got.Payload, got.Offset, err)
+			}
+		}
+	})
 }

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/wal"
@@ -25,10 +26,10 @@ func TestDataWithoutWriteAheadLog(t *testing.T) {
 		with, before := round == 0, 20*round
 		c := r.client()
 		for n := range 20 { // in turn: they share the write-ahead log
-			r.publish(c, "a", before+n, 1)
-			r.publish(c, "b", before+n, 1)
+			publishNumbers(t, c, "a", before+n, 1)
+			publishNumbers(t, c, "b", before+n, 1)
 		}
-		if st := r.broker.wal.Stats(); st.Commits == 0 {
+		if st := r.broker.WAL().Stats(); st.Commits == 0 {
 			t.Error("nothing went to the write-ahead log")
 		}
 		_ = c.Close()
@@ -51,8 +52,8 @@ func TestDataWithoutWriteAheadLog(t *testing.T) {
 		}
 		r = run(t, dir)
 		c = r.client()
-		r.read(c, "a", client.Earliest(), 0, before+20)
-		r.read(c, "b", client.Earliest(), 0, before+20)
+		readNumbers(t, c, "a", client.Earliest(), 0, before+20)
+		readNumbers(t, c, "b", client.Earliest(), 0, before+20)
 		_ = c.Close()
 	}
 }
@@ -65,9 +66,9 @@ func TestDamagedWriteAheadLog(t *testing.T) {
 	r.stop()
 	path := filepath.Join(dir, datadir.WALDir, "00000000000000000001.wal")
 	flip(t, path, 10)
-	cfg := r.broker.cfg
+	cfg := *r.broker.Config()
 	cfg.Registry = nil // that one is the first broker's
-	_, err := Start(context.Background(), cfg)
+	_, err := broker.Start(context.Background(), cfg)
 	if _, ok := errors.AsType[*wal.CorruptionError](err); !ok || !strings.Contains(err.Error(), "move the directory") {
 		t.Fatalf("start: %v", err)
 	}

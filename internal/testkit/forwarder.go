@@ -6,13 +6,16 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"felix.dev/felix/internal/transport/network"
 )
 
 // ForwardTCP listens on addr until the test ends, and forwards each connection to the first target that accepts it.
-func ForwardTCP(t testing.TB, addr string, targets ...string) {
+// If host is nil, it uses the operating system's sockets.
+func ForwardTCP(t testing.TB, host network.Host, addr string, targets ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", addr)
+	l, err := network.Listen(t.Context(), host, &net.ListenConfig{}, addr)
 	var tasks sync.WaitGroup
 	t.Cleanup(func() {
 		cancel()
@@ -26,14 +29,14 @@ func ForwardTCP(t testing.TB, addr string, targets ...string) {
 			if err != nil {
 				return
 			}
-			tasks.Go(func() { forward(ctx, in, targets) })
+			tasks.Go(func() { forward(ctx, host, in, targets) })
 		}
 	})
 }
 
-func forward(ctx context.Context, in net.Conn, targets []string) {
+func forward(ctx context.Context, host network.Host, in net.Conn, targets []string) {
 	for _, target := range targets {
-		out, err := (&net.Dialer{}).DialContext(ctx, "tcp", target)
+		out, err := network.Dial(ctx, host, &net.Dialer{}, "tcp", target)
 		if err != nil {
 			continue
 		}

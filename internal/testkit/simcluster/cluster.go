@@ -26,6 +26,8 @@ import (
 const (
 	// Tenant is the tenant of Cluster.Token.
 	Tenant = "dev"
+	// Subject is the subject of Cluster.Token.
+	Subject = "test"
 	// DataDir is the data directory on each node's disk.
 	DataDir = "/data"
 	// ClientHost is the name of the clients' host on the network.
@@ -62,7 +64,7 @@ func New(t testing.TB, seed uint64) *Cluster {
 	testkit.Must(t, auth.WriteJWKS(vfs.OS, c.path("keys.jwks"), keys))
 	const streams, caches, year = ":stream:" + Tenant + "/*", ":cache:" + Tenant + "/*", 365 * 24 * time.Hour
 	c.Token, err = auth.Mint(key, auth.Claims{
-		Subject: "test", Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(year),
+		Subject: Subject, Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(year),
 		Permissions: []string{
 			"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams,
 			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*", "tenant.manage:cluster",
@@ -147,6 +149,9 @@ func (c *Cluster) Node(name string) *Node {
 	}
 	return nil
 }
+
+// Nodes returns all nodes, in the order in which they were added.
+func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes) }
 
 // Members returns the nodes that are configured as cluster members, in the order in which they were added.
 func (c *Cluster) Members() []*Node {
