@@ -1,6 +1,11 @@
-// Package faults tests failure scenarios with a complete broker, the Go client and QUIC
-// over loopback. The tests assert what a publisher, subscriber or administrator observes.
-// A failure that one package can reproduce is tested in that package.
+// Package faults tests failure scenarios with a complete broker and the Go client, over
+// QUIC or, with FELIX_TEST_TRANSPORT=tcp, over TCP. The tests assert what a publisher,
+// subscriber or administrator observes. A failure that one package can reproduce
+// is tested in that package.
+//
+// Tests run in simulated time. A test starts a broker process only if it needs the operating
+// system: SIGKILL, socket options, IPv6, finite throughput, or the broker's own memory and
+// goroutine counts.
 //
 // # Conventions
 //

@@ -114,7 +114,7 @@ func TestConnectionsThatComeToNothing(t *testing.T) {
 	s := p.create("s")
 	publish(t, publisher(t, p.dial(), s), 1, 0, 100, 1<<10)
 	heap, goroutines := p.liveHeap(), sum(p.metrics(), "go_goroutines")
-	to, err := net.ResolveUDPAddr("udp", p.addr)
+	to, err := net.ResolveUDPAddr("udp", p.cfg.Listen)
 	if err != nil {
 		t.Fatal(err)
 	}

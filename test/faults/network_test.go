@@ -13,95 +13,97 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // TestPathMTUShrinks: when large datagrams stop getting through, both ways go
 // on with smaller ones, and what is idle but for pings is still good when it is used.
 func TestPathMTUShrinks(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
-	s := n.create("s")
-	path := newProxy(t, n.addr)
-	// The reader, the publisher and one that is idle meanwhile have a path each.
-	var lost atomic.Int32
-	r := newReader(subscribe(t, n.dial(via(path)), s, client.SubscribeConfig{OnLost: func(err error) {
-		lost.Add(1)
-		t.Logf("the reader's connection: %v", err)
-	}}))
-	r.check = numbered(0)
-	idle := newReader(subscribe(t, n.dial(via(path)), s, client.SubscribeConfig{OnLost: func(err error) {
-		t.Logf("the idle reader's connection: %v", err)
-	}}))
-	idle.check = numbered(0)
-	p := publisher(t, n.dial(via(path)), s, func(c *client.PublisherConfig) { c.Idempotent = true })
-	ctx := bounded(t)
-	// Enough for path MTU discovery to end where it wants to.
-	const before, after, size = 3_000, 300, 4 << 10
-	publish(t, p, 1, 0, before, size)
-	if err := r.until(ctx, before); err != nil {
-		t.Fatal(err)
-	}
-	if err := idle.until(ctx, before); err != nil {
-		t.Fatal(err)
-	}
-	path.largerThan.Store(1300)
-	publish(t, p, 1, before, after, size)
-	if err := r.until(ctx, before+after); err != nil {
-		t.Fatal(err)
-	}
-	if err := idle.until(ctx, before+after); err != nil {
-		t.Fatal(err)
-	}
-	if path.lost.Load() == 0 {
-		t.Error("no datagram was too large: the test shows nothing")
-	}
-	t.Logf("%d datagrams lost, the reader resumed %d times", path.lost.Load(), lost.Load())
+	testkit.Simulate(t, func(t *testing.T) {
+		n := newNode(t)
+		n.net.EnableMTUDiscovery()
+		n.Start()
+		s := n.create("s")
+		// The reader, the publisher and one that is idle meanwhile have a path each.
+		var lost atomic.Int32
+		r := newReader(subscribe(t, n.dial(overQUIC), s, client.SubscribeConfig{OnLost: func(err error) {
+			lost.Add(1)
+			t.Logf("the reader's connection: %v", err)
+		}}))
+		r.check = numbered(0)
+		idle := newReader(subscribe(t, n.dial(overQUIC), s, client.SubscribeConfig{OnLost: func(err error) {
+			t.Logf("the idle reader's connection: %v", err)
+		}}))
+		idle.check = numbered(0)
+		p := publisher(t, n.dial(overQUIC), s, func(c *client.PublisherConfig) { c.Idempotent = true })
+		ctx := bounded(t)
+		// Enough for path MTU discovery to end where it wants to.
+		const before, after, size = 3_000, 300, 4 << 10
+		publish(t, p, 1, 0, before, size)
+		if err := r.until(ctx, before); err != nil {
+			t.Fatal(err)
+		}
+		if err := idle.until(ctx, before); err != nil {
+			t.Fatal(err)
+		}
+		n.net.LimitDatagrams(simcluster.ClientHost, n.Name, 1300)
+		publish(t, p, 1, before, after, size)
+		if err := r.until(ctx, before+after); err != nil {
+			t.Fatal(err)
+		}
+		if err := idle.until(ctx, before+after); err != nil {
+			t.Fatal(err)
+		}
+		if n.net.Oversized() == 0 {
+			t.Error("no datagram was too large: the test shows nothing")
+		}
+		t.Logf("%d datagrams lost, the reader resumed %d times", n.net.Oversized(), lost.Load())
+	})
 }
 
 // TestOneWayCut: when datagrams get through in one direction only, a
 // publisher and a reader are told within the time of a dead connection.
 func TestOneWayCut(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
-	s := n.create("s")
-	for _, way := range []struct {
-		name string
-		cut  func(*proxy) *atomic.Bool
-	}{
-		{"towards the broker", func(p *proxy) *atomic.Bool { return &p.cutUp }},
-		{"towards the client", func(p *proxy) *atomic.Bool { return &p.cutDown }},
+	for _, way := range []struct{ name, from, to string }{
+		{"towards the broker", simcluster.ClientHost, nodeName},
+		{"towards the client", nodeName, simcluster.ClientHost},
 	} {
 		t.Run(way.name, func(t *testing.T) {
 			t.Parallel()
-			path := newProxy(t, n.addr)
-			c := n.dial(via(path), byDefault, longPublishTimeout)
-			p := publisher(t, c, s)
-			sub := subscribe(t, c, s, client.SubscribeConfig{NoReconnect: true})
-			ctx := bounded(t)
-			way.cut(path).Store(true)
-			begin := time.Now()
-			pending, err := p.Publish(ctx, client.Message{Payload: record(9, 0, 100)})
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, err = pending.Wait(ctx)
-			if !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
-				t.Errorf("the publisher was told %v", err)
-			}
-			t.Logf("the publisher was told after %s", time.Since(begin))
-			for err = error(nil); err == nil; {
-				_, err = sub.Next(ctx) // what got through before the end is fine
-			}
-			if _, ok := errors.AsType[*client.LostError](err); !ok {
-				t.Errorf("the reader was told %v", err)
-			}
-			took := time.Since(begin)
-			t.Logf("the reader was told after %s", took)
-			testkit.TimeLimit(t, "detecting the cut", took, 10*time.Second+slack)
-			way.cut(path).Store(false)
-			testkit.Eventually(t, "the publisher finds its way back", func() bool {
-				_, err := tryPublish(ctx, p, 9, 1, 1, 100)
-				return err == nil
+			testkit.Simulate(t, func(t *testing.T) {
+				n := startNode(t)
+				s := n.create("s")
+				c := n.dial(longPublishTimeout)
+				p := publisher(t, c, s)
+				sub := subscribe(t, c, s, client.SubscribeConfig{NoReconnect: true})
+				ctx := bounded(t)
+				n.net.CutOneWay(way.from, way.to)
+				begin := time.Now()
+				pending, err := p.Publish(ctx, client.Message{Payload: record(9, 0, 100)})
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, err = pending.Wait(ctx)
+				if !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
+					t.Errorf("the publisher was told %v", err)
+				}
+				t.Logf("the publisher was told after %s", time.Since(begin))
+				for err = error(nil); err == nil; {
+					_, err = sub.Next(ctx) // what got through before the end is fine
+				}
+				if _, ok := errors.AsType[*client.LostError](err); !ok {
+					t.Errorf("the reader was told %v", err)
+				}
+				took := time.Since(begin)
+				t.Logf("the reader was told after %s", took)
+				testkit.TimeLimit(t, "detecting the cut", took, 10*time.Second)
+				n.net.HealAll()
+				testkit.Eventually(t, "the publisher finds its way back", func() bool {
+					_, err := tryPublish(ctx, p, 9, 1, 1, 100)
+					return err == nil
+				})
 			})
 		})
 	}
@@ -110,28 +112,27 @@ func TestOneWayCut(t *testing.T) {
 // longPublishTimeout ensures that only the loss of the connection can fail a publish.
 func longPublishTimeout(c *client.Config) { c.PublishTimeout = time.Hour }
 
-// slack is what a busy machine may add to a bound that is in the outcome itself.
-const slack = 5 * time.Second
-
 // TestKillWithAPublishInFlight: the caller of a publish that is under
 // way when the broker dies has its answer within 10 s.
 func TestKillWithAPublishInFlight(t *testing.T) {
 	t.Parallel()
-	b := startProcess(t, nil)
-	s := b.create("s")
-	p := publisher(t, b.dial(byDefault, longPublishTimeout), s)
-	publish(t, p, 1, 0, 10, 100)
-	ctx := bounded(t)
-	b.kill()
-	begin := time.Now()
-	pending, err := p.Publish(ctx, client.Message{Payload: record(1, 10, 100)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := pending.Wait(ctx); !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
-		t.Errorf("the publisher was told %v", err)
-	}
-	testkit.TimeLimit(t, "failing the publish", time.Since(begin), 10*time.Second+slack)
+	testkit.Simulate(t, func(t *testing.T) {
+		b := startNode(t)
+		s := b.create("s")
+		p := publisher(t, b.dial(longPublishTimeout), s)
+		publish(t, p, 1, 0, 10, 100)
+		ctx := bounded(t)
+		b.Kill()
+		begin := time.Now()
+		pending, err := p.Publish(ctx, client.Message{Payload: record(1, 10, 100)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := pending.Wait(ctx); !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
+			t.Errorf("the publisher was told %v", err)
+		}
+		testkit.TimeLimit(t, "failing the publish", time.Since(begin), 10*time.Second)
+	})
 }
 
 // TestKillAndRestartKeepsASubscription: a subscription object outlives kill -9
@@ -195,72 +196,78 @@ func TestWithoutOffload(t *testing.T) {
 // that it was owed and then the notice; it is never replaced by a reset.
 func TestLagNoticeIsAlwaysReadable(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
-	c := n.dial(window(16 << 10))
-	ctx := bounded(t)
-	for i := range scaled(30, 10) {
-		s := n.create(fmt.Sprint("s", i), queue(8, 64<<10, "DropNew"), memory)
-		r := newReader(subscribe(t, c, s, client.SubscribeConfig{NoReconnect: true}))
-		r.check = numbered(0)
-		p := publisher(t, n.dial(), s, single)
-		for at := range 40 + i { // one by one, so that each is an entry of the queue
-			publish(t, p, 1, at, 1, 4<<10)
+	testkit.Simulate(t, func(t *testing.T) {
+		n := startNode(t)
+		c := n.dial(window(16 << 10))
+		ctx := bounded(t)
+		for i := range scaled(30, 10) {
+			s := n.create(fmt.Sprint("s", i), queue(8, 64<<10, "DropNew"), memory)
+			r := newReader(subscribe(t, c, s, client.SubscribeConfig{NoReconnect: true}))
+			r.check = numbered(0)
+			p := publisher(t, n.dial(), s, single)
+			for at := range 40 + i { // one by one, so that each is an entry of the queue
+				publish(t, p, 1, at, 1, 4<<10)
+			}
+			err := r.toEnd(ctx)
+			notice, ok := errors.AsType[*client.LaggedError](err)
+			if !ok || notice.ResumeFrom != r.next {
+				t.Fatalf("run %d: a reader with everything below %d was told %v", i, r.next, err)
+			}
 		}
-		err := r.toEnd(ctx)
-		notice, ok := errors.AsType[*client.LaggedError](err)
-		if !ok || notice.ResumeFrom != r.next {
-			t.Fatalf("run %d: a reader with everything below %d was told %v", i, r.next, err)
-		}
-	}
+	})
 }
 
 // TestRecordLargerThanTheWindow: records many times as large as what the client
 // lets the broker send ahead are delivered, alone, and so are those around them.
 func TestRecordLargerThanTheWindow(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
-	s := n.create("s")
-	p := publisher(t, n.dial(), s)
-	sizes := []int{100, 128 << 10, 100, 1 << 20, 64 << 10, int(scaled(6<<20, 2<<20)), 100}
-	for i, size := range sizes {
-		publish(t, p, 1, uint64(i), 1, size)
-	}
-	ctx := bounded(t)
-	for from := range sizes {
-		r := newReader(subscribe(t, n.dial(window(16<<10)), s, client.SubscribeConfig{Start: client.At(uint64(from))}))
-		r.check = func(e *client.Event, source uint32, number uint64) error {
-			if want := sizes[e.Offset]; len(e.Payload) != want {
-				return fmt.Errorf("record %d has %d bytes, want %d", e.Offset, len(e.Payload), want)
+	testkit.Simulate(t, func(t *testing.T) {
+		n := startNode(t)
+		s := n.create("s")
+		p := publisher(t, n.dial(), s)
+		sizes := []int{100, 128 << 10, 100, 1 << 20, 64 << 10, int(scaled(6<<20, 2<<20)), 100}
+		for i, size := range sizes {
+			publish(t, p, 1, uint64(i), 1, size)
+		}
+		ctx := bounded(t)
+		for from := range sizes {
+			r := newReader(subscribe(t, n.dial(window(16<<10)), s, client.SubscribeConfig{Start: client.At(uint64(from))}))
+			r.check = func(e *client.Event, source uint32, number uint64) error {
+				if want := sizes[e.Offset]; len(e.Payload) != want {
+					return fmt.Errorf("record %d has %d bytes, want %d", e.Offset, len(e.Payload), want)
+				}
+				return numbered(0)(e, source, number)
 			}
-			return numbered(0)(e, source, number)
+			if err := r.until(ctx, uint64(len(sizes))); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := r.until(ctx, uint64(len(sizes))); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 }
 
 // TestReplayLargerThanEveryWindow: a history of many times the stream's and the
 // connection's window flows to a client that waits for the answer first.
 func TestReplayLargerThanEveryWindow(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, func(c *broker.Config) { c.Streams.TailBytes = 1 << 20 })
-	s := n.create("s")
-	records := scaled(1_024, 256)
-	publish(t, publisher(t, n.dial(), s), 1, 0, records, 16<<10) // 16 MiB
-	c := n.dial(window(32<<10), func(c *client.Config) { c.MaxSubscriptionsPerConn = 3 })
-	var readers []*reader
-	for range 3 { // all of them before anybody reads
-		r := newReader(subscribe(t, c, s, client.SubscribeConfig{Start: client.Earliest()}))
-		r.check = numbered(0)
-		readers = append(readers, r)
-	}
-	ctx := bounded(t)
-	for _, r := range readers {
-		if err := r.until(ctx, records); err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		n := startNode(t, func(c *broker.Config) { c.Streams.TailBytes = 1 << 20 })
+		s := n.create("s")
+		records := scaled(1_024, 256)
+		publish(t, publisher(t, n.dial(), s), 1, 0, records, 16<<10) // 16 MiB
+		c := n.dial(window(32<<10), func(c *client.Config) { c.MaxSubscriptionsPerConn = 3 })
+		var readers []*reader
+		for range 3 { // all of them before anybody reads
+			r := newReader(subscribe(t, c, s, client.SubscribeConfig{Start: client.Earliest()}))
+			r.check = numbered(0)
+			readers = append(readers, r)
 		}
-	}
+		ctx := bounded(t)
+		for _, r := range readers {
+			if err := r.until(ctx, records); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
 }
 
 // TestBacklogDoesNotStarveLiveSubscriptions: on one connection with a
@@ -271,7 +278,8 @@ func TestBacklogDoesNotStarveLiveSubscriptions(t *testing.T) {
 	const live, size = 20, 32 << 10
 	records := scaled(1_024, 256)
 	rounds := scaled(50, 10)
-	n := startNode(t, func(c *broker.Config) { c.Streams.TailBytes = 1 << 20 })
+	// The simulated network has unlimited throughput, so nothing would compete there.
+	n := startProcess(t, nil, func(c *broker.Config) { c.Streams.TailBytes = 1 << 20 })
 	backlog := n.create("backlog")
 	publish(t, publisher(t, n.dial(), backlog), 1, 0, records, size)
 	c := n.dial()

@@ -2,150 +2,64 @@ package faults_test
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/server"
-	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+	"felix.dev/felix/internal/testkit/simnet"
 )
 
 const (
-	tenant    = "t1"
+	tenant    = simcluster.Tenant
 	namespace = "default"
+	nodeName  = "n1"
 )
 
-// identity is what all brokers of a test run have in common: a certificate, and a key
-// for tokens. Making them costs more than most tests.
-type identity struct {
-	dir, cert, key, jwks, token string
+// endpoint is the access to a broker, whether it is simulated or a process.
+type endpoint struct {
+	t      *testing.T
+	client client.Config
+	admin  *admin.Client
 }
 
-var identities = sync.OnceValues(func() (*identity, error) {
-	dir, err := os.MkdirTemp("", "felix-faults-")
-	if err != nil {
-		return nil, err
-	}
-	id := &identity{dir: dir, jwks: filepath.Join(dir, "jwks.json")}
-	made, err := server.EnsureSelfSigned(dir, nil, time.Now())
-	if err != nil {
-		return nil, err
-	}
-	id.cert, id.key = made.CertFile, made.KeyFile
-	key, err := auth.GenerateKey(nil)
-	if err != nil {
-		return nil, err
-	}
-	set, err := auth.NewKeySet(key.Public())
-	if err != nil {
-		return nil, err
-	}
-	if err := auth.WriteJWKS(vfs.OS, id.jwks, set); err != nil {
-		return nil, err
-	}
-	all := ":stream:" + tenant + "/*"
-	id.token, err = auth.Mint(key, auth.Claims{
-		Subject: "tester", Tenant: tenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour),
-		Permissions: []string{"stream.publish" + all, "stream.subscribe" + all, "stream.manage" + all},
-	})
-	return id, err
-})
-
-func theIdentity(t *testing.T) *identity {
-	t.Helper()
-	id, err := identities()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return id
-}
-
-// node is a broker and how to get at it, whichever process it is in.
+// node is a simulated standalone broker.
 type node struct {
-	t     *testing.T
-	id    *identity
-	cfg   broker.Config
-	addr  string // of the QUIC listener
-	admin string // of the HTTP listener
+	*simcluster.Node
+	endpoint
 
-	running *broker.Broker // in this process
+	net *simnet.Network
 }
 
-// newConfig is the configuration that tests begin with.
-func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
+// newNode returns a node that is not started yet.
+func newNode(t *testing.T, change ...func(*broker.Config)) *node {
 	t.Helper()
-	id := theIdentity(t)
-	cfg := broker.Config{
-		DataDir: t.TempDir(), Listen: "127.0.0.1:0", NodeID: "n1",
-		TLS:   broker.TLS{CertFile: id.cert, KeyFile: id.key},
-		Auth:  broker.Auth{Keys: map[string]string{tenant: id.jwks}},
-		Admin: broker.Admin{Listen: "127.0.0.1:0"},
-		// A disk that is busy with other things is no fault: publishes wait for it.
-		Limits: broker.Limits{PublishIngressWait: admin.Duration(testWait)},
-	}
-	for _, f := range change {
-		f(&cfg)
-	}
-	return cfg
+	c := simcluster.New(t, testkit.Seed(t))
+	n := c.AddStandalone(nodeName, change...)
+	t.Cleanup(n.Stop)
+	return &node{Node: n, endpoint: endpoint{t: t, client: c.ClientConfig(n), admin: n.Admin()}, net: c.Net}
 }
 
-// comesBack is for a broker that is restarted: its addresses are its own until then.
-func comesBack(t testing.TB) func(*broker.Config) {
-	addr, adminAddr := testkit.FreeAddr(t), testkit.FreeAddr(t)
-	return func(c *broker.Config) { c.Listen, c.Admin.Listen = addr, adminAddr }
-}
-
-// startNode starts a broker in this process.
 func startNode(t *testing.T, change ...func(*broker.Config)) *node {
 	t.Helper()
-	n := &node{t: t, id: theIdentity(t), cfg: newConfig(t, change...)}
-	n.start()
-	t.Cleanup(n.stop)
+	n := newNode(t, change...)
+	n.Start()
 	return n
 }
 
-// start starts the broker, at the addresses that it had before.
-func (n *node) start() {
-	n.t.Helper()
-	b, err := broker.Start(bounded(n.t), n.cfg)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	n.running = b
-	n.addr, n.admin = b.Addr().String(), b.AdminAddr().String()
-	n.cfg.Listen, n.cfg.Admin.Listen = n.addr, n.admin
-}
-
-// stop shuts the broker down, if it runs.
-func (n *node) stop() {
-	n.t.Helper()
-	if n.running == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), testWait)
-	defer cancel()
-	if err := n.running.Shutdown(ctx); err != nil {
-		n.t.Errorf("shut down: %v", err)
-	}
-	n.running = nil
-}
+// overQUIC is for faults that only affect datagrams.
+func overQUIC(c *client.Config) { c.Transport = client.TransportQUIC }
 
 // dial connects a client that is closed with the test.
-func (n *node) dial(change ...func(*client.Config)) *client.Client {
+func (n *endpoint) dial(change ...func(*client.Config)) *client.Client {
 	n.t.Helper()
-	cfg := n.clientConfig()
+	cfg := n.client
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -161,33 +75,9 @@ func (n *node) dial(change ...func(*client.Config)) *client.Client {
 	return c
 }
 
-func (n *node) clientConfig() client.Config {
-	return client.Config{
-		Transport: client.Transport(testkit.Transport()),
-		Addrs:     []string{n.addr}, Tenant: tenant, Token: n.id.token, CAFile: n.id.cert,
-		// A machine that is busy with other tests is no fault.
-		DialTimeout: testWait / 4, RequestTimeout: testWait / 2, PublishTimeout: testWait, IdleTimeout: 30 * time.Second,
-	}
-}
-
 // window gives a client receive windows of n bytes a stream.
 func window(n uint64) func(*client.Config) {
 	return func(c *client.Config) { c.StreamWindow = n }
-}
-
-// byDefault gives a client the times that it has if nothing is said about them.
-func byDefault(c *client.Config) {
-	c.DialTimeout, c.RequestTimeout, c.PublishTimeout, c.IdleTimeout = 0, 0, 0, 0
-}
-
-// via sends a client through a proxy, which carries only UDP.
-func via(p *proxy) func(*client.Config) {
-	return func(c *client.Config) { c.Addrs, c.Transport = []string{p.addr()}, client.TransportQUIC }
-}
-
-// http is the admin port.
-func (n *node) http() *admin.Client {
-	return &admin.Client{BaseURL: "http://" + n.admin, Token: n.id.token, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 }
 
 func adminName(stream string) admin.Name {
@@ -197,13 +87,13 @@ func adminName(stream string) admin.Name {
 func streamOf(name string) client.Stream { return client.Stream{Namespace: namespace, Name: name} }
 
 // create makes a stream.
-func (n *node) create(name string, change ...func(*admin.StreamSpec)) client.Stream {
+func (n *endpoint) create(name string, change ...func(*admin.StreamSpec)) client.Stream {
 	n.t.Helper()
 	spec := admin.StreamSpec{Name: adminName(name)}
 	for _, f := range change {
 		f(&spec)
 	}
-	if _, _, err := n.http().CreateStream(bounded(n.t), spec, ""); err != nil {
+	if _, _, err := n.admin.CreateStream(bounded(n.t), spec, ""); err != nil {
 		n.t.Fatal(err)
 	}
 	return streamOf(name)
@@ -216,17 +106,17 @@ func queue(entries int, bytes int64, onFull string) func(*admin.StreamSpec) {
 	return func(s *admin.StreamSpec) { s.Queue = admin.Queue{Entries: entries, Bytes: bytes, OnFull: onFull} }
 }
 
-func (n *node) remove(name string) {
+func (n *endpoint) remove(name string) {
 	n.t.Helper()
-	if err := n.http().DeleteStream(bounded(n.t), adminName(name)); err != nil {
+	if err := n.admin.DeleteStream(bounded(n.t), adminName(name)); err != nil {
 		n.t.Fatal(err)
 	}
 }
 
 // shard shows shard 0 of a stream.
-func (n *node) shard(name string) admin.Shard {
+func (n *endpoint) shard(name string) admin.Shard {
 	n.t.Helper()
-	s, err := n.http().Stream(bounded(n.t), adminName(name))
+	s, err := n.admin.Stream(bounded(n.t), adminName(name))
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -234,9 +124,9 @@ func (n *node) shard(name string) admin.Shard {
 }
 
 // subscriptions are the readers of a stream, by id.
-func (n *node) subscriptions(name string) []admin.Subscription {
+func (n *endpoint) subscriptions(name string) []admin.Subscription {
 	n.t.Helper()
-	l, err := n.http().Subscriptions(bounded(n.t), admin.SubscriptionQuery{Stream: adminName(name)})
+	l, err := n.admin.Subscriptions(bounded(n.t), admin.SubscriptionQuery{Stream: adminName(name)})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -245,13 +135,13 @@ func (n *node) subscriptions(name string) []admin.Subscription {
 
 // metrics is one scrape: by name and labels as they stand in the text, like
 // `felix_subscriptions{state="live"}`.
-func (n *node) metrics() map[string]float64 {
+func (n *endpoint) metrics() map[string]float64 {
 	n.t.Helper()
-	req, err := http.NewRequestWithContext(bounded(n.t), http.MethodGet, "http://"+n.admin+"/metrics", nil)
+	req, err := http.NewRequestWithContext(bounded(n.t), http.MethodGet, n.admin.BaseURL+"/metrics", nil)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	resp, err := n.http().HTTP.Do(req)
+	resp, err := n.admin.HTTP.Do(req)
 	if err != nil {
 		n.t.Fatal(err)
 	}

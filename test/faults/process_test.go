@@ -7,14 +7,23 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"sync"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // brokerEnv makes the test program a broker: its value is the configuration. The
@@ -55,9 +64,80 @@ func runBroker(config string) int {
 	return 0
 }
 
+// identity is the certificate and the token key that all broker processes share.
+type identity struct {
+	dir, cert, key, jwks, token string
+}
+
+var identities = sync.OnceValues(func() (*identity, error) {
+	dir, err := os.MkdirTemp("", "felix-faults-")
+	if err != nil {
+		return nil, err
+	}
+	id := &identity{dir: dir, jwks: filepath.Join(dir, "jwks.json")}
+	made, err := server.EnsureSelfSigned(dir, nil, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	id.cert, id.key = made.CertFile, made.KeyFile
+	key, err := auth.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	set, err := auth.NewKeySet(key.Public())
+	if err != nil {
+		return nil, err
+	}
+	if err := auth.WriteJWKS(vfs.OS, id.jwks, set); err != nil {
+		return nil, err
+	}
+	all := ":stream:" + tenant + "/*"
+	id.token, err = auth.Mint(key, auth.Claims{
+		Subject: "tester", Tenant: tenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour),
+		Permissions: []string{"stream.publish" + all, "stream.subscribe" + all, "stream.manage" + all},
+	})
+	return id, err
+})
+
+func theIdentity(t *testing.T) *identity {
+	t.Helper()
+	id, err := identities()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+// newConfig returns the configuration of a broker process.
+func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
+	t.Helper()
+	id := theIdentity(t)
+	cfg := broker.Config{
+		DataDir: t.TempDir(), Listen: "127.0.0.1:0", NodeID: "n1",
+		TLS:   broker.TLS{CertFile: id.cert, KeyFile: id.key},
+		Auth:  broker.Auth{Keys: map[string]string{tenant: id.jwks}},
+		Admin: broker.Admin{Listen: "127.0.0.1:0"},
+		// A disk that is busy with other things is no fault: publishes wait for it.
+		Limits: broker.Limits{PublishIngressWait: admin.Duration(testWait)},
+	}
+	for _, f := range change {
+		f(&cfg)
+	}
+	return cfg
+}
+
+// comesBack is for a broker that is restarted: its addresses are its own until then.
+func comesBack(t testing.TB) func(*broker.Config) {
+	addr, adminAddr := testkit.FreeAddr(t), testkit.FreeAddr(t)
+	return func(c *broker.Config) { c.Listen, c.Admin.Listen = addr, adminAddr }
+}
+
 // process is a broker in a process of its own.
 type process struct {
-	node
+	endpoint
+
+	id  *identity
+	cfg broker.Config
 
 	env []string
 	cmd *exec.Cmd
@@ -68,7 +148,7 @@ type process struct {
 // startProcess starts a broker process; env is added to its environment.
 func startProcess(t *testing.T, env []string, change ...func(*broker.Config)) *process {
 	t.Helper()
-	p := &process{node: node{t: t, id: theIdentity(t), cfg: newConfig(t, change...)}, env: env}
+	p := &process{endpoint: endpoint{t: t}, id: theIdentity(t), cfg: newConfig(t, change...), env: env}
 	p.start()
 	t.Cleanup(p.stop)
 	return p
@@ -110,7 +190,12 @@ func (p *process) start() {
 		p.kill()
 		p.t.Fatalf("the broker process did not come up: %v (%q)", err, line)
 	}
-	p.addr, p.admin = a.QUIC, a.Admin
+	p.client = client.Config{
+		Transport: client.Transport(testkit.Transport()), Addrs: []string{a.QUIC}, Tenant: tenant, Token: p.id.token, CAFile: p.id.cert,
+		// The host may be busy with other tests.
+		DialTimeout: testWait / 4, RequestTimeout: testWait / 2, PublishTimeout: testWait, IdleTimeout: 30 * time.Second,
+	}
+	p.admin = &admin.Client{BaseURL: "http://" + a.Admin, Token: p.id.token, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 	p.cfg.Listen, p.cfg.Admin.Listen = a.QUIC, a.Admin
 }
 
@@ -163,4 +248,9 @@ func (p *process) stop() {
 		p.t.Errorf("broker process: %v", err)
 	}
 	p.cmd = nil
+}
+
+// byDefault restores a client's default timeouts.
+func byDefault(c *client.Config) {
+	c.DialTimeout, c.RequestTimeout, c.PublishTimeout, c.IdleTimeout = 0, 0, 0, 0
 }

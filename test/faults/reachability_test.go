@@ -8,6 +8,8 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // roundTrip publishes records that span many packets and reads them back.
@@ -24,11 +26,14 @@ func roundTrip(t *testing.T, s client.Stream, from, to *client.Client) {
 
 func TestConnectsOverMTU1280(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
-	path := newProxy(t, n.addr)
-	path.largerThan.Store(1280 - 40 - 8) // IPv6 and UDP headers
-	c := n.dial(via(path))
-	roundTrip(t, n.create("s"), c, c)
+	testkit.Simulate(t, func(t *testing.T) {
+		n := newNode(t)
+		n.net.EnableMTUDiscovery()
+		n.Start()
+		n.net.LimitDatagrams(simcluster.ClientHost, n.Name, 1280-40-8) // IPv6 and UDP headers
+		c := n.dial(overQUIC)
+		roundTrip(t, n.create("s"), c, c)
+	})
 }
 
 func TestBrokerRelayAndClientOverIPv6(t *testing.T) {
@@ -39,14 +44,14 @@ func TestBrokerRelayAndClientOverIPv6(t *testing.T) {
 	}
 	defer probe.Close()
 	ipv6 := func(c *broker.Config) { c.Listen, c.Admin.Listen = "[::1]:0", "[::1]:0" }
-	n := startNode(t, ipv6)
+	n := startProcess(t, nil, ipv6)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte(n.id.token), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	relay := startNode(t, ipv6, func(c *broker.Config) {
+	relay := startProcess(t, nil, ipv6, func(c *broker.Config) {
 		c.NodeID = "relay"
-		c.Relay = &broker.Relay{Upstream: broker.Upstream{Addrs: []string{n.addr}, CAFile: n.id.cert, TokenFile: token}}
+		c.Relay = &broker.Relay{Upstream: broker.Upstream{Addrs: []string{n.cfg.Listen}, CAFile: n.id.cert, TokenFile: token}}
 	})
 	roundTrip(t, n.create("s"), n.dial(), relay.dial())
 }

@@ -10,20 +10,22 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit/simdisk"
 )
 
-// stack is what a broker does for one durable stream, "s", over a disk that can fail:
-// package broker writes to the real one only. It is put together as there.
+// stack serves one Durable stream, s, from a segment log without a write-ahead log, so that disk
+// faults reach the log directly.
 type stack struct {
 	t      *testing.T
 	fs     *faultfs.FS
 	shard  *stream.Shard
 	engine *egress.Engine
 	server *server.Server
-	node   node // how to get at it
+	node   *node // provides the address, the certificate and clients; never started
 }
 
 const stackDir = "/data/s/0"
@@ -31,13 +33,13 @@ const stackDir = "/data/s/0"
 // startStack opens the log on fs and serves it.
 func startStack(t *testing.T, fs *faultfs.FS) *stack {
 	t.Helper()
-	k := &stack{t: t, fs: fs, node: node{t: t, id: theIdentity(t)}}
+	k := &stack{t: t, fs: fs, node: newNode(t)}
 	k.start()
 	t.Cleanup(k.stop)
 	return k
 }
 
-func logConfig(fs *faultfs.FS) seglog.Config {
+func logConfig(fs vfs.FS) seglog.Config {
 	return seglog.Config{FS: fs, Dir: stackDir, SegmentBytes: 64 << 10, Prefill: true, Incarnation: [16]byte{1}}
 }
 
@@ -47,7 +49,7 @@ func (k *stack) start() {
 	name := stream.Name{Tenant: tenant, Namespace: namespace, Stream: "s"}
 	var err error
 	k.shard, err = stream.Open(stream.Config{Name: name, TailBytes: 64 << 10}, func(h stream.Hooks) (stream.Log, error) {
-		cfg := logConfig(k.fs)
+		cfg := logConfig(simdisk.Of(k.fs))
 		cfg.Committed, cfg.OnRecover = h.Committed, h.OnRecover
 		cfg.RestoreState, cfg.SnapshotState = h.RestoreState, h.SnapshotState
 		l, _, err := seglog.Open(cfg)
@@ -62,18 +64,18 @@ func (k *stack) start() {
 	if k.engine, err = egress.New(egress.Config{}); err != nil {
 		t.Fatal(err)
 	}
-	cert, err := server.LoadCertificate(k.node.id.cert, k.node.id.key, nil, nil)
+	cert, err := server.LoadCertificate(k.node.Config.TLS.CertFile, k.node.Config.TLS.KeyFile, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	k.server, err = server.Start(bounded(t), server.Config{
-		Addr: "127.0.0.1:0", Certificate: cert.Certificate, Egress: k.engine, Auth: everybody{},
+		Addr: k.node.Config.Listen, Network: k.node.net.Host(k.node.Name),
+		Certificate: cert.Certificate, Egress: k.engine, Auth: everybody{},
 		Directory: &directory{st: stream.NewStream(name, "1", stream.Durable, wire.RoutingModulo, []stream.Place{k.shard})},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.node.addr = k.server.Addr().String()
 }
 
 // stop shuts down in the order that package broker does. What a failing disk says
