@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -16,7 +15,7 @@ import (
 func TestLaggedWatchResumesWithoutLoss(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		core := newCluster(t).AddStandalone("core", func(cfg *broker.Config) { cfg.Egress.SlowConsumerTimeout = broker.Duration(testWait) }).Start()
+		core := newCluster(t).AddStandalone("core").Start()
 		createStream(t, core, cacheSpec("c", "Durable", 1))
 		c := core.Client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }).Cache("default", "c")
 		lagged := 0

@@ -17,8 +17,7 @@ func TestClusterWideSubscriptions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)
 		a := addMember(c, "a").Start()
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
+		ctx := bounded(t)
 		api := a.Admin()
 		b := addMember(c, "b").Start()
 		for name, node := range map[string]string{"idle": "a", "busy": "b"} {

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -14,8 +13,7 @@ import (
 
 // checkCompression applies each setting under a running subscriber of the broker at.
 func checkCompression(t *testing.T, core, at *simcluster.Node, settings ...string) {
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
+	ctx := bounded(t)
 	c, s := at.Client(), streamOf("s")
 	sub, err := c.Subscribe(ctx, s, client.SubscribeConfig{})
 	testkit.Must(t, err)

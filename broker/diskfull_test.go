@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"io/fs"
 	"net/http"
 	"sync/atomic"
@@ -56,8 +55,7 @@ func TestRestartWithAFullDisk(t *testing.T) {
 		z.Config.FS, z.Config.Health.Listen = disk, c.Net.FreeAddr("z")
 		z.Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2}, ""); err != nil {
 			t.Fatal(err)
 		}

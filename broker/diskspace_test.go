@@ -113,8 +113,7 @@ func TestFullDiskStandalone(t *testing.T) {
 // limitedCluster starts three brokers with the Quorum streams s, which holds bulkRecords, and other.
 func limitedCluster(t *testing.T) (ctx context.Context, brokers []*simcluster.Node) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-	t.Cleanup(cancel)
+	ctx = bounded(t)
 	c := newCluster(t)
 	for _, node := range []string{"a", "b", "z"} {
 		brokers = append(brokers, addMember(c, node, smallFiles).Start())

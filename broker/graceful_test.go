@@ -22,8 +22,7 @@ func TestOnlyBrokerRestarts(t *testing.T) {
 		c := newCluster(t)
 		a := addMember(c, "a", func(cfg *broker.Config) { cfg.Cluster.Replicas, cfg.Cluster.Voters = 1, 1 }).Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 3*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum"}, ""); err != nil {
 			t.Fatal(err)
 		}

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -20,8 +19,7 @@ func withHTTP(cfg *broker.Config) { cfg.HTTP = &broker.HTTP{Listen: "127.0.0.1:0
 // httpRequest calls the API for the stream s, and retries errors that changed nothing.
 func httpRequest(t *testing.T, c *simcluster.Cluster, b *simcluster.Node, method, path, body, lastEventID string) (out io.Reader) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	t.Cleanup(cancel)
+	ctx := bounded(t)
 	testkit.Eventually(t, method+" "+path, func() bool {
 		r, err := http.NewRequestWithContext(ctx, method, b.Broker().HTTPURL()+"/v1/streams/dev/default/s/"+path, strings.NewReader(body))
 		testkit.Must(t, err)

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -21,8 +20,7 @@ func TestPlainPublisherSurvivesLeaderStop(t *testing.T) {
 		c := startCluster(t)
 		brokers := c.Members()
 		createStream(t, brokers[0], admin.StreamSpec{Name: named("orders"), Shards: 1, Durability: "Quorum"})
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
+		ctx := bounded(t)
 		observer := brokers[0].Client()
 		var leader *simcluster.Node
 		testkit.Eventually(t, "a leader", func() bool {

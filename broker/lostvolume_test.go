@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,8 +22,7 @@ func TestLostDurableShardIsReportedUntilStreamIsRecreated(t *testing.T) {
 		addMember(c, "b").Start()
 		z := addMember(c, "z").Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		spec, api := admin.StreamSpec{Name: named("s"), Durability: "Durable", Shards: 3}, a.Broker().Admin()
 		createStream(t, a, spec)
 		createStream(t, a, admin.StreamSpec{Name: named("memory"), Durability: "Memory", Shards: 3})

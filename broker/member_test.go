@@ -29,8 +29,7 @@ func TestThreeBrokersServeOneStream(t *testing.T) {
 					})
 				}
 				name := "s-" + map[string]string{"Quorum": "q", "Durable": "d", "Memory": "m"}[durability]
-				ctx, cancel := context.WithTimeout(t.Context(), testWait)
-				defer cancel()
+				ctx := bounded(t)
 				st, created, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named(name), Durability: durability, Shards: 2}, "")
 				if err != nil || !created {
 					t.Fatalf("created %v, %v", created, err)

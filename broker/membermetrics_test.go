@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"strings"
 	"testing"
 
@@ -46,8 +45,7 @@ func TestClusterMetricsTellTheTruth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
 		all := c.Members()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		sum := func(series string) (total float64) {
 			for _, b := range all {
 				total += metric(t, b, series)

@@ -34,8 +34,7 @@ func TestDrainedBrokerHoldsNothing(t *testing.T) {
 		b := addMember(c, "b").Start()
 		z := addMember(c, "z").Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		through := a.Client()
 		const shards, records = 6, 40
 		for _, durability := range []string{"Quorum", "Durable", "Memory"} {
@@ -112,8 +111,7 @@ func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
 		member := a.Config.Cluster
 		a.Config.Cluster = nil
 		a.Start()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("old"), Durability: "Durable"}, ""); err != nil {
 			t.Fatal(err)
 		}
@@ -143,8 +141,7 @@ func TestStoppedLeadersAreFollowed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
 		brokers := c.Members()
-		ctx, cancel := context.WithTimeout(t.Context(), 4*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		if _, _, err := brokers[0].Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("roll"), Durability: "Quorum"}, ""); err != nil {
 			t.Fatal(err)
 		}

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"slices"
 	"testing"
 
@@ -26,8 +25,7 @@ func TestNodeInfo(t *testing.T) {
 		b := addMember(c, "b", func(cfg *broker.Config) {
 			cfg.Admin = broker.Admin{Listen: "127.0.0.1:0", TLS: true, ClientCAFile: file}
 		}).Start()
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
+		ctx := bounded(t)
 		api := a.Broker().ClusterAPI()
 		var of map[string]*admin.BrokerFacts
 		testkit.Eventually(t, "both say what they are on, and are ready", func() bool {
@@ -103,8 +101,7 @@ func TestShardsHaveReplicas(t *testing.T) {
 		addMember(c, "b").Start()
 		addMember(c, "z").Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
+		ctx := bounded(t)
 		owner := admin.Owner{Namespace: "shop", Name: "orders", UID: "u-1"}
 		for _, durability := range []catalog.Durability{catalog.Quorum, catalog.Durable} {
 			name := named("s-" + string(durability))

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -25,8 +24,7 @@ func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 		addMember(c, "b", rejoin).Start()
 		z := addMember(c, "z", rejoin).Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2}, ""); err != nil {
 			t.Fatal(err)
 		}

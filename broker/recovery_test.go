@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -26,8 +25,7 @@ func TestForcedRecoveryFromAStaleSurvivor(t *testing.T) {
 		c := newCluster(t)
 		a, b, z := addMember(c, "a").Start(), addMember(c, "b").Start(), addMember(c, "z").Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		create := func(at *simcluster.Node, name, durability string) {
 			t.Helper()
 			if _, _, err := at.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named(name), Durability: durability}, ""); err != nil {

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
@@ -208,10 +206,7 @@ func TestRelayCounts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
-		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
-			cfg.Registry = prometheus.NewRegistry()
-			cfg.Relay.Backfill = 1
-		}).Start()
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Relay.Backfill = 1 }).Start()
 		value := func(name string) float64 {
 			v, err := gathered(relay, name)
 			if err != nil {

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	relaybackend "felix.dev/felix/broker/internal/backend/relay"
@@ -105,9 +103,7 @@ func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
-		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
-			cfg.Registry, cfg.Streams.TailBytes = prometheus.NewRegistry(), 4<<20
-		}).Start()
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Streams.TailBytes = 4 << 20 }).Start()
 		at, through := core.Client(), relay.Client()
 		const size, before = 512 << 10, 40
 		payload := bytes.Repeat([]byte("x"), size)
@@ -147,9 +143,7 @@ func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
 func TestRelayBlocksForItsReaders(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		_, c, core := startCore(t)
-		ctx, cancel := context.WithTimeout(t.Context(), 3*testWait) // megabytes through three brokers
-		defer cancel()
+		ctx, c, core := startCore(t)
 		createStream(t, core, admin.StreamSpec{Name: named("paced"), Queue: admin.Queue{Entries: 4, OnFull: "Block"}})
 		core.Stop()
 		core.Config.Streams.PublishWait = broker.Duration(200 * time.Millisecond)

@@ -31,7 +31,7 @@ func (w *relayCrowd) follow(ctx context.Context, cl func(i int) *client.Client, 
 	w.t.Helper()
 	w.read = make([]atomic.Int64, n)
 	for i := range n {
-		sub, err := cl(i).Subscribe(ctx, streamOf(stream), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: testWait})
+		sub, err := cl(i).Subscribe(ctx, streamOf(stream), client.SubscribeConfig{Start: client.Earliest()})
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -72,8 +72,7 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
 		core := c.Members()
-		ctx, cancel := context.WithTimeout(t.Context(), 3*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		createStream(t, core[0], admin.StreamSpec{Name: named("s"), Durability: "Quorum"})
 		relays := []*simcluster.Node{c.AddRelay("r1", core), c.AddRelay("r2", core), c.AddRelay("r3", core)}
 		for _, r := range relays {

@@ -19,7 +19,7 @@ func TestRelayNoticesChangesOfAStream(t *testing.T) {
 		ctx, c, core := startCore(t)
 		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
 		through := relay.Client()
-		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{ResumeTimeout: testWait})
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
@@ -31,7 +29,7 @@ func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
 		through := relay.Client()
 		publishNumbers(t, through, "s", 0, 10)
-		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: testWait})
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,10 +77,7 @@ func TestRelayBoundsReadersOfHistory(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
-		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
-			cfg.Registry = prometheus.NewRegistry()
-			cfg.Relay.HistoryReaders, cfg.Relay.Backfill = 2, 1
-		}).Start()
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Relay.HistoryReaders, cfg.Relay.Backfill = 2, 1 }).Start()
 		publishNumbers(t, core.Client(), "s", 0, 300)
 		through := relay.Client()
 		var wg sync.WaitGroup
@@ -222,7 +217,7 @@ func TestRelayOfUpstreamThatHasLostRecords(t *testing.T) {
 		core.Start()
 		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
 		through := relay.Client()
-		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: testWait})
+		sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,8 +24,7 @@ func TestShardStateSurvivesMovesAndForcedRecovery(t *testing.T) {
 		c := newCluster(t)
 		a, b, z := addMember(c, "a").Start(), addMember(c, "b").Start(), addMember(c, "z").Start()
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		const shards = 3
 		names := []string{"Durable", "Quorum"}
 		for _, name := range names {

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -20,8 +19,7 @@ func TestEveryBrokerShowsTheSameStream(t *testing.T) {
 		c := newCluster(t)
 		a := addMember(c, "a").Start()
 		b := addMember(c, "b").Start()
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
+		ctx := bounded(t)
 		p := a.Client()
 		for _, durability := range []string{"Durable", "Memory", "Quorum"} {
 			name := "s-" + strings.ToLower(durability)

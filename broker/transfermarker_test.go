@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 
@@ -23,8 +22,7 @@ func TestShardTransferIsPersistent(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
 		brokers := c.Members()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		if _, _, err := brokers[0].Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Durable"}, ""); err != nil {
 			t.Fatal(err)
 		}
@@ -96,8 +94,7 @@ func TestMovedOntoWhatWasLeft(t *testing.T) {
 		c := newCluster(t)
 		brokers := []*simcluster.Node{addMember(c, "a").Start(), addMember(c, "b").Start()}
 		c.AwaitInSync()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testWait)
-		defer cancel()
+		ctx := bounded(t)
 		if _, _, err := brokers[0].Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Durable"}, ""); err != nil {
 			t.Fatal(err)
 		}
