@@ -103,7 +103,14 @@ func (c *cluster) wrap(node *simcluster.Node) *simNode {
 	return n
 }
 
-func simulated(m member) *simNode { return m.(*simNode) }
+// simulated returns a member of a simulated cluster as a node.
+func simulated(m member) *simNode {
+	n, ok := m.(*simNode)
+	if !ok {
+		panic(m.node() + " is not simulated")
+	}
+	return n
+}
 
 func (n *simNode) node() string       { return n.Name }
 func (n *simNode) clientAddr() string { return n.Config.Listen }
