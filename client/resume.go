@@ -128,6 +128,9 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	}
 	if err != nil {
 		s.loss.last, s.loss.addr = err, s.client.instead(asked, err)
+		if asked != "" && s.shardUnknown(err) {
+			s.loss.addr = s.client.pool.elsewhere(asked)
+		}
 		if asked != "" && (movesOver(err) || isA[*ConnectError](err)) && time.Since(s.loss.since) < electionTime {
 			s.retry.b.Reset()
 		}
@@ -170,7 +173,13 @@ func (s *Subscription) worthwhile(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.loss.spent > notFoundPatience {
 		return false
 	}
-	return retryable(err)
+	return retryable(err) || s.shardUnknown(err)
+}
+
+// shardUnknown reports whether err may come from a broker that has not learned of an added shard yet. Another broker has
+// accepted the same request before.
+func (s *Subscription) shardUnknown(err error) bool {
+	return s.target.shard > 0 && codeOf(err) == wire.CodeInvalidRequest
 }
 
 // resumed closes the loss.

@@ -316,6 +316,30 @@ func TestResumeAtAnotherBroker(t *testing.T) {
 	}
 }
 
+// A broker whose catalog is behind rejects the number of an added shard.
+func TestResumeSkipsBrokerThatLacksTheShard(t *testing.T) {
+	identity, err := fakebroker.NewIdentity()
+	testkit.Must(t, err)
+	store, key := fakebroker.NewStore(), demoKey
+	key.Shard = 1
+	store.Append(key, payloads(6)...)
+	stale := startBroker(t, fakebroker.Config{Identity: identity, Hooks: fakebroker.Hooks{
+		Subscribe: func(*wire.Subscribe) wire.Message {
+			return &wire.ErrorMsg{Message: "there is no shard 1", Code: "invalid_request", Retry: "fatal"}
+		},
+	}})
+	current := startBroker(t, fakebroker.Config{Identity: identity, Store: store, Hooks: fakebroker.Hooks{
+		Events: ender(func(s *fakebroker.Sub) {
+			s.DeliverTo(0, 2)
+			s.Finish(&wire.ShardMoved{SubscriptionID: s.ID, NodeID: "b2", Addr: stale.Addr(), ResumeFrom: new(uint64(2))})
+		}),
+	}})
+	sub := subscribe(t, dial(t, configFor(current)), demo, SubscribeConfig{Start: Earliest(), Shard: 1})
+	if diff := cmp.Diff(listed(0, 6), next(t, sub, 6)); diff != "" {
+		t.Errorf("events (-want +got):\n%s", diff)
+	}
+}
+
 func TestResumeRefusedForGood(t *testing.T) {
 	var refuse atomic.Bool
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{
