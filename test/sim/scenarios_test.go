@@ -14,27 +14,30 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// scenario is a fixed sequence of failures, on brokers with default limits and one Quorum stream.
+// scenario is a fixed sequence of failures, on brokers with default limits and a Quorum stream in each group.
 type scenario struct {
 	*simcluster.Cluster
 
 	t         *testing.T
-	published int
+	streams   []string
+	published int // to each stream
 }
 
-func runScenario(t *testing.T, brokers int, test func(*scenario), change ...func(*broker.Config)) {
+func runScenario(t *testing.T, brokers, groups int, test func(*scenario)) {
+	t.Helper()
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &scenario{Cluster: simcluster.Start(t, brokers, append(change, oneGroup)...), t: t}
-		s.create("s")
+		s := &scenario{Cluster: simcluster.Start(t, brokers, func(cfg *broker.Config) { cfg.Cluster.Groups = groups }), t: t}
+		for i := range groups {
+			s.streams = append(s.streams, fmt.Sprint("s", i))
+			s.create(s.streams[i])
+		}
 		s.publish(100)
 		s.AwaitInSync()
 		test(s)
 		s.verify()
 	})
 }
-
-func oneGroup(cfg *broker.Config) { cfg.Cluster.Groups = max(cfg.Cluster.Groups, 1) }
 
 func (s *scenario) running() []*simcluster.Node {
 	return slices.DeleteFunc(s.Members(), func(n *simcluster.Node) bool { return !n.Running() })
@@ -82,14 +85,14 @@ func onTarget(g admin.ClusterGroup) bool {
 		!slices.ContainsFunc(g.Members, func(m admin.ClusterMember) bool { return !m.Voter || !slices.Contains(g.Target, m.Node) })
 }
 
-func (s *scenario) send(stream string, n int, payload func() []byte) {
+func (s *scenario) send(stream string, n int, payload func(i int) []byte) {
 	s.t.Helper()
 	c := s.Dial(s.running(), func(cfg *client.Config) { cfg.Transport = client.TransportTCP })
 	p, err := c.NewPublisher(clientName(stream), client.PublisherConfig{Idempotent: true})
 	testkit.Must(s.t, err)
 	pending := make([]*client.Pending, n)
 	for i := range pending {
-		pending[i], err = p.Publish(s.t.Context(), client.Message{Payload: payload()})
+		pending[i], err = p.Publish(s.t.Context(), client.Message{Payload: payload(i)})
 		testkit.Must(s.t, err)
 	}
 	for _, record := range pending {
@@ -101,19 +104,25 @@ func (s *scenario) send(stream string, n int, payload func() []byte) {
 
 func (s *scenario) publish(n int) {
 	s.t.Helper()
-	s.send("s", n, func() []byte { s.published++; return fmt.Append(nil, s.published) })
+	for _, stream := range s.streams {
+		s.send(stream, n, func(i int) []byte { return fmt.Append(nil, s.published+i) })
+	}
+	s.published += n
 }
 
-// verify requires the stream to accept a record and to have all earlier ones.
+// verify requires each stream to accept a record and to have all earlier ones.
 func (s *scenario) verify() {
 	s.publish(1)
 	ctx, cancel := context.WithTimeout(s.t.Context(), testkit.Timeout)
 	defer cancel()
-	sub, err := s.Dial(s.running()).Subscribe(ctx, clientName("s"), client.SubscribeConfig{Start: client.Earliest()})
-	testkit.Must(s.t, err)
-	for i := 1; i <= s.published; i++ {
-		if e, err := sub.Next(ctx); err != nil || string(e.Payload) != fmt.Sprint(i) {
-			s.t.Fatalf("record %d of %d: %q, %v", i, s.published, e.Payload, err)
+	c := s.Dial(s.running())
+	for _, stream := range s.streams {
+		sub, err := c.Subscribe(ctx, clientName(stream), client.SubscribeConfig{Start: client.Earliest()})
+		testkit.Must(s.t, err)
+		for i := range s.published {
+			if e, err := sub.Next(ctx); err != nil || string(e.Payload) != fmt.Sprint(i) {
+				s.t.Fatalf("record %d of %d in %s: %q, %v", i, s.published, stream, e.Payload, err)
+			}
 		}
 	}
 }
@@ -138,18 +147,18 @@ func (s *scenario) moveWithoutOneVoter() (leader *simcluster.Node) {
 }
 
 func TestLeaderIsLostAfterAReplicaMove(t *testing.T) {
-	runScenario(t, 4, func(s *scenario) { s.moveWithoutOneVoter() })
+	runScenario(t, 4, 1, func(s *scenario) { s.moveWithoutOneVoter() })
 }
 
 func TestLostLeaderIsDrainedAfterAReplicaMove(t *testing.T) {
-	runScenario(t, 4, func(s *scenario) {
+	runScenario(t, 4, 1, func(s *scenario) {
 		s.drain(s.moveWithoutOneVoter())
 		s.group(onTarget)
 	})
 }
 
 func TestBrokerIsReplacedWhileAnotherIsDown(t *testing.T) {
-	runScenario(t, 3, func(s *scenario) {
+	runScenario(t, 3, 8, func(s *scenario) {
 		s.Node("n3").Stop()
 		s.Add("n4").Start()
 		time.Sleep(30 * time.Second) // the replicas are rebalanced
@@ -159,13 +168,14 @@ func TestBrokerIsReplacedWhileAnotherIsDown(t *testing.T) {
 		s.drain(s.Node("n1"))
 		s.administer("remove n1", func(ctx context.Context, a *admin.Client) error { return a.RemoveBroker(ctx, "n1", false, "") })
 		s.AwaitInSync()
-	}, func(cfg *broker.Config) { cfg.Cluster.Groups = 8 })
+	})
 }
 
 func TestFollowerCatchesUpAfterAFullDisk(t *testing.T) {
-	runScenario(t, 3, func(s *scenario) {
-		s.create("busy")
-		s.send("busy", 70, func() []byte { return make([]byte, 1<<20) })
+	runScenario(t, 3, 2, func(s *scenario) {
+		busy := s.streams[1] // the other stream's group stays quiet
+		s.streams = s.streams[:1]
+		s.send(busy, 70, func(int) []byte { return make([]byte, 1<<20) })
 		s.AwaitInSync()
 		leader := s.group(onTarget).Leader
 		follower := s.Members()[slices.IndexFunc(s.Members(), func(n *simcluster.Node) bool { return n.Name != leader })]
@@ -178,5 +188,5 @@ func TestFollowerCatchesUpAfterAFullDisk(t *testing.T) {
 		began := time.Now()
 		s.AwaitInSync()
 		testkit.TimeLimit(s.t, "catching up", time.Since(began), 5*time.Second)
-	}, func(cfg *broker.Config) { cfg.Cluster.Groups = 2 })
+	})
 }
