@@ -57,7 +57,7 @@ func (g *Group) end(ctx context.Context) {
 	if err := g.commits.close(); err != nil {
 		g.slg.Warn("cannot store the commit index", "err", err)
 	}
-	if err := g.stable.store.Close(); err != nil {
+	if err := g.stable.close(); err != nil {
 		g.slg.Warn("cannot close the state store", "err", err)
 	}
 	g.n.mu.Lock()

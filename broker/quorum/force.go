@@ -88,5 +88,5 @@ func (n *Node) hasHistory(id uint32) (bool, error) {
 	if _, err := g.openStores(); err != nil {
 		return false, err
 	}
-	return max(g.log.store.Last(), g.log.based()) > 0, g.stable.store.Close()
+	return max(g.log.store.Last(), g.log.based()) > 0, g.stable.close()
 }

@@ -92,7 +92,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, g.stable.store.Close())
+			err = errors.Join(err, g.stable.close())
 		}
 	}()
 	if err := cfg.Machine.Recover(manifest); err != nil {

@@ -29,10 +29,11 @@ type stableStore struct {
 	g     *Group
 	store StateStore
 
-	mu     iolock.Mutex // held while the store writes
-	cached map[string][]byte
-	closed chan struct{}
-	once   sync.Once
+	mu      iolock.Mutex // held while the store writes
+	cached  map[string][]byte
+	probing bool // a call of probe is scheduled
+	closed  chan struct{}
+	once    sync.Once
 }
 
 var _ raft.StableStore = (*stableStore)(nil)
@@ -151,10 +152,40 @@ func (s *stableStore) write(key string, value []byte) error {
 	err := s.store.Set(key, seal(key, value))
 	stop(err)
 	if err != nil {
+		if !s.probing && s.cached[keyServer] != nil {
+			s.probing = true
+			time.AfterFunc(retryAfter, s.probe)
+		}
 		return fmt.Errorf("quorum: group %d: state store: %w", s.g.id, err)
 	}
 	s.cached[key] = append([]byte(nil), value...)
 	return nil
+}
+
+// probe rewrites an unchanged value until the store works again, and then clears the failure. Raft does not retry a vote,
+// so the replica would otherwise stay stuck until the next term.
+func (s *stableStore) probe() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-s.closed:
+		return
+	default:
+	}
+	if s.store.Set(keyServer, seal(keyServer, s.cached[keyServer])) != nil {
+		time.AfterFunc(retryAfter, s.probe)
+		return
+	}
+	s.probing = false
+	s.g.watch.forgetFailure(watchState)
+}
+
+// close waits for a write in progress and closes the store.
+func (s *stableStore) close() error {
+	s.end()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.store.Close()
 }
 
 // end has whoever waits for the store go on.

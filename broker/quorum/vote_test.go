@@ -2,11 +2,13 @@ package quorum
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -216,6 +218,30 @@ func TestInterruptedVoteStillComparesLogs(t *testing.T) {
 		b, err := leader.group.trans.askVote(frameVote, voter.group.trans.LocalAddr(), encodeVote(s.Term+1, s.Last-1, s.Term, true))
 		if err != nil || b.granted {
 			t.Errorf("vote for a shorter log: %+v, %v", b, err)
+		}
+	})
+}
+
+// Raft does not retry a vote, and no further term need follow.
+func TestRecoversFromAFailedVoteWrite(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.put("before")
+		c.settled()
+		voter := c.others(leader)[0]
+		voter.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: func(name string) bool { return strings.Contains(name, stableFile) }, Times: -1})
+		if err := voter.group.stable.SetUint64([]byte(keyVoteTerm), leader.group.State().Term+1); err == nil {
+			t.Fatal("the vote was stored")
+		}
+		time.Sleep(2 * probeAfter)
+		if voter.group.watch.stuck() == nil {
+			t.Error("the failure is not reported while it lasts")
+		}
+		voter.disk.Heal()
+		time.Sleep(2 * retryAfter)
+		if stuck := voter.group.watch.stuck(); stuck != nil {
+			t.Errorf("after the disk has recovered: %v", stuck)
 		}
 	})
 }
