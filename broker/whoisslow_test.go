@@ -14,6 +14,7 @@ import (
 // A reader that stalls has a name while it does, in the list and in
 // the metrics, and once more in one line of the log when it is ended for it.
 func TestWhoIsSlow(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		queue   func(*admin.StreamSpec)
 		timeout time.Duration // long enough to look at who is slow
@@ -67,6 +68,7 @@ func TestWhoIsSlow(t *testing.T) {
 			c.end(n, bad)
 			testkit.Eventually(t, "it is over", func() bool { return n.since(`felix_subscriptions_ended_total{reason="`+c.reason+`"}`) == 1 })
 			testkit.Eventually(t, "it is not listed any more", func() bool { return len(n.readers("s")) == 1 })
+			testkit.Eventually(t, "its end is logged", func() bool { return len(n.log.with("WARN subscription ended")) > 0 })
 			warnings := n.log.with("WARN", "subscription")
 			lines := n.log.with("WARN subscription ended", c.text, "subscription="+strconv.FormatUint(slow.ID, 10), "stream=dev/default/s",
 				"shard=0", "remote="+slow.Remote, "principal=dev/developer", "reason="+c.reason, "offset=", "behind=")
