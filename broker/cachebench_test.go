@@ -43,6 +43,7 @@ func measureOverwrites(b *testing.B, durability string, writes int) {
 		cfg.NodeID, cfg.Listen = "a", testkit.FreeAddr(b)
 		cfg.Advertise = cfg.Listen
 		cfg.Cluster = &broker.Cluster{Listen: testkit.FreeAddr(b), Groups: dataGroups, CAFile: paths.CA, CertFile: paths.Cert, KeyFile: paths.Key}
+		cfg.Cluster.Heartbeat = broker.Duration(time.Second) // affects the restart time
 	}
 	cfg.Streams = broker.StreamDefaults{}
 	started, err := broker.Start(ctx, cfg)
