@@ -11,6 +11,7 @@ import (
 // Recorder takes down what happens. Its methods may be called from any goroutine.
 type Recorder struct {
 	begin time.Time
+	clock atomic.Int64
 	acked atomic.Int64
 
 	mu sync.Mutex
@@ -27,8 +28,15 @@ func NewRecorder() *Recorder {
 	return &Recorder{begin: time.Now(), sources: map[uint32]Source{}}
 }
 
-// Now is the time on the history's clock, which only goes forward.
-func (r *Recorder) Now() int64 { return int64(time.Since(r.begin)) }
+// Now returns the time on the history's clock. Each call returns a later time, even while simulated time stands still.
+func (r *Recorder) Now() int64 {
+	for {
+		last := r.clock.Load()
+		if now := max(int64(time.Since(r.begin)), last+1); r.clock.CompareAndSwap(last, now) {
+			return now
+		}
+	}
+}
 
 // Source adds a publisher and returns its number.
 func (r *Recorder) Source(s Source) uint32 {
