@@ -54,6 +54,8 @@ type run struct {
 	load *workload
 
 	groups, replicas, voters int
+	maxFaults                int                // that last beyond a step
+	focus                    int                // the group that most faults and moves aim at
 	brokers                  []*simcluster.Node // that have not been removed
 	faults                   []fault            // in effect, oldest first
 
@@ -74,6 +76,7 @@ func explore(t *testing.T, seed uint64) {
 	if size >= 5 && r.oneIn(6) {
 		r.replicas = 5
 	}
+	r.maxFaults, r.focus = pick(r, 1, 1, 2, 3), pick(r, r.rand.IntN(r.groups+1), 1)
 	keepVolumes := r.oneIn(2)
 	faults, operations := r.enable(faultSteps, keepVolumes), r.enable(operationSteps, keepVolumes)
 	r.logf("repeat with: make sim SEED=%d SEEDS=1", seed)
@@ -85,19 +88,19 @@ func explore(t *testing.T, seed uint64) {
 	r.load = startWorkload(r, keepVolumes)
 	for range 10 + r.rand.IntN(15) {
 		// Faults often end at the moment when others begin, so that a broker has no time to catch up.
-		for range pick(r, 0, 1, 1, 2) {
+		for range pick(r, 0, 1, 1, 1, r.maxFaults) {
 			pick(r, faults...).do(r)
 		}
 		r.healSome()
 		if !r.oneIn(4) {
 			pick(r, operations...).do(r)
 		}
-		r.pause(pick(r, 5*time.Millisecond, 200*time.Millisecond, 2*time.Second, 2*time.Second, 6*time.Second))
+		r.pause(pick(r, 5*time.Millisecond, 400*time.Millisecond, 2*time.Second, 2*time.Second, 8*time.Second))
 		switch {
-		case r.oneIn(5):
-			r.checkMajority()
-		case r.oneIn(12):
+		case r.oneIn(8):
 			r.settle()
+		case r.oneIn(2):
+			r.checkMajority()
 		}
 	}
 	r.settle()
@@ -113,10 +116,11 @@ type step struct {
 }
 
 // enable draws the steps of this run, each repeated by its weight. Leaving kinds out lets the others go deeper.
+// Heavier kinds are also left out less often.
 func (r *run) enable(steps []step, keepVolumes bool) (enabled []step) {
 	for len(enabled) == 0 {
 		for _, s := range steps {
-			if r.oneIn(2) && (!s.losesData || !keepVolumes) {
+			if r.rand.IntN(s.weight+3) >= 3 && (!s.losesData || !keepVolumes) {
 				enabled = append(enabled, slices.Repeat([]step{s}, s.weight)...)
 			}
 		}
@@ -130,7 +134,7 @@ func (r *run) addBroker() *simcluster.Node {
 		cfg.Streams.SegmentBytes = 64 << 10
 		cfg.Tuning = tuning.Storage{
 			WALFileBytes: 256 << 10, WALMaxBytes: pick[int64](r, 1<<20, 0),
-			SnapshotEntries: pick[uint64](r, 16, 128, 0), TrailingBytes: pick[int64](r, 1, 16<<10, 0),
+			SnapshotEntries: pick[uint64](r, 4, 64, 0, 0), TrailingBytes: pick[int64](r, 1, 1, 16<<10, 0),
 		}
 	})
 	r.brokers = append(r.brokers, n)

@@ -38,19 +38,32 @@ type fault struct {
 // nodeFault returns a step that applies a fault to a healthy broker.
 func nodeFault(what string, begin func(*run, *simcluster.Node) (heal func())) func(*run) {
 	return func(r *run) {
-		if healthy := r.healthy(); len(healthy) > 0 {
-			n := pick(r, healthy...)
+		if n := r.victim(); n != nil {
 			r.logf("%s %s", what, n.Name)
 			r.faults = append(r.faults, fault{what: what + " " + n.Name, node: n, heal: begin(r, n)})
 		}
 	}
 }
 
-// healSome ends random faults. It usually leaves a minority, so that the cluster moves on without those brokers.
+// victim returns a healthy broker, or nil if there is none. It prefers the leader and the members of the focus group.
+func (r *run) victim() *simcluster.Node {
+	healthy := r.healthy()
+	if len(healthy) == 0 {
+		return nil
+	}
+	if groups := r.status().Groups; len(groups) > 0 {
+		g := groups[r.focus]
+		if n := r.c.Node(pick(r, g.Leader, pick(r, g.Target...), pick(r, g.Target...), "")); slices.Contains(healthy, n) {
+			return n
+		}
+	}
+	return pick(r, healthy...)
+}
+
+// healSome ends faults, mostly the oldest. It usually leaves a minority, so that the cluster moves on without them.
 func (r *run) healSome() {
-	limit := pick(r, 1, 1, 2, 2, 3)
-	for len(r.faults) > limit || len(r.faults) > 0 && r.oneIn(6) {
-		r.heal(pick(r, 0, r.rand.IntN(len(r.faults))))
+	for len(r.faults) > r.maxFaults || len(r.faults) > 0 && r.oneIn(8) {
+		r.heal(pick(r, 0, 0, r.rand.IntN(len(r.faults))))
 	}
 }
 

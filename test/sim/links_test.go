@@ -43,8 +43,8 @@ func (r *run) cut(from, to []string, oneWay bool) {
 
 // isolate cuts a broker off from the others, but not from clients and relays.
 func (r *run) isolate() {
-	if healthy := r.healthy(); len(healthy) > 0 {
-		n, oneWay := pick(r, healthy...), r.oneIn(4)
+	if n := r.victim(); n != nil {
+		oneWay := r.oneIn(4)
 		r.breakLinks(fmt.Sprintf("isolate %s (one way: %v)", n.Name, oneWay), n, func() { r.cut([]string{n.Name}, names(r.brokers), oneWay) })
 	}
 }

@@ -34,7 +34,7 @@ func (r *run) moveReplica() {
 	if len(s.Groups) == 0 {
 		return
 	}
-	g := pick(r, s.Groups...)
+	g := pick(r, s.Groups[r.focus], s.Groups[r.focus], pick(r, s.Groups...))
 	spare := slices.DeleteFunc(names(r.healthy()), func(n string) bool { return slices.Contains(g.Target, n) })
 	if len(spare) == 0 {
 		return
@@ -61,6 +61,9 @@ func (r *run) drainOrUndrain() {
 	clear(r.snapshots)
 	if len(staying) > r.replicas && (len(leaving) == 0 || r.oneIn(2)) {
 		node := pick(r, staying...)
+		if last := len(r.faults) - 1; last >= 0 && r.faults[last].node != nil && slices.Contains(staying, r.faults[last].node.Name) {
+			node = pick(r, node, r.faults[last].node.Name) // operators drain the broker that has failed
+		}
 		r.leaving[node] = true
 		_ = r.administer("drain "+node, func(ctx context.Context, a *admin.Client) error { return a.DrainBroker(ctx, node, "") })
 	} else if len(leaving) > 0 {
