@@ -20,11 +20,15 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 
 # Packages whose tests need no external program.
 PACKAGES = $(shell go list ./... | sed 's,^felix.dev/felix,.,' | grep -v -E '/test/(chaos$$|e2e$$|postgres$$|controllers(/|$$)|conformance(/|$$))')
-# The race detector makes these ten times slower. `make test-controllers` runs the concurrent controller packages
-# with it, and the others start no goroutines.
-NO_RACE = ./controllers ./controllers/% ./api/% ./hack/house
+# The race detector makes these five to ten times slower, so only RACED_CLUSTER_TESTS run with it.
+CLUSTERS = ./test/sim ./test/faults ./broker ./broker/quorum
+RACED_CLUSTER_TESTS = ^Test(ThreeBrokersServeOneStream|PlainPublisherSurvivesLeaderStop|DrainedBrokerHoldsNothing|CacheInClusterBehindOneAddress|ConsumerGroupAcrossLeaderChangeAndRelay|ForcedRecoveryFromAStaleSurvivor|BrokerRebuildsAfterMajorityRollback|RandomFaults|Replace|LeaderFailsDuringARemoval)$$
+# `make test-controllers` runs the concurrent controller packages with the race detector. The others start no goroutines.
+NO_RACE = $(CLUSTERS) ./controllers ./controllers/% ./api/% ./hack/house
+# These run twice, because the race detector changes allocations and needs smaller cases.
+FULL_SIZE = ./broker/seglog ./broker/wal
 # go test starts packages in order, so the slowest come first.
-SLOWEST = ./test/faults ./broker ./broker/cluster ./broker/quorum ./cmd/felix/internal/cli ./client ./broker/server
+SLOWEST = ./cmd/felix/internal/cli ./client ./broker/server
 # Tests also wait, so it takes more packages than CPUs to keep the host busy. Many more starve the clusters on slow CPUs.
 AT_ONCE = $$(( ($$(getconf _NPROCESSORS_ONLN) * 3 + 1) / 2 ))
 
@@ -73,10 +77,15 @@ clean: ## Remove build output (keeps ./data)
 ##@ Test
 
 .PHONY: test
-test: ## Run the unit and integration tests, most with the race detector
-	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 $(filter $(NO_RACE),$(PACKAGES))
-	RACE=0 hack/test.sh -count=1 -run TestLaggedWatch ./broker
+test: ## Run the unit tests with the race detector, and the simulated clusters
+	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(CLUSTERS) $(FULL_SIZE) $(filter-out $(CLUSTERS),$(filter $(NO_RACE),$(PACKAGES)))
+	hack/test.sh -count=1 -run '$(RACED_CLUSTER_TESTS)' ./broker ./broker/quorum
 	hack/test.sh -p $(AT_ONCE) -parallel 4 -count=1 -timeout 20m $(SLOWEST) $(filter-out $(SLOWEST) $(NO_RACE),$(PACKAGES))
+
+.PHONY: sim
+sim: ## Explore random faults in simulated clusters (SEEDS=100 of them, from a random first SEED)
+	FELIX_SEED=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))) SIM_SEEDS=$(or $(SEEDS),100) RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} \
+		hack/test.sh -count=1 -timeout 0 -run TestExplore ./test/sim
 
 .PHONY: test-short
 test-short: ## Run the quick tests without the race detector
@@ -84,7 +93,8 @@ test-short: ## Run the quick tests without the race detector
 
 .PHONY: test-tcp
 test-tcp: ## Run the client and fault suites over TCP (FELIX_TEST_TRANSPORT=tcp also applies to test-chaos)
-	FELIX_TEST_TRANSPORT=tcp hack/test.sh -short -parallel 4 -count=1 -timeout 9m ./client ./test/faults
+	FELIX_TEST_TRANSPORT=tcp hack/test.sh -short -parallel 4 -count=1 -timeout 9m ./client
+	FELIX_TEST_TRANSPORT=tcp RACE=0 hack/test.sh -count=1 -timeout 9m ./test/faults
 
 .PHONY: test-race
 test-race: ## Run the tests three times in random order, to find flaky ones
@@ -95,7 +105,7 @@ soak: ## Fresh seeds, time limits, long chaos runs, the newest clients and the f
 	hack/soak.sh $(STEPS)
 
 .PHONY: test-compat
-test-compat: build ## Compare APIs with the released commit, open its data and upgrade its cluster
+test-compat: build ## Compare APIs with the released commits, open their data and upgrade their clusters
 	hack/need.sh postgres
 	RACE=0 hack/test.sh -tags compat -count=1 -parallel 4 -timeout 18m ./test/compat/...
 
@@ -104,9 +114,9 @@ test-install: ## Install from a release archive and with go install, outside the
 	RACE=0 hack/test.sh -tags install -count=1 -timeout 14m ./test/install/...
 
 .PHONY: test-chaos
-test-chaos: ## Kill, pause and partition brokers under load (CHAOS_SHORT=1; CHAOS_FOR=20m adds seeds)
+test-chaos: ## Kill, pause and partition brokers under load (CHAOS_FOR=20m adds seeds)
 	hack/need.sh postgres
-	RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} hack/test.sh -tags chaos $(if $(CHAOS_SHORT),-short) -count=1 -timeout $${CHAOS_TIMEOUT:-120m} ./test/chaos/...
+	RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} hack/test.sh -tags chaos -count=1 -timeout $${CHAOS_TIMEOUT:-120m} ./test/chaos/...
 
 .PHONY: test-postgres
 test-postgres: ## Test PostgreSQL streams against a real server

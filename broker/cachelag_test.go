@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Exceeding the 64 MiB lag limit takes minutes under the race detector, so `make test` runs this separately.
+// Exceeding the 64 MiB lag limit takes minutes under the race detector.
 func TestLaggedWatchResumesWithoutLoss(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
