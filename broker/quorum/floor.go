@@ -75,11 +75,11 @@ func (g *Group) learnFloor(floor position) error {
 	return nil
 }
 
-// position returns the last entry of the log or the snapshot. Its term is 0 if the entry is being overwritten.
+// position returns the last entry of the log or the snapshot. It ignores deleted entries that raft still counts.
 func (s *logStore) position() position {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if last := s.last(); last > s.baseIndex {
+	if last := s.last() - uint64(s.buried); len(s.marks) > s.buried && last > s.baseIndex {
 		return position{term: s.marks[last-s.first].term, index: last}
 	}
 	return position{term: s.baseTerm, index: s.baseIndex}

@@ -48,7 +48,7 @@ func (g *Group) voter() bool {
 	return hasVoter(g.raft.GetConfiguration().Configuration(), raft.ServerID(g.n.self))
 }
 
-// mayLead tells whether this server may be made leader.
+// mayLead reports whether this server may become the leader.
 func (g *Group) mayLead() bool { return g.voter() && !g.muted() && !g.log.torn() && g.mayCampaign() }
 
 // CaughtUp says, on the leader, whether a member has all but the last few entries,

@@ -192,6 +192,20 @@ func TestVoteOfAnEmptyEarlierReleaseIsNotCounted(t *testing.T) {
 	})
 }
 
+func TestFormerLeaderVotesAfterInstallingASnapshot(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, old := installOverConflict(t)
+		leader := c.leader(c.others(old)...)
+		leader.kill()
+		old.disk.Heal()
+		if !old.group.log.torn() {
+			t.Fatal("the former leader has no deleted entries beyond the snapshot")
+		}
+		c.put("after", c.others(leader)...)
+	})
+}
+
 func TestOneVoterCanBootstrapAGroup(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
