@@ -188,7 +188,7 @@ func (m *member) start(ctx context.Context) error {
 		}
 		return err
 	}
-	if err := datadir.SweepTombstoned(b.cfg.FS, b.cfg.DataDir, m.tombstoned); err != nil {
+	if err := datadir.SweepTombstoned(b.cfg.Volume, b.cfg.FS, b.cfg.DataDir, m.tombstoned); err != nil {
 		b.log.Warn("failed to remove data of a deleted stream; retrying at the next start", slog.Any("error", err))
 	}
 	if err := b.streams.Start(ctx); err != nil {

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -555,8 +554,8 @@ func endsOfReaders(t *testing.T, w *witness) {
 	ended("stream_deleted")
 	t.Logf("deleted: %v", n.readToEnd(s))
 	testkit.Eventually(t, "its log is removed", func() bool {
-		_, err := n.disk.Stat(gone)
-		return errors.Is(err, os.ErrNotExist)
+		left, err := n.disk.ReadDir(gone)
+		return err == nil && len(left) == 0
 	})
 
 	// Stalled for good.

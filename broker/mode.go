@@ -50,7 +50,7 @@ func (b *Broker) chooseMode() {
 func (b *Broker) openEnv(context.Context) error {
 	defaults := &b.cfg.Streams
 	b.env = &backend.Env{
-		DataDir: b.cfg.DataDir, FS: filecache.New(b.cfg.FS, filecache.DefaultLimit()), MayPunch: func() bool { return true },
+		DataDir: b.cfg.DataDir, Volume: b.cfg.Volume, FS: filecache.New(b.cfg.FS, filecache.DefaultLimit()), MayPunch: func() bool { return true },
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
 		Reserve: b.reserve, Routes: &notify.Signal{}, Now: b.cfg.Now, Metrics: b.metrics, Log: b.log,
@@ -87,7 +87,7 @@ func (s standalone) open(ctx context.Context) error {
 		if err := inventory.Seed(b.cfg.FS, b.cfg.DataDir, store.State()); err != nil {
 			b.log.Warn("failed to create the inventory of logs", "error", err)
 		}
-		if err := datadir.Sweep(b.cfg.FS, b.cfg.DataDir, store.State().List(), b.log); err != nil {
+		if err := datadir.Sweep(b.cfg.Volume, b.cfg.FS, b.cfg.DataDir, store.State().List(), b.log); err != nil {
 			return err
 		}
 	}

@@ -117,7 +117,7 @@ func (b *Broker) openWAL(context.Context) error {
 		}
 		return fmt.Errorf("broker: %w", err)
 	}
-	b.wal, b.journals = l, local.NewJournals(l, b.cfg.FS, b.cfg.DataDir, b.log)
+	b.wal, b.journals = l, local.NewJournals(l, b.cfg.Volume, b.cfg.DataDir, b.log)
 	b.log.Debug("write-ahead log is open", slog.Int("journals", len(recovery.Journals)), slog.Int("groups", len(recovery.Entries)))
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 type Env struct {
 	DataDir string // empty if the broker has no storage
 	FS      vfs.FS // holds the logs
+	Volume  vfs.FS // holds the streams' directories and marker files
 	// MayPunch reports whether logs may write version 2 segments.
 	MayPunch func() bool
 	// StateEnabled reports whether every broker supports shard state. It is nil on a standalone broker.

@@ -17,29 +17,29 @@ import (
 
 // Sweep completes a standalone broker's interrupted deletions before its streams are opened.
 // Unmarked data that the catalog does not list is only reported, because the catalog may be wrong.
-func Sweep(logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logger) error {
+func Sweep(volume, logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logger) error {
 	known := make(map[string]bool, len(entries))
 	for i := range entries {
 		known[StreamDir(dataDir, &entries[i])] = true
 	}
-	dirs, err := StreamDirs(logs, dataDir)
+	dirs, err := StreamDirs(volume, dataDir)
 	if err != nil {
 		return err
 	}
 	for _, dir := range dirs {
-		_, err := logs.Stat(filepath.Join(dir, DeletedMarker))
+		_, err := volume.Stat(filepath.Join(dir, DeletedMarker))
 		marked := err == nil
 		if err != nil && known[dir] && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("broker: data directory: %w", err)
 		}
 		switch {
 		case known[dir] && marked: // the deletion did not reach the catalog
-			if err := logs.Remove(filepath.Join(dir, DeletedMarker)); err != nil {
+			if err := volume.Remove(filepath.Join(dir, DeletedMarker)); err != nil {
 				return fmt.Errorf("broker: data directory: %w", err)
 			}
 		case known[dir]:
 		case marked:
-			if err := RemoveStream(logs, dir); err != nil {
+			if err := RemoveStream(volume, logs, dir); err != nil {
 				log.Warn("failed to remove data of a deleted stream", slog.String("dir", dir), slog.Any("error", err))
 			}
 		default:
@@ -50,11 +50,11 @@ func Sweep(logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logge
 }
 
 // SweepTombstoned removes the directories of the incarnations that a cluster has deleted.
-func SweepTombstoned(logs vfs.FS, dataDir string, deleted func(incarnation string) bool) error {
-	dirs, err := StreamDirs(logs, dataDir)
+func SweepTombstoned(volume, logs vfs.FS, dataDir string, deleted func(incarnation string) bool) error {
+	dirs, err := StreamDirs(volume, dataDir)
 	for _, dir := range dirs {
 		if deleted(filepath.Base(dir)) {
-			err = errors.Join(err, RemoveStream(logs, dir))
+			err = errors.Join(err, RemoveStream(volume, logs, dir))
 		}
 	}
 	return err
@@ -76,7 +76,7 @@ func RemoveLog(logs vfs.FS, dir string) error {
 
 // RemoveStream removes the directory of a deleted stream, the deletion marker last. It needs
 // no free space. Unrelated files are left in place and cause an error.
-func RemoveStream(logs vfs.FS, dir string) error {
+func RemoveStream(volume, logs vfs.FS, dir string) error {
 	entries, err := logs.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("broker: remove data: %w", err)
@@ -86,15 +86,15 @@ func RemoveStream(logs vfs.FS, dir string) error {
 			continue
 		}
 		shard := filepath.Join(dir, e.Name())
-		if err := errors.Join(RemoveTransferMarker(logs, shard), removeIfExists(logs, filepath.Join(shard, servedMarker))); err != nil {
+		if err := errors.Join(RemoveTransferMarker(volume, shard), removeIfExists(volume, filepath.Join(shard, servedMarker))); err != nil {
 			return err
 		}
 		if err := RemoveLog(logs, shard); err != nil {
 			return err
 		}
 	}
-	if err := UnmarkDeleted(logs, dir); err != nil {
+	if err := UnmarkDeleted(volume, dir); err != nil {
 		return err
 	}
-	return removeIfExists(logs, dir)
+	return removeIfExists(volume, dir)
 }

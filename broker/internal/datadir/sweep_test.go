@@ -31,7 +31,7 @@ func TestSweep(t *testing.T) {
 		}
 	}
 	var logged strings.Builder
-	if err := Sweep(vfs.OS, dir, []catalog.Entry{known}, slog.New(slog.NewTextHandler(&logged, nil))); err != nil {
+	if err := Sweep(vfs.OS, vfs.OS, dir, []catalog.Entry{known}, slog.New(slog.NewTextHandler(&logged, nil))); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]bool{

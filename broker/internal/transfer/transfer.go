@@ -85,7 +85,7 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 	}
 	log, recovery, err := seglog.Open(cfg)
 	if err == nil && recovery.Corruption != nil { // start over
-		if err = errors.Join(log.Close(), datadir.RemoveTransferMarker(cfg.FS, cfg.Dir)); err == nil {
+		if err = errors.Join(log.Close(), datadir.RemoveTransferMarker(s.Env.Volume, cfg.Dir)); err == nil {
 			err = datadir.RemoveLog(cfg.FS, cfg.Dir)
 		}
 		if err == nil {

@@ -92,7 +92,7 @@ func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	if k.Written() > k.Mark() && k.Info().Err == nil {
 		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name)
 	}
-	return datadir.MarkTransferred(b.cfg.FS, datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), k.Epoch, to)
+	return datadir.MarkTransferred(b.cfg.Volume, datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), k.Epoch, to)
 }
 
 // assignment returns a shard's assignment and whether this broker owns the shard.

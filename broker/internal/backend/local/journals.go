@@ -24,7 +24,7 @@ const checkpointConcurrency = 2
 // stays in its journal until the shard's own log is flushed.
 type Journals struct {
 	wal     *wal.Log
-	fs      vfs.FS
+	volume  vfs.FS
 	dataDir string
 	log     *slog.Logger
 
@@ -44,8 +44,8 @@ type journalUse struct {
 }
 
 // NewJournals returns the journals in w.
-func NewJournals(w *wal.Log, fsys vfs.FS, dataDir string, log *slog.Logger) *Journals {
-	return &Journals{wal: w, fs: fsys, dataDir: dataDir, log: log, uses: make(map[string]*journalUse)}
+func NewJournals(w *wal.Log, volume vfs.FS, dataDir string, log *slog.Logger) *Journals {
+	return &Journals{wal: w, volume: volume, dataDir: dataDir, log: log, uses: make(map[string]*journalUse)}
 }
 
 const journalPrefix = "shard/"
@@ -162,6 +162,6 @@ func (j *Journals) relieveOne(key string) error {
 // deleted reports whether the directory of a journal's stream has been removed.
 func (j *Journals) deleted(key string) (bool, error) {
 	incarnation, _, _ := strings.Cut(strings.TrimPrefix(key, journalPrefix), "/")
-	dirs, err := datadir.FindStream(j.fs, j.dataDir, incarnation)
+	dirs, err := datadir.FindStream(j.volume, j.dataDir, incarnation)
 	return err == nil && len(dirs) == 0, err
 }

@@ -81,7 +81,7 @@ func (b *Backend) servedBefore(e *catalog.Entry, i int) (bool, error) {
 	if e.Places == nil {
 		return false, nil
 	}
-	first, err := datadir.MarkServed(b.cfg.FS, datadir.ShardDir(b.cfg.DataDir, e, i))
+	first, err := datadir.MarkServed(b.cfg.Volume, datadir.ShardDir(b.cfg.DataDir, e, i))
 	return !first || e.Places[i].Epoch != 1, err
 }
 
@@ -96,7 +96,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 	}
 	transferred := false
 	if e.Places != nil {
-		if transferred, err = datadir.WasTransferred(b.cfg.FS, logCfg.Dir, &e.Places[i]); err != nil {
+		if transferred, err = datadir.WasTransferred(b.cfg.Volume, logCfg.Dir, &e.Places[i]); err != nil {
 			return err
 		}
 	}

@@ -187,7 +187,7 @@ func (s *localStream) Delete(ctx context.Context) error {
 	err := s.eachShard(func(k *Shard) error { return k.Release(ctx, stream.EndDeleted) })
 	if remove {
 		err = errors.Join(err, s.eachSlot(func(i int, _ *slot) error { return s.inventory(e, i).Forget() })) // including missing logs
-		err = errors.Join(err, datadir.RemoveStream(s.cfg.FS, datadir.StreamDir(s.cfg.DataDir, e)))
+		err = errors.Join(err, datadir.RemoveStream(s.cfg.Volume, s.cfg.FS, datadir.StreamDir(s.cfg.DataDir, e)))
 	}
 	return err
 }

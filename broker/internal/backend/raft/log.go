@@ -104,7 +104,7 @@ func (b *Backend) removeLog(key replica.ShardKey) error {
 		b.logs.Delete(key)
 		return b.removeShardDir(state.dir)
 	}
-	dirs, err := datadir.FindStream(b.cfg.FS, b.cfg.DataDir, key.Incarnation)
+	dirs, err := datadir.FindStream(b.cfg.Volume, b.cfg.DataDir, key.Incarnation)
 	for _, dir := range dirs {
 		err = errors.Join(err, b.removeShardDir(filepath.Join(dir, strconv.Itoa(int(key.Shard)))))
 	}

@@ -35,7 +35,7 @@ func (b *Backend) quarantineLogs(id uint32, to string, keys []replica.ShardKey) 
 			shards[key.Incarnation] = append(shards[key.Incarnation], key.Shard)
 		}
 	}
-	dirs, err := datadir.StreamDirs(b.cfg.FS, b.cfg.DataDir)
+	dirs, err := datadir.StreamDirs(b.cfg.Volume, b.cfg.DataDir)
 	if err != nil {
 		return err
 	}
