@@ -56,6 +56,7 @@ type member struct {
 
 	consistency *consistency.Service
 
+	removedData atomic.Int64 // see checkRemovedData
 	caughtUp atomic.Bool        // has been in sync since it started
 	stop     context.CancelFunc // nil before start
 	tasks    sync.WaitGroup
@@ -115,6 +116,7 @@ func (m *member) open(ctx context.Context) error {
 	store.Cluster = m.cluster
 	m.consistency = consistency.New(consistency.Config{
 		Self: m.self.Node, Peers: m.peers, Node: m.node, Catalog: m.cluster.State, Replica: m.replicas.Replica,
+		DeleteQuarantined: m.deleteQuarantined,
 	})
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
 	b.api.Peers.Register(b.streams)
@@ -180,6 +182,7 @@ func (m *member) openForwarding() error {
 // start joins the cluster and serves its catalog, however long that takes.
 func (m *member) start(ctx context.Context) error {
 	b := m.b
+	m.warnOfRemovedData()
 	b.nodeInfo.Start()
 	m.peers.Serve()
 	if err := m.cluster.Start(ctx); err != nil {
@@ -201,7 +204,7 @@ func (m *member) start(ctx context.Context) error {
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
 		return err
 	}
-	return b.metrics.CollectCluster(adminapi.Cluster{Cluster: m.cluster}.Metrics)
+	return b.metrics.CollectCluster(m.clusterMetrics)
 }
 
 // watch passes leader changes to the routing table and fatal cluster errors to the broker.

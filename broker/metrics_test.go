@@ -94,6 +94,7 @@ func TestMetricsTellTheTruth(t *testing.T) {
 		"felix_quorum_snapshots_total", "felix_quorum_installs_total", "felix_cluster_brokers", "felix_group_replicas",
 		"felix_replica_publishes_total", "felix_replica_fetched_bytes_total", "felix_replica_sent_bytes_total", "felix_replica_broken_shards_total",
 		"felix_group_unapplied_entries", "felix_groups_stuck", "felix_groups_without_leader", "felix_cluster_diverged_replicas",
+		"felix_cluster_removed_directories",
 		// TestClientAndRelayRenewWithoutInterruption checks this one.
 		"felix_credentials_ended_total",
 		// Of relays, which TestRelayCounts moves.

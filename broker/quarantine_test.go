@@ -28,7 +28,11 @@ func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2}, ""); err != nil {
 			t.Fatal(err)
 		}
+		if _, _, err := a.Broker().Admin().CreateStream(ctx, admin.StreamSpec{Name: named("d"), Durability: "Durable", Shards: 3}, ""); err != nil {
+			t.Fatal(err)
+		}
 		through := a.Client()
+		keyedPublisher(ctx, t, through, "d", new(int))(20)
 		published := 0
 		publish := keyedPublisher(ctx, t, through, "s", &published)
 		publish(20)
@@ -59,6 +63,9 @@ func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 		}
 		if _, err := z.Disk().Stat(filepath.Join(z.Config.DataDir, datadir.QuarantineDir, instance, cluster.BookName)); err != nil {
 			t.Errorf("what it had is not set aside: %v", err)
+		}
+		if got := metric(t, z, "felix_cluster_removed_directories"); got != 0 {
+			t.Errorf("a drained broker reports %v quarantined directories with records", got)
 		}
 		publish(20)
 		n := 0

@@ -133,6 +133,12 @@ func TestForcedRecoveryFromAStaleSurvivor(t *testing.T) {
 		if kept := glob(a, "removed/*/streams"); len(kept) != 1 {
 			t.Errorf("quarantined data of the old member: %v", kept)
 		}
+		for _, want := range []float64{1, 0} {
+			if got := metric(t, a, "felix_cluster_removed_directories"); got != want || len(glob(a, "removed/*/streams")) != int(want) {
+				t.Errorf("%v quarantined directories are reported, want %v", got, want)
+			}
+			testkit.Must(t, z.Admin().DeleteQuarantined(ctx, "a", ""))
+		}
 		c.AwaitInSync()
 		z.Stop()
 		publish(a, "quorum", "without the survivor")

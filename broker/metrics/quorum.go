@@ -45,6 +45,7 @@ type ClusterState struct {
 	BrokersUp, BrokersDown       int
 	Draining                     int // of all brokers
 	Diverged                     int // replicas of all brokers, including quarantined ones
+	RemovedData int // quarantined directories of this broker's removed instances that have records
 }
 
 var (
@@ -53,6 +54,7 @@ var (
 	stuckDesc      = desc("felix_groups_stuck", "Raft groups on this broker whose disk or state machine is stalled or failing.")
 	unappliedDesc  = desc("felix_group_unapplied_entries", "Committed Raft entries not yet applied on this broker; the maximum across groups.")
 	divergedDesc   = desc("felix_cluster_diverged_replicas", "Replicas in the cluster that diverged from the majority. Each is counted until its quarantined data is deleted.")
+	removedDesc = desc("felix_cluster_removed_directories", "Quarantined data directories with records that this broker left behind when it was removed and rejoined.")
 	brokersDesc    = desc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
 )
 
@@ -65,7 +67,7 @@ type clusterCollector struct{ state func() ClusterState }
 
 // Describe implements prometheus.Collector.
 func (c clusterCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{replicasDesc, leaderlessDesc, stuckDesc, unappliedDesc, brokersDesc, divergedDesc} {
+	for _, d := range []*prometheus.Desc{replicasDesc, leaderlessDesc, stuckDesc, unappliedDesc, brokersDesc, divergedDesc, removedDesc} {
 		ch <- d
 	}
 }
@@ -81,6 +83,7 @@ func (c clusterCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(replicasDesc, float64(s.Learning), "learner")
 	gauge(leaderlessDesc, float64(s.Leaderless))
 	gauge(divergedDesc, float64(s.Diverged))
+	gauge(removedDesc, float64(s.RemovedData))
 	gauge(stuckDesc, float64(s.Stuck))
 	gauge(unappliedDesc, float64(s.Unapplied))
 	gauge(brokersDesc, float64(s.BrokersUp), "up")

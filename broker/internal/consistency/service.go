@@ -37,6 +37,8 @@ type Config struct {
 	Node    *quorum.Node
 	Catalog func() *catalog.State
 	Replica func(group uint32) *replica.Group // nil result: not on this broker
+	// DeleteQuarantined deletes this broker's quarantined data.
+	DeleteQuarantined func() error
 }
 
 // Service coordinates comparisons and responds to those of other brokers.
@@ -84,7 +86,7 @@ func New(cfg Config) *Service {
 		return replica.StateDigest{}, errNotOpen
 	})
 	s.deleteQuarantined = register(cfg, methodDelete, func(context.Context, struct{}) (struct{}, error) {
-		return struct{}{}, cfg.Node.DeleteQuarantined()
+		return struct{}{}, cfg.DeleteQuarantined()
 	})
 	return s
 }

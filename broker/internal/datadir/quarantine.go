@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"slices"
 	"cmp"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ func MarkRemoved(fsys vfs.FS, dir string) error {
 }
 
 // Quarantine performs or resumes a scheduled quarantine. It deletes earlier quarantined
-// instances, which would otherwise fill the disk.
+// instances that have no records.
 func Quarantine(fsys vfs.FS, dir string, log *slog.Logger) error {
 	mark := filepath.Join(dir, removedMarker)
 	text, err := vfs.ReadFile(fsys, mark)
@@ -47,7 +48,7 @@ func Quarantine(fsys vfs.FS, dir string, log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
 	}
-	log.Warn("this broker was removed from its cluster and is joining as a new instance; its old data is quarantined and can be deleted",
+	log.Warn("this broker was removed from its cluster and is joining as a new instance; its old data is quarantined",
 		slog.String("instance", id), slog.String("directory", filepath.Join(dir, QuarantineDir, id)))
 	return nil
 }
@@ -59,8 +60,8 @@ func moveToQuarantine(fsys vfs.FS, dir, id string) error {
 		return err
 	}
 	for _, e := range before {
-		if e.Name() != id {
-			if err := vfs.RemoveAll(fsys, filepath.Join(all, e.Name())); err != nil {
+		if earlier := filepath.Join(all, e.Name()); e.Name() != id && !mayHaveRecords(fsys, earlier) {
+			if err := vfs.RemoveAll(fsys, earlier); err != nil {
 				return err
 			}
 		}
@@ -82,6 +83,39 @@ func moveToQuarantine(fsys vfs.FS, dir, id string) error {
 		return err
 	}
 	return errors.Join(syncDir(fsys, to), syncDir(fsys, dir))
+}
+
+// QuarantinedWithRecords returns the directories of the quarantined instances that still have shard logs. A broker
+// that was drained before its removal leaves none.
+func QuarantinedWithRecords(fsys vfs.FS, dir string) (dirs []string, _ error) {
+	instances, err := fsys.ReadDir(filepath.Join(dir, QuarantineDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("broker: list quarantined data: %w", err)
+	}
+	for _, e := range instances {
+		if instance := filepath.Join(dir, QuarantineDir, e.Name()); mayHaveRecords(fsys, instance) {
+			dirs = append(dirs, instance)
+		}
+	}
+	return dirs, nil
+}
+
+// mayHaveRecords reports whether a data directory has a shard log, or cannot be read.
+func mayHaveRecords(fsys vfs.FS, dataDir string) bool {
+	streams, err := StreamDirs(fsys, dataDir)
+	return err != nil || slices.ContainsFunc(streams, func(stream string) bool {
+		shards, err := fsys.ReadDir(stream)
+		return err != nil || slices.ContainsFunc(shards, func(shard fs.DirEntry) bool {
+			return shard.IsDir() && mayHaveLog(fsys, filepath.Join(stream, shard.Name()))
+		})
+	})
+}
+
+// mayHaveLog is false for a Memory shard, and for the copy that a transferred Durable shard leaves behind.
+func mayHaveLog(fsys vfs.FS, shard string) bool {
+	files, err := fsys.ReadDir(shard)
+	isMarker := func(f fs.DirEntry) bool { return f.Name() == servedMarker || f.Name() == transferMarkerFile }
+	return err != nil || len(files) > 0 && !slices.ContainsFunc(files, isMarker)
 }
 
 func syncDir(fsys vfs.FS, dir string) error {

@@ -29,6 +29,8 @@ func TestQuarantine(t *testing.T) {
 			}
 			put(InstanceFile, "0123456789abcdef\n")
 			put(filepath.Join(QuarantineDir, "of-before", "file"), "x")
+			put(filepath.Join(QuarantineDir, "of-before", StreamsDir, "t", "n", "memory", "1", "0", servedMarker), "")
+			put(filepath.Join(QuarantineDir, "with-records", StreamsDir, "t", "n", "durable", "1", "0", "segment"), "x")
 			if err := MarkRemoved(vfs.OS, dir); err != nil {
 				t.Fatal(err)
 			}
@@ -58,6 +60,9 @@ func TestQuarantine(t *testing.T) {
 			}
 			if _, err := os.Lstat(filepath.Join(dir, QuarantineDir, "of-before")); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("what was quarantined before: %v", err)
+			}
+			if kept, err := QuarantinedWithRecords(vfs.OS, dir); err != nil || len(kept) != 1 || filepath.Base(kept[0]) != "with-records" {
+				t.Errorf("quarantined instances with records: %q, %v", kept, err)
 			}
 		})
 	}

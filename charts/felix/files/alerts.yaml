@@ -35,6 +35,14 @@ groups:
           summary: '{{ $value }} replicas in {{ $labels.namespace }} diverged from the majority.'
           description: Volumes were probably rolled back. The quarantined data may contain acknowledged records that the cluster has lost.
           runbook: docs/operations/alerts.md#felixreplicadiverged
+      - alert: FelixRemovedDataQuarantined
+        expr: max by (namespace, pod) (felix_cluster_removed_directories) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.pod }} in {{ $labels.namespace }} quarantined records when it rejoined its cluster.'
+          description: The quarantined data may be the only copy of acknowledged records. Review it, then delete it.
+          runbook: docs/operations/alerts.md#felixremoveddataquarantined
       - alert: FelixUnderReplicated
         expr: felix_operator_broker_condition{condition="Healthy"} == 0
         for: 15m

@@ -13,10 +13,10 @@ import (
 
 func (a *app) clusterDeleteQuarantine() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete-quarantine BROKER", Short: "Delete the saved data of a broker's diverged replicas",
-		Long: `Permanently delete the data that a broker quarantined when its replicas diverged from the majority. This frees the
-space and clears the alert. The data may be the only copy of records that a volume rollback removed from the cluster.
-'felix cluster status' lists the directories.`,
+		Use: "delete-quarantine BROKER", Short: "Delete a broker's quarantined data",
+		Long: `Permanently delete the data that a broker quarantined when its replicas diverged from the majority, or when it rejoined
+after a removal. This frees the space and clears the alerts. The data may be the only copy of some records.
+'felix cluster status' lists the directories of diverged replicas. Those of removed instances are under removed/.`,
 		Example: "  felix cluster delete-quarantine felix-2 --yes",
 		Args:    args(cobra.ExactArgs(1)),
 	}

@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"errors"
+	"log/slog"
+
+	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/vfs"
+)
+
+// checkRemovedData counts the directories of this broker's removed instances that have records, and returns them.
+func (m *member) checkRemovedData() ([]string, error) {
+	dirs, err := datadir.QuarantinedWithRecords(m.b.cfg.Volume, m.b.cfg.DataDir)
+	if err == nil {
+		m.removedData.Store(int64(len(dirs)))
+	}
+	return dirs, err
+}
+
+func (m *member) warnOfRemovedData() {
+	if dirs, err := m.checkRemovedData(); err != nil || len(dirs) > 0 {
+		m.b.log.Warn("the quarantined data of a removed instance may be the only copy of some records: "+
+			"read it with 'felix export', and delete it with 'felix cluster delete-quarantine'", slog.Any("directories", dirs), slog.Any("error", err))
+	}
+}
+
+// deleteQuarantined deletes the data of diverged replicas and of removed instances.
+func (m *member) deleteQuarantined() error {
+	dirs, err := m.checkRemovedData()
+	for _, dir := range dirs {
+		err = errors.Join(err, vfs.RemoveAll(m.b.cfg.Volume, dir))
+	}
+	_, recount := m.checkRemovedData()
+	return errors.Join(err, recount, m.node.DeleteQuarantined())
+}
+
+func (m *member) clusterMetrics() metrics.ClusterState {
+	s := adminapi.Cluster{Cluster: m.cluster}.Metrics()
+	s.RemovedData = int(m.removedData.Load())
+	return s
+}
