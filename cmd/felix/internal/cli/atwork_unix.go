@@ -22,7 +22,10 @@ func brokerIn(dir string) (folder, process string) {
 		return "", ""
 	}
 	for ; ; at = filepath.Dir(at) {
-		if offline.IsDataDir(at) && locked(filepath.Join(at, "lock")) {
+		if offline.IsDataDir(at) {
+			if !locked(filepath.Join(at, "lock")) { // also quarantined data inside a running broker's directory
+				return "", ""
+			}
 			if pid, err := os.ReadFile(filepath.Join(at, "lock")); err == nil && len(pid) > 1 {
 				process = " (process " + strings.TrimSpace(string(pid)) + ")"
 			}
