@@ -90,10 +90,10 @@ func stepIn(v view) step {
 		}
 		if m, in := memberOf(v.members, s); in {
 			if ok, lag := v.caughtUp(s); !m.Voter && !ok {
-				waiting = step{stepWait, s, fmt.Sprintf("waiting while %s catches up: %d entries remaining", node, lag)}
 				if v.up(node) {
-					return waiting
+					return step{stepWait, s, fmt.Sprintf("waiting while %s catches up: %d entries remaining", node, lag)}
 				}
+				waiting = step{stepWait, s, "the learner " + node + " is unreachable"}
 			}
 			continue
 		}

@@ -19,7 +19,7 @@ import (
 // deleteWait limits how long Delete waits for the tombstone.
 const deleteWait = 10 * time.Second
 
-var errBootstrapping = &cluster.Error{Code: cluster.CodeNoLeader, Message: "the cluster is being bootstrapped", Retry: true}
+var errBootstrapping = &cluster.Error{Code: cluster.CodeNoLeader, Message: "this broker is starting and has no catalog yet", Retry: true}
 
 // Raft is the Store of a cluster member.
 type Raft struct {
