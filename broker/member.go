@@ -56,10 +56,10 @@ type member struct {
 
 	consistency *consistency.Service
 
-	removedData atomic.Int64 // see checkRemovedData
-	caughtUp atomic.Bool        // has been in sync since it started
-	stop     context.CancelFunc // nil before start
-	tasks    sync.WaitGroup
+	removedData atomic.Int64       // see checkRemovedData
+	caughtUp    atomic.Bool        // has been in sync since it started
+	stop        context.CancelFunc // nil before start
+	tasks       sync.WaitGroup
 }
 
 func (m *member) open(ctx context.Context) error {

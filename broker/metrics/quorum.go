@@ -45,7 +45,7 @@ type ClusterState struct {
 	BrokersUp, BrokersDown       int
 	Draining                     int // of all brokers
 	Diverged                     int // replicas of all brokers, including quarantined ones
-	RemovedData int // quarantined directories of this broker's removed instances that have records
+	RemovedData                  int // quarantined directories of this broker's removed instances that have records
 }
 
 var (
@@ -54,7 +54,7 @@ var (
 	stuckDesc      = desc("felix_groups_stuck", "Raft groups on this broker whose disk or state machine is stalled or failing.")
 	unappliedDesc  = desc("felix_group_unapplied_entries", "Committed Raft entries not yet applied on this broker; the maximum across groups.")
 	divergedDesc   = desc("felix_cluster_diverged_replicas", "Replicas in the cluster that diverged from the majority. Each is counted until its quarantined data is deleted.")
-	removedDesc = desc("felix_cluster_removed_directories", "Quarantined data directories with records that this broker left behind when it was removed and rejoined.")
+	removedDesc    = desc("felix_cluster_removed_directories", "Quarantined data directories with records that this broker left behind when it was removed and rejoined.")
 	brokersDesc    = desc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
 )
 

@@ -45,8 +45,8 @@ func (r *run) describe() {
 // already uses up what three replicas tolerate.
 func (r *run) checkMajority() {
 	kept := r.volumeLost
-	for i := len(r.faults) - 1; i >= 0; i-- {
-		if !kept && r.faults[i].node != nil {
+	for i, f := range slices.Backward(slices.Clone(r.faults)) {
+		if !kept && f.node != nil {
 			kept = true
 			continue
 		}

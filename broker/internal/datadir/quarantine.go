@@ -1,13 +1,13 @@
 package datadir
 
 import (
-	"slices"
 	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"felix.dev/felix/broker/cluster"
