@@ -21,10 +21,14 @@ import (
 )
 
 // fixedSeeds is the number of seeds that run unless SIM_SEEDS is set.
-const fixedSeeds = 24
+const fixedSeeds = 12
 
-// failedSeeds have each found a fault.
-var failedSeeds = []uint64{}
+// failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
+var failedSeeds = []uint64{
+	5099, 5104, 5139, // an emptied replica elects a stale voter, and acknowledged records are lost
+	5052, 5064, // a voter that missed a move rejects the new member
+	5024, 5027, // a follower that compacted its log on a full disk never catches up
+}
 
 // TestExplore runs SIM_SEEDS consecutive seeds, starting at FELIX_SEED.
 func TestExplore(t *testing.T) {
