@@ -21,8 +21,11 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 # Packages whose tests need no external program.
 PACKAGES = $(shell go list ./... | sed 's,^felix.dev/felix,.,' | grep -v -E '/test/(chaos$$|e2e$$|postgres$$|controllers(/|$$)|conformance(/|$$))')
 # The race detector makes these five to ten times slower, so only RACED_CLUSTER_TESTS run with it.
-CLUSTERS = ./test/sim ./test/faults ./broker ./broker/quorum
-RACED_CLUSTER_TESTS = ^Test(ThreeBrokersServeOneStream|PlainPublisherSurvivesLeaderStop|DrainedBrokerHoldsNothing|CacheInClusterBehindOneAddress|ConsumerGroupAcrossLeaderChangeAndRelay|ForcedRecoveryFromAStaleSurvivor|BrokerRebuildsAfterMajorityRollback|RandomFaults|Replace|LeaderFailsDuringARemoval)$$
+CLUSTERS = ./test/sim ./test/faults ./broker ./broker/quorum ./broker/cluster ./broker/replica
+RACED_CLUSTER_TESTS = ThreeBrokersServeOneStream PlainPublisherSurvivesLeaderStop DrainedBrokerHoldsNothing \
+	CacheInClusterBehindOneAddress ConsumerGroupAcrossLeaderChangeAndRelay ForcedRecoveryFromAStaleSurvivor \
+	BrokerRebuildsAfterMajorityRollback RandomFaults Replace LeaderFailsDuringARemoval WipedVolume MoveAndTransfer \
+	FailoversUnderLoad CatchingUpIsResumed DamageIsRepaired
 # `make test-controllers` runs the concurrent controller packages with the race detector. The others start no goroutines.
 NO_RACE = $(CLUSTERS) ./controllers ./controllers/% ./api/% ./hack/house
 # These run twice, because the race detector changes allocations and needs smaller cases.
@@ -79,7 +82,7 @@ clean: ## Remove build output (keeps ./data)
 .PHONY: test
 test: ## Run the unit tests with the race detector, and the simulated clusters
 	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(CLUSTERS) $(FULL_SIZE) $(filter-out $(CLUSTERS),$(filter $(NO_RACE),$(PACKAGES)))
-	hack/test.sh -count=1 -run '$(RACED_CLUSTER_TESTS)' ./broker ./broker/quorum
+	hack/test.sh -count=1 -run "^Test($$(tr ' ' '|' <<<'$(RACED_CLUSTER_TESTS)'))$$" $(filter-out ./test/%,$(CLUSTERS))
 	hack/test.sh -p $(AT_ONCE) -parallel 4 -count=1 -timeout 20m $(SLOWEST) $(filter-out $(SLOWEST) $(NO_RACE),$(PACKAGES))
 
 .PHONY: sim

@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test postgres clients felixctl rust chaos dist controllers e2e)
+all=(test sim postgres clients felixctl rust chaos dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -22,6 +22,7 @@ make bin/felix
 for name; do
 	case $name in
 	test) step test 40 env RAPID_CHECKS="${RAPID_CHECKS:-1000}" make test ;;
+	sim) step sim 90 make sim SEED="$FELIX_SEED" SEEDS="${SEEDS:-1000}" ;;
 	postgres) step postgres 25 make test-postgres ;;
 	clients) step clients 20 env FELIX_CLIENTS=latest make conformance ;;
 	felixctl) step felixctl 30 test/conformance/felixctl.sh ;;
