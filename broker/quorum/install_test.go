@@ -59,18 +59,7 @@ func TestConflictingEntries(t *testing.T) {
 func TestSnapshotEndsAtLastConflictingEntry(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, littleTrail)
-		old := c.put("before")
-		c.settled()
-		rest := c.others(old)
-		c.nw.Isolate(old.name)
-		var last *Proposal
-		for range 20 {
-			last = old.group.Propose([]byte("lost"))
-		}
-		if _, err := last.Wait(t.Context()); err == nil {
-			t.Fatal("a proposal without a majority was applied")
-		}
+		c, old, rest := isolatedLeader(t, 20)
 		for c.leader(rest...).group.State().Last < old.group.State().Last {
 			c.put("kept", rest...)
 		}

@@ -9,9 +9,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// installOverConflict returns a former leader that has stored a snapshot but cannot write to its log. The log has
-// uncommitted entries before and after the snapshot's index.
-func installOverConflict(t *testing.T) (*cluster, *host) {
+// isolatedLeader returns a former leader with uncommitted entries, and the servers that it cannot reach.
+func isolatedLeader(t *testing.T, entries int) (*cluster, *host, []*host) {
 	t.Helper()
 	c := newCluster(t, 3, littleTrail)
 	old := c.put("before")
@@ -19,12 +18,20 @@ func installOverConflict(t *testing.T) (*cluster, *host) {
 	rest := c.others(old)
 	c.nw.Isolate(old.name)
 	var last *Proposal
-	for range 60 {
+	for range entries {
 		last = old.group.Propose([]byte("lost"))
 	}
 	if _, err := last.Wait(t.Context()); err == nil {
 		t.Fatal("a proposal without a majority was applied")
 	}
+	return c, old, rest
+}
+
+// installOverConflict returns a former leader that has stored a snapshot but cannot write to its log. The log has
+// uncommitted entries before and after the snapshot's index.
+func installOverConflict(t *testing.T) (*cluster, *host) {
+	t.Helper()
+	c, old, rest := isolatedLeader(t, 60)
 	c.put("kept", rest...)
 	c.settled(rest...)
 	for _, h := range rest {

@@ -87,7 +87,7 @@ func TestRecreatedReplicaDoesNotElectAStaleVoter(t *testing.T) {
 		stale.restart()
 		c.requireNoLeader(stale, old)
 		added.restart()
-		stale.awaitEntry("after")
+		awaitApplied(stale, "after")
 	})
 }
 
@@ -128,7 +128,7 @@ func TestOutdatedVoterElectsANewMember(t *testing.T) {
 		began := time.Now()
 		c.leader(added)
 		testkit.TimeLimit(t, "the election", time.Since(began), 3*time.Second)
-		stale.awaitEntry("after")
+		awaitApplied(stale, "after")
 	})
 }
 
@@ -169,7 +169,7 @@ func TestEmptyReplicaRejectsADeposedLeader(t *testing.T) {
 		added.group, err = added.node.Open(t.Context(), 1, GroupConfig{Machine: added.machine, MinTerm: minTerm})
 		testkit.Must(t, err)
 		c.change("add a learner", func(g *Group) error { return g.AddLearner(t.Context(), added.self()) }, leader)
-		added.awaitEntry("before")
+		awaitApplied(added, "before")
 		if floor := added.group.floor.Load(); floor.term < minTerm {
 			t.Errorf("the floor %+v came from a leader before term %d", floor, minTerm)
 		}
