@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync/atomic"
 	"time"
 )
@@ -86,7 +87,7 @@ func (s *callServer) await(ctx context.Context) error {
 			return err
 		}
 		_, err := s.r.Peek(1)
-		if !isTimeout(err) || !s.busy.Load() || ctx.Err() != nil {
+		if !errors.Is(err, os.ErrDeadlineExceeded) || !s.busy.Load() || ctx.Err() != nil {
 			return err
 		}
 	}

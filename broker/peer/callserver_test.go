@@ -1,11 +1,16 @@
 package peer
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
+	"net"
+	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -133,4 +138,29 @@ func TestCallerThatDoesNotRead(t *testing.T) {
 		}
 	})
 	testkit.Eventually(t, "it is let go", func() bool { return count(b) == 0 })
+}
+
+// failingReader returns its errors in order, and then io.EOF.
+type failingReader []error
+
+func (r *failingReader) Read([]byte) (int, error) {
+	if len(*r) == 0 {
+		return 0, io.EOF
+	}
+	err := (*r)[0]
+	*r = (*r)[1:]
+	return 0, &net.OpError{Op: "read", Err: err}
+}
+
+// ETIMEDOUT is a timeout like an expired deadline, but it means that the connection is dead.
+func TestTimedOutConnectionEndsRunningCall(t *testing.T) {
+	t.Parallel()
+	conn, other := net.Pipe()
+	defer conn.Close()
+	defer other.Close()
+	s := &callServer{t: &Transport{}, c: &Conn{Conn: conn}, r: bufio.NewReader(&failingReader{os.ErrDeadlineExceeded, syscall.ETIMEDOUT})}
+	s.busy.Store(true)
+	if err := s.await(t.Context()); !errors.Is(err, syscall.ETIMEDOUT) {
+		t.Errorf("await returned %v, want ETIMEDOUT", err)
+	}
 }

@@ -24,7 +24,9 @@ import (
 const fixedSeeds = 12
 
 // failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
-var failedSeeds = slices.Clone(seedsWithoutWrongClocks)
+var failedSeeds = append([]uint64{
+	304935007, // a broker spins on a peer connection that timed out during a call
+}, seedsWithoutWrongClocks...)
 
 // seedsWithoutWrongClocks are failed seeds whose schedules a wrong clock would change, because it moves leaders.
 var seedsWithoutWrongClocks = []uint64{
