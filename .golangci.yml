@@ -180,7 +180,7 @@ linters:
         client:
           list-mode: lax
           files: ["**/client/**/*.go", "!$test"]
-          allow: ["felix.dev/felix/broker/wire", "felix.dev/felix/broker/udp", "felix.dev/felix/client", "felix.dev/felix/internal/freeport", "felix.dev/felix/internal/framezip", "felix.dev/felix/internal/multiplex", "felix.dev/felix/internal/transport", "felix.dev/felix/internal/usertext", "felix.dev/felix/internal/parse"]
+          allow: ["felix.dev/felix/broker/wire", "felix.dev/felix/broker/udp", "felix.dev/felix/client", "felix.dev/felix/internal/freeport", "felix.dev/felix/internal/framezip", "felix.dev/felix/internal/multiplex", "felix.dev/felix/internal/transport", "felix.dev/felix/internal/usertext", "felix.dev/felix/internal/parse", "felix.dev/felix/internal/reload"]
           deny:
             - { pkg: "felix.dev/felix", desc: "the client knows the wire, not the broker" }
         command:

@@ -3,9 +3,8 @@ package client
 import (
 	"crypto/tls"
 	"fmt"
-	"sync/atomic"
 
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/reload"
 )
 
 // certificateSource is the type of tls.Config.GetClientCertificate.
@@ -16,21 +15,20 @@ func clientCertificate(cfg *Config) (certificateSource, error) {
 	if cfg.GetClientCertificate != nil || cfg.CertFile == "" {
 		return cfg.GetClientCertificate, nil
 	}
-	var last atomic.Pointer[tls.Certificate]
-	load := func() error {
-		pair, err := usertext.ReadKeyPair(cfg.CertFile, cfg.KeyFile)
-		if err == nil {
-			last.Store(&pair)
-		}
-		return err
-	}
-	if err := load(); err != nil {
+	pair, err := reload.Open(reload.Config[*tls.Certificate]{
+		Paths: []string{cfg.CertFile, cfg.KeyFile},
+		Parse: func(pem [][]byte) (*tls.Certificate, error) {
+			pair, err := tls.X509KeyPair(pem[0], pem[1])
+			return &pair, err
+		},
+		OnChange: func(_ *tls.Certificate, err error) {
+			if err != nil {
+				cfg.Log.Warn("failed to reload the client certificate; using the previous one", "error", err)
+			}
+		},
+	})
+	if err != nil {
 		return nil, fmt.Errorf("felix: client certificate %s: %w", cfg.CertFile, err)
 	}
-	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if err := load(); err != nil { // the two files are not replaced atomically
-			cfg.Log.Warn("failed to reload the client certificate; using the previous one", "error", err)
-		}
-		return last.Load(), nil
-	}, nil
+	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair.Get(), nil }, nil
 }

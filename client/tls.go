@@ -1,49 +1,61 @@
 package client
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
-	"sync"
 
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/reload"
 )
 
 // alpn is the name of the protocol in the TLS handshake.
 const alpn = "felix/1"
 
-// trust is the TLS configuration that new connections share, except for the server name. It follows the file of CA
-// certificates, which a cluster replaces while its clients run.
+// trust provides the TLS configuration that new connections share, except for the server name. It reloads the CA file
+// for each connection, because a cluster rotates its CA while clients run.
 type trust struct {
-	file        string // "": the roots never change
-	log         *slog.Logger
+	shared      func() *tls.Config
 	certificate certificateSource // nil without a client certificate
-
-	mu   sync.Mutex
-	pem  []byte      // guarded by mu; what the roots were made of
-	conf *tls.Config // guarded by mu; replaced as a whole
 }
 
-// newTrust reads the CA file for the first time, when what is wrong with it is an error.
+// newTrust loads the configured files and fails if one is unusable.
 func newTrust(cfg *Config) (*trust, error) {
 	certificate, err := clientCertificate(cfg)
 	if err != nil {
 		return nil, err
 	}
-	t := &trust{log: cfg.Log, certificate: certificate, conf: tlsConfig(cfg.RootCAs)}
-	if cfg.RootCAs == nil && cfg.CAFile != "" {
-		t.file = cfg.CAFile
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if err := t.refresh(); err != nil {
-			return nil, err
-		}
+	if cfg.RootCAs != nil || cfg.CAFile == "" {
+		conf := tlsConfig(cfg.RootCAs)
+		return &trust{func() *tls.Config { return conf }, certificate}, nil
 	}
-	return t, nil
+	file, err := reload.Open(reload.Config[*tls.Config]{
+		Read: func() ([][]byte, error) {
+			pem, err := reload.ReadFiles(cfg.CAFile)
+			if err != nil {
+				return nil, fmt.Errorf("felix: read CA file: %w", err)
+			}
+			return pem, nil
+		},
+		Parse: func(pem [][]byte) (*tls.Config, error) {
+			roots := x509.NewCertPool()
+			if !roots.AppendCertsFromPEM(pem[0]) {
+				return nil, fmt.Errorf("felix: CA file %s contains no PEM certificate", cfg.CAFile)
+			}
+			// The session cache is new too, so that sessions verified by a removed CA are not resumed.
+			return tlsConfig(roots), nil
+		},
+		OnChange: func(_ *tls.Config, err error) {
+			if err != nil {
+				cfg.Log.Warn("failed to reload the CA file; using the previous certificates", "error", err)
+			}
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &trust{file.Get, certificate}, nil
 }
 
 func tlsConfig(roots *x509.CertPool) *tls.Config {
@@ -51,22 +63,14 @@ func tlsConfig(roots *x509.CertPool) *tls.Config {
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{alpn},
 		RootCAs:    roots,
-		// Resumption spares the certificate check when many connections come back at once.
+		// Resumption avoids certificate verification when many connections reconnect at once.
 		ClientSessionCache: tls.NewLRUClientSessionCache(0),
 	}
 }
 
-// config is the configuration for one more connection. A CA file that cannot be read any more leaves the certificates
-// that it held before in force.
+// config returns the configuration for a new connection.
 func (t *trust) config(serverName string) *tls.Config {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.file != "" {
-		if err := t.refresh(); err != nil {
-			t.log.Warn("failed to reload the CA file; using the previous certificates", "error", err)
-		}
-	}
-	conf := t.conf.Clone()
+	conf := t.shared().Clone()
 	conf.ServerName = serverName
 	if t.certificate != nil { // a resumed session would keep the previous certificate
 		conf.GetClientCertificate, conf.ClientSessionCache = t.certificate, nil
@@ -74,25 +78,7 @@ func (t *trust) config(serverName string) *tls.Config {
 	return conf
 }
 
-// refresh reads the CA file. Sessions of before are not resumed with other certificates: that would be trust in those
-// that are gone. The lock is held.
-func (t *trust) refresh() error {
-	pem, err := usertext.ReadFile(t.file)
-	if err != nil {
-		return fmt.Errorf("felix: read CA file: %w", err)
-	}
-	if bytes.Equal(pem, t.pem) {
-		return nil
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("felix: CA file %s contains no PEM certificate", t.file)
-	}
-	t.pem, t.conf = pem, tlsConfig(roots)
-	return nil
-}
-
-// serverName is the name that the certificate at addr is checked against.
+// serverName returns the name against which the certificate at addr is verified.
 func serverName(configured, addr string, learned bool) string {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -1,18 +1,16 @@
 package auth
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/reload"
 )
 
 // FileKeysConfig configures FileKeys.
@@ -57,31 +55,16 @@ func ParseKeyFlag(s string) (tenant, path string, err error) {
 	return tenant, path, nil
 }
 
-// FileKeys is a KeySource that reads one JWKS file for each tenant and follows
-// changes. A file that has become unreadable, or holds no usable key, leaves the
-// keys that were read from it before in force.
+// maxKeyFile limits the size of a JWKS file. MaxKeys keys need far less.
+const maxKeyFile = 1 << 20
+
+// FileKeys is a KeySource that reads one JWKS file per tenant and reloads it on change. If a file becomes unreadable
+// or has no usable key, its previous keys stay in use.
 type FileKeys struct {
-	cfg   FileKeysConfig
-	files map[string]*keyFile
+	files map[string]*reload.Value[*KeySet] // by tenant
 }
 
-// keyFile is the state of one tenant's file.
-type keyFile struct {
-	tenant, path string
-
-	set     atomic.Pointer[KeySet]    // never nil once NewFileKeys has returned
-	checked atomic.Pointer[time.Time] // when the file was last checked, with its monotonic reading
-	problem atomic.Pointer[error]     // nil: the file is good
-
-	mu      sync.Mutex // held while looking at the file
-	mtime   time.Time  // guarded by mu; as it was when content was read
-	size    int64      // guarded by mu
-	settled bool       // guarded by mu; mtime was old enough to tell a change
-	content []byte     // guarded by mu; what set was made of
-}
-
-// NewFileKeys reads all files. Here, unlike later, a file that cannot be used
-// is an error: there are no older keys to go on with.
+// NewFileKeys reads all files. It fails if any of them is unusable.
 func NewFileKeys(cfg FileKeysConfig) (*FileKeys, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -92,17 +75,11 @@ func NewFileKeys(cfg FileKeysConfig) (*FileKeys, error) {
 	if cfg.Every == 0 {
 		cfg.Every = time.Second
 	}
-	if cfg.Now == nil {
-		cfg.Now = time.Now
-	}
-	f := &FileKeys{cfg: cfg, files: make(map[string]*keyFile, len(cfg.Paths))}
+	f := &FileKeys{files: make(map[string]*reload.Value[*KeySet], len(cfg.Paths))}
 	var errs []error
 	for _, tenant := range slices.Sorted(maps.Keys(cfg.Paths)) {
-		k := &keyFile{tenant: tenant, path: cfg.Paths[tenant]}
-		if err := f.look(k, cfg.Now()); err != nil {
-			errs = append(errs, err)
-		}
-		f.files[tenant] = k
+		f.files[tenant] = cfg.keyFile(tenant)
+		errs = append(errs, f.files[tenant].Reload())
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -110,90 +87,63 @@ func NewFileKeys(cfg FileKeysConfig) (*FileKeys, error) {
 	return f, nil
 }
 
-// KeySet returns the tenant's current keys. At most once in Every it looks at
-// the file first; whoever comes in the meantime gets the keys that are there.
-func (f *FileKeys) KeySet(tenant string) (*KeySet, error) {
-	k := f.files[tenant]
-	if k == nil {
-		return nil, ErrUnknownTenant
+// keyFile returns the reloader of a tenant's keys. The KeySet is replaced only when the file's content changes, which
+// matters because a new KeySet invalidates the tenant's cached tokens.
+func (c FileKeysConfig) keyFile(tenant string) *reload.Value[*KeySet] {
+	path := c.Paths[tenant]
+	wrap := func(err error) error {
+		if err == nil {
+			return nil
+		}
+		return fmt.Errorf("auth: key file of tenant %s: %w", tenant, err)
 	}
-	now := f.cfg.Now()
-	if now.Sub(*k.checked.Load()).Abs() >= f.cfg.Every && k.mu.TryLock() {
-		f.refresh(k, now)
-		k.mu.Unlock()
-	}
-	return k.set.Load(), nil
+	var reported error
+	return reload.New(reload.Config[*KeySet]{
+		Paths: []string{path}, Interval: c.Every, Now: c.Now,
+		Stat: func(path string) (fs.FileInfo, error) {
+			info, err := c.FS.Stat(path)
+			if err == nil && info.Size() > maxKeyFile {
+				err = &fs.PathError{Op: "read", Path: path, Err: fmt.Errorf("larger than %d bytes", maxKeyFile)}
+			}
+			return info, wrap(err)
+		},
+		Read: func() ([][]byte, error) {
+			data, err := vfs.ReadFile(c.FS, path)
+			return [][]byte{data}, wrap(err)
+		},
+		Parse: func(data [][]byte) (*KeySet, error) {
+			set, err := ParseJWKS(data[0])
+			if err != nil {
+				return nil, wrap(fmt.Errorf("%s: %w", path, err))
+			}
+			return set, nil
+		},
+		OnChange: func(_ *KeySet, err error) {
+			if c.OnProblem != nil && fmt.Sprint(err) != fmt.Sprint(reported) {
+				reported = err
+				c.OnProblem(tenant, err)
+			}
+		},
+	})
 }
 
-// Problems returns the tenants whose files cannot be used at the moment, though
-// their older keys still are.
+// KeySet returns the tenant's current keys. It checks the file first, at most once per Every. Callers that arrive
+// during a check receive the previous keys.
+func (f *FileKeys) KeySet(tenant string) (*KeySet, error) {
+	file := f.files[tenant]
+	if file == nil {
+		return nil, ErrUnknownTenant
+	}
+	return file.Get(), nil
+}
+
+// Problems returns the error of each tenant whose file is currently unusable and whose previous keys are in use.
 func (f *FileKeys) Problems() map[string]error {
 	out := make(map[string]error)
-	for tenant, k := range f.files {
-		if p := k.problem.Load(); p != nil {
-			out[tenant] = *p
+	for tenant, file := range f.files {
+		if err := file.Err(); err != nil {
+			out[tenant] = err
 		}
 	}
 	return out
 }
-
-// refresh looks at the file and reports what changed. The caller holds k.mu.
-func (f *FileKeys) refresh(k *keyFile, now time.Time) {
-	err := f.look(k, now)
-	before := k.problem.Load()
-	switch {
-	case err == nil && before == nil:
-		return
-	case err == nil:
-		k.problem.Store(nil)
-	case before != nil && (*before).Error() == err.Error():
-		return
-	default:
-		k.problem.Store(&err)
-	}
-	if f.cfg.OnProblem != nil {
-		f.cfg.OnProblem(k.tenant, err)
-	}
-}
-
-// racy is how young a file's time may be for it to change again without its
-// time or size telling.
-const racy = 2 * time.Second
-
-// look reads the file if it may have changed. The set is replaced only if the
-// content is another one, as a new set means that every token is checked again.
-func (f *FileKeys) look(k *keyFile, now time.Time) error {
-	k.checked.Store(&now)
-	fail := func(err error) error {
-		k.settled = false // what the next look finds is to be read whatever its time
-		return fmt.Errorf("auth: key file of tenant %s: %w", k.tenant, err)
-	}
-	info, err := f.cfg.FS.Stat(k.path)
-	if err != nil {
-		return fail(err)
-	}
-	if k.settled && info.ModTime().Equal(k.mtime) && info.Size() == k.size {
-		return nil
-	}
-	if info.Size() > maxKeyFile {
-		return fail(&fs.PathError{Op: "read", Path: k.path, Err: fmt.Errorf("larger than %d bytes", maxKeyFile)})
-	}
-	data, err := vfs.ReadFile(f.cfg.FS, k.path)
-	if err != nil {
-		return fail(err)
-	}
-	if k.content == nil || !bytes.Equal(data, k.content) {
-		set, err := ParseJWKS(data)
-		if err != nil {
-			return fail(fmt.Errorf("%s: %w", k.path, err))
-		}
-		k.content = data
-		k.set.Store(set)
-	}
-	k.mtime, k.size = info.ModTime(), info.Size()
-	k.settled = now.Sub(info.ModTime()) > racy
-	return nil
-}
-
-// maxKeyFile is far above what MaxKeys keys need.
-const maxKeyFile = 1 << 20

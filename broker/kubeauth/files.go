@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
+	"felix.dev/felix/internal/reload"
 	"felix.dev/felix/internal/usertext"
 )
 
@@ -22,11 +23,22 @@ func decodeFiles(cfg *rest.Config) error {
 		cfg.CAFile, cfg.CAData = "", ca
 	}
 	token, err := decodeIfNeeded(cfg.BearerTokenFile)
-	if path := cfg.BearerTokenFile; token != nil {
-		cfg.BearerTokenFile = ""
-		cfg.Wrap(func(next http.RoundTripper) http.RoundTripper { return tokenFileTransport{path, next} })
+	if token == nil {
+		return err
 	}
-	return err
+	path := cfg.BearerTokenFile
+	file, err := reload.Open(reload.Config[string]{Paths: []string{path}, Parse: func(text [][]byte) (string, error) {
+		if token := bytes.TrimSpace(text[0]); len(token) > 0 {
+			return string(token), nil
+		}
+		return "", fmt.Errorf("token file %s is empty", path)
+	}})
+	if err != nil {
+		return err
+	}
+	cfg.BearerTokenFile = ""
+	cfg.Wrap(func(next http.RoundTripper) http.RoundTripper { return tokenFileTransport{file, next} })
+	return nil
 }
 
 // decodeIfNeeded returns a file's decoded content, or nil if path is empty or decoding changes nothing.
@@ -48,20 +60,16 @@ func decodeIfNeeded(path string) ([]byte, error) {
 	return text, nil
 }
 
-// tokenFileTransport authenticates each request with the current content of a file.
+// tokenFileTransport authenticates each request with the last valid content of a token file, as client-go does.
 type tokenFileTransport struct {
-	path string
-	next http.RoundTripper
+	token *reload.Value[string]
+	next  http.RoundTripper
 }
 
 // RoundTrip implements http.RoundTripper.
 func (t tokenFileTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	token, err := usertext.ReadValue(t.path)
-	if err != nil {
-		return nil, err
-	}
 	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+token)
+	r.Header.Set("Authorization", "Bearer "+t.token.Get())
 	return t.next.RoundTrip(r)
 }
 

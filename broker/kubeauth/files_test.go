@@ -29,8 +29,9 @@ func TestAPIServerFilesSavedOnWindows(t *testing.T) {
 	testkit.Must(t, err)
 	client, err := rest.HTTPClientFor(cfg)
 	testkit.Must(t, err)
-	for _, token := range []string{"first", "renewed"} {
-		save("token", token)
+	for _, step := range [][2]string{{"first", "first"}, {"renewed", "renewed"}, {"", "renewed"}} {
+		save("token", step[0])
+		token := step[1]
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
 		testkit.Must(t, err)
 		res, err := client.Do(req)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"felix.dev/felix/internal/reload"
 )
 
 // database is one of them, and who reads it.
@@ -56,8 +58,9 @@ func newDatabase(cfg Config, file string) *database {
 // is in trouble, and when it is kicked.
 func (d *database) run(ctx context.Context) {
 	r := newBackoff(d.cfg.PollInterval)
+	files := newSourceReloader(d.file, func(src source) (*pool, error) { return d.change(ctx, src) })
 	for {
-		err := d.look(ctx)
+		err := d.look(ctx, files)
 		if ctx.Err() != nil {
 			return
 		}
@@ -91,13 +94,9 @@ func (d *database) remember(at *atomic.Pointer[lastError], err error, bad, good 
 }
 
 // look takes up a changed file, and asks the database whether it can be used.
-func (d *database) look(ctx context.Context) error {
+func (d *database) look(ctx context.Context, files *reload.Value[*pool]) error {
+	err := files.Reload()
 	have := d.pool.Load()
-	src, err := readSource(d.file)
-	if err == nil && (have == nil || src != have.source) {
-		err = d.change(ctx, have, src)
-	}
-	have = d.pool.Load()
 	if have == nil {
 		return err
 	}
@@ -112,15 +111,16 @@ func (d *database) look(ctx context.Context) error {
 }
 
 // change goes over to another text of the file, if that works.
-func (d *database) change(ctx context.Context, have *pool, src source) error {
+func (d *database) change(ctx context.Context, src source) (*pool, error) {
 	next, err := d.cfg.newPool(src)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	have := d.pool.Load()
 	if have != nil {
 		if _, err := next.check(ctx); err != nil {
 			next.Close()
-			return err
+			return nil, err
 		}
 		d.log.Info("DSN file changed, using the new connection string")
 	}
@@ -129,7 +129,7 @@ func (d *database) change(ctx context.Context, have *pool, src source) error {
 		d.tasks.Go(have.Close) // waits for who uses it
 		wake(d.ear)
 	}
-	return nil
+	return next, nil
 }
 
 // ready gives the connections, or why nothing can be done with the database.

@@ -21,7 +21,6 @@ type pool struct {
 	version atomic.Int32 // of the schema, when it was last read
 	// checkTimeout allows for an attempt at each host and for the statements.
 	checkTimeout time.Duration
-	source       source
 	resets       rate.Sometimes
 	// What may wait for long in the database leaves some connections to the tailers and to
 	// who looks after it: pages of history, publishes to streams that transactions hold, and
@@ -76,7 +75,7 @@ func (c *Config) newPool(src source) (*pool, error) {
 	}
 	history, writes, upkeep := c.shares()
 	return &pool{
-		Pool: p, source: src, resets: rate.Sometimes{Interval: resetEvery},
+		Pool: p, resets: rate.Sometimes{Interval: resetEvery},
 		checkTimeout: time.Duration(len(hosts))*cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
 		history:      make(share, history), writes: make(share, writes), upkeep: make(share, upkeep),
 	}, nil

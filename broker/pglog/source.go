@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"felix.dev/felix/internal/reload"
 	"felix.dev/felix/internal/usertext"
 )
 
@@ -22,6 +23,17 @@ const (
 
 // source is the content of a DSN file and of its CA bundle. A change of either replaces the pool.
 type source struct{ dsn, ca string }
+
+// newSourceReloader returns a reloader that calls connect when the source at path changes, until connect succeeds.
+func newSourceReloader(path string, connect func(source) (*pool, error)) *reload.Value[*pool] {
+	return reload.New(reload.Config[*pool]{
+		Read: func() ([][]byte, error) {
+			src, err := readSource(path)
+			return [][]byte{[]byte(src.dsn), []byte(src.ca)}, err
+		},
+		Parse: func(text [][]byte) (*pool, error) { return connect(source{string(text[0]), string(text[1])}) },
+	})
+}
 
 func readSource(path string) (source, error) {
 	dsn, err := ReadDSN(path)

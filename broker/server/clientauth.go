@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -8,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer/pki"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/reload"
 )
 
 // ClientAuth says whether clients present a certificate. It is for who may connect:
@@ -43,50 +44,46 @@ func (a ClientAuth) tls() tls.ClientAuthType {
 	return [...]tls.ClientAuthType{tls.NoClientCert, tls.VerifyClientCertIfGiven, tls.RequireAndVerifyClientCert}[min(a, ClientAuthRequired)]
 }
 
-// ClientCAs are the certificates of a file that sign those of clients, taken anew when
-// it changes. Connections that are open outlive a change. Safe for concurrent use.
+// ClientCAs are the CAs that sign client certificates, reloaded when their file changes. A change does not affect
+// open connections. It is safe for concurrent use.
 type ClientCAs struct {
-	pool reloadable[caBundle]
+	bundle *reload.Value[caBundle]
 }
 
-// caBundle are the certificates of one file.
+// caBundle is a parsed CA file.
 type caBundle struct {
 	pool    *x509.CertPool
 	serials []string
 }
 
-// LoadClientCAs reads PEM certificates. A nil now is the system's clock.
+// LoadClientCAs reads PEM certificates. If now is nil, it uses the system clock.
 func LoadClientCAs(file string, now func() time.Time, log *slog.Logger) (*ClientCAs, error) {
-	log = orDiscard(log)
-	c := &ClientCAs{}
-	c.pool.files, c.pool.now = []string{file}, now
-	c.pool.read = func() (caBundle, error) {
-		b, err := usertext.ReadFile(file)
-		if err != nil {
-			return caBundle{}, err
-		}
-		out := caBundle{pool: x509.NewCertPool()}
-		if !out.pool.AppendCertsFromPEM(b) {
-			return caBundle{}, fmt.Errorf("%s: no certificate", file)
-		}
-		out.serials = pki.Serials(b)
-		return out, nil
-	}
-	c.pool.changed = func(_ caBundle, err error) {
-		if err != nil {
-			log.Error("client CA certificates not reloaded, using the last valid certificates", slog.String("file", file), slog.Any("error", err))
-			return
-		}
-		log.Info("client CA certificates reloaded", slog.String("file", file))
-	}
-	if err := newReloadable(&c.pool); err != nil {
+	log = cmp.Or(log, slog.New(slog.DiscardHandler))
+	bundle, err := reload.Open(reload.Config[caBundle]{
+		Paths: []string{file}, Interval: reloadEvery, Now: now,
+		Parse: func(pem [][]byte) (caBundle, error) {
+			pool := x509.NewCertPool()
+			if !pool.AppendCertsFromPEM(pem[0]) {
+				return caBundle{}, fmt.Errorf("%s: no certificate", file)
+			}
+			return caBundle{pool, pki.Serials(pem[0])}, nil
+		},
+		OnChange: func(_ caBundle, err error) {
+			if err != nil {
+				log.Error("client CA certificates not reloaded, using the last valid certificates", slog.String("file", file), slog.Any("error", err))
+				return
+			}
+			log.Info("client CA certificates reloaded", slog.String("file", file))
+		},
+	})
+	if err != nil {
 		return nil, fmt.Errorf("server: client CA certificates: %w", err)
 	}
-	return c, nil
+	return &ClientCAs{bundle}, nil
 }
 
-// Pool is what certificates of clients are held against now.
-func (c *ClientCAs) Pool() *x509.CertPool { return c.pool.get().pool }
+// Pool returns the current CAs.
+func (c *ClientCAs) Pool() *x509.CertPool { return c.bundle.Get().pool }
 
-// Serials are the serial numbers of those certificates, as pki.Serials has them.
-func (c *ClientCAs) Serials() []string { return c.pool.get().serials }
+// Serials returns the serial numbers of the current CAs, in the format of pki.Serials.
+func (c *ClientCAs) Serials() []string { return c.bundle.Get().serials }

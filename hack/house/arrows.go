@@ -116,7 +116,7 @@ var level = map[string]int{
 }
 
 // leafPackages depend on no layer, so every layer may import them.
-var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/usertext", "internal/yamlfile"}
+var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/reload", "internal/usertext", "internal/yamlfile"}
 
 // only narrows a package further than its level does: it may import only these Felix packages.
 var only = map[string][]string{

@@ -2,7 +2,6 @@ package usertext
 
 import (
 	"bytes"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -84,17 +83,4 @@ func ReadFile(path string) ([]byte, error) {
 func ReadValue(path string) (string, error) {
 	b, err := ReadFile(path)
 	return strings.TrimSpace(string(b)), err
-}
-
-// ReadKeyPair is [tls.LoadX509KeyPair] for files in any encoding that [Decode] accepts.
-func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := ReadFile(certFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := ReadFile(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(cert, key)
 }

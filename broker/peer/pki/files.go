@@ -1,15 +1,15 @@
 package pki
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"sync"
 	"time"
+
+	"felix.dev/felix/internal/reload"
 )
 
 // Paths are the files that a broker reads.
@@ -24,140 +24,100 @@ func In(dir string) Paths {
 	return Paths{CA: filepath.Join(dir, caCert), Cert: filepath.Join(dir, nodeCert), Key: filepath.Join(dir, nodeKey)}
 }
 
-// Files are certificates in files, read again whenever somebody asks. Safe for
-// concurrent use.
+// Files provides a node's certificate and trusted CAs. Every call rereads the files. If they are invalid, the last
+// valid version stays in use. It is safe for concurrent use.
 type Files struct {
-	paths Paths
-	log   *slog.Logger
-
-	mu   sync.Mutex
-	pair reloadable[*tls.Certificate]
-	cas  reloadable[trusted]
+	pair *reload.Value[*tls.Certificate]
+	cas  *reload.Value[caBundle]
 }
 
-// trusted are the CAs of a file.
-type trusted struct {
+// caBundle is a parsed CA file.
+type caBundle struct {
 	pool    *x509.CertPool
 	serials []string
 }
 
-// reloadable is a value parsed from a file's contents.
-type reloadable[T any] struct {
-	good    []byte // the text that value was made of; nil: there is none yet
-	value   T
-	trouble string // that was reported last
-}
-
-// Open reads the files for the first time, when an error is an error. log may be nil.
+// Open loads the files and fails if any of them is unusable. log may be nil.
 func Open(paths Paths, log *slog.Logger) (*Files, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	f := &Files{paths: paths, log: log}
-	_, pairErr := f.readPair()
-	_, casErr := f.readCAs()
+	report := func(subject, file string, err error) {
+		if err != nil {
+			log.Error(subject+" not reloaded, using the last valid files", slog.String("file", file), slog.Any("error", err))
+			return
+		}
+		log.Info(subject+" reloaded", slog.String("file", file))
+	}
+	pair, pairErr := reload.Open(reload.Config[*tls.Certificate]{
+		Read: paths.readPair, Parse: paths.parsePair,
+		OnChange: func(_ *tls.Certificate, err error) { report("certificate", paths.Cert, err) },
+	})
+	cas, casErr := reload.Open(reload.Config[caBundle]{
+		Read: paths.readCAs, Parse: paths.parseCAs,
+		OnChange: func(_ caBundle, err error) { report("trusted CAs", paths.CA, err) },
+	})
 	if err := errors.Join(pairErr, casErr); err != nil {
 		return nil, fmt.Errorf("pki: %w", err)
 	}
-	return f, nil
+	return &Files{pair, cas}, nil
 }
 
-// Certificate is what the node shows its peers. It is for peer.Config.
-func (f *Files) Certificate() (*tls.Certificate, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	changed, err := f.readPair()
-	f.report("certificate", f.paths.Cert, changed, err, &f.pair.trouble)
-	return f.pair.value, nil
-}
+// Certificate returns the certificate that the node presents to its peers, for use in peer.Config.
+func (f *Files) Certificate() (*tls.Certificate, error) { return f.pair.Get(), nil }
 
-// CAs are those that are trusted. It is for peer.Config.
-func (f *Files) CAs() *x509.CertPool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	changed, err := f.readCAs()
-	f.report("trusted CAs", f.paths.CA, changed, err, &f.cas.trouble)
-	return f.cas.value.pool
-}
+// CAs returns the trusted CAs, for use in peer.Config.
+func (f *Files) CAs() *x509.CertPool { return f.cas.Get().pool }
 
-// Trusts are the serial numbers of the CAs that are trusted.
-func (f *Files) Trusts() []string {
-	f.CAs()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.cas.value.serials
-}
+// Trusts returns the serial numbers of the trusted CAs.
+func (f *Files) Trusts() []string { return f.cas.Get().serials }
 
-// NotAfter is when the certificate expires that the node shows at present.
+// NotAfter returns the expiry time of the current certificate.
 func (f *Files) NotAfter() time.Time {
-	c, err := f.Certificate()
-	if err != nil || c.Leaf == nil {
-		return time.Time{}
+	if leaf := f.pair.Get().Leaf; leaf != nil {
+		return leaf.NotAfter
 	}
-	return c.Leaf.NotAfter
+	return time.Time{}
 }
 
-// Names says whether the certificate names a node: one that does not is of no use to it.
+// Names reports whether the current certificate is issued for node.
 func (f *Files) Names(node string) bool {
-	c, err := f.Certificate()
-	return err == nil && c.Leaf != nil && Names(c.Leaf, node)
+	leaf := f.pair.Get().Leaf
+	return leaf != nil && Names(leaf, node)
 }
 
-// report tells of a change, good or bad, once.
-func (f *Files) report(what, file string, changed bool, err error, last *string) {
-	switch {
-	case err != nil && err.Error() != *last:
-		*last = err.Error()
-		f.log.Error(what+" not reloaded, using the last valid files", slog.String("file", file), slog.Any("error", err))
-	case err == nil && (changed || *last != ""):
-		*last = ""
-		f.log.Info(what+" reloaded", slog.String("file", file))
+func (p Paths) readPair() ([][]byte, error) {
+	cert, err := readFile(p.Cert)
+	if err != nil {
+		return nil, fmt.Errorf("certificate: %w", err)
 	}
+	key, err := readFile(p.Key)
+	if err != nil {
+		return nil, fmt.Errorf("certificate key: %w", err)
+	}
+	return [][]byte{cert, key}, nil
 }
 
-// readPair looks at the files. The caller holds mu, or is alone.
-func (f *Files) readPair() (changed bool, err error) {
-	cert, err := readFile(f.paths.Cert)
+func (p Paths) parsePair(pem [][]byte) (*tls.Certificate, error) {
+	pair, err := tls.X509KeyPair(pem[0], pem[1])
 	if err != nil {
-		return false, fmt.Errorf("certificate: %w", err)
+		return nil, fmt.Errorf("certificate %s with key %s: %w", p.Cert, p.Key, err)
 	}
-	key, err := readFile(f.paths.Key)
-	if err != nil {
-		return false, fmt.Errorf("certificate key: %w", err)
-	}
-	return f.pair.take(bytes.Join([][]byte{cert, key}, []byte{0}), func() (*tls.Certificate, error) {
-		pair, err := tls.X509KeyPair(cert, key)
-		if err != nil {
-			return nil, fmt.Errorf("certificate %s with key %s: %w", f.paths.Cert, f.paths.Key, err)
-		}
-		return &pair, nil
-	})
+	return &pair, nil
 }
 
-// readCAs is readPair of the CAs.
-func (f *Files) readCAs() (changed bool, err error) {
-	text, err := readFile(f.paths.CA)
+func (p Paths) readCAs() ([][]byte, error) {
+	pem, err := readFile(p.CA)
 	if err != nil {
-		return false, fmt.Errorf("trusted CAs: %w", err)
+		return nil, fmt.Errorf("trusted CAs: %w", err)
 	}
-	return f.cas.take(text, func() (trusted, error) {
-		pool, err := parsePool(text)
-		if err != nil {
-			return trusted{}, fmt.Errorf("trusted CAs %s: %w", f.paths.CA, err)
-		}
-		return trusted{pool: pool, serials: Serials(text)}, nil
-	})
+	return [][]byte{pem}, nil
 }
 
-// take makes the value anew if the text is another.
-func (f *reloadable[T]) take(text []byte, parse func() (T, error)) (changed bool, err error) {
-	if f.good != nil && bytes.Equal(text, f.good) {
-		return false, nil
-	}
-	value, err := parse()
+func (p Paths) parseCAs(pem [][]byte) (caBundle, error) {
+	pool, err := parsePool(pem[0])
 	if err != nil {
-		return false, err
+		return caBundle{}, fmt.Errorf("trusted CAs %s: %w", p.CA, err)
 	}
-	f.good, f.value = text, value
-	return true, nil
+	return caBundle{pool: pool, serials: Serials(pem[0])}, nil
 }

@@ -1,0 +1,170 @@
+package reload
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/usertext"
+)
+
+// mtimeResolution is the coarsest resolution of modification times. A file that was modified more recently than this
+// can change again without a new time.
+const mtimeResolution = 2 * time.Second
+
+// Config describes the files of a Value. Its functions run one at a time, except Now, and must not call Get or Reload.
+type Config[T any] struct {
+	Paths []string
+	// Read returns the contents of the files. It defaults to ReadFiles of Paths.
+	Read func() ([][]byte, error)
+	// Parse builds the value from the result of Read.
+	Parse func(contents [][]byte) (T, error)
+	// OnChange, if set, receives the value in use after a change, a failure or a recovery. The first load is not reported.
+	OnChange func(value T, err error)
+
+	// Interval is the minimum time between two checks by Get. Such a check skips Read if the metadata of Paths is
+	// unchanged. If Interval is 0, every Get reads the files.
+	Interval time.Duration
+	Stat     func(path string) (fs.FileInfo, error) // defaults to os.Stat; an error fails the check
+	Now      func() time.Time                       // defaults to time.Now
+}
+
+// Value is the last valid value of a set of files. It is safe for concurrent use.
+type Value[T any] struct {
+	cfg     Config[T]
+	state   atomic.Pointer[state[T]]
+	checked atomic.Pointer[time.Time] // time of the last check
+
+	mu     iolock.Mutex  // serializes checks and guards the fields below
+	loaded bool          // a load has succeeded
+	valid  [][]byte      // the contents that the value was parsed from
+	latest [][]byte      // the contents at the last check, valid or not
+	stable []fs.FileInfo // the metadata of valid, or nil if the next check must read the files
+}
+
+type state[T any] struct {
+	value T
+	err   error
+}
+
+// New returns a Value that has not read its files. Get returns the zero value until a load succeeds.
+func New[T any](cfg Config[T]) *Value[T] {
+	if cfg.Read == nil {
+		cfg.Read = func() ([][]byte, error) { return ReadFiles(cfg.Paths...) }
+	}
+	if cfg.Stat == nil {
+		cfg.Stat = os.Stat
+	}
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	v := &Value[T]{cfg: cfg}
+	v.state.Store(new(state[T]))
+	v.checked.Store(new(time.Time))
+	return v
+}
+
+// Open returns a loaded Value, or the error of the first load.
+func Open[T any](cfg Config[T]) (*Value[T], error) {
+	v := New(cfg)
+	if err := v.Reload(); err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// Get checks the files if a check is due and returns the last valid value. With an Interval, it does not wait for
+// another caller's check.
+func (v *Value[T]) Get() T {
+	if v.cfg.Interval == 0 {
+		_ = v.Reload() // reported through OnChange and Err
+	} else if v.cfg.Now().Sub(*v.checked.Load()).Abs() >= v.cfg.Interval && v.mu.TryLock() { // Abs: a clock can step back
+		defer v.mu.Unlock()
+		v.check()
+	}
+	return v.state.Load().value
+}
+
+// Reload checks the files regardless of the interval. It returns an error if they are unusable.
+func (v *Value[T]) Reload() error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.check()
+	return v.Err()
+}
+
+// Err returns the error of the last check, or nil if the files were valid.
+func (v *Value[T]) Err() error { return v.state.Load().err }
+
+// check loads the files if they may have changed, and reports the result if it is new. The caller holds mu.
+func (v *Value[T]) check() {
+	now := v.cfg.Now()
+	v.checked.Store(&now)
+	// Stat precedes Read, so that the next check detects a change between the two.
+	infos, err := v.stat()
+	if err == nil && v.stable != nil && slices.EqualFunc(infos, v.stable, sameMetadata) {
+		return
+	}
+	var contents [][]byte
+	if err == nil {
+		contents, err = v.cfg.Read()
+	}
+	prev := v.state.Load()
+	next := &state[T]{prev.value, err}
+	if err == nil && (!v.loaded || !slices.EqualFunc(contents, v.valid, bytes.Equal)) {
+		var value T
+		if value, next.err = v.cfg.Parse(contents); next.err == nil {
+			next.value, v.valid = value, contents
+		}
+	}
+	v.state.Store(next)
+	changed := !slices.EqualFunc(contents, v.latest, bytes.Equal) || message(next.err) != message(prev.err)
+	if changed && v.loaded && v.cfg.OnChange != nil {
+		v.cfg.OnChange(next.value, next.err)
+	}
+	v.loaded, v.latest, v.stable = v.loaded || next.err == nil, contents, nil
+	recent := func(info fs.FileInfo) bool { return now.Sub(info.ModTime()) <= mtimeResolution }
+	if next.err == nil && !slices.ContainsFunc(infos, recent) {
+		v.stable = infos
+	}
+}
+
+// stat returns the metadata of the files, or nil if every check reads them.
+func (v *Value[T]) stat() (infos []fs.FileInfo, errs error) {
+	if v.cfg.Interval == 0 {
+		return nil, nil
+	}
+	for _, path := range v.cfg.Paths {
+		info, err := v.cfg.Stat(path)
+		infos, errs = append(infos, info), errors.Join(errs, err)
+	}
+	return infos, errs
+}
+
+func sameMetadata(a, b fs.FileInfo) bool {
+	return os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()
+}
+
+func message(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// ReadFiles returns the contents of text files, decoded by [usertext.ReadFile].
+func ReadFiles(paths ...string) ([][]byte, error) {
+	contents := make([][]byte, len(paths))
+	for i, path := range paths {
+		var err error
+		if contents[i], err = usertext.ReadFile(path); err != nil {
+			return nil, err
+		}
+	}
+	return contents, nil
+}
