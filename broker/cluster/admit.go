@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// onHello says who this broker is, whether it belongs to a cluster or not.
+// onHello returns this broker's identity. It also responds before the broker has joined a cluster.
 func (c *Cluster) onHello(context.Context, string, json.RawMessage) (any, error) {
 	cluster := c.cfg.Book.Cluster()
 	return helloAnswer{
@@ -20,7 +20,7 @@ func (c *Cluster) onHello(context.Context, string, json.RawMessage) (any, error)
 	}, nil
 }
 
-// onJoin registers a broker, or passes it on to the metadata leader.
+// onJoin registers a broker, or forwards the request to the metadata leader.
 func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage) (any, error) {
 	var req joinRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -33,8 +33,7 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 	if meta == nil {
 		return nil, later(CodeNoLeader, "broker %s has not joined a cluster yet", c.cfg.Self.Node)
 	}
-	// Whoever else is asked to reach the broker has to know where it is before the
-	// catalog says so.
+	// Record the broker's new address now. The catalog change that stores it may need this broker's vote.
 	if b, ok := c.State().Broker(from); !req.Passed && ok && b.Instance == req.Broker.Instance {
 		c.cfg.Book.hear(map[string]reportedPosition{from: {position{Instance: req.Broker.Instance, Peer: req.Broker.Peer}, req.Since}})
 		c.around.follow()
@@ -52,11 +51,11 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 	return answer, incoming(err)
 }
 
-// admit registers a broker, on the metadata leader.
+// admit registers a broker. It runs on the metadata leader.
 //
-// A broker that has data of this cluster and is not registered was removed. One
-// that has none, under a node id that is registered, has lost its volume, unless
-// the one that is registered is alive.
+// A broker that has data of this cluster but is not registered was removed, and is rejected. A broker without
+// data whose node id is registered has lost its volume. It replaces the registered instance, unless that
+// instance is still running.
 func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinAnswer, error) {
 	if err := c.metadataReady(ctx); err != nil {
 		return joinAnswer{}, err
@@ -94,7 +93,7 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinAnswer, error
 	case errors.Is(r.Err, catalog.ErrRemoved):
 		return joinAnswer{}, removedError(c.State(), self)
 	case errors.Is(r.Err, catalog.ErrImporting), errors.Is(r.Err, catalog.ErrNodeTaken):
-		return joinAnswer{}, later(CodeBusy, "%v", r.Err) // it looks different in a moment
+		return joinAnswer{}, later(CodeBusy, "%v", r.Err) // both conditions are transient
 	case r.Err != nil:
 		return joinAnswer{}, refuse(CodeRefused, "%v", r.Err)
 	}
@@ -105,7 +104,7 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinAnswer, error
 	return joinAnswer{Cluster: st.Cluster(), Index: index, Brokers: positions(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
 }
 
-// mayReplace refuses a broker whose node id is that of one that lives.
+// checkReplaceable returns an error if the registered instance of a node id is still running.
 func (c *Cluster) mayReplace(ctx context.Context, have, comes catalog.Broker) error {
 	if have.NodeID == c.cfg.Self.Node {
 		return takenError(have, comes)
@@ -114,7 +113,7 @@ func (c *Cluster) mayReplace(ctx context.Context, have, comes catalog.Broker) er
 	if err == nil && a.Node == have.NodeID && a.Instance == have.Instance {
 		return takenError(have, comes)
 	}
-	return nil // nobody is there, or somebody else
+	return nil // the address is unreachable or belongs to another instance
 }
 
 func takenError(have, comes catalog.Broker) error {
@@ -123,8 +122,7 @@ func takenError(have, comes catalog.Broker) error {
 		have.NodeID, have.Peer, have.Instance, comes.Peer)
 }
 
-// metadataReady returns once this broker, leading the metadata group, has the
-// newest catalog.
+// metadataReady waits until this broker, as the metadata leader, has applied all entries of earlier terms.
 func (c *Cluster) metadataReady(ctx context.Context) error {
 	meta := c.meta.Load()
 	if meta == nil {
@@ -144,8 +142,7 @@ func (c *Cluster) metadataReady(ctx context.Context) error {
 	return nil
 }
 
-// noLeaderReason says why there is no metadata leader, as far as is known here;
-// nothing if there is one.
+// noLeaderReason explains why this broker knows no reachable metadata leader. It returns "" if it knows one.
 func (c *Cluster) noLeaderReason() string {
 	meta := c.meta.Load()
 	if meta == nil {
@@ -157,7 +154,8 @@ func (c *Cluster) noLeaderReason() string {
 	return describeMinority(c.State(), c.cfg.Self.Node, c.around.lastReports())
 }
 
-// describeMinority says which voters of the metadata group are missing.
+// describeMinority lists the unreachable voters if the metadata group lacks a majority. Otherwise it reports
+// an election.
 func describeMinority(st *catalog.State, self string, lastReports map[string]lastReport) string {
 	g, _ := st.Group(catalog.MetadataGroup)
 	var missing []string

@@ -7,39 +7,38 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// balancer decides when a group is handed to the broker that should lead it:
-// gently, one at a time, and a group that keeps coming back ever more rarely.
+// balancer decides when to transfer a group to its preferred leader. It transfers one group at a time, and
+// backs off exponentially for a group that needs repeated transfers.
 type balancer struct {
 	settle time.Duration
 	groups map[uint32]*balance
-	until  time.Time // nothing is handed over before
-	rush   bool      // somebody asked for balance: until all is well, no leader is left alone
+	until  time.Time // no transfer starts before this time, unless urgent is set
+	rush   bool      // an administrator requested a rebalance; skip the delays until it is complete
 }
 
-// balance is what has been tried with a group.
+// groupBalance is the rebalancing history of one group.
 type balance struct {
 	leader string
-	since  time.Time // the leader leads
+	since  time.Time // when leader was first observed
 	tries  int
-	next   time.Time // not before
+	next   time.Time // earliest time of the next attempt
 }
 
-// maxSettle bounds how long a group that keeps coming back is left alone.
+// maxBalanceBackoff limits the delay between two transfers of the same group.
 const maxSettle = 10 * time.Minute
 
 func newBalancer(settle time.Duration) *balancer {
 	return &balancer{settle: settle, groups: make(map[uint32]*balance)}
 }
 
-// handover is a leadership that is to go from one broker to another.
+// leaderTransfer describes a transfer of a group's leadership between two brokers.
 type handover struct {
 	group    uint32
 	from, to string
 }
 
-// next chooses what to hand over now, if anything. fit tells whether a broker could
-// lead a group at this moment: it is there, it votes, it has caught up and is not
-// stuck. pending says that something is to be handed over, now or later.
+// next returns the transfer to start now, if any. eligible reports whether a broker can currently lead a
+// group. pending reports whether any group needs a transfer, now or later.
 func (b *balancer) next(
 	now time.Time, groups []catalog.Group, leader func(uint32) string, fit func(group uint32, node string) bool,
 ) (h handover, ok, pending bool) {
@@ -76,8 +75,7 @@ func (b *balancer) next(
 	return *found, true, true
 }
 
-// forget has every group looked at as if for the first time, because somebody
-// asks for it.
+// expedite clears every group's backoff and skips the delays until all leaders are balanced.
 func (b *balancer) forget() {
 	for _, have := range b.groups {
 		have.tries, have.next = 0, time.Time{}
@@ -85,7 +83,7 @@ func (b *balancer) forget() {
 	b.rush = true
 }
 
-// calm forgets the failures of groups that are where they should be for long.
+// resetStable clears the backoff of groups that have had their preferred leader for maxBalanceBackoff.
 func (b *balancer) calm(now time.Time, groups []catalog.Group) {
 	for _, g := range groups {
 		if have := b.groups[g.ID]; have != nil && len(g.Target) > 0 && have.leader == g.Target[0] && now.Sub(have.since) > maxSettle {

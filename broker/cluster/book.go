@@ -16,11 +16,10 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// BookName is the file, in its data directory, in which a broker writes down which cluster it
-// belongs to.
+// BookName is the name of the file in the data directory that stores the [Book].
 const BookName = "cluster.json"
 
-// Versions of that file's format. They have the same layout, and differ in the releases that they keep from starting.
+// Format versions of the file. They share one layout, and differ only in which older releases reject them.
 const (
 	bookVersion = 1
 	// bookVersionImplicit stops release bd82a1b, which would also ignore a recovery or a fence.
@@ -29,30 +28,29 @@ const (
 	bookVersionFinalized = 3
 )
 
-// Book is what a broker remembers of its cluster from one start to the next: which
-// one it is, and where the others were. It is there before the catalog is, so that
-// the catalog's own group can find its members.
+// Book persists the cluster's id and its members' addresses across restarts. It is available before the
+// catalog, so that the metadata group can find its members. It is safe for concurrent use.
 type Book struct {
 	fs   vfs.FS
 	path string
 
-	writing iolock.Mutex // one change of the file at a time
+	writing iolock.Mutex // serializes writes of the file
 
-	mu       sync.Mutex                  // guards what follows; never held while the disk is waited for
-	page     page                        // what is in the file, or is to be once the disk has room
-	owed     bool                        // the file is older
-	heard    map[string]reportedPosition // by node; newer than the file
-	recorded map[string]position         // by node, as the catalog last had it
+	mu       sync.Mutex                  // guards the fields below; never held during disk I/O
+	page     page                        // the file's contents, including any unwritten changes
+	owed     bool                        // state has changes that a full disk kept out of the file
+	heard    map[string]reportedPosition // by node, from status reports; overrides state.Brokers
+	recorded map[string]position         // by node, as of the last call to updateFromCatalog
 }
 
-// page is the file.
+// bookState is the JSON content of the file.
 type page struct {
 	Version  int    `json:"version"`
 	Cluster  string `json:"cluster,omitempty"`
 	Node     string `json:"node,omitempty"`
 	Instance string `json:"instance,omitempty"`
-	// Founding says that the cluster is being founded by this broker; Settled that
-	// it has had the catalog, so that its part of the metadata group is there.
+	// Founding is set while this broker bootstraps the cluster. Settled is set once it has received the
+	// catalog; from then on its replica of the metadata group must exist.
 	Founding bool `json:"founding,omitempty"`
 	Settled  bool `json:"settled,omitempty"`
 	// Recovering is set from the start to the end of a forced recovery from this broker.
@@ -61,27 +59,26 @@ type page struct {
 	SupersededBy string `json:"superseded_by,omitempty"`
 	// Finalized is the cluster's finalized format version. 0 means capability.Baseline.
 	Finalized capability.Version `json:"enabled,omitempty"`
-	// Since is of the broker's last start.
+	// Since is the start id of the broker's latest start. See nextStartID.
 	Since   int64               `json:"since,omitempty"`
 	Brokers map[string]position `json:"brokers,omitempty"` // by node
 }
 
-// position is where a broker is.
+// peerAddress is the peer address of a broker instance.
 type position struct {
 	Instance string `json:"instance"`
 	Peer     string `json:"peer"`
 }
 
-// reportedPosition is a position reported by the broker itself or relayed by a peer. Since
-// identifies the broker start that it belongs to; a later start takes precedence.
+// reportedAddress is an address reported by the broker itself or relayed by a peer. Since identifies the
+// broker start that it belongs to; a later start takes precedence.
 type reportedPosition struct {
 	position
 
 	Since int64 `json:"since"`
 }
 
-// OpenBook reads a broker's book in a directory that exists. Without a file the
-// broker belongs to no cluster.
+// OpenBook reads the book in dir, which must exist. If there is no file, the broker belongs to no cluster.
 func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	b := &Book{
 		fs: fsys, path: filepath.Join(dir, BookName), page: page{Version: bookVersion},
@@ -108,8 +105,7 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	return b, nil
 }
 
-// Cluster is the id of the cluster that the broker belongs to, or nothing. It is
-// for peer.Config.
+// Cluster returns the id of the broker's cluster, or "" if it has not joined one. It is used in peer.Config.
 func (b *Book) Cluster() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -119,7 +115,7 @@ func (b *Book) Cluster() string {
 // Node returns the name under which the broker joined its cluster, or "" if it has not joined.
 func (b *Book) Node() string { return b.written().Node }
 
-// Resolve says where a node's peers reach it. It is for peer.Config.
+// Resolve returns a node's peer address. It is used in peer.Config.
 func (b *Book) Resolve(node string) (addr string, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,22 +126,22 @@ func (b *Book) Resolve(node string) (addr string, ok bool) {
 	return p.Peer, ok && p.Peer != ""
 }
 
-// owner is whose book it is; the zero Server if it belongs to no cluster.
+// owner returns the broker that wrote the book, or the zero Server if it has not joined a cluster.
 func (b *Book) owner() quorum.Server {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return quorum.Server{Node: b.page.Node, Instance: b.page.Instance}
 }
 
-// founding says that this broker is founding the cluster that it belongs to.
+// bootstrapping reports whether this broker has begun, and not finished, bootstrapping its cluster.
 func (b *Book) founding() bool { return b.written().Founding }
 
-// settled says that this broker has had the catalog of its cluster.
+// hasJoined reports whether this broker has ever received its cluster's catalog.
 func (b *Book) settled() bool { return b.written().Settled }
 
-// begin returns a number for a start of the broker: the clock, or more if the clock
-// was set back since the last start. A full disk does not keep a broker from starting:
-// the clock alone will do, unless it is set back before there is room.
+// nextStartID stores and returns an id for this start of the broker. The id is the current time, or the
+// previous id plus one if the clock was set back. A full disk does not prevent the start; the ids then
+// increase only if the clock is not set back before the write succeeds.
 func (b *Book) begin(now int64) (int64, error) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
@@ -154,13 +150,13 @@ func (b *Book) begin(now int64) (int64, error) {
 	if next.Cluster == "" {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.page = next // it is written with the cluster
+		b.page = next // setCluster writes it later
 		return next.Since, nil
 	}
 	return next.Since, b.writeSoon(next)
 }
 
-// enter writes down that the broker belongs to a cluster. It does so once.
+// setCluster stores the cluster that the broker belongs to. It is called once per data directory.
 func (b *Book) enter(cluster string, self quorum.Server, founding bool) error {
 	return b.update(func(p *page) { p.Cluster, p.Node, p.Instance, p.Founding = cluster, self.Node, self.Instance, founding })
 }
@@ -196,7 +192,7 @@ func (p *page) version() int {
 	return bookVersion
 }
 
-// settle writes down that the broker has the catalog.
+// markJoined stores that the broker has received the catalog, which also ends a bootstrap.
 func (b *Book) settle() error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
@@ -208,8 +204,8 @@ func (b *Book) settle() error {
 	return b.write(next)
 }
 
-// record takes the positions of a catalog. One that has not changed since the
-// last catalog says nothing new; somebody may have been heard of meanwhile.
+// updateFromCatalog stores the catalog's broker addresses. An address that is unchanged since the previous
+// call does not override a reported one, which may be newer.
 func (b *Book) record(brokers map[string]position) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
@@ -222,7 +218,7 @@ func (b *Book) record(brokers map[string]position) error {
 	return b.writeSoon(next)
 }
 
-// compare forgets what was heard of brokers and is not so any more.
+// pruneReported discards the reported addresses of brokers that the catalog has removed or replaced.
 func (b *Book) compare(brokers map[string]position) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -235,8 +231,8 @@ func (b *Book) compare(brokers map[string]position) {
 		if b.recorded[node] == p {
 			continue
 		}
-		// What was heard is as good or better if it is of this data directory: the
-		// catalog may still be on its way through the past.
+		// A reported address of the same instance is at least as recent, because the catalog may still be
+		// replaying old entries.
 		if h, ok := b.heard[node]; ok && h.Instance != p.Instance {
 			delete(b.heard, node)
 		}
@@ -250,7 +246,8 @@ func (b *Book) written() page {
 	return b.page
 }
 
-// hear takes positions that others told, unless something later is known.
+// mergeReported records addresses from a status report, except those for which the same or a later start is
+// known.
 func (b *Book) hear(told map[string]reportedPosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -266,18 +263,17 @@ func (b *Book) hear(told map[string]reportedPosition) {
 	}
 }
 
-// maxHeard bounds the brokers that are remembered without the catalog knowing
-// them.
+// maxReportedAddresses limits the number of addresses learned from status reports.
 const maxHeard = 1000
 
-// tell is what this broker has heard of the positions of others.
+// reportedAddresses returns a copy of the addresses learned from status reports.
 func (b *Book) tell() map[string]reportedPosition {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return maps.Clone(b.heard)
 }
 
-// nodes are all that have a position, in order.
+// nodes returns the sorted ids of all nodes with a known address.
 func (b *Book) nodes() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -297,8 +293,8 @@ func (b *Book) owes() bool {
 	return b.owed
 }
 
-// writeSoon is write of what is only of use: if the disk is full it is remembered, and
-// written with the next change. The caller holds writing.
+// writeOrDefer is like write, but if the disk is full it applies the change in memory and leaves it for the
+// next write. The caller must hold b.writing.
 func (b *Book) writeSoon(next page) error {
 	err := b.write(next)
 	if !vfs.IsFull(err) {
@@ -310,7 +306,7 @@ func (b *Book) writeSoon(next page) error {
 	return nil
 }
 
-// write replaces the file. The caller holds writing.
+// write replaces the file atomically. The caller must hold b.writing.
 func (b *Book) write(next page) error {
 	next.Version = next.version()
 	data, err := json.MarshalIndent(next, "", "  ")

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// answerCalls takes what other brokers ask.
+// registerHandlers registers the handlers for RPCs from other brokers.
 func (c *Cluster) answerCalls() {
 	for method, h := range map[string]func(context.Context, string, json.RawMessage) (any, error){
 		methodHello:    c.onHello,
@@ -35,7 +35,7 @@ func (c *Cluster) answerCalls() {
 	}
 }
 
-// onBarrier says how far the catalog is, on the metadata leader.
+// onBarrier returns the metadata leader's applied catalog index.
 func (c *Cluster) onBarrier(ctx context.Context, _ string, _ json.RawMessage) (any, error) {
 	if err := c.metadataReady(ctx); err != nil {
 		return nil, err
@@ -44,8 +44,8 @@ func (c *Cluster) onBarrier(ctx context.Context, _ string, _ json.RawMessage) (a
 	return barrierAnswer{Index: index}, nil
 }
 
-// Sync returns once this broker's catalog is as new as the metadata leader's was
-// when Sync began.
+// Sync waits until this broker's catalog is at least as recent as the metadata leader's was when Sync was
+// called.
 func (c *Cluster) Sync(ctx context.Context) error {
 	var a barrierAnswer
 	switch leader, ok := c.metadataLeader(); {
@@ -61,7 +61,7 @@ func (c *Cluster) Sync(ctx context.Context) error {
 	return c.awaitCatalog(ctx, a.Index)
 }
 
-// onTransfer hands over a group that this broker leads.
+// onTransfer transfers the leadership of a group that this broker leads.
 func (c *Cluster) onTransfer(ctx context.Context, from string, body json.RawMessage) (any, error) {
 	var req transferRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -105,8 +105,8 @@ func (c *Cluster) handOverTo(ctx context.Context, group uint32, to, asks string)
 	return nil
 }
 
-// onGone hears that this broker was removed. Whoever says so is a broker of the
-// cluster; being told by mistake is told to a person by the end of this process.
+// onRemoved stops this broker after a notice that it was removed. The sender is an authenticated member, so
+// the notice is trusted. A mistaken notice is visible to the administrator, because the process exits.
 func (c *Cluster) onGone(_ context.Context, _ string, body json.RawMessage) (any, error) {
 	var req goneNotice
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -120,7 +120,7 @@ func (c *Cluster) onGone(_ context.Context, _ string, body json.RawMessage) (any
 	return struct{}{}, nil
 }
 
-// call asks a broker, or this one itself.
+// call sends an RPC to a broker, or runs local if that broker is this one.
 func (c *Cluster) call(ctx context.Context, node, method string, req, answer any, here func(context.Context) error) error {
 	if node == c.cfg.Self.Node {
 		return here(ctx)

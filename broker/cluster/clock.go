@@ -34,7 +34,8 @@ func (c *Cluster) startClock(ctx context.Context) {
 	c.wg.Go(func() { c.watchClock(c.ctx) })
 }
 
-// watchClock reports changes of the clock's problem at once, and gives up leadership while the host's clock is wrong.
+// watchClock notifies the peers when the clock's problem changes, and gives up leadership while the host's
+// clock is wrong.
 func (c *Cluster) watchClock(ctx context.Context) {
 	var reported wallclock.Problem
 	var shed time.Time

@@ -8,11 +8,11 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// grace is how long files that are open are waited for even if whoever closes has no
-// time: the next broker on this data directory must not find somebody at work.
+// closeGrace is how long closing waits for open files after its context has ended. The next broker on this
+// data directory must not find them still in use.
 const grace = 5 * time.Second
 
-// orderly is ctx, or grace more than it.
+// withCloseGrace returns a context that ends closeGrace after ctx does.
 func orderly(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
@@ -25,8 +25,8 @@ func orderly(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// closeGroup closes a group as ctx allows: without a farewell if it is over. The end
-// itself is waited for as long as longer does.
+// closeGroup closes a group, transferring its leadership only while ctx lasts. It waits for the group to stop
+// until graceCtx ends.
 func closeGroup(ctx, longer context.Context, g *quorum.Group) error {
 	err := g.Close(ctx)
 	if err != nil && ctx.Err() != nil {

@@ -14,32 +14,31 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Cluster is this broker's part in its cluster. Everything may be called from
-// anywhere.
+// Cluster manages this broker's membership of its cluster. It is safe for concurrent use.
 type Cluster struct {
 	cfg     Config
-	since   int64 // which start this is; rises from one to the next
+	since   int64 // identifies this start of the broker; increases with each start
 	machine *stateMachine
-	meta    atomic.Pointer[quorum.Group] // nil before it is open
-	known   atomic.Bool                  // Start is done: the catalog is known
+	meta    atomic.Pointer[quorum.Group] // the metadata group; nil until it is open
+	known   atomic.Bool                  // Start has caught up with the catalog
 
-	catalog *notifier // another catalog
-	leaders *notifier // another leader of some group, as far as it is known here
+	catalog *notifier // signals a catalog change
+	leaders *notifier // signals that a group's known leader may have changed
 	table   atomic.Pointer[map[uint32]leaderReport]
 
 	around              *peerMonitor
 	replicas            *replicas
 	placementController *placementController
 	moves               *moves
-	committed           kick                      // an entry of the metadata group was committed here
-	asked               atomic.Pointer[time.Time] // when Lacks had the leaders asked last
-	readyTerm           atomic.Uint64             // in which this broker, leading, has applied all of its predecessors'
+	committed           kick                      // signals that this broker committed a metadata entry
+	asked               atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
+	readyTerm           atomic.Uint64             // the last term in which metadataReady passed its barrier
 
-	ctx    context.Context // of everything that runs
+	ctx    context.Context // parent context of all background goroutines
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	ended   chan struct{} // closed when this broker is out of the cluster, or closed
+	ended   chan struct{} // closed when this broker leaves the cluster or is closed
 	endOnce sync.Once
 	end     error // set before ended is closed
 
@@ -47,8 +46,8 @@ type Cluster struct {
 	closeErr  error
 }
 
-// New prepares a broker's part in a cluster and answers what other brokers ask. It
-// comes before the peer transport serves; Start comes after.
+// New creates a Cluster and registers its RPC handlers. Call it before the peer transport starts serving, and
+// call Start afterwards.
 func New(cfg Config) (*Cluster, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -98,12 +97,10 @@ func New(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Start finds the cluster, founds it or joins it, and returns when this broker has
-// the catalog as it is now, or at least as it was when Start began. Close comes
-// after it in any case.
+// Start bootstraps, joins or rejoins the cluster. It returns once this broker's catalog is at least as recent
+// as the cluster's was when Start was called. The caller must call Close even if Start fails.
 //
-// It waits for as long as ctx does: for others to be reached, or to agree. An
-// error that is not one of ctx is final.
+// Start waits for peers and for a majority until ctx ends. Any error not caused by ctx is permanent.
 func (c *Cluster) Start(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -118,7 +115,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 		if why := c.Err(); why != nil {
 			err = why
 		}
-		c.finish(err) // who was not let in does not go on telling others about itself
+		c.finish(err) // a broker that failed to join must stop sending status reports
 		return fmt.Errorf("cluster: start broker %s: %w", c.cfg.Self.Node, err)
 	}
 	c.known.Store(true)
@@ -130,9 +127,9 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
-// Close gives leaderships away, closes the replicas and ends everything. When ctx
-// ends there are no farewells any more, and what hangs for another five seconds is
-// left behind; the error says so.
+// Close transfers this broker's leaderships, closes its replicas and stops all goroutines. When ctx ends,
+// Close skips the remaining transfers. If work is still running five seconds later, Close abandons it and
+// returns an error.
 func (c *Cluster) Close(ctx context.Context) error {
 	c.closeOnce.Do(func() {
 		longer, cancel := orderly(ctx)
@@ -159,12 +156,11 @@ func (c *Cluster) Close(ctx context.Context) error {
 	return c.closeErr
 }
 
-// Done is closed when this broker does not belong to the cluster any more: it was
-// removed, replaced, or cannot follow the catalog; Err says why. It is closed by
-// Close, too.
+// Done returns a channel that is closed by Close, or when this broker stops being a member because it was
+// removed or replaced or cannot apply the catalog. Err returns the reason.
 func (c *Cluster) Done() <-chan struct{} { return c.ended }
 
-// Err is why Done is closed; nil as long as it is not.
+// Err returns the reason why Done is closed, or nil if it is still open.
 func (c *Cluster) Err() error {
 	select {
 	case <-c.ended:
@@ -174,8 +170,8 @@ func (c *Cluster) Err() error {
 	}
 }
 
-// fail ends this broker's part in the cluster. Whoever owns it sees Done and
-// closes it. It waits for nobody: what runs here may call it.
+// fail ends this broker's membership. The owner of the Cluster observes Done and calls Close. fail does not
+// block, so background goroutines may call it.
 func (c *Cluster) fail(err error) {
 	c.cfg.Log.Error("this broker is no longer a cluster member", "broker", c.cfg.Self.String(), "error", err)
 	c.finish(err)
@@ -189,17 +185,17 @@ func (c *Cluster) finish(err error) {
 	})
 }
 
-// State is the catalog as this broker has it.
+// State returns this broker's copy of the catalog.
 func (c *Cluster) State() *catalog.State { return c.machine.state.Load() }
 
-// Changed is closed when the catalog changes. Take it before State.
+// Changed returns a channel that is closed at the next catalog change. Call it before State to miss no change.
 func (c *Cluster) Changed() <-chan struct{} { return c.catalog.changed() }
 
-// LeadersChanged is closed when another leader of some group may be known here.
-// Take it before Leader.
+// LeadersChanged returns a channel that is closed when a group's known leader may have changed. Call it before
+// Leader to miss no change.
 func (c *Cluster) LeadersChanged() <-chan struct{} { return c.leaders.changed() }
 
-// Group is this broker's replica of a group, if it has one that is open.
+// Group returns this broker's replica of a group, if it is open.
 func (c *Cluster) Group(id uint32) (*quorum.Group, bool) {
 	if id == catalog.MetadataGroup {
 		g := c.meta.Load()
@@ -208,10 +204,10 @@ func (c *Cluster) Group(id uint32) (*quorum.Group, bool) {
 	return c.replicas.group(id)
 }
 
-// Resolve says where a node's peers reach it.
+// Resolve returns a node's peer address.
 func (c *Cluster) Resolve(node string) (addr string, ok bool) { return c.cfg.Book.Resolve(node) }
 
-// catalogChanged is told of every other catalog, in order.
+// catalogChanged is called with each new catalog state, in order.
 func (c *Cluster) catalogChanged(st *catalog.State) {
 	self := c.cfg.Self
 	if b, ok := st.Broker(self.Node); st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.known.Load() {

@@ -18,29 +18,27 @@ import (
 
 // Config configures a Cluster.
 type Config struct {
-	// Self is this broker: its node id, and the instance of its data directory.
-	// Required.
+	// Self is this broker's node id and the instance id of its data directory. Required.
 	Self quorum.Server
-	// Broker is what it registers: addresses, zone and version. NodeID and Instance
-	// are taken from Self. Peer is required.
+	// Broker is the addresses, zone and version to register. NodeID and Instance are copied from Self. Peer is
+	// required.
 	Broker catalog.Broker
-	// Book is what it remembers of its cluster. Required.
+	// Book stores the cluster's id and peer addresses. Required.
 	Book *Book
 
-	// Found makes this broker found a cluster if it belongs to none. With Join it
-	// does so only once every other address has answered that it belongs to none,
-	// so that all brokers may be started at once with the same list.
+	// Found makes this broker bootstrap a cluster if it belongs to none. It first waits for every address in
+	// Join to confirm that no cluster exists, so all brokers can start at once with the same list.
 	Found bool
-	// Join are peer addresses (host:port) of brokers of the cluster. A broker that
-	// belongs to one needs them only if the others have changed their addresses.
+	// Join lists peer addresses (host:port) of the cluster's brokers. An existing member needs them only if
+	// the other members' addresses have changed.
 	Join []string
-	// Import is what a single broker that founds a cluster has. Nil: nothing.
+	// Import is the catalog of a standalone broker that bootstraps a cluster. Optional.
 	Import *catalog.State
 	// ImportVersion is the finalized version of Import. If it is 0, a new cluster is finalized at the supported version.
 	ImportVersion capability.Version
 	// Capabilities receives the cluster's finalized version. Optional.
 	Capabilities *capability.Gate
-	// Settings are those of a cluster that is founded.
+	// Settings are the initial settings of a cluster that this broker bootstraps.
 	Settings catalog.Settings
 	// Recover requests a forced recovery; see FinishRecovery. While it is set, a broker without
 	// data never bootstraps a cluster.
@@ -52,32 +50,28 @@ type Config struct {
 	// seen at highest. A forced recovery and the deletion of a stream with a lost shard require it.
 	ResumeOffset func(highest uint64) uint64
 
-	// Peer and Node carry what is said and the groups. Required. The book's Cluster
-	// and Resolve are those of Peer. Both are the caller's to close, after the
-	// Cluster.
+	// Peer carries RPCs and Node runs the Raft groups. Both are required. Peer must use the Book's Cluster and
+	// Resolve. The caller closes both after closing the Cluster.
 	Peer *peer.Transport
 	Node *quorum.Node
-	// NewMachine makes the machine of a group of streams, and what is to be told of
-	// its leadership; it may be nil. Started, if it is not nil, is called with the
-	// group once it is open, and before anybody else gets it. Required.
+	// NewMachine creates the state machine of a data group, and an optional callback for its leadership
+	// changes. It is required. Started, if set, is called once the group is open and before Cluster.Group
+	// returns it.
 	NewMachine func(group uint32) (m quorum.Machine, onLeader func(quorum.Leadership), err error)
 	Started    func(group uint32, g *quorum.Group)
-	// Stopped is called when a replica of a group has been closed here, and with
-	// removed when nothing of the group is to be here: what its machine has kept is
-	// to go, if there is any. Nil: nobody cares.
+	// Stopped, if set, is called after a local replica is closed. If removed is true, the group is no longer
+	// assigned to this broker and Stopped must delete any data of its state machine.
 	Stopped func(ctx context.Context, group uint32, removed bool) error
-	// MoveShard brings a durable shard that one broker owns to this one: it copies
-	// what the owner has, has the owner stop, copies the rest, and returns when
-	// this broker could serve it. It may be called again after an error, and after
-	// a restart. Nil: such shards cannot be moved.
+	// MoveShard migrates an unreplicated durable shard to this broker. It copies the owner's log, stops the
+	// owner's writes, copies the remainder, and returns when this broker can serve the shard. It may be called
+	// again after an error or a restart. If it is nil, durable shards are not migrated.
 	MoveShard func(ctx context.Context, m ShardMove) error
 
-	// Served returns once this broker serves what its catalog has. Nil: it does when
-	// it has the catalog.
+	// Served, if set, waits until this broker serves the streams in its current catalog.
 	Served func(ctx context.Context) error
 
-	// Facts are what the broker says of itself to whoever shows the cluster, in a form
-	// that is the assembly's. It must answer at once. Nil: nothing.
+	// Facts, if set, returns information about this broker to include in status reports. The content is opaque
+	// to this package. It must not block.
 	Facts func() json.RawMessage
 	// DiskFull, if set, reports whether this broker rejects new records for lack of space. It must not block.
 	DiskFull func() bool
@@ -85,21 +79,20 @@ type Config struct {
 	Clock *wallclock.Clock
 
 	Timings Timings
-	// Now is the clock. Nil: time.Now.
+	// Now returns the current time. It defaults to time.Now.
 	Now func() time.Time
-	// Log is told what happens. Nil: nobody is.
+	// Log receives log messages. If it is nil, they are discarded.
 	Log *slog.Logger
 }
 
-// Timings are how often things are looked at. Zero fields get the defaults in
-// brackets.
+// Timings are the cluster's intervals and timeouts. A zero field uses the default in brackets.
 type Timings struct {
-	Exchange time.Duration // how often brokers tell each other about themselves [5 s]
-	Retry    time.Duration // what did not work is tried again [1 s]
-	Call     time.Duration // an answer of another broker is waited for [2 s]
-	Change   time.Duration // a change of a group's members is waited for [10 s]
-	Propose  time.Duration // a command is tried for, if its context has no end [10 s]
-	Settle   time.Duration // a leader is left alone before it is moved for balance [10 s]
+	Exchange time.Duration // interval between status exchanges [5 s]
+	Retry    time.Duration // delay before a failed operation is retried [1 s]
+	Call     time.Duration // timeout of an RPC to another broker [2 s]
+	Change   time.Duration // timeout of a membership change [10 s]
+	Propose  time.Duration // timeout of a proposal whose context has no deadline [10 s]
+	Settle   time.Duration // minimum time that a leader serves before it is rebalanced [10 s]
 }
 
 func (t Timings) withDefaults() Timings {
@@ -109,12 +102,12 @@ func (t Timings) withDefaults() Timings {
 	}
 }
 
-// ShardMove is a shard that comes to this broker.
+// ShardMove describes a shard to migrate to this broker.
 type ShardMove struct {
 	Entry catalog.Entry
 	Shard uint32
-	From  string // node
-	Epoch uint64 // of the owner that it comes from
+	From  string // node id of the current owner
+	Epoch uint64 // the current owner's epoch
 }
 
 // Validate reports every problem of the configuration at once.

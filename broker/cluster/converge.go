@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// led is told that this broker begins or ceases to lead a group. It returns soon.
+// onLeadership is called when this broker gains or loses the leadership of a group. It does not block.
 func (c *Cluster) led(group uint32) {
 	if have := (*c.replicas.open.Load())[group]; have != nil {
 		have.wake.now()
@@ -20,8 +20,8 @@ func (c *Cluster) led(group uint32) {
 	c.around.push()
 }
 
-// converge brings the members of a group where the catalog wants them, one step at
-// a time, whenever this broker leads it. It sleeps while there is nothing to do.
+// converge reconciles a group's membership with the catalog, one step at a time, while this broker leads the
+// group. It runs until ctx ends.
 func (c *Cluster) converge(ctx context.Context, r *replica) {
 	for {
 		changed := c.Changed()
@@ -47,8 +47,8 @@ func (c *Cluster) converge(ctx context.Context, r *replica) {
 	}
 }
 
-// stepOnce does the next thing, and says when to look again; negative: when
-// something changes.
+// stepOnce performs the next membership step and returns the delay before the following one. A negative delay
+// means to wait for a change.
 func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration) {
 	const whenChanged = -1
 	st := r.group.State()
@@ -90,7 +90,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 
 func (r *replica) say(what string) { r.next.Store(&what) }
 
-// String is what a leader does, for people.
+// String describes the step for status output.
 func (s step) String() string {
 	switch s.kind {
 	case stepNone, stepReport:
@@ -102,7 +102,7 @@ func (s step) String() string {
 	}
 }
 
-// viewOf is what this broker knows of a group that it leads.
+// viewOf collects the inputs of nextStep for a group that this broker leads.
 func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
 	members, err := r.group.Members()
 	if err != nil {
@@ -126,7 +126,7 @@ func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
 		caughtUp: r.group.CaughtUp,
 	}
 	if g.Leader == c.cfg.Self.Node && g.Term == st.Term {
-		v.reported = quorumMembers(g.Members) // else there is something to report in any case
+		v.reported = quorumMembers(g.Members) // otherwise it stays nil, which forces a report
 	}
 	if r.id == catalog.MetadataGroup {
 		for _, b := range cat.Brokers() {
@@ -138,7 +138,7 @@ func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
 	return v, nil
 }
 
-// act makes a step.
+// executeStep performs one membership step.
 func (c *Cluster) act(ctx context.Context, r *replica, term uint64, v *view, s step) error {
 	switch s.kind {
 	case stepReport:
@@ -148,7 +148,7 @@ func (c *Cluster) act(ctx context.Context, r *replica, term uint64, v *view, s s
 		}
 		result, err := c.Propose(ctx, catalog.ReportGroup{ID: r.id, Term: term, Leader: c.cfg.Self.Node, Members: catalogMembers(v.members)})
 		if err == nil && errors.Is(result.Err, catalog.ErrStale) {
-			return nil // another one leads by now
+			return nil // a later leader has already reported
 		}
 		return errors.Join(err, result.Err)
 	case stepAdd:

@@ -16,10 +16,10 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// sayAfter is how often it is logged what a broker that starts waits for.
+// waitLogInterval is how often a starting broker logs the reason why it is waiting.
 const sayAfter = 10 * time.Second
 
-// enter makes this broker part of its cluster and returns once it has the catalog.
+// join bootstraps, joins or rejoins the cluster, and returns once this broker has the catalog.
 func (c *Cluster) enter(ctx context.Context) error {
 	book := c.cfg.Book
 	if err := c.checkFence(ctx); err != nil {
@@ -58,7 +58,7 @@ func (c *Cluster) enter(ctx context.Context) error {
 	return c.arrive(ctx, index)
 }
 
-// rejoin goes on where this broker was before it was restarted.
+// rejoin resumes this broker's membership after a restart.
 func (c *Cluster) rejoin(ctx context.Context) error {
 	if err := c.openMetadata(ctx, false); err != nil {
 		return err
@@ -79,7 +79,8 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 	return c.arrive(ctx, index)
 }
 
-// arrive waits until the catalog is here that the metadata leader has.
+// catchUpCatalog waits until the local catalog has reached index and is verified, then marks the broker as
+// joined.
 func (c *Cluster) arrive(ctx context.Context, index uint64) error {
 	say := time.NewTicker(sayAfter)
 	defer say.Stop()
@@ -116,17 +117,16 @@ func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
 	return nil
 }
 
-// metadataLed is told when this broker begins or ceases to lead the metadata
-// group.
+// onMetadataLeadership is called when this broker gains or loses the leadership of the metadata group.
 func (c *Cluster) metadataLed(l quorum.Leadership) {
 	c.cfg.Log.Info("metadata group leadership changed", "leading", l.Leading, "term", l.Term)
 	c.led(catalog.MetadataGroup)
 	c.placementController.wake.now()
 }
 
-// askToFound asks every address of the join list whether there is a cluster. It
-// returns when one says so, or when all have said that they belong to none. Who
-// does not answer may be the one who knows: it is asked until it does.
+// discoverCluster reports whether a cluster already exists. It returns when one join address belongs to a
+// cluster, or when all have confirmed that they belong to none. An unreachable address could be a member, so
+// it is retried until it responds.
 func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
 	missing := slices.Clone(c.cfg.Join)
 	said, began := time.Time{}, time.Now()
@@ -166,7 +166,7 @@ func (c *Cluster) hello(ctx context.Context, addr string) (helloAnswer, error) {
 	return a, err
 }
 
-// pause waits a little before something is tried again.
+// waitRetry sleeps for about Timings.Retry.
 func (c *Cluster) pause(ctx context.Context) error {
 	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
 }
@@ -188,12 +188,12 @@ func sleepFor(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// found makes a cluster of this broker. It goes on with one that was being founded
-// when the broker was stopped.
+// bootstrap creates a cluster with this broker as its only member. If cluster is not empty, it resumes the
+// interrupted bootstrap of that cluster.
 func (c *Cluster) found(ctx context.Context, cluster string) error {
 	if cluster == "" {
 		var b [16]byte
-		_, _ = rand.Read(b[:]) // it never fails
+		_, _ = rand.Read(b[:]) // never fails
 		cluster = hex.EncodeToString(b[:])
 		if err := c.cfg.Book.enter(cluster, c.cfg.Self, true); err != nil {
 			return err
@@ -229,7 +229,7 @@ func (c *Cluster) found(ctx context.Context, cluster string) error {
 	return c.cfg.Book.settle()
 }
 
-// insist proposes until there is an outcome.
+// proposeWithRetry retries a proposal until it has a result, fails permanently or ctx ends.
 func (c *Cluster) insist(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
 	for {
 		try, cancel := context.WithTimeout(ctx, c.cfg.Timings.Propose)
@@ -245,7 +245,8 @@ func (c *Cluster) insist(ctx context.Context, cmd catalog.Command) (catalog.Resu
 	}
 }
 
-// followCatalog has the book and the table of leaders follow the catalog.
+// followCatalog updates the book, the peer monitor, the leader table and the finalized version after each
+// catalog change.
 func (c *Cluster) followCatalog() {
 	for {
 		changed := c.Changed()

@@ -8,63 +8,61 @@ import (
 	"felix.dev/felix/broker/peer"
 )
 
-// Code says what kind of error it is.
+// Code classifies an Error.
 type Code string
 
-// Codes of errors.
+// Error codes.
 const (
-	// CodeNoLeader: nobody leads the metadata group at the moment, or nobody of a
-	// majority can be reached. Nothing was changed.
+	// CodeNoLeader means that the metadata group has no leader or no reachable majority. Nothing was changed.
 	CodeNoLeader Code = "no_leader"
-	// CodeOutcomeUnknown: what was asked for may have been done, or may still be.
+	// CodeOutcomeUnknown means that the operation may have taken effect, or may still do so.
 	CodeOutcomeUnknown Code = "outcome_unknown"
-	// CodeBusy: something else has to end first. Nothing was changed.
+	// CodeBusy means that another operation must finish first. Nothing was changed.
 	CodeBusy Code = "busy"
-	// CodeClosed: this broker is going down.
+	// CodeClosed means that this broker is shutting down.
 	CodeClosed Code = "closed"
-	// CodeNotFound: there is no such broker or group.
+	// CodeNotFound means that the broker or group does not exist.
 	CodeNotFound Code = "not_found"
-	// CodeInvalid: what was asked for makes no sense.
+	// CodeInvalid means that the request is malformed.
 	CodeInvalid Code = "invalid"
-	// CodeRefused: it is not safe as things are; the message says what has to
-	// change.
+	// CodeRefused means that the operation is unsafe in the current state. The message gives the remedy.
 	CodeRefused Code = "refused"
-	// CodeForeign: the data here is of another cluster, or of none.
+	// CodeForeign means that the data directory belongs to another cluster or broker, or to a standalone
+	// broker.
 	CodeForeign Code = "foreign_data"
-	// CodeTaken: another broker that lives has this node id.
+	// CodeTaken means that another running broker has this node id.
 	CodeTaken Code = "node_taken"
-	// CodeRemoved: this broker was removed from the cluster, or its node id is that
-	// of another data directory now.
+	// CodeRemoved means that this broker was removed, or that its node id now belongs to another data
+	// directory.
 	CodeRemoved Code = "removed"
-	// CodeVersion: the brokers do not understand each other.
+	// CodeVersion means that a protocol or format version is not supported.
 	CodeVersion Code = "version"
-	// CodeDamaged: what this broker remembers of its cluster is damaged or gone.
+	// CodeDamaged means that this broker's stored cluster state is corrupt or missing.
 	CodeDamaged Code = "damaged"
 	// CodeDiverged means that this broker's catalog conflicts with the majority's. The next start rebuilds it.
 	CodeDiverged Code = "diverged"
 )
 
-// Error is an error of the cluster. It travels between brokers as it is.
+// Error is a cluster error. Its fields are preserved when it is returned to another broker.
 type Error struct {
 	Code    Code
 	Message string
-	Retry   bool // trying the same again may help
+	Retry   bool // retrying the same request may succeed
 }
 
-// Error is the message.
+// Error returns the message.
 func (e *Error) Error() string { return "cluster: " + e.Message }
 
-// Retryable tells whether trying again may help.
+// Retryable reports whether retrying may succeed.
 func (e *Error) Retryable() bool { return e.Retry }
 
-// Is makes errors with the same code match, so that errors.Is(err,
-// &Error{Code: CodeRemoved}) works.
+// Is matches a target with the same code and no message, such as ErrRemoved.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code && t.Message == ""
 }
 
-// Errors to compare with.
+// Sentinel errors for use with errors.Is.
 var (
 	ErrNoLeader       = &Error{Code: CodeNoLeader}
 	ErrOutcomeUnknown = &Error{Code: CodeOutcomeUnknown}
@@ -85,7 +83,7 @@ func later(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...), Retry: true}
 }
 
-// outgoing is the form in which an error is told to another broker.
+// toPeerError converts an *Error to its RPC form. Other errors are returned unchanged.
 func outgoing(err error) error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return &peer.Error{Code: string(e.Code), Message: e.Message, Retry: e.Retry}
@@ -93,8 +91,8 @@ func outgoing(err error) error {
 	return err
 }
 
-// incoming is what another broker's error means here. Ours are those whose code
-// is one of ours; the rest is trouble on the way, and is returned as it is.
+// fromPeerError converts an RPC error with one of this package's codes to an *Error. Other errors, such as
+// transport failures, are returned unchanged.
 func incoming(err error) error {
 	told, ok := errors.AsType[*peer.Error](err)
 	if !ok {
@@ -109,13 +107,13 @@ func incoming(err error) error {
 	}
 }
 
-// final tells whether an error ends an attempt for good.
+// isPermanent reports whether err is an *Error that must not be retried.
 func final(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && !e.Retry
 }
 
-// over tells whether somebody gave up waiting.
+// isCanceled reports whether ctx has ended or err is a context error.
 func over(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -23,7 +23,8 @@ func (c *Cluster) AllSupport(version int) bool {
 	return c.known.Load() && len(unsupporting(c.brokerVersions(), capability.Version(version))) == 0
 }
 
-// Serves reports whether other brokers can be asked for a capability that stores nothing, which needs no finalization.
+// Serves reports whether other brokers can handle requests for a capability that stores nothing and therefore
+// needs no finalization.
 func (c *Cluster) Serves(what capability.Capability) bool {
 	if c.cfg.Capabilities.Enabled(what) {
 		return true
@@ -61,7 +62,7 @@ func brokerVersions(st *catalog.State, reports map[string]lastReport) (out []bro
 	return out
 }
 
-// unsupporting describes each broker that is not known to support a version.
+// versionBlockers describes each broker that is not known to support a version.
 func unsupporting(brokers []brokerVersion, v capability.Version) (reasons []string) {
 	for _, b := range brokers {
 		switch {
@@ -200,7 +201,8 @@ func (c *Cluster) checkSupported(finalized capability.Version) error {
 	return nil
 }
 
-// finalizeFounded sets the version of a cluster that this broker bootstraps. It runs before the streams are imported.
+// finalizeBootstrap sets the version of a cluster that this broker bootstraps. It runs before the streams are
+// imported.
 func (c *Cluster) finalizeFounded() error {
 	if c.cfg.ImportVersion != 0 {
 		return c.storeFinalized(c.cfg.ImportVersion)

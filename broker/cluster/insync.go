@@ -6,12 +6,12 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Lacks says what of this broker is not known to be up to date, by what the leaders
-// of its groups said last; nothing if all of it is. It is quick. As long as there is
-// something, the leaders are asked again now and then, at most every Timings.Retry.
+// Lacks returns the reasons why this broker's replicas are not known to be up to date, or nil if they all are.
+// It uses the leaders' last status reports and does not block. While there are reasons, it triggers a status
+// exchange at most once per Timings.Retry.
 //
-// What a replica knows by itself is not enough after a restart: its leader's log may
-// be much longer than it has heard.
+// A replica's own state is not sufficient after a restart, because the leader's log may be much longer than
+// the replica knows.
 func (c *Cluster) Lacks() []string {
 	st := c.State()
 	b, ok := st.Broker(c.cfg.Self.Node)

@@ -11,12 +11,12 @@ type lagSummary struct {
 	behind, leaderless []uint32
 	lag                uint64
 
-	states []string // in the order in which they were met
+	states []string // distinct replica states, in order of first occurrence
 	of     map[string][]uint32
 }
 
-// add looks at the broker's replica of a group; led tells whether the group has a
-// leader that says who has caught up.
+// add records the broker's replica of a group. hasLeader is true if the group's leader has reported its
+// members' progress.
 func (l *lagSummary) add(group uint32, own *MemberStatus, led bool) {
 	switch {
 	case own.State != "":
@@ -36,7 +36,7 @@ func (l *lagSummary) add(group uint32, own *MemberStatus, led bool) {
 	}
 }
 
-// reasons says it; nothing if all replicas are up to date.
+// reasons returns one message per cause, or nil if all replicas are up to date.
 func (l *lagSummary) reasons() (out []string) {
 	for _, state := range l.states {
 		out = append(out, fmt.Sprintf("%s: %s", replicasText(l.of[state]), state))

@@ -14,9 +14,8 @@ type leaderReport struct {
 	term uint64
 }
 
-// Leader says who leads a group, as far as is known here: from this broker's own
-// replica, from what brokers said when they became leaders, or from the catalog.
-// It is cheap.
+// Leader returns a group's most recent known leader, from the local replica, the peers' status reports or the
+// catalog. It does not block.
 func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
 	best := (*c.table.Load())[group]
 	if g, here := c.Group(group); here {
@@ -27,13 +26,13 @@ func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
 		case st.LeaderKnown && st.Term >= best.term:
 			return st.Leader.Node, st.Term, true
 		case best.node == c.cfg.Self.Node || best.term < st.Term:
-			return "", st.Term, false // that was before
+			return "", st.Term, false // the table entry is stale
 		}
 	}
 	return best.node, best.term, best.node != ""
 }
 
-// learnLeaders makes the table anew of everything that was heard.
+// learnLeaders rebuilds the leader table from the catalog and the peers' status reports.
 func (c *Cluster) learnLeaders() {
 	table := make(map[uint32]leaderReport)
 	better := func(group uint32, is leaderReport) {
@@ -57,14 +56,14 @@ func (c *Cluster) learnLeaders() {
 	}
 }
 
-// metadataLeader is who leads the metadata group.
+// metadataLeader returns the known leader of the metadata group.
 func (c *Cluster) metadataLeader() (node string, ok bool) {
 	node, _, ok = c.Leader(catalog.MetadataGroup)
 	return node, ok
 }
 
-// eligibleToLead is fitToLead, except that it disregards clocks in a group none of whose brokers is fit, as after all
-// hosts' clocks have jumped.
+// eligibleToLead is like ableWithGoodClock, but disregards clocks in a group where no voter qualifies, as
+// after all hosts' clocks have jumped.
 func (c *Cluster) eligibleToLead() func(group uint32, node string) bool {
 	st, fit, able := c.State(), c.fitToLead(), c.ableToLead()
 	return func(group uint32, node string) bool {
@@ -76,7 +75,8 @@ func (c *Cluster) eligibleToLead() func(group uint32, node string) bool {
 	}
 }
 
-// fitToLead returns a function that reports whether a broker can lead a group and its clock is right.
+// ableWithGoodClock returns a function that reports whether a broker can lead a group and its clock is
+// correct.
 func (c *Cluster) fitToLead() func(group uint32, node string) bool {
 	able, selfWrong := c.ableToLead(), c.cfg.Clock.Reading().Problem.WrongHost()
 	return func(group uint32, node string) bool {

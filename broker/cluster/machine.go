@@ -15,47 +15,47 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// entryVersion is the version of the form of entries and manifests of the metadata
-// group; docs/internals/formats/cluster.md.
+// entryVersion is the format version of the metadata group's entries and manifests. See
+// docs/internals/formats/cluster.md.
 const entryVersion = 1
 
-// maxRecent is how many applied entries are remembered by their ids. An entry is
-// proposed again within seconds, if at all.
+// maxRecent is the number of applied entry ids retained for deduplication. A proposal is retried within
+// seconds, if at all.
 const maxRecent = 1024
 
 // logEntry is an entry of the metadata group.
 type logEntry struct {
 	Version int             `json:"v"`
-	ID      string          `json:"id"`      // random; an entry that is in the log twice is applied once
-	Command json.RawMessage `json:"command"` // as package catalog encodes it
+	ID      string          `json:"id"`      // random; deduplicates a retried proposal
+	Command json.RawMessage `json:"command"` // encoded by catalog.EncodeCommand
 }
 
 // manifest is a snapshot of the metadata group.
 type manifest struct {
 	Version int      `json:"v"`
-	Index   uint64   `json:"index"`            // of the last entry that is in it
-	Recent  []string `json:"recent,omitempty"` // ids of entries, oldest first
+	Index   uint64   `json:"index"`            // last applied log index
+	Recent  []string `json:"recent,omitempty"` // recently applied entry ids, oldest first
 	State   []byte   `json:"state"`
 }
 
-// stateMachine is the catalog as the state machine of the metadata group.
+// stateMachine is the Raft state machine of the metadata group. Its state is the catalog.
 type stateMachine struct {
-	changed func(*catalog.State) // called after every change, in order; quick
-	lost    func(error)          // told when the log cannot be followed any more
+	changed func(*catalog.State) // called after every change, in order; must not block
+	lost    func(error)          // called when an entry cannot be decoded
 
 	state atomic.Pointer[catalog.State]
 
-	// Of the goroutine that applies.
+	// Only the applying goroutine uses recent and broken.
 	recent []string
-	broken error // the log is not followed from here on
+	broken error // once set, no further entries are applied
 
 	mu      sync.Mutex
-	waiters map[string]chan applied // by entry id; each has room for one
-	index   uint64                  // up to where the log is applied
-	passed  chan struct{}           // closed and replaced when index moves
+	waiters map[string]chan applied // by entry id; each channel has capacity 1
+	index   uint64                  // last applied log index
+	passed  chan struct{}           // closed and replaced when index advances
 }
 
-// applied is what came of an entry.
+// applyResult is the outcome of applying an entry.
 type applied struct {
 	index  uint64
 	result catalog.Result
@@ -69,20 +69,20 @@ func newMachine(changed func(*catalog.State), lost func(error)) *stateMachine {
 	return m
 }
 
-// newEntry makes an entry of a command; its id is for expect.
+// newEntry encodes a command as a log entry. Pass the id to await the result with addWaiter.
 func newEntry(cmd catalog.Command, at time.Time) (id string, data []byte, err error) {
 	command, err := catalog.EncodeCommand(cmd, at)
 	if err != nil {
 		return "", nil, fmt.Errorf("cluster: encode command: %w", err)
 	}
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // it never fails
+	_, _ = rand.Read(b[:]) // never fails
 	id = hex.EncodeToString(b[:])
 	data, err = json.Marshal(logEntry{Version: entryVersion, ID: id, Command: command})
 	return id, data, err
 }
 
-// Recover takes the newest snapshot of this broker.
+// Recover loads this broker's latest snapshot, if there is one.
 func (m *stateMachine) Recover(data []byte) error {
 	if data == nil {
 		return nil
@@ -108,16 +108,15 @@ func (m *stateMachine) take(data []byte) error {
 	return nil
 }
 
-// Apply applies an entry. One that cannot be read is of a later release: going on
-// as if it had not been there would make this broker's catalog another one than
-// that of the others, so it goes no further.
+// Apply applies an entry. An entry that cannot be decoded comes from a later release. Skipping it would make
+// this broker's catalog diverge, so the state machine stops applying entries.
 func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	st := m.state.Load()
 	if m.broken != nil {
 		return applied{index: index, result: catalog.Result{Err: m.broken}}
 	}
 	if at, _ := m.progress(); index <= at {
-		return applied{index: index} // in the snapshot that was recovered
+		return applied{index: index} // already included in the recovered snapshot
 	}
 	e, err := readEntry(data)
 	if err != nil {
@@ -156,7 +155,7 @@ func readEntry(data []byte) (logEntry, error) {
 	return e, nil
 }
 
-// advance publishes a state and tells whoever waits for it.
+// advance publishes a new state and wakes the goroutines waiting for the entry or its index.
 func (m *stateMachine) advance(st *catalog.State, index uint64, id string, result catalog.Result) {
 	before := m.state.Swap(st)
 	if before.Version() != st.Version() {
@@ -175,7 +174,8 @@ func (m *stateMachine) advance(st *catalog.State, index uint64, id string, resul
 	}
 }
 
-// expect has the outcome of an entry sent once it is applied here.
+// addWaiter returns a channel that receives an entry's result once it is applied locally, and a function that
+// unregisters it.
 func (m *stateMachine) expect(id string) (outcome <-chan applied, forget func()) {
 	w := make(chan applied, 1)
 	m.mu.Lock()
@@ -188,24 +188,23 @@ func (m *stateMachine) expect(id string) (outcome <-chan applied, forget func())
 	}
 }
 
-// progress is up to where the log is applied, and what is closed when there is
-// more.
+// progress returns the applied index and a channel that is closed when it advances.
 func (m *stateMachine) progress() (uint64, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.index, m.passed
 }
 
-// Snapshot notes the state, which is immutable.
+// Snapshot captures the current state, which is immutable.
 func (m *stateMachine) Snapshot() (quorum.Snapshot, error) {
 	if m.broken != nil {
-		return nil, m.broken // what could not be read must stay in the log
+		return nil, m.broken // the undecodable entry must not be compacted away
 	}
 	index, _ := m.progress()
 	return &snapshot{index: index, state: m.state.Load(), recent: slices.Clone(m.recent)}, nil
 }
 
-// Restore takes the snapshot of another broker: the manifest has all of it.
+// Restore installs another broker's snapshot. The manifest contains the whole state.
 func (m *stateMachine) Restore(_ uint64, data []byte, _ quorum.Server) error {
 	if data == nil {
 		return errors.New("cluster: the catalog manifest is empty")
@@ -219,7 +218,7 @@ type snapshot struct {
 	recent []string
 }
 
-// Persist encodes the state; whoever keeps the manifest makes it durable.
+// Persist encodes the state as a manifest. The caller stores it durably.
 func (s *snapshot) Persist() ([]byte, error) {
 	st, err := s.state.Encode()
 	if err != nil {
@@ -228,5 +227,5 @@ func (s *snapshot) Persist() ([]byte, error) {
 	return json.Marshal(manifest{Version: entryVersion, Index: s.index, Recent: s.recent, State: st})
 }
 
-// Release has nothing to let go.
+// Release does nothing.
 func (s *snapshot) Release() {}

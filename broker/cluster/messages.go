@@ -9,118 +9,116 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// protocol is the version of what brokers say to each other here. A broker joins
-// only brokers of the same one.
+// protocol is the version of the cluster RPCs. A broker can join only a cluster that uses the same version.
 const protocol = 1
 
-// Methods of calls.
+// RPC method names.
 const (
-	methodHello    = "cluster.hello"    // who are you
-	methodJoin     = "cluster.join"     // let me in, and note where I am
-	methodExchange = "cluster.exchange" // this is me and what I lead; and you?
-	methodPropose  = "cluster.propose"  // to the metadata leader
-	methodOperate  = "cluster.operate"  // to the metadata leader
-	methodTransfer = "cluster.transfer" // to the leader of a group
-	methodBarrier  = "cluster.barrier"  // to the metadata leader: how far is the catalog
-	methodHistory  = "cluster.history"  // to the leader of a group: its history after a barrier
-	methodSync     = "cluster.sync"     // answer once the catalog is that far
-	methodGone     = "cluster.gone"     // to a broker that was removed
+	methodHello    = "cluster.hello"    // returns a broker's identity
+	methodJoin     = "cluster.join"     // registers a broker and its addresses
+	methodExchange = "cluster.exchange" // exchanges status reports
+	methodPropose  = "cluster.propose"  // appends an entry on the metadata leader
+	methodOperate  = "cluster.operate"  // runs an admin operation on the metadata leader
+	methodTransfer = "cluster.transfer" // asks a group's leader to transfer leadership
+	methodBarrier  = "cluster.barrier"  // returns the metadata leader's applied index
+	methodHistory  = "cluster.history"  // returns a group leader's history after a barrier
+	methodSync     = "cluster.sync"     // waits until a broker's catalog reaches an index
+	methodGone     = "cluster.gone"     // notifies a broker of its removal
 )
 
-// helloAnswer says who a broker is.
+// helloResponse identifies a broker.
 type helloAnswer struct {
 	Node     string `json:"node"`
 	Instance string `json:"instance"`
-	Cluster  string `json:"cluster,omitempty"` // empty: none yet
-	Founds   bool   `json:"founds,omitempty"`  // it is about to found one
+	Cluster  string `json:"cluster,omitempty"` // empty if it has not joined one
+	Founds   bool   `json:"founds,omitempty"`  // it is configured to bootstrap a cluster and has none yet
 	// AwaitsRecovery is set by a member that stays out of Raft because another broker is to recover the cluster.
 	AwaitsRecovery bool `json:"awaits_recovery,omitempty"`
 }
 
-// joinRequest asks the metadata leader to register a broker. Whoever gets it
-// passes it on.
+// joinRequest asks the metadata leader to register a broker. Any other broker forwards it to the leader.
 type joinRequest struct {
 	Protocol int            `json:"protocol"`
 	Broker   catalog.Broker `json:"broker"`
-	Since    int64          `json:"since"` // which start of the broker this is
-	// Cluster is the one that the broker's data is of. Empty: it has none.
+	Since    int64          `json:"since"` // the broker's start id
+	// Cluster is the cluster that the broker's data belongs to. It is empty for a new broker.
 	Cluster string `json:"cluster,omitempty"`
-	// Passed says that it comes from another broker, and is not passed on again.
+	// Forwarded is set on a forwarded request, which is not forwarded again.
 	Passed bool `json:"passed,omitempty"`
 	// Supported is the broker's highest format version. Releases up to eedd0898 omit it.
 	Supported capability.Version `json:"supported,omitempty"`
 }
 
-// joinAnswer says that a broker is registered.
+// joinResponse confirms that a broker is registered.
 type joinAnswer struct {
 	Cluster string              `json:"cluster"`
-	Index   uint64              `json:"index"` // the catalog has the broker from here on
+	Index   uint64              `json:"index"` // a catalog index that includes the registration
 	Brokers map[string]position `json:"brokers"`
 	// Finalized is the cluster's format version. Releases up to eedd0898 omit it.
 	Finalized capability.Version `json:"finalized,omitempty"`
 }
 
-// report is what a broker says about itself.
+// report is the status that a broker sends to its peers.
 type report struct {
 	Node      string                      `json:"node"`
 	Instance  string                      `json:"instance"`
 	Peer      string                      `json:"peer"`
-	Since     int64                       `json:"since"` // which start of the broker this is
+	Since     int64                       `json:"since"` // the broker's start id
 	Supported capability.Version          `json:"commands,omitempty"`
 	Finalized capability.Version          `json:"enabled,omitempty"`
 	Heard     map[string]reportedPosition `json:"heard,omitempty"`
 	Groups    []groupReport               `json:"groups,omitempty"`
 	Moves     []moveReport                `json:"moves,omitempty"`
-	Facts     json.RawMessage             `json:"facts,omitempty"` // of Config.Facts
+	Facts     json.RawMessage             `json:"facts,omitempty"` // from Config.Facts
 
 	DiskFull    bool                `json:"disk_full,omitempty"`
 	Quarantined []quorum.Divergence `json:"quarantined,omitempty"`
 	Clock       *wallclock.Reading  `json:"clock,omitempty"` // nil if the broker does not compare clocks
 }
 
-// groupReport is about a replica of a group.
+// groupReport is the status of a broker's replica of a group.
 type groupReport struct {
 	Group     uint32         `json:"group"`
 	Leading   bool           `json:"leading,omitempty"`
-	Leader    string         `json:"leader,omitempty"` // node; empty: not known
+	Leader    string         `json:"leader,omitempty"` // node id; empty if unknown
 	Term      uint64         `json:"term"`
 	Applied   uint64         `json:"applied"`
 	Last      uint64         `json:"last"`
-	Stuck     string         `json:"stuck,omitempty"`     // why the replica takes nothing
-	Restoring bool           `json:"restoring,omitempty"` // it installs a snapshot
-	Next      string         `json:"next,omitempty"`      // what the leader does about the members, or waits for
-	Members   []memberReport `json:"members,omitempty"`   // of the leader
+	Stuck     string         `json:"stuck,omitempty"`     // why the replica cannot make progress
+	Restoring bool           `json:"restoring,omitempty"` // a snapshot is being installed
+	Next      string         `json:"next,omitempty"`      // the pending membership step; set only by the leader
+	Members   []memberReport `json:"members,omitempty"`   // set only by the leader
 }
 
-// memberReport is what a leader knows of a member.
+// memberReport is a member's status as seen by its leader.
 type memberReport struct {
 	Node     string `json:"node"`
 	Instance string `json:"instance"`
 	Voter    bool   `json:"voter,omitempty"`
 	CaughtUp bool   `json:"caught_up,omitempty"`
-	Lag      uint64 `json:"lag,omitempty"` // entries
+	Lag      uint64 `json:"lag,omitempty"` // in log entries
 	Diverged bool   `json:"diverged,omitempty"`
 }
 
-// moveReport is about a shard that is on its way to the broker.
+// moveReport describes a failing migration of a shard to the reporting broker.
 type moveReport struct {
 	Stream string `json:"stream"`
 	Shard  uint32 `json:"shard"`
 	From   string `json:"from"`
-	Error  string `json:"error,omitempty"` // of the last attempt
+	Error  string `json:"error,omitempty"` // error of the last attempt
 }
 
-// proposeRequest has the metadata leader append an entry.
+// proposeRequest asks the metadata leader to append an entry.
 type proposeRequest struct {
 	Entry json.RawMessage `json:"entry"`
 }
 
-// proposeAnswer says that the entry is in the log and was applied.
+// proposeResponse confirms that the leader has committed and applied the entry.
 type proposeAnswer struct {
 	Index uint64 `json:"index"`
 }
 
-// operation is what an admin asks of the metadata leader.
+// operation is an administrative request to the metadata leader.
 type operation struct {
 	Name  operationName `json:"name"`
 	Node  string        `json:"node,omitempty"`
@@ -130,28 +128,26 @@ type operation struct {
 	To    string        `json:"to,omitempty"`
 }
 
-// operationName names an operation.
 type operationName string
 
-// Operations.
 const (
 	operationRemove  operationName = "remove"
 	operationMove    operationName = "move"
 	operationBalance operationName = "balance"
 )
 
-// transferRequest asks the leader of a group to hand it over.
+// transferRequest asks a group's leader to transfer its leadership.
 type transferRequest struct {
 	Group uint32 `json:"group"`
-	To    string `json:"to"` // node
+	To    string `json:"to"` // node id
 }
 
-// barrierAnswer is how far the catalog is.
+// barrierResponse contains the metadata leader's applied index.
 type barrierAnswer struct {
 	Index uint64 `json:"index"`
 }
 
-// goneNotice tells a broker that it was removed.
+// removalNotice notifies a broker that it was removed.
 type goneNotice struct {
 	Cluster  string `json:"cluster"`
 	Instance string `json:"instance"`

@@ -11,19 +11,19 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// moves brings durable shards with one owner to this broker, one after the other.
-// What is to come is in the catalog, so that a broker that was restarted goes on.
+// shardMover migrates unreplicated durable shards to this broker, one at a time. Pending migrations are stored
+// in the catalog, so they resume after a restart.
 type moves struct {
 	c *Cluster
 
 	mu     sync.Mutex
-	failed map[shardKey]string // by shard: why the last attempt came to nothing
+	failed map[shardKey]string // error of each shard's last failed attempt
 
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
-// shardKey is a shard of a living stream.
+// shardKey identifies a shard of one stream incarnation.
 type shardKey struct {
 	incarnation string
 	shard       uint32
@@ -68,7 +68,7 @@ func (m *moves) run(ctx context.Context) {
 		m.forget(coming)
 		var retry <-chan time.Time
 		if failures > 0 {
-			retry = time.After(jittered(m.c.cfg.Timings.Exchange)) // it is collected when something else comes first
+			retry = time.After(jittered(m.c.cfg.Timings.Exchange)) // garbage collected if it never fires
 		}
 		select {
 		case <-changed:
@@ -81,7 +81,7 @@ func (m *moves) run(ctx context.Context) {
 	}
 }
 
-// coming are the durable shards that are on their way to this broker.
+// incoming returns the durable shards that are to be migrated to this broker.
 func (m *moves) coming() []ShardMove {
 	var out []ShardMove
 	for e := range m.c.State().Unsettled() {
@@ -97,7 +97,7 @@ func (m *moves) coming() []ShardMove {
 	return out
 }
 
-// bring moves one shard here and makes this broker its owner.
+// migrate copies one shard and makes this broker its owner.
 func (m *moves) bring(ctx context.Context, move ShardMove) error {
 	c := m.c
 	key := shardKey{move.Entry.Incarnation, move.Shard}
@@ -120,7 +120,7 @@ func (m *moves) bring(ctx context.Context, move ShardMove) error {
 	return nil
 }
 
-// forget drops what was noted of shards that come no more.
+// pruneFailures discards the errors of shards that are no longer incoming.
 func (m *moves) forget(coming []ShardMove) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -131,7 +131,7 @@ func (m *moves) forget(coming []ShardMove) {
 	}
 }
 
-// report is what is on its way to this broker and does not come.
+// report lists the incoming shards whose last migration attempt failed.
 func (m *moves) report() []moveReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -148,5 +148,5 @@ func (m *moves) report() []moveReport {
 	return out
 }
 
-// maxReported bounds the shards that a report lists.
+// maxReportedMoves limits the number of failed migrations in a status report.
 const maxReported = 20

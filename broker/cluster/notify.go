@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// notifier tells any number of waiters that something has changed.
+// notifier broadcasts changes to any number of waiters.
 type notifier struct {
 	mu sync.Mutex
 	ch chan struct{}
@@ -15,7 +15,8 @@ type notifier struct {
 
 func newNotifier() *notifier { return &notifier{ch: make(chan struct{})} }
 
-// changed is closed at the next change. Who takes it before he looks misses none.
+// changed returns a channel that is closed at the next change. Call it before reading the state to miss no
+// change.
 func (n *notifier) changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -29,7 +30,7 @@ func (n *notifier) notify() {
 	n.ch = make(chan struct{})
 }
 
-// kick wakes one goroutine, now or when it looks next.
+// wakeup wakes one goroutine. Signals are coalesced, and remain pending until received.
 type kick chan struct{}
 
 func newKick() kick { return make(kick, 1) }
@@ -37,15 +38,14 @@ func newKick() kick { return make(kick, 1) }
 func (k kick) now() {
 	select {
 	case k <- struct{}{}:
-	default: // it will look anyway
+	default: // a signal is already pending
 	}
 }
 
-// settleAfter is how long a loop waits after a change before it looks: changes come
-// in crowds.
+// debounceDelay is how long a reconcile loop waits after a change, because changes arrive in bursts.
 const settleAfter = 30 * time.Millisecond
 
-// rest waits for a crowd of changes to pass; false: ctx is over.
+// debounce sleeps for debounceDelay. It returns false if ctx ends first.
 func rest(ctx context.Context) bool {
 	t := time.NewTimer(settleAfter)
 	defer t.Stop()
@@ -57,8 +57,8 @@ func rest(ctx context.Context) bool {
 	}
 }
 
-// jittered is a time of about d, so that brokers that started together do not go
-// on together.
+// jittered returns a random duration within 25% of d, so that brokers that started together do not act in
+// lockstep.
 func jittered(d time.Duration) time.Duration {
-	return d*3/4 + rand.N(max(d/2, 1)) //nolint:gosec // nothing secret depends on when somebody looks
+	return d*3/4 + rand.N(max(d/2, 1)) //nolint:gosec // jitter is not security-sensitive
 }

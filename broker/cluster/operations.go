@@ -14,10 +14,9 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// SetDraining has a broker give away everything that it holds, or take part
-// again. It returns when the catalog says so; Status shows how far it has come.
-// Undraining is never refused; draining is when there would be nobody left to hold
-// anything.
+// SetDraining starts or stops draining a broker. It returns once the catalog records the change; Status shows
+// the progress. Draining is rejected if no other non-draining broker exists. Undraining a registered broker is
+// always allowed.
 func (c *Cluster) SetDraining(ctx context.Context, node string, draining bool) error {
 	st := c.State()
 	if _, ok := st.Broker(node); !ok {
@@ -29,8 +28,8 @@ func (c *Cluster) SetDraining(ctx context.Context, node string, draining bool) e
 	return told(c.Propose(ctx, catalog.SetDraining{Node: node, Draining: draining}))
 }
 
-// SetSettings changes how many brokers hold each group, or vote about the catalog;
-// fields that are 0 stay. It returns when the catalog says so; the groups follow.
+// SetSettings changes the number of replicas per group or of metadata voters. Zero fields are left unchanged.
+// It returns once the catalog records the change, and the groups are reconfigured in the background.
 func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 	if err := s.Validate(); err != nil {
 		return refuse(CodeInvalid, "%v", err)
@@ -41,27 +40,25 @@ func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 	return told(c.Propose(ctx, catalog.SetSettings{Settings: s}))
 }
 
-// Remove takes a broker out of the cluster, for good. It is refused while the
-// broker holds anything, and while the metadata group would be without a majority
-// after it. Force gives up the shards that only this broker has.
+// Remove permanently removes a broker from the cluster. It fails while the broker has replicas or shards, or
+// if the metadata group would lose its majority. With force, the broker's unreplicated shards are abandoned.
 func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 	return c.operate(ctx, operation{Name: operationRemove, Node: node, Force: force})
 }
 
-// Move has a replica of a group go from one broker to another, where it stays as
-// long as the brokers do not change. It may take a replica of another group to go
-// the other way, so that they hold about as much as each other.
+// Move moves a group's replica from one broker to another, where it stays until the set of brokers changes. To
+// keep the brokers balanced, it may move a replica of another group in the opposite direction.
 func (c *Cluster) Move(ctx context.Context, group uint32, from, to string) error {
 	return c.operate(ctx, operation{Name: operationMove, Group: group, From: from, To: to})
 }
 
-// Balance has leaders go where they belong now, instead of gently.
+// Balance transfers groups to their preferred leaders without the usual delays.
 func (c *Cluster) Balance(ctx context.Context) error {
 	return c.operate(ctx, operation{Name: operationBalance})
 }
 
-// TransferLeader has another broker lead a group. Without a broker it is the one
-// that should.
+// TransferLeader transfers a group's leadership to a broker. If to is empty, it chooses the first eligible
+// broker of the group's target.
 func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) error {
 	g, ok := c.State().Group(group)
 	if !ok {
@@ -85,7 +82,7 @@ func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) e
 	return c.transfer(ctx, handover{group: group, from: from, to: to})
 }
 
-// operate has the metadata leader do something.
+// operate runs an operation on the metadata leader.
 func (c *Cluster) operate(ctx context.Context, op operation) error {
 	leader, ok := c.metadataLeader()
 	if !ok {
@@ -94,7 +91,7 @@ func (c *Cluster) operate(ctx context.Context, op operation) error {
 	return c.call(ctx, leader, methodOperate, op, nil, func(ctx context.Context) error { return c.operateHere(ctx, op) })
 }
 
-// onOperate does what an admin has asked another broker for.
+// onOperate runs an operation forwarded by another broker.
 func (c *Cluster) onOperate(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var op operation
 	if err := json.Unmarshal(body, &op); err != nil {
@@ -123,7 +120,7 @@ func (c *Cluster) operateHere(ctx context.Context, op operation) error {
 func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) error {
 	st := c.State()
 	b, ok := st.Broker(node)
-	if !ok { // removed before, or never there: the catalog knows
+	if !ok { // the catalog distinguishes a removed broker from an unknown one
 		return told(c.Propose(ctx, catalog.RemoveBroker{Node: node}))
 	}
 	if node == c.cfg.Self.Node {
@@ -136,8 +133,8 @@ func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) err
 		return err
 	}
 	c.cfg.Log.Info("removed a broker", "broker", node, "instance", b.Instance)
-	// It may not hear of it by itself, as it is no member any more. One that is away
-	// asks when it comes back.
+	// The broker no longer receives the catalog, so notify it directly. If it is down, it learns of the
+	// removal when it tries to rejoin.
 	call, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	if err := c.cfg.Peer.CallAddr(call, b.Peer, methodGone, goneNotice{Cluster: st.Cluster(), Instance: b.Instance}, nil); err != nil {
@@ -146,8 +143,7 @@ func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) err
 	return nil
 }
 
-// mayLose refuses to take a server out of the metadata group if those that are
-// left and are there would be no majority.
+// checkMajorityWithout returns an error if the metadata group would have no reachable majority without s.
 func (c *Cluster) mayLose(s quorum.Server) error {
 	meta := c.meta.Load()
 	members, err := meta.Members()
@@ -181,7 +177,7 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	case !c.around.up(serverOf(b)):
 		return later(CodeBusy, "broker %s is unreachable", op.To)
 	case slices.Contains(g.Target, op.To) && !slices.Contains(g.Target, op.From):
-		return nil // moved before
+		return nil // already moved
 	case slices.Contains(g.Target, op.To):
 		return refuse(CodeInvalid, "group %d is on broker %s already", op.Group, op.To)
 	}
@@ -196,9 +192,9 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	return told(c.Propose(ctx, catalog.SetTargets{Targets: targets}))
 }
 
-// targetsOfMove are the targets by which a replica goes from one broker to another
-// and stays there. If the brokers would not hold about as much as each other then,
-// a replica of another group goes the other way.
+// targetsOfMove returns group targets that move a replica between two brokers and that placement will not
+// undo. If the move alone would unbalance the brokers, a replica of another group moves in the opposite
+// direction.
 func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catalog.GroupTarget, bool) {
 	moved := catalog.GroupTarget{ID: g.ID, Nodes: replaced(g.Target, from, to)}
 	stays := func(targets ...catalog.GroupTarget) bool {
@@ -231,7 +227,7 @@ func replaced(nodes []string, from, to string) []string {
 	return out
 }
 
-// sameNodes tells whether two targets have the same brokers, whoever is to lead.
+// sameNodes reports whether two targets contain the same brokers, in any order.
 func sameNodes(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
@@ -240,7 +236,7 @@ func noBroker(node string) error {
 	return refuse(CodeNotFound, "there is no broker %s in this cluster", node)
 }
 
-// told is what the catalog said of a command, as an error.
+// resultError converts the outcome of Propose to an error, mapping catalog errors to this package's codes.
 func told(r catalog.Result, err error) error {
 	if err != nil || r.Err == nil {
 		return err

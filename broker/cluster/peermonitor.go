@@ -17,7 +17,7 @@ import (
 // separate goroutine, so that an unresponsive peer does not delay the others.
 type peerMonitor struct {
 	c       *Cluster
-	anyFull atomic.Bool // a report in heard has DiskFull
+	anyFull atomic.Bool // some entry of reports has DiskFull set
 
 	mu      sync.Mutex
 	heard   map[string]lastReport // by node
@@ -28,8 +28,8 @@ type peerMonitor struct {
 // lastReport is the most recent status report received from a broker.
 type lastReport struct {
 	report report
-	at     time.Time // zero: never
-	failed string    // why the last question since then was not answered; empty: it was
+	at     time.Time // when the report arrived; zero if none has
+	failed string    // error of the last exchange, if it failed after the report arrived
 }
 
 // peerPoller is the goroutine that polls one broker.
@@ -43,7 +43,7 @@ func newPeerMonitor(c *Cluster) *peerMonitor {
 	return &peerMonitor{c: c, heard: make(map[string]lastReport), asked: make(map[string]*peerPoller)}
 }
 
-// start begins to ask those that the book knows.
+// start begins polling the brokers in the book.
 func (n *peerMonitor) start() {
 	n.mu.Lock()
 	n.started = true
@@ -51,7 +51,7 @@ func (n *peerMonitor) start() {
 	n.follow()
 }
 
-// follow has one poller for every other broker that the book knows.
+// syncPollers starts and stops pollers so that there is one for each other broker in the book.
 func (n *peerMonitor) follow() {
 	nodes := n.c.otherNodes()
 	n.c.cfg.Clock.SetPeers(nodes)
@@ -81,7 +81,7 @@ func (n *peerMonitor) follow() {
 	}
 }
 
-// push tells everybody now: something that others should know has changed here.
+// broadcast triggers an immediate status exchange with every peer.
 func (n *peerMonitor) push() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,9 +90,9 @@ func (n *peerMonitor) push() {
 	}
 }
 
-// ask exchanges reports with a broker: when there is something to tell, and from
-// time to time. Who has just told by himself is not asked; who does not answer is
-// asked a little more often, until he has been away for long.
+// poll exchanges status reports with a broker, periodically and after each broadcast. It skips a periodic
+// exchange if the peer has reported recently. After a failure it retries sooner, backing off to the normal
+// interval.
 func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
 	t := n.c.cfg.Timings
 	failures := 0
@@ -132,7 +132,7 @@ func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
 	}
 }
 
-// onExchange is another broker's report; the answer is ours.
+// onExchange records another broker's status report and responds with this broker's.
 func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessage) (any, error) {
 	var r report
 	if err := json.Unmarshal(body, &r); err != nil {
@@ -142,13 +142,13 @@ func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessag
 		return nil, refuse(CodeInvalid, "exchange: peer %s sent a status report as %s", from, r.Node)
 	}
 	if st := c.State(); st.WasRemoved(r.Node, r.Instance) {
-		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // it may not know
+		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // the sender may not know yet
 	}
 	c.around.hear(&r)
 	return c.report(), nil
 }
 
-// hear takes a broker's report.
+// recordReport stores a peer's status report and updates the state derived from it.
 func (n *peerMonitor) hear(r *report) {
 	c := n.c
 	if r.Node == c.cfg.Self.Node || c.known.Load() && c.State().WasRemoved(r.Node, r.Instance) {
@@ -202,7 +202,7 @@ func (n *peerMonitor) heardWithin(node string, d time.Duration) bool {
 	return w.failed == "" && !w.at.IsZero() && time.Since(w.at) < d
 }
 
-// up tells whether a server was heard of lately.
+// up reports whether a server has reported within three exchange intervals, with no failed exchange since.
 func (n *peerMonitor) up(s quorum.Server) bool {
 	if s == n.c.cfg.Self {
 		return true
@@ -213,9 +213,8 @@ func (n *peerMonitor) up(s quorum.Server) bool {
 	return w.failed == "" && w.report.Instance == s.Instance && time.Since(w.at) < 3*n.c.cfg.Timings.Exchange
 }
 
-// heardOrNew tells whether a server was heard of within the last d, or is known
-// here for less long than that: nobody counts as down before he could have been
-// heard.
+// seenOrNew reports whether a server has reported within d, or has been polled for less than d. A broker is
+// not considered down before it has had time to report.
 func (n *peerMonitor) heardOrNew(s quorum.Server, d time.Duration) bool {
 	if s == n.c.cfg.Self {
 		return true
@@ -232,7 +231,7 @@ func (n *peerMonitor) heardOrNew(s quorum.Server, d time.Duration) bool {
 	return time.Since(last) < d
 }
 
-// answers tells whether a broker is not known to be silent.
+// presumedReachable reports whether no exchange with a broker has failed since its last report.
 func (n *peerMonitor) answers(node string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

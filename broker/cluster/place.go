@@ -12,14 +12,15 @@ import (
 	"felix.dev/felix/broker/placement"
 )
 
-// movesAtOnce is how many shards are on their way at the same time.
+// maxConcurrentMoves limits the number of durable shards being migrated in the cluster.
 const movesAtOnce = 4
 
-// downAfter is how many exchanges a broker misses before nothing new is placed on
-// it. It keeps what it has: brokers do not expire.
+// downAfter is the number of exchange intervals without a report after which a broker receives no new
+// assignments. It retains its existing ones, because membership does not expire.
 const downAfter = 3
 
-// place proposes what the placement wants to be different.
+// applyPlan proposes the changes in the current placement plan. more is true if some must wait for a later
+// call.
 func (s *placementController) place(ctx context.Context) (more bool, err error) {
 	c := s.c
 	st := c.State()
@@ -34,7 +35,8 @@ func (s *placementController) place(ctx context.Context) (more bool, err error) 
 	plan := placement.Plan(placement.View{State: st, Down: down})
 	var targets []catalog.GroupTarget
 	for _, t := range plan.Targets {
-		// A group that has not begun is begun by who it was given to, and nobody else.
+		// Only the initially assigned broker may bootstrap a group, so its target is fixed until it has
+		// members.
 		if g, ok := st.Group(t.ID); ok && len(g.Members) > 0 {
 			targets = append(targets, t)
 		} else {
@@ -58,21 +60,20 @@ func (s *placementController) place(ctx context.Context) (more bool, err error) 
 		return true, err
 	}
 	if !more {
-		s.placed = is // what was proposed just now is another version
+		s.placed = is // if the proposals changed the catalog, the next call plans again
 	}
 	return more, nil
 }
 
-// send begins moves of shards with one owner, a few at a time. A shard in memory
-// has nothing to copy: its new owner goes on beyond every offset that the old one
-// may have used.
+// beginMoves starts migrations of unreplicated shards, up to maxConcurrentMoves. A Memory shard has no data to
+// copy and moves at once. Its new owner starts above every offset that the old owner may have assigned.
 func (s *placementController) send(ctx context.Context, moves []catalog.MoveShard) error {
 	c := s.c
 	under := movesUnderWay(c.State())
 	for _, m := range moves {
 		e, err := c.State().Get(m.Name)
 		if err != nil {
-			continue // deleted meanwhile
+			continue // the stream was deleted after planning
 		}
 		memory := e.Spec.Durability == catalog.Memory
 		if !memory && (under >= movesAtOnce || c.cfg.MoveShard == nil) {
@@ -93,8 +94,8 @@ func (s *placementController) send(ctx context.Context, moves []catalog.MoveShar
 	return nil
 }
 
-// settled proposes what was decided on a state that may have changed meanwhile:
-// then it is decided anew, from what there is.
+// proposeIgnoringStale proposes a command that was derived from a possibly outdated catalog. It ignores
+// rejections that this can cause, because the caller plans again from the current catalog.
 func (c *Cluster) settled(ctx context.Context, cmd catalog.Command) error {
 	r, err := c.Propose(ctx, cmd)
 	if err != nil {
@@ -109,7 +110,7 @@ func (c *Cluster) settled(ctx context.Context, cmd catalog.Command) error {
 	return r.Err
 }
 
-// movesUnderWay counts durable shards that are on their way.
+// countDurableMoves returns the number of durable shards being migrated.
 func movesUnderWay(st *catalog.State) int {
 	n := 0
 	for e := range st.Unsettled() {
@@ -122,7 +123,7 @@ func movesUnderWay(st *catalog.State) int {
 	return n
 }
 
-// memoryMoves are the shards in memory that are on their way.
+// memoryMoves returns the pending migrations of Memory shards.
 func memoryMoves(st *catalog.State) []catalog.MoveShard {
 	var out []catalog.MoveShard
 	for e := range st.Unsettled() {
@@ -135,8 +136,7 @@ func memoryMoves(st *catalog.State) []catalog.MoveShard {
 	return out
 }
 
-// View is what new shards are placed upon: the catalog, and which brokers do not
-// answer now.
+// View returns the input for placing new shards: the catalog and the brokers that are currently unreachable.
 func (c *Cluster) View() placement.View {
 	st := c.State()
 	v := placement.View{State: st, Down: make(map[string]bool)}
@@ -148,7 +148,7 @@ func (c *Cluster) View() placement.View {
 	return v
 }
 
-// down are the brokers that have not been heard of for a while.
+// down returns the brokers that have not reported for downAfter exchange intervals.
 func (c *Cluster) down(st *catalog.State) map[string]bool {
 	out := make(map[string]bool)
 	for _, b := range st.Brokers() {

@@ -13,17 +13,17 @@ type placementController struct {
 	c       *Cluster
 	wake    kick
 	balance *balancer
-	rush    atomic.Bool // somebody asked for balance now
-	doubt   atomic.Bool // somebody said that this broker was removed
+	rush    atomic.Bool // an administrator requested an immediate rebalance
+	doubt   atomic.Bool // a peer reported that this broker was removed
 
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	placed     placed    // what the placement was last found to be right for
-	leaderless time.Time // since when; zero: there is a metadata leader
+	placed     placed    // inputs of the last plan that was fully applied
+	leaderless time.Time // zero while there is a metadata leader
 }
 
-// placed is what a placement depends on.
+// placementInputs identifies the inputs of a placement plan.
 type placed struct {
 	version uint64
 	down    string
@@ -49,7 +49,7 @@ func (s *placementController) stop() {
 	}
 }
 
-// doubts has this broker ask whether it is still one of the cluster.
+// suspectRemoval makes the controller check whether this broker is still a member.
 func (s *placementController) doubts() {
 	s.doubt.Store(true)
 	s.wake.now()
@@ -86,8 +86,8 @@ func (s *placementController) run(ctx context.Context) {
 	}
 }
 
-// govern brings the catalog's placement up to date and hands over at most one
-// leadership. unsettled says that there is more to come.
+// reconcile updates the catalog's assignments and transfers at most one leadership. unsettled is true if work
+// remains.
 func (s *placementController) govern(ctx context.Context) (unsettled bool, err error) {
 	c := s.c
 	s.leaderless = time.Time{}
@@ -106,7 +106,7 @@ func (s *placementController) govern(ctx context.Context) (unsettled bool, err e
 	return s.level(ctx), nil
 }
 
-// level hands over one leadership, if one is at the wrong broker.
+// balanceLeaders transfers at most one group to its preferred leader.
 func (s *placementController) level(ctx context.Context) (unsettled bool) {
 	c := s.c
 	now := time.Now()
@@ -137,8 +137,8 @@ func (c *Cluster) transfer(ctx context.Context, h handover) error {
 	})
 }
 
-// lookForLeader asks around when this broker has not heard of a metadata leader for
-// long: it may have been removed while it was away.
+// checkMembership registers this broker again if it has had no metadata leader for an exchange interval, or
+// suspects its removal. The response reveals whether it was removed while it was unreachable.
 func (s *placementController) lookForLeader(ctx context.Context) {
 	c := s.c
 	now := time.Now()
@@ -164,7 +164,8 @@ func (s *placementController) lookForLeader(ctx context.Context) {
 	}
 }
 
-// silent says that nothing has come from the metadata leader for a while.
+// leaderUnresponsive reports whether the metadata leader has not contacted this broker for an exchange
+// interval.
 func (s *placementController) silent() bool {
 	st := s.c.meta.Load().State()
 	return !st.Leading && !st.LastContact.IsZero() && time.Since(st.LastContact) > s.c.cfg.Timings.Exchange

@@ -11,17 +11,16 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// repeatAfter is how soon an entry is offered to a leader again.
+// proposeRetryDelay is the delay before an entry is sent to the leader again.
 const repeatAfter = 150 * time.Millisecond
 
-// Propose makes a change of the catalog, from any broker, and returns once this
-// broker's own catalog has it. What the catalog itself says against it is in the
-// result. An error is ErrNoLeader (nothing was changed, and trying again helps
-// when there is a leader) or ErrOutcomeUnknown; both say why. A command whose
-// format version is not finalized fails before it is proposed.
+// Propose changes the catalog from any broker, and returns once the local catalog includes the change. If the
+// catalog rejects the command, the error is in the result. Propose itself fails with ErrNoLeader (nothing was
+// changed; retry when there is a leader) or ErrOutcomeUnknown. A command whose format version is not finalized
+// fails before it is proposed.
 //
-// It goes on trying until ctx ends, or for Timings.Propose if it has no end. A
-// command that is offered twice on the way is carried out once.
+// Propose retries until ctx ends, or for Timings.Propose if ctx has no deadline. A command that reaches the
+// log more than once is applied once.
 func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
 	if err := c.cfg.Capabilities.Require(catalog.Requires(cmd)); err != nil {
 		return catalog.Result{}, err
@@ -38,7 +37,7 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 	outcome, forget := c.machine.expect(id)
 	defer forget()
 	var why error
-	offered := false // it may be in the log
+	offered := false // an earlier attempt may have reached the log
 	for {
 		changed := c.leaders.changed()
 		index, err := c.append(ctx, data)
@@ -65,7 +64,7 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 	}
 }
 
-// await waits until an entry that is in the log is applied here, too.
+// awaitApplied waits until a committed entry is applied locally, and returns its result.
 func (c *Cluster) await(ctx context.Context, index uint64, outcome <-chan applied) (catalog.Result, error) {
 	for {
 		at, more := c.machine.progress()
@@ -75,7 +74,7 @@ func (c *Cluster) await(ctx context.Context, index uint64, outcome <-chan applie
 		default:
 		}
 		if at >= index {
-			// A snapshot brought it: what came of it is not in there.
+			// The entry arrived in a snapshot, which does not contain results.
 			return catalog.Result{}, later(CodeOutcomeUnknown, "the result of the change is unknown: this broker caught up from a snapshot, which does not record it")
 		}
 		select {
@@ -90,7 +89,7 @@ func (c *Cluster) await(ctx context.Context, index uint64, outcome <-chan applie
 	}
 }
 
-// append has the metadata leader append an entry, and returns its index.
+// append appends an entry through the metadata leader and returns its index.
 func (c *Cluster) append(ctx context.Context, data []byte) (uint64, error) {
 	meta := c.meta.Load()
 	if meta == nil {
@@ -105,8 +104,8 @@ func (c *Cluster) append(ctx context.Context, data []byte) (uint64, error) {
 	return 0, later(CodeNoLeader, "the metadata group has no leader")
 }
 
-// appendAt has another broker append an entry. One that does not answer is given up
-// as soon as somebody else leads: the entry can be offered again.
+// appendRemote sends an entry to another broker to append. It cancels the RPC as soon as the leader changes,
+// so that the caller can retry with the new leader.
 func (c *Cluster) appendAt(ctx context.Context, leader string, data []byte) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()
@@ -148,7 +147,7 @@ func (c *Cluster) appendHere(ctx context.Context, meta *quorum.Group, data []byt
 	return done.index, nil
 }
 
-// onPropose is another broker's entry.
+// onPropose appends an entry forwarded by another broker.
 func (c *Cluster) onPropose(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var req proposeRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -169,7 +168,7 @@ func (c *Cluster) onPropose(ctx context.Context, _ string, body json.RawMessage)
 	return proposeAnswer{Index: index}, err
 }
 
-// maybeDone tells whether what failed may have been done, or may still be.
+// outcomeUnknown reports whether a failed request may have taken effect, or may still do so.
 func maybeDone(err error) bool {
 	if e, ok := errors.AsType[*peer.Error](err); ok {
 		return !e.Retry && e.Code != peer.CodeUnknownMethod && e.Code != peer.CodeBadRequest
@@ -177,7 +176,7 @@ func maybeDone(err error) bool {
 	return errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, peer.ErrUnanswered)
 }
 
-// gaveUp says what is known of a change that was not confirmed.
+// proposalError returns the error for a proposal that was not confirmed before its context ended.
 func (c *Cluster) gaveUp(offered bool, why error) error {
 	reason := c.noLeaderReason()
 	if reason == "" {

@@ -11,16 +11,15 @@ import (
 	"felix.dev/felix/broker/peer"
 )
 
-// register has the metadata leader note where this broker is, and that it is this
-// instance of it. It asks whoever may know the leader until somebody does, and
-// returns the index from which on the catalog has the broker.
+// register records this broker's instance and addresses in the catalog. It retries through all known peers
+// until one reaches the metadata leader, and returns a catalog index that includes the registration.
 func (c *Cluster) register(ctx context.Context) (uint64, error) {
 	began := time.Now()
 	said := began
 	for {
 		index, troubles, err := c.registerOnce(ctx)
-		// Somebody of the list is of another cluster. That ends it if the broker's own
-		// cluster does not turn up either.
+		// A join address in another cluster is fatal only if no member of this cluster responds within
+		// Timings.Propose.
 		early := errors.Is(err, ErrForeign) && time.Since(began) < c.cfg.Timings.Propose
 		if err == nil || final(err) && !early {
 			return index, err
@@ -35,7 +34,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 	}
 }
 
-// registerOnce asks everybody once.
+// registerOnce tries each known peer and join address once.
 func (c *Cluster) registerOnce(ctx context.Context) (index uint64, troubles []string, err error) {
 	req := joinRequest{Protocol: protocol, Broker: c.cfg.Broker, Since: c.since, Cluster: c.cfg.Book.Cluster(), Supported: c.cfg.Capabilities.Supported()}
 	try := func(whom string, ask func(ctx context.Context, answer *joinAnswer) error) error {
@@ -78,7 +77,7 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, troubles []st
 		})
 		switch {
 		case errors.Is(err, ErrForeign):
-			foreign = err // another one of the list may be right
+			foreign = err // a later address may belong to the right cluster
 		case err == nil || final(err):
 			return index, troubles, err
 		}
@@ -89,8 +88,8 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, troubles []st
 	return 0, troubles, err
 }
 
-// greet tells whoever is at an address where this broker is, and hears the same:
-// members of one cluster that have all changed their addresses find each other so.
+// exchangeWithAddr exchanges status reports with the broker at addr. This lets members find each other after
+// all of their addresses have changed.
 func (c *Cluster) greet(ctx context.Context, addr string) {
 	if c.cfg.Book.Cluster() == "" {
 		return
@@ -98,13 +97,13 @@ func (c *Cluster) greet(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	var answer report
-	if c.cfg.Peer.CallAddr(ctx, addr, methodExchange, c.report(), &answer) == nil { // what is wrong is told by the join that follows
+	if c.cfg.Peer.CallAddr(ctx, addr, methodExchange, c.report(), &answer) == nil { // the join request that follows reports any error
 		c.around.hear(&answer)
 	}
 }
 
-// likelyFirst are the other nodes, the metadata leader first if one is known, and
-// those last that have not answered.
+// orderJoinCandidates removes this broker from nodes, and sorts the metadata leader first and unreachable
+// brokers last.
 func (c *Cluster) likelyFirst(nodes []string) []string {
 	leader, _ := c.metadataLeader()
 	nodes = slices.DeleteFunc(nodes, func(n string) bool { return n == c.cfg.Self.Node })
@@ -113,8 +112,8 @@ func (c *Cluster) likelyFirst(nodes []string) []string {
 	return nodes
 }
 
-// foreignSeed says that an address that was given to this broker is one of another
-// cluster. Where a peer was once, another cluster may well be: that is no error.
+// foreignSeedError returns ErrForeign if err shows that a join address belongs to another cluster, and
+// otherwise err. It is not used for stored peer addresses, which another cluster may legitimately have reused.
 func foreignSeed(addr string, err error) error {
 	refused, ok := errors.AsType[*peer.RefusedError](err)
 	if !ok || refused.Reason != peer.RefusedCluster {
@@ -124,7 +123,7 @@ func foreignSeed(addr string, err error) error {
 		"correct the join addresses, or start with an empty data directory", addr, refused.Cluster)
 }
 
-// admitted takes the answer of whoever let this broker in.
+// applyJoinResponse stores the cluster id, finalized version and peer addresses from a successful join.
 func (c *Cluster) admitted(a joinAnswer) (uint64, error) {
 	book := c.cfg.Book
 	if have := book.Cluster(); have != "" && have != a.Cluster {

@@ -14,40 +14,38 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// maxPause bounds how long something waits that has failed often.
+// maxRetryDelay limits the backoff after repeated failures to reconcile replicas.
 const maxPause = 10 * time.Second
 
-// replicas are the groups that this broker holds. It opens and closes them as the
-// catalog says; each open one has a goroutine that brings its members where they
-// are to be, while this broker leads it.
+// replicaManager opens and closes this broker's replicas to match the catalog. Each open replica has a
+// goroutine that reconciles the group's membership while this broker leads it.
 type replicas struct {
 	c    *Cluster
 	wake kick
 
-	open atomic.Pointer[map[uint32]*replica] // replaced as a whole, under mu
+	open atomic.Pointer[map[uint32]*replica] // copy-on-write; writers hold mu
 	// failed has the error of each replica that the last attempt could not open. It is replaced as a whole.
 	failed atomic.Pointer[map[uint32]error]
 
 	mu sync.Mutex
 
-	// settled are groups that are not to be here and of which nothing is here. Of the
-	// goroutine that follows the catalog.
+	// purged contains the unassigned groups that are known to have no local data. Only run uses it.
 	settled map[uint32]bool
 
-	cancel context.CancelFunc // of the goroutine that follows the catalog
+	cancel context.CancelFunc // stops run
 	done   chan struct{}
 }
 
-// replica is one that is open.
+// replica is an open local replica of a group.
 type replica struct {
-	lastStep  time.Time // of the last membership change; used only by stepOnce
-	successor string    // see view.successor; used only by stepOnce
+	lastStep  time.Time // time of the last membership change; used only by stepOnce
+	successor string    // see membershipView.successor; used only by stepOnce
 
 	id      uint32
 	group   *quorum.Group
 	machine quorum.Machine
-	wake    kick                   // its members may have to change
-	next    atomic.Pointer[string] // what it does or waits for; for people
+	wake    kick                   // signals that the membership may need to change
+	next    atomic.Pointer[string] // describes the pending membership step, for status reports
 	stop    context.CancelFunc
 	done    chan struct{}
 }
@@ -67,7 +65,7 @@ func (r *replicas) group(id uint32) (*quorum.Group, bool) {
 	return have.group, true
 }
 
-// list is all that are open, the metadata group among them, by id.
+// list returns the open replicas, including the metadata group's, sorted by id.
 func (r *replicas) list() []*replica {
 	open := *r.open.Load()
 	out := make([]*replica, 0, len(open))
@@ -78,7 +76,7 @@ func (r *replicas) list() []*replica {
 	return out
 }
 
-// look has all of them look at the catalog, and at who is there, again.
+// wakeAll triggers a reconcile of the set of replicas and of each group's membership.
 func (r *replicas) look() {
 	r.wake.now()
 	for _, have := range *r.open.Load() {
@@ -86,7 +84,7 @@ func (r *replicas) look() {
 	}
 }
 
-// adopt looks after a group that was opened.
+// add registers an opened group and starts its membership goroutine.
 func (r *replicas) adopt(id uint32, g *quorum.Group, m quorum.Machine) {
 	ctx, cancel := context.WithCancel(r.c.ctx)
 	have := &replica{id: id, group: g, machine: m, wake: newKick(), stop: cancel, done: make(chan struct{})}
@@ -105,7 +103,6 @@ func (r *replicas) replace(change func(map[uint32]*replica)) {
 	r.open.Store(&next)
 }
 
-// start begins to follow the catalog.
 func (r *replicas) start() {
 	ctx, cancel := context.WithCancel(r.c.ctx)
 	r.cancel, r.done = cancel, make(chan struct{})
@@ -115,7 +112,7 @@ func (r *replicas) start() {
 	})
 }
 
-// stop closes all but the metadata group's, at the same time.
+// stop stops all membership goroutines and closes the data groups concurrently. The metadata group stays open.
 func (r *replicas) stop(ctx context.Context) error {
 	if r.cancel != nil {
 		r.cancel()
@@ -145,8 +142,7 @@ func (r *replicas) stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// follow opens and closes replicas as the catalog changes. What does not work is
-// tried again.
+// run reconciles the replicas after each catalog change, and retries failures with backoff.
 func (r *replicas) follow(ctx context.Context) {
 	failures := 0
 	for {
@@ -159,7 +155,7 @@ func (r *replicas) follow(ctx context.Context) {
 		if failures++; err == nil {
 			failures = 0
 		} else {
-			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxPause))) // collected if something comes first
+			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxPause))) // garbage collected if it never fires
 		}
 		select {
 		case <-changed:
@@ -171,7 +167,7 @@ func (r *replicas) follow(ctx context.Context) {
 	}
 }
 
-// match makes the replicas here those of the catalog.
+// reconcile opens the replicas assigned to this broker and removes the others.
 func (r *replicas) match(ctx context.Context) error {
 	var errs []error
 	failed := map[uint32]error{}
@@ -199,17 +195,15 @@ func (r *replicas) match(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// holdsGroup tells whether a server is to hold a replica: because the group is
-// placed there, or because it is still a member.
+// needsReplica reports whether a server is in a group's target or is still one of its members.
 func holdsGroup(g *catalog.Group, self quorum.Server) bool {
 	return slices.Contains(g.Target, self.Node) || slices.ContainsFunc(g.Members, func(m catalog.Member) bool {
 		return m.Node == self.Node && m.Instance == self.Instance
 	})
 }
 
-// openGroup opens the replica of a group here. A group that nobody has reported on
-// has not begun: the broker that founded the cluster, to which alone it was given,
-// begins it.
+// openGroup opens the local replica of a group. A group without reported members has not been bootstrapped. It
+// is initially assigned only to the cluster's bootstrap broker, which bootstraps it here.
 func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	c := r.c
 	m, onLeader, err := c.cfg.NewMachine(g.ID)
@@ -229,7 +223,8 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	group, err := c.cfg.Node.Open(ctx, g.ID, cfg)
 	if err != nil {
 		if damaged, ok := errors.AsType[*quorum.DamagedError](err); ok {
-			// It will not mend by itself, and a broker that is half there misleads everybody.
+			// Corruption is permanent, and a partly working broker would mislead its peers, so stop the
+			// broker.
 			c.fail(refuse(CodeDamaged, "%v: to rebuild this broker from the other replicas, start it with an empty data directory", damaged))
 		}
 		if c.cfg.Stopped != nil {
@@ -245,10 +240,9 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	return nil
 }
 
-// drop removes what is here of a group that is not to be here: an open replica, or
-// what is left of one. It is closed first and confirms nothing from then on; if the
-// newest catalog then still says that it is to go, nobody counts on it, now or
-// later.
+// removeReplica deletes the local data of an unassigned group. It first closes the replica, if it is open, so
+// that it acknowledges no more entries. If the latest catalog then still omits this broker, no majority can
+// depend on the data.
 func (r *replicas) drop(ctx context.Context, id uint32, have *replica) error {
 	c := r.c
 	verified := have != nil && have.followsOrLeads()
@@ -263,7 +257,7 @@ func (r *replicas) drop(ctx context.Context, id uint32, have *replica) error {
 		return fmt.Errorf("cluster: sync catalog before removing the replica of group %d: %w", id, err)
 	}
 	if g, ok := c.State().Group(id); ok && holdsGroup(&g, c.cfg.Self) {
-		return nil // it is to stay after all; the next look opens it
+		return nil // reassigned to this broker; the next reconcile reopens it
 	}
 	if !verified {
 		if err := c.quarantineIfDiverged(sync, id); err != nil {
@@ -285,7 +279,7 @@ func (r *replicas) drop(ctx context.Context, id uint32, have *replica) error {
 	return nil
 }
 
-// shut closes a replica.
+// closeReplica stops a replica's membership goroutine and closes its group.
 func (r *replicas) shut(ctx context.Context, have *replica) error {
 	have.stop()
 	longer, cancel := orderly(ctx)

@@ -18,7 +18,7 @@ func (c *Cluster) versionReport() report {
 
 func (r report) supported() capability.Version { return max(r.Supported, capability.Baseline) }
 
-// report is what this broker says about itself.
+// report returns this broker's current status report.
 func (c *Cluster) report() report {
 	out := c.versionReport()
 	out.Peer, out.Heard, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.tell(), c.moves.report(), c.cfg.Node.Quarantined()
@@ -57,8 +57,8 @@ func (c *Cluster) report() report {
 	return out
 }
 
-// stuckText leaves out which group it is, and since when it is tried in vain: groups that
-// are stuck for one reason say the same.
+// stuckText describes why a replica is stuck. It omits the group id and the duration, so that groups with the
+// same cause have the same text.
 func stuckText(err error, machine quorum.Machine) string {
 	if e, ok := errors.AsType[*quorum.StuckError](err); ok && e.Err != nil {
 		return fmt.Sprintf("%s failure: %v", e.What, e.Err)
@@ -75,7 +75,7 @@ func stuckText(err error, machine quorum.Machine) string {
 func memberReports(g *quorum.Group, self quorum.Server) []memberReport {
 	members, err := g.Members()
 	if err != nil {
-		return nil // it does not lead any more
+		return nil // this broker is no longer the leader
 	}
 	out := make([]memberReport, len(members))
 	for i, m := range members {
@@ -88,7 +88,7 @@ func memberReports(g *quorum.Group, self quorum.Server) []memberReport {
 	return out
 }
 
-// group finds what a report says about a group; nil: nothing.
+// group returns the report's entry for a group, or nil if there is none.
 func (r report) group(id uint32) *groupReport {
 	for i := range r.Groups {
 		if r.Groups[i].Group == id {
@@ -98,7 +98,7 @@ func (r report) group(id uint32) *groupReport {
 	return nil
 }
 
-// caughtUp tells whether the leader that reports has a voter that has what it has.
+// caughtUp reports whether the leader's report lists s as a voter that has caught up.
 func (g *groupReport) caughtUp(s quorum.Server) bool {
 	for _, m := range g.Members {
 		if m.Node == s.Node && m.Instance == s.Instance {

@@ -48,8 +48,8 @@ func (c *Cluster) ShedLeadership(ctx context.Context) {
 	c.shed(ctx, groups, c.fitToLead(), c.ableToLead()) // a wrong clock is better than a full disk
 }
 
-// shed transfers those of the groups that this broker leads. It chooses each successor with the first of choices that
-// accepts a broker, and reports whether it attempted a transfer.
+// shed transfers away those of the groups that this broker leads. It chooses each successor with the first of
+// choices that accepts a broker, and reports whether it attempted a transfer.
 func (c *Cluster) shed(ctx context.Context, groups []catalog.Group, choices ...func(group uint32, node string) bool) (attempted bool) {
 	var transfers sync.WaitGroup
 	for _, g := range groups {
@@ -80,7 +80,7 @@ func (n *peerMonitor) diskFull(node string) bool {
 	return n.heard[node].report.DiskFull
 }
 
-// updateAnyFull requires mu.
+// updateAnyFull recomputes anyFull. The caller must hold mu.
 func (n *peerMonitor) updateAnyFull() {
 	full := false
 	for node := range n.heard {

@@ -9,17 +9,16 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// spreadTimeout is how long one broker is waited for: one that is away learns later.
+// spreadTimeout limits the wait for other brokers. A broker that is down catches up later.
 const spreadTimeout = 2 * time.Second
 
-// syncRequest asks a broker to answer once it has the catalog up to an index.
+// syncRequest asks a broker to respond once its catalog has reached an index.
 type syncRequest struct {
 	Index uint64 `json:"index"`
 }
 
-// Spread returns once the other brokers serve the catalog as it is here: what was
-// changed can then be used through any of them. It gives up on those that do not
-// answer within two seconds, or when ctx ends.
+// Spread waits until the other brokers serve this broker's current catalog, so that clients can use a change
+// through any broker. It gives up after two seconds, or when ctx ends.
 func (c *Cluster) Spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
@@ -37,7 +36,7 @@ func (c *Cluster) Spread(ctx context.Context) {
 	asked.Wait()
 }
 
-// onSync answers once the catalog here is as new as another broker's.
+// onSync responds once this broker serves the catalog at the requested index.
 func (c *Cluster) onSync(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var req syncRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -52,7 +51,7 @@ func (c *Cluster) onSync(ctx context.Context, _ string, body json.RawMessage) (a
 	return struct{}{}, c.cfg.Served(ctx)
 }
 
-// awaitCatalog waits until the catalog here has an entry of the metadata group.
+// awaitCatalog waits until the local catalog has reached index.
 func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 	for {
 		at, more := c.machine.progress()
@@ -69,9 +68,9 @@ func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 	}
 }
 
-// pushCommits has the followers of the metadata group hear at once that an entry is
-// committed, which raft tells them with the next entry or after Timings.Commit: one
-// empty entry for all changes that came while the last was on its way.
+// pushCommits appends an empty entry after each commit, so that the metadata group's followers learn the
+// commit index at once. Raft would otherwise send it with the next entry or after Timings.Commit. Commits that
+// occur while an empty entry is in flight share the next one.
 func (c *Cluster) pushCommits(ctx context.Context) {
 	for {
 		select {
@@ -84,7 +83,7 @@ func (c *Cluster) pushCommits(ctx context.Context) {
 			continue
 		}
 		wait, cancel := context.WithTimeout(ctx, spreadTimeout)
-		_ = meta.Ready(wait) // if it fails there is another leader, who tells them
+		_ = meta.Ready(wait) // on failure, the next leader propagates the commit index
 		cancel()
 	}
 }

@@ -12,89 +12,88 @@ import (
 // Status is the cluster as one broker sees it.
 type Status struct {
 	Cluster  string
-	Asked    string // the broker that says so
-	Leader   string // of the metadata group; empty: nobody, or it is not known
-	Problem  string // why the catalog cannot be changed; empty: it can
-	Index    uint64 // of the catalog here
+	Asked    string // the broker that produced this status
+	Leader   string // the metadata leader; empty if none is known
+	Problem  string // why the catalog cannot be changed; empty if it can
+	Index    uint64 // applied index of the local catalog
 	Settings catalog.Settings
-	Brokers  []BrokerStatus // by node id
-	Groups   []GroupStatus  // by id; 0 is the metadata group
-	Moves    []MoveStatus   // shards on their way to another owner
+	Brokers  []BrokerStatus // sorted by node id
+	Groups   []GroupStatus  // indexed by id; 0 is the metadata group
+	Moves    []MoveStatus   // shard migrations in progress
 	Diverged []DivergedReplica
 	Versions Versions
 }
 
-// BrokerStatus is one broker.
+// BrokerStatus is the status of one broker.
 type BrokerStatus struct {
 	catalog.Broker
 
 	Up      bool
-	Trouble string    // why it does not answer
-	Heard   time.Time // when it answered last; zero: never since this broker started
+	Trouble string    // why it is unreachable
+	Heard   time.Time // time of its last report; zero if none since this broker started
 	Holds   Holdings
-	// Facts are what its Config.Facts said last; nil: nothing.
+	// Facts is the last reported result of the broker's Config.Facts, or nil.
 	Facts json.RawMessage
-	// InSync says that everything that it holds is up to date: the next broker of a
-	// rolling restart may be stopped, as far as this one is concerned.
+	// InSync is true if all of the broker's replicas are up to date, so that a rolling restart can proceed to
+	// the next broker.
 	InSync bool
-	// CanStop says that every group goes on without a break of its majority if the
-	// broker stops now.
+	// CanStop is true if every group retains a caught-up majority without this broker.
 	CanStop bool
-	// Because says why it is not in sync, or cannot stop.
+	// Because lists the reasons why InSync or CanStop is false.
 	Because []string
 	// ClockProblem describes what is wrong with the broker's clock. It is empty if nothing is.
 	ClockProblem string
 }
 
-// Holdings are what a broker holds.
+// Holdings counts a broker's replicas, leaderships and shards.
 type Holdings struct {
-	Replicas int  // of groups of streams
-	Leads    int  // groups of streams
-	Shards   int  // that only it has
-	Voter    bool // of the metadata group
+	Replicas int  // replicas of data groups
+	Leads    int  // data groups that it leads
+	Shards   int  // unreplicated shards that it owns
+	Voter    bool // whether it votes in the metadata group
 }
 
-// Nothing says that a broker that is drained is done.
+// Nothing reports whether the broker has no holdings, which means that a drain is complete.
 func (h Holdings) Nothing() bool { return h == Holdings{} }
 
-// GroupStatus is one quorum group.
+// GroupStatus is the status of one Raft group.
 type GroupStatus struct {
 	ID      uint32
-	Target  []string // nodes that are to hold it, the preferred leader first
-	Leader  string   // empty: nobody, or it is not known
+	Target  []string // assigned nodes, with the preferred leader first
+	Leader  string   // empty if no leader is known
 	Term    uint64
 	Members []MemberStatus
-	Next    string // what is being done about the members, or waited for
+	Next    string // the pending membership step, or the reason for waiting
 }
 
-// MemberStatus is one member of a group.
+// MemberStatus is the status of one member of a group.
 type MemberStatus struct {
 	Node     string
 	Instance string
 	Voter    bool
 	Up       bool
 	CaughtUp bool
-	Lag      uint64 // entries that it lacks, as far as the leader knows
+	Lag      uint64 // entries behind the leader, as last known to the leader
 	Applied  uint64
-	State    string // restoring, or why it is stuck
+	State    string // empty unless the replica is restoring, diverged or stuck
 }
 
-// MoveStatus is a shard with one owner that is on its way.
+// MoveStatus is the status of an unreplicated shard's migration.
 type MoveStatus struct {
 	Stream   catalog.Name
 	Shard    uint32
 	From, To string
-	Problem  string // of the last attempt
+	Problem  string // error of the last attempt
 }
 
-// Status asks every broker and puts together what they say. Who does not answer in
-// time is shown as such.
+// Status requests a report from every broker and combines them. A broker that does not respond in time is
+// shown as down.
 func (c *Cluster) Status(ctx context.Context) Status {
 	c.askAll(ctx)
 	return c.LastStatus()
 }
 
-// LastStatus is Status as of what was heard last: it asks nobody and is cheap.
+// LastStatus is like Status, but uses the last received reports and sends no requests.
 func (c *Cluster) LastStatus() Status {
 	lastReports := c.around.lastReports()
 	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
@@ -111,7 +110,8 @@ func (c *Cluster) LastStatus() Status {
 	return s
 }
 
-// askAll has everybody report now.
+// exchangeAll exchanges status reports with every other registered broker, and waits up to Timings.Call for
+// them.
 func (c *Cluster) askAll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// statusOf puts a status together of the catalog and of what brokers said last.
+// statusOf builds a Status from the catalog and the brokers' last reports.
 func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(uint32) (string, uint64)) Status {
 	s := Status{Cluster: st.Cluster(), Settings: st.Settings()}
 	up := func(node, instance string) bool {
@@ -87,7 +87,7 @@ func groupStatus(
 	return out
 }
 
-// followed reports whether a reachable broker follows a leader.
+// hasFollower reports whether a reachable broker follows a leader.
 func followed(lastReports map[string]lastReport, group uint32, leader string) bool {
 	for _, w := range lastReports {
 		if own := w.report.group(group); w.failed == "" && own != nil && own.Leader == leader {
@@ -97,7 +97,7 @@ func followed(lastReports map[string]lastReport, group uint32, leader string) bo
 	return false
 }
 
-// ownLastReport is what a member says about its replica of a group.
+// ownLastReport returns a member's own report on its replica of a group, or nil.
 func ownLastReport(lastReports map[string]lastReport, m catalog.Member, group uint32) *groupReport {
 	w, ok := lastReports[m.Node]
 	if !ok || w.report.Instance != m.Instance {
@@ -106,8 +106,7 @@ func ownLastReport(lastReports map[string]lastReport, m catalog.Member, group ui
 	return w.report.group(group)
 }
 
-// assess says what a broker holds in groups, whether that is up to date, and whether
-// the broker may be stopped.
+// assess computes a broker's group holdings, InSync, CanStop and Because.
 func assess(b *BrokerStatus, groups []GroupStatus) {
 	b.InSync, b.CanStop = b.Up, true
 	if !b.Up {
@@ -124,7 +123,7 @@ func assess(b *BrokerStatus, groups []GroupStatus) {
 		for k := range g.Members {
 			m := &g.Members[k]
 			is := quorum.Server{Node: m.Node, Instance: m.Instance} == self
-			led = led || m.CaughtUp // as a leader always is with itself
+			led = led || m.CaughtUp // a leader always reports itself as caught up
 			if is {
 				own = m
 			}
@@ -179,7 +178,7 @@ func (b *BrokerStatus) lacks(format string, args ...any) {
 	b.Because = append(b.Because, fmt.Sprintf(format, args...))
 }
 
-// countShards counts the shards with one owner, and lists those on their way.
+// countShards counts each broker's unreplicated shards and lists the migrations in progress.
 func (s *Status) countShards(st *catalog.State, lastReports map[string]lastReport) {
 	for i := range s.Brokers {
 		s.Brokers[i].Holds.Shards = st.ShardsOwnedBy(s.Brokers[i].NodeID)

@@ -7,60 +7,60 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// wanted is who a group's members are to be, as node ids.
+// desiredMembers is a group's desired membership, as node ids.
 type wanted struct {
 	voters   []string // the preferred leader first
 	learners []string
 }
 
-// view is what the leader of a group knows when it decides on the next step.
+// membershipView is the input from which a group's leader chooses the next membership step.
 type view struct {
 	self     quorum.Server
-	members  []quorum.Member // as raft has them
-	reported []quorum.Member // as the catalog has them
+	members  []quorum.Member // the Raft configuration
+	reported []quorum.Member // the members recorded in the catalog
 	want     wanted
 	// successor is the target of the previous leadership transfer, if there was one.
 	successor string
-	// server is the registered server of a node.
+	// server returns the registered instance of a node.
 	server func(node string) (quorum.Server, bool)
-	// up tells whether a node was heard of lately.
+	// up reports whether a node is reachable.
 	up func(node string) bool
-	// caughtUp tells whether a server has what the leader has, more or less, and
-	// how many entries it lacks.
+	// caughtUp reports whether a server is close to the end of the leader's log, and how many entries it
+	// lacks.
 	caughtUp func(quorum.Server) (bool, uint64)
 }
 
-// stepKind is what a leader may do about its group's members.
+// stepKind is the type of a membership step.
 type stepKind int
 
 const (
-	stepNone     stepKind = iota // everything is as it is to be
-	stepWait                     // something has to come first, and nobody here can hurry it
-	stepReport                   // tell the catalog who the members are
-	stepAdd                      // as a learner
-	stepPromote                  // a learner to a voter
-	stepDemote                   // a voter to a learner
-	stepRemove                   //
-	stepTransfer                 // the leadership, as the leader has to go
+	stepNone     stepKind = iota // the membership is as desired
+	stepWait                     // wait for a condition that the leader cannot influence
+	stepReport                   // record the members in the catalog
+	stepAdd                      // add a learner
+	stepPromote                  // make a learner a voter
+	stepDemote                   // make a voter a learner
+	stepRemove                   // remove a member
+	stepTransfer                 // transfer leadership, because the leader must stop voting
 )
 
 func (k stepKind) String() string {
 	return [...]string{"none", "wait", "report", "add", "promote", "demote", "remove", "transfer"}[k]
 }
 
-// step is one change of a group's members, and why.
+// step is one membership change and its reason.
 type step struct {
 	kind   stepKind
 	server quorum.Server
 	why    string
 }
 
-// nextStep decides on the next change of a group's members. Members change one at
-// a time; every broker learns of a change from the catalog before the next one;
-// who comes is a learner first; who goes, goes once all who are to stay vote.
+// nextStep chooses a group's next membership change. Members change one at a time, and each change is recorded
+// in the catalog before the next. A new member starts as a learner. A voter leaves only after all desired
+// voters have been promoted.
 //
-// A server whose node has another data directory now is gone for good, and goes
-// first: as long as it counts as a voter it only makes a majority harder to get.
+// A server whose data directory is no longer registered can never return, and is removed first. While it
+// counts as a voter, it only makes a majority harder to reach.
 func nextStep(v view) step {
 	if !sameMembers(v.members, v.reported) {
 		return step{stepReport, v.self, "members changed"}
@@ -78,9 +78,8 @@ func nextStep(v view) step {
 	return step{}
 }
 
-// stepIn adds a learner that is missing. One catches up at a time, so that the
-// leader's disk and network are not those of a copier; one that cannot be reached
-// keeps nobody else from coming.
+// planAdd adds a missing learner. Only one learner catches up at a time, to limit the load on the leader's
+// disk and network. An unreachable node does not block the others.
 func stepIn(v view) step {
 	waiting := step{}
 	for _, node := range slices.Concat(v.want.voters, v.want.learners) {
@@ -103,13 +102,13 @@ func stepIn(v view) step {
 		}
 		return step{stepAdd, s, "the catalog assigns it a replica"}
 	}
-	if s := stepUp(v); s.kind != stepNone { // nobody waits for who is away
+	if s := stepUp(v); s.kind != stepNone { // an unreachable node must not delay a promotion
 		return s
 	}
 	return waiting
 }
 
-// stepUp promotes a learner that is to vote and has caught up.
+// planPromote promotes a desired voter that has caught up as a learner.
 func stepUp(v view) step {
 	for _, node := range v.want.voters {
 		s, registered := v.server(node)
@@ -124,8 +123,7 @@ func stepUp(v view) step {
 	return step{}
 }
 
-// stepOut lets a member go that is to be none, or a voter that is to be a
-// learner.
+// planRemove removes an unwanted member, or demotes a voter that should be a learner.
 func stepOut(v view) step {
 	for _, m := range v.members {
 		if node := m.Node; !m.Voter && !slices.Contains(v.want.voters, node) && !slices.Contains(v.want.learners, node) {
@@ -147,7 +145,7 @@ func stepOut(v view) step {
 			return step{stepWait, s, node + " must become a voter before a member is removed"}
 		}
 	}
-	// The others first: the leader is who does it.
+	// The leader leaves last, because it performs the other changes.
 	slices.SortStableFunc(leaving, func(a, b quorum.Member) int {
 		return boolRank(a.Server == v.self) - boolRank(b.Server == v.self)
 	})
@@ -164,8 +162,8 @@ func stepOut(v view) step {
 	return step{stepRemove, goes, "the catalog assigns it no replica"}
 }
 
-// handOver transfers the leadership to a voter that stays. It tries them in turn, because a voter that reaches only this
-// leader loses its election.
+// planTransfer transfers the leadership to a voter that stays. It tries them in turn, because a voter that
+// reaches only this leader loses its election.
 func handOver(v view) step {
 	next := slices.Index(v.want.voters, v.successor) + 1
 	for _, node := range slices.Concat(v.want.voters[next:], v.want.voters[:next]) {
@@ -177,8 +175,7 @@ func handOver(v view) step {
 	return step{stepWait, v.self, "the leader must be removed as a voter, but no remaining voter has caught up"}
 }
 
-// aliveWithout counts the voters that would be there if one went, and how many
-// would be needed.
+// aliveWithout returns the number of caught-up voters other than excluded, and the majority size without it.
 func aliveWithout(v view, goes quorum.Server) (alive, need int) {
 	voters := 0
 	for _, m := range v.members {
@@ -201,7 +198,7 @@ func memberOf(members []quorum.Member, s quorum.Server) (quorum.Member, bool) {
 	return members[i], true
 }
 
-// sameMembers tells whether two lists have the same members in any order.
+// sameMembers reports whether two lists have the same members in any order.
 func sameMembers(a, b []quorum.Member) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(m quorum.Member) bool { return !slices.Contains(b, m) })
 }

@@ -2,16 +2,15 @@ package placement
 
 import "slices"
 
-// step moves one unit of load from a broker to another.
+// step moves one unit of load between two brokers by changing one group.
 type step struct {
 	from, to string
 	group    int
 }
 
-// balance evens out what brokers have, by taking steps, which weigh a unit each, along
-// paths from one with much to one with more than a unit less. possible finds a step between two brokers, or
-// a negative group; take takes all steps of a path, or none if they do not go
-// together.
+// balance equalizes load by moving one unit at a time along a path of steps, from a broker to one whose load
+// is more than a unit lower. findGroup returns a group that permits a step between two brokers, or a negative
+// number. apply applies all steps of a path, or none if they conflict.
 func balance(nodes []string, load map[string]int, unit int, possible func(from, to string) int, take func([]step) bool) {
 	for improved := true; improved; {
 		improved = false
@@ -28,8 +27,8 @@ func balance(nodes []string, load map[string]int, unit int, possible func(from, 
 	}
 }
 
-// lighten finds the shortest path from a broker to the one with the least of those
-// that have more than a unit less; nothing if there is none.
+// findPath returns the shortest path from a broker to the least loaded reachable broker whose load is more
+// than a unit lower. It returns nil if there is none.
 func lighten(nodes []string, load map[string]int, unit int, from string, possible func(from, to string) int) []step {
 	came := map[string]step{from: {}}
 	best := ""

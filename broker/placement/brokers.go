@@ -7,10 +7,10 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// brokers are those that may hold something: all that are not draining, or all
-// when every one is.
+// brokers is the set of brokers that can receive assignments: those that are not draining, or all if every
+// broker is.
 type brokers struct {
-	nodes []string // by ordinal
+	nodes []string // sorted with byOrdinal
 	zone  map[string]string
 	down  map[string]bool
 }
@@ -40,13 +40,12 @@ func (b *brokers) has(node string) bool {
 	return ok
 }
 
-// up are the nodes that are not down.
+// up returns the nodes that are not down.
 func (b *brokers) up() []string {
 	return slices.DeleteFunc(slices.Clone(b.nodes), func(n string) bool { return b.down[n] })
 }
 
-// least is the node that is least by a measure, the lowest ordinal among equals;
-// empty if there is none.
+// minBy returns the node with the lowest measure, breaking ties by ordinal. It returns "" if nodes is empty.
 func least(nodes []string, measure func(node string) int) string {
 	best := ""
 	for _, n := range nodes {

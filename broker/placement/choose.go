@@ -6,13 +6,13 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Shards chooses the places of a new stream's shards, or of the shards from the
-// given one on that are added to it: the group of a Quorum shard, nobody of a Postgres
-// shard, the owner of any other. In a state without brokers nothing can be chosen, and the result is nil.
+// Shards assigns the shards of a stream, starting at index from. A Quorum shard gets a group, a Postgres shard
+// gets an empty assignment, and any other shard gets an owner. Shards returns nil if an owner is needed and
+// there are no brokers.
 func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	spec = spec.Normalized()
 	if spec.Shards <= from || spec.Shards > catalog.MaxShards {
-		return nil // the catalog says what is wrong with that
+		return nil // the catalog reports the invalid shard count
 	}
 	out := make([]catalog.ShardPlace, 0, spec.Shards-from)
 	if spec.Durability == catalog.Quorum {
@@ -21,7 +21,7 @@ func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 		}
 		return out
 	}
-	if spec.Durability == catalog.Postgres { // everybody's
+	if spec.Durability == catalog.Postgres { // every broker serves a Postgres shard
 		return append(out, make([]catalog.ShardPlace, spec.Shards-from)...)
 	}
 	b := brokersOf(v)
@@ -41,9 +41,8 @@ func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	return out
 }
 
-// GroupOf is the quorum group of a shard, 1 to groups; 0 if there are none. The
-// shards of one stream are in groups that follow each other, so that they share as
-// few as possible.
+// GroupOf returns a shard's Raft group, from 1 to groups, or 0 if groups is 0. A stream's shards use
+// consecutive groups, so that as few as possible share one.
 func GroupOf(n catalog.Name, shard, groups uint32) uint32 {
 	if groups == 0 {
 		return 0
@@ -51,7 +50,7 @@ func GroupOf(n catalog.Name, shard, groups uint32) uint32 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(n.String())) // never fails
 	x := h.Sum64()
-	x ^= x >> 33 // the low bits of FNV alone are poor
+	x ^= x >> 33 // mix, because FNV's low bits are poorly distributed
 	x *= 0xff51afd7ed558ccd
 	x ^= x >> 33
 	return uint32((x+uint64(shard))%uint64(groups)) + 1

@@ -6,9 +6,9 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// voters is how many replicas a group gets. An even number tolerates no more
-// failures than one less and waits for more brokers, except that two disks keep
-// more than one.
+// voters returns a group's number of voters. An even number tolerates no more failures than the next lower odd
+// number and needs a larger majority, so it is rounded down. Two is the exception, because it provides a
+// second copy.
 func voters(wanted, available int) int {
 	n := max(1, min(wanted, available))
 	if n > 2 && n%2 == 0 {
@@ -17,7 +17,7 @@ func voters(wanted, available int) int {
 	return n
 }
 
-// groupTargets are the groups whose target is not what it should be.
+// groupTargets returns the new targets of the groups whose target must change.
 func groupTargets(v View) []catalog.GroupTarget {
 	b := brokersOf(v)
 	if len(b.nodes) == 0 {
@@ -36,7 +36,7 @@ func groupTargets(v View) []catalog.GroupTarget {
 			}
 		}
 	}
-	data := make([]int, 0, len(before)) // the groups of streams
+	data := make([]int, 0, len(before)) // indexes of the data groups
 	for i := range before {
 		if before[i].ID == catalog.MetadataGroup {
 			sets[i] = b.fit(sets[i], voters(v.State.Settings().MetadataVoters(), len(b.nodes)), make(map[string]int))
@@ -57,8 +57,7 @@ func groupTargets(v View) []catalog.GroupTarget {
 	return out
 }
 
-// sameTarget tells whether two targets have the same preferred leader and the same
-// replicas.
+// sameTarget reports whether two targets have the same preferred leader and the same replicas.
 func sameTarget(a, b []string) bool {
 	if len(a) != len(b) || len(a) > 0 && a[0] != b[0] {
 		return false
@@ -66,14 +65,14 @@ func sameTarget(a, b []string) bool {
 	return !slices.ContainsFunc(a, func(n string) bool { return !slices.Contains(b, n) })
 }
 
-// balanceReplicas evens out how many groups brokers hold, as far as zones allow.
+// balanceReplicas equalizes the number of replicas per broker, as far as the zone spread allows.
 func (b *brokers) balanceReplicas(sets [][]string, data []int, load map[string]int) {
 	swapped := func(set []string, from, to string) []string {
 		i := slices.Index(set, from)
 		if i < 0 || slices.Contains(set, to) {
 			return nil
 		}
-		// At the end: a broker that has nothing yet is no good leader.
+		// Append the new broker, because it has no data yet and should not be the preferred leader.
 		out := append(slices.Delete(slices.Clone(set), i, i+1), to)
 		if !b.even(out) {
 			return nil
@@ -89,7 +88,7 @@ func (b *brokers) balanceReplicas(sets [][]string, data []int, load map[string]i
 			if swapped(sets[g], from, to) == nil {
 				continue
 			}
-			if sets[g][0] != from { // a leader stays, if it can
+			if sets[g][0] != from { // prefer a group whose preferred leader does not move
 				return g
 			}
 			last = g

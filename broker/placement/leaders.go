@@ -2,10 +2,9 @@ package placement
 
 import "slices"
 
-// balanceLeaders evens out how many groups brokers should lead: it puts another
-// replica first. Who leads the metadata group stays, and leads as few others as anybody:
-// it counts for half of one, so that with it and without it the numbers of two brokers
-// differ by one at most.
+// balanceLeaders equalizes the number of preferred leaderships per broker by reordering the replica sets. The
+// metadata group's preferred leader does not change. That leadership has half the weight of the others, so the
+// brokers' counts differ by at most one whether or not it is included.
 func balanceLeaders(nodes []string, sets [][]string, data []int) {
 	const unit = 2
 	leads := make(map[string]int)
@@ -24,7 +23,7 @@ func balanceLeaders(nodes []string, sets [][]string, data []int) {
 		return -1
 	}
 	balance(nodes, leads, unit, possible, func(path []step) bool {
-		for _, s := range path { // each from another broker, so each of another group
+		for _, s := range path { // the steps have distinct source brokers, and therefore distinct groups
 			set := slices.Clone(sets[s.group])
 			i := slices.Index(set, s.to)
 			set[0], set[i] = set[i], set[0]

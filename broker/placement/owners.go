@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// ownerLoad counts the shards that each broker has alone, or is about to have.
+// ownerLoad counts each broker's unreplicated shards. A migrating shard counts for its destination.
 func ownerLoad(s *catalog.State) map[string]int {
 	load := make(map[string]int)
 	for _, b := range s.Brokers() {
@@ -36,8 +36,8 @@ func moveCandidates(s *catalog.State, b *brokers) iter.Seq[*catalog.Entry] {
 	return s.All()
 }
 
-// ownerMoves are the moves of shards that must leave their owner, and those moves
-// under way whose destination has to go as well.
+// ownerMoves returns the migrations to begin for shards that must leave their owner, and the migrations to
+// cancel because their destination is draining or removed.
 func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 	b := brokersOf(v)
 	load := ownerLoad(v.State)
@@ -53,11 +53,11 @@ func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 			m := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Shard: uint32(i), Epoch: p.Epoch}
 			if p.Moving != "" {
 				if b.has(p.Moving) {
-					continue // under way
+					continue // the migration is still valid
 				}
 				m.To = p.Moving
 				cancels = append(cancels, m)
-				m.Epoch++ // which calling it off does
+				m.Epoch++ // the cancellation increments the epoch
 				load[p.Moving]--
 				load[p.Owner]++
 			}
@@ -77,9 +77,8 @@ func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 	return moves, cancels
 }
 
-// mustGo tells whether a shard has to leave its owner, and can. A durable shard
-// whose data is gone cannot be moved; what is to become of it is for a person to
-// say.
+// shouldMove reports whether a shard must leave its owner and can do so. A durable shard whose data is lost
+// cannot be moved, and is left for an administrator to resolve.
 func mustGo(s *catalog.State, b *brokers, e *catalog.Entry, p catalog.ShardPlace) bool {
 	if b.has(p.Owner) {
 		return false

@@ -2,29 +2,28 @@ package placement
 
 import "felix.dev/felix/broker/catalog"
 
-// View is what a placement is decided upon.
+// View is the input of a placement decision.
 type View struct {
 	State *catalog.State
-	// Down are nodes that are not reachable now. They keep what they hold, because
-	// they are expected back, and get nothing new while others are there.
+	// Down contains the nodes that are currently unreachable. They are expected to return, so they retain
+	// their assignments. They receive no new ones while other brokers are available.
 	Down map[string]bool
 }
 
-// Changes are what has to be done so that the cluster is as it should be.
+// Changes is the set of catalog changes that a plan requires.
 type Changes struct {
 	// Targets are the groups whose target changes.
 	Targets []catalog.GroupTarget
-	// Cancels are moves under way that end nowhere any more: first of all.
+	// Cancels are migrations whose destination is draining or removed. Apply them before Moves.
 	Cancels []catalog.MoveShard
-	// Moves are shards with one owner that have to go to another.
+	// Moves are the migrations of unreplicated shards to begin.
 	Moves []catalog.MoveShard
 }
 
-// Empty says that nothing has to change.
+// Empty reports whether the plan has no changes.
 func (c *Changes) Empty() bool { return len(c.Targets)+len(c.Cancels)+len(c.Moves) == 0 }
 
-// Plan computes what has to change. Planning again once all of it is in the state
-// changes nothing.
+// Plan computes the required changes. Once they are all applied, planning again yields no changes.
 func Plan(v View) Changes {
 	c := Changes{Targets: groupTargets(v)}
 	c.Moves, c.Cancels = ownerMoves(v)

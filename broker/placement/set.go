@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// fit makes a set of replicas one of n brokers, spread over zones as evenly as
-// they allow, with as few changes as that takes. load is how much each broker has;
-// it is kept up to date.
+// resize returns a replica set of n brokers that is spread over the zones as evenly as possible, with the
+// fewest changes to set. It updates load, the number of replicas per broker.
 func (b *brokers) fit(set []string, n int, load map[string]int) []string {
 	out := slices.Clone(set)
 	for len(out) > n {
@@ -40,7 +39,7 @@ func (b *brokers) without(set []string, node string, load map[string]int) []stri
 	return slices.DeleteFunc(slices.Clone(set), func(x string) bool { return x == node })
 }
 
-// inZone counts the replicas of a zone.
+// inZone counts the replicas of set that are in a zone.
 func (b *brokers) inZone(set []string, zone string) int {
 	n := 0
 	for _, node := range set {
@@ -51,8 +50,8 @@ func (b *brokers) inZone(set []string, zone string) int {
 	return n
 }
 
-// mostCrowded is the replica to give up: in the zone with the most, on the broker
-// with the most; not the preferred leader, if another one will do.
+// mostCrowded returns the replica to remove: the one on the most loaded broker of the zone with the most
+// replicas. In a tie it spares the preferred leader.
 func (b *brokers) mostCrowded(set []string, load map[string]int) string {
 	worst := 0
 	for i := range set {
@@ -72,8 +71,8 @@ func (b *brokers) mostCrowded(set []string, load map[string]int) string {
 	return set[worst]
 }
 
-// leastCrowded is the broker to take a replica: in the zone with the fewest, and
-// with the fewest itself.
+// leastCrowded returns the broker to add to set: the least loaded candidate in the zone with the fewest
+// replicas.
 func (b *brokers) leastCrowded(set, from []string, load map[string]int) string {
 	free := slices.DeleteFunc(slices.Clone(from), func(n string) bool { return slices.Contains(set, n) })
 	best := ""
@@ -88,8 +87,7 @@ func (b *brokers) leastCrowded(set, from []string, load map[string]int) string {
 	return best
 }
 
-// even tells whether a set is spread over the zones as evenly as the brokers
-// allow: no zone has two more than one that could take another.
+// evenlySpread reports whether no zone has at least two more replicas than a zone that could accept another.
 func (b *brokers) even(set []string) bool {
 	most := 0
 	for _, n := range set {
