@@ -32,7 +32,7 @@ func (c RegisterBroker) apply(t *transition) error {
 		}
 	case have.Instance != c.Replaces:
 		return &BrokerError{Node: b.NodeID, Err: fmt.Errorf("%w (%s)", ErrNodeTaken, have.Instance)}
-	default: // its volume is another one
+	default: // a new instance replaces the registered one
 		b.Draining = have.Draining
 		t.forgetInstance(have.NodeID, have.Instance)
 		t.replaceInstance(have, b.Instance)
@@ -41,9 +41,9 @@ func (c RegisterBroker) apply(t *transition) error {
 	return nil
 }
 
-// replaceInstance gives the memory shards of a broker whose volume is gone to its
-// new instance: they have lost no more than by a restart. Durable ones stay with
-// the old instance, and are lost for as long as it is.
+// replaceInstance assigns the Memory shards of a replaced instance to the new instance, because they lose no
+// more than in a restart. Durable shards remain assigned to the old instance, and are therefore reported as
+// lost.
 func (t *transition) replaceInstance(old *Broker, instance string) {
 	for e := range t.old.All() {
 		if e.Spec.Durability != Memory {
@@ -99,7 +99,7 @@ func (c RemoveBroker) apply(t *transition) error {
 	if len(h.Groups) > 0 || h.Shards > 0 && !c.Force {
 		return h
 	}
-	for e := range t.old.Unsettled() { // nothing is moved to it any more
+	for e := range t.old.Unsettled() { // cancel migrations to the removed broker
 		if i := slices.IndexFunc(e.Places, func(p ShardPlace) bool { return p.Moving == c.Node }); i >= 0 {
 			changed := *e
 			changed.Places = slices.Clone(e.Places)
@@ -116,9 +116,9 @@ func (c RemoveBroker) apply(t *transition) error {
 	return nil
 }
 
-// Holdings are what keeps a broker from being removed: groups that it is a member
-// of or shall be (of the metadata group only as a voter), and shards that only it
-// has or that are on their way to it.
+// Holdings returns the assignments that prevent a broker's removal: the groups whose members or target include
+// it, and the unreplicated shards that it owns or is receiving. Being a learner of the metadata group does not
+// count.
 func (s *State) Holdings(node string) *HoldsError {
 	h := &HoldsError{Node: node, Shards: s.ShardsOwnedBy(node)}
 	for _, g := range s.Groups() {

@@ -33,11 +33,11 @@ func (c FoundCluster) apply(t *transition) error {
 
 func (ImportStreams) kind() Kind { return "import_streams" }
 
-// apply adds what is not there yet: every shard belongs to the founder, the only
-// broker that there was when its streams were made.
+// apply adds the streams and tombstones that are not present yet. Every shard is assigned to the bootstrap
+// broker, which stored them while it was standalone.
 func (c ImportStreams) apply(t *transition) error {
 	if !t.old.importing {
-		return nil // a page that is proposed again, later than the end
+		return nil // a retried page that arrived after FinishImport
 	}
 	if len(t.old.brokers) != 1 {
 		return errors.New("catalog: import streams: other brokers have joined")
@@ -51,7 +51,7 @@ func (c ImportStreams) apply(t *transition) error {
 		for node, b := range t.old.brokers {
 			for k := range e.Places {
 				if e.Spec.Durability == Postgres {
-					continue // everybody's
+					continue // Postgres shards have no owner
 				}
 				e.Places[k] = ShardPlace{Owner: node, Instance: b.Instance, Epoch: 1}
 			}

@@ -33,8 +33,8 @@ func (c SealStream) apply(t *transition) error {
 	return nil
 }
 
-// dying finds a stream that is to be deleted; without an entry and without an
-// error it was deleted before.
+// streamToDelete returns the stream that a deletion refers to. It returns nil and no error if that incarnation
+// is already deleted.
 func (t *transition) dying(n Name, incarnation string) (*Entry, error) {
 	have := t.old.Lookup(n)
 	if have != nil && (incarnation == "" || have.Incarnation == incarnation) {
@@ -67,7 +67,7 @@ func (c ReportEnds) apply(t *transition) error {
 		case !found:
 			e.Ends = slices.Insert(e.Ends, i, r)
 		case e.Ends[i].End < r.End:
-			e.Ends[i] = r // whoever saw more is right: no offset may be used again
+			e.Ends[i] = r // the highest report wins, so that no offset is reused
 		}
 	}
 	t.answer(&e)
@@ -104,11 +104,11 @@ func (c DeleteStream) apply(t *transition) error {
 	return nil
 }
 
-// writeTombstone removes a stream whose shards have ended, and leaves a tombstone.
+// writeTombstone replaces a stream with a tombstone, given the final offsets of its shards.
 func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors)))}
 	for i := range g.floors {
-		g.floors[i] = e.firstOffset(i) // a floor never sinks
+		g.floors[i] = e.firstOffset(i) // a floor never decreases
 		if e.isRestored() {            // its first offsets are below the tombstone that it replaced
 			g.floors[i] = max(g.floors[i], e.floor)
 		}

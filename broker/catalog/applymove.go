@@ -45,7 +45,7 @@ func (c FinishMove) apply(t *transition) error {
 	switch {
 	case err != nil:
 		return err
-	case p.Owner == c.To && p.Epoch == c.Epoch+1: // done before
+	case p.Owner == c.To && p.Epoch == c.Epoch+1: // already applied
 		t.answer(e)
 		return nil
 	case p.Epoch != c.Epoch || p.Moving != c.To:
@@ -62,7 +62,7 @@ func (c CancelMove) apply(t *transition) error {
 	switch {
 	case err != nil:
 		return err
-	case p.Moving == "" && p.Epoch == c.Epoch+1 && p.Owner != c.To: // done before
+	case p.Moving == "" && p.Epoch == c.Epoch+1 && p.Owner != c.To: // already applied
 		t.answer(e)
 		return nil
 	case p.Epoch != c.Epoch || p.Moving != c.To && p.Moving != "":
@@ -71,14 +71,14 @@ func (c CancelMove) apply(t *transition) error {
 		t.answer(e)
 		return nil
 	}
-	// A FinishMove of this move that is still on its way must not count: what its
-	// owner takes from now on nobody has copied.
+	// Increment the epoch so that a delayed FinishMove is rejected. The destination lacks any records that the
+	// owner accepts from now on.
 	p.Moving, p.Epoch = "", p.Epoch+1
 	t.setPlace(e, c.Shard, p)
 	return nil
 }
 
-// find is the place of a shard with one owner.
+// find returns the entry and the assignment of the unreplicated shard that m names.
 func (m MoveShard) find(t *transition) (*Entry, ShardPlace, error) {
 	e := t.old.Lookup(m.Name)
 	switch {

@@ -56,15 +56,15 @@ func (c CreateStream) apply(t *transition) error {
 	return nil
 }
 
-// reserveBlocks gives the shards of a memory stream from the given one on their
-// first blocks of offsets. The entry is new.
+// reserveBlocks reserves the first block of offsets for each shard of a Memory stream, starting at shard from.
+// It modifies e, which must not be shared yet.
 func (t *transition) reserveBlocks(e *Entry, from int) {
 	for i := from; i < len(e.Reserved); i++ {
 		e.Reserved[i] = saturated(e.FirstOffsets[i], t.limits.ReserveBlock)
 	}
 }
 
-// place checks where n new shards of a stream shall be, and completes it.
+// assignShards validates the assignments of n new shards, and fills in each owner's instance and epoch.
 func (t *transition) place(spec *StreamSpec, places []ShardPlace, n uint32) ([]ShardPlace, error) {
 	if t.old.cluster == "" {
 		switch {
@@ -100,7 +100,7 @@ func (t *transition) place(spec *StreamSpec, places []ShardPlace, n uint32) ([]S
 	return out, nil
 }
 
-// anyStays says that some broker is not draining.
+// anyNonDraining reports whether at least one broker is not draining.
 func (s *State) anyStays() bool {
 	for _, b := range s.brokers {
 		if !b.Draining {
@@ -167,8 +167,7 @@ func (c UpdateStream) apply(t *transition) error {
 
 func (ReserveOffsets) kind() Kind { return "reserve_offsets" }
 
-// apply raises marks. One of a stream that is gone, or of a shard that has moved,
-// is no use to anybody and is passed over.
+// apply raises offset reservations. It ignores those of deleted streams and of shards whose epoch has changed.
 func (c ReserveOffsets) apply(t *transition) error {
 	for _, m := range c.Marks {
 		have := t.next.Lookup(m.Name)

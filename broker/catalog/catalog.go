@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// DefaultMaxStreams is how many streams a catalog holds if nothing else is said.
+// DefaultMaxStreams is the default limit on the number of streams in a catalog.
 const DefaultMaxStreams = 10_000
 
 const (
@@ -24,31 +24,28 @@ const (
 	defaultReserveBlock  = 1 << 24
 )
 
-// Config configures a Catalog. The zero value of each field is usable, but one of
-// Path and InMemory has to be set.
+// Config configures a Catalog. Exactly one of Path and InMemory must be set. All other fields are optional.
 type Config struct {
-	// Path is the catalog's file; its directory exists.
+	// Path is the catalog file. Its directory must exist.
 	Path string
-	// InMemory keeps no file: for a broker without storage, whose streams are all
-	// gone with it. Offsets then start at the clock (in nanoseconds), so that a
-	// cursor from before a restart is too old instead of misread. Excludes Path.
+	// InMemory stores no file, for a broker without storage, which loses its streams when it stops. Offsets
+	// then start at the current time in nanoseconds, so that a cursor from before a restart is rejected as too
+	// old.
 	InMemory bool
-	// FS is where the file is. Nil: vfs.OS.
+	// FS is the file system. It defaults to vfs.OS.
 	FS vfs.FS
-	// MustExist makes a missing file an error (ErrMissing) instead of an empty
-	// catalog. Whoever finds streams' data on disk sets it.
+	// MustExist makes Open return ErrMissing for a missing file, instead of an empty catalog. Set it if there
+	// is stream data on disk.
 	MustExist bool
-	// MaxStreams bounds the streams. 0: DefaultMaxStreams.
+	// MaxStreams limits the number of streams. It defaults to DefaultMaxStreams.
 	MaxStreams int
-	// MaxGraves bounds the names of deleted streams that are remembered one by
-	// one. 0: 10000.
+	// MaxGraves limits the number of tombstones. It defaults to 10000.
 	MaxGraves int
-	// ReserveBlock is how many offsets of a memory shard one write reserves.
-	// 0: 2^24.
+	// ReserveBlock is the number of offsets that one write reserves for a Memory shard. It defaults to 2^24.
 	ReserveBlock uint64
-	// Now is the clock. Nil: time.Now.
+	// Now returns the current time. It defaults to time.Now.
 	Now func() time.Time
-	// Random makes incarnations. Nil: the system's secure source.
+	// Random is the source of incarnation ids. It defaults to crypto/rand.
 	Random io.Reader
 	// Log receives a warning if Open finds a torn write. If nil, nothing is logged.
 	Log *slog.Logger
@@ -85,26 +82,25 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// limits are what the configuration bounds, in the form of a cluster's settings.
+// limits returns the configured limits as Settings.
 func (c Config) limits() Settings {
 	return Settings{MaxStreams: c.MaxStreams, MaxGraves: c.MaxGraves, ReserveBlock: c.ReserveBlock}
 }
 
-// Catalog is the streams of a single broker, kept in a file.
+// Catalog is the file-backed catalog of a standalone broker.
 type Catalog struct {
 	cfg Config
 
-	current atomic.Pointer[State] // what readers see; always durable
+	current atomic.Pointer[State] // the state visible to readers; always durable
 
-	mu          iolock.Mutex             // one change at a time; held while the file is written
-	asked       map[string]*reservations // guarded by mu; by incarnation
+	mu          iolock.Mutex             // serializes changes; held while the file is written
+	asked       map[string]*reservations // guarded by mu; keyed by incarnation
 	reservedAll bool                     // guarded by mu; Reserve has written since Open
 	journal     journal                  // guarded by mu
 	finalized   capability.Version       // guarded by mu; 0 until Finalize
 }
 
-// Open reads the catalog's file. It writes nothing: a catalog whose disk is full
-// can be opened.
+// Open reads the catalog file. It writes nothing, so it succeeds on a full disk.
 func Open(cfg Config) (*Catalog, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -137,10 +133,10 @@ func Open(cfg Config) (*Catalog, error) {
 	return c, nil
 }
 
-// State is what there is. It never changes; ask again to see changes.
+// State returns the current state, which is an immutable snapshot.
 func (c *Catalog) State() *State { return c.current.Load() }
 
-// Get finds a stream; the error is ErrNotFound.
+// Get returns a stream's entry, or ErrNotFound.
 func (c *Catalog) Get(n Name) (Entry, error) { return c.current.Load().Get(n) }
 
 // List returns all streams, ordered by name.

@@ -9,37 +9,34 @@ import (
 	"time"
 )
 
-// MetadataGroup is the quorum group that carries the catalog itself. The groups
-// of streams are numbered from 1.
+// MetadataGroup is the id of the Raft group that replicates the catalog. Data groups are numbered from 1.
 const MetadataGroup = 0
 
-// Bounds of a cluster.
+// Limits of a cluster.
 const (
 	MaxBrokers  = 128
 	MaxGroups   = 64
 	MaxReplicas = 7
-	maxText     = 255 // of an address, a zone, a version
+	maxText     = 255 // bytes in an address, zone, version or id
 )
 
-// Settings are what all brokers of a cluster have to agree on, because what a
-// command does depends on it. Zero fields of the command that founds a cluster
-// get the defaults.
+// Settings are the cluster-wide settings. They are replicated, because the effect of a command depends on
+// them. FoundCluster replaces zero fields with their defaults.
 type Settings struct {
-	Groups       uint32 `json:"groups"`        // quorum groups for streams. 0: 8. Never changes
-	Replicas     int    `json:"replicas"`      // wanted of each group. 0: 3
-	MaxStreams   int    `json:"max_streams"`   // 0: DefaultMaxStreams
-	MaxGraves    int    `json:"max_graves"`    // 0: 10000
-	ReserveBlock uint64 `json:"reserve_block"` // of a new memory shard. 0: 2^24
-	// Voters are wanted of the metadata group. 0: 5, as of all clusters that were founded
-	// before it could be said; it stays 0 there. Only grows. Version 2 of commands and 3
-	// of the file, if it is not 0.
+	Groups       uint32 `json:"groups"`        // number of data groups; default 8; immutable
+	Replicas     int    `json:"replicas"`      // desired replicas per group; default 3
+	MaxStreams   int    `json:"max_streams"`   // default DefaultMaxStreams
+	MaxGraves    int    `json:"max_graves"`    // tombstone limit; default 10000
+	ReserveBlock uint64 `json:"reserve_block"` // offsets reserved for a new Memory shard; default 2^24
+	// Voters is the desired number of metadata voters, which can only increase. 0 means 5 and is stored as 0,
+	// as in clusters that predate the field. Any other value requires command version 2 and file version 3.
 	Voters int `json:"voters,omitempty"`
 }
 
-// defaultVoters is how many brokers vote about the catalog, if nothing is said.
+// defaultVoters is the number of metadata voters if Settings.Voters is 0.
 const defaultVoters = 5
 
-// MetadataVoters are wanted of the metadata group.
+// MetadataVoters returns the desired number of voters in the metadata group.
 func (s Settings) MetadataVoters() int { return cmp.Or(s.Voters, defaultVoters) }
 
 func (s Settings) withDefaults() Settings {
@@ -69,11 +66,11 @@ func (s Settings) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Broker is a member of the cluster as it has registered itself.
+// Broker is a registered member of the cluster.
 type Broker struct {
 	NodeID string `json:"node_id"`
-	// Instance is random and made with the data directory: a broker whose volume
-	// was wiped has the same node id and is another instance.
+	// Instance is a random id created with the data directory. A broker whose volume was wiped has the same
+	// node id and a new instance.
 	Instance string    `json:"instance"`
 	Peer     string    `json:"peer"`             // host:port for other brokers
 	Client   string    `json:"client,omitempty"` // host:port for clients
@@ -81,7 +78,7 @@ type Broker struct {
 	Zone     string    `json:"zone,omitempty"`   // replicas are spread over zones
 	Version  string    `json:"version,omitempty"`
 	Draining bool      `json:"draining,omitempty"` // set by SetDraining only
-	Joined   time.Time `json:"joined"`             // when this instance registered first; set by RegisterBroker
+	Joined   time.Time `json:"joined"`             // time of the instance's first registration; set by RegisterBroker
 }
 
 var (
@@ -109,49 +106,48 @@ func (b Broker) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Group is a quorum group. Immutable: the slices are not to be changed.
+// Group is the assignment and last reported state of a Raft group. Its slices must not be modified.
 type Group struct {
 	ID uint32 `json:"id"`
-	// Target are the nodes that shall hold the group, the preferred leader first.
-	// Of the metadata group they are the voters; all other brokers learn it.
+	// Target lists the nodes assigned to the group, with the preferred leader first. For the metadata group it
+	// lists the voters, and all other brokers are learners.
 	Target []string `json:"target,omitempty"`
 	// Members, Leader and Term are as the group's leader last reported them.
 	Members []Member `json:"members,omitempty"`
-	Leader  string   `json:"leader,omitempty"` // node
+	Leader  string   `json:"leader,omitempty"` // node id
 	Term    uint64   `json:"term,omitempty"`
 }
 
-// Member is a server of a group's Raft configuration.
+// Member is a server in a group's Raft configuration.
 type Member struct {
 	Node     string `json:"node"`
 	Instance string `json:"instance"`
 	Voter    bool   `json:"voter,omitempty"`
 }
 
-// Has tells whether a node is a member of the group, as last reported.
+// Has reports whether a node is among the group's last reported members.
 func (g *Group) Has(node string) bool {
 	return slices.ContainsFunc(g.Members, func(m Member) bool { return m.Node == node })
 }
 
-// ShardPlace says who has a shard: a quorum group, or one owner.
+// ShardPlace is a shard's assignment, either to a Raft group or to a single owner.
 type ShardPlace struct {
-	Group uint32 `json:"group,omitempty"` // 0: one broker owns the shard
-	Owner string `json:"owner,omitempty"` // node
-	// Instance is the owner's that the shard's data is with. When the owner is
-	// another instance by now (its volume was wiped), a durable shard is lost: the
-	// new instance must not serve it as if it were empty.
+	Group uint32 `json:"group,omitempty"` // 0 unless the shard is a Quorum shard
+	Owner string `json:"owner,omitempty"` // node id
+	// Instance is the owner's instance that stores the shard's data. If the owner's volume has since been
+	// wiped, a durable shard is lost, and the new instance must not serve it as empty.
 	Instance string `json:"instance,omitempty"`
-	Epoch    uint64 `json:"epoch,omitempty"`  // of the owner; rises with every move, one that is called off included
-	Moving   string `json:"moving,omitempty"` // node that the shard is being moved to
+	Epoch    uint64 `json:"epoch,omitempty"`  // incremented by every completed or cancelled move
+	Moving   string `json:"moving,omitempty"` // destination node of a migration in progress
 }
 
-// ShardEnd says what the next offset of a sealed shard would have been.
+// ShardEnd is a sealed shard's final offset, which is the offset that its next record would have had.
 type ShardEnd struct {
 	Shard uint32 `json:"shard"`
 	End   uint64 `json:"end"`
 }
 
-// GroupTarget is the nodes that shall hold a group, the preferred leader first.
+// GroupTarget lists the nodes assigned to a group, with the preferred leader first.
 type GroupTarget struct {
 	ID    uint32   `json:"id"`
 	Nodes []string `json:"nodes"`

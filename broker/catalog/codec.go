@@ -6,12 +6,11 @@ import (
 	"time"
 )
 
-// A command that gets another field or another meaning gets another version, and it is
-// not to be proposed until all brokers of the cluster know it (see versions.go). What a
-// command is refused for is part of its meaning: brokers that disagree about a stream's
-// settings have different streams.
+// A command that gains a field or changes its meaning needs a new version, which must not be proposed until
+// all brokers support it (see versions.go). Validation rules are part of the meaning, because brokers that
+// disagree on whether a command is valid would diverge.
 
-// MaxCommandBytes is the largest encoded command.
+// MaxCommandBytes is the maximum size of an encoded command.
 const MaxCommandBytes = 512 << 10
 
 type commandEnvelope struct {
@@ -21,8 +20,7 @@ type commandEnvelope struct {
 	Command json.RawMessage `json:"command"`
 }
 
-// EncodeCommand gives a command the form in which it is proposed. at is the
-// proposer's time.
+// EncodeCommand encodes a command for the Raft log. at is the proposer's current time.
 func EncodeCommand(cmd Command, at time.Time) ([]byte, error) {
 	raw, err := json.Marshal(cmd)
 	if err != nil {
@@ -38,10 +36,9 @@ func EncodeCommand(cmd Command, at time.Time) ([]byte, error) {
 	return data, nil
 }
 
-// DecodeCommand reads what EncodeCommand gave. A command of a later release is an
-// *UnknownCommandError: one that is not understood to its last field must not be
-// applied. What is no command at all is a
-// *DamagedCommandError.
+// DecodeCommand decodes the output of EncodeCommand. It returns an *UnknownCommandError for an unknown kind,
+// version or field, because a partly understood command must not be applied. It returns a *DamagedCommandError
+// for malformed data.
 func DecodeCommand(data []byte) (cmd Command, at time.Time, err error) {
 	var env commandEnvelope
 	if err := json.Unmarshal(data, &env); err != nil {
@@ -63,7 +60,7 @@ func DecodeCommand(data []byte) (cmd Command, at time.Time, err error) {
 	return cmd, env.At, nil
 }
 
-// commands are all that this release knows.
+// commandDecoders has a decoder for each command that this release supports.
 var commands = readers(
 	reads[FoundCluster],
 	reads[ImportStreams],
@@ -99,15 +96,15 @@ func reads[C Command](raw json.RawMessage) (Command, error) {
 func readers(all ...func(json.RawMessage) (Command, error)) map[Kind]func(json.RawMessage) (Command, error) {
 	out := make(map[Kind]func(json.RawMessage) (Command, error), len(all))
 	for _, read := range all {
-		zero, _ := read(nil) // does not fail
+		zero, _ := read(nil) // cannot fail for nil input
 		out[zero.kind()] = read
 	}
 	return out
 }
 
-// ApplyEncoded applies what EncodeCommand gave. An error means that this broker
-// does not know what the command does (see DecodeCommand): the state is as it was,
-// and whoever keeps it must stop, because the others have gone on.
+// ApplyEncoded decodes and applies a command. An error means that the command could not be decoded (see
+// DecodeCommand). The state is then unchanged, and the caller must stop applying commands, because other
+// brokers may have applied this one.
 func (s *State) ApplyEncoded(index uint64, data []byte) (*State, Result, error) {
 	if index != 0 && index <= s.index {
 		return s, Result{}, nil

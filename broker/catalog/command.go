@@ -5,48 +5,45 @@ import "time"
 // Kind names a command in its encoded form.
 type Kind string
 
-// Command is one change of the State. Only this package implements it.
-// A command carries everything that its outcome depends on beside the state:
-// nothing random, no clock and no configuration is read when it is applied, so
-// that all brokers come to the same state.
+// Command is one change to a State. Only this package implements it. Applying a command reads no clock, random
+// source or configuration, so all brokers reach the same state.
 //
-// Each may be proposed again when its outcome is not known: what is done already
-// is success.
+// Commands are idempotent. A command whose outcome is unknown can be proposed again, and succeeds if it was
+// already applied.
 type Command interface {
 	kind() Kind
-	// apply makes the change, or returns why it is refused.
+	// apply performs the change, or returns the reason for rejecting it.
 	apply(t *transition) error
 }
 
-// FoundCluster makes a cluster of one broker. Streams of that broker follow with
-// ImportStreams; see Founding.
+// FoundCluster bootstraps a cluster with one broker. ImportStreams then adds that broker's streams; see
+// Founding.
 type FoundCluster struct {
-	Cluster  string   `json:"cluster"` // id, random
+	Cluster  string   `json:"cluster"` // a random id
 	Settings Settings `json:"settings"`
 	Founder  Broker   `json:"founder"`
-	// Importing says that ImportStreams and FinishImport follow.
+	// Importing is set if ImportStreams and FinishImport follow.
 	Importing bool `json:"importing,omitempty"`
 }
 
-// ImportStreams brings streams of the founder in, a page at a time.
+// ImportStreams imports one page of the bootstrap broker's streams and tombstones.
 type ImportStreams struct {
 	Entries []Entry     `json:"entries,omitempty"`
 	Graves  []tombstone `json:"graves,omitempty"`
 	Floor   uint64      `json:"floor,omitempty"`
 }
 
-// FinishImport says that all of the founder's streams are in.
+// FinishImport ends the import of the bootstrap broker's streams.
 type FinishImport struct{}
 
-// CreateStream adds a stream. When the stream is there because of the same request
-// id, or with the same settings and the same owner, that is success without
-// Result.Created.
+// CreateStream creates a stream. If the stream exists with the same request id, or with the same settings and
+// owner, the command succeeds without setting Result.Created.
 type CreateStream struct {
 	Spec        StreamSpec `json:"spec"`
-	Incarnation string     `json:"incarnation"` // NewIncarnation
+	Incarnation string     `json:"incarnation"` // from NewIncarnation
 	RequestID   string     `json:"request_id,omitempty"`
-	Owner       Owner      `json:"owner,omitzero"` // version 2, if it is not zero
-	// Places are who has the shards: Group or Owner of each. Only in a cluster.
+	Owner       Owner      `json:"owner,omitzero"` // requires version 2 if set
+	// Places assigns each shard to a Group or an Owner. It is set only in a cluster.
 	Places []ShardPlace `json:"places,omitempty"`
 	// Origin is set to restore the stream from a backup. It requires version 5.
 	Origin *Origin `json:"origin,omitempty"`
@@ -55,45 +52,45 @@ type CreateStream struct {
 // UpdateStream changes a stream's settings.
 type UpdateStream struct {
 	Name        Name   `json:"name"`
-	Incarnation string `json:"incarnation,omitempty"` // empty: whichever lives
+	Incarnation string `json:"incarnation,omitempty"` // empty matches any incarnation
 	Change      Change `json:"change"`
-	// Places are who has the shards that are added. Only in a cluster.
+	// Places assigns the added shards. It is set only in a cluster.
 	Places []ShardPlace `json:"places,omitempty"`
 }
 
-// SealStream begins a deletion, if it is the stream that is meant: nothing more is published, and whoever leads or
-// owns a shard says with ReportEnds where it ends. Data may go when the stream
-// was tombstoned, not before.
+// SealStream begins deleting a stream if it matches Incarnation and If. The stream stops accepting publishes,
+// and each shard's leader or owner reports its final offset with ReportEnds. The data must not be removed
+// until the tombstone is written.
 type SealStream struct {
 	Name        Name      `json:"name"`
 	Incarnation string    `json:"incarnation"`
-	If          Condition `json:"if,omitzero"` // version 2, if it says anything
+	If          Condition `json:"if,omitzero"` // requires version 2 if set
 }
 
-// ReportEnds says where shards of a sealed stream end. The last one that was
-// missing tombstones the stream.
+// ReportEnds records the final offsets of a sealed stream's shards. Once every shard has one, the stream is
+// replaced with a tombstone.
 type ReportEnds struct {
 	Name        Name       `json:"name"`
 	Incarnation string     `json:"incarnation"`
 	Ends        []ShardEnd `json:"ends"`
 }
 
-// DeleteStream removes a stream at once: of a single broker, or of a cluster when
-// who knows an end will never come back.
+// DeleteStream deletes a stream in one step. It is for a standalone broker, or for a cluster in which a shard
+// will never report its final offset.
 type DeleteStream struct {
 	Name        Name     `json:"name"`
-	Incarnation string   `json:"incarnation,omitempty"` // empty: whichever lives
-	Ends        []uint64 `json:"ends"`                  // of all shards
+	Incarnation string   `json:"incarnation,omitempty"` // empty matches any incarnation
+	Ends        []uint64 `json:"ends"`                  // the final offset of every shard
 }
 
-// ReserveOffsets persists marks that offsets of memory shards stay below.
+// ReserveOffsets raises the offset reservations of Memory shards.
 type ReserveOffsets struct {
 	Marks []Mark `json:"marks"`
 }
 
-// Mark is one shard's: its owner may hand out every offset below UpTo. In a cluster
-// it is passed over unless Epoch is the owner's still, so that nobody reserves for a
-// shard that has moved: look at Entry.Reserved for what came of it.
+// Mark is a shard's offset reservation. The owner may assign any offset below UpTo. In a cluster the mark is
+// ignored unless Epoch is the shard's current epoch, so that a former owner cannot reserve offsets. Check
+// Entry.Reserved for the outcome.
 type Mark struct {
 	Name        Name   `json:"name"`
 	Incarnation string `json:"incarnation"`
@@ -102,73 +99,70 @@ type Mark struct {
 	UpTo        uint64 `json:"up_to"`
 }
 
-// RegisterBroker adds a broker, or says what has changed about it: its addresses,
-// zone and version. Another instance under a known node id is refused unless it
-// names the instance that it replaces.
+// RegisterBroker adds a broker, or updates its addresses, zone and version. A new instance of a registered
+// node id is rejected unless Replaces names the registered instance.
 type RegisterBroker struct {
 	Broker   Broker `json:"broker"`
 	Replaces string `json:"replaces,omitempty"`
 }
 
-// SetDraining says whether a broker shall hold nothing.
+// SetDraining starts or stops draining a broker.
 type SetDraining struct {
 	Node     string `json:"node"`
 	Draining bool   `json:"draining"`
 }
 
-// RemoveBroker takes a broker out of the cluster; its instance cannot come back.
-// Refused (HoldsError) while it holds anything.
+// RemoveBroker removes a broker from the cluster, and its instance cannot rejoin. It fails with a *HoldsError
+// while the broker has assignments.
 type RemoveBroker struct {
 	Node     string `json:"node"`
-	Instance string `json:"instance,omitempty"` // empty: whichever is registered
-	// Force gives up the shards that only this broker has: it will never come back.
-	// It does not apply to groups, which move to others by themselves.
+	Instance string `json:"instance,omitempty"` // empty matches the registered instance
+	// Force abandons the broker's unreplicated shards. It does not apply to group replicas, which must be
+	// reassigned first.
 	Force bool `json:"force,omitempty"`
 }
 
-// SetSettings changes how many replicas groups shall have and the bounds; zero
-// fields stay as they are. The number of groups never changes.
+// SetSettings changes the cluster's settings. Zero fields are left unchanged. The number of groups cannot
+// change.
 type SetSettings struct {
 	Settings Settings `json:"settings"`
 }
 
-// SetTargets says which nodes shall hold groups.
+// SetTargets assigns groups to nodes.
 type SetTargets struct {
 	Targets []GroupTarget `json:"targets"`
 }
 
-// ReportGroup is what a group's leader says about it. One of an earlier term than
-// the last is ErrStale.
+// ReportGroup records a group's leader and members, as reported by the leader. A report from an earlier term
+// than the last one fails with ErrStale.
 type ReportGroup struct {
 	ID      uint32   `json:"id"`
 	Term    uint64   `json:"term"`
-	Leader  string   `json:"leader"` // node
+	Leader  string   `json:"leader"` // node id
 	Members []Member `json:"members"`
 }
 
-// MoveShard names a shard with one owner, as whoever moves it has seen it.
+// MoveShard identifies the migration of an unreplicated shard. Epoch is the epoch that the proposer observed.
 type MoveShard struct {
 	Name        Name   `json:"name"`
 	Incarnation string `json:"incarnation"`
 	Shard       uint32 `json:"shard"`
 	Epoch       uint64 `json:"epoch"`
-	To          string `json:"to"` // node
+	To          string `json:"to"` // destination node id
 }
 
-// BeginMove says that a shard is being moved. Its owner serves it until it has
-// handed it over.
+// BeginMove starts a shard's migration. The current owner serves the shard until the cutover.
 type BeginMove struct{ MoveShard }
 
-// FinishMove makes the node that a shard is being moved to its owner.
+// FinishMove makes the migration's destination the shard's owner.
 type FinishMove struct{ MoveShard }
 
-// CancelMove leaves a shard with its owner.
+// CancelMove cancels a migration, leaving the shard with its owner.
 type CancelMove struct{ MoveShard }
 
-// Apply makes the change that cmd asks for; at is the time that the command
-// carries, index its place in the log of commands. A command that was applied
-// before (index not above Index, and not 0) does nothing. A refusal is in the
-// Result and changes nothing but Index.
+// Apply applies cmd, which has the given log index and timestamp, and returns the new state. If index is not 0
+// and not above Index, the command was already applied and has no effect. A rejected command sets Result.Err
+// and changes only Index.
 func (s *State) Apply(index uint64, cmd Command, at time.Time) (*State, Result) {
 	return s.transit(index, cmd, at, s.settings)
 }

@@ -9,7 +9,7 @@ import (
 
 var incarnationPattern = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
-// NewIncarnation makes an incarnation from a source of random bytes.
+// NewIncarnation generates an incarnation id from a source of random bytes.
 func NewIncarnation(random io.Reader) (string, error) {
 	var b [16]byte
 	if _, err := io.ReadFull(random, b[:]); err != nil {
@@ -18,16 +18,16 @@ func NewIncarnation(random io.Reader) (string, error) {
 	return hex.EncodeToString(b[:]), nil
 }
 
-// Create adds a stream. It can be retried: when the stream is there because of
-// the same request id, or with the same settings and the same owner, that is success,
-// with created false. A stream with others is ErrExists, a full catalog ErrLimit.
+// Create creates a stream. It is idempotent: if the stream exists with the same request id, or with the same
+// settings and owner, it succeeds with created set to false. Any other existing stream causes ErrExists, and a
+// full catalog causes ErrLimit.
 //
-// A memory stream comes with a first block of offsets reserved.
+// A Memory stream is created with its first block of offsets reserved.
 func (c *Catalog) Create(spec StreamSpec, requestID string) (e Entry, created bool, err error) {
 	return c.CreateFor(Owner{}, spec, requestID)
 }
 
-// CreateFor is Create of a stream that belongs to somebody.
+// CreateFor is like Create, but sets the stream's owner.
 func (c *Catalog) CreateFor(owner Owner, spec StreamSpec, requestID string) (e Entry, created bool, err error) {
 	return c.CreateFrom(CreateStream{Spec: spec, RequestID: requestID, Owner: owner})
 }
@@ -51,7 +51,7 @@ func (c *Catalog) CreateFrom(cmd CreateStream) (e Entry, created bool, err error
 	return *r.Entry, r.Created, nil
 }
 
-// saturated adds without running over.
+// saturatingAdd returns a+b, or the maximum uint64 on overflow.
 func saturated(a, b uint64) uint64 {
 	if sum := a + b; sum >= a {
 		return sum

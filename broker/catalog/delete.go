@@ -1,12 +1,10 @@
 package catalog
 
-// Delete removes a stream. ends are the ends of its shards: the offset that the
-// next record of each would have had. What stays is a tombstone that makes the next
-// stream of the name start beyond them: a cursor of the deleted stream, one that
-// stands at its very end included, is older than anything the new one has, and
-// every client understands that.
+// Delete deletes a stream. ends has, for each shard, the offset that its next record would have had. A
+// tombstone makes the next stream of that name start above these offsets. Every cursor of the deleted stream,
+// including one at its very end, is then too old for the new stream, which all clients handle.
 //
-// The entry that was removed is returned; its data is the caller's to remove.
+// Delete returns the removed entry. The caller must remove the stream's data.
 func (c *Catalog) Delete(n Name, ends []uint64) (Entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,41 +5,39 @@ import (
 	"time"
 )
 
-// Entry is a stream as the catalog has it. Immutable: the slices are not to be
-// changed.
+// Entry is a stream's metadata. It is immutable, and its slices must not be modified.
 type Entry struct {
 	Spec StreamSpec // normalized
-	// Incarnation is random and differs for each stream ever created under the
-	// name. It is 32 hexadecimal digits, fit for a directory's name.
+	// Incarnation is a random id that distinguishes this stream from others created under the same name. It
+	// has 32 hexadecimal digits and is safe to use as a directory name.
 	Incarnation string
 	// FirstOffsets are the first offsets of this incarnation, one for each shard.
 	FirstOffsets []uint64
-	// Reserved are, for a memory stream, the persisted marks that no shard's
-	// offsets have reached: after a restart a shard goes on from there. Nil for
-	// others.
+	// Reserved has each Memory shard's persisted reservation, which is above every offset that it has
+	// assigned. After a restart the shard resumes there. It is nil for other streams.
 	Reserved  []uint64
 	CreatedAt time.Time
-	// RequestID is of the request that created the stream; may be empty.
+	// RequestID is the id of the request that created the stream. It may be empty.
 	RequestID string
-	// Owner is who the stream is made for; it changes with UpdateStream only.
+	// Owner is the object that manages the stream. Only UpdateStream changes it.
 	Owner Owner
-	// Places are who has the shards, one for each. Nil of a single broker.
+	// Places has each shard's assignment. It is nil on a standalone broker.
 	Places []ShardPlace
-	// Deleting says that the stream was sealed to be deleted; Ends are the shards
-	// whose ends are known, ordered by shard.
+	// Deleting is set once the stream is sealed for deletion. Ends has the final offsets reported so far,
+	// sorted by shard.
 	Deleting bool
 	Ends     []ShardEnd
 	// Restore is set if the stream was created from a backup.
 	Restore Restore
 
-	// floors are where shards beyond FirstOffsets would start: those that an
-	// earlier incarnation had, then floor for all others.
+	// floors has the first offset of each shard that an earlier incarnation had, including shards that this
+	// one has not added yet. Any other shard starts at floor.
 	floors []uint64
 	floor  uint64
 }
 
-// StartOffsets are where the shards of a memory stream go on after a restart,
-// or start when they are new.
+// StartOffsets returns the offset at which each shard of a Memory stream starts after a restart. For other
+// streams it returns the first offsets.
 func (e *Entry) StartOffsets() []uint64 {
 	out := slices.Clone(e.FirstOffsets)
 	for i := range out {
@@ -50,8 +48,7 @@ func (e *Entry) StartOffsets() []uint64 {
 	return out
 }
 
-// firstOffset is where a shard of this incarnation starts, also one that the
-// stream does not have yet.
+// firstOffset returns a shard's first offset in this incarnation. The shard need not exist yet.
 func (e *Entry) firstOffset(shard int) uint64 {
 	if shard < len(e.floors) {
 		return e.floors[shard]
@@ -59,8 +56,8 @@ func (e *Entry) firstOffset(shard int) uint64 {
 	return e.floor
 }
 
-// withShards returns a copy of the entry with its per-shard values made for n
-// shards, n not less than before.
+// withShards returns a copy of the entry with its per-shard slices extended to n shards. n must not be below
+// the current count.
 func (e *Entry) withShards(n uint32) *Entry {
 	c := *e
 	c.Spec.Shards = n

@@ -5,76 +5,75 @@ import (
 	"fmt"
 )
 
-// Errors of changes. None of them has changed anything. Where nothing else is
-// said, the same call will fail again until something else changes.
+// Errors that reject a change and leave the catalog unmodified. Unless noted, a retry fails again until the
+// catalog changes.
 var (
 	ErrExists   = errors.New("a stream with this name already exists with different settings")
 	ErrNotFound = errors.New("no such stream")
 	ErrLimit    = errors.New("stream limit reached")
-	// ErrMissing is returned by Open when the file had to be there and is not.
+	// ErrMissing is returned by Open if Config.MustExist is set and there is no file.
 	ErrMissing = errors.New("catalog file is missing")
-	// ErrOfCluster is returned by Open for a file of a cluster's state: changed by
-	// one broker alone, it would contradict what the others have.
+	// ErrOfCluster is returned by Open for a file that contains a cluster's state. Changing it on one broker
+	// would make it diverge from the others.
 	ErrOfCluster = errors.New("the catalog belongs to a cluster member: start the broker with its cluster configuration")
 
-	// ErrDeleting: the name is free again soon, retry.
+	// ErrDeleting means that the stream is being deleted. Retry once the deletion is complete.
 	ErrDeleting = errors.New("the stream is being deleted")
-	// ErrImporting: over soon, retry.
+	// ErrImporting means that the cluster is still being bootstrapped. Retry shortly.
 	ErrImporting = errors.New("the bootstrap broker is still importing its streams into the cluster")
-	// ErrPlacement: compute the placement from the newest state and retry.
+	// ErrPlacement means that an assignment is invalid. Recompute it from the latest state and retry.
 	ErrPlacement = errors.New("shard assigned to an ineligible broker or group")
-	// ErrStale: somebody else was first; look at the newest state.
+	// ErrStale means that a concurrent change took effect first. Decide again from the latest state.
 	ErrStale = errors.New("the request is based on stale catalog state")
 
 	ErrNoCluster    = errors.New("the cluster has not been bootstrapped")
 	ErrOtherCluster = errors.New("a different cluster is already bootstrapped")
 	ErrNoBroker     = errors.New("no such broker")
-	// ErrNodeTaken: another instance has the node id. It has to be removed first, or
-	// named as the one that is replaced.
+	// ErrNodeTaken means that another instance has the node id. Remove it first, or name it in
+	// RegisterBroker.Replaces.
 	ErrNodeTaken = errors.New("the node id is in use by another instance")
-	// ErrRemoved: the instance was removed or replaced. Its data directory has to be
-	// emptied before the broker can join again.
+	// ErrRemoved means that the instance was removed or replaced. The broker can rejoin only with an empty
+	// data directory.
 	ErrRemoved = errors.New("this instance of the broker was removed from the cluster")
-	// ErrFull: as many brokers as a cluster may have.
+	// ErrFull means that the cluster already has MaxBrokers brokers.
 	ErrFull = errors.New("the cluster has reached its broker limit")
 )
 
-// BrokerError says what is wrong with a broker, or with a command about one.
+// BrokerError is an error that concerns one broker.
 type BrokerError struct {
 	Node string
 	Err  error
 }
 
-// Error names the broker.
+// Error returns the message, including the node id.
 func (e *BrokerError) Error() string { return fmt.Sprintf("catalog: broker %q: %v", e.Node, e.Err) }
 
-// Unwrap returns what is wrong.
+// Unwrap returns the cause.
 func (e *BrokerError) Unwrap() error { return e.Err }
 
-// HoldsError says what keeps a broker from being removed: drain it first, and wait
-// until nothing is left.
+// HoldsError lists the assignments that prevent a broker's removal. Drain the broker and wait until none
+// remain.
 type HoldsError struct {
 	Node   string   `json:"node"`
-	Groups []uint32 `json:"groups,omitempty"` // that it is a member of, or shall be
-	Shards int      `json:"shards,omitempty"` // that only it has, or that are on their way to it
+	Groups []uint32 `json:"groups,omitempty"` // groups whose members or target include the broker
+	Shards int      `json:"shards,omitempty"` // unreplicated shards that it owns or is receiving
 }
 
-// Error counts what it holds.
+// Error returns a message with the numbers of groups and shards.
 func (e *HoldsError) Error() string {
 	return fmt.Sprintf("catalog: broker %q still holds %d quorum groups and is the only owner of %d shards: drain it first",
 		e.Node, len(e.Groups), e.Shards)
 }
 
-// UnknownCommandError says that a command is of a later release. A broker that
-// cannot apply what the others have applied must stop following the cluster: it
-// would go on with a state that differs from theirs.
+// UnknownCommandError means that a command comes from a later release. The broker must stop applying commands,
+// or its state would diverge from the other brokers'.
 type UnknownCommandError struct {
 	Kind    Kind
 	Version int
 	Err     error // may be nil
 }
 
-// Error names the command.
+// Error returns the message, including the command's kind and version.
 func (e *UnknownCommandError) Error() string {
 	detail := ""
 	if e.Err != nil {
@@ -84,23 +83,22 @@ func (e *UnknownCommandError) Error() string {
 		e.Kind, e.Version, detail)
 }
 
-// Unwrap returns the detail.
+// Unwrap returns the cause, if any.
 func (e *UnknownCommandError) Unwrap() error { return e.Err }
 
-// DamagedCommandError says that what should be a command is none. A broker that
-// meets one in the log of commands must stop following the cluster, like for an
-// UnknownCommandError; what it has on disk stays.
+// DamagedCommandError means that a log entry is not a valid command. As with UnknownCommandError, the broker
+// must stop applying commands. Its data on disk is left unchanged.
 type DamagedCommandError struct{ Err error }
 
-// Error says what is wrong with it.
+// Error returns the message.
 func (e *DamagedCommandError) Error() string {
 	return fmt.Sprintf("catalog: corrupt command: %v: this broker cannot apply further catalog changes; nothing was changed or removed", e.Err)
 }
 
-// Unwrap returns what is wrong with it.
+// Unwrap returns the cause.
 func (e *DamagedCommandError) Unwrap() error { return e.Err }
 
-// InvalidError says what is wrong with settings. Retrying does not help.
+// InvalidError reports invalid stream settings or arguments. Retrying does not help.
 type InvalidError struct {
 	Name Name
 	Err  error // every problem, joined
@@ -114,15 +112,15 @@ func (e *InvalidError) Error() string {
 // Unwrap returns the problems.
 func (e *InvalidError) Unwrap() error { return e.Err }
 
-// CorruptError says that the catalog file is damaged. Nothing was changed on
-// disk because of it. Retrying does not help; a person has to decide.
+// CorruptError means that the catalog file is corrupt. Nothing was changed on disk. Retrying does not help; an
+// administrator must intervene.
 type CorruptError struct {
 	Path   string
 	Reason string
 	Err    error // may be nil
 }
 
-// Error says what is damaged and what can be done.
+// Error describes the corruption and the remedies.
 func (e *CorruptError) Error() string {
 	detail := ""
 	if e.Err != nil {
@@ -132,30 +130,29 @@ func (e *CorruptError) Error() string {
 		"or move it elsewhere to start with no streams (stream data is left on disk)", e.Path, e.Reason, detail)
 }
 
-// Unwrap returns the detail.
+// Unwrap returns the cause, if any.
 func (e *CorruptError) Unwrap() error { return e.Err }
 
-// VersionError says that the file was written by a later release. It is intact.
+// VersionError means that the file is intact but was written by a later release.
 type VersionError struct {
 	Path                string
 	Version, Understood int
 }
 
-// Error names both versions.
+// Error returns the message, including both versions.
 func (e *VersionError) Error() string {
 	return fmt.Sprintf("catalog: %s has format version %d, but this release supports up to %d: upgrade the broker",
 		e.Path, e.Version, e.Understood)
 }
 
-// WriteError says that a change could not be made durable. The catalog goes on
-// with what it had; the same change may be tried again once the disk allows it
-// (a full disk has room, a read-only file system is writable).
+// WriteError means that a change could not be made durable. The catalog retains its previous state. The change
+// can be retried once the disk is writable again.
 type WriteError struct {
 	Path string
 	Err  error
 }
 
-// Error says which file and why.
+// Error returns the message, including the file's path.
 func (e *WriteError) Error() string { return fmt.Sprintf("catalog: write %s: %v", e.Path, e.Err) }
 
 // Unwrap returns the file system's error.

@@ -8,9 +8,9 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// The file's format, docs/internals/formats/catalog.md: an envelope with a checksum over
-// the exact bytes of the body. The types here are the format, apart from those
-// of the package, so that neither can change the other by accident.
+// The file is an envelope with a checksum over the exact bytes of the body; see
+// docs/internals/formats/catalog.md. The format has its own types, so that changing the package's types does
+// not change it by accident.
 
 const (
 	formatName    = "felix-catalog"
@@ -37,10 +37,8 @@ type fileBody struct {
 	Finalized int `json:"finalized,omitempty"` // version 8
 }
 
-// encode gives the same bytes for the same state. What a single broker has is
-// version 1, which older releases read; a cluster is version 2. What those would lose
-// if they wrote it again is version 3, a stream in a database version 4, and one that
-// refuses what it has no room for version 5.
+// encode encodes a state deterministically, in the lowest version that can represent it, so that older
+// releases can read it unless they would lose information. See versionOf.
 func encode(s *State) ([]byte, error) {
 	env, err := envelopeOf(s)
 	if err != nil {
@@ -67,8 +65,8 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 	return fileEnvelope{Format: formatName, Version: version, CRC32C: checksum(raw), Body: raw}, err
 }
 
-// versionOf is the only version that a state is written in: that of a file is not
-// covered by its checksum.
+// versionOf returns the one file version that is valid for a state. Decoding compares it with the declared
+// version, which the checksum does not cover.
 func versionOf(s *State, cluster bool) int {
 	switch {
 	case s.finalized != 0:
@@ -91,8 +89,8 @@ func versionOf(s *State, cluster bool) int {
 
 func checksum(b []byte) string { return fmt.Sprintf("%08x", crc32.Checksum(b, castagnoli)) }
 
-// readFile reads a catalog's file. A file that is not there is fs.ErrNotExist;
-// one that cannot be read as a catalog is a *CorruptError or a *VersionError.
+// readFile reads a catalog file. It returns fs.ErrNotExist for a missing file, and a *CorruptError or
+// *VersionError for one that cannot be decoded.
 func readFile(fsys vfs.FS, path string) (*State, journal, error) {
 	data, err := vfs.ReadFile(fsys, path)
 	if err != nil {
@@ -182,7 +180,7 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 	return st, nil
 }
 
-// Encode gives the same bytes for the same state, in the format of the file.
+// Encode encodes the state in the file format. Equal states produce identical bytes.
 func (s *State) Encode() ([]byte, error) {
 	data, err := encode(s)
 	if err != nil {
@@ -191,6 +189,6 @@ func (s *State) Encode() ([]byte, error) {
 	return data, nil
 }
 
-// DecodeState reads what Encode gave; from says in errors where it is from. Damage
-// is a *CorruptError, what a later release wrote a *VersionError.
+// DecodeState decodes the output of Encode. from names the data's source in errors. It returns a *CorruptError
+// for corrupt data and a *VersionError for data from a later release.
 func DecodeState(from string, data []byte) (*State, error) { return decode(from, data) }

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// fileCluster is what version 2 of the format adds.
+// fileCluster is the cluster state, which was added in format version 2.
 type fileCluster struct {
-	ID        string       `json:"id,omitempty"` // left out: not founded yet
+	ID        string       `json:"id,omitempty"` // empty until the cluster is bootstrapped
 	Index     uint64       `json:"index"`
 	Version   uint64       `json:"version"`
 	Importing bool         `json:"importing,omitempty"`
@@ -18,7 +18,7 @@ type fileCluster struct {
 	Buried    []string     `json:"buried,omitempty"`  // oldest first
 }
 
-// clusterToFile is nil for a single broker.
+// clusterToFile returns the cluster part of a state, or nil for a standalone broker.
 func clusterToFile(s *State) *fileCluster {
 	if s.cluster == "" && s.index == 0 {
 		return nil
@@ -29,7 +29,7 @@ func clusterToFile(s *State) *fileCluster {
 	}
 }
 
-// clusterFromFile fills in what a cluster has, and refuses what contradicts itself.
+// clusterFromFile copies the cluster state into s and checks its consistency.
 func clusterFromFile(f *fileCluster, s *State) error {
 	if f == nil {
 		f = &fileCluster{}
@@ -74,8 +74,8 @@ func clusterFromFile(f *fileCluster, s *State) error {
 	return nil
 }
 
-// checkPlaces refuses an entry whose shards are nowhere, or that a single broker
-// cannot have.
+// checkAssignments rejects an entry with missing or invalid shard assignments, or with cluster-only fields in
+// a standalone catalog.
 func (s *State) checkPlaces(e *Entry) error {
 	if s.cluster == "" {
 		if e.Spec.Durability == Quorum || e.Places != nil || e.Deleting || e.Ends != nil {

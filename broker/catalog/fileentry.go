@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// fileName and fileSettings are a stream's settings as they are written, in files,
-// in commands and wherever else a StreamSpec is JSON.
+// fileName and fileSettings are the JSON form of a StreamSpec, in files, in commands and everywhere else.
 type fileName struct {
 	Tenant    string `json:"tenant"`
 	Namespace string `json:"namespace"`
@@ -56,7 +55,7 @@ type fileStream struct {
 	Floor    uint64   `json:"floor,omitempty"`
 	Reserved []uint64 `json:"reserved,omitempty"`
 
-	Places   []ShardPlace `json:"places,omitempty"` // version 2, like what follows
+	Places   []ShardPlace `json:"places,omitempty"` // version 2, as are Deleting and Ends
 	Deleting bool         `json:"deleting,omitempty"`
 	Ends     []ShardEnd   `json:"ends,omitempty"`
 
@@ -135,7 +134,7 @@ func tombstoneFromFile(f fileTombstone) tombstone {
 	return tombstone{name: f.name(), floors: f.Floors, floor: f.Floor}
 }
 
-// strictly reads JSON that this release has to understand completely.
+// unmarshalStrict decodes JSON, and rejects unknown fields and trailing data.
 func strictly(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
@@ -148,11 +147,11 @@ func strictly(data []byte, into any) error {
 	return nil
 }
 
-// MarshalJSON writes the settings in the names of the catalog's file.
+// MarshalJSON encodes the settings with the field names of the catalog file.
 func (s StreamSpec) MarshalJSON() ([]byte, error) { return json.Marshal(specToFile(s)) }
 
-// UnmarshalJSON reads what MarshalJSON wrote. Settings that this release does not
-// know are an error: ignoring them would do something else than was asked for.
+// UnmarshalJSON decodes the output of MarshalJSON. An unknown setting is an error, because ignoring it would
+// change the request's meaning.
 func (s *StreamSpec) UnmarshalJSON(data []byte) error {
 	var f fileSpec
 	if err := strictly(data, &f); err != nil {
@@ -162,10 +161,10 @@ func (s *StreamSpec) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// MarshalJSON writes the entry as it is in the catalog's file.
+// MarshalJSON encodes the entry in the format of the catalog file.
 func (e Entry) MarshalJSON() ([]byte, error) { return json.Marshal(toFile(&e)) }
 
-// UnmarshalJSON reads and checks what MarshalJSON wrote.
+// UnmarshalJSON decodes and validates the output of MarshalJSON.
 func (e *Entry) UnmarshalJSON(data []byte) error {
 	var f fileStream
 	if err := strictly(data, &f); err != nil {
@@ -179,10 +178,10 @@ func (e *Entry) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// MarshalJSON writes the tombstone as it is in the catalog's file.
+// MarshalJSON encodes the tombstone in the format of the catalog file.
 func (g tombstone) MarshalJSON() ([]byte, error) { return json.Marshal(tombstoneToFile(&g)) }
 
-// UnmarshalJSON reads what MarshalJSON wrote.
+// UnmarshalJSON decodes the output of MarshalJSON.
 func (g *tombstone) UnmarshalJSON(data []byte) error {
 	var f fileTombstone
 	if err := strictly(data, &f); err != nil {

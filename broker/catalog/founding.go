@@ -5,12 +5,11 @@ import (
 	"fmt"
 )
 
-// importPage is about how many bytes of streams one command brings in.
+// importPageBytes is the approximate maximum size of an ImportStreams command.
 const importPage = 256 << 10
 
-// Founding are the commands that make a cluster of a single broker's catalog, in
-// order. They may be proposed again from the start when it is not known how far
-// they came.
+// Founding returns the commands, in order, that bootstrap a cluster from a standalone broker's catalog. After
+// an interruption they can all be proposed again from the start.
 func Founding(found FoundCluster, single *State) ([]Command, error) {
 	return founding(found, single, importPage)
 }

@@ -6,27 +6,27 @@ import (
 	"regexp"
 )
 
-// maxPart is the longest tenant, namespace or stream name.
+// maxPart is the maximum length of a tenant, namespace or stream name.
 const maxPart = 128
 
 var partPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`)
 
-// Name is what a stream is called. Its parts hold none of '/', ':' and '*', so
-// that the joined form is unique and can stand in permissions and in paths.
+// Name is a stream's fully qualified name. Its parts cannot contain '/', ':' or '*', so the joined form is
+// unambiguous and can be used in permissions and paths.
 type Name struct {
 	Tenant    string `json:"tenant"`
 	Namespace string `json:"namespace"`
 	Stream    string `json:"stream"`
 }
 
-// String is "tenant/namespace/stream".
+// String returns "tenant/namespace/stream".
 func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }
 
 // key orders names by tenant, then namespace, then stream. String does not, because '-' and '.'
 // sort before '/'.
 func (n Name) key() string { return n.Tenant + "\x00" + n.Namespace + "\x00" + n.Stream }
 
-// Validate reports every part that is not allowed.
+// Validate reports every invalid part of the name.
 func (n Name) Validate() error {
 	return errors.Join(checkPart("tenant", n.Tenant), checkPart("namespace", n.Namespace), checkPart("stream", n.Stream))
 }

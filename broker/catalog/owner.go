@@ -6,19 +6,18 @@ import (
 	"regexp"
 )
 
-// Owner is the object that a stream is made for, somewhere outside: a FelixStream in
-// Kubernetes. The zero Owner is nobody. It is no setting of the stream: who it is
-// changes nothing about how the stream is served.
+// Owner identifies the Kubernetes FelixStream that manages a stream. The zero value means no owner. The owner
+// does not affect how the stream is served.
 type Owner struct {
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`
-	UID       string `json:"uid,omitempty"` // another one when the object was deleted and made again
+	UID       string `json:"uid,omitempty"` // changes if the object is deleted and recreated
 }
 
-// ownerPattern is what Kubernetes allows of names and of what it calls UIDs.
+// ownerPattern matches Kubernetes object names and UIDs.
 var ownerPattern = regexp.MustCompile(`^[A-Za-z0-9]([-A-Za-z0-9.]{0,251}[A-Za-z0-9])?$`)
 
-// Validate refuses an owner that is neither nobody nor complete.
+// Validate returns an error unless the owner is zero or all of its fields are valid.
 func (o Owner) Validate() error {
 	if o == (Owner{}) {
 		return nil
@@ -31,7 +30,7 @@ func (o Owner) Validate() error {
 	return nil
 }
 
-// String is "namespace/name (uid)".
+// String returns "namespace/name (uid)".
 func (o Owner) String() string {
 	if o == (Owner{}) {
 		return "no owner"
@@ -39,19 +38,18 @@ func (o Owner) String() string {
 	return o.Namespace + "/" + o.Name + " (" + o.UID + ")"
 }
 
-// Condition says which stream a change is for, beside its name. It is looked at when
-// the change is applied, so that of two that exclude each other one is refused
-// (ErrConflict), in whatever order and at whichever brokers they were asked for.
+// Condition is a precondition on the stream that a change refers to. It is checked when the change is applied,
+// so one of two conflicting changes fails with ErrConflict, regardless of their order or of the brokers that
+// received them.
 type Condition struct {
-	Incarnation string `json:"incarnation,omitempty"` // empty: whichever lives
-	Owner       *Owner `json:"owner,omitempty"`       // nil: whoever owns it; the zero Owner: nobody
+	Incarnation string `json:"incarnation,omitempty"` // empty matches any incarnation
+	Owner       *Owner `json:"owner,omitempty"`       // nil matches any owner; a zero Owner matches only an unowned stream
 }
 
-// ErrConflict says that a stream is not the one that was meant: it is another owner's,
-// or another incarnation.
+// ErrConflict means that a stream has a different owner or incarnation than a Condition requires.
 var ErrConflict = errors.New("the stream does not match the request's precondition")
 
-// Holds is ErrConflict of a stream that is another one than is meant, and says why.
+// Holds returns nil if e satisfies the condition, and otherwise an ErrConflict that names the mismatch.
 func (c Condition) Holds(e *Entry) error {
 	switch {
 	case c.Incarnation != "" && c.Incarnation != e.Incarnation:

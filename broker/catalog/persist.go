@@ -17,7 +17,7 @@ const journalThreshold = 64
 
 var errFileReplaced = errors.New("the file was replaced while the catalog was open")
 
-// change applies a command and commits what comes of it. The caller holds c.mu.
+// change applies a command and commits the resulting state. The caller must hold c.mu.
 func (c *Catalog) change(cmd Command) (Result, error) {
 	old := c.current.Load()
 	next, r := old.transit(0, cmd, c.cfg.Now(), c.cfg.limits())
@@ -27,8 +27,8 @@ func (c *Catalog) change(cmd Command) (Result, error) {
 	return r, c.commit(old, next)
 }
 
-// commit makes the next state durable and then visible. When the disk refuses,
-// readers keep the old state. The caller holds c.mu.
+// commit makes the next state durable and then visible. If the write fails, readers continue to see the old
+// state. The caller must hold c.mu.
 func (c *Catalog) commit(old, next *State) error {
 	if !c.cfg.InMemory {
 		if err := c.persist(old, next); err != nil {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// reservations are what a memory stream's shards have asked for since the
-// catalog was opened; what a shard has not asked for it does not need yet.
+// reservations has the highest offset that each shard of a Memory stream has requested since the catalog was
+// opened.
 type reservations struct {
 	byShard []uint64
 }
@@ -16,20 +16,19 @@ type reservations struct {
 func (c *Catalog) reservationsOf(e *Entry) *reservations {
 	r := c.asked[e.Incarnation]
 	if r == nil {
-		// Nobody has asked since the start: its shards go on from their marks.
+		// There has been no request since Open, so the shards resume at their persisted reservations.
 		r = &reservations{byShard: e.StartOffsets()}
 		c.asked[e.Incarnation] = r
 	}
 	return r
 }
 
-// Reserve makes sure that the offsets of a memory shard below upTo will never be
-// used again, however the broker ends, and returns the mark that is persisted:
-// the shard may hand out every offset below it. A shard asks before it hands out
-// an offset at its mark; it does well to ask early and in the background.
+// Reserve guarantees that a Memory shard's offsets below upTo are never reused, even after a crash. It returns
+// the persisted reservation, below which the shard may assign any offset. A shard must call Reserve before it
+// reaches its reservation, preferably early and in the background.
 //
-// A write reserves a whole block for each shard of the stream that is short. After a restart
-// every memory shard is short, so the first write covers all streams.
+// One write reserves a whole block for each of the stream's shards that is running low. After a restart every
+// Memory shard is running low, so the first write covers all streams.
 func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,8 +62,8 @@ func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err e
 	return c.current.Load().Lookup(n).Reserved[shard], nil
 }
 
-// raise asks for a full block for each shard of an entry that has less than half
-// of one left. The caller holds c.mu.
+// neededMarks returns a reservation of a full block for each shard of e that has less than half a block left.
+// The caller must hold c.mu.
 func (c *Catalog) raise(e *Entry) (marks []Mark) {
 	if e.Spec.Durability != Memory {
 		return nil

@@ -35,7 +35,7 @@ type Origin struct {
 
 var errRestorePending = errors.New("the shard count cannot change until the restore is complete")
 
-// repeats reports whether the command asks for the stream that exists.
+// isRetryOf reports whether the command repeats the creation of an existing stream.
 func (c CreateStream) repeats(have *Entry) bool {
 	if c.Origin != nil {
 		return c.Origin.Source != "" && c.Origin.Source == have.Restore.Source
@@ -73,7 +73,7 @@ func (o *Origin) restored(e Entry, g tombstone) (*Entry, error) {
 
 func (e *Entry) isRestored() bool { return e.Restore != Restore{} }
 
-// restores reports whether a command uses the restore fields of version 5.
+// usesRestore reports whether a command uses the restore fields of version 5.
 func restores(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:

@@ -5,22 +5,21 @@ import (
 	"errors"
 )
 
-// Result is what came of a command. It has a JSON form, so that it can travel to
-// whoever proposed the command; errors.Is and errors.As find there what they would
-// have found here.
+// Result is the outcome of a command. Its JSON form can be sent to the proposer, and preserves the errors that
+// errors.Is and errors.As match.
 type Result struct {
-	// Err says why the command was refused; nil: done, or done already.
+	// Err is the reason for a rejection. It is nil if the command succeeded or had already been applied.
 	Err error
-	// Changed says that the state is another one.
+	// Changed is true if the command changed the state.
 	Changed bool
-	// Created says that CreateStream made the stream.
+	// Created is true if CreateStream created the stream.
 	Created bool
-	// Entry is the stream of a command about one: as it is now, or as it was when
-	// it is gone. Nil of other commands, and of a deletion that was done before.
+	// Entry is the affected stream after the command, or its last entry if the command deleted it. It is nil
+	// for other commands and for a repeated deletion.
 	Entry *Entry
 }
 
-// refusals are the errors that have a name when they travel.
+// errorsByReason maps the reason codes of an encoded Result to sentinel errors.
 var refusals = map[string]error{
 	"exists": ErrExists, "not_found": ErrNotFound, "limit": ErrLimit, "deleting": ErrDeleting,
 	"importing": ErrImporting, "placement": ErrPlacement, "stale": ErrStale, "no_cluster": ErrNoCluster,
@@ -38,12 +37,12 @@ type resultJSON struct {
 type refusedJSON struct {
 	Reason  string      `json:"reason,omitempty"`
 	Message string      `json:"message"`
-	Invalid *Name       `json:"invalid,omitempty"` // stream of an InvalidError; the message is without it
-	Broker  *string     `json:"broker,omitempty"`  // node of a BrokerError; the message is without it
+	Invalid *Name       `json:"invalid,omitempty"` // set for an InvalidError; Message then omits the name
+	Broker  *string     `json:"broker,omitempty"`  // set for a BrokerError; Message then omits the node id
 	Holds   *HoldsError `json:"holds,omitempty"`
 }
 
-// refused is an error that has travelled.
+// remoteError is an error decoded from a Result.
 type refused struct {
 	message string
 	reason  error // may be nil
@@ -53,7 +52,7 @@ func (r *refused) Error() string { return r.message }
 
 func (r *refused) Unwrap() error { return r.reason }
 
-// MarshalJSON writes the result.
+// MarshalJSON encodes the result.
 func (r Result) MarshalJSON() ([]byte, error) {
 	out := resultJSON{Changed: r.Changed, Created: r.Created, Entry: r.Entry}
 	if r.Err != nil {
@@ -81,7 +80,7 @@ func refusedOf(err error) *refusedJSON {
 	return out
 }
 
-// UnmarshalJSON reads what MarshalJSON wrote.
+// UnmarshalJSON decodes the output of MarshalJSON.
 func (r *Result) UnmarshalJSON(data []byte) error {
 	var in resultJSON
 	if err := json.Unmarshal(data, &in); err != nil {

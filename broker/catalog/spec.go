@@ -9,38 +9,38 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// DefaultNamespace is the namespace of a stream that names none.
+// DefaultNamespace is the namespace of a stream that does not specify one.
 const DefaultNamespace = "default"
 
-// Durability says what acknowledged means for a stream.
+// Durability specifies where a record is stored before it is acknowledged.
 type Durability string
 
-// Durabilities. A single broker has no Quorum.
+// Durability levels. Quorum requires a cluster.
 const (
-	Memory  Durability = "Memory"  // the owner has it in memory
-	Durable Durability = "Durable" // it is on the owner's disk
-	Quorum  Durability = "Quorum"  // it is on the disks of a majority of a group
-	// Postgres: it is committed in a database, which every broker reads and nobody owns.
+	Memory  Durability = "Memory"  // in the owner's memory
+	Durable Durability = "Durable" // on the owner's disk
+	Quorum  Durability = "Quorum"  // on the disks of a majority of the shard's group
+	// Postgres records are committed in a database. Every broker can read them, and the shard has no owner.
 	Postgres Durability = "Postgres"
 )
 
-// errQuorumAlone is what a broker outside a cluster says to a Quorum stream.
+// errQuorumStandalone rejects a Quorum stream on a standalone broker.
 var errQuorumAlone = fmt.Errorf("durability %s needs a cluster: start the broker as a cluster member, or use %s", Quorum, Durable)
 
-// OnFull says what happens when a subscription's lag passes its bound.
+// OnFull is the policy for a subscription whose lag exceeds its limit.
 type OnFull string
 
-// Overflow policies. Empty is the broker's default.
+// Overflow policies. An empty value selects the broker's default.
 const (
 	DropNew OnFull = "DropNew"
 	Block   OnFull = "Block"
 	CatchUp OnFull = "CatchUp"
 )
 
-// FsyncMode says when a durable stream's log is synced.
+// FsyncMode specifies when a durable stream's log is synced.
 type FsyncMode string
 
-// Fsync modes. Empty is the broker's default.
+// Fsync modes. An empty value selects the broker's default.
 const (
 	FsyncAlways   FsyncMode = "Always"
 	FsyncInterval FsyncMode = "Interval"
@@ -63,63 +63,63 @@ const (
 	MaxTailBytes    = 16 << 30
 )
 
-// WhenFull says what happens at a stream's MaxBytes.
+// WhenFull is the policy for a stream that has reached Retention.MaxBytes.
 type WhenFull string
 
-// What happens at MaxBytes. DropOldest is left out wherever settings are written.
+// Retention policies. DropOldest is the zero value and is omitted from encoded settings.
 const (
-	DropOldest WhenFull = ""          // old records make room for new ones
-	RejectNew  WhenFull = "RejectNew" // new ones are refused until there is room
+	DropOldest WhenFull = ""          // delete the oldest records
+	RejectNew  WhenFull = "RejectNew" // reject publishes until space is freed
 )
 
-// Retention bounds what a stream keeps. Zero: no bound.
+// Retention limits the records that a stream retains. A zero field means no limit.
 type Retention struct {
 	MaxBytes int64         `json:"max_bytes,omitempty"`
 	MaxAge   time.Duration `json:"max_age_ns,omitempty"`
 	OnFull   WhenFull      `json:"on_full,omitempty"`
 }
 
-// Queue bounds how far a subscription may lag. Zero: the broker's default.
+// Queue limits how far a subscription may lag. A zero field selects the broker's default.
 type Queue struct {
 	Entries int    `json:"entries,omitempty"`
 	Bytes   int64  `json:"bytes,omitempty"`
 	OnFull  OnFull `json:"on_full,omitempty"`
 }
 
-// Fsync says when a log is synced. Zero: the broker's default.
+// Fsync configures when a log is synced. A zero field selects the broker's default.
 type Fsync struct {
 	Mode  FsyncMode     `json:"mode,omitempty"`
-	Every time.Duration `json:"every_ns,omitempty"` // for FsyncInterval; 0: the broker's default
+	Every time.Duration `json:"every_ns,omitempty"` // the interval of FsyncInterval
 }
 
-// Database is where the records of a Postgres stream are. Of others it is zero.
+// Database locates the records of a Postgres stream. It is zero for other streams.
 type Database struct {
-	// DSNFile is a file on every broker that holds the connection string.
+	// DSNFile is the path of a file, present on every broker, that contains the connection string.
 	DSNFile string `json:"dsn_file,omitempty"`
-	// Stream is its name in the database; empty: that of the stream.
+	// Stream is the stream's name in the database. It defaults to Name.Stream.
 	Stream string `json:"stream,omitempty"`
 }
 
-// maxDatabaseText bounds the texts of a Database.
+// maxDatabaseText limits the length of each Database field.
 const maxDatabaseText = 255
 
-// StreamSpec is what somebody wants a stream to be. It can be compared with ==.
+// StreamSpec is a stream's desired settings. It can be compared with ==.
 type StreamSpec struct {
 	Name       Name
-	Shards     uint32     // 0: 1. May only grow
-	Durability Durability // empty: Durable. Never changes
+	Shards     uint32     // default 1; can only increase
+	Durability Durability // default Durable; immutable
 	Routing    wire.Routing
 	Retention  Retention
 	Queue      Queue
-	TailBytes  int64 // 0: the broker's default
+	TailBytes  int64 // 0 selects the broker's default
 	Fsync      Fsync
-	Database   Database // never changes
+	Database   Database // immutable
 
 	Compression Compression
 	Cache       CacheLimits // zero unless Name.IsCache
 }
 
-// Normalized fills in what does not depend on the broker's configuration.
+// Normalized fills in the defaults that do not depend on the broker's configuration.
 func (s StreamSpec) Normalized() StreamSpec {
 	if s.Name.Namespace == "" {
 		s.Name.Namespace = DefaultNamespace

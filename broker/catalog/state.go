@@ -7,65 +7,63 @@ import (
 	"slices"
 )
 
-// State is everything that the catalog knows, of a single broker or of a cluster.
-// It is immutable: Apply returns another one. What it returns shares its slices,
-// which are not to be changed.
+// State is the full contents of a standalone broker's or a cluster's catalog. It is immutable; Apply returns a
+// new State. Values returned by its methods share its slices, which must not be modified.
 type State struct {
 	streams streamIndex
-	// tombstones are the deleted names that have no living stream, oldest first, and
-	// at most the configured number of them.
+	// tombstones has the deleted names that have not been reused, oldest first, up to the configured limit.
 	tombstones fifo[tombstone]
-	// floor is where streams start whose name has no tombstone: beyond everything
-	// that was in tombstones that had to be forgotten.
+	// floor is the first offset of a new stream whose name has no tombstone. It is at least every offset in an
+	// evicted tombstone.
 	floor uint64
 	// finalized is the version of the latest Finalize.
 	finalized int
 
-	// What follows is empty for a single broker.
+	// The remaining fields are zero on a standalone broker.
 
-	index     uint64 // of the command that was applied last
-	version   uint64 // index of the command that changed something last
-	cluster   string // id
+	index     uint64 // log index of the last applied command
+	version   uint64 // log index of the last command that changed the state
+	cluster   string // cluster id
 	importing bool
 	settings  Settings
 	brokers   map[string]*Broker // by node id
-	removed   []instanceID       // may not come back, oldest first
+	removed   []instanceID       // instances that cannot rejoin, oldest first
 	groups    map[uint32]*Group
 	buried    fifo[string] // incarnations of deleted streams, oldest first
 }
 
-// instanceID is a data directory of a broker.
+// instanceID identifies one data directory of a broker.
 type instanceID struct {
 	Node     string `json:"node"`
 	Instance string `json:"instance"`
 }
 
-// How many removed instances and deleted incarnations a cluster remembers.
+// The numbers of removed instances and deleted incarnations that a cluster retains.
 const (
 	maxRemoved = 256
 	maxBuried  = 4096
 )
 
-// New is the state of a catalog that nothing was done with.
+// New returns an empty state.
 func New() *State { return &State{} }
 
-// Cluster is the cluster's id; empty: there is none, or it is not founded yet.
+// Cluster returns the cluster's id, or "" if the broker is standalone or the cluster is not bootstrapped yet.
 func (s *State) Cluster() string { return s.cluster }
 
-// Importing says that the founder is still bringing its streams in; nothing else
-// about streams can be changed until it is done.
+// Importing reports whether the bootstrap broker is still importing its streams. Until it finishes, streams
+// cannot be created, updated or deleted.
 func (s *State) Importing() bool { return s.importing }
 
-// Settings are the cluster's.
+// Settings returns the cluster's settings.
 func (s *State) Settings() Settings { return s.settings }
 
-// Index is of the command that was applied last, whatever came of it.
+// Index returns the log index of the last applied command, even if it was rejected.
 func (s *State) Index() uint64 { return s.index }
 
-// Version is the index of the last command that changed something.
+// Version returns the log index of the last command that changed the state.
 func (s *State) Version() uint64 { return s.version }
 
-// Broker finds a broker.
+// Broker returns the registered broker with a node id.
 func (s *State) Broker(node string) (Broker, bool) {
 	b := s.brokers[node]
 	if b == nil {
@@ -74,7 +72,7 @@ func (s *State) Broker(node string) (Broker, bool) {
 	return *b, true
 }
 
-// Brokers are all brokers, ordered by node id.
+// Brokers returns all registered brokers, sorted by node id.
 func (s *State) Brokers() []Broker {
 	out := make([]Broker, 0, len(s.brokers))
 	for _, b := range s.brokers {
@@ -84,13 +82,13 @@ func (s *State) Brokers() []Broker {
 	return out
 }
 
-// WasRemoved says that this instance of a broker was removed or replaced: it must
-// not act for the cluster any more.
+// WasRemoved reports whether a broker instance was removed or replaced. Such an instance must no longer act as
+// a member.
 func (s *State) WasRemoved(node, instance string) bool {
 	return slices.Contains(s.removed, instanceID{node, instance})
 }
 
-// Group finds a quorum group.
+// Group returns the Raft group with an id.
 func (s *State) Group(id uint32) (Group, bool) {
 	g := s.groups[id]
 	if g == nil {
@@ -99,7 +97,7 @@ func (s *State) Group(id uint32) (Group, bool) {
 	return *g, true
 }
 
-// Groups are all groups that are known, the metadata group included, ordered by id.
+// Groups returns all groups, including the metadata group, sorted by id.
 func (s *State) Groups() []Group {
 	out := make([]Group, 0, len(s.groups))
 	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
@@ -108,7 +106,7 @@ func (s *State) Groups() []Group {
 	return out
 }
 
-// Get finds a stream; the error is ErrNotFound.
+// Get returns a stream's entry, or ErrNotFound.
 func (s *State) Get(n Name) (Entry, error) {
 	e := s.Lookup(n)
 	if e == nil {
@@ -126,10 +124,9 @@ func (s *State) List() []Entry {
 	return out
 }
 
-// Streams is how many streams there are.
+// Streams returns the number of streams.
 func (s *State) Streams() int { return s.streams.byName.len }
 
-// Buried says that a stream of this incarnation was deleted in this cluster and
-// that its data may go. That an incarnation is not known at all is no reason to
-// remove anything.
+// Buried reports whether an incarnation was deleted in this cluster, so that its data can be removed. The data
+// of an incarnation that is merely unknown must not be removed.
 func (s *State) Buried(incarnation string) bool { return s.buried.find(incarnation) != nil }

@@ -5,11 +5,11 @@ package catalog
 type tombstone struct {
 	name   Name
 	floors []uint64 // by shard
-	floor  uint64   // of all other shards
+	floor  uint64   // for all other shards
 }
 
-// takeTombstone takes a name's tombstone out of the state, or returns what a name without
-// one has.
+// takeTombstone removes and returns a name's tombstone. If there is none, it returns one at the catalog's
+// floor.
 func (t *transition) takeTombstone(n Name) tombstone {
 	item := t.next.tombstones.find(n.key())
 	if item == nil {
@@ -19,7 +19,8 @@ func (t *transition) takeTombstone(n Name) tombstone {
 	return item.value
 }
 
-// addTombstone adds a tombstone; the oldest beyond the limit are forgotten into the floor.
+// addTombstone adds a tombstone. Above the limit, it evicts the oldest ones and raises the catalog's floor to
+// cover them.
 func (t *transition) addTombstone(g tombstone) {
 	all := t.next.tombstones.push(g.name.key(), g)
 	for all.len() > t.limits.MaxGraves {
@@ -30,7 +31,7 @@ func (t *transition) addTombstone(g tombstone) {
 	t.next.tombstones = all
 }
 
-// highest is beyond everything that the name could have handed out.
+// highest returns an offset above all that were assigned under the name.
 func (g *tombstone) highest() uint64 {
 	high := g.floor
 	for _, f := range g.floors {

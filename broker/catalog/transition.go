@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// transition is one command being applied: old stays as it is, next becomes the
-// new state. What next shares with old is copied before it is changed.
+// transition is the application of one command. old is not modified, and next becomes the new state. Data that
+// next shares with old is copied before it is changed.
 type transition struct {
 	old, next *State
 	at        time.Time
 	limits    Settings
 	result    Result
 
-	ownBrokers, ownGroups bool // copied already
+	ownBrokers, ownGroups bool // next has its own copy of the map
 }
 
-// transit applies a command within limits, which are the cluster's settings or a
-// single broker's configuration.
+// applyWithLimits applies a command. limits are the cluster's settings or a standalone broker's configuration.
 func (s *State) transit(index uint64, cmd Command, at time.Time, limits Settings) (*State, Result) {
 	if index != 0 && index <= s.index {
 		return s, Result{}
@@ -32,7 +31,7 @@ func (s *State) transit(index uint64, cmd Command, at time.Time, limits Settings
 		if index == 0 {
 			return s, t.result
 		}
-		next = *s // nothing of a refused change stays
+		next = *s // discard any partial changes of a rejected command
 	} else {
 		next.version = index
 	}
@@ -47,7 +46,7 @@ func (t *transition) apply(cmd Command) error {
 	return cmd.apply(t)
 }
 
-// allowed refuses what a cluster has to be there for, or has to be complete for.
+// checkAllowed rejects a command that requires a bootstrapped cluster or a finished import, if there is none.
 func (t *transition) allowed(cmd Command) error {
 	switch cmd.(type) {
 	case FoundCluster:
@@ -108,18 +107,18 @@ func (t *transition) setGroup(g Group) {
 	t.result.Changed = true
 }
 
-// forgetInstance makes an instance one that may not come back.
+// markRemoved records that an instance cannot rejoin.
 func (t *transition) forgetInstance(node, instance string) {
 	t.next.removed = bounded(append(slices.Clone(t.next.removed), instanceID{node, instance}), maxRemoved)
 	t.result.Changed = true
 }
 
-// bounded keeps the newest of a list.
+// lastN returns the last limit elements of list.
 func bounded[T any](list []T, limit int) []T { return list[max(0, len(list)-limit):] }
 
 func (t *transition) answer(e *Entry) { t.result.Entry = e }
 
-// knownBroker refuses a node that is not there.
+// knownBroker returns a registered broker, or ErrNoBroker.
 func (t *transition) knownBroker(node string) (*Broker, error) {
 	if b := t.next.brokers[node]; b != nil {
 		return b, nil

@@ -1,16 +1,15 @@
 package catalog
 
-// Change is what Update may change; nil leaves a setting as it is. Name,
-// durability and routing never change.
+// Change lists the settings to update. A nil field is left unchanged. The name, durability and routing are
+// immutable.
 type Change struct {
-	Shards    *uint32    `json:"shards,omitempty"` // may only grow
+	Shards    *uint32    `json:"shards,omitempty"` // can only increase
 	Retention *Retention `json:"retention,omitempty"`
 	Queue     *Queue     `json:"queue,omitempty"`
 	TailBytes *int64     `json:"tail_bytes,omitempty"`
 	Fsync     *Fsync     `json:"fsync,omitempty"`
-	Owner     *Owner     `json:"owner,omitempty"` // of the entry; the zero Owner: nobody
-	// If it is not that stream, it is left as it is (ErrConflict), unless it is the
-	// Owner's already that it is to get.
+	Owner     *Owner     `json:"owner,omitempty"` // a zero Owner removes the owner
+	// If is a precondition. A mismatch causes ErrConflict, unless the stream already has the requested Owner.
 	If Condition `json:"if,omitzero"`
 	// FinishRestore clears Restore.Pending. It requires command version 5.
 	FinishRestore bool `json:"finish_restore,omitempty"`
@@ -19,13 +18,13 @@ type Change struct {
 	Cache       *CacheLimits `json:"cache,omitempty"`
 }
 
-// gives says that a stream is the owner's already that it is to get: a change that is
-// asked for again, because its outcome was not known, is none that conflicts.
+// ownerAlreadySet reports whether the stream already has the requested owner. A change that is retried after
+// an unknown outcome must not conflict with itself.
 func (ch Change) gives(e *Entry) bool {
 	return ch.Owner != nil && *ch.Owner == e.Owner && (ch.If.Incarnation == "" || ch.If.Incarnation == e.Incarnation)
 }
 
-// apply returns the settings with the change made.
+// apply returns s with the change applied.
 func (ch Change) apply(s StreamSpec) StreamSpec {
 	if ch.Shards != nil {
 		s.Shards = *ch.Shards
@@ -51,8 +50,7 @@ func (ch Change) apply(s StreamSpec) StreamSpec {
 	return s
 }
 
-// Update changes a stream's settings, or its owner. A change to what is there already
-// writes nothing.
+// Update changes a stream's settings or owner. It writes nothing if they already have the requested values.
 func (c *Catalog) Update(n Name, ch Change) (Entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 )
 
-// A command is written in the lowest version that says what it says, so that brokers of
-// earlier releases follow as long as nobody asks for what they do not know.
+// A command is encoded in the lowest version that can represent it, so that brokers of earlier releases can
+// apply the log as long as no newer feature is used.
 
 // VersionShardState is the format version of the first release with caches, stream compression,
 // per-shard state and record metadata.
@@ -19,8 +19,8 @@ var latestVersions = map[Kind]int{
 	CreateStream{}.kind(): 6, UpdateStream{}.kind(): 6, SealStream{}.kind(): 2,
 }
 
-// CommandVersion is the version that a command is written in. Requires returns the
-// capability that must be enabled before it is proposed.
+// CommandVersion returns the version in which a command is encoded. Requires returns the capability that must
+// be enabled before it is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
 	case cachesOrCompresses(cmd):
@@ -40,7 +40,7 @@ func CommandVersion(cmd Command) int {
 // Knows returns the highest format version that this release supports.
 func Knows() int { return int(capability.Latest) }
 
-// later says that a command uses what version 2 has added.
+// usesVersion2 reports whether a command uses voters, owners or conditions, which version 2 added.
 func later(cmd Command) bool {
 	switch c := cmd.(type) {
 	case FoundCluster:
@@ -59,7 +59,7 @@ func later(cmd Command) bool {
 	return false
 }
 
-// inDatabase says that a command uses what version 3 has added.
+// usesPostgres reports whether a command uses Postgres durability, which version 3 added.
 func inDatabase(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
@@ -70,7 +70,7 @@ func inDatabase(cmd Command) bool {
 	return false
 }
 
-// rejects says that a command uses what version 4 has added.
+// usesRejectNew reports whether a command uses RejectNew, which version 4 added.
 func rejects(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
@@ -83,7 +83,7 @@ func rejects(cmd Command) bool {
 	return false
 }
 
-// cachesOrCompresses reports whether a command uses the fields of version 6.
+// usesCacheOrCompression reports whether a command uses the fields of version 6.
 func cachesOrCompresses(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
@@ -100,17 +100,14 @@ func (e *Entry) isCacheOrCompressed() bool {
 	return e.Spec.Name.IsCache() || e.Spec.Cache != CacheLimits{} || e.Spec.Compression != CompressionNone
 }
 
-// anyRejects says that a stream refuses what it has no room for.
 func (s *State) anyRejects() bool {
 	return s.any(func(e *Entry) bool { return e.Spec.Retention.OnFull == RejectNew })
 }
 
-// anyInDatabase says that a stream is kept in a database.
 func (s *State) anyInDatabase() bool {
 	return s.any(func(e *Entry) bool { return e.Spec.Durability == Postgres })
 }
 
-// anyOwned says that a stream belongs to somebody.
 func (s *State) anyOwned() bool {
 	return s.any(func(e *Entry) bool { return e.Owner != (Owner{}) })
 }
