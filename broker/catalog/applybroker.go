@@ -16,26 +16,26 @@ func (c RegisterBroker) apply(t *transition) error {
 		return &BrokerError{Node: b.NodeID, Err: ErrRemoved}
 	}
 	b.Draining, b.Joined = false, t.at
-	have := t.old.brokers[b.NodeID]
+	existing := t.old.brokers[b.NodeID]
 	switch {
-	case have == nil:
+	case existing == nil:
 		if t.old.importing {
 			return &BrokerError{Node: b.NodeID, Err: ErrImporting}
 		}
 		if len(t.old.brokers) >= MaxBrokers {
 			return &BrokerError{Node: b.NodeID, Err: fmt.Errorf("%w (%d)", ErrFull, MaxBrokers)}
 		}
-	case have.Instance == b.Instance:
-		b.Draining, b.Joined = have.Draining, have.Joined
-		if b == *have {
+	case existing.Instance == b.Instance:
+		b.Draining, b.Joined = existing.Draining, existing.Joined
+		if b == *existing {
 			return nil
 		}
-	case have.Instance != c.Replaces:
-		return &BrokerError{Node: b.NodeID, Err: fmt.Errorf("%w (%s)", ErrNodeTaken, have.Instance)}
+	case existing.Instance != c.Replaces:
+		return &BrokerError{Node: b.NodeID, Err: fmt.Errorf("%w (%s)", ErrNodeTaken, existing.Instance)}
 	default: // a new instance replaces the registered one
-		b.Draining = have.Draining
-		t.forgetInstance(have.NodeID, have.Instance)
-		t.replaceInstance(have, b.Instance)
+		b.Draining = existing.Draining
+		t.markRemoved(existing.NodeID, existing.Instance)
+		t.replaceInstance(existing, b.Instance)
 	}
 	t.setBroker(b)
 	return nil
@@ -86,11 +86,11 @@ func (RemoveBroker) kind() Kind { return "remove_broker" }
 
 func (c RemoveBroker) apply(t *transition) error {
 	b := t.old.brokers[c.Node]
-	gone := func(x instanceID) bool {
+	isRemoved := func(x instanceID) bool {
 		return x.Node == c.Node && (x.Instance == c.Instance || c.Instance == "" && b == nil)
 	}
 	switch {
-	case slices.ContainsFunc(t.old.removed, gone):
+	case slices.ContainsFunc(t.old.removed, isRemoved):
 		return nil
 	case b == nil, c.Instance != "" && b.Instance != c.Instance:
 		return &BrokerError{Node: c.Node, Err: ErrNoBroker}
@@ -111,7 +111,7 @@ func (c RemoveBroker) apply(t *transition) error {
 			t.setEntry(&changed)
 		}
 	}
-	t.forgetInstance(b.NodeID, b.Instance)
+	t.markRemoved(b.NodeID, b.Instance)
 	t.removeBroker(b.NodeID)
 	return nil
 }

@@ -92,9 +92,9 @@ func (c SetSettings) apply(t *transition) error {
 		want.Replicas = s.Replicas
 	}
 	if s.Voters != 0 {
-		if have := want.MetadataVoters(); s.Voters < have {
-			return fmt.Errorf("catalog: change settings: %d voters: the voter count is %d and can only increase", s.Voters, have)
-		} else if s.Voters > have {
+		if existing := want.MetadataVoters(); s.Voters < existing {
+			return fmt.Errorf("catalog: change settings: %d voters: the voter count is %d and can only increase", s.Voters, existing)
+		} else if s.Voters > existing {
 			want.Voters = s.Voters
 		}
 	}

@@ -9,18 +9,18 @@ import (
 func (SealStream) kind() Kind { return "seal_stream" }
 
 func (c SealStream) apply(t *transition) error {
-	have, err := t.dying(c.Name, c.Incarnation)
-	if have == nil || err != nil {
+	existing, err := t.streamToDelete(c.Name, c.Incarnation)
+	if existing == nil || err != nil {
 		return err
 	}
-	if have.Deleting {
-		t.answer(have)
+	if existing.Deleting {
+		t.setResultEntry(existing)
 		return nil
 	}
-	if err := c.If.Holds(have); err != nil {
+	if err := c.If.Holds(existing); err != nil {
 		return fmt.Errorf("catalog: delete %s: %w", c.Name.Describe(), err)
 	}
-	e := *have
+	e := *existing
 	e.Deleting = true
 	for i := range e.Places {
 		if e.Places[i].Moving != "" {
@@ -29,16 +29,16 @@ func (c SealStream) apply(t *transition) error {
 		}
 	}
 	t.setEntry(&e)
-	t.answer(&e)
+	t.setResultEntry(&e)
 	return nil
 }
 
 // streamToDelete returns the stream that a deletion refers to. It returns nil and no error if that incarnation
 // is already deleted.
-func (t *transition) dying(n Name, incarnation string) (*Entry, error) {
-	have := t.old.Lookup(n)
-	if have != nil && (incarnation == "" || have.Incarnation == incarnation) {
-		return have, nil
+func (t *transition) streamToDelete(n Name, incarnation string) (*Entry, error) {
+	existing := t.old.Lookup(n)
+	if existing != nil && (incarnation == "" || existing.Incarnation == incarnation) {
+		return existing, nil
 	}
 	if incarnation != "" && t.old.Buried(incarnation) {
 		return nil, nil
@@ -49,15 +49,15 @@ func (t *transition) dying(n Name, incarnation string) (*Entry, error) {
 func (ReportEnds) kind() Kind { return "report_ends" }
 
 func (c ReportEnds) apply(t *transition) error {
-	have, err := t.dying(c.Name, c.Incarnation)
-	if have == nil || err != nil {
+	existing, err := t.streamToDelete(c.Name, c.Incarnation)
+	if existing == nil || err != nil {
 		return err
 	}
-	if !have.Deleting {
+	if !existing.Deleting {
 		return &InvalidError{Name: c.Name, Err: fmt.Errorf("final offsets reported for a stream that is not being deleted")}
 	}
-	e := *have
-	e.Ends = slices.Clone(have.Ends)
+	e := *existing
+	e.Ends = slices.Clone(existing.Ends)
 	for _, r := range c.Ends {
 		if r.Shard >= e.Spec.Shards {
 			return &InvalidError{Name: c.Name, Err: fmt.Errorf("no shard %d: the stream has %d shards", r.Shard, e.Spec.Shards)}
@@ -70,7 +70,7 @@ func (c ReportEnds) apply(t *transition) error {
 			e.Ends[i] = r // the highest report wins, so that no offset is reused
 		}
 	}
-	t.answer(&e)
+	t.setResultEntry(&e)
 	if len(e.Ends) == int(e.Spec.Shards) {
 		ends := make([]uint64, len(e.Ends))
 		for i := range e.Ends {
@@ -79,7 +79,7 @@ func (c ReportEnds) apply(t *transition) error {
 		t.writeTombstone(&e, ends)
 		return nil
 	}
-	if !slices.Equal(e.Ends, have.Ends) {
+	if !slices.Equal(e.Ends, existing.Ends) {
 		t.setEntry(&e)
 	}
 	return nil
@@ -88,19 +88,19 @@ func (c ReportEnds) apply(t *transition) error {
 func (DeleteStream) kind() Kind { return "delete_stream" }
 
 func (c DeleteStream) apply(t *transition) error {
-	have, err := t.dying(c.Name, c.Incarnation)
-	if have == nil || err != nil {
+	existing, err := t.streamToDelete(c.Name, c.Incarnation)
+	if existing == nil || err != nil {
 		return err
 	}
-	if len(c.Ends) != int(have.Spec.Shards) {
-		return &InvalidError{Name: c.Name, Err: fmt.Errorf("got final offsets for %d shards, but the stream has %d", len(c.Ends), have.Spec.Shards)}
+	if len(c.Ends) != int(existing.Spec.Shards) {
+		return &InvalidError{Name: c.Name, Err: fmt.Errorf("got final offsets for %d shards, but the stream has %d", len(c.Ends), existing.Spec.Shards)}
 	}
 	ends := slices.Clone(c.Ends)
-	for _, known := range have.Ends {
+	for _, known := range existing.Ends {
 		ends[known.Shard] = max(ends[known.Shard], known.End)
 	}
-	t.answer(have)
-	t.writeTombstone(have, ends)
+	t.setResultEntry(existing)
+	t.writeTombstone(existing, ends)
 	return nil
 }
 
@@ -113,15 +113,15 @@ func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 			g.floors[i] = max(g.floors[i], e.floor)
 		}
 		if i < len(ends) {
-			g.floors[i] = max(g.floors[i], saturated(ends[i], 1))
+			g.floors[i] = max(g.floors[i], saturatingAdd(ends[i], 1))
 		}
 	}
 	t.removeEntry(e.Spec.Name)
 	t.addTombstone(g)
 	if t.old.cluster != "" {
-		t.next.buried = t.next.buried.push(e.Incarnation, e.Incarnation)
-		for t.next.buried.len() > maxBuried {
-			t.next.buried = t.next.buried.without(t.next.buried.oldest())
+		t.next.deleted = t.next.deleted.push(e.Incarnation, e.Incarnation)
+		for t.next.deleted.len() > maxDeletedIncarnations {
+			t.next.deleted = t.next.deleted.without(t.next.deleted.oldest())
 		}
 	}
 }

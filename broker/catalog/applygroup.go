@@ -9,9 +9,9 @@ func (SetTargets) kind() Kind { return "set_targets" }
 
 func (c SetTargets) apply(t *transition) error {
 	for _, target := range c.Targets {
-		have := t.next.groups[target.ID]
+		existing := t.next.groups[target.ID]
 		switch {
-		case have == nil:
+		case existing == nil:
 			return fmt.Errorf("catalog: set targets: %w: there is no group %d", ErrPlacement, target.ID)
 		case len(target.Nodes) == 0 || len(target.Nodes) > MaxReplicas:
 			return fmt.Errorf("catalog: set targets of group %d: %w: %d brokers: must be between 1 and %d", target.ID, ErrPlacement, len(target.Nodes), MaxReplicas)
@@ -21,8 +21,8 @@ func (c SetTargets) apply(t *transition) error {
 				return fmt.Errorf("catalog: set targets of group %d: %w: broker %q is unknown or listed twice", target.ID, ErrPlacement, node)
 			}
 		}
-		if !slices.Equal(have.Target, target.Nodes) {
-			g := *have
+		if !slices.Equal(existing.Target, target.Nodes) {
+			g := *existing
 			g.Target = slices.Clone(target.Nodes)
 			t.setGroup(g)
 		}
@@ -33,12 +33,12 @@ func (c SetTargets) apply(t *transition) error {
 func (ReportGroup) kind() Kind { return "report_group" }
 
 func (c ReportGroup) apply(t *transition) error {
-	have := t.old.groups[c.ID]
+	existing := t.old.groups[c.ID]
 	switch {
-	case have == nil:
+	case existing == nil:
 		return fmt.Errorf("catalog: report group %d: %w: there is no such group", c.ID, ErrPlacement)
-	case c.Term < have.Term:
-		return fmt.Errorf("catalog: report group %d: %w: term %d is older than term %d", c.ID, ErrStale, c.Term, have.Term)
+	case c.Term < existing.Term:
+		return fmt.Errorf("catalog: report group %d: %w: term %d is older than term %d", c.ID, ErrStale, c.Term, existing.Term)
 	case len(c.Members) > 2*MaxBrokers || c.Leader != "" && !nodePattern.MatchString(c.Leader):
 		return fmt.Errorf("catalog: report group %d: invalid report with %d members and leader %.80q", c.ID, len(c.Members), c.Leader)
 	}
@@ -47,9 +47,9 @@ func (c ReportGroup) apply(t *transition) error {
 			return fmt.Errorf("catalog: report group %d: invalid member %.80q, instance %.80q", c.ID, m.Node, m.Instance)
 		}
 	}
-	g := *have
+	g := *existing
 	g.Term, g.Leader, g.Members = c.Term, c.Leader, slices.Clone(c.Members)
-	if g.Term != have.Term || g.Leader != have.Leader || !slices.Equal(g.Members, have.Members) {
+	if g.Term != existing.Term || g.Leader != existing.Leader || !slices.Equal(g.Members, existing.Members) {
 		t.setGroup(g)
 	}
 	return nil

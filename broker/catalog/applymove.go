@@ -22,15 +22,15 @@ func (c BeginMove) apply(t *transition) error {
 	case b.Draining:
 		return &BrokerError{Node: c.To, Err: fmt.Errorf("%w: the broker is being drained", ErrPlacement)}
 	case p.Epoch != c.Epoch:
-		return c.stale(p)
+		return c.staleError(p)
 	case p.Moving == c.To || p.Owner == c.To && p.Instance == b.Instance:
-		t.answer(e)
+		t.setResultEntry(e)
 		return nil
 	case p.Moving != "":
-		return c.stale(p)
+		return c.staleError(p)
 	}
 	p.Moving = c.To
-	t.setPlace(e, c.Shard, p)
+	t.setAssignment(e, c.Shard, p)
 	return nil
 }
 
@@ -46,12 +46,12 @@ func (c FinishMove) apply(t *transition) error {
 	case err != nil:
 		return err
 	case p.Owner == c.To && p.Epoch == c.Epoch+1: // already applied
-		t.answer(e)
+		t.setResultEntry(e)
 		return nil
 	case p.Epoch != c.Epoch || p.Moving != c.To:
-		return c.stale(p)
+		return c.staleError(p)
 	}
-	t.setPlace(e, c.Shard, ShardPlace{Owner: c.To, Instance: b.Instance, Epoch: p.Epoch + 1})
+	t.setAssignment(e, c.Shard, ShardPlace{Owner: c.To, Instance: b.Instance, Epoch: p.Epoch + 1})
 	return nil
 }
 
@@ -63,18 +63,18 @@ func (c CancelMove) apply(t *transition) error {
 	case err != nil:
 		return err
 	case p.Moving == "" && p.Epoch == c.Epoch+1 && p.Owner != c.To: // already applied
-		t.answer(e)
+		t.setResultEntry(e)
 		return nil
 	case p.Epoch != c.Epoch || p.Moving != c.To && p.Moving != "":
-		return c.stale(p)
+		return c.staleError(p)
 	case p.Moving == "":
-		t.answer(e)
+		t.setResultEntry(e)
 		return nil
 	}
 	// Increment the epoch so that a delayed FinishMove is rejected. The destination lacks any records that the
 	// owner accepts from now on.
 	p.Moving, p.Epoch = "", p.Epoch+1
-	t.setPlace(e, c.Shard, p)
+	t.setAssignment(e, c.Shard, p)
 	return nil
 }
 
@@ -94,15 +94,15 @@ func (m MoveShard) find(t *transition) (*Entry, ShardPlace, error) {
 	return e, e.Places[m.Shard], nil
 }
 
-func (m MoveShard) stale(p ShardPlace) error {
+func (m MoveShard) staleError(p ShardPlace) error {
 	return fmt.Errorf("catalog: move shard %d of stream %s to %q: %w: the catalog has owner %q, epoch %d (expected %d) and destination %q",
 		m.Shard, m.Name, m.To, ErrStale, p.Owner, p.Epoch, m.Epoch, p.Moving)
 }
 
-func (t *transition) setPlace(e *Entry, shard uint32, p ShardPlace) {
+func (t *transition) setAssignment(e *Entry, shard uint32, p ShardPlace) {
 	changed := *e
 	changed.Places = slices.Clone(e.Places)
 	changed.Places[shard] = p
 	t.setEntry(&changed)
-	t.answer(&changed)
+	t.setResultEntry(&changed)
 }

@@ -34,7 +34,7 @@ func (c RecoverCluster) apply(t *transition) error {
 	t.next.cluster = c.Cluster
 	for _, b := range t.old.Brokers() {
 		if b.NodeID != c.Survivor {
-			t.forgetInstance(b.NodeID, b.Instance)
+			t.markRemoved(b.NodeID, b.Instance)
 			t.removeBroker(b.NodeID)
 		}
 	}
@@ -84,7 +84,7 @@ func (c RecoverCluster) raise(offset uint64) uint64 {
 	if offset < c.Resume {
 		return c.Resume
 	}
-	return saturated(offset, recoveryMargin)
+	return saturatingAdd(offset, recoveryMargin)
 }
 
 func (c RecoverCluster) raiseAll(offsets []uint64) []uint64 {

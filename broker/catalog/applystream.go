@@ -16,12 +16,12 @@ func (c CreateStream) apply(t *transition) error {
 	if err := c.Owner.Validate(); err != nil {
 		return &InvalidError{Name: spec.Name, Err: err}
 	}
-	if have := t.old.Lookup(spec.Name); have != nil {
+	if existing := t.old.Lookup(spec.Name); existing != nil {
 		switch {
-		case have.Deleting:
+		case existing.Deleting:
 			return fmt.Errorf("catalog: create %s: %w", spec.Name.Describe(), ErrDeleting)
-		case c.repeats(have):
-			t.answer(have)
+		case c.isRetryOf(existing):
+			t.setResultEntry(existing)
 			return nil
 		}
 		return fmt.Errorf("catalog: create %s: %w", spec.Name.Describe(), ErrExists)
@@ -35,7 +35,7 @@ func (c CreateStream) apply(t *transition) error {
 	case t.old.cluster != "" && len(c.RequestID) > maxText:
 		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("request id of %d bytes exceeds the limit of %d", len(c.RequestID), maxText)}
 	}
-	places, err := t.place(&spec, c.Places, spec.Shards)
+	places, err := t.assignShards(&spec, c.Places, spec.Shards)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (c CreateStream) apply(t *transition) error {
 	}
 	t.reserveBlocks(e, 0)
 	t.setEntry(e)
-	t.answer(e)
+	t.setResultEntry(e)
 	t.result.Created = true
 	return nil
 }
@@ -60,16 +60,16 @@ func (c CreateStream) apply(t *transition) error {
 // It modifies e, which must not be shared yet.
 func (t *transition) reserveBlocks(e *Entry, from int) {
 	for i := from; i < len(e.Reserved); i++ {
-		e.Reserved[i] = saturated(e.FirstOffsets[i], t.limits.ReserveBlock)
+		e.Reserved[i] = saturatingAdd(e.FirstOffsets[i], t.limits.ReserveBlock)
 	}
 }
 
 // assignShards validates the assignments of n new shards, and fills in each owner's instance and epoch.
-func (t *transition) place(spec *StreamSpec, places []ShardPlace, n uint32) ([]ShardPlace, error) {
+func (t *transition) assignShards(spec *StreamSpec, places []ShardPlace, n uint32) ([]ShardPlace, error) {
 	if t.old.cluster == "" {
 		switch {
 		case spec.Durability == Quorum:
-			return nil, &InvalidError{Name: spec.Name, Err: errQuorumAlone}
+			return nil, &InvalidError{Name: spec.Name, Err: errQuorumStandalone}
 		case len(places) != 0:
 			return nil, &InvalidError{Name: spec.Name, Err: errors.New("a standalone broker does not accept shard assignments")}
 		}
@@ -91,7 +91,7 @@ func (t *transition) place(spec *StreamSpec, places []ShardPlace, n uint32) ([]S
 			if p != (ShardPlace{}) {
 				return nil, fmt.Errorf("catalog: stream %s: %w: a shard stored in PostgreSQL cannot have an owner or group", spec.Name, ErrPlacement)
 			}
-		case p.Group != 0 || b == nil || b.Draining && t.old.anyStays():
+		case p.Group != 0 || b == nil || b.Draining && t.old.anyNonDraining():
 			return nil, fmt.Errorf("catalog: stream %s: %w: group %d, owner %q", spec.Name, ErrPlacement, p.Group, p.Owner)
 		default:
 			out[i] = ShardPlace{Owner: p.Owner, Instance: b.Instance, Epoch: 1}
@@ -101,7 +101,7 @@ func (t *transition) place(spec *StreamSpec, places []ShardPlace, n uint32) ([]S
 }
 
 // anyNonDraining reports whether at least one broker is not draining.
-func (s *State) anyStays() bool {
+func (s *State) anyNonDraining() bool {
 	for _, b := range s.brokers {
 		if !b.Draining {
 			return true
@@ -113,25 +113,25 @@ func (s *State) anyStays() bool {
 func (UpdateStream) kind() Kind { return "update_stream" }
 
 func (c UpdateStream) apply(t *transition) error {
-	have := t.old.Lookup(c.Name)
+	existing := t.old.Lookup(c.Name)
 	switch {
-	case have == nil || c.Incarnation != "" && c.Incarnation != have.Incarnation:
+	case existing == nil || c.Incarnation != "" && c.Incarnation != existing.Incarnation:
 		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), ErrNotFound)
-	case have.Deleting:
+	case existing.Deleting:
 		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), ErrDeleting)
 	}
-	if err := c.Change.If.Holds(have); err != nil && !c.Change.gives(have) {
+	if err := c.Change.If.Holds(existing); err != nil && !c.Change.ownerAlreadySet(existing) {
 		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), err)
 	}
-	want, owner := c.Change.apply(have.Spec), have.Owner
+	want, owner := c.Change.apply(existing.Spec), existing.Owner
 	if c.Change.Owner != nil {
 		owner = *c.Change.Owner
 	}
-	if c.Name.IsCache() && want.Shards != have.Spec.Shards {
+	if c.Name.IsCache() && want.Shards != existing.Spec.Shards {
 		return &InvalidError{Name: c.Name, Err: errors.New("the shard count of a cache cannot change")}
 	}
-	if want.Shards < have.Spec.Shards {
-		return &InvalidError{Name: c.Name, Err: fmt.Errorf("shards %d: the shard count is %d and can only increase", want.Shards, have.Spec.Shards)}
+	if want.Shards < existing.Spec.Shards {
+		return &InvalidError{Name: c.Name, Err: fmt.Errorf("shards %d: the shard count is %d and can only increase", want.Shards, existing.Spec.Shards)}
 	}
 	if err := want.Validate(); err != nil {
 		return err
@@ -139,29 +139,29 @@ func (c UpdateStream) apply(t *transition) error {
 	if err := owner.Validate(); err != nil {
 		return &InvalidError{Name: c.Name, Err: err}
 	}
-	if have.Restore.Pending && want.Shards != have.Spec.Shards {
+	if existing.Restore.Pending && want.Shards != existing.Spec.Shards {
 		return &InvalidError{Name: c.Name, Err: errRestorePending}
 	}
-	pending := have.Restore.Pending && !c.Change.FinishRestore
-	if want == have.Spec && owner == have.Owner && pending == have.Restore.Pending {
-		t.answer(have)
+	pending := existing.Restore.Pending && !c.Change.FinishRestore
+	if want == existing.Spec && owner == existing.Owner && pending == existing.Restore.Pending {
+		t.setResultEntry(existing)
 		return nil
 	}
-	e := *have
-	if added := want.Shards - have.Spec.Shards; added != 0 {
-		places, err := t.place(&want, c.Places, added)
+	e := *existing
+	if added := want.Shards - existing.Spec.Shards; added != 0 {
+		places, err := t.assignShards(&want, c.Places, added)
 		if err != nil {
 			return err
 		}
-		e = *have.withShards(want.Shards)
+		e = *existing.withShards(want.Shards)
 		if t.old.cluster != "" {
-			e.Places = slices.Concat(have.Places, places)
+			e.Places = slices.Concat(existing.Places, places)
 		}
-		t.reserveBlocks(&e, int(have.Spec.Shards))
+		t.reserveBlocks(&e, int(existing.Spec.Shards))
 	}
 	e.Spec, e.Owner, e.Restore.Pending = want, owner, pending
 	t.setEntry(&e)
-	t.answer(&e)
+	t.setResultEntry(&e)
 	return nil
 }
 
@@ -170,17 +170,17 @@ func (ReserveOffsets) kind() Kind { return "reserve_offsets" }
 // apply raises offset reservations. It ignores those of deleted streams and of shards whose epoch has changed.
 func (c ReserveOffsets) apply(t *transition) error {
 	for _, m := range c.Marks {
-		have := t.next.Lookup(m.Name)
+		existing := t.next.Lookup(m.Name)
 		switch {
-		case have == nil || have.Incarnation != m.Incarnation || int(m.Shard) >= len(have.Reserved):
+		case existing == nil || existing.Incarnation != m.Incarnation || int(m.Shard) >= len(existing.Reserved):
 			continue
-		case have.Reserved[m.Shard] >= m.UpTo:
+		case existing.Reserved[m.Shard] >= m.UpTo:
 			continue
-		case have.Places != nil && have.Places[m.Shard].Epoch != m.Epoch:
+		case existing.Places != nil && existing.Places[m.Shard].Epoch != m.Epoch:
 			continue
 		}
-		e := *have
-		e.Reserved = slices.Clone(have.Reserved)
+		e := *existing
+		e.Reserved = slices.Clone(existing.Reserved)
 		e.Reserved[m.Shard] = m.UpTo
 		t.setEntry(&e)
 	}

@@ -172,7 +172,7 @@ func TestDeleteByForce(t *testing.T) {
 func TestBuriedIsBounded(t *testing.T) {
 	c := found(t, 1)
 	c.do(SetSettings{Settings: Settings{MaxGraves: 2}})
-	for i := range maxBuried + 10 {
+	for i := range maxDeletedIncarnations + 10 {
 		next, r := c.state.Apply(c.state.Index()+1, CreateStream{Spec: spec("s"), Incarnation: incarnation(i), Places: []ShardPlace{on(1)}}, epoch)
 		if r.Err != nil {
 			t.Fatal(r.Err)
@@ -182,7 +182,7 @@ func TestBuriedIsBounded(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if c.state.buried.len() != maxBuried || c.state.Buried(incarnation(9)) || !c.state.Buried(incarnation(10)) {
-		t.Errorf("%d are remembered", c.state.buried.len())
+	if c.state.deleted.len() != maxDeletedIncarnations || c.state.Buried(incarnation(9)) || !c.state.Buried(incarnation(10)) {
+		t.Errorf("%d are remembered", c.state.deleted.len())
 	}
 }

@@ -94,7 +94,7 @@ type Catalog struct {
 	current atomic.Pointer[State] // the state visible to readers; always durable
 
 	mu          iolock.Mutex             // serializes changes; held while the file is written
-	asked       map[string]*reservations // guarded by mu; keyed by incarnation
+	requested   map[string]*reservations // guarded by mu; keyed by incarnation
 	reservedAll bool                     // guarded by mu; Reserve has written since Open
 	journal     journal                  // guarded by mu
 	finalized   capability.Version       // guarded by mu; 0 until Finalize
@@ -106,7 +106,7 @@ func Open(cfg Config) (*Catalog, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	c := &Catalog{cfg: cfg, asked: make(map[string]*reservations)}
+	c := &Catalog{cfg: cfg, requested: make(map[string]*reservations)}
 	if cfg.InMemory {
 		st := New()
 		st.floor = uint64(max(cfg.Now().UnixNano(), 0))

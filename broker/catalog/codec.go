@@ -44,14 +44,14 @@ func DecodeCommand(data []byte) (cmd Command, at time.Time, err error) {
 	if err := json.Unmarshal(data, &env); err != nil {
 		return nil, time.Time{}, &DamagedCommandError{Err: err}
 	}
-	read := commands[env.Kind]
+	decodeFn := commandDecoders[env.Kind]
 	switch {
 	case env.Version < 1 || len(env.Command) == 0:
 		return nil, time.Time{}, &DamagedCommandError{Err: fmt.Errorf("invalid version %d or kind %.40q", env.Version, env.Kind)}
-	case read == nil || env.Version > max(1, latestVersions[env.Kind]):
+	case decodeFn == nil || env.Version > max(1, latestVersions[env.Kind]):
 		return nil, time.Time{}, &UnknownCommandError{Kind: env.Kind, Version: env.Version}
 	}
-	if cmd, err = read(env.Command); err != nil {
+	if cmd, err = decodeFn(env.Command); err != nil {
 		return nil, time.Time{}, &UnknownCommandError{Kind: env.Kind, Version: env.Version, Err: err}
 	}
 	if want := CommandVersion(cmd); env.Version < want {
@@ -61,39 +61,39 @@ func DecodeCommand(data []byte) (cmd Command, at time.Time, err error) {
 }
 
 // commandDecoders has a decoder for each command that this release supports.
-var commands = readers(
-	reads[FoundCluster],
-	reads[ImportStreams],
-	reads[FinishImport],
-	reads[SetSettings],
-	reads[CreateStream],
-	reads[UpdateStream],
-	reads[SealStream],
-	reads[ReportEnds],
-	reads[DeleteStream],
-	reads[ReserveOffsets],
-	reads[RegisterBroker],
-	reads[SetDraining],
-	reads[RemoveBroker],
-	reads[SetTargets],
-	reads[ReportGroup],
-	reads[BeginMove],
-	reads[FinishMove],
-	reads[CancelMove],
-	reads[RecoverCluster],
-	reads[Finalize],
+var commandDecoders = indexDecoders(
+	decodeAs[FoundCluster],
+	decodeAs[ImportStreams],
+	decodeAs[FinishImport],
+	decodeAs[SetSettings],
+	decodeAs[CreateStream],
+	decodeAs[UpdateStream],
+	decodeAs[SealStream],
+	decodeAs[ReportEnds],
+	decodeAs[DeleteStream],
+	decodeAs[ReserveOffsets],
+	decodeAs[RegisterBroker],
+	decodeAs[SetDraining],
+	decodeAs[RemoveBroker],
+	decodeAs[SetTargets],
+	decodeAs[ReportGroup],
+	decodeAs[BeginMove],
+	decodeAs[FinishMove],
+	decodeAs[CancelMove],
+	decodeAs[RecoverCluster],
+	decodeAs[Finalize],
 )
 
-func reads[C Command](raw json.RawMessage) (Command, error) {
+func decodeAs[C Command](raw json.RawMessage) (Command, error) {
 	var c C
 	if raw == nil {
 		return c, nil
 	}
-	err := strictly(raw, &c)
+	err := unmarshalStrict(raw, &c)
 	return c, err
 }
 
-func readers(all ...func(json.RawMessage) (Command, error)) map[Kind]func(json.RawMessage) (Command, error) {
+func indexDecoders(all ...func(json.RawMessage) (Command, error)) map[Kind]func(json.RawMessage) (Command, error) {
 	out := make(map[Kind]func(json.RawMessage) (Command, error), len(all))
 	for _, read := range all {
 		zero, _ := read(nil) // cannot fail for nil input

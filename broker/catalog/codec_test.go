@@ -57,8 +57,8 @@ func TestCommandsGolden(t *testing.T) {
 	seen := golden(t, "testdata/commands-v1.jsonl", 1, everyCommand())
 	maps.Copy(seen, golden(t, "testdata/commands-recover-v1.jsonl", 1, []Command{RecoverCluster{Cluster: "c1-r1-00", Survivor: "n2", Resume: 9}}))
 	maps.Copy(seen, golden(t, "testdata/commands-finalize-v1.jsonl", 1, []Command{Finalize{Version: 7}}))
-	if len(seen) != len(commands) {
-		t.Errorf("%d of %d commands are in the golden file", len(seen), len(commands))
+	if len(seen) != len(commandDecoders) {
+		t.Errorf("%d of %d commands are in the golden file", len(seen), len(commandDecoders))
 	}
 }
 

@@ -164,5 +164,5 @@ type CancelMove struct{ MoveShard }
 // and not above Index, the command was already applied and has no effect. A rejected command sets Result.Err
 // and changes only Index.
 func (s *State) Apply(index uint64, cmd Command, at time.Time) (*State, Result) {
-	return s.transit(index, cmd, at, s.settings)
+	return s.applyWithLimits(index, cmd, at, s.settings)
 }

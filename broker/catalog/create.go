@@ -46,13 +46,13 @@ func (c *Catalog) CreateFrom(cmd CreateStream) (e Entry, created bool, err error
 		return Entry{}, false, err
 	}
 	if r.Created && r.Entry.Spec.Durability == Memory {
-		c.asked[incarnation] = &reservations{byShard: append([]uint64(nil), r.Entry.FirstOffsets...)}
+		c.requested[incarnation] = &reservations{byShard: append([]uint64(nil), r.Entry.FirstOffsets...)}
 	}
 	return *r.Entry, r.Created, nil
 }
 
 // saturatingAdd returns a+b, or the maximum uint64 on overflow.
-func saturated(a, b uint64) uint64 {
+func saturatingAdd(a, b uint64) uint64 {
 	if sum := a + b; sum >= a {
 		return sum
 	}

@@ -12,6 +12,6 @@ func (c *Catalog) Delete(n Name, ends []uint64) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	delete(c.asked, r.Entry.Incarnation)
+	delete(c.requested, r.Entry.Incarnation)
 	return *r.Entry, nil
 }

@@ -29,10 +29,10 @@ type fileEnvelope struct {
 }
 
 type fileBody struct {
-	Floor   uint64          `json:"floor"`
-	Streams []fileStream    `json:"streams"`           // ordered by name
-	Graves  []fileTombstone `json:"graves"`            // oldest first
-	Cluster *fileCluster    `json:"cluster,omitempty"` // from version 2 on
+	Floor      uint64          `json:"floor"`
+	Streams    []fileStream    `json:"streams"`           // ordered by name
+	Tombstones []fileTombstone `json:"graves"`            // oldest first
+	Cluster    *fileCluster    `json:"cluster,omitempty"` // from version 2 on
 
 	Finalized int `json:"finalized,omitempty"` // version 8
 }
@@ -52,12 +52,12 @@ func encode(s *State) ([]byte, error) {
 }
 
 func envelopeOf(s *State) (fileEnvelope, error) {
-	body := fileBody{Floor: s.floor, Finalized: s.finalized, Streams: make([]fileStream, 0, s.Streams()), Graves: make([]fileTombstone, 0, s.tombstones.len())}
+	body := fileBody{Floor: s.floor, Finalized: s.finalized, Streams: make([]fileStream, 0, s.Streams()), Tombstones: make([]fileTombstone, 0, s.tombstones.len())}
 	for e := range s.All() {
 		body.Streams = append(body.Streams, toFile(e))
 	}
 	for _, g := range s.tombstones.list() {
-		body.Graves = append(body.Graves, tombstoneToFile(&g))
+		body.Tombstones = append(body.Tombstones, tombstoneToFile(&g))
 	}
 	body.Cluster = clusterToFile(s)
 	version := versionOf(s, body.Cluster != nil)
@@ -75,9 +75,9 @@ func versionOf(s *State, cluster bool) int {
 		return 7
 	case s.any((*Entry).isRestored): // also keeps earlier releases away from gap records
 		return 6
-	case s.anyRejects():
+	case s.anyRejectNew():
 		return 5
-	case s.anyInDatabase():
+	case s.anyPostgres():
 		return 4
 	case s.settings.Voters != 0, s.anyOwned():
 		return 3
@@ -164,7 +164,7 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 		}
 		st.streams.set(e.Spec.Name, e)
 	}
-	for _, g := range body.Graves {
+	for _, g := range body.Tombstones {
 		st.tombstones = st.tombstones.push(g.name().key(), tombstoneFromFile(g))
 	}
 	if err := clusterFromFile(body.Cluster, st); err != nil {

@@ -15,7 +15,7 @@ type fileCluster struct {
 	Brokers   []Broker     `json:"brokers"`           // ordered by node id
 	Removed   []instanceID `json:"removed,omitempty"` // oldest first
 	Groups    []Group      `json:"groups"`            // ordered by id
-	Buried    []string     `json:"buried,omitempty"`  // oldest first
+	Deleted   []string     `json:"buried,omitempty"`  // oldest first
 }
 
 // clusterToFile returns the cluster part of a state, or nil for a standalone broker.
@@ -25,7 +25,7 @@ func clusterToFile(s *State) *fileCluster {
 	}
 	return &fileCluster{
 		ID: s.cluster, Index: s.index, Version: s.version, Importing: s.importing, Settings: s.settings,
-		Brokers: s.Brokers(), Removed: s.removed, Groups: s.Groups(), Buried: s.buried.list(),
+		Brokers: s.Brokers(), Removed: s.removed, Groups: s.Groups(), Deleted: s.deleted.list(),
 	}
 }
 
@@ -39,8 +39,8 @@ func clusterFromFile(f *fileCluster, s *State) error {
 	}
 	s.cluster, s.index, s.version, s.importing, s.settings = f.ID, f.Index, f.Version, f.Importing, f.Settings
 	s.removed = f.Removed
-	for _, incarnation := range f.Buried {
-		s.buried = s.buried.push(incarnation, incarnation)
+	for _, incarnation := range f.Deleted {
+		s.deleted = s.deleted.push(incarnation, incarnation)
 	}
 	for _, b := range f.Brokers {
 		if err := b.Validate(); err != nil {
@@ -67,7 +67,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 		return fmt.Errorf("invalid cluster with %d brokers and %d groups", len(s.brokers), len(s.groups))
 	}
 	for e := range s.All() {
-		if err := s.checkPlaces(e); err != nil {
+		if err := s.checkAssignments(e); err != nil {
 			return fmt.Errorf("stream %s: %w", e.Spec.Name, err)
 		}
 	}
@@ -76,20 +76,20 @@ func clusterFromFile(f *fileCluster, s *State) error {
 
 // checkAssignments rejects an entry with missing or invalid shard assignments, or with cluster-only fields in
 // a standalone catalog.
-func (s *State) checkPlaces(e *Entry) error {
+func (s *State) checkAssignments(e *Entry) error {
 	if s.cluster == "" {
 		if e.Spec.Durability == Quorum || e.Places != nil || e.Deleting || e.Ends != nil {
 			return fmt.Errorf("cluster fields in a standalone catalog (durability %s, %d assignments)", e.Spec.Durability, len(e.Places))
 		}
 		return nil
 	}
-	wrong := slices.ContainsFunc(e.Places, func(p ShardPlace) bool {
+	invalid := slices.ContainsFunc(e.Places, func(p ShardPlace) bool {
 		if e.Spec.Durability == Postgres {
 			return p != ShardPlace{}
 		}
 		return (p.Group != 0) != (e.Spec.Durability == Quorum) || p.Group > s.settings.Groups || (p.Group == 0) != (p.Owner != "")
 	})
-	if wrong || len(e.Places) != int(e.Spec.Shards) {
+	if invalid || len(e.Places) != int(e.Spec.Shards) {
 		return fmt.Errorf("invalid assignments (%d for %d shards, durability %s): %+v", len(e.Places), e.Spec.Shards, e.Spec.Durability, e.Places)
 	}
 	return nil

@@ -135,7 +135,7 @@ func tombstoneFromFile(f fileTombstone) tombstone {
 }
 
 // unmarshalStrict decodes JSON, and rejects unknown fields and trailing data.
-func strictly(data []byte, into any) error {
+func unmarshalStrict(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
@@ -154,7 +154,7 @@ func (s StreamSpec) MarshalJSON() ([]byte, error) { return json.Marshal(specToFi
 // change the request's meaning.
 func (s *StreamSpec) UnmarshalJSON(data []byte) error {
 	var f fileSpec
-	if err := strictly(data, &f); err != nil {
+	if err := unmarshalStrict(data, &f); err != nil {
 		return err
 	}
 	*s = specFromFile(f.fileName, &f.fileSettings)
@@ -167,7 +167,7 @@ func (e Entry) MarshalJSON() ([]byte, error) { return json.Marshal(toFile(&e)) }
 // UnmarshalJSON decodes and validates the output of MarshalJSON.
 func (e *Entry) UnmarshalJSON(data []byte) error {
 	var f fileStream
-	if err := strictly(data, &f); err != nil {
+	if err := unmarshalStrict(data, &f); err != nil {
 		return err
 	}
 	read, err := fromFile(f)
@@ -184,7 +184,7 @@ func (g tombstone) MarshalJSON() ([]byte, error) { return json.Marshal(tombstone
 // UnmarshalJSON decodes the output of MarshalJSON.
 func (g *tombstone) UnmarshalJSON(data []byte) error {
 	var f fileTombstone
-	if err := strictly(data, &f); err != nil {
+	if err := unmarshalStrict(data, &f); err != nil {
 		return err
 	}
 	*g = tombstoneFromFile(f)

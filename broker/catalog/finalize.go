@@ -74,9 +74,9 @@ func Requires(cmd Command) capability.Capability {
 		return capability.Test
 	case create.Spec.Compression != CompressionNone, update.Change.Compression != nil:
 		return capability.Compression
-	case cachesOrCompresses(cmd):
+	case usesCacheOrCompression(cmd):
 		return capability.Caches
-	case restores(cmd):
+	case usesRestore(cmd):
 		return capability.Restore
 	}
 	return capability.Base

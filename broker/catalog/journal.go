@@ -167,7 +167,7 @@ func replayRecord(s *State, line []byte, seq uint64) error {
 		return err
 	}
 	var change journalChange
-	if err := strictly(raw, &change); err != nil {
+	if err := unmarshalStrict(raw, &change); err != nil {
 		return err
 	}
 	if change.Seq != seq {
@@ -178,7 +178,7 @@ func replayRecord(s *State, line []byte, seq uint64) error {
 		s.streams.set(n.name(), nil)
 	}
 	for _, e := range change.Streams {
-		if err := s.checkPlaces(&e); err != nil {
+		if err := s.checkAssignments(&e); err != nil {
 			return err
 		}
 		s.streams.set(e.Spec.Name, &e)

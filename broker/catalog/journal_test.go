@@ -75,7 +75,7 @@ func smallJournal(t *testing.T) ([]byte, []*State) {
 		DeleteStream{Name: name("a"), Ends: []uint64{7}},
 		CreateStream{Spec: memory("a", 2), Incarnation: incarnation(2)},
 	} {
-		next, r := states[i].transit(0, cmd, epoch, Settings{}.withDefaults())
+		next, r := states[i].applyWithLimits(0, cmd, epoch, Settings{}.withDefaults())
 		record, err := encodeRecord(uint64(i+1), states[i], next)
 		if err := errors.Join(r.Err, err); err != nil {
 			t.Fatal(err)

@@ -31,9 +31,9 @@ func (n Name) Validate() error {
 	return errors.Join(checkPart("tenant", n.Tenant), checkPart("namespace", n.Namespace), checkPart("stream", n.Stream))
 }
 
-func checkPart(what, s string) error {
+func checkPart(field, s string) error {
 	if !partPattern.MatchString(s) {
-		return fmt.Errorf("%s %q: must be 1 to %d characters from A-Z a-z 0-9 . _ - and must not start with . or -", what, s, maxPart)
+		return fmt.Errorf("%s %q: must be 1 to %d characters from A-Z a-z 0-9 . _ - and must not start with . or -", field, s, maxPart)
 	}
 	return nil
 }

@@ -22,9 +22,9 @@ func (o Owner) Validate() error {
 	if o == (Owner{}) {
 		return nil
 	}
-	for _, part := range []struct{ what, is string }{{"namespace", o.Namespace}, {"name", o.Name}, {"uid", o.UID}} {
-		if !ownerPattern.MatchString(part.is) {
-			return fmt.Errorf("owner: %s %.40q: must be 1 to 253 letters, digits, dashes and dots", part.what, part.is)
+	for _, part := range []struct{ field, value string }{{"namespace", o.Namespace}, {"name", o.Name}, {"uid", o.UID}} {
+		if !ownerPattern.MatchString(part.value) {
+			return fmt.Errorf("owner: %s %.40q: must be 1 to 253 letters, digits, dashes and dots", part.field, part.value)
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ var errFileReplaced = errors.New("the file was replaced while the catalog was op
 // change applies a command and commits the resulting state. The caller must hold c.mu.
 func (c *Catalog) change(cmd Command) (Result, error) {
 	old := c.current.Load()
-	next, r := old.transit(0, cmd, c.cfg.Now(), c.cfg.limits())
+	next, r := old.applyWithLimits(0, cmd, c.cfg.Now(), c.cfg.limits())
 	if r.Err != nil || !r.Changed {
 		return r, r.Err
 	}

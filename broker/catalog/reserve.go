@@ -14,11 +14,11 @@ type reservations struct {
 // reservationsOf returns the reservations of a memory stream. The caller holds
 // c.mu.
 func (c *Catalog) reservationsOf(e *Entry) *reservations {
-	r := c.asked[e.Incarnation]
+	r := c.requested[e.Incarnation]
 	if r == nil {
 		// There has been no request since Open, so the shards resume at their persisted reservations.
 		r = &reservations{byShard: e.StartOffsets()}
-		c.asked[e.Incarnation] = r
+		c.requested[e.Incarnation] = r
 	}
 	return r
 }
@@ -33,26 +33,26 @@ func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err e
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.current.Load()
-	have := old.Lookup(n)
+	existing := old.Lookup(n)
 	switch {
-	case have == nil:
+	case existing == nil:
 		return 0, fmt.Errorf("catalog: reserve offsets of stream %s: %w", n, ErrNotFound)
-	case have.Spec.Durability != Memory:
+	case existing.Spec.Durability != Memory:
 		return 0, &InvalidError{Name: n, Err: errors.New("only memory streams reserve offsets")}
-	case shard >= have.Spec.Shards:
-		return 0, &InvalidError{Name: n, Err: fmt.Errorf("no shard %d: the stream has %d shards", shard, have.Spec.Shards)}
+	case shard >= existing.Spec.Shards:
+		return 0, &InvalidError{Name: n, Err: fmt.Errorf("no shard %d: the stream has %d shards", shard, existing.Spec.Shards)}
 	}
-	asked := c.reservationsOf(have)
-	asked.byShard[shard] = max(asked.byShard[shard], upTo)
-	if upTo <= have.Reserved[shard] {
-		return have.Reserved[shard], nil
+	requested := c.reservationsOf(existing)
+	requested.byShard[shard] = max(requested.byShard[shard], upTo)
+	if upTo <= existing.Reserved[shard] {
+		return existing.Reserved[shard], nil
 	}
 	var cmd ReserveOffsets
 	if c.reservedAll {
-		cmd.Marks = c.raise(have)
+		cmd.Marks = c.neededMarks(existing)
 	} else {
 		for e := range old.All() {
-			cmd.Marks = append(cmd.Marks, c.raise(e)...)
+			cmd.Marks = append(cmd.Marks, c.neededMarks(e)...)
 		}
 	}
 	if _, err := c.change(cmd); err != nil {
@@ -64,14 +64,14 @@ func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err e
 
 // neededMarks returns a reservation of a full block for each shard of e that has less than half a block left.
 // The caller must hold c.mu.
-func (c *Catalog) raise(e *Entry) (marks []Mark) {
+func (c *Catalog) neededMarks(e *Entry) (marks []Mark) {
 	if e.Spec.Durability != Memory {
 		return nil
 	}
-	for i, asked := range c.reservationsOf(e).byShard {
-		if e.Reserved[i] < saturated(asked, c.cfg.ReserveBlock/2) {
+	for i, requested := range c.reservationsOf(e).byShard {
+		if e.Reserved[i] < saturatingAdd(requested, c.cfg.ReserveBlock/2) {
 			marks = append(marks, Mark{
-				Name: e.Spec.Name, Incarnation: e.Incarnation, Shard: uint32(i), UpTo: saturated(asked, c.cfg.ReserveBlock),
+				Name: e.Spec.Name, Incarnation: e.Incarnation, Shard: uint32(i), UpTo: saturatingAdd(requested, c.cfg.ReserveBlock),
 			})
 		}
 	}

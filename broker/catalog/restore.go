@@ -36,11 +36,11 @@ type Origin struct {
 var errRestorePending = errors.New("the shard count cannot change until the restore is complete")
 
 // isRetryOf reports whether the command repeats the creation of an existing stream.
-func (c CreateStream) repeats(have *Entry) bool {
+func (c CreateStream) isRetryOf(existing *Entry) bool {
 	if c.Origin != nil {
-		return c.Origin.Source != "" && c.Origin.Source == have.Restore.Source
+		return c.Origin.Source != "" && c.Origin.Source == existing.Restore.Source
 	}
-	return c.RequestID != "" && c.RequestID == have.RequestID || have.Spec == c.Spec.Normalized() && have.Owner == c.Owner
+	return c.RequestID != "" && c.RequestID == existing.RequestID || existing.Spec == c.Spec.Normalized() && existing.Owner == c.Owner
 }
 
 // restored returns a new entry with the offsets of its origin. g is the name's tombstone.
@@ -74,7 +74,7 @@ func (o *Origin) restored(e Entry, g tombstone) (*Entry, error) {
 func (e *Entry) isRestored() bool { return e.Restore != Restore{} }
 
 // usesRestore reports whether a command uses the restore fields of version 5.
-func restores(cmd Command) bool {
+func usesRestore(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
 		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.isRestored() })

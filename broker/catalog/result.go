@@ -20,7 +20,7 @@ type Result struct {
 }
 
 // errorsByReason maps the reason codes of an encoded Result to sentinel errors.
-var refusals = map[string]error{
+var errorsByReason = map[string]error{
 	"exists": ErrExists, "not_found": ErrNotFound, "limit": ErrLimit, "deleting": ErrDeleting,
 	"importing": ErrImporting, "placement": ErrPlacement, "stale": ErrStale, "no_cluster": ErrNoCluster,
 	"other_cluster": ErrOtherCluster, "no_broker": ErrNoBroker, "node_taken": ErrNodeTaken, "removed": ErrRemoved,
@@ -28,13 +28,13 @@ var refusals = map[string]error{
 }
 
 type resultJSON struct {
-	Changed bool         `json:"changed,omitempty"`
-	Created bool         `json:"created,omitempty"`
-	Entry   *Entry       `json:"entry,omitempty"`
-	Refused *refusedJSON `json:"refused,omitempty"`
+	Changed bool       `json:"changed,omitempty"`
+	Created bool       `json:"created,omitempty"`
+	Entry   *Entry     `json:"entry,omitempty"`
+	Refused *errorJSON `json:"refused,omitempty"`
 }
 
-type refusedJSON struct {
+type errorJSON struct {
 	Reason  string      `json:"reason,omitempty"`
 	Message string      `json:"message"`
 	Invalid *Name       `json:"invalid,omitempty"` // set for an InvalidError; Message then omits the name
@@ -43,28 +43,28 @@ type refusedJSON struct {
 }
 
 // remoteError is an error decoded from a Result.
-type refused struct {
+type remoteError struct {
 	message string
 	reason  error // may be nil
 }
 
-func (r *refused) Error() string { return r.message }
+func (r *remoteError) Error() string { return r.message }
 
-func (r *refused) Unwrap() error { return r.reason }
+func (r *remoteError) Unwrap() error { return r.reason }
 
 // MarshalJSON encodes the result.
 func (r Result) MarshalJSON() ([]byte, error) {
 	out := resultJSON{Changed: r.Changed, Created: r.Created, Entry: r.Entry}
 	if r.Err != nil {
-		out.Refused = refusedOf(r.Err)
+		out.Refused = encodeError(r.Err)
 	}
 	return json.Marshal(out)
 }
 
-func refusedOf(err error) *refusedJSON {
-	out := &refusedJSON{Message: err.Error()}
-	for reason, is := range refusals {
-		if errors.Is(err, is) {
+func encodeError(err error) *errorJSON {
+	out := &errorJSON{Message: err.Error()}
+	for reason, sentinel := range errorsByReason {
+		if errors.Is(err, sentinel) {
 			out.Reason = reason
 		}
 	}
@@ -93,8 +93,8 @@ func (r *Result) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-func (f *refusedJSON) error() error {
-	var err error = &refused{message: f.Message, reason: refusals[f.Reason]}
+func (f *errorJSON) error() error {
+	var err error = &remoteError{message: f.Message, reason: errorsByReason[f.Reason]}
 	switch {
 	case f.Holds != nil:
 		return f.Holds

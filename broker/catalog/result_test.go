@@ -30,13 +30,13 @@ func TestResultTravels(t *testing.T) {
 	if diff := cmp.Diff(Result{Changed: true, Created: true, Entry: &e}, got, cmp.AllowUnexported(Entry{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	for reason, is := range refusals {
+	for reason, is := range errorsByReason {
 		err := fmt.Errorf("catalog: do something: %w", is)
 		got := travel(t, Result{Err: err})
 		if !errors.Is(got.Err, is) || got.Err.Error() != err.Error() {
 			t.Errorf("%s: got %v", reason, got.Err)
 		}
-		for other, not := range refusals {
+		for other, not := range errorsByReason {
 			if other != reason && errors.Is(got.Err, not) {
 				t.Errorf("%s is also %s", reason, other)
 			}

@@ -25,7 +25,7 @@ const (
 )
 
 // errQuorumStandalone rejects a Quorum stream on a standalone broker.
-var errQuorumAlone = fmt.Errorf("durability %s needs a cluster: start the broker as a cluster member, or use %s", Quorum, Durable)
+var errQuorumStandalone = fmt.Errorf("durability %s needs a cluster: start the broker as a cluster member, or use %s", Quorum, Durable)
 
 // OnFull is the policy for a subscription whose lag exceeds its limit.
 type OnFull string

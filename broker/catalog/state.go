@@ -29,7 +29,7 @@ type State struct {
 	brokers   map[string]*Broker // by node id
 	removed   []instanceID       // instances that cannot rejoin, oldest first
 	groups    map[uint32]*Group
-	buried    fifo[string] // incarnations of deleted streams, oldest first
+	deleted   fifo[string] // incarnations of deleted streams, oldest first
 }
 
 // instanceID identifies one data directory of a broker.
@@ -40,8 +40,8 @@ type instanceID struct {
 
 // The numbers of removed instances and deleted incarnations that a cluster retains.
 const (
-	maxRemoved = 256
-	maxBuried  = 4096
+	maxRemoved             = 256
+	maxDeletedIncarnations = 4096
 )
 
 // New returns an empty state.
@@ -129,4 +129,4 @@ func (s *State) Streams() int { return s.streams.byName.len }
 
 // Buried reports whether an incarnation was deleted in this cluster, so that its data can be removed. The data
 // of an incarnation that is merely unknown must not be removed.
-func (s *State) Buried(incarnation string) bool { return s.buried.find(incarnation) != nil }
+func (s *State) Buried(incarnation string) bool { return s.deleted.find(incarnation) != nil }

@@ -14,11 +14,11 @@ type transition struct {
 	limits    Settings
 	result    Result
 
-	ownBrokers, ownGroups bool // next has its own copy of the map
+	brokersCopied, groupsCopied bool // next has its own copy of the map
 }
 
 // applyWithLimits applies a command. limits are the cluster's settings or a standalone broker's configuration.
-func (s *State) transit(index uint64, cmd Command, at time.Time, limits Settings) (*State, Result) {
+func (s *State) applyWithLimits(index uint64, cmd Command, at time.Time, limits Settings) (*State, Result) {
 	if index != 0 && index <= s.index {
 		return s, Result{}
 	}
@@ -40,14 +40,14 @@ func (s *State) transit(index uint64, cmd Command, at time.Time, limits Settings
 }
 
 func (t *transition) apply(cmd Command) error {
-	if err := t.allowed(cmd); err != nil {
+	if err := t.checkAllowed(cmd); err != nil {
 		return err
 	}
 	return cmd.apply(t)
 }
 
 // checkAllowed rejects a command that requires a bootstrapped cluster or a finished import, if there is none.
-func (t *transition) allowed(cmd Command) error {
+func (t *transition) checkAllowed(cmd Command) error {
 	switch cmd.(type) {
 	case FoundCluster:
 		return nil
@@ -87,8 +87,8 @@ func (t *transition) removeBroker(node string) {
 }
 
 func (t *transition) mutableBrokers() map[string]*Broker {
-	if !t.ownBrokers {
-		t.next.brokers, t.ownBrokers = maps.Clone(t.next.brokers), true
+	if !t.brokersCopied {
+		t.next.brokers, t.brokersCopied = maps.Clone(t.next.brokers), true
 	}
 	if t.next.brokers == nil {
 		t.next.brokers = make(map[string]*Broker)
@@ -97,8 +97,8 @@ func (t *transition) mutableBrokers() map[string]*Broker {
 }
 
 func (t *transition) setGroup(g Group) {
-	if !t.ownGroups {
-		t.next.groups, t.ownGroups = maps.Clone(t.next.groups), true
+	if !t.groupsCopied {
+		t.next.groups, t.groupsCopied = maps.Clone(t.next.groups), true
 	}
 	if t.next.groups == nil {
 		t.next.groups = make(map[uint32]*Group)
@@ -108,15 +108,15 @@ func (t *transition) setGroup(g Group) {
 }
 
 // markRemoved records that an instance cannot rejoin.
-func (t *transition) forgetInstance(node, instance string) {
-	t.next.removed = bounded(append(slices.Clone(t.next.removed), instanceID{node, instance}), maxRemoved)
+func (t *transition) markRemoved(node, instance string) {
+	t.next.removed = lastN(append(slices.Clone(t.next.removed), instanceID{node, instance}), maxRemoved)
 	t.result.Changed = true
 }
 
 // lastN returns the last limit elements of list.
-func bounded[T any](list []T, limit int) []T { return list[max(0, len(list)-limit):] }
+func lastN[T any](list []T, limit int) []T { return list[max(0, len(list)-limit):] }
 
-func (t *transition) answer(e *Entry) { t.result.Entry = e }
+func (t *transition) setResultEntry(e *Entry) { t.result.Entry = e }
 
 // knownBroker returns a registered broker, or ErrNoBroker.
 func (t *transition) knownBroker(node string) (*Broker, error) {

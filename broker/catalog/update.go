@@ -20,7 +20,7 @@ type Change struct {
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A change that is retried after
 // an unknown outcome must not conflict with itself.
-func (ch Change) gives(e *Entry) bool {
+func (ch Change) ownerAlreadySet(e *Entry) bool {
 	return ch.Owner != nil && *ch.Owner == e.Owner && (ch.If.Incarnation == "" || ch.If.Incarnation == e.Incarnation)
 }
 
@@ -61,8 +61,8 @@ func (c *Catalog) Update(n Name, ch Change) (Entry, error) {
 	}
 	e := r.Entry
 	if r.Changed && e.Reserved != nil {
-		asked := c.reservationsOf(old)
-		asked.byShard = append(asked.byShard, e.FirstOffsets[len(asked.byShard):]...)
+		requested := c.reservationsOf(old)
+		requested.byShard = append(requested.byShard, e.FirstOffsets[len(requested.byShard):]...)
 	}
 	return *e, nil
 }

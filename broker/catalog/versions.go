@@ -23,15 +23,15 @@ var latestVersions = map[Kind]int{
 // be enabled before it is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
-	case cachesOrCompresses(cmd):
+	case usesCacheOrCompression(cmd):
 		return VersionShardState
-	case restores(cmd):
+	case usesRestore(cmd):
 		return 5
-	case rejects(cmd):
+	case usesRejectNew(cmd):
 		return 4
-	case inDatabase(cmd):
+	case usesPostgres(cmd):
 		return 3
-	case later(cmd):
+	case usesVersion2(cmd):
 		return 2
 	}
 	return 1
@@ -41,7 +41,7 @@ func CommandVersion(cmd Command) int {
 func Knows() int { return int(capability.Latest) }
 
 // usesVersion2 reports whether a command uses voters, owners or conditions, which version 2 added.
-func later(cmd Command) bool {
+func usesVersion2(cmd Command) bool {
 	switch c := cmd.(type) {
 	case FoundCluster:
 		return c.Settings.Voters != 0
@@ -60,7 +60,7 @@ func later(cmd Command) bool {
 }
 
 // usesPostgres reports whether a command uses Postgres durability, which version 3 added.
-func inDatabase(cmd Command) bool {
+func usesPostgres(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
 		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Spec.Durability == Postgres })
@@ -71,7 +71,7 @@ func inDatabase(cmd Command) bool {
 }
 
 // usesRejectNew reports whether a command uses RejectNew, which version 4 added.
-func rejects(cmd Command) bool {
+func usesRejectNew(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
 		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Spec.Retention.OnFull == RejectNew })
@@ -84,7 +84,7 @@ func rejects(cmd Command) bool {
 }
 
 // usesCacheOrCompression reports whether a command uses the fields of version 6.
-func cachesOrCompresses(cmd Command) bool {
+func usesCacheOrCompression(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
 		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.isCacheOrCompressed() })
@@ -100,11 +100,11 @@ func (e *Entry) isCacheOrCompressed() bool {
 	return e.Spec.Name.IsCache() || e.Spec.Cache != CacheLimits{} || e.Spec.Compression != CompressionNone
 }
 
-func (s *State) anyRejects() bool {
+func (s *State) anyRejectNew() bool {
 	return s.any(func(e *Entry) bool { return e.Spec.Retention.OnFull == RejectNew })
 }
 
-func (s *State) anyInDatabase() bool {
+func (s *State) anyPostgres() bool {
 	return s.any(func(e *Entry) bool { return e.Spec.Durability == Postgres })
 }
 
@@ -112,9 +112,9 @@ func (s *State) anyOwned() bool {
 	return s.any(func(e *Entry) bool { return e.Owner != (Owner{}) })
 }
 
-func (s *State) any(is func(*Entry) bool) bool {
+func (s *State) any(match func(*Entry) bool) bool {
 	for e := range s.All() {
-		if is(e) {
+		if match(e) {
 			return true
 		}
 	}

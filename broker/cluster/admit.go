@@ -14,8 +14,8 @@ import (
 // onHello returns this broker's identity. It also responds before the broker has joined a cluster.
 func (c *Cluster) onHello(context.Context, string, json.RawMessage) (any, error) {
 	cluster := c.cfg.Book.Cluster()
-	return helloAnswer{
-		Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Cluster: cluster, Founds: c.cfg.Found && cluster == "",
+	return helloResponse{
+		Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Cluster: cluster, Bootstraps: c.cfg.Found && cluster == "",
 		AwaitsRecovery: c.awaitsRecovery(),
 	}, nil
 }
@@ -24,31 +24,31 @@ func (c *Cluster) onHello(context.Context, string, json.RawMessage) (any, error)
 func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage) (any, error) {
 	var req joinRequest
 	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, refuse(CodeInvalid, "join: %v", err)
+		return nil, permanentError(CodeInvalid, "join: %v", err)
 	}
-	if !req.Passed && req.Broker.NodeID != from {
-		return nil, refuse(CodeInvalid, "join: peer %s tried to register as %s", from, req.Broker.NodeID)
+	if !req.Forwarded && req.Broker.NodeID != from {
+		return nil, permanentError(CodeInvalid, "join: peer %s tried to register as %s", from, req.Broker.NodeID)
 	}
 	meta := c.meta.Load()
 	if meta == nil {
-		return nil, later(CodeNoLeader, "broker %s has not joined a cluster yet", c.cfg.Self.Node)
+		return nil, retryableError(CodeNoLeader, "broker %s has not joined a cluster yet", c.cfg.Self.Node)
 	}
 	// Record the broker's new address now. The catalog change that stores it may need this broker's vote.
-	if b, ok := c.State().Broker(from); !req.Passed && ok && b.Instance == req.Broker.Instance {
-		c.cfg.Book.hear(map[string]reportedPosition{from: {position{Instance: req.Broker.Instance, Peer: req.Broker.Peer}, req.Since}})
-		c.around.follow()
+	if b, ok := c.State().Broker(from); !req.Forwarded && ok && b.Instance == req.Broker.Instance {
+		c.cfg.Book.mergeReported(map[string]reportedAddress{from: {peerAddress{Instance: req.Broker.Instance, Peer: req.Broker.Peer}, req.Since}})
+		c.peers.syncPollers()
 	}
 	if meta.State().Leading {
 		return c.admit(ctx, req)
 	}
 	leader, ok := c.metadataLeader()
-	if !ok || req.Passed || leader == c.cfg.Self.Node {
-		return nil, later(CodeNoLeader, "%s", c.noLeaderReason())
+	if !ok || req.Forwarded || leader == c.cfg.Self.Node {
+		return nil, retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	}
-	req.Passed = true
-	var answer joinAnswer
-	err := c.cfg.Peer.Call(ctx, leader, methodJoin, req, &answer)
-	return answer, incoming(err)
+	req.Forwarded = true
+	var resp joinResponse
+	err := c.cfg.Peer.Call(ctx, leader, methodJoin, req, &resp)
+	return resp, fromPeerError(err)
 }
 
 // admit registers a broker. It runs on the metadata leader.
@@ -56,87 +56,87 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 // A broker that has data of this cluster but is not registered was removed, and is rejected. A broker without
 // data whose node id is registered has lost its volume. It replaces the registered instance, unless that
 // instance is still running.
-func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinAnswer, error) {
+func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinResponse, error) {
 	if err := c.metadataReady(ctx); err != nil {
-		return joinAnswer{}, err
+		return joinResponse{}, err
 	}
 	st := c.State()
 	self := serverOf(req.Broker)
-	have, known := st.Broker(self.Node)
+	registered, known := st.Broker(self.Node)
 	switch {
 	case c.cfg.Book.Recovering() && self != c.cfg.Self:
-		return joinAnswer{}, later(CodeBusy, "broker %s is still recovering the cluster", c.cfg.Self.Node)
+		return joinResponse{}, retryableError(CodeBusy, "broker %s is still recovering the cluster", c.cfg.Self.Node)
 	case st.Cluster() == "":
-		return joinAnswer{}, later(CodeBusy, "broker %s is still bootstrapping the cluster", c.cfg.Self.Node)
+		return joinResponse{}, retryableError(CodeBusy, "broker %s is still bootstrapping the cluster", c.cfg.Self.Node)
 	case req.Protocol != protocol:
-		return joinAnswer{}, refuse(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocol)
+		return joinResponse{}, permanentError(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocol)
 	case req.Cluster != "" && req.Cluster != st.Cluster():
-		return joinAnswer{}, refuse(CodeForeign, "the data of broker %s belongs to cluster %s, but this is cluster %s: "+
+		return joinResponse{}, permanentError(CodeForeign, "the data of broker %s belongs to cluster %s, but this is cluster %s: "+
 			"correct the join addresses, or start the broker with an empty data directory", self, req.Cluster, st.Cluster())
-	case st.WasRemoved(self.Node, self.Instance), req.Cluster != "" && (!known || have.Instance != self.Instance):
-		return joinAnswer{}, removedError(st, self)
+	case st.WasRemoved(self.Node, self.Instance), req.Cluster != "" && (!known || registered.Instance != self.Instance):
+		return joinResponse{}, removedError(st, self)
 	}
 	cmd := catalog.RegisterBroker{Broker: req.Broker}
-	if known && have.Instance != self.Instance {
-		if err := c.mayReplace(ctx, have, req.Broker); err != nil {
-			return joinAnswer{}, err
+	if known && registered.Instance != self.Instance {
+		if err := c.checkReplaceable(ctx, registered, req.Broker); err != nil {
+			return joinResponse{}, err
 		}
-		cmd.Replaces = have.Instance
+		cmd.Replaces = registered.Instance
 	}
 	if err := c.admitVersion(ctx, req); err != nil {
-		return joinAnswer{}, err
+		return joinResponse{}, err
 	}
 	r, err := c.Propose(ctx, cmd)
 	switch {
 	case err != nil:
-		return joinAnswer{}, err
+		return joinResponse{}, err
 	case errors.Is(r.Err, catalog.ErrRemoved):
-		return joinAnswer{}, removedError(c.State(), self)
+		return joinResponse{}, removedError(c.State(), self)
 	case errors.Is(r.Err, catalog.ErrImporting), errors.Is(r.Err, catalog.ErrNodeTaken):
-		return joinAnswer{}, later(CodeBusy, "%v", r.Err) // both conditions are transient
+		return joinResponse{}, retryableError(CodeBusy, "%v", r.Err) // both conditions are transient
 	case r.Err != nil:
-		return joinAnswer{}, refuse(CodeRefused, "%v", r.Err)
+		return joinResponse{}, permanentError(CodeRefused, "%v", r.Err)
 	}
 	if r.Changed {
 		c.cfg.Log.Info("registered a broker", "broker", self.String(), "address", req.Broker.Peer, "replaces", cmd.Replaces)
 	}
 	index, _ := c.machine.progress()
-	return joinAnswer{Cluster: st.Cluster(), Index: index, Brokers: positions(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
+	return joinResponse{Cluster: st.Cluster(), Index: index, Brokers: peerAddresses(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
 }
 
 // checkReplaceable returns an error if the registered instance of a node id is still running.
-func (c *Cluster) mayReplace(ctx context.Context, have, comes catalog.Broker) error {
-	if have.NodeID == c.cfg.Self.Node {
-		return takenError(have, comes)
+func (c *Cluster) checkReplaceable(ctx context.Context, registered, joining catalog.Broker) error {
+	if registered.NodeID == c.cfg.Self.Node {
+		return takenError(registered, joining)
 	}
-	a, err := c.hello(ctx, have.Peer)
-	if err == nil && a.Node == have.NodeID && a.Instance == have.Instance {
-		return takenError(have, comes)
+	a, err := c.hello(ctx, registered.Peer)
+	if err == nil && a.Node == registered.NodeID && a.Instance == registered.Instance {
+		return takenError(registered, joining)
 	}
 	return nil // the address is unreachable or belongs to another instance
 }
 
-func takenError(have, comes catalog.Broker) error {
-	return refuse(CodeTaken, "broker %s is already running at %s with a different data directory (%s): "+
+func takenError(registered, joining catalog.Broker) error {
+	return permanentError(CodeTaken, "broker %s is already running at %s with a different data directory (%s): "+
 		"change the node id of the broker at %s, or stop the running broker first",
-		have.NodeID, have.Peer, have.Instance, comes.Peer)
+		registered.NodeID, registered.Peer, registered.Instance, joining.Peer)
 }
 
 // metadataReady waits until this broker, as the metadata leader, has applied all entries of earlier terms.
 func (c *Cluster) metadataReady(ctx context.Context) error {
 	meta := c.meta.Load()
 	if meta == nil {
-		return later(CodeNoLeader, "broker %s has not joined yet", c.cfg.Self.Node)
+		return retryableError(CodeNoLeader, "broker %s has not joined yet", c.cfg.Self.Node)
 	}
 	st := meta.State()
 	if !st.Leading {
-		return later(CodeNoLeader, "%s", c.noLeaderReason())
+		return retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	}
 	if c.readyTerm.Load() == st.Term {
 		return nil
 	}
 	if err := meta.Ready(ctx); err != nil {
-		return later(CodeNoLeader, "broker %s is not ready to lead the metadata group yet: %v", c.cfg.Self.Node, err)
+		return retryableError(CodeNoLeader, "broker %s is not ready to lead the metadata group yet: %v", c.cfg.Self.Node, err)
 	}
 	c.readyTerm.Store(st.Term)
 	return nil
@@ -148,10 +148,10 @@ func (c *Cluster) noLeaderReason() string {
 	if meta == nil {
 		return "this broker has not joined the cluster yet"
 	}
-	if st := meta.State(); st.Leading || st.LeaderKnown && c.around.answers(st.Leader.Node) {
+	if st := meta.State(); st.Leading || st.LeaderKnown && c.peers.presumedReachable(st.Leader.Node) {
 		return ""
 	}
-	return describeMinority(c.State(), c.cfg.Self.Node, c.around.lastReports())
+	return describeMinority(c.State(), c.cfg.Self.Node, c.peers.lastReports())
 }
 
 // describeMinority lists the unreachable voters if the metadata group lacks a majority. Otherwise it reports
@@ -165,14 +165,14 @@ func describeMinority(st *catalog.State, self string, lastReports map[string]las
 			continue
 		}
 		voters++
-		if w := lastReports[m.Node]; m.Node != self && (w.failed != "" || w.at.IsZero() || w.report.Instance != m.Instance) {
+		if w := lastReports[m.Node]; m.Node != self && (w.failure != "" || w.at.IsZero() || w.report.Instance != m.Instance) {
 			missing = append(missing, m.Node)
 		}
 	}
 	need := voters/2 + 1
-	if there := voters - len(missing); there < need {
+	if reachable := voters - len(missing); reachable < need {
 		return fmt.Sprintf("the metadata group has no majority as seen from broker %s: %d of %d voters are reachable and %d are required, missing: %s",
-			self, there, voters, need, strings.Join(missing, ", "))
+			self, reachable, voters, need, strings.Join(missing, ", "))
 	}
 	return "the metadata group is electing a leader"
 }

@@ -29,12 +29,12 @@ func newBalanceScene(targets ...string) *balanceScene {
 	return s
 }
 
-func (s *balanceScene) next() (handover, bool, bool) {
+func (s *balanceScene) next() (leaderTransfer, bool, bool) {
 	return s.b.next(s.now, s.groups, func(g uint32) string { return s.leaders[g] }, func(_ uint32, node string) bool { return !s.unfit[node] })
 }
 
 // after lets time pass in steps and returns what was handed over, and when.
-func (s *balanceScene) after(d time.Duration) (moved []handover, at []time.Duration) {
+func (s *balanceScene) after(d time.Duration) (moved []leaderTransfer, at []time.Duration) {
 	for past := time.Duration(0); past < d; past += time.Second {
 		if h, ok, _ := s.next(); ok {
 			moved, at = append(moved, h), append(at, past)
@@ -51,7 +51,7 @@ func TestBalanceIsGentle(t *testing.T) {
 		t.Fatalf("a leader is left alone at first: got %v, %v", ok, pending)
 	}
 	moved, at := s.after(time.Minute)
-	if len(moved) != 3 || moved[0] != (handover{2, "a", "b"}) || at[0] < 10*time.Second {
+	if len(moved) != 3 || moved[0] != (leaderTransfer{2, "a", "b"}) || at[0] < 10*time.Second {
 		t.Fatalf("got %v at %v", moved, at)
 	}
 	for i := range at[1:] {
@@ -99,15 +99,15 @@ func TestBalanceBacksOff(t *testing.T) {
 	if last := tries[len(tries)-1] - tries[len(tries)-2]; last < 5*time.Minute {
 		t.Errorf("the last ones are %v apart", last)
 	}
-	s.b.forget()
+	s.b.expedite()
 	if _, ok, _ := s.next(); !ok {
 		t.Error("nothing happens when it is asked for")
 	}
 	s.leaders[1] = "b"
 	s.after(time.Second)
-	s.now = s.now.Add(2 * maxSettle)
-	s.b.calm(s.now, s.groups)
-	if s.b.groups[1].tries != 0 {
+	s.now = s.now.Add(2 * maxBalanceBackoff)
+	s.b.resetStable(s.now, s.groups)
+	if s.b.groups[1].attempts != 0 {
 		t.Error("what was tried is not forgotten when all was well for long")
 	}
 }

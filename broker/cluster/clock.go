@@ -11,14 +11,14 @@ import (
 // exchange sends this broker's report to a peer and applies the response. Clocks are compared only here, because the
 // delay of a report that a peer sends by itself is unknown.
 func (c *Cluster) exchange(ctx context.Context, node string) error {
-	var answer report
+	var resp report
 	own, sent := c.report(), time.Now()
-	if err := c.cfg.Peer.Call(ctx, node, methodExchange, own, &answer); err != nil {
+	if err := c.cfg.Peer.Call(ctx, node, methodExchange, own, &resp); err != nil {
 		return err
 	}
 	roundTrip := time.Since(sent)
-	c.around.hear(&answer)
-	c.cfg.Clock.Observe(node, answer.Clock, roundTrip)
+	c.peers.recordReport(&resp)
+	c.cfg.Clock.Observe(node, resp.Clock, roundTrip)
 	return nil
 }
 
@@ -28,7 +28,7 @@ func (c *Cluster) startClock(ctx context.Context) {
 		return
 	}
 	if !c.cfg.Clock.Reading().Confirmed {
-		c.askAll(ctx)
+		c.exchangeAll(ctx)
 	}
 	c.cfg.Clock.BeginServing()
 	c.wg.Go(func() { c.watchClock(c.ctx) })
@@ -43,12 +43,12 @@ func (c *Cluster) watchClock(ctx context.Context) {
 		problem := c.cfg.Clock.Reading().Problem
 		if problem != reported {
 			reported = problem
-			c.around.push()
+			c.peers.broadcast()
 		}
 		// A transfer pauses proposals, so one that fails is not repeated at once.
 		if problem.WrongHost() && time.Since(shed) >= c.cfg.Timings.Exchange {
 			transfers, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
-			if c.shed(transfers, c.State().Groups(), c.fitToLead()) {
+			if c.shed(transfers, c.State().Groups(), c.ableWithGoodClock()) {
 				shed = time.Now()
 			}
 			cancel()
@@ -59,7 +59,7 @@ func (c *Cluster) watchClock(ctx context.Context) {
 func (n *peerMonitor) wrongClock(node string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clock := n.heard[node].report.Clock
+	clock := n.reports[node].report.Clock
 	return clock != nil && clock.Problem.WrongHost()
 }
 

@@ -16,31 +16,31 @@ import (
 
 // Cluster manages this broker's membership of its cluster. It is safe for concurrent use.
 type Cluster struct {
-	cfg     Config
-	since   int64 // identifies this start of the broker; increases with each start
-	machine *stateMachine
-	meta    atomic.Pointer[quorum.Group] // the metadata group; nil until it is open
-	known   atomic.Bool                  // Start has caught up with the catalog
+	cfg      Config
+	startID  int64 // identifies this start of the broker; increases with each start
+	machine  *stateMachine
+	meta     atomic.Pointer[quorum.Group] // the metadata group; nil until it is open
+	caughtUp atomic.Bool                  // Start has caught up with the catalog
 
-	catalog *notifier // signals a catalog change
-	leaders *notifier // signals that a group's known leader may have changed
-	table   atomic.Pointer[map[uint32]leaderReport]
+	catalogNotifier *notifier // signals a catalog change
+	leaderNotifier  *notifier // signals that a group's known leader may have changed
+	leaderTable     atomic.Pointer[map[uint32]leaderReport]
 
-	around              *peerMonitor
-	replicas            *replicas
+	peers               *peerMonitor
+	replicas            *replicaManager
 	placementController *placementController
-	moves               *moves
-	committed           kick                      // signals that this broker committed a metadata entry
-	asked               atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
+	mover               *shardMover
+	committed           wakeup                    // signals that this broker committed a metadata entry
+	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
 	readyTerm           atomic.Uint64             // the last term in which metadataReady passed its barrier
 
 	ctx    context.Context // parent context of all background goroutines
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	ended   chan struct{} // closed when this broker leaves the cluster or is closed
-	endOnce sync.Once
-	end     error // set before ended is closed
+	done     chan struct{} // closed when this broker leaves the cluster or is closed
+	doneOnce sync.Once
+	doneErr  error // set before ended is closed
 
 	closeOnce iolock.Once
 	closeErr  error
@@ -55,36 +55,36 @@ func New(cfg Config) (*Cluster, error) {
 	cfg.setDefaults()
 	if owner := cfg.Book.owner(); cfg.Book.Cluster() != "" && owner != cfg.Self {
 		if owner.Node == cfg.Self.Node {
-			return nil, refuse(CodeForeign, "the data directory's instance file was removed or replaced: "+
+			return nil, permanentError(CodeForeign, "the data directory's instance file was removed or replaced: "+
 				"write %s to it if no other file is missing, or start with an empty data directory", owner.Instance)
 		}
-		return nil, refuse(CodeForeign, "the data directory belongs to broker %s, but the node id is %s: the node id cannot be changed", owner, cfg.Self)
+		return nil, permanentError(CodeForeign, "the data directory belongs to broker %s, but the node id is %s: the node id cannot be changed", owner, cfg.Self)
 	}
 	if cfg.Import != nil && cfg.Import.Streams() > 0 && cfg.Book.Cluster() == "" && !cfg.Found {
-		return nil, refuse(CodeForeign, "this broker has %d standalone streams and cannot join an existing cluster: "+
+		return nil, permanentError(CodeForeign, "this broker has %d standalone streams and cannot join an existing cluster: "+
 			"bootstrap the cluster from this broker, or start with an empty data directory", cfg.Import.Streams())
 	}
-	finalized := cfg.Book.written().Finalized
+	finalized := cfg.Book.current().Finalized
 	if err := capability.CheckSupported(cfg.Capabilities.Supported(), finalized); err != nil {
-		return nil, refuse(CodeVersion, "%v", err)
+		return nil, permanentError(CodeVersion, "%v", err)
 	}
-	since, err := cfg.Book.begin(cfg.Now().UnixNano())
+	startID, err := cfg.Book.nextStartID(cfg.Now().UnixNano())
 	if err != nil {
 		return nil, err
 	}
 	c := &Cluster{
-		cfg: cfg, since: since, catalog: newNotifier(), leaders: newNotifier(), ended: make(chan struct{}),
-		committed: newKick(),
+		cfg: cfg, startID: startID, catalogNotifier: newNotifier(), leaderNotifier: newNotifier(), done: make(chan struct{}),
+		committed: newWakeup(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	cfg.Capabilities.Advance(finalized)
 	cfg.Capabilities.OnImplicit(c.finalizeImplicitly)
 	c.machine = newMachine(c.catalogChanged, c.fail)
-	c.around = newPeerMonitor(c)
-	c.replicas = newReplicas(c)
+	c.peers = newPeerMonitor(c)
+	c.replicas = newReplicaManager(c)
 	c.placementController = newPlacementController(c)
-	c.moves = newMoves(c)
-	c.table.Store(&map[uint32]leaderReport{})
+	c.mover = newShardMover(c)
+	c.leaderTable.Store(&map[uint32]leaderReport{})
 	if err := c.checkSurvivor(); err != nil {
 		c.cancel()
 		return nil, err
@@ -93,7 +93,7 @@ func New(cfg Config) (*Cluster, error) {
 		c.cancel()
 		return nil, err
 	}
-	c.answerCalls()
+	c.registerHandlers()
 	return c, nil
 }
 
@@ -107,22 +107,22 @@ func (c *Cluster) Start(ctx context.Context) error {
 	stop := context.AfterFunc(c.ctx, func() { cancel(c.Err()) })
 	defer stop()
 	c.wg.Go(func() { c.pushCommits(c.ctx) })
-	err := c.enter(ctx)
+	err := c.join(ctx)
 	if err == nil {
 		err = c.discoverFinalized(ctx)
 	}
 	if err != nil {
-		if why := c.Err(); why != nil {
-			err = why
+		if cause := c.Err(); cause != nil {
+			err = cause
 		}
 		c.finish(err) // a broker that failed to join must stop sending status reports
 		return fmt.Errorf("cluster: start broker %s: %w", c.cfg.Self.Node, err)
 	}
-	c.known.Store(true)
+	c.caughtUp.Store(true)
 	c.startClock(ctx)
 	c.replicas.start()
 	c.placementController.start()
-	c.moves.start()
+	c.mover.start()
 	c.cfg.Log.Info("joined the cluster", "cluster", c.State().Cluster(), "broker", c.cfg.Self.String(), "brokers", len(c.State().Brokers()))
 	return nil
 }
@@ -132,15 +132,15 @@ func (c *Cluster) Start(ctx context.Context) error {
 // returns an error.
 func (c *Cluster) Close(ctx context.Context) error {
 	c.closeOnce.Do(func() {
-		longer, cancel := orderly(ctx)
+		graceCtx, cancel := withCloseGrace(ctx)
 		defer cancel()
 		c.placementController.stop()
-		c.moves.stop()
+		c.mover.stop()
 		err := c.replicas.stop(ctx)
 		if meta := c.meta.Load(); meta != nil {
-			err = errors.Join(err, closeGroup(ctx, longer, meta))
+			err = errors.Join(err, closeGroup(ctx, graceCtx, meta))
 		}
-		c.finish(later(CodeClosed, "this broker is shutting down"))
+		c.finish(retryableError(CodeClosed, "this broker is shutting down"))
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -148,8 +148,8 @@ func (c *Cluster) Close(ctx context.Context) error {
 		}()
 		select {
 		case <-done:
-		case <-longer.Done():
-			err = errors.Join(err, fmt.Errorf("cluster: close: %w", longer.Err()))
+		case <-graceCtx.Done():
+			err = errors.Join(err, fmt.Errorf("cluster: close: %w", graceCtx.Err()))
 		}
 		c.closeErr = err
 	})
@@ -158,13 +158,13 @@ func (c *Cluster) Close(ctx context.Context) error {
 
 // Done returns a channel that is closed by Close, or when this broker stops being a member because it was
 // removed or replaced or cannot apply the catalog. Err returns the reason.
-func (c *Cluster) Done() <-chan struct{} { return c.ended }
+func (c *Cluster) Done() <-chan struct{} { return c.done }
 
 // Err returns the reason why Done is closed, or nil if it is still open.
 func (c *Cluster) Err() error {
 	select {
-	case <-c.ended:
-		return c.end
+	case <-c.done:
+		return c.doneErr
 	default:
 		return nil
 	}
@@ -178,9 +178,9 @@ func (c *Cluster) fail(err error) {
 }
 
 func (c *Cluster) finish(err error) {
-	c.endOnce.Do(func() {
-		c.end = err
-		close(c.ended)
+	c.doneOnce.Do(func() {
+		c.doneErr = err
+		close(c.done)
 		c.cancel()
 	})
 }
@@ -189,11 +189,11 @@ func (c *Cluster) finish(err error) {
 func (c *Cluster) State() *catalog.State { return c.machine.state.Load() }
 
 // Changed returns a channel that is closed at the next catalog change. Call it before State to miss no change.
-func (c *Cluster) Changed() <-chan struct{} { return c.catalog.changed() }
+func (c *Cluster) Changed() <-chan struct{} { return c.catalogNotifier.changed() }
 
 // LeadersChanged returns a channel that is closed when a group's known leader may have changed. Call it before
 // Leader to miss no change.
-func (c *Cluster) LeadersChanged() <-chan struct{} { return c.leaders.changed() }
+func (c *Cluster) LeadersChanged() <-chan struct{} { return c.leaderNotifier.changed() }
 
 // Group returns this broker's replica of a group, if it is open.
 func (c *Cluster) Group(id uint32) (*quorum.Group, bool) {
@@ -210,19 +210,19 @@ func (c *Cluster) Resolve(node string) (addr string, ok bool) { return c.cfg.Boo
 // catalogChanged is called with each new catalog state, in order.
 func (c *Cluster) catalogChanged(st *catalog.State) {
 	self := c.cfg.Self
-	if b, ok := st.Broker(self.Node); st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.known.Load() {
+	if b, ok := st.Broker(self.Node); st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.caughtUp.Load() {
 		c.fail(removedError(st, self))
 	}
 	if err := c.checkSupported(capability.Version(st.Finalized())); err != nil {
 		c.fail(err)
 	}
-	c.catalog.notify()
+	c.catalogNotifier.notify()
 }
 
 func removedError(st *catalog.State, self quorum.Server) error {
 	if b, ok := st.Broker(self.Node); ok && b.Instance != self.Instance {
-		return refuse(CodeRemoved, "broker %s is now registered in cluster %s with a different data directory (%s): delete this obsolete directory (%s) to rejoin", self.Node, st.Cluster(), b.Instance, self.Instance)
+		return permanentError(CodeRemoved, "broker %s is now registered in cluster %s with a different data directory (%s): delete this obsolete directory (%s) to rejoin", self.Node, st.Cluster(), b.Instance, self.Instance)
 	}
-	return refuse(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
+	return permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
 		self, st.Cluster())
 }

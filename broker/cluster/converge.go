@@ -12,12 +12,12 @@ import (
 )
 
 // onLeadership is called when this broker gains or loses the leadership of a group. It does not block.
-func (c *Cluster) led(group uint32) {
-	if have := (*c.replicas.open.Load())[group]; have != nil {
-		have.wake.now()
+func (c *Cluster) onLeadership(group uint32) {
+	if rep := (*c.replicas.open.Load())[group]; rep != nil {
+		rep.wake.signal()
 	}
-	c.leaders.notify()
-	c.around.push()
+	c.leaderNotifier.notify()
+	c.peers.broadcast()
 }
 
 // converge reconciles a group's membership with the catalog, one step at a time, while this broker leads the
@@ -25,11 +25,11 @@ func (c *Cluster) led(group uint32) {
 func (c *Cluster) converge(ctx context.Context, r *replica) {
 	for {
 		changed := c.Changed()
-		again := c.stepOnce(ctx, r)
+		delay := c.stepOnce(ctx, r)
 		var retry <-chan time.Time
 		var timer *time.Timer
-		if again >= 0 {
-			timer = time.NewTimer(again)
+		if delay >= 0 {
+			timer = time.NewTimer(delay)
 			retry = timer.C
 		}
 		select {
@@ -49,11 +49,11 @@ func (c *Cluster) converge(ctx context.Context, r *replica) {
 
 // stepOnce performs the next membership step and returns the delay before the following one. A negative delay
 // means to wait for a change.
-func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration) {
+func (c *Cluster) stepOnce(ctx context.Context, r *replica) (delay time.Duration) {
 	const whenChanged = -1
 	st := r.group.State()
 	if !st.Leading {
-		r.say("")
+		r.setStatus("")
 		return whenChanged
 	}
 	if c.yieldToCatalogTerm(ctx, r, st.Term) {
@@ -61,11 +61,11 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 	}
 	v, err := c.viewOf(r, st)
 	if err != nil {
-		r.say(err.Error())
+		r.setStatus(err.Error())
 		return jittered(c.cfg.Timings.Retry)
 	}
 	s := nextStep(v)
-	r.say(s.String())
+	r.setStatus(s.String())
 	switch s.kind {
 	case stepNone:
 		return whenChanged
@@ -75,7 +75,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 	}
 	step, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()
-	if err := c.act(step, r, st.Term, &v, s); err != nil {
+	if err := c.executeStep(step, r, st.Term, &v, s); err != nil {
 		if ctx.Err() == nil {
 			c.cfg.Log.Warn("membership change postponed", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "error", err)
 		}
@@ -83,12 +83,12 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (again time.Duration
 	}
 	if s.kind != stepReport {
 		r.lastStep = time.Now()
-		c.cfg.Log.Info("changed group membership", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "why", s.why)
+		c.cfg.Log.Info("changed group membership", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "why", s.reason)
 	}
 	return 0
 }
 
-func (r *replica) say(what string) { r.next.Store(&what) }
+func (r *replica) setStatus(text string) { r.status.Store(&text) }
 
 // String describes the step for status output.
 func (s step) String() string {
@@ -96,32 +96,32 @@ func (s step) String() string {
 	case stepNone, stepReport:
 		return ""
 	case stepWait:
-		return s.why
+		return s.reason
 	default:
-		return fmt.Sprintf("%s %s: %s", s.kind, s.server.Node, s.why)
+		return fmt.Sprintf("%s %s: %s", s.kind, s.server.Node, s.reason)
 	}
 }
 
 // viewOf collects the inputs of nextStep for a group that this broker leads.
-func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
+func (c *Cluster) viewOf(r *replica, st quorum.State) (membershipView, error) {
 	members, err := r.group.Members()
 	if err != nil {
-		return view{}, fmt.Errorf("list members: %w", err)
+		return membershipView{}, fmt.Errorf("list members: %w", err)
 	}
 	cat := c.State()
 	g, ok := cat.Group(r.id)
 	if !ok {
-		return view{}, fmt.Errorf("the catalog has no group %d", r.id)
+		return membershipView{}, fmt.Errorf("the catalog has no group %d", r.id)
 	}
 	server := func(node string) (quorum.Server, bool) {
 		b, ok := cat.Broker(node)
 		return serverOf(b), ok
 	}
-	v := view{
-		self: c.cfg.Self, members: members, want: wanted{voters: g.Target}, server: server, successor: r.successor,
+	v := membershipView{
+		self: c.cfg.Self, members: members, desired: desiredMembers{voters: g.Target}, server: server, successor: r.successor,
 		up: func(node string) bool {
 			s, ok := server(node)
-			return ok && c.around.up(s)
+			return ok && c.peers.up(s)
 		},
 		caughtUp: r.group.CaughtUp,
 	}
@@ -131,7 +131,7 @@ func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
 	if r.id == catalog.MetadataGroup {
 		for _, b := range cat.Brokers() {
 			if !slices.Contains(g.Target, b.NodeID) {
-				v.want.learners = append(v.want.learners, b.NodeID)
+				v.desired.learners = append(v.desired.learners, b.NodeID)
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func (c *Cluster) viewOf(r *replica, st quorum.State) (view, error) {
 }
 
 // executeStep performs one membership step.
-func (c *Cluster) act(ctx context.Context, r *replica, term uint64, v *view, s step) error {
+func (c *Cluster) executeStep(ctx context.Context, r *replica, term uint64, v *membershipView, s step) error {
 	switch s.kind {
 	case stepReport:
 		// A broker deletes its replica once the catalog omits it, so the membership must be committed.

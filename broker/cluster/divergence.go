@@ -24,7 +24,7 @@ type DivergedReplica struct {
 
 // metadataDiverged stops the broker, because all of its state derives from the wrong catalog.
 func (c *Cluster) metadataDiverged() {
-	c.finish(refuse(CodeDiverged, "the catalog of broker %s diverged from the majority's: restart the broker to quarantine and rebuild it", c.cfg.Self.Node))
+	c.finish(permanentError(CodeDiverged, "the catalog of broker %s diverged from the majority's: restart the broker to quarantine and rebuild it", c.cfg.Self.Node))
 }
 
 // awaitVerifiedCatalog waits until the metadata replica is known to share the majority's
@@ -43,9 +43,9 @@ func (c *Cluster) awaitVerifiedCatalog(ctx context.Context) error {
 }
 
 // closeDiverged closes a replica that has diverged. Opening it again quarantines its data.
-func (r *replicas) closeDiverged(ctx context.Context, id uint32) error {
-	if have := (*r.open.Load())[id]; have != nil && have.group.State().Diverged {
-		return r.shut(ctx, have)
+func (r *replicaManager) closeDiverged(ctx context.Context, id uint32) error {
+	if rep := (*r.open.Load())[id]; rep != nil && rep.group.State().Diverged {
+		return r.closeReplica(ctx, rep)
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func (c *Cluster) quarantineIfDiverged(ctx context.Context, id uint32) error {
 		return err
 	}
 	leader, _, ok := c.Leader(id)
-	if !ok || leader == c.cfg.Self.Node || !c.around.answers(leader) {
+	if !ok || leader == c.cfg.Self.Node || !c.peers.presumedReachable(leader) {
 		return errors.New("the group has no leader")
 	}
 	var history []byte
@@ -85,14 +85,14 @@ func (c *Cluster) quarantineIfDiverged(ctx context.Context, id uint32) error {
 func (c *Cluster) onHistory(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var id uint32
 	if err := json.Unmarshal(body, &id); err != nil {
-		return nil, refuse(CodeInvalid, "history: %v", err)
+		return nil, permanentError(CodeInvalid, "history: %v", err)
 	}
-	g, here := c.Group(id)
-	if !here {
-		return nil, later(CodeNoLeader, "broker %s does not lead group %d", c.cfg.Self.Node, id)
+	g, open := c.Group(id)
+	if !open {
+		return nil, retryableError(CodeNoLeader, "broker %s does not lead group %d", c.cfg.Self.Node, id)
 	}
 	if err := g.Ready(ctx); err != nil {
-		return nil, later(CodeNoLeader, "group %d: %v", id, err)
+		return nil, retryableError(CodeNoLeader, "group %d: %v", id, err)
 	}
 	return g.History(), nil
 }
@@ -108,7 +108,7 @@ func (c *Cluster) yieldToCatalogTerm(ctx context.Context, r *replica, term uint6
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()
 	if err := r.group.AdvanceTerm(ctx, g.Term); err != nil {
-		r.say(fmt.Sprintf("advancing to term %d: %v", g.Term, err))
+		r.setStatus(fmt.Sprintf("advancing to term %d: %v", g.Term, err))
 	}
 	return true
 }

@@ -75,16 +75,16 @@ var (
 	ErrClosed         = &Error{Code: CodeClosed}
 )
 
-func refuse(code Code, format string, args ...any) *Error {
+func permanentError(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-func later(code Code, format string, args ...any) *Error {
+func retryableError(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...), Retry: true}
 }
 
 // toPeerError converts an *Error to its RPC form. Other errors are returned unchanged.
-func outgoing(err error) error {
+func toPeerError(err error) error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return &peer.Error{Code: string(e.Code), Message: e.Message, Retry: e.Retry}
 	}
@@ -93,27 +93,27 @@ func outgoing(err error) error {
 
 // fromPeerError converts an RPC error with one of this package's codes to an *Error. Other errors, such as
 // transport failures, are returned unchanged.
-func incoming(err error) error {
-	told, ok := errors.AsType[*peer.Error](err)
+func fromPeerError(err error) error {
+	peerErr, ok := errors.AsType[*peer.Error](err)
 	if !ok {
 		return err
 	}
-	switch c := Code(told.Code); c {
+	switch c := Code(peerErr.Code); c {
 	case CodeNoLeader, CodeOutcomeUnknown, CodeBusy, CodeClosed, CodeNotFound, CodeInvalid, CodeRefused, CodeForeign, CodeTaken,
 		CodeRemoved, CodeVersion, CodeDamaged:
-		return &Error{Code: c, Message: told.Message, Retry: told.Retry}
+		return &Error{Code: c, Message: peerErr.Message, Retry: peerErr.Retry}
 	default:
 		return err
 	}
 }
 
 // isPermanent reports whether err is an *Error that must not be retried.
-func final(err error) bool {
+func isPermanent(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && !e.Retry
 }
 
 // isCanceled reports whether ctx has ended or err is a context error.
-func over(ctx context.Context, err error) bool {
+func isCanceled(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -17,15 +17,15 @@ import (
 // running as members of this cluster, and fences this broker if it finds a recovered cluster.
 func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 	addrs := slices.Clone(c.cfg.Join)
-	for _, p := range c.cfg.Book.written().Brokers {
+	for _, p := range c.cfg.Book.current().Brokers {
 		addrs = append(addrs, p.Peer)
 	}
 	slices.Sort(addrs)
 	addrs = slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return addr == c.cfg.Broker.Peer })
 	running = make([]string, len(addrs))
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, addr := range addrs {
-		asked.Go(func() {
+		wg.Go(func() {
 			a, err := c.hello(ctx, addr)
 			c.fenceIfSuperseded(err)
 			if err == nil && a.Cluster == c.cfg.Book.Cluster() && a.Instance != c.cfg.Self.Instance && !a.AwaitsRecovery {
@@ -33,7 +33,7 @@ func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 			}
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	slices.Sort(running)
 	return slices.DeleteFunc(slices.Compact(running), func(node string) bool { return node == "" })
 }
@@ -45,14 +45,14 @@ func (c *Cluster) fenceIfSuperseded(err error) {
 	if !ok || refused.Reason != peer.RefusedCluster || !clusterid.Supersedes(refused.Cluster, c.cfg.Book.Cluster()) {
 		return
 	}
-	if err := c.cfg.Book.update(func(p *page) { p.SupersededBy = refused.Cluster }); err != nil {
+	if err := c.cfg.Book.update(func(p *bookState) { p.SupersededBy = refused.Cluster }); err != nil {
 		c.cfg.Log.Error("failed to record that this broker is fenced", "error", err)
 	}
 	c.fail(fencedError(c.cfg.Self, refused.Cluster))
 }
 
 func fencedError(self quorum.Server, successor string) error {
-	return refuse(CodeRemoved, "broker %s is fenced: its cluster was recovered without this data directory and is now %s. "+
+	return permanentError(CodeRemoved, "broker %s is fenced: its cluster was recovered without this data directory and is now %s. "+
 		"Save any records you need with 'felix export', then start the broker with an empty data directory", self, successor)
 }
 
@@ -65,16 +65,16 @@ func (c *Cluster) awaitsRecovery() bool {
 // checkFence returns an error if this broker must not open its Raft groups. A broker that awaits
 // a recovery is fenced only once the recovery has begun, so naming the wrong survivor loses nothing.
 func (c *Cluster) checkFence(ctx context.Context) error {
-	if successor := c.cfg.Book.written().SupersededBy; successor != "" {
+	if successor := c.cfg.Book.current().SupersededBy; successor != "" {
 		return fencedError(c.cfg.Self, successor)
 	}
 	for logged := (time.Time{}); c.awaitsRecovery(); {
-		if time.Since(logged) > sayAfter {
+		if time.Since(logged) > waitLogInterval {
 			logged = time.Now()
 			c.cfg.Log.Warn("waiting for the forced recovery of the cluster", "survivor", c.cfg.Recover.Survivor)
 		}
 		c.surveyPeers(ctx)
-		if err := c.pause(ctx); err != nil {
+		if err := c.waitRetry(ctx); err != nil {
 			return fmt.Errorf("wait for broker %s to recover the cluster: %w", c.cfg.Recover.Survivor, err)
 		}
 	}

@@ -20,17 +20,17 @@ func (c *Cluster) Enabled(version int) bool { return int(c.cfg.Capabilities.Fina
 // AllSupport reports whether every registered broker is known to support a format version. A broker that has not
 // reported since this one started counts as not supporting it.
 func (c *Cluster) AllSupport(version int) bool {
-	return c.known.Load() && len(unsupporting(c.brokerVersions(), capability.Version(version))) == 0
+	return c.caughtUp.Load() && len(versionBlockers(c.brokerVersions(), capability.Version(version))) == 0
 }
 
 // Serves reports whether other brokers can handle requests for a capability that stores nothing and therefore
 // needs no finalization.
-func (c *Cluster) Serves(what capability.Capability) bool {
-	if c.cfg.Capabilities.Enabled(what) {
+func (c *Cluster) Serves(feature capability.Capability) bool {
+	if c.cfg.Capabilities.Enabled(feature) {
 		return true
 	}
 	for _, b := range c.brokerVersions() {
-		if b.supported != 0 && b.supported < what.Version() {
+		if b.supported != 0 && b.supported < feature.Version() {
 			return false
 		}
 	}
@@ -45,7 +45,7 @@ type brokerVersion struct {
 }
 
 func (c *Cluster) brokerVersions() []brokerVersion {
-	reports := c.around.lastReports()
+	reports := c.peers.lastReports()
 	reports[c.cfg.Self.Node] = lastReport{report: c.versionReport()}
 	return brokerVersions(c.State(), reports)
 }
@@ -55,7 +55,7 @@ func brokerVersions(st *catalog.State, reports map[string]lastReport) (out []bro
 		last := reports[b.NodeID]
 		v := brokerVersion{node: b.NodeID, unreachable: true}
 		if last.report.Instance == b.Instance {
-			v.supported, v.finalized, v.unreachable = last.report.supported(), last.report.Finalized, last.failed != ""
+			v.supported, v.finalized, v.unreachable = last.report.supported(), last.report.Finalized, last.failure != ""
 		}
 		out = append(out, v)
 	}
@@ -63,7 +63,7 @@ func brokerVersions(st *catalog.State, reports map[string]lastReport) (out []bro
 }
 
 // versionBlockers describes each broker that is not known to support a version.
-func unsupporting(brokers []brokerVersion, v capability.Version) (reasons []string) {
+func versionBlockers(brokers []brokerVersion, v capability.Version) (reasons []string) {
 	for _, b := range brokers {
 		switch {
 		case b.supported == 0:
@@ -94,7 +94,7 @@ func versionsOf(finalized capability.Version, brokers []brokerVersion) Versions 
 	if target == finalized {
 		return out
 	}
-	out.Blockers = unsupporting(brokers, target)
+	out.Blockers = versionBlockers(brokers, target)
 	for _, b := range brokers {
 		if b.unreachable && b.supported == target {
 			out.Blockers = append(out.Blockers, fmt.Sprintf("broker %s is unreachable", b.node))
@@ -106,24 +106,24 @@ func versionsOf(finalized capability.Version, brokers []brokerVersion) Versions 
 // Finalize raises the finalized version to the one that the brokers support, which cannot be undone. It fails unless all
 // brokers are reachable and support the same version, and returns once all of them have stored it.
 func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
-	if !c.known.Load() {
-		return Versions{}, later(CodeNoLeader, "broker %s has not joined its cluster yet", c.cfg.Self.Node)
+	if !c.caughtUp.Load() {
+		return Versions{}, retryableError(CodeNoLeader, "broker %s has not joined its cluster yet", c.cfg.Self.Node)
 	}
 	if err := c.Sync(ctx); err != nil { // a stale catalog could lack a broker
-		return Versions{}, later(CodeNoLeader, "cannot finalize: %v", err)
+		return Versions{}, retryableError(CodeNoLeader, "cannot finalize: %v", err)
 	}
-	c.askAll(ctx)
+	c.exchangeAll(ctx)
 	c.learnFinalized()
 	v := versionsOf(c.cfg.Capabilities.Finalized(), c.brokerVersions())
 	target := capability.Version(v.Supported)
 	switch {
 	case len(v.Blockers) > 0:
-		return v, later(CodeBusy, "cannot finalize format version %d: %s; upgrade, start or remove these brokers first", target, strings.Join(v.Blockers, ", "))
+		return v, retryableError(CodeBusy, "cannot finalize format version %d: %s; upgrade, start or remove these brokers first", target, strings.Join(v.Blockers, ", "))
 	case v.Finalized == v.Supported:
 		return v, nil
 	}
 	if target > capability.Implicit {
-		if err := told(c.Propose(ctx, catalog.Finalize{Version: v.Supported})); err != nil {
+		if err := resultError(c.Propose(ctx, catalog.Finalize{Version: v.Supported})); err != nil {
 			return v, err
 		}
 		c.Spread(ctx)
@@ -132,10 +132,10 @@ func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 		return v, err
 	}
 	v.Finalized = v.Supported
-	c.askAll(ctx)
+	c.exchangeAll(ctx)
 	for _, b := range c.brokerVersions() {
 		if b.finalized < target {
-			return v, later(CodeOutcomeUnknown, "format version %d is finalized, but broker %s has not confirmed it yet; it does so when it is reachable", target, b.node)
+			return v, retryableError(CodeOutcomeUnknown, "format version %d is finalized, but broker %s has not confirmed it yet; it does so when it is reachable", target, b.node)
 		}
 	}
 	return v, nil
@@ -143,10 +143,10 @@ func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 
 // finalizeImplicitly is the gate's OnImplicit.
 func (c *Cluster) finalizeImplicitly() error {
-	if !c.known.Load() {
+	if !c.caughtUp.Load() {
 		return fmt.Errorf("broker %s has not joined its cluster yet", c.cfg.Self.Node)
 	}
-	if reasons := unsupporting(c.brokerVersions(), capability.Implicit); len(reasons) > 0 {
+	if reasons := versionBlockers(c.brokerVersions(), capability.Implicit); len(reasons) > 0 {
 		return errors.New(strings.Join(reasons, ", "))
 	}
 	return c.storeFinalized(capability.Implicit)
@@ -169,7 +169,7 @@ func (c *Cluster) learnFinalized() {
 // publishes: a leader of release eedd0898 does not send the version to a joining broker.
 func (c *Cluster) discoverFinalized(ctx context.Context) error {
 	if !c.Enabled(int(capability.Implicit)) {
-		c.askAll(ctx)
+		c.exchangeAll(ctx)
 	}
 	c.learnFinalized()
 	return c.storeFinalized(capability.Version(c.State().FormatVersion()))
@@ -190,20 +190,20 @@ func (c *Cluster) storeFinalized(v capability.Version) error {
 	}
 	gate.Advance(v)
 	c.cfg.Log.Info("the format version is finalized; earlier releases can no longer join", "version", int(v))
-	c.around.push()
+	c.peers.broadcast()
 	return nil
 }
 
 func (c *Cluster) checkSupported(finalized capability.Version) error {
 	if err := capability.CheckSupported(c.cfg.Capabilities.Supported(), finalized); err != nil {
-		return refuse(CodeVersion, "%v", err)
+		return permanentError(CodeVersion, "%v", err)
 	}
 	return nil
 }
 
 // finalizeBootstrap sets the version of a cluster that this broker bootstraps. It runs before the streams are
 // imported.
-func (c *Cluster) finalizeFounded() error {
+func (c *Cluster) finalizeBootstrap() error {
 	if c.cfg.ImportVersion != 0 {
 		return c.storeFinalized(c.cfg.ImportVersion)
 	}
@@ -220,15 +220,15 @@ func (c *Cluster) admitVersion(ctx context.Context, req joinRequest) error {
 		defer cancel()
 		var r report
 		if err := c.cfg.Peer.CallAddr(ctx, req.Broker.Peer, methodExchange, c.versionReport(), &r); err != nil {
-			return later(CodeBusy, "broker %s did not report its format version at %s: %v", req.Broker.NodeID, req.Broker.Peer, err)
+			return retryableError(CodeBusy, "broker %s did not report its format version at %s: %v", req.Broker.NodeID, req.Broker.Peer, err)
 		}
 		if r.Instance != req.Broker.Instance {
-			return later(CodeBusy, "broker %s advertises %s, but broker %s responds there", req.Broker.NodeID, req.Broker.Peer, r.Node)
+			return retryableError(CodeBusy, "broker %s advertises %s, but broker %s responds there", req.Broker.NodeID, req.Broker.Peer, r.Node)
 		}
 		supported = r.supported()
 	}
 	if err := capability.CheckSupported(max(supported, capability.Baseline), finalized); err != nil {
-		return refuse(CodeVersion, "broker %s cannot join: %v", req.Broker.NodeID, err)
+		return permanentError(CodeVersion, "broker %s cannot join: %v", req.Broker.NodeID, err)
 	}
 	return nil
 }

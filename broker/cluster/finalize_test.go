@@ -14,13 +14,13 @@ func TestOlderBrokerDoesNotLowerTheFinalizedVersion(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t).house("a").must(founds).cluster
 		old := catalog.Broker{NodeID: "b", Instance: "1", Peer: c.cfg.Broker.Peer}
-		testkit.Must(t, told(c.Propose(t.Context(), catalog.RegisterBroker{Broker: old})))
-		c.around.hear(&report{Node: "b", Instance: "1", Supported: capability.Baseline})
-		if stored := c.cfg.Book.written(); !c.Enabled(catalog.Knows()) || stored.Finalized != capability.Latest || stored.Version == bookVersion {
+		testkit.Must(t, resultError(c.Propose(t.Context(), catalog.RegisterBroker{Broker: old})))
+		c.peers.recordReport(&report{Node: "b", Instance: "1", Supported: capability.Baseline})
+		if stored := c.cfg.Book.current(); !c.Enabled(catalog.Knows()) || stored.Finalized != capability.Latest || stored.Version == bookVersion {
 			t.Errorf("finalized at %d, stored %+v", c.cfg.Capabilities.Finalized(), stored)
 		}
 		_, err := c.admit(t.Context(), joinRequest{Protocol: protocol, Broker: old, Supported: capability.Baseline})
-		if !errors.Is(err, &Error{Code: CodeVersion}) || !final(err) {
+		if !errors.Is(err, &Error{Code: CodeVersion}) || !isPermanent(err) {
 			t.Errorf("join of an older broker: %v", err)
 		}
 	})

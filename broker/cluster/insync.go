@@ -15,14 +15,14 @@ import (
 func (c *Cluster) Lacks() []string {
 	st := c.State()
 	b, ok := st.Broker(c.cfg.Self.Node)
-	if !ok || !c.known.Load() {
+	if !ok || !c.caughtUp.Load() {
 		return []string{"the catalog is not loaded yet"}
 	}
-	lastReports := c.around.lastReports()
+	lastReports := c.peers.lastReports()
 	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
 	up := func(node, instance string) bool {
 		w := lastReports[node]
-		return !w.at.IsZero() && w.failed == "" && w.report.Instance == instance
+		return !w.at.IsZero() && w.failure == "" && w.report.Instance == instance
 	}
 	leader := func(id uint32) (string, uint64) {
 		node, term, _ := c.Leader(id)
@@ -30,7 +30,7 @@ func (c *Cluster) Lacks() []string {
 	}
 	var groups []GroupStatus
 	for _, g := range st.Groups() {
-		if g.ID == catalog.MetadataGroup || holdsGroup(&g, c.cfg.Self) {
+		if g.ID == catalog.MetadataGroup || needsReplica(&g, c.cfg.Self) {
 			groups = append(groups, groupStatus(&g, lastReports, leader, up))
 		}
 	}
@@ -39,8 +39,8 @@ func (c *Cluster) Lacks() []string {
 	if s.InSync {
 		return nil
 	}
-	if last := c.asked.Load(); (last == nil || time.Since(*last) > c.cfg.Timings.Retry) && c.asked.CompareAndSwap(last, new(time.Now())) {
-		c.around.push()
+	if last := c.lastLagCheck.Load(); (last == nil || time.Since(*last) > c.cfg.Timings.Retry) && c.lastLagCheck.CompareAndSwap(last, new(time.Now())) {
+		c.peers.broadcast()
 	}
 	return s.Because
 }

@@ -234,7 +234,7 @@ func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.until("a leads the metadata group", func() error { return a.cluster.metadataReady(t.Context()) })
-		if _, err := a.cluster.admit(t.Context(), joinRequest{Protocol: protocol, Broker: b.cluster.cfg.Broker}); err == nil || final(err) {
+		if _, err := a.cluster.admit(t.Context(), joinRequest{Protocol: protocol, Broker: b.cluster.cfg.Broker}); err == nil || isPermanent(err) {
 			t.Errorf("got %v, want a retryable error", err)
 		}
 	})

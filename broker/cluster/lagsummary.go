@@ -11,24 +11,24 @@ type lagSummary struct {
 	behind, leaderless []uint32
 	lag                uint64
 
-	states []string // distinct replica states, in order of first occurrence
-	of     map[string][]uint32
+	states        []string // distinct replica states, in order of first occurrence
+	groupsByState map[string][]uint32
 }
 
 // add records the broker's replica of a group. hasLeader is true if the group's leader has reported its
 // members' progress.
-func (l *lagSummary) add(group uint32, own *MemberStatus, led bool) {
+func (l *lagSummary) add(group uint32, own *MemberStatus, hasLeader bool) {
 	switch {
 	case own.State != "":
 		if !slices.Contains(l.states, own.State) {
 			l.states = append(l.states, own.State)
 		}
-		if l.of == nil {
-			l.of = make(map[string][]uint32)
+		if l.groupsByState == nil {
+			l.groupsByState = make(map[string][]uint32)
 		}
-		l.of[own.State] = append(l.of[own.State], group)
+		l.groupsByState[own.State] = append(l.groupsByState[own.State], group)
 	case own.CaughtUp:
-	case !led:
+	case !hasLeader:
 		l.leaderless = append(l.leaderless, group)
 	default:
 		l.behind = append(l.behind, group)
@@ -39,7 +39,7 @@ func (l *lagSummary) add(group uint32, own *MemberStatus, led bool) {
 // reasons returns one message per cause, or nil if all replicas are up to date.
 func (l *lagSummary) reasons() (out []string) {
 	for _, state := range l.states {
-		out = append(out, fmt.Sprintf("%s: %s", replicasText(l.of[state]), state))
+		out = append(out, fmt.Sprintf("%s: %s", replicasText(l.groupsByState[state]), state))
 	}
 	if len(l.leaderless) > 0 {
 		out = append(out, "no known leader for "+groupsText(l.leaderless))

@@ -17,8 +17,8 @@ type leaderReport struct {
 // Leader returns a group's most recent known leader, from the local replica, the peers' status reports or the
 // catalog. It does not block.
 func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
-	best := (*c.table.Load())[group]
-	if g, here := c.Group(group); here {
+	best := (*c.leaderTable.Load())[group]
+	if g, open := c.Group(group); open {
 		st := g.Leadership()
 		switch {
 		case st.Leading:
@@ -35,24 +35,24 @@ func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
 // learnLeaders rebuilds the leader table from the catalog and the peers' status reports.
 func (c *Cluster) learnLeaders() {
 	table := make(map[uint32]leaderReport)
-	better := func(group uint32, is leaderReport) {
-		if is.node != "" && is.term >= table[group].term {
-			table[group] = is
+	merge := func(group uint32, claim leaderReport) {
+		if claim.node != "" && claim.term >= table[group].term {
+			table[group] = claim
 		}
 	}
 	st := c.State()
 	for _, g := range st.Groups() {
-		better(g.ID, leaderReport{g.Leader, g.Term})
+		merge(g.ID, leaderReport{g.Leader, g.Term})
 	}
-	for node, w := range c.around.lastReports() {
+	for node, w := range c.peers.lastReports() {
 		for _, g := range w.report.Groups {
 			if g.Leading {
-				better(g.Group, leaderReport{node, g.Term})
+				merge(g.Group, leaderReport{node, g.Term})
 			}
 		}
 	}
-	if before := c.table.Swap(&table); !maps.Equal(*before, table) {
-		c.leaders.notify()
+	if before := c.leaderTable.Swap(&table); !maps.Equal(*before, table) {
+		c.leaderNotifier.notify()
 	}
 }
 
@@ -65,7 +65,7 @@ func (c *Cluster) metadataLeader() (node string, ok bool) {
 // eligibleToLead is like ableWithGoodClock, but disregards clocks in a group where no voter qualifies, as
 // after all hosts' clocks have jumped.
 func (c *Cluster) eligibleToLead() func(group uint32, node string) bool {
-	st, fit, able := c.State(), c.fitToLead(), c.ableToLead()
+	st, fit, able := c.State(), c.ableWithGoodClock(), c.ableToLead()
 	return func(group uint32, node string) bool {
 		if fit(group, node) {
 			return true
@@ -77,10 +77,10 @@ func (c *Cluster) eligibleToLead() func(group uint32, node string) bool {
 
 // ableWithGoodClock returns a function that reports whether a broker can lead a group and its clock is
 // correct.
-func (c *Cluster) fitToLead() func(group uint32, node string) bool {
+func (c *Cluster) ableWithGoodClock() func(group uint32, node string) bool {
 	able, selfWrong := c.ableToLead(), c.cfg.Clock.Reading().Problem.WrongHost()
 	return func(group uint32, node string) bool {
-		return able(group, node) && !c.around.wrongClock(node) && (node != c.cfg.Self.Node || !selfWrong)
+		return able(group, node) && !c.peers.wrongClock(node) && (node != c.cfg.Self.Node || !selfWrong)
 	}
 }
 
@@ -88,11 +88,11 @@ func (c *Cluster) fitToLead() func(group uint32, node string) bool {
 // last reports.
 func (c *Cluster) ableToLead() func(group uint32, node string) bool {
 	st := c.State()
-	lastReports := c.around.lastReports()
+	lastReports := c.peers.lastReports()
 	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
 	return func(group uint32, node string) bool {
 		b, ok := st.Broker(node)
-		if !ok || b.Draining || !c.around.up(serverOf(b)) {
+		if !ok || b.Draining || !c.peers.up(serverOf(b)) {
 			return false
 		}
 		own := lastReports[node].report.group(group)
@@ -103,7 +103,7 @@ func (c *Cluster) ableToLead() func(group uint32, node string) bool {
 		if !ok || leader == node {
 			return ok
 		}
-		led := lastReports[leader].report.group(group)
-		return led != nil && led.caughtUp(serverOf(b))
+		leaderView := lastReports[leader].report.group(group)
+		return leaderView != nil && leaderView.caughtUp(serverOf(b))
 	}
 }

@@ -27,7 +27,7 @@ func (c *Cluster) endLostShards(ctx context.Context, st *catalog.State) error {
 		if len(cmd.Ends) == 0 {
 			continue
 		}
-		if err := c.settled(ctx, cmd); err != nil {
+		if err := c.proposeIgnoringStale(ctx, cmd); err != nil {
 			return fmt.Errorf("delete the lost shards of stream %s: %w", e.Spec.Name, err)
 		}
 	}

@@ -23,15 +23,15 @@ const (
 	methodBarrier  = "cluster.barrier"  // returns the metadata leader's applied index
 	methodHistory  = "cluster.history"  // returns a group leader's history after a barrier
 	methodSync     = "cluster.sync"     // waits until a broker's catalog reaches an index
-	methodGone     = "cluster.gone"     // notifies a broker of its removal
+	methodRemoved  = "cluster.gone"     // notifies a broker of its removal
 )
 
 // helloResponse identifies a broker.
-type helloAnswer struct {
-	Node     string `json:"node"`
-	Instance string `json:"instance"`
-	Cluster  string `json:"cluster,omitempty"` // empty if it has not joined one
-	Founds   bool   `json:"founds,omitempty"`  // it is configured to bootstrap a cluster and has none yet
+type helloResponse struct {
+	Node       string `json:"node"`
+	Instance   string `json:"instance"`
+	Cluster    string `json:"cluster,omitempty"` // empty if it has not joined one
+	Bootstraps bool   `json:"founds,omitempty"`  // it is configured to bootstrap a cluster and has none yet
 	// AwaitsRecovery is set by a member that stays out of Raft because another broker is to recover the cluster.
 	AwaitsRecovery bool `json:"awaits_recovery,omitempty"`
 }
@@ -44,32 +44,32 @@ type joinRequest struct {
 	// Cluster is the cluster that the broker's data belongs to. It is empty for a new broker.
 	Cluster string `json:"cluster,omitempty"`
 	// Forwarded is set on a forwarded request, which is not forwarded again.
-	Passed bool `json:"passed,omitempty"`
+	Forwarded bool `json:"passed,omitempty"`
 	// Supported is the broker's highest format version. Releases up to eedd0898 omit it.
 	Supported capability.Version `json:"supported,omitempty"`
 }
 
 // joinResponse confirms that a broker is registered.
-type joinAnswer struct {
-	Cluster string              `json:"cluster"`
-	Index   uint64              `json:"index"` // a catalog index that includes the registration
-	Brokers map[string]position `json:"brokers"`
+type joinResponse struct {
+	Cluster string                 `json:"cluster"`
+	Index   uint64                 `json:"index"` // a catalog index that includes the registration
+	Brokers map[string]peerAddress `json:"brokers"`
 	// Finalized is the cluster's format version. Releases up to eedd0898 omit it.
 	Finalized capability.Version `json:"finalized,omitempty"`
 }
 
 // report is the status that a broker sends to its peers.
 type report struct {
-	Node      string                      `json:"node"`
-	Instance  string                      `json:"instance"`
-	Peer      string                      `json:"peer"`
-	Since     int64                       `json:"since"` // the broker's start id
-	Supported capability.Version          `json:"commands,omitempty"`
-	Finalized capability.Version          `json:"enabled,omitempty"`
-	Heard     map[string]reportedPosition `json:"heard,omitempty"`
-	Groups    []groupReport               `json:"groups,omitempty"`
-	Moves     []moveReport                `json:"moves,omitempty"`
-	Facts     json.RawMessage             `json:"facts,omitempty"` // from Config.Facts
+	Node      string                     `json:"node"`
+	Instance  string                     `json:"instance"`
+	Peer      string                     `json:"peer"`
+	Since     int64                      `json:"since"` // the broker's start id
+	Supported capability.Version         `json:"commands,omitempty"`
+	Finalized capability.Version         `json:"enabled,omitempty"`
+	Addresses map[string]reportedAddress `json:"heard,omitempty"`
+	Groups    []groupReport              `json:"groups,omitempty"`
+	Moves     []moveReport               `json:"moves,omitempty"`
+	Facts     json.RawMessage            `json:"facts,omitempty"` // from Config.Facts
 
 	DiskFull    bool                `json:"disk_full,omitempty"`
 	Quarantined []quorum.Divergence `json:"quarantined,omitempty"`
@@ -114,7 +114,7 @@ type proposeRequest struct {
 }
 
 // proposeResponse confirms that the leader has committed and applied the entry.
-type proposeAnswer struct {
+type proposeResponse struct {
 	Index uint64 `json:"index"`
 }
 
@@ -143,12 +143,12 @@ type transferRequest struct {
 }
 
 // barrierResponse contains the metadata leader's applied index.
-type barrierAnswer struct {
+type barrierResponse struct {
 	Index uint64 `json:"index"`
 }
 
 // removalNotice notifies a broker that it was removed.
-type goneNotice struct {
+type removalNotice struct {
 	Cluster  string `json:"cluster"`
 	Instance string `json:"instance"`
 }

@@ -31,11 +31,11 @@ func (n *notifier) notify() {
 }
 
 // wakeup wakes one goroutine. Signals are coalesced, and remain pending until received.
-type kick chan struct{}
+type wakeup chan struct{}
 
-func newKick() kick { return make(kick, 1) }
+func newWakeup() wakeup { return make(wakeup, 1) }
 
-func (k kick) now() {
+func (k wakeup) signal() {
 	select {
 	case k <- struct{}{}:
 	default: // a signal is already pending
@@ -43,11 +43,11 @@ func (k kick) now() {
 }
 
 // debounceDelay is how long a reconcile loop waits after a change, because changes arrive in bursts.
-const settleAfter = 30 * time.Millisecond
+const debounceDelay = 30 * time.Millisecond
 
 // debounce sleeps for debounceDelay. It returns false if ctx ends first.
-func rest(ctx context.Context) bool {
-	t := time.NewTimer(settleAfter)
+func debounce(ctx context.Context) bool {
+	t := time.NewTimer(debounceDelay)
 	defer t.Stop()
 	select {
 	case <-t.C:

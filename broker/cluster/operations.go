@@ -20,24 +20,24 @@ import (
 func (c *Cluster) SetDraining(ctx context.Context, node string, draining bool) error {
 	st := c.State()
 	if _, ok := st.Broker(node); !ok {
-		return noBroker(node)
+		return noBrokerError(node)
 	}
 	if draining && !slices.ContainsFunc(st.Brokers(), func(b catalog.Broker) bool { return b.NodeID != node && !b.Draining }) {
-		return refuse(CodeRefused, "broker %s cannot be drained: there is no other non-draining broker to receive its replicas and shards", node)
+		return permanentError(CodeRefused, "broker %s cannot be drained: there is no other non-draining broker to receive its replicas and shards", node)
 	}
-	return told(c.Propose(ctx, catalog.SetDraining{Node: node, Draining: draining}))
+	return resultError(c.Propose(ctx, catalog.SetDraining{Node: node, Draining: draining}))
 }
 
 // SetSettings changes the number of replicas per group or of metadata voters. Zero fields are left unchanged.
 // It returns once the catalog records the change, and the groups are reconfigured in the background.
 func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 	if err := s.Validate(); err != nil {
-		return refuse(CodeInvalid, "%v", err)
+		return permanentError(CodeInvalid, "%v", err)
 	}
 	if s.Replicas != 0 && s.Replicas%2 == 0 {
-		return refuse(CodeInvalid, "%d replicas: must be odd, because an even count tolerates no additional failures", s.Replicas)
+		return permanentError(CodeInvalid, "%d replicas: must be odd, because an even count tolerates no additional failures", s.Replicas)
 	}
-	return told(c.Propose(ctx, catalog.SetSettings{Settings: s}))
+	return resultError(c.Propose(ctx, catalog.SetSettings{Settings: s}))
 }
 
 // Remove permanently removes a broker from the cluster. It fails while the broker has replicas or shards, or
@@ -62,45 +62,45 @@ func (c *Cluster) Balance(ctx context.Context) error {
 func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) error {
 	g, ok := c.State().Group(group)
 	if !ok {
-		return refuse(CodeNotFound, "there is no group %d", group)
+		return permanentError(CodeNotFound, "there is no group %d", group)
 	}
 	from, _, known := c.Leader(group)
 	if to == "" {
 		fit := c.eligibleToLead()
 		i := slices.IndexFunc(g.Target, func(node string) bool { return fit(group, node) })
 		if i < 0 {
-			return later(CodeBusy, "no broker is currently eligible to lead group %d", group)
+			return retryableError(CodeBusy, "no broker is currently eligible to lead group %d", group)
 		}
 		to = g.Target[i]
 	}
 	switch {
 	case !known:
-		return later(CodeNoLeader, "group %d has no leader", group)
+		return retryableError(CodeNoLeader, "group %d has no leader", group)
 	case from == to:
 		return nil
 	}
-	return c.transfer(ctx, handover{group: group, from: from, to: to})
+	return c.transfer(ctx, leaderTransfer{group: group, from: from, to: to})
 }
 
 // operate runs an operation on the metadata leader.
 func (c *Cluster) operate(ctx context.Context, op operation) error {
 	leader, ok := c.metadataLeader()
 	if !ok {
-		return later(CodeNoLeader, "%s", c.noLeaderReason())
+		return retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	}
-	return c.call(ctx, leader, methodOperate, op, nil, func(ctx context.Context) error { return c.operateHere(ctx, op) })
+	return c.call(ctx, leader, methodOperate, op, nil, func(ctx context.Context) error { return c.operateLocal(ctx, op) })
 }
 
 // onOperate runs an operation forwarded by another broker.
 func (c *Cluster) onOperate(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var op operation
 	if err := json.Unmarshal(body, &op); err != nil {
-		return nil, refuse(CodeInvalid, "decode cluster operation: %v", err)
+		return nil, permanentError(CodeInvalid, "decode cluster operation: %v", err)
 	}
-	return struct{}{}, c.operateHere(ctx, op)
+	return struct{}{}, c.operateLocal(ctx, op)
 }
 
-func (c *Cluster) operateHere(ctx context.Context, op operation) error {
+func (c *Cluster) operateLocal(ctx context.Context, op operation) error {
 	if err := c.metadataReady(ctx); err != nil {
 		return err
 	}
@@ -110,26 +110,26 @@ func (c *Cluster) operateHere(ctx context.Context, op operation) error {
 	case operationMove:
 		return c.moveReplica(ctx, op)
 	case operationBalance:
-		c.placementController.rush.Store(true)
-		c.placementController.wake.now()
+		c.placementController.rebalanceRequested.Store(true)
+		c.placementController.wake.signal()
 		return nil
 	}
-	return refuse(CodeVersion, "broker %s does not support operation %q: it runs a different release", c.cfg.Self.Node, op.Name)
+	return permanentError(CodeVersion, "broker %s does not support operation %q: it runs a different release", c.cfg.Self.Node, op.Name)
 }
 
 func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) error {
 	st := c.State()
 	b, ok := st.Broker(node)
 	if !ok { // the catalog distinguishes a removed broker from an unknown one
-		return told(c.Propose(ctx, catalog.RemoveBroker{Node: node}))
+		return resultError(c.Propose(ctx, catalog.RemoveBroker{Node: node}))
 	}
 	if node == c.cfg.Self.Node {
-		return refuse(CodeRefused, "broker %s leads the metadata group: drain it first", node)
+		return permanentError(CodeRefused, "broker %s leads the metadata group: drain it first", node)
 	}
-	if err := c.mayLose(serverOf(b)); err != nil {
+	if err := c.checkMajorityWithout(serverOf(b)); err != nil {
 		return err
 	}
-	if err := told(c.Propose(ctx, catalog.RemoveBroker{Node: node, Instance: b.Instance, Force: force})); err != nil {
+	if err := resultError(c.Propose(ctx, catalog.RemoveBroker{Node: node, Instance: b.Instance, Force: force})); err != nil {
 		return err
 	}
 	c.cfg.Log.Info("removed a broker", "broker", node, "instance", b.Instance)
@@ -137,25 +137,25 @@ func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) err
 	// removal when it tries to rejoin.
 	call, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
-	if err := c.cfg.Peer.CallAddr(call, b.Peer, methodGone, goneNotice{Cluster: st.Cluster(), Instance: b.Instance}, nil); err != nil {
+	if err := c.cfg.Peer.CallAddr(call, b.Peer, methodRemoved, removalNotice{Cluster: st.Cluster(), Instance: b.Instance}, nil); err != nil {
 		c.cfg.Log.Info("failed to notify the removed broker", "broker", node, "error", err)
 	}
 	return nil
 }
 
 // checkMajorityWithout returns an error if the metadata group would have no reachable majority without s.
-func (c *Cluster) mayLose(s quorum.Server) error {
+func (c *Cluster) checkMajorityWithout(s quorum.Server) error {
 	meta := c.meta.Load()
 	members, err := meta.Members()
 	if err != nil {
-		return later(CodeNoLeader, "list members of the metadata group: %v", err)
+		return retryableError(CodeNoLeader, "list members of the metadata group: %v", err)
 	}
-	v := view{self: c.cfg.Self, members: members, caughtUp: meta.CaughtUp}
+	v := membershipView{self: c.cfg.Self, members: members, caughtUp: meta.CaughtUp}
 	if m, in := memberOf(members, s); !in || !m.Voter {
 		return nil
 	}
 	if alive, need := aliveWithout(v, s); alive < need {
-		return refuse(CodeRefused, "without broker %s the metadata group would have no majority: %d of %d required voters are reachable", s.Node, alive, need)
+		return permanentError(CodeRefused, "without broker %s the metadata group would have no majority: %d of %d required voters are reachable", s.Node, alive, need)
 	}
 	return nil
 }
@@ -164,32 +164,32 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	st := c.State()
 	g, ok := st.Group(op.Group)
 	if !ok {
-		return refuse(CodeNotFound, "there is no group %d", op.Group)
+		return permanentError(CodeNotFound, "there is no group %d", op.Group)
 	}
 	b, ok := st.Broker(op.To)
 	switch {
 	case op.From == op.To:
-		return refuse(CodeInvalid, "source and destination are the same broker")
+		return permanentError(CodeInvalid, "source and destination are the same broker")
 	case !ok:
-		return noBroker(op.To)
+		return noBrokerError(op.To)
 	case b.Draining:
-		return refuse(CodeRefused, "broker %s is being drained and cannot receive replicas", op.To)
-	case !c.around.up(serverOf(b)):
-		return later(CodeBusy, "broker %s is unreachable", op.To)
+		return permanentError(CodeRefused, "broker %s is being drained and cannot receive replicas", op.To)
+	case !c.peers.up(serverOf(b)):
+		return retryableError(CodeBusy, "broker %s is unreachable", op.To)
 	case slices.Contains(g.Target, op.To) && !slices.Contains(g.Target, op.From):
 		return nil // already moved
 	case slices.Contains(g.Target, op.To):
-		return refuse(CodeInvalid, "group %d is on broker %s already", op.Group, op.To)
+		return permanentError(CodeInvalid, "group %d is on broker %s already", op.Group, op.To)
 	}
 	if !slices.Contains(g.Target, op.From) {
-		return refuse(CodeInvalid, "group %d is not on broker %s: it is on %s", op.Group, op.From, strings.Join(g.Target, ", "))
+		return permanentError(CodeInvalid, "group %d is not on broker %s: it is on %s", op.Group, op.From, strings.Join(g.Target, ", "))
 	}
 	targets, ok := targetsOfMove(placement.View{State: st, Down: c.down(st)}, &g, op.From, op.To)
 	if !ok {
-		return refuse(CodeRefused, "group %d would not stay on broker %s: the move would unbalance replicas across brokers or zones",
+		return permanentError(CodeRefused, "group %d would not stay on broker %s: the move would unbalance replicas across brokers or zones",
 			op.Group, op.To)
 	}
-	return told(c.Propose(ctx, catalog.SetTargets{Targets: targets}))
+	return resultError(c.Propose(ctx, catalog.SetTargets{Targets: targets}))
 }
 
 // targetsOfMove returns group targets that move a replica between two brokers and that placement will not
@@ -197,16 +197,16 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 // direction.
 func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catalog.GroupTarget, bool) {
 	moved := catalog.GroupTarget{ID: g.ID, Nodes: replaced(g.Target, from, to)}
-	stays := func(targets ...catalog.GroupTarget) bool {
+	isStable := func(targets ...catalog.GroupTarget) bool {
 		after, r := v.State.Apply(v.State.Index()+1, catalog.SetTargets{Targets: targets}, time.Time{})
 		plan := placement.Plan(placement.View{State: after, Down: v.Down})
 		return r.Err == nil && !slices.ContainsFunc(plan.Targets, func(t catalog.GroupTarget) bool {
-			return slices.ContainsFunc(targets, func(is catalog.GroupTarget) bool {
-				return is.ID == t.ID && !sameNodes(is.Nodes, t.Nodes)
+			return slices.ContainsFunc(targets, func(target catalog.GroupTarget) bool {
+				return target.ID == t.ID && !sameNodes(target.Nodes, t.Nodes)
 			})
 		})
 	}
-	if stays(moved) {
+	if isStable(moved) {
 		return []catalog.GroupTarget{moved}, true
 	}
 	for _, h := range v.State.Groups() {
@@ -214,7 +214,7 @@ func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catal
 			continue
 		}
 		back := catalog.GroupTarget{ID: h.ID, Nodes: replaced(h.Target, to, from)}
-		if stays(moved, back) {
+		if isStable(moved, back) {
 			return []catalog.GroupTarget{moved, back}, true
 		}
 	}
@@ -232,34 +232,34 @@ func sameNodes(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-func noBroker(node string) error {
-	return refuse(CodeNotFound, "there is no broker %s in this cluster", node)
+func noBrokerError(node string) error {
+	return permanentError(CodeNotFound, "there is no broker %s in this cluster", node)
 }
 
 // resultError converts the outcome of Propose to an error, mapping catalog errors to this package's codes.
-func told(r catalog.Result, err error) error {
+func resultError(r catalog.Result, err error) error {
 	if err != nil || r.Err == nil {
 		return err
 	}
 	var holds *catalog.HoldsError
 	switch {
 	case errors.As(r.Err, &holds):
-		return refuse(CodeRefused, "%s", holdsText(holds))
+		return permanentError(CodeRefused, "%s", holdsText(holds))
 	case errors.Is(r.Err, catalog.ErrNoBroker):
-		return refuse(CodeNotFound, "%v", r.Err)
+		return permanentError(CodeNotFound, "%v", r.Err)
 	case errors.Is(r.Err, catalog.ErrStale), errors.Is(r.Err, catalog.ErrPlacement), errors.Is(r.Err, catalog.ErrImporting):
-		return later(CodeBusy, "%v", r.Err)
+		return retryableError(CodeBusy, "%v", r.Err)
 	}
-	return refuse(CodeRefused, "%v", r.Err)
+	return permanentError(CodeRefused, "%v", r.Err)
 }
 
 func holdsText(h *catalog.HoldsError) string {
-	var what []string
+	var parts []string
 	if len(h.Groups) > 0 {
-		what = append(what, fmt.Sprintf("replicas of groups %v", h.Groups))
+		parts = append(parts, fmt.Sprintf("replicas of groups %v", h.Groups))
 	}
 	if h.Shards > 0 {
-		what = append(what, fmt.Sprintf("%d unreplicated shards", h.Shards))
+		parts = append(parts, fmt.Sprintf("%d unreplicated shards", h.Shards))
 	}
-	return fmt.Sprintf("broker %s still holds %s: drain it before removing it", h.Node, strings.Join(what, " and "))
+	return fmt.Sprintf("broker %s still holds %s: drain it before removing it", h.Node, strings.Join(parts, " and "))
 }

@@ -20,27 +20,27 @@ type peerMonitor struct {
 	anyFull atomic.Bool // some entry of reports has DiskFull set
 
 	mu      sync.Mutex
-	heard   map[string]lastReport // by node
-	asked   map[string]*peerPoller
+	reports map[string]lastReport // by node
+	pollers map[string]*peerPoller
 	started bool
 }
 
 // lastReport is the most recent status report received from a broker.
 type lastReport struct {
-	report report
-	at     time.Time // when the report arrived; zero if none has
-	failed string    // error of the last exchange, if it failed after the report arrived
+	report  report
+	at      time.Time // when the report arrived; zero if none has
+	failure string    // error of the last exchange, if it failed after the report arrived
 }
 
 // peerPoller is the goroutine that polls one broker.
 type peerPoller struct {
-	wake  kick
-	stop  context.CancelFunc
-	since time.Time
+	wake    wakeup
+	stop    context.CancelFunc
+	started time.Time
 }
 
 func newPeerMonitor(c *Cluster) *peerMonitor {
-	return &peerMonitor{c: c, heard: make(map[string]lastReport), asked: make(map[string]*peerPoller)}
+	return &peerMonitor{c: c, reports: make(map[string]lastReport), pollers: make(map[string]*peerPoller)}
 }
 
 // start begins polling the brokers in the book.
@@ -48,11 +48,11 @@ func (n *peerMonitor) start() {
 	n.mu.Lock()
 	n.started = true
 	n.mu.Unlock()
-	n.follow()
+	n.syncPollers()
 }
 
 // syncPollers starts and stops pollers so that there is one for each other broker in the book.
-func (n *peerMonitor) follow() {
+func (n *peerMonitor) syncPollers() {
 	nodes := n.c.otherNodes()
 	n.c.cfg.Clock.SetPeers(nodes)
 	n.mu.Lock()
@@ -60,40 +60,40 @@ func (n *peerMonitor) follow() {
 	if !n.started || n.c.ctx.Err() != nil {
 		return
 	}
-	for node, a := range n.asked {
+	for node, a := range n.pollers {
 		if !slices.Contains(nodes, node) {
 			a.stop()
-			delete(n.asked, node)
-			delete(n.heard, node)
+			delete(n.pollers, node)
+			delete(n.reports, node)
 		}
 	}
 	for _, node := range nodes {
-		if n.asked[node] != nil {
+		if n.pollers[node] != nil {
 			continue
 		}
 		ctx, cancel := context.WithCancel(n.c.ctx)
-		a := &peerPoller{wake: newKick(), stop: cancel, since: time.Now()}
-		n.asked[node] = a
+		a := &peerPoller{wake: newWakeup(), stop: cancel, started: time.Now()}
+		n.pollers[node] = a
 		n.c.wg.Go(func() {
 			defer cancel()
-			n.ask(ctx, node, a)
+			n.poll(ctx, node, a)
 		})
 	}
 }
 
 // broadcast triggers an immediate status exchange with every peer.
-func (n *peerMonitor) push() {
+func (n *peerMonitor) broadcast() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, a := range n.asked {
-		a.wake.now()
+	for _, a := range n.pollers {
+		a.wake.signal()
 	}
 }
 
 // poll exchanges status reports with a broker, periodically and after each broadcast. It skips a periodic
 // exchange if the peer has reported recently. After a failure it retries sooner, backing off to the normal
 // interval.
-func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
+func (n *peerMonitor) poll(ctx context.Context, node string, a *peerPoller) {
 	t := n.c.cfg.Timings
 	failures := 0
 	timer := time.NewTimer(0)
@@ -107,7 +107,7 @@ func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
 			pushed = true
 		case <-timer.C:
 		}
-		if !pushed && failures == 0 && n.heardWithin(node, t.Exchange*3/4) && n.c.cfg.Clock.ObservedWithin(node, 2*t.Exchange) {
+		if !pushed && failures == 0 && n.reportedWithin(node, t.Exchange*3/4) && n.c.cfg.Clock.ObservedWithin(node, 2*t.Exchange) {
 			timer.Reset(jittered(t.Exchange))
 			continue
 		}
@@ -122,11 +122,11 @@ func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
 			timer.Reset(jittered(t.Exchange))
 		default:
 			failures++
-			if errors.Is(incoming(err), ErrRemoved) {
-				n.c.placementController.doubts()
+			if errors.Is(fromPeerError(err), ErrRemoved) {
+				n.c.placementController.suspectRemoval()
 			}
 			n.c.fenceIfSuperseded(err)
-			n.miss(node, err)
+			n.recordFailure(node, err)
 			timer.Reset(jittered(min(t.Retry*time.Duration(failures), t.Exchange)))
 		}
 	}
@@ -136,70 +136,70 @@ func (n *peerMonitor) ask(ctx context.Context, node string, a *peerPoller) {
 func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessage) (any, error) {
 	var r report
 	if err := json.Unmarshal(body, &r); err != nil {
-		return nil, refuse(CodeInvalid, "exchange: %v", err)
+		return nil, permanentError(CodeInvalid, "exchange: %v", err)
 	}
 	if r.Node != from {
-		return nil, refuse(CodeInvalid, "exchange: peer %s sent a status report as %s", from, r.Node)
+		return nil, permanentError(CodeInvalid, "exchange: peer %s sent a status report as %s", from, r.Node)
 	}
 	if st := c.State(); st.WasRemoved(r.Node, r.Instance) {
 		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // the sender may not know yet
 	}
-	c.around.hear(&r)
+	c.peers.recordReport(&r)
 	return c.report(), nil
 }
 
 // recordReport stores a peer's status report and updates the state derived from it.
-func (n *peerMonitor) hear(r *report) {
+func (n *peerMonitor) recordReport(r *report) {
 	c := n.c
-	if r.Node == c.cfg.Self.Node || c.known.Load() && c.State().WasRemoved(r.Node, r.Instance) {
+	if r.Node == c.cfg.Self.Node || c.caughtUp.Load() && c.State().WasRemoved(r.Node, r.Instance) {
 		return
 	}
-	told := maps.Clone(r.Heard)
-	if told == nil {
-		told = make(map[string]reportedPosition)
+	addrs := maps.Clone(r.Addresses)
+	if addrs == nil {
+		addrs = make(map[string]reportedAddress)
 	}
-	delete(told, c.cfg.Self.Node)
-	told[r.Node] = reportedPosition{position{Instance: r.Instance, Peer: r.Peer}, r.Since}
-	c.cfg.Book.hear(told)
+	delete(addrs, c.cfg.Self.Node)
+	addrs[r.Node] = reportedAddress{peerAddress{Instance: r.Instance, Peer: r.Peer}, r.Since}
+	c.cfg.Book.mergeReported(addrs)
 	if r.Clock != nil {
 		c.cfg.Clock.LearnSteps(r.Node, r.Clock.Steps)
 	}
 
 	n.mu.Lock()
-	before := n.heard[r.Node]
+	before := n.reports[r.Node]
 	if before.at.IsZero() || r.Since >= before.report.Since || r.Instance != before.report.Instance {
-		n.heard[r.Node] = lastReport{report: *r, at: time.Now()}
+		n.reports[r.Node] = lastReport{report: *r, at: time.Now()}
 		n.updateAnyFull()
 	}
 	n.mu.Unlock()
-	n.follow()
+	n.syncPollers()
 	c.learnLeaders()
 	c.learnFinalized()
-	if before.at.IsZero() || before.failed != "" || before.report.Instance != r.Instance {
+	if before.at.IsZero() || before.failure != "" || before.report.Instance != r.Instance {
 		c.cfg.Log.Info("peer broker is reachable", "broker", r.Node, "instance", r.Instance, "address", r.Peer)
-		c.replicas.look()
-		c.placementController.wake.now()
+		c.replicas.wakeAll()
+		c.placementController.wake.signal()
 	}
 }
 
-func (n *peerMonitor) miss(node string, err error) {
+func (n *peerMonitor) recordFailure(node string, err error) {
 	n.mu.Lock()
-	w := n.heard[node]
-	first := w.failed == ""
-	w.failed = err.Error()
-	n.heard[node] = w
+	w := n.reports[node]
+	first := w.failure == ""
+	w.failure = err.Error()
+	n.reports[node] = w
 	n.mu.Unlock()
 	if first {
 		n.c.cfg.Log.Warn("peer broker is unreachable", "broker", node, "error", err)
-		n.c.placementController.wake.now()
+		n.c.placementController.wake.signal()
 	}
 }
 
-func (n *peerMonitor) heardWithin(node string, d time.Duration) bool {
+func (n *peerMonitor) reportedWithin(node string, d time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w := n.heard[node]
-	return w.failed == "" && !w.at.IsZero() && time.Since(w.at) < d
+	w := n.reports[node]
+	return w.failure == "" && !w.at.IsZero() && time.Since(w.at) < d
 }
 
 // up reports whether a server has reported within three exchange intervals, with no failed exchange since.
@@ -208,39 +208,39 @@ func (n *peerMonitor) up(s quorum.Server) bool {
 		return true
 	}
 	n.mu.Lock()
-	w := n.heard[s.Node]
+	w := n.reports[s.Node]
 	n.mu.Unlock()
-	return w.failed == "" && w.report.Instance == s.Instance && time.Since(w.at) < 3*n.c.cfg.Timings.Exchange
+	return w.failure == "" && w.report.Instance == s.Instance && time.Since(w.at) < 3*n.c.cfg.Timings.Exchange
 }
 
 // seenOrNew reports whether a server has reported within d, or has been polled for less than d. A broker is
 // not considered down before it has had time to report.
-func (n *peerMonitor) heardOrNew(s quorum.Server, d time.Duration) bool {
+func (n *peerMonitor) seenOrNew(s quorum.Server, d time.Duration) bool {
 	if s == n.c.cfg.Self {
 		return true
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	last := n.heard[s.Node].at
-	if a := n.asked[s.Node]; a == nil || a.since.After(last) {
+	last := n.reports[s.Node].at
+	if a := n.pollers[s.Node]; a == nil || a.started.After(last) {
 		if a == nil {
 			return true
 		}
-		last = a.since
+		last = a.started
 	}
 	return time.Since(last) < d
 }
 
 // presumedReachable reports whether no exchange with a broker has failed since its last report.
-func (n *peerMonitor) answers(node string) bool {
+func (n *peerMonitor) presumedReachable(node string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return node == n.c.cfg.Self.Node || n.heard[node].failed == ""
+	return node == n.c.cfg.Self.Node || n.reports[node].failure == ""
 }
 
 // lastReports returns the most recent report of every broker.
 func (n *peerMonitor) lastReports() map[string]lastReport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return maps.Clone(n.heard)
+	return maps.Clone(n.reports)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // proposeRetryDelay is the delay before an entry is sent to the leader again.
-const repeatAfter = 150 * time.Millisecond
+const proposeRetryDelay = 150 * time.Millisecond
 
 // Propose changes the catalog from any broker, and returns once the local catalog includes the change. If the
 // catalog rejects the command, the error is in the result. Propose itself fails with ErrNoLeader (nothing was
@@ -34,19 +34,19 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 		ctx, cancel = context.WithTimeout(ctx, c.cfg.Timings.Propose)
 		defer cancel()
 	}
-	outcome, forget := c.machine.expect(id)
-	defer forget()
-	var why error
-	offered := false // an earlier attempt may have reached the log
+	outcome, unregister := c.machine.addWaiter(id)
+	defer unregister()
+	var lastErr error
+	maybeAppended := false // an earlier attempt may have reached the log
 	for {
-		changed := c.leaders.changed()
+		changed := c.leaderNotifier.changed()
 		index, err := c.append(ctx, data)
 		if err == nil {
-			return c.await(ctx, index, outcome)
+			return c.awaitApplied(ctx, index, outcome)
 		}
-		why = err
-		offered = offered || maybeDone(err)
-		pause := time.NewTimer(jittered(repeatAfter))
+		lastErr = err
+		maybeAppended = maybeAppended || outcomeUnknown(err)
+		pause := time.NewTimer(jittered(proposeRetryDelay))
 		select {
 		case done := <-outcome:
 			pause.Stop()
@@ -56,8 +56,8 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 			pause.Stop()
 		case <-ctx.Done():
 			pause.Stop()
-			return catalog.Result{}, c.gaveUp(offered, why)
-		case <-c.ended:
+			return catalog.Result{}, c.proposalError(maybeAppended, lastErr)
+		case <-c.done:
 			pause.Stop()
 			return catalog.Result{}, c.Err()
 		}
@@ -65,7 +65,7 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 }
 
 // awaitApplied waits until a committed entry is applied locally, and returns its result.
-func (c *Cluster) await(ctx context.Context, index uint64, outcome <-chan applied) (catalog.Result, error) {
+func (c *Cluster) awaitApplied(ctx context.Context, index uint64, outcome <-chan applyResult) (catalog.Result, error) {
 	for {
 		at, more := c.machine.progress()
 		select {
@@ -75,15 +75,15 @@ func (c *Cluster) await(ctx context.Context, index uint64, outcome <-chan applie
 		}
 		if at >= index {
 			// The entry arrived in a snapshot, which does not contain results.
-			return catalog.Result{}, later(CodeOutcomeUnknown, "the result of the change is unknown: this broker caught up from a snapshot, which does not record it")
+			return catalog.Result{}, retryableError(CodeOutcomeUnknown, "the result of the change is unknown: this broker caught up from a snapshot, which does not record it")
 		}
 		select {
 		case done := <-outcome:
 			return done.result, nil
 		case <-more:
 		case <-ctx.Done():
-			return catalog.Result{}, later(CodeOutcomeUnknown, "the change was committed, but this broker timed out waiting for its result")
-		case <-c.ended:
+			return catalog.Result{}, retryableError(CodeOutcomeUnknown, "the change was committed, but this broker timed out waiting for its result")
+		case <-c.done:
 			return catalog.Result{}, c.Err()
 		}
 	}
@@ -93,57 +93,57 @@ func (c *Cluster) await(ctx context.Context, index uint64, outcome <-chan applie
 func (c *Cluster) append(ctx context.Context, data []byte) (uint64, error) {
 	meta := c.meta.Load()
 	if meta == nil {
-		return 0, later(CodeNoLeader, "this broker has not joined yet")
+		return 0, retryableError(CodeNoLeader, "this broker has not joined yet")
 	}
 	switch st := meta.State(); {
 	case st.Leading:
-		return c.appendHere(ctx, meta, data)
+		return c.appendLocal(ctx, meta, data)
 	case st.LeaderKnown:
-		return c.appendAt(ctx, st.Leader.Node, data)
+		return c.appendRemote(ctx, st.Leader.Node, data)
 	}
-	return 0, later(CodeNoLeader, "the metadata group has no leader")
+	return 0, retryableError(CodeNoLeader, "the metadata group has no leader")
 }
 
 // appendRemote sends an entry to another broker to append. It cancels the RPC as soon as the leader changes,
 // so that the caller can retry with the new leader.
-func (c *Cluster) appendAt(ctx context.Context, leader string, data []byte) (uint64, error) {
+func (c *Cluster) appendRemote(ctx context.Context, leader string, data []byte) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()
-	var answer proposeAnswer
+	var resp proposeResponse
 	var err error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		err = c.cfg.Peer.Call(ctx, leader, methodPropose, proposeRequest{Entry: data}, &answer)
+		err = c.cfg.Peer.Call(ctx, leader, methodPropose, proposeRequest{Entry: data}, &resp)
 	}()
 	for {
-		changed := c.leaders.changed()
-		if now, ok := c.metadataLeader(); ok && now != leader {
+		changed := c.leaderNotifier.changed()
+		if current, ok := c.metadataLeader(); ok && current != leader {
 			cancel()
 		}
 		select {
 		case <-done:
-			return answer.Index, incoming(err)
+			return resp.Index, fromPeerError(err)
 		case <-changed:
 		}
 	}
 }
 
-func (c *Cluster) appendHere(ctx context.Context, meta *quorum.Group, data []byte) (uint64, error) {
+func (c *Cluster) appendLocal(ctx context.Context, meta *quorum.Group, data []byte) (uint64, error) {
 	v, err := meta.Propose(data).Wait(ctx)
 	switch {
 	case errors.Is(err, quorum.ErrNotLeader):
-		return 0, later(CodeNoLeader, "this broker no longer leads the metadata group")
-	case err != nil && over(ctx, err), errors.Is(err, quorum.ErrOutcomeUnknown):
-		return 0, later(CodeOutcomeUnknown, "timed out waiting for a majority to commit the change: %v", err)
+		return 0, retryableError(CodeNoLeader, "this broker no longer leads the metadata group")
+	case err != nil && isCanceled(ctx, err), errors.Is(err, quorum.ErrOutcomeUnknown):
+		return 0, retryableError(CodeOutcomeUnknown, "timed out waiting for a majority to commit the change: %v", err)
 	case err != nil:
-		return 0, later(CodeNoLeader, "the metadata leader %s is not accepting changes: %v", c.cfg.Self.Node, err)
+		return 0, retryableError(CodeNoLeader, "the metadata leader %s is not accepting changes: %v", c.cfg.Self.Node, err)
 	}
-	done, ok := v.(applied)
+	done, ok := v.(applyResult)
 	if !ok {
-		return 0, later(CodeOutcomeUnknown, "the state machine returned no result for the change")
+		return 0, retryableError(CodeOutcomeUnknown, "the state machine returned no result for the change")
 	}
-	c.committed.now()
+	c.committed.signal()
 	return done.index, nil
 }
 
@@ -151,25 +151,25 @@ func (c *Cluster) appendHere(ctx context.Context, meta *quorum.Group, data []byt
 func (c *Cluster) onPropose(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var req proposeRequest
 	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, refuse(CodeInvalid, "propose: %v", err)
+		return nil, permanentError(CodeInvalid, "propose: %v", err)
 	}
 	e, err := readEntry(req.Entry)
 	if err == nil {
 		_, _, err = catalog.DecodeCommand(e.Command)
 	}
 	if err != nil {
-		return nil, refuse(CodeVersion, "%s cannot decode the change (%v): it runs a different release", c.cfg.Self.Node, err)
+		return nil, permanentError(CodeVersion, "%s cannot decode the change (%v): it runs a different release", c.cfg.Self.Node, err)
 	}
 	meta := c.meta.Load()
 	if meta == nil {
-		return nil, later(CodeNoLeader, "%s has not joined yet", c.cfg.Self.Node)
+		return nil, retryableError(CodeNoLeader, "%s has not joined yet", c.cfg.Self.Node)
 	}
-	index, err := c.appendHere(ctx, meta, req.Entry)
-	return proposeAnswer{Index: index}, err
+	index, err := c.appendLocal(ctx, meta, req.Entry)
+	return proposeResponse{Index: index}, err
 }
 
 // outcomeUnknown reports whether a failed request may have taken effect, or may still do so.
-func maybeDone(err error) bool {
+func outcomeUnknown(err error) bool {
 	if e, ok := errors.AsType[*peer.Error](err); ok {
 		return !e.Retry && e.Code != peer.CodeUnknownMethod && e.Code != peer.CodeBadRequest
 	}
@@ -177,13 +177,13 @@ func maybeDone(err error) bool {
 }
 
 // proposalError returns the error for a proposal that was not confirmed before its context ended.
-func (c *Cluster) gaveUp(offered bool, why error) error {
+func (c *Cluster) proposalError(maybeAppended bool, lastErr error) error {
 	reason := c.noLeaderReason()
 	if reason == "" {
-		reason = why.Error()
+		reason = lastErr.Error()
 	}
-	if offered {
-		return later(CodeOutcomeUnknown, "the change may have been applied: %s", reason)
+	if maybeAppended {
+		return retryableError(CodeOutcomeUnknown, "the change may have been applied: %s", reason)
 	}
-	return later(CodeNoLeader, "the catalog cannot be changed now: %s", reason)
+	return retryableError(CodeNoLeader, "the catalog cannot be changed now: %s", reason)
 }

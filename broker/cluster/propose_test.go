@@ -109,13 +109,13 @@ func TestErrorsTravel(t *testing.T) {
 		CodeVersion, CodeDamaged,
 	} {
 		e := &Error{Code: code, Message: "so", Retry: true}
-		told := incoming(outgoing(fmt.Errorf("at: %w", e)))
-		if !errors.Is(told, &Error{Code: code}) || final(told) || told.Error() != "cluster: so" {
+		told := fromPeerError(toPeerError(fmt.Errorf("at: %w", e)))
+		if !errors.Is(told, &Error{Code: code}) || isPermanent(told) || told.Error() != "cluster: so" {
 			t.Errorf("%s became %v", code, told)
 		}
 	}
 	for _, err := range []error{context.Canceled, &peer.Error{Code: peer.CodeTimeout}, nil} {
-		if got := incoming(outgoing(err)); !errors.Is(got, err) {
+		if got := fromPeerError(toPeerError(err)); !errors.Is(got, err) {
 			t.Errorf("%v became %v", err, got)
 		}
 	}
@@ -132,10 +132,10 @@ func TestMaybeDone(t *testing.T) {
 		{&peer.Error{Code: peer.CodeUnknownMethod, Retry: true}, false},
 		{&peer.Error{Code: peer.CodeTimeout}, true},
 		{&peer.Error{Code: peer.CodeInternal}, true},
-		{later(CodeNoLeader, "no"), false},
-		{later(CodeOutcomeUnknown, "hm"), true},
+		{retryableError(CodeNoLeader, "no"), false},
+		{retryableError(CodeOutcomeUnknown, "hm"), true},
 	} {
-		if got := maybeDone(tc.err); got != tc.want {
+		if got := outcomeUnknown(tc.err); got != tc.want {
 			t.Errorf("%v: got %v", tc.err, got)
 		}
 	}
@@ -163,14 +163,14 @@ func TestAllSupportRequiresAReportFromEveryBroker(t *testing.T) {
 		if !c.AllSupport(version) || c.AllSupport(version+1) {
 			t.Error("a cluster of one must support exactly the versions of its broker")
 		}
-		if err := told(c.Propose(t.Context(), catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: c.cfg.Broker.Peer}})); err != nil {
+		if err := resultError(c.Propose(t.Context(), catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: c.cfg.Broker.Peer}})); err != nil {
 			t.Fatal(err)
 		}
 		for _, reported := range []int{version - 1, version} {
 			if c.AllSupport(version) {
 				t.Errorf("supported before b reported version %d", reported)
 			}
-			c.around.hear(&report{Node: "b", Instance: "1", Supported: capability.Version(reported)})
+			c.peers.recordReport(&report{Node: "b", Instance: "1", Supported: capability.Version(reported)})
 		}
 		if !c.AllSupport(version) {
 			t.Error("not supported after every broker reported the version")

@@ -21,13 +21,13 @@ type Recovery struct {
 }
 
 // Recovering reports whether a forced recovery of this broker has begun and not finished.
-func (b *Book) Recovering() bool { return b.written().Recovering }
+func (b *Book) Recovering() bool { return b.current().Recovering }
 
 // beginRecovery commits the survivor to a requested recovery with one atomic write. From then on
 // every start resumes the recovery, with or without the request. It runs before the peer
 // transport serves, so no connection from an old member predates the new cluster id.
 func (c *Cluster) beginRecovery() error {
-	r, stored := c.cfg.Recover, c.cfg.Book.written()
+	r, stored := c.cfg.Recover, c.cfg.Book.current()
 	switch {
 	case r == nil || r.Survivor != c.cfg.Self.Node || stored.Recovering || clusterid.Supersedes(stored.Cluster, r.Cluster):
 		return nil
@@ -35,17 +35,17 @@ func (c *Cluster) beginRecovery() error {
 		c.cfg.Log.Warn("this broker is named as the survivor of a forced recovery but has no data; it can only join a running cluster")
 		return nil
 	case stored.Cluster != r.Cluster:
-		return refuse(CodeForeign, "cannot recover cluster %q: the data directory belongs to cluster %s", r.Cluster, stored.Cluster)
+		return permanentError(CodeForeign, "cannot recover cluster %q: the data directory belongs to cluster %s", r.Cluster, stored.Cluster)
 	}
 	running := c.surveyPeers(c.ctx)
-	if c.cfg.Book.written().SupersededBy != "" {
+	if c.cfg.Book.current().SupersededBy != "" {
 		return nil // Start reports the fence
 	}
 	if _, err := c.cfg.Book.PlanRecovery(); err != nil {
 		return err
 	}
 	if len(running) > 0 {
-		return refuse(CodeRefused, "cannot recover from broker %s while other members are running (%s): "+
+		return permanentError(CodeRefused, "cannot recover from broker %s while other members are running (%s): "+
 			"start it normally if they form a majority with it, or stop them first. Nothing was changed", r.Survivor, strings.Join(running, ", "))
 	}
 	if err := c.Err(); err != nil {
@@ -53,7 +53,7 @@ func (c *Cluster) beginRecovery() error {
 	}
 	id := clusterid.Successor(stored.Cluster)
 	c.cfg.Log.Warn("starting a forced recovery; changes that this broker did not receive are lost", "from", stored.Cluster, "cluster", id)
-	return c.cfg.Book.update(func(p *page) { p.Cluster, p.Recovering = id, true })
+	return c.cfg.Book.update(func(p *bookState) { p.Cluster, p.Recovering = id, true })
 }
 
 // recoverCatalog makes the survivor the only broker in the catalog.
@@ -66,7 +66,7 @@ func (c *Cluster) recoverCatalog(ctx context.Context) error {
 			return err
 		}
 	}
-	r, err := c.insist(ctx, catalog.RecoverCluster{Cluster: c.cfg.Book.Cluster(), Survivor: c.cfg.Self.Node, Resume: c.cfg.ResumeOffset(0)})
+	r, err := c.proposeWithRetry(ctx, catalog.RecoverCluster{Cluster: c.cfg.Book.Cluster(), Survivor: c.cfg.Self.Node, Resume: c.cfg.ResumeOffset(0)})
 	if err := cmp.Or(err, r.Err); err != nil {
 		return fmt.Errorf("recover the catalog: %w", err)
 	}
@@ -82,14 +82,14 @@ func (c *Cluster) FinishRecovery(ctx context.Context, skipOffsets func(context.C
 		return nil
 	}
 	for slices.ContainsFunc(c.State().Groups(), func(g catalog.Group) bool { return len(g.Members) == 0 }) {
-		if err := cmp.Or(c.pause(ctx), c.Err()); err != nil {
+		if err := cmp.Or(c.waitRetry(ctx), c.Err()); err != nil {
 			return fmt.Errorf("cluster: forced recovery: take over the groups: %w", err)
 		}
 	}
 	if err := skipOffsets(ctx); err != nil {
 		return fmt.Errorf("cluster: forced recovery: %w", err)
 	}
-	if err := c.cfg.Book.update(func(p *page) { p.Recovering = false }); err != nil {
+	if err := c.cfg.Book.update(func(p *bookState) { p.Recovering = false }); err != nil {
 		return err
 	}
 	c.cfg.Log.Warn("finished the forced recovery; data is not replicated until other brokers join", "cluster", c.cfg.Book.Cluster())

@@ -22,14 +22,14 @@ func (p RecoveryPlan) RecoveredFrom(cluster string) bool {
 
 // PlanRecovery describes a forced recovery from this broker, or returns why it is impossible.
 func (b *Book) PlanRecovery() (RecoveryPlan, error) {
-	p := b.written()
+	p := b.current()
 	switch {
 	case p.Cluster == "":
-		return RecoveryPlan{}, refuse(CodeNotFound, "%s does not exist: this is not the data directory of a cluster member", b.path)
+		return RecoveryPlan{}, permanentError(CodeNotFound, "%s does not exist: this is not the data directory of a cluster member", b.path)
 	case p.SupersededBy != "":
 		return RecoveryPlan{}, fencedError(b.owner(), p.SupersededBy)
 	case !p.Settled:
-		return RecoveryPlan{}, refuse(CodeRefused, "cannot recover from broker %s: it never received the catalog; choose another survivor", p.Node)
+		return RecoveryPlan{}, permanentError(CodeRefused, "cannot recover from broker %s: it never received the catalog; choose another survivor", p.Node)
 	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(p.Brokers)), func(node string) bool { return node == p.Node })
 	return RecoveryPlan{Cluster: p.Cluster, Survivor: p.Node, Fenced: others, InProgress: p.Recovering}, nil

@@ -15,13 +15,13 @@ import (
 )
 
 // maxRetryDelay limits the backoff after repeated failures to reconcile replicas.
-const maxPause = 10 * time.Second
+const maxRetryDelay = 10 * time.Second
 
 // replicaManager opens and closes this broker's replicas to match the catalog. Each open replica has a
 // goroutine that reconciles the group's membership while this broker leads it.
-type replicas struct {
+type replicaManager struct {
 	c    *Cluster
-	wake kick
+	wake wakeup
 
 	open atomic.Pointer[map[uint32]*replica] // copy-on-write; writers hold mu
 	// failed has the error of each replica that the last attempt could not open. It is replaced as a whole.
@@ -30,7 +30,7 @@ type replicas struct {
 	mu sync.Mutex
 
 	// purged contains the unassigned groups that are known to have no local data. Only run uses it.
-	settled map[uint32]bool
+	purged map[uint32]bool
 
 	cancel context.CancelFunc // stops run
 	done   chan struct{}
@@ -44,58 +44,58 @@ type replica struct {
 	id      uint32
 	group   *quorum.Group
 	machine quorum.Machine
-	wake    kick                   // signals that the membership may need to change
-	next    atomic.Pointer[string] // describes the pending membership step, for status reports
+	wake    wakeup                 // signals that the membership may need to change
+	status  atomic.Pointer[string] // describes the pending membership step, for status reports
 	stop    context.CancelFunc
 	done    chan struct{}
 }
 
-func newReplicas(c *Cluster) *replicas {
-	r := &replicas{c: c, wake: newKick(), settled: make(map[uint32]bool)}
+func newReplicaManager(c *Cluster) *replicaManager {
+	r := &replicaManager{c: c, wake: newWakeup(), purged: make(map[uint32]bool)}
 	r.open.Store(&map[uint32]*replica{})
 	r.failed.Store(&map[uint32]error{})
 	return r
 }
 
-func (r *replicas) group(id uint32) (*quorum.Group, bool) {
-	have, ok := (*r.open.Load())[id]
+func (r *replicaManager) group(id uint32) (*quorum.Group, bool) {
+	rep, ok := (*r.open.Load())[id]
 	if !ok {
 		return nil, false
 	}
-	return have.group, true
+	return rep.group, true
 }
 
 // list returns the open replicas, including the metadata group's, sorted by id.
-func (r *replicas) list() []*replica {
+func (r *replicaManager) list() []*replica {
 	open := *r.open.Load()
 	out := make([]*replica, 0, len(open))
-	for _, have := range open {
-		out = append(out, have)
+	for _, rep := range open {
+		out = append(out, rep)
 	}
 	slices.SortFunc(out, func(a, b *replica) int { return int(a.id) - int(b.id) })
 	return out
 }
 
 // wakeAll triggers a reconcile of the set of replicas and of each group's membership.
-func (r *replicas) look() {
-	r.wake.now()
-	for _, have := range *r.open.Load() {
-		have.wake.now()
+func (r *replicaManager) wakeAll() {
+	r.wake.signal()
+	for _, rep := range *r.open.Load() {
+		rep.wake.signal()
 	}
 }
 
 // add registers an opened group and starts its membership goroutine.
-func (r *replicas) adopt(id uint32, g *quorum.Group, m quorum.Machine) {
+func (r *replicaManager) add(id uint32, g *quorum.Group, m quorum.Machine) {
 	ctx, cancel := context.WithCancel(r.c.ctx)
-	have := &replica{id: id, group: g, machine: m, wake: newKick(), stop: cancel, done: make(chan struct{})}
-	r.replace(func(open map[uint32]*replica) { open[id] = have })
+	rep := &replica{id: id, group: g, machine: m, wake: newWakeup(), stop: cancel, done: make(chan struct{})}
+	r.replace(func(open map[uint32]*replica) { open[id] = rep })
 	r.c.wg.Go(func() {
-		defer close(have.done)
-		r.c.converge(ctx, have)
+		defer close(rep.done)
+		r.c.converge(ctx, rep)
 	})
 }
 
-func (r *replicas) replace(change func(map[uint32]*replica)) {
+func (r *replicaManager) replace(change func(map[uint32]*replica)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := maps.Clone(*r.open.Load())
@@ -103,35 +103,35 @@ func (r *replicas) replace(change func(map[uint32]*replica)) {
 	r.open.Store(&next)
 }
 
-func (r *replicas) start() {
+func (r *replicaManager) start() {
 	ctx, cancel := context.WithCancel(r.c.ctx)
 	r.cancel, r.done = cancel, make(chan struct{})
 	r.c.wg.Go(func() {
 		defer close(r.done)
-		r.follow(ctx)
+		r.run(ctx)
 	})
 }
 
 // stop stops all membership goroutines and closes the data groups concurrently. The metadata group stays open.
-func (r *replicas) stop(ctx context.Context) error {
+func (r *replicaManager) stop(ctx context.Context) error {
 	if r.cancel != nil {
 		r.cancel()
-		longer, cancel := orderly(ctx)
+		graceCtx, cancel := withCloseGrace(ctx)
 		defer cancel()
 		select {
 		case <-r.done:
-		case <-longer.Done():
-			return fmt.Errorf("cluster: close replicas: %w", longer.Err())
+		case <-graceCtx.Done():
+			return fmt.Errorf("cluster: close replicas: %w", graceCtx.Err())
 		}
 	}
 	var mu sync.Mutex
 	var errs []error
 	var wg sync.WaitGroup
-	for _, have := range r.list() {
+	for _, rep := range r.list() {
 		wg.Go(func() {
 			var err error
-			if have.stop(); have.id != catalog.MetadataGroup {
-				err = r.shut(ctx, have)
+			if rep.stop(); rep.id != catalog.MetadataGroup {
+				err = r.closeReplica(ctx, rep)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -143,11 +143,11 @@ func (r *replicas) stop(ctx context.Context) error {
 }
 
 // run reconciles the replicas after each catalog change, and retries failures with backoff.
-func (r *replicas) follow(ctx context.Context) {
+func (r *replicaManager) run(ctx context.Context) {
 	failures := 0
 	for {
 		changed := r.c.Changed()
-		err := r.match(ctx)
+		err := r.reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
 			r.c.cfg.Log.Error("failed to reconcile replicas with the catalog; retrying", "error", err)
 		}
@@ -155,7 +155,7 @@ func (r *replicas) follow(ctx context.Context) {
 		if failures++; err == nil {
 			failures = 0
 		} else {
-			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxPause))) // garbage collected if it never fires
+			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxRetryDelay))) // garbage collected if it never fires
 		}
 		select {
 		case <-changed:
@@ -168,7 +168,7 @@ func (r *replicas) follow(ctx context.Context) {
 }
 
 // reconcile opens the replicas assigned to this broker and removes the others.
-func (r *replicas) match(ctx context.Context) error {
+func (r *replicaManager) reconcile(ctx context.Context) error {
 	var errs []error
 	failed := map[uint32]error{}
 	defer r.failed.Store(&failed)
@@ -178,25 +178,25 @@ func (r *replicas) match(ctx context.Context) error {
 			continue
 		}
 		errs = append(errs, r.closeDiverged(ctx, g.ID))
-		have := (*r.open.Load())[g.ID]
-		switch holds := holdsGroup(&g, r.c.cfg.Self); {
-		case holds && have == nil:
-			delete(r.settled, g.ID)
+		rep := (*r.open.Load())[g.ID]
+		switch needed := needsReplica(&g, r.c.cfg.Self); {
+		case needed && rep == nil:
+			delete(r.purged, g.ID)
 			if err := r.openGroup(ctx, &g); err != nil {
 				errs, failed[g.ID] = append(errs, err), err
 			}
-		case !holds && !r.settled[g.ID]:
+		case !needed && !r.purged[g.ID]:
 			unassigned = append(unassigned, g.ID)
 		}
 	}
 	for _, id := range unassigned { // last, because each can wait for another broker
-		errs = append(errs, r.drop(ctx, id, (*r.open.Load())[id]))
+		errs = append(errs, r.removeReplica(ctx, id, (*r.open.Load())[id]))
 	}
 	return errors.Join(errs...)
 }
 
 // needsReplica reports whether a server is in a group's target or is still one of its members.
-func holdsGroup(g *catalog.Group, self quorum.Server) bool {
+func needsReplica(g *catalog.Group, self quorum.Server) bool {
 	return slices.Contains(g.Target, self.Node) || slices.ContainsFunc(g.Members, func(m catalog.Member) bool {
 		return m.Node == self.Node && m.Instance == self.Instance
 	})
@@ -204,17 +204,17 @@ func holdsGroup(g *catalog.Group, self quorum.Server) bool {
 
 // openGroup opens the local replica of a group. A group without reported members has not been bootstrapped. It
 // is initially assigned only to the cluster's bootstrap broker, which bootstraps it here.
-func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
+func (r *replicaManager) openGroup(ctx context.Context, g *catalog.Group) error {
 	c := r.c
 	m, onLeader, err := c.cfg.NewMachine(g.ID)
 	if err != nil {
 		return fmt.Errorf("cluster: create state machine of group %d: %w", g.ID, err)
 	}
-	cfg := quorum.GroupConfig{Machine: m, MinTerm: g.Term, OnDiverged: r.wake.now, OnLeader: func(l quorum.Leadership) {
+	cfg := quorum.GroupConfig{Machine: m, MinTerm: g.Term, OnDiverged: r.wake.signal, OnLeader: func(l quorum.Leadership) {
 		if onLeader != nil {
 			onLeader(l)
 		}
-		c.led(g.ID)
+		c.onLeadership(g.ID)
 	}}
 	if len(g.Members) == 0 && slices.Equal(g.Target, []string{c.cfg.Self.Node}) {
 		cfg.Bootstrap = []quorum.Server{c.cfg.Self}
@@ -225,7 +225,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 		if damaged, ok := errors.AsType[*quorum.DamagedError](err); ok {
 			// Corruption is permanent, and a partly working broker would mislead its peers, so stop the
 			// broker.
-			c.fail(refuse(CodeDamaged, "%v: to rebuild this broker from the other replicas, start it with an empty data directory", damaged))
+			c.fail(permanentError(CodeDamaged, "%v: to rebuild this broker from the other replicas, start it with an empty data directory", damaged))
 		}
 		if c.cfg.Stopped != nil {
 			err = errors.Join(err, c.cfg.Stopped(ctx, g.ID, false))
@@ -235,7 +235,7 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 	if c.cfg.Started != nil {
 		c.cfg.Started(g.ID, group)
 	}
-	r.adopt(g.ID, group, m)
+	r.add(g.ID, group, m)
 	c.cfg.Log.Info("opened a replica", "group", g.ID)
 	return nil
 }
@@ -243,11 +243,11 @@ func (r *replicas) openGroup(ctx context.Context, g *catalog.Group) error {
 // removeReplica deletes the local data of an unassigned group. It first closes the replica, if it is open, so
 // that it acknowledges no more entries. If the latest catalog then still omits this broker, no majority can
 // depend on the data.
-func (r *replicas) drop(ctx context.Context, id uint32, have *replica) error {
+func (r *replicaManager) removeReplica(ctx context.Context, id uint32, rep *replica) error {
 	c := r.c
-	verified := have != nil && have.followsOrLeads()
-	if have != nil {
-		if err := r.shut(ctx, have); err != nil {
+	verified := rep != nil && rep.followsOrLeads()
+	if rep != nil {
+		if err := r.closeReplica(ctx, rep); err != nil {
 			return err
 		}
 	}
@@ -256,7 +256,7 @@ func (r *replicas) drop(ctx context.Context, id uint32, have *replica) error {
 	if err := c.Sync(sync); err != nil {
 		return fmt.Errorf("cluster: sync catalog before removing the replica of group %d: %w", id, err)
 	}
-	if g, ok := c.State().Group(id); ok && holdsGroup(&g, c.cfg.Self) {
+	if g, ok := c.State().Group(id); ok && needsReplica(&g, c.cfg.Self) {
 		return nil // reassigned to this broker; the next reconcile reopens it
 	}
 	if !verified {
@@ -272,27 +272,27 @@ func (r *replicas) drop(ctx context.Context, id uint32, have *replica) error {
 			return fmt.Errorf("cluster: remove data of group %d: %w", id, err)
 		}
 	}
-	r.settled[id] = true
-	if have != nil {
+	r.purged[id] = true
+	if rep != nil {
 		c.cfg.Log.Info("removed a replica", "group", id)
 	}
 	return nil
 }
 
 // closeReplica stops a replica's membership goroutine and closes its group.
-func (r *replicas) shut(ctx context.Context, have *replica) error {
-	have.stop()
-	longer, cancel := orderly(ctx)
+func (r *replicaManager) closeReplica(ctx context.Context, rep *replica) error {
+	rep.stop()
+	graceCtx, cancel := withCloseGrace(ctx)
 	defer cancel()
-	if err := closeGroup(ctx, longer, have.group); err != nil {
-		return fmt.Errorf("cluster: close group %d: %w", have.id, err)
+	if err := closeGroup(ctx, graceCtx, rep.group); err != nil {
+		return fmt.Errorf("cluster: close group %d: %w", rep.id, err)
 	}
-	r.replace(func(open map[uint32]*replica) { delete(open, have.id) })
-	<-have.done
+	r.replace(func(open map[uint32]*replica) { delete(open, rep.id) })
+	<-rep.done
 	var err error
 	if r.c.cfg.Stopped != nil {
-		err = r.c.cfg.Stopped(longer, have.id, false)
+		err = r.c.cfg.Stopped(graceCtx, rep.id, false)
 	}
-	r.c.leaders.notify()
+	r.c.leaderNotifier.notify()
 	return err
 }

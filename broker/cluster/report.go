@@ -13,7 +13,7 @@ import (
 // versionReport returns a report without addresses, so that its receiver does not begin to poll this cluster.
 func (c *Cluster) versionReport() report {
 	gate := c.cfg.Capabilities
-	return report{Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Since: c.since, Supported: gate.Supported(), Finalized: gate.Finalized()}
+	return report{Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Since: c.startID, Supported: gate.Supported(), Finalized: gate.Finalized()}
 }
 
 func (r report) supported() capability.Version { return max(r.Supported, capability.Baseline) }
@@ -21,7 +21,7 @@ func (r report) supported() capability.Version { return max(r.Supported, capabil
 // report returns this broker's current status report.
 func (c *Cluster) report() report {
 	out := c.versionReport()
-	out.Peer, out.Heard, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.tell(), c.moves.report(), c.cfg.Node.Quarantined()
+	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.report(), c.cfg.Node.Quarantined()
 	out.DiskFull = c.diskFull()
 	if !c.cfg.Clock.Trusted() {
 		out.Clock = new(c.cfg.Clock.Reading())
@@ -40,7 +40,7 @@ func (c *Cluster) report() report {
 		if st.Stuck != nil {
 			g.Stuck = stuckText(st.Stuck, r.machine)
 		}
-		if next := r.next.Load(); next != nil && st.Leading {
+		if next := r.status.Load(); next != nil && st.Leading {
 			g.Next = *next
 		}
 		if st.Leading {

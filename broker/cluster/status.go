@@ -89,13 +89,13 @@ type MoveStatus struct {
 // Status requests a report from every broker and combines them. A broker that does not respond in time is
 // shown as down.
 func (c *Cluster) Status(ctx context.Context) Status {
-	c.askAll(ctx)
+	c.exchangeAll(ctx)
 	return c.LastStatus()
 }
 
 // LastStatus is like Status, but uses the last received reports and sends no requests.
 func (c *Cluster) LastStatus() Status {
-	lastReports := c.around.lastReports()
+	lastReports := c.peers.lastReports()
 	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
 	s := statusOf(c.State(), lastReports, func(group uint32) (string, uint64) {
 		node, term, _ := c.Leader(group)
@@ -112,7 +112,7 @@ func (c *Cluster) LastStatus() Status {
 
 // exchangeAll exchanges status reports with every other registered broker, and waits up to Timings.Call for
 // them.
-func (c *Cluster) askAll(ctx context.Context) {
+func (c *Cluster) exchangeAll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -122,7 +122,7 @@ func (c *Cluster) askAll(ctx context.Context) {
 		}
 		wg.Go(func() {
 			if err := c.exchange(ctx, b.NodeID); err != nil {
-				c.around.miss(b.NodeID, err)
+				c.peers.recordFailure(b.NodeID, err)
 			}
 		})
 	}

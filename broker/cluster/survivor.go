@@ -10,7 +10,7 @@ import (
 // checkSurvivor rejects a forced recovery that this broker's data could not finish. It must
 // precede beginRecovery, which fences the brokers that could be the survivor instead.
 func (c *Cluster) checkSurvivor() error {
-	r, stored := c.cfg.Recover, c.cfg.Book.written()
+	r, stored := c.cfg.Recover, c.cfg.Book.current()
 	if r == nil || *r != (Recovery{Cluster: stored.Cluster, Survivor: c.cfg.Self.Node}) || !stored.Settled || stored.Recovering || stored.SupersededBy != "" {
 		return nil // no recovery is about to begin
 	}
@@ -29,5 +29,5 @@ func (c *Cluster) checkSurvivor() error {
 
 // RejectSurvivor returns the error for a broker whose data does not permit a forced recovery.
 func RejectSurvivor(node string, cause error) error {
-	return refuse(CodeRefused, "cannot recover from broker %s: %v. Choose another survivor, or save the records with 'felix export'. Nothing was changed", node, cause)
+	return permanentError(CodeRefused, "cannot recover from broker %s: %v. Choose another survivor, or save the records with 'felix export'. Nothing was changed", node, cause)
 }

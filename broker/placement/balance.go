@@ -11,13 +11,13 @@ type step struct {
 // balance equalizes load by moving one unit at a time along a path of steps, from a broker to one whose load
 // is more than a unit lower. findGroup returns a group that permits a step between two brokers, or a negative
 // number. apply applies all steps of a path, or none if they conflict.
-func balance(nodes []string, load map[string]int, unit int, possible func(from, to string) int, take func([]step) bool) {
+func balance(nodes []string, load map[string]int, unit int, findGroup func(from, to string) int, apply func([]step) bool) {
 	for improved := true; improved; {
 		improved = false
-		high := slices.Clone(nodes)
-		slices.SortStableFunc(high, func(a, b string) int { return load[b] - load[a] })
-		for _, from := range high {
-			if path := lighten(nodes, load, unit, from, possible); len(path) > 0 && take(path) {
+		byLoad := slices.Clone(nodes)
+		slices.SortStableFunc(byLoad, func(a, b string) int { return load[b] - load[a] })
+		for _, from := range byLoad {
+			if path := findPath(nodes, load, unit, from, findGroup); len(path) > 0 && apply(path) {
 				load[from] -= unit
 				load[path[len(path)-1].to] += unit
 				improved = true
@@ -29,8 +29,8 @@ func balance(nodes []string, load map[string]int, unit int, possible func(from, 
 
 // findPath returns the shortest path from a broker to the least loaded reachable broker whose load is more
 // than a unit lower. It returns nil if there is none.
-func lighten(nodes []string, load map[string]int, unit int, from string, possible func(from, to string) int) []step {
-	came := map[string]step{from: {}}
+func findPath(nodes []string, load map[string]int, unit int, from string, findGroup func(from, to string) int) []step {
+	prev := map[string]step{from: {}}
 	best := ""
 	for queue := []string{from}; len(queue) > 0; queue = queue[1:] {
 		at := queue[0]
@@ -38,18 +38,18 @@ func lighten(nodes []string, load map[string]int, unit int, from string, possibl
 			best = at
 		}
 		for _, next := range nodes {
-			if _, seen := came[next]; seen {
+			if _, seen := prev[next]; seen {
 				continue
 			}
-			if g := possible(at, next); g >= 0 {
-				came[next] = step{from: at, to: next, group: g}
+			if g := findGroup(at, next); g >= 0 {
+				prev[next] = step{from: at, to: next, group: g}
 				queue = append(queue, next)
 			}
 		}
 	}
 	var path []step
-	for at := best; at != "" && at != from; at = came[at].from {
-		path = append(path, came[at])
+	for at := best; at != "" && at != from; at = prev[at].from {
+		path = append(path, prev[at])
 	}
 	slices.Reverse(path)
 	return path

@@ -17,12 +17,12 @@ type brokers struct {
 
 func brokersOf(v View) brokers {
 	all := v.State.Brokers()
-	stay := slices.DeleteFunc(slices.Clone(all), func(b catalog.Broker) bool { return b.Draining })
-	if len(stay) == 0 {
-		stay = all
+	eligible := slices.DeleteFunc(slices.Clone(all), func(b catalog.Broker) bool { return b.Draining })
+	if len(eligible) == 0 {
+		eligible = all
 	}
-	out := brokers{zone: make(map[string]string, len(stay)), down: v.Down}
-	for _, b := range stay {
+	out := brokers{zone: make(map[string]string, len(eligible)), down: v.Down}
+	for _, b := range eligible {
 		out.nodes = append(out.nodes, b.NodeID)
 		out.zone[b.NodeID] = b.Zone
 	}
@@ -46,7 +46,7 @@ func (b *brokers) up() []string {
 }
 
 // minBy returns the node with the lowest measure, breaking ties by ordinal. It returns "" if nodes is empty.
-func least(nodes []string, measure func(node string) int) string {
+func minBy(nodes []string, measure func(node string) int) string {
 	best := ""
 	for _, n := range nodes {
 		if best == "" || cmp.Or(cmp.Compare(measure(n), measure(best)), byOrdinal(n, best)) < 0 {

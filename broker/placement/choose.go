@@ -34,7 +34,7 @@ func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	}
 	load := ownerLoad(v.State)
 	for shard := from; shard < spec.Shards; shard++ {
-		owner := least(nodes, func(n string) int { return load[n] })
+		owner := minBy(nodes, func(n string) int { return load[n] })
 		load[owner]++
 		out = append(out, catalog.ShardPlace{Owner: owner})
 	}

@@ -36,17 +36,17 @@ func groupTargets(v View) []catalog.GroupTarget {
 			}
 		}
 	}
-	data := make([]int, 0, len(before)) // indexes of the data groups
+	dataGroups := make([]int, 0, len(before)) // indexes of the data groups
 	for i := range before {
 		if before[i].ID == catalog.MetadataGroup {
-			sets[i] = b.fit(sets[i], voters(v.State.Settings().MetadataVoters(), len(b.nodes)), make(map[string]int))
+			sets[i] = b.resize(sets[i], voters(v.State.Settings().MetadataVoters(), len(b.nodes)), make(map[string]int))
 			continue
 		}
-		data = append(data, i)
-		sets[i] = b.fit(sets[i], voters(v.State.Settings().Replicas, len(b.nodes)), load)
+		dataGroups = append(dataGroups, i)
+		sets[i] = b.resize(sets[i], voters(v.State.Settings().Replicas, len(b.nodes)), load)
 	}
-	b.balanceReplicas(sets, data, load)
-	balanceLeaders(b.nodes, sets, data)
+	b.balanceReplicas(sets, dataGroups, load)
+	balanceLeaders(b.nodes, sets, dataGroups)
 	var out []catalog.GroupTarget
 	for i := range before {
 		if !sameTarget(before[i].Target, sets[i]) {
@@ -66,7 +66,7 @@ func sameTarget(a, b []string) bool {
 }
 
 // balanceReplicas equalizes the number of replicas per broker, as far as the zone spread allows.
-func (b *brokers) balanceReplicas(sets [][]string, data []int, load map[string]int) {
+func (b *brokers) balanceReplicas(sets [][]string, dataGroups []int, load map[string]int) {
 	swapped := func(set []string, from, to string) []string {
 		i := slices.Index(set, from)
 		if i < 0 || slices.Contains(set, to) {
@@ -74,17 +74,17 @@ func (b *brokers) balanceReplicas(sets [][]string, data []int, load map[string]i
 		}
 		// Append the new broker, because it has no data yet and should not be the preferred leader.
 		out := append(slices.Delete(slices.Clone(set), i, i+1), to)
-		if !b.even(out) {
+		if !b.evenlySpread(out) {
 			return nil
 		}
 		return out
 	}
-	possible := func(from, to string) int {
+	findGroup := func(from, to string) int {
 		if b.down[to] {
 			return -1
 		}
 		last := -1
-		for _, g := range data {
+		for _, g := range dataGroups {
 			if swapped(sets[g], from, to) == nil {
 				continue
 			}
@@ -95,7 +95,7 @@ func (b *brokers) balanceReplicas(sets [][]string, data []int, load map[string]i
 		}
 		return last
 	}
-	balance(b.nodes, load, 1, possible, func(path []step) bool {
+	balance(b.nodes, load, 1, findGroup, func(path []step) bool {
 		next := slices.Clone(sets)
 		for _, s := range slices.Backward(path) {
 			if next[s.group] = swapped(next[s.group], s.from, s.to); next[s.group] == nil {

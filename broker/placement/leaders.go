@@ -5,24 +5,24 @@ import "slices"
 // balanceLeaders equalizes the number of preferred leaderships per broker by reordering the replica sets. The
 // metadata group's preferred leader does not change. That leadership has half the weight of the others, so the
 // brokers' counts differ by at most one whether or not it is included.
-func balanceLeaders(nodes []string, sets [][]string, data []int) {
+func balanceLeaders(nodes []string, sets [][]string, dataGroups []int) {
 	const unit = 2
 	leads := make(map[string]int)
 	for _, set := range sets {
 		leads[set[0]] += unit / 2
 	}
-	for _, g := range data {
+	for _, g := range dataGroups {
 		leads[sets[g][0]] += unit - unit/2
 	}
-	possible := func(from, to string) int {
-		for _, g := range data {
+	findGroup := func(from, to string) int {
+		for _, g := range dataGroups {
 			if sets[g][0] == from && slices.Contains(sets[g], to) {
 				return g
 			}
 		}
 		return -1
 	}
-	balance(nodes, leads, unit, possible, func(path []step) bool {
+	balance(nodes, leads, unit, findGroup, func(path []step) bool {
 		for _, s := range path { // the steps have distinct source brokers, and therefore distinct groups
 			set := slices.Clone(sets[s.group])
 			i := slices.Index(set, s.to)

@@ -61,10 +61,10 @@ func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 				load[p.Moving]--
 				load[p.Owner]++
 			}
-			if !mustGo(v.State, &b, e, p) {
+			if !shouldMove(v.State, &b, e, p) {
 				continue
 			}
-			to := least(up, func(n string) int { return load[n] })
+			to := minBy(up, func(n string) int { return load[n] })
 			if to == "" || to == p.Owner {
 				continue
 			}
@@ -79,7 +79,7 @@ func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 
 // shouldMove reports whether a shard must leave its owner and can do so. A durable shard whose data is lost
 // cannot be moved, and is left for an administrator to resolve.
-func mustGo(s *catalog.State, b *brokers, e *catalog.Entry, p catalog.ShardPlace) bool {
+func shouldMove(s *catalog.State, b *brokers, e *catalog.Entry, p catalog.ShardPlace) bool {
 	if b.has(p.Owner) {
 		return false
 	}

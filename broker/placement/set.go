@@ -7,7 +7,7 @@ import (
 
 // resize returns a replica set of n brokers that is spread over the zones as evenly as possible, with the
 // fewest changes to set. It updates load, the number of replicas per broker.
-func (b *brokers) fit(set []string, n int, load map[string]int) []string {
+func (b *brokers) resize(set []string, n int, load map[string]int) []string {
 	out := slices.Clone(set)
 	for len(out) > n {
 		out = b.without(out, b.mostCrowded(out, load), load)
@@ -88,7 +88,7 @@ func (b *brokers) leastCrowded(set, from []string, load map[string]int) string {
 }
 
 // evenlySpread reports whether no zone has at least two more replicas than a zone that could accept another.
-func (b *brokers) even(set []string) bool {
+func (b *brokers) evenlySpread(set []string) bool {
 	most := 0
 	for _, n := range set {
 		most = max(most, b.inZone(set, b.zone[n]))

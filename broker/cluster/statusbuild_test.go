@@ -98,7 +98,7 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
 		{"one is away", func(_ *testing.T, s *scene) {
-			s.lastReports["c"] = lastReport{report: s.lastReports["c"].report, at: noon, failed: "connection refused"}
+			s.lastReports["c"] = lastReport{report: s.lastReports["c"].report, at: noon, failure: "connection refused"}
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
@@ -127,7 +127,7 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"c up=true sync=false stop=true {Replicas:0 Leads:0 Shards:0 Voter:false} it is not yet a voter of groups 0 1",
 		}},
 		{"the leader is dead and has no successor", func(_ *testing.T, s *scene) {
-			s.lastReports["a"] = lastReport{report: s.lastReports["a"].report, at: noon, failed: "connection refused"}
+			s.lastReports["a"] = lastReport{report: s.lastReports["a"].report, at: noon, failure: "connection refused"}
 			for _, node := range []string{"b", "c"} {
 				s.lastReports[node].report.Groups[0].Leader, s.lastReports[node].report.Groups[1].Leader = "", ""
 			}
@@ -177,7 +177,7 @@ func TestMinorityIsDescribed(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	delete(s.lastReports, "b")
-	s.lastReports["c"] = lastReport{failed: "refused"}
+	s.lastReports["c"] = lastReport{failure: "refused"}
 	const want = "the metadata group has no majority as seen from broker a: 1 of 3 voters are reachable and 2 are required, missing: b, c"
 	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("got %q", got)

@@ -6,18 +6,18 @@ import (
 )
 
 // importPageBytes is the approximate maximum size of an ImportStreams command.
-const importPage = 256 << 10
+const importPageBytes = 256 << 10
 
 // Founding returns the commands, in order, that bootstrap a cluster from a standalone broker's catalog. After
 // an interruption they can all be proposed again from the start.
-func Founding(found FoundCluster, single *State) ([]Command, error) {
-	return founding(found, single, importPage)
+func Founding(found FoundCluster, standalone *State) ([]Command, error) {
+	return bootstrapCommands(found, standalone, importPageBytes)
 }
 
-func founding(found FoundCluster, single *State, limit int) ([]Command, error) {
+func bootstrapCommands(found FoundCluster, standalone *State, limit int) ([]Command, error) {
 	found.Importing = true
 	all := []Command{found}
-	page, size := ImportStreams{Floor: single.floor}, 0
+	page, size := ImportStreams{Floor: standalone.floor}, 0
 	add := func(v any) error {
 		data, err := json.Marshal(v)
 		if err != nil {
@@ -29,13 +29,13 @@ func founding(found FoundCluster, single *State, limit int) ([]Command, error) {
 		}
 		return nil
 	}
-	for _, e := range single.List() {
+	for _, e := range standalone.List() {
 		if err := add(e); err != nil {
 			return nil, err
 		}
 		page.Entries = append(page.Entries, e)
 	}
-	for _, g := range single.tombstones.list() {
+	for _, g := range standalone.tombstones.list() {
 		if err := add(g); err != nil {
 			return nil, err
 		}

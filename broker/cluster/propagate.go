@@ -23,24 +23,24 @@ func (c *Cluster) Spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	index, _ := c.machine.progress()
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, b := range c.State().Brokers() {
 		if b.NodeID != c.cfg.Self.Node {
-			asked.Go(func() {
+			wg.Go(func() {
 				if err := c.cfg.Peer.Call(ctx, b.NodeID, methodSync, syncRequest{Index: index}, nil); err != nil {
 					c.cfg.Log.Debug("a broker has not confirmed the latest catalog change", "broker", b.NodeID, "error", err)
 				}
 			})
 		}
 	}
-	asked.Wait()
+	wg.Wait()
 }
 
 // onSync responds once this broker serves the catalog at the requested index.
 func (c *Cluster) onSync(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var req syncRequest
 	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, refuse(CodeInvalid, "sync: %v", err)
+		return nil, permanentError(CodeInvalid, "sync: %v", err)
 	}
 	if err := c.awaitCatalog(ctx, req.Index); err != nil {
 		return nil, err
@@ -61,8 +61,8 @@ func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 		select {
 		case <-more:
 		case <-ctx.Done():
-			return later(CodeNoLeader, "this broker's catalog is out of date: %v", ctx.Err())
-		case <-c.ended:
+			return retryableError(CodeNoLeader, "this broker's catalog is out of date: %v", ctx.Err())
+		case <-c.done:
 			return c.Err()
 		}
 	}
@@ -78,8 +78,8 @@ func (c *Cluster) pushCommits(ctx context.Context) {
 			return
 		case <-c.committed:
 		}
-		meta, here := c.Group(catalog.MetadataGroup)
-		if !here || !meta.State().Leading {
+		meta, open := c.Group(catalog.MetadataGroup)
+		if !open || !meta.State().Leading {
 			continue
 		}
 		wait, cancel := context.WithTimeout(ctx, spreadTimeout)

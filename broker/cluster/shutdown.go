@@ -10,16 +10,16 @@ import (
 
 // closeGrace is how long closing waits for open files after its context has ended. The next broker on this
 // data directory must not find them still in use.
-const grace = 5 * time.Second
+const closeGrace = 5 * time.Second
 
 // withCloseGrace returns a context that ends closeGrace after ctx does.
-func orderly(ctx context.Context) (context.Context, context.CancelFunc) {
-	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+func withCloseGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	graceCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		t := time.AfterFunc(grace, cancel)
-		context.AfterFunc(longer, func() { t.Stop() })
+		t := time.AfterFunc(closeGrace, cancel)
+		context.AfterFunc(graceCtx, func() { t.Stop() })
 	})
-	return longer, func() {
+	return graceCtx, func() {
 		stop()
 		cancel()
 	}
@@ -27,10 +27,10 @@ func orderly(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // closeGroup closes a group, transferring its leadership only while ctx lasts. It waits for the group to stop
 // until graceCtx ends.
-func closeGroup(ctx, longer context.Context, g *quorum.Group) error {
+func closeGroup(ctx, graceCtx context.Context, g *quorum.Group) error {
 	err := g.Close(ctx)
 	if err != nil && ctx.Err() != nil {
-		err = g.Close(longer)
+		err = g.Close(graceCtx)
 	}
 	if errors.Is(err, quorum.ErrClosed) {
 		return nil

@@ -40,31 +40,31 @@ type manifest struct {
 
 // stateMachine is the Raft state machine of the metadata group. Its state is the catalog.
 type stateMachine struct {
-	changed func(*catalog.State) // called after every change, in order; must not block
-	lost    func(error)          // called when an entry cannot be decoded
+	onChange  func(*catalog.State) // called after every change, in order; must not block
+	onFailure func(error)          // called when an entry cannot be decoded
 
 	state atomic.Pointer[catalog.State]
 
 	// Only the applying goroutine uses recent and broken.
-	recent []string
-	broken error // once set, no further entries are applied
+	recent  []string
+	failure error // once set, no further entries are applied
 
-	mu      sync.Mutex
-	waiters map[string]chan applied // by entry id; each channel has capacity 1
-	index   uint64                  // last applied log index
-	passed  chan struct{}           // closed and replaced when index advances
+	mu       sync.Mutex
+	waiters  map[string]chan applyResult // by entry id; each channel has capacity 1
+	index    uint64                      // last applied log index
+	advanced chan struct{}               // closed and replaced when index advances
 }
 
 // applyResult is the outcome of applying an entry.
-type applied struct {
+type applyResult struct {
 	index  uint64
 	result catalog.Result
 }
 
 var _ quorum.Machine = (*stateMachine)(nil)
 
-func newMachine(changed func(*catalog.State), lost func(error)) *stateMachine {
-	m := &stateMachine{changed: changed, lost: lost, waiters: make(map[string]chan applied), passed: make(chan struct{})}
+func newMachine(onChange func(*catalog.State), onFailure func(error)) *stateMachine {
+	m := &stateMachine{onChange: onChange, onFailure: onFailure, waiters: make(map[string]chan applyResult), advanced: make(chan struct{})}
 	m.state.Store(catalog.New())
 	return m
 }
@@ -87,16 +87,16 @@ func (m *stateMachine) Recover(data []byte) error {
 	if data == nil {
 		return nil
 	}
-	return m.take(data)
+	return m.loadManifest(data)
 }
 
-func (m *stateMachine) take(data []byte) error {
+func (m *stateMachine) loadManifest(data []byte) error {
 	var from manifest
 	if err := json.Unmarshal(data, &from); err != nil {
 		return fmt.Errorf("cluster: read manifest of the catalog: %w", err)
 	}
 	if from.Version > entryVersion {
-		return refuse(CodeVersion, "the catalog's manifest has format version %d, but this release supports up to %d: upgrade the broker",
+		return permanentError(CodeVersion, "the catalog's manifest has format version %d, but this release supports up to %d: upgrade the broker",
 			from.Version, entryVersion)
 	}
 	st, err := catalog.DecodeState("the catalog's manifest", from.State)
@@ -112,36 +112,36 @@ func (m *stateMachine) take(data []byte) error {
 // this broker's catalog diverge, so the state machine stops applying entries.
 func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	st := m.state.Load()
-	if m.broken != nil {
-		return applied{index: index, result: catalog.Result{Err: m.broken}}
+	if m.failure != nil {
+		return applyResult{index: index, result: catalog.Result{Err: m.failure}}
 	}
 	if at, _ := m.progress(); index <= at {
-		return applied{index: index} // already included in the recovered snapshot
+		return applyResult{index: index} // already included in the recovered snapshot
 	}
 	e, err := readEntry(data)
 	if err != nil {
-		return m.lose(index, err)
+		return m.failAt(index, err)
 	}
 	if slices.Contains(m.recent, e.ID) {
 		m.advance(st, index, "", catalog.Result{})
-		return applied{index: index}
+		return applyResult{index: index}
 	}
 	next, result, err := st.ApplyEncoded(index, e.Command)
 	if err != nil {
-		return m.lose(index, err)
+		return m.failAt(index, err)
 	}
 	m.recent = append(m.recent, e.ID)
 	if len(m.recent) > maxRecent {
 		m.recent = m.recent[len(m.recent)-maxRecent:]
 	}
 	m.advance(next, index, e.ID, result)
-	return applied{index: index, result: result}
+	return applyResult{index: index, result: result}
 }
 
-func (m *stateMachine) lose(index uint64, err error) applied {
-	m.broken = refuse(CodeVersion, "this release cannot read catalog entry %d (%v): upgrade to the release that the other brokers run", index, err)
-	m.lost(m.broken)
-	return applied{index: index, result: catalog.Result{Err: m.broken}}
+func (m *stateMachine) failAt(index uint64, err error) applyResult {
+	m.failure = permanentError(CodeVersion, "this release cannot read catalog entry %d (%v): upgrade to the release that the other brokers run", index, err)
+	m.onFailure(m.failure)
+	return applyResult{index: index, result: catalog.Result{Err: m.failure}}
 }
 
 func readEntry(data []byte) (logEntry, error) {
@@ -159,25 +159,25 @@ func readEntry(data []byte) (logEntry, error) {
 func (m *stateMachine) advance(st *catalog.State, index uint64, id string, result catalog.Result) {
 	before := m.state.Swap(st)
 	if before.Version() != st.Version() {
-		m.changed(st)
+		m.onChange(st)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if w := m.waiters[id]; w != nil {
 		delete(m.waiters, id)
-		w <- applied{index: index, result: result}
+		w <- applyResult{index: index, result: result}
 	}
 	if index > m.index {
 		m.index = index
-		close(m.passed)
-		m.passed = make(chan struct{})
+		close(m.advanced)
+		m.advanced = make(chan struct{})
 	}
 }
 
 // addWaiter returns a channel that receives an entry's result once it is applied locally, and a function that
 // unregisters it.
-func (m *stateMachine) expect(id string) (outcome <-chan applied, forget func()) {
-	w := make(chan applied, 1)
+func (m *stateMachine) addWaiter(id string) (outcome <-chan applyResult, unregister func()) {
+	w := make(chan applyResult, 1)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.waiters[id] = w
@@ -192,13 +192,13 @@ func (m *stateMachine) expect(id string) (outcome <-chan applied, forget func())
 func (m *stateMachine) progress() (uint64, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.index, m.passed
+	return m.index, m.advanced
 }
 
 // Snapshot captures the current state, which is immutable.
 func (m *stateMachine) Snapshot() (quorum.Snapshot, error) {
-	if m.broken != nil {
-		return nil, m.broken // the undecodable entry must not be compacted away
+	if m.failure != nil {
+		return nil, m.failure // the undecodable entry must not be compacted away
 	}
 	index, _ := m.progress()
 	return &snapshot{index: index, state: m.state.Load(), recent: slices.Clone(m.recent)}, nil
@@ -209,7 +209,7 @@ func (m *stateMachine) Restore(_ uint64, data []byte, _ quorum.Server) error {
 	if data == nil {
 		return errors.New("cluster: the catalog manifest is empty")
 	}
-	return m.take(data)
+	return m.loadManifest(data)
 }
 
 type snapshot struct {

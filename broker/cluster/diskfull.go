@@ -10,7 +10,7 @@ import (
 )
 
 // ReportNow sends this broker's status to its peers without waiting for the next exchange.
-func (c *Cluster) ReportNow() { c.around.push() }
+func (c *Cluster) ReportNow() { c.peers.broadcast() }
 
 func (c *Cluster) diskFull() bool { return c.cfg.DiskFull != nil && c.cfg.DiskFull() }
 
@@ -18,7 +18,7 @@ func (c *Cluster) diskFull() bool { return c.cfg.DiskFull != nil && c.cfg.DiskFu
 // records. It takes no lock while no disk is full.
 func (c *Cluster) LacksSpace(group uint32) bool {
 	selfFull := c.diskFull()
-	if !selfFull && !c.around.anyFull.Load() {
+	if !selfFull && !c.peers.anyFull.Load() {
 		return false
 	}
 	g, _ := c.State().Group(group)
@@ -29,8 +29,8 @@ func (c *Cluster) LacksSpace(group uint32) bool {
 		}
 		voters++
 		switch {
-		case !c.around.up(quorum.Server{Node: m.Node, Instance: m.Instance}):
-		case m.Node == c.cfg.Self.Node && selfFull, c.around.diskFull(m.Node):
+		case !c.peers.up(quorum.Server{Node: m.Node, Instance: m.Instance}):
+		case m.Node == c.cfg.Self.Node && selfFull, c.peers.diskFull(m.Node):
 			full++
 		default:
 			writable++
@@ -45,7 +45,7 @@ func (c *Cluster) ShedLeadership(ctx context.Context) {
 	groups := slices.DeleteFunc(slices.Clone(c.State().Groups()), func(g catalog.Group) bool {
 		return g.ID == catalog.MetadataGroup || c.LacksSpace(g.ID)
 	})
-	c.shed(ctx, groups, c.fitToLead(), c.ableToLead()) // a wrong clock is better than a full disk
+	c.shed(ctx, groups, c.ableWithGoodClock(), c.ableToLead()) // a wrong clock is better than a full disk
 }
 
 // shed transfers away those of the groups that this broker leads. It chooses each successor with the first of
@@ -63,7 +63,7 @@ func (c *Cluster) shed(ctx context.Context, groups []catalog.Group, choices ...f
 			}
 			attempted = true
 			transfers.Go(func() {
-				if err := c.handOverTo(ctx, g.ID, g.Target[i], c.cfg.Self.Node); err != nil {
+				if err := c.transferLocal(ctx, g.ID, g.Target[i], c.cfg.Self.Node); err != nil {
 					c.cfg.Log.Debug("failed to give up leadership", "group", g.ID, "error", err)
 				}
 			})
@@ -77,14 +77,14 @@ func (c *Cluster) shed(ctx context.Context, groups []catalog.Group, choices ...f
 func (n *peerMonitor) diskFull(node string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.heard[node].report.DiskFull
+	return n.reports[node].report.DiskFull
 }
 
 // updateAnyFull recomputes anyFull. The caller must hold mu.
 func (n *peerMonitor) updateAnyFull() {
 	full := false
-	for node := range n.heard {
-		full = full || n.heard[node].report.DiskFull
+	for node := range n.reports {
+		full = full || n.reports[node].report.DiskFull
 	}
 	n.anyFull.Store(full)
 }

@@ -34,17 +34,17 @@ type Book struct {
 	fs   vfs.FS
 	path string
 
-	writing iolock.Mutex // serializes writes of the file
+	writeMu iolock.Mutex // serializes writes of the file
 
-	mu       sync.Mutex                  // guards the fields below; never held during disk I/O
-	page     page                        // the file's contents, including any unwritten changes
-	owed     bool                        // state has changes that a full disk kept out of the file
-	heard    map[string]reportedPosition // by node, from status reports; overrides state.Brokers
-	recorded map[string]position         // by node, as of the last call to updateFromCatalog
+	mu          sync.Mutex                 // guards the fields below; never held during disk I/O
+	state       bookState                  // the file's contents, including any unwritten changes
+	dirty       bool                       // state has changes that a full disk kept out of the file
+	reported    map[string]reportedAddress // by node, from status reports; overrides state.Brokers
+	fromCatalog map[string]peerAddress     // by node, as of the last call to updateFromCatalog
 }
 
 // bookState is the JSON content of the file.
-type page struct {
+type bookState struct {
 	Version  int    `json:"version"`
 	Cluster  string `json:"cluster,omitempty"`
 	Node     string `json:"node,omitempty"`
@@ -60,20 +60,20 @@ type page struct {
 	// Finalized is the cluster's finalized format version. 0 means capability.Baseline.
 	Finalized capability.Version `json:"enabled,omitempty"`
 	// Since is the start id of the broker's latest start. See nextStartID.
-	Since   int64               `json:"since,omitempty"`
-	Brokers map[string]position `json:"brokers,omitempty"` // by node
+	Since   int64                  `json:"since,omitempty"`
+	Brokers map[string]peerAddress `json:"brokers,omitempty"` // by node
 }
 
 // peerAddress is the peer address of a broker instance.
-type position struct {
+type peerAddress struct {
 	Instance string `json:"instance"`
 	Peer     string `json:"peer"`
 }
 
 // reportedAddress is an address reported by the broker itself or relayed by a peer. Since identifies the
 // broker start that it belongs to; a later start takes precedence.
-type reportedPosition struct {
-	position
+type reportedAddress struct {
+	peerAddress
 
 	Since int64 `json:"since"`
 }
@@ -81,8 +81,8 @@ type reportedPosition struct {
 // OpenBook reads the book in dir, which must exist. If there is no file, the broker belongs to no cluster.
 func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	b := &Book{
-		fs: fsys, path: filepath.Join(dir, BookName), page: page{Version: bookVersion},
-		heard: make(map[string]reportedPosition), recorded: make(map[string]position),
+		fs: fsys, path: filepath.Join(dir, BookName), state: bookState{Version: bookVersion},
+		reported: make(map[string]reportedAddress), fromCatalog: make(map[string]peerAddress),
 	}
 	data, err := vfs.ReadFile(fsys, b.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -91,17 +91,17 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster: read %s: %w", b.path, err)
 	}
-	var p page
+	var p bookState
 	switch err := json.Unmarshal(data, &p); {
 	case err != nil:
-		return nil, refuse(CodeDamaged, "%s is corrupt (%v): restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path, err)
+		return nil, permanentError(CodeDamaged, "%s is corrupt (%v): restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path, err)
 	case p.Version > bookVersionFinalized:
-		return nil, refuse(CodeVersion, "%s has format version %d, but this release supports up to %d: upgrade the broker",
+		return nil, permanentError(CodeVersion, "%s has format version %d, but this release supports up to %d: upgrade the broker",
 			b.path, p.Version, bookVersionFinalized)
 	case p.Cluster == "" || p.Node == "" || p.Instance == "":
-		return nil, refuse(CodeDamaged, "%s has no cluster id: restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path)
+		return nil, permanentError(CodeDamaged, "%s has no cluster id: restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path)
 	}
-	b.page = p
+	b.state = p
 	return b, nil
 }
 
@@ -109,20 +109,20 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 func (b *Book) Cluster() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.page.Cluster
+	return b.state.Cluster
 }
 
 // Node returns the name under which the broker joined its cluster, or "" if it has not joined.
-func (b *Book) Node() string { return b.written().Node }
+func (b *Book) Node() string { return b.current().Node }
 
 // Resolve returns a node's peer address. It is used in peer.Config.
 func (b *Book) Resolve(node string) (addr string, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if h, ok := b.heard[node]; ok {
+	if h, ok := b.reported[node]; ok {
 		return h.Peer, h.Peer != ""
 	}
-	p, ok := b.page.Brokers[node]
+	p, ok := b.state.Brokers[node]
 	return p.Peer, ok && p.Peer != ""
 }
 
@@ -130,59 +130,61 @@ func (b *Book) Resolve(node string) (addr string, ok bool) {
 func (b *Book) owner() quorum.Server {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return quorum.Server{Node: b.page.Node, Instance: b.page.Instance}
+	return quorum.Server{Node: b.state.Node, Instance: b.state.Instance}
 }
 
 // bootstrapping reports whether this broker has begun, and not finished, bootstrapping its cluster.
-func (b *Book) founding() bool { return b.written().Founding }
+func (b *Book) bootstrapping() bool { return b.current().Founding }
 
 // hasJoined reports whether this broker has ever received its cluster's catalog.
-func (b *Book) settled() bool { return b.written().Settled }
+func (b *Book) hasJoined() bool { return b.current().Settled }
 
 // nextStartID stores and returns an id for this start of the broker. The id is the current time, or the
 // previous id plus one if the clock was set back. A full disk does not prevent the start; the ids then
 // increase only if the clock is not set back before the write succeeds.
-func (b *Book) begin(now int64) (int64, error) {
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	next := b.written()
+func (b *Book) nextStartID(now int64) (int64, error) {
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
+	next := b.current()
 	next.Since = max(now, next.Since+1)
 	if next.Cluster == "" {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.page = next // setCluster writes it later
+		b.state = next // setCluster writes it later
 		return next.Since, nil
 	}
-	return next.Since, b.writeSoon(next)
+	return next.Since, b.writeOrDefer(next)
 }
 
 // setCluster stores the cluster that the broker belongs to. It is called once per data directory.
-func (b *Book) enter(cluster string, self quorum.Server, founding bool) error {
-	return b.update(func(p *page) { p.Cluster, p.Node, p.Instance, p.Founding = cluster, self.Node, self.Instance, founding })
+func (b *Book) setCluster(cluster string, self quorum.Server, bootstrapping bool) error {
+	return b.update(func(p *bookState) {
+		p.Cluster, p.Node, p.Instance, p.Founding = cluster, self.Node, self.Instance, bootstrapping
+	})
 }
 
 // update changes the file atomically.
-func (b *Book) update(change func(*page)) error {
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	next := b.written()
+func (b *Book) update(change func(*bookState)) error {
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
+	next := b.current()
 	change(&next)
 	return b.write(next)
 }
 
 // Finalized returns the stored finalized format version, or 0 if there is none.
-func (b *Book) Finalized() int { return int(b.written().Finalized) }
+func (b *Book) Finalized() int { return int(b.current().Finalized) }
 
 // finalize raises the stored finalized version. The broker must belong to a cluster.
 func (b *Book) finalize(v capability.Version) error {
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	next := b.written()
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
+	next := b.current()
 	next.Finalized = max(next.Finalized, v)
-	return b.writeSoon(next)
+	return b.writeOrDefer(next)
 }
 
-func (p *page) version() int {
+func (p *bookState) version() int {
 	switch {
 	case p.Finalized > capability.Implicit:
 		return bookVersionFinalized
@@ -193,10 +195,10 @@ func (p *page) version() int {
 }
 
 // markJoined stores that the broker has received the catalog, which also ends a bootstrap.
-func (b *Book) settle() error {
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	next := b.written()
+func (b *Book) markJoined() error {
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
+	next := b.current()
 	if next.Settled && !next.Founding {
 		return nil
 	}
@@ -206,108 +208,108 @@ func (b *Book) settle() error {
 
 // updateFromCatalog stores the catalog's broker addresses. An address that is unchanged since the previous
 // call does not override a reported one, which may be newer.
-func (b *Book) record(brokers map[string]position) error {
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	b.compare(brokers)
-	next := b.written()
-	if maps.Equal(next.Brokers, brokers) && !b.owes() || next.Cluster == "" {
+func (b *Book) updateFromCatalog(brokers map[string]peerAddress) error {
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
+	b.pruneReported(brokers)
+	next := b.current()
+	if maps.Equal(next.Brokers, brokers) && !b.isDirty() || next.Cluster == "" {
 		return nil
 	}
 	next.Brokers = maps.Clone(brokers)
-	return b.writeSoon(next)
+	return b.writeOrDefer(next)
 }
 
 // pruneReported discards the reported addresses of brokers that the catalog has removed or replaced.
-func (b *Book) compare(brokers map[string]position) {
+func (b *Book) pruneReported(brokers map[string]peerAddress) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for node := range b.recorded {
-		if _, stays := brokers[node]; !stays {
-			delete(b.heard, node)
+	for node := range b.fromCatalog {
+		if _, present := brokers[node]; !present {
+			delete(b.reported, node)
 		}
 	}
 	for node, p := range brokers {
-		if b.recorded[node] == p {
+		if b.fromCatalog[node] == p {
 			continue
 		}
 		// A reported address of the same instance is at least as recent, because the catalog may still be
 		// replaying old entries.
-		if h, ok := b.heard[node]; ok && h.Instance != p.Instance {
-			delete(b.heard, node)
+		if h, ok := b.reported[node]; ok && h.Instance != p.Instance {
+			delete(b.reported, node)
 		}
 	}
-	b.recorded = maps.Clone(brokers)
+	b.fromCatalog = maps.Clone(brokers)
 }
 
-func (b *Book) written() page {
+func (b *Book) current() bookState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.page
+	return b.state
 }
 
 // mergeReported records addresses from a status report, except those for which the same or a later start is
 // known.
-func (b *Book) hear(told map[string]reportedPosition) {
+func (b *Book) mergeReported(addrs map[string]reportedAddress) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for node, h := range told {
-		have, ok := b.heard[node]
-		if h.Peer == "" || ok && have.Since >= h.Since {
+	for node, h := range addrs {
+		existing, ok := b.reported[node]
+		if h.Peer == "" || ok && existing.Since >= h.Since {
 			continue
 		}
-		if !ok && len(b.heard) >= maxHeard {
+		if !ok && len(b.reported) >= maxReportedAddresses {
 			continue
 		}
-		b.heard[node] = h
+		b.reported[node] = h
 	}
 }
 
 // maxReportedAddresses limits the number of addresses learned from status reports.
-const maxHeard = 1000
+const maxReportedAddresses = 1000
 
 // reportedAddresses returns a copy of the addresses learned from status reports.
-func (b *Book) tell() map[string]reportedPosition {
+func (b *Book) reportedAddresses() map[string]reportedAddress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return maps.Clone(b.heard)
+	return maps.Clone(b.reported)
 }
 
 // nodes returns the sorted ids of all nodes with a known address.
 func (b *Book) nodes() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	known := make(map[string]bool, len(b.page.Brokers))
-	for node := range b.page.Brokers {
+	known := make(map[string]bool, len(b.state.Brokers))
+	for node := range b.state.Brokers {
 		known[node] = true
 	}
-	for node := range b.heard {
+	for node := range b.reported {
 		known[node] = true
 	}
 	return slices.Sorted(maps.Keys(known))
 }
 
-func (b *Book) owes() bool {
+func (b *Book) isDirty() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.owed
+	return b.dirty
 }
 
 // writeOrDefer is like write, but if the disk is full it applies the change in memory and leaves it for the
-// next write. The caller must hold b.writing.
-func (b *Book) writeSoon(next page) error {
+// next write. The caller must hold b.writeMu.
+func (b *Book) writeOrDefer(next bookState) error {
 	err := b.write(next)
 	if !vfs.IsFull(err) {
 		return err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.page, b.owed = next, true
+	b.state, b.dirty = next, true
 	return nil
 }
 
-// write replaces the file atomically. The caller must hold b.writing.
-func (b *Book) write(next page) error {
+// write replaces the file atomically. The caller must hold b.writeMu.
+func (b *Book) write(next bookState) error {
 	next.Version = next.version()
 	data, err := json.MarshalIndent(next, "", "  ")
 	if err != nil {
@@ -318,6 +320,6 @@ func (b *Book) write(next page) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.page, b.owed = next, false
+	b.state, b.dirty = next, false
 	return nil
 }

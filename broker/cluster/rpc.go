@@ -9,7 +9,7 @@ import (
 )
 
 // registerHandlers registers the handlers for RPCs from other brokers.
-func (c *Cluster) answerCalls() {
+func (c *Cluster) registerHandlers() {
 	for method, h := range map[string]func(context.Context, string, json.RawMessage) (any, error){
 		methodHello:    c.onHello,
 		methodJoin:     c.onJoin,
@@ -20,17 +20,17 @@ func (c *Cluster) answerCalls() {
 		methodSync:     c.onSync,
 		methodTransfer: c.onTransfer,
 		methodOperate:  c.onOperate,
-		methodGone:     c.onGone,
+		methodRemoved:  c.onRemoved,
 	} {
 		c.cfg.Peer.HandleCall(method, func(ctx context.Context, from string, body json.RawMessage) (any, error) {
 			if err := c.Err(); err != nil {
-				return nil, outgoing(later(CodeClosed, "broker %s is no longer a cluster member: %v", c.cfg.Self.Node, err))
+				return nil, toPeerError(retryableError(CodeClosed, "broker %s is no longer a cluster member: %v", c.cfg.Self.Node, err))
 			}
-			answer, err := h(ctx, from, body)
+			resp, err := h(ctx, from, body)
 			if err != nil {
-				return nil, outgoing(err)
+				return nil, toPeerError(err)
 			}
-			return answer, nil
+			return resp, nil
 		})
 	}
 }
@@ -41,20 +41,20 @@ func (c *Cluster) onBarrier(ctx context.Context, _ string, _ json.RawMessage) (a
 		return nil, err
 	}
 	index, _ := c.machine.progress()
-	return barrierAnswer{Index: index}, nil
+	return barrierResponse{Index: index}, nil
 }
 
 // Sync waits until this broker's catalog is at least as recent as the metadata leader's was when Sync was
 // called.
 func (c *Cluster) Sync(ctx context.Context) error {
-	var a barrierAnswer
+	var a barrierResponse
 	switch leader, ok := c.metadataLeader(); {
 	case !ok:
-		return later(CodeNoLeader, "%s", c.noLeaderReason())
+		return retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	case leader == c.cfg.Self.Node:
 		return c.metadataReady(ctx)
 	default:
-		if err := incoming(c.cfg.Peer.Call(ctx, leader, methodBarrier, struct{}{}, &a)); err != nil {
+		if err := fromPeerError(c.cfg.Peer.Call(ctx, leader, methodBarrier, struct{}{}, &a)); err != nil {
 			return err
 		}
 	}
@@ -65,22 +65,22 @@ func (c *Cluster) Sync(ctx context.Context) error {
 func (c *Cluster) onTransfer(ctx context.Context, from string, body json.RawMessage) (any, error) {
 	var req transferRequest
 	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, refuse(CodeInvalid, "transfer: %v", err)
+		return nil, permanentError(CodeInvalid, "transfer: %v", err)
 	}
-	return struct{}{}, c.handOverTo(ctx, req.Group, req.To, from)
+	return struct{}{}, c.transferLocal(ctx, req.Group, req.To, from)
 }
 
-func (c *Cluster) handOverTo(ctx context.Context, group uint32, to, asks string) error {
-	g, here := c.Group(group)
-	if !here || !g.State().Leading {
-		return later(CodeNoLeader, "broker %s does not lead group %d", c.cfg.Self.Node, group)
+func (c *Cluster) transferLocal(ctx context.Context, group uint32, to, requester string) error {
+	g, open := c.Group(group)
+	if !open || !g.State().Leading {
+		return retryableError(CodeNoLeader, "broker %s does not lead group %d", c.cfg.Self.Node, group)
 	}
 	if to == c.cfg.Self.Node {
 		return nil
 	}
 	members, err := g.Members()
 	if err != nil {
-		return later(CodeBusy, "group %d: %v", group, err)
+		return retryableError(CodeBusy, "group %d: %v", group, err)
 	}
 	b, registered := c.State().Broker(to)
 	var target quorum.Server
@@ -90,47 +90,47 @@ func (c *Cluster) handOverTo(ctx context.Context, group uint32, to, asks string)
 		}
 	}
 	if target == (quorum.Server{}) {
-		return refuse(CodeRefused, "broker %s is not a voter of group %d", to, group)
+		return permanentError(CodeRefused, "broker %s is not a voter of group %d", to, group)
 	}
-	if c.around.wrongClock(to) && !c.diskFull() && !c.cfg.Clock.Reading().Problem.WrongHost() {
-		return refuse(CodeRefused, "broker %s cannot lead group %d because its clock is wrong: correct the host's clock", to, group)
+	if c.peers.wrongClock(to) && !c.diskFull() && !c.cfg.Clock.Reading().Problem.WrongHost() {
+		return permanentError(CodeRefused, "broker %s cannot lead group %d because its clock is wrong: correct the host's clock", to, group)
 	}
 	if ok, lag := g.CaughtUp(target); !ok {
-		return later(CodeBusy, "broker %s has not caught up with group %d: %d entries remaining", to, group, lag)
+		return retryableError(CodeBusy, "broker %s has not caught up with group %d: %d entries remaining", to, group, lag)
 	}
-	c.cfg.Log.Info("transferring leadership", "group", group, "to", to, "asked", asks)
+	c.cfg.Log.Info("transferring leadership", "group", group, "to", to, "asked", requester)
 	if err := g.Transfer(ctx, target); err != nil {
-		return later(CodeBusy, "transfer leadership of group %d to %s: %v", group, to, err)
+		return retryableError(CodeBusy, "transfer leadership of group %d to %s: %v", group, to, err)
 	}
 	return nil
 }
 
 // onRemoved stops this broker after a notice that it was removed. The sender is an authenticated member, so
 // the notice is trusted. A mistaken notice is visible to the administrator, because the process exits.
-func (c *Cluster) onGone(_ context.Context, _ string, body json.RawMessage) (any, error) {
-	var req goneNotice
+func (c *Cluster) onRemoved(_ context.Context, _ string, body json.RawMessage) (any, error) {
+	var req removalNotice
 	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, refuse(CodeInvalid, "decode removal notice: %v", err)
+		return nil, permanentError(CodeInvalid, "decode removal notice: %v", err)
 	}
 	if req.Instance != c.cfg.Self.Instance || req.Cluster != c.cfg.Book.Cluster() {
-		return nil, refuse(CodeInvalid, "the removal notice is for a different broker")
+		return nil, permanentError(CodeInvalid, "the removal notice is for a different broker")
 	}
-	c.fail(refuse(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
+	c.fail(permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
 		c.cfg.Self, req.Cluster))
 	return struct{}{}, nil
 }
 
 // call sends an RPC to a broker, or runs local if that broker is this one.
-func (c *Cluster) call(ctx context.Context, node, method string, req, answer any, here func(context.Context) error) error {
+func (c *Cluster) call(ctx context.Context, node, method string, req, resp any, local func(context.Context) error) error {
 	if node == c.cfg.Self.Node {
-		return here(ctx)
+		return local(ctx)
 	}
-	err := incoming(c.cfg.Peer.Call(ctx, node, method, req, answer))
-	if _, ours := errors.AsType[*Error](err); err == nil || ours {
+	err := fromPeerError(c.cfg.Peer.Call(ctx, node, method, req, resp))
+	if _, isClusterErr := errors.AsType[*Error](err); err == nil || isClusterErr {
 		return err
 	}
-	if maybeDone(err) {
-		return later(CodeOutcomeUnknown, "broker %s did not respond: %v", node, err)
+	if outcomeUnknown(err) {
+		return retryableError(CodeOutcomeUnknown, "broker %s did not respond: %v", node, err)
 	}
-	return later(CodeNoLeader, "broker %s cannot be reached: %v", node, err)
+	return retryableError(CodeNoLeader, "broker %s cannot be reached: %v", node, err)
 }

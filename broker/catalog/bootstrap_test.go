@@ -35,7 +35,7 @@ func many(t *testing.T) *Catalog {
 // that they had, and belong to it.
 func TestFounding(t *testing.T) {
 	single := many(t).State()
-	all, err := founding(FoundCluster{Cluster: "c1", Settings: Settings{MaxGraves: 2}, Founder: member(1)}, single, testPage)
+	all, err := bootstrapCommands(FoundCluster{Cluster: "c1", Settings: Settings{MaxGraves: 2}, Founder: member(1)}, single, testPage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestFounding(t *testing.T) {
 // The founder may fail anywhere, and starts again from the first command.
 func TestFoundingIsResumed(t *testing.T) {
 	single := many(t).State()
-	all, err := founding(FoundCluster{Cluster: "c1", Founder: member(1)}, single, testPage)
+	all, err := bootstrapCommands(FoundCluster{Cluster: "c1", Founder: member(1)}, single, testPage)
 	if err != nil {
 		t.Fatal(err)
 	}

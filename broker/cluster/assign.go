@@ -13,7 +13,7 @@ import (
 )
 
 // maxConcurrentMoves limits the number of durable shards being migrated in the cluster.
-const movesAtOnce = 4
+const maxConcurrentMoves = 4
 
 // downAfter is the number of exchange intervals without a report after which a broker receives no new
 // assignments. It retains its existing ones, because membership does not expire.
@@ -21,12 +21,12 @@ const downAfter = 3
 
 // applyPlan proposes the changes in the current placement plan. more is true if some must wait for a later
 // call.
-func (s *placementController) place(ctx context.Context) (more bool, err error) {
+func (s *placementController) applyPlan(ctx context.Context) (more bool, err error) {
 	c := s.c
 	st := c.State()
 	down := c.down(st)
-	is := placed{version: st.Version(), down: strings.Join(slices.Sorted(maps.Keys(down)), ",")}
-	if is == s.placed {
+	inputs := placementInputs{version: st.Version(), down: strings.Join(slices.Sorted(maps.Keys(down)), ",")}
+	if inputs == s.lastInputs {
 		return false, nil
 	}
 	if err := c.endLostShards(ctx, st); err != nil {
@@ -47,47 +47,47 @@ func (s *placementController) place(ctx context.Context) (more bool, err error) 
 		for _, t := range targets {
 			c.cfg.Log.Info("assigning group replicas", "group", t.ID, "brokers", t.Nodes)
 		}
-		if err := c.settled(ctx, catalog.SetTargets{Targets: targets}); err != nil {
+		if err := c.proposeIgnoringStale(ctx, catalog.SetTargets{Targets: targets}); err != nil {
 			return true, fmt.Errorf("set targets: %w", err)
 		}
 	}
 	for _, m := range plan.Cancels {
-		if err := c.settled(ctx, catalog.CancelMove{MoveShard: m}); err != nil {
+		if err := c.proposeIgnoringStale(ctx, catalog.CancelMove{MoveShard: m}); err != nil {
 			return true, fmt.Errorf("cancel move of shard: %w", err)
 		}
 	}
-	if err := s.send(ctx, plan.Moves); err != nil {
+	if err := s.beginMoves(ctx, plan.Moves); err != nil {
 		return true, err
 	}
 	if !more {
-		s.placed = is // if the proposals changed the catalog, the next call plans again
+		s.lastInputs = inputs // if the proposals changed the catalog, the next call plans again
 	}
 	return more, nil
 }
 
 // beginMoves starts migrations of unreplicated shards, up to maxConcurrentMoves. A Memory shard has no data to
 // copy and moves at once. Its new owner starts above every offset that the old owner may have assigned.
-func (s *placementController) send(ctx context.Context, moves []catalog.MoveShard) error {
+func (s *placementController) beginMoves(ctx context.Context, moves []catalog.MoveShard) error {
 	c := s.c
-	under := movesUnderWay(c.State())
+	inProgress := countDurableMoves(c.State())
 	for _, m := range moves {
 		e, err := c.State().Get(m.Name)
 		if err != nil {
 			continue // the stream was deleted after planning
 		}
 		memory := e.Spec.Durability == catalog.Memory
-		if !memory && (under >= movesAtOnce || c.cfg.MoveShard == nil) {
+		if !memory && (inProgress >= maxConcurrentMoves || c.cfg.MoveShard == nil) {
 			continue
 		}
-		if err := c.settled(ctx, catalog.BeginMove{MoveShard: m}); err != nil {
+		if err := c.proposeIgnoringStale(ctx, catalog.BeginMove{MoveShard: m}); err != nil {
 			return fmt.Errorf("begin move of shard %d of %s: %w", m.Shard, m.Name, err)
 		}
 		if !memory {
-			under++
+			inProgress++
 		}
 	}
 	for _, m := range memoryMoves(c.State()) {
-		if err := c.settled(ctx, catalog.FinishMove{MoveShard: m}); err != nil {
+		if err := c.proposeIgnoringStale(ctx, catalog.FinishMove{MoveShard: m}); err != nil {
 			return fmt.Errorf("move shard %d of %s: %w", m.Shard, m.Name, err)
 		}
 	}
@@ -96,13 +96,13 @@ func (s *placementController) send(ctx context.Context, moves []catalog.MoveShar
 
 // proposeIgnoringStale proposes a command that was derived from a possibly outdated catalog. It ignores
 // rejections that this can cause, because the caller plans again from the current catalog.
-func (c *Cluster) settled(ctx context.Context, cmd catalog.Command) error {
+func (c *Cluster) proposeIgnoringStale(ctx context.Context, cmd catalog.Command) error {
 	r, err := c.Propose(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	for _, passing := range []error{catalog.ErrStale, catalog.ErrPlacement, catalog.ErrDeleting, catalog.ErrNotFound, catalog.ErrImporting} {
-		if errors.Is(r.Err, passing) {
+	for _, stale := range []error{catalog.ErrStale, catalog.ErrPlacement, catalog.ErrDeleting, catalog.ErrNotFound, catalog.ErrImporting} {
+		if errors.Is(r.Err, stale) {
 			c.cfg.Log.Debug("discarded a stale placement decision", "error", r.Err)
 			return nil
 		}
@@ -111,7 +111,7 @@ func (c *Cluster) settled(ctx context.Context, cmd catalog.Command) error {
 }
 
 // countDurableMoves returns the number of durable shards being migrated.
-func movesUnderWay(st *catalog.State) int {
+func countDurableMoves(st *catalog.State) int {
 	n := 0
 	for e := range st.Unsettled() {
 		for _, p := range e.Places {
@@ -141,7 +141,7 @@ func (c *Cluster) View() placement.View {
 	st := c.State()
 	v := placement.View{State: st, Down: make(map[string]bool)}
 	for _, b := range st.Brokers() {
-		if !c.around.up(serverOf(b)) {
+		if !c.peers.up(serverOf(b)) {
 			v.Down[b.NodeID] = true
 		}
 	}
@@ -152,7 +152,7 @@ func (c *Cluster) View() placement.View {
 func (c *Cluster) down(st *catalog.State) map[string]bool {
 	out := make(map[string]bool)
 	for _, b := range st.Brokers() {
-		if !c.around.heardOrNew(serverOf(b), downAfter*c.cfg.Timings.Exchange) {
+		if !c.peers.seenOrNew(serverOf(b), downAfter*c.cfg.Timings.Exchange) {
 			out[b.NodeID] = true
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // shardMover migrates unreplicated durable shards to this broker, one at a time. Pending migrations are stored
 // in the catalog, so they resume after a restart.
-type moves struct {
+type shardMover struct {
 	c *Cluster
 
 	mu     sync.Mutex
@@ -29,9 +29,11 @@ type shardKey struct {
 	shard       uint32
 }
 
-func newMoves(c *Cluster) *moves { return &moves{c: c, failed: make(map[shardKey]string)} }
+func newShardMover(c *Cluster) *shardMover {
+	return &shardMover{c: c, failed: make(map[shardKey]string)}
+}
 
-func (m *moves) start() {
+func (m *shardMover) start() {
 	if m.c.cfg.MoveShard == nil {
 		return
 	}
@@ -43,29 +45,29 @@ func (m *moves) start() {
 	})
 }
 
-func (m *moves) stop() {
+func (m *shardMover) stop() {
 	if m.cancel != nil {
 		m.cancel()
 		<-m.done
 	}
 }
 
-func (m *moves) run(ctx context.Context) {
+func (m *shardMover) run(ctx context.Context) {
 	for {
 		changed := m.c.Changed()
 		failures := 0
-		coming := m.coming()
-		for _, move := range coming {
+		incoming := m.incoming()
+		for _, move := range incoming {
 			if ctx.Err() != nil {
 				return
 			}
-			if err := m.bring(ctx, move); err != nil && ctx.Err() == nil {
+			if err := m.migrate(ctx, move); err != nil && ctx.Err() == nil {
 				failures++
 				m.c.cfg.Log.Warn("failed to migrate a shard to this broker; retrying", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard,
 					"from", move.From, "error", err)
 			}
 		}
-		m.forget(coming)
+		m.pruneFailures(incoming)
 		var retry <-chan time.Time
 		if failures > 0 {
 			retry = time.After(jittered(m.c.cfg.Timings.Exchange)) // garbage collected if it never fires
@@ -75,14 +77,14 @@ func (m *moves) run(ctx context.Context) {
 		case <-retry:
 		case <-ctx.Done():
 		}
-		if !rest(ctx) {
+		if !debounce(ctx) {
 			return
 		}
 	}
 }
 
 // incoming returns the durable shards that are to be migrated to this broker.
-func (m *moves) coming() []ShardMove {
+func (m *shardMover) incoming() []ShardMove {
 	var out []ShardMove
 	for e := range m.c.State().Unsettled() {
 		if e.Spec.Durability == catalog.Memory || e.Deleting {
@@ -98,14 +100,14 @@ func (m *moves) coming() []ShardMove {
 }
 
 // migrate copies one shard and makes this broker its owner.
-func (m *moves) bring(ctx context.Context, move ShardMove) error {
+func (m *shardMover) migrate(ctx context.Context, move ShardMove) error {
 	c := m.c
 	key := shardKey{move.Entry.Incarnation, move.Shard}
 	began := time.Now()
 	c.cfg.Log.Info("migrating a shard to this broker", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "from", move.From)
 	err := c.cfg.MoveShard(ctx, move)
 	if err == nil {
-		err = c.settled(ctx, catalog.FinishMove{MoveShard: catalog.MoveShard{
+		err = c.proposeIgnoringStale(ctx, catalog.FinishMove{MoveShard: catalog.MoveShard{
 			Name: move.Entry.Spec.Name, Incarnation: move.Entry.Incarnation, Shard: move.Shard, Epoch: move.Epoch, To: c.cfg.Self.Node,
 		}})
 	}
@@ -121,27 +123,27 @@ func (m *moves) bring(ctx context.Context, move ShardMove) error {
 }
 
 // pruneFailures discards the errors of shards that are no longer incoming.
-func (m *moves) forget(coming []ShardMove) {
+func (m *shardMover) pruneFailures(incoming []ShardMove) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for key := range m.failed {
-		if !slices.ContainsFunc(coming, func(s ShardMove) bool { return key == shardKey{s.Entry.Incarnation, s.Shard} }) {
+		if !slices.ContainsFunc(incoming, func(s ShardMove) bool { return key == shardKey{s.Entry.Incarnation, s.Shard} }) {
 			delete(m.failed, key)
 		}
 	}
 }
 
 // report lists the incoming shards whose last migration attempt failed.
-func (m *moves) report() []moveReport {
+func (m *shardMover) report() []moveReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.failed) == 0 {
 		return nil
 	}
 	var out []moveReport
-	for _, s := range m.coming() {
-		if why, ok := m.failed[shardKey{s.Entry.Incarnation, s.Shard}]; ok && len(out) < maxReported {
-			out = append(out, moveReport{Stream: s.Entry.Spec.Name.String(), Shard: s.Shard, From: s.From, Error: why})
+	for _, s := range m.incoming() {
+		if reason, ok := m.failed[shardKey{s.Entry.Incarnation, s.Shard}]; ok && len(out) < maxReportedMoves {
+			out = append(out, moveReport{Stream: s.Entry.Spec.Name.String(), Shard: s.Shard, From: s.From, Error: reason})
 		}
 	}
 	slices.SortFunc(out, func(a, b moveReport) int { return strings.Compare(a.Stream, b.Stream) })
@@ -149,4 +151,4 @@ func (m *moves) report() []moveReport {
 }
 
 // maxReportedMoves limits the number of failed migrations in a status report.
-const maxReported = 20
+const maxReportedMoves = 20

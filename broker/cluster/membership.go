@@ -8,17 +8,17 @@ import (
 )
 
 // desiredMembers is a group's desired membership, as node ids.
-type wanted struct {
+type desiredMembers struct {
 	voters   []string // the preferred leader first
 	learners []string
 }
 
 // membershipView is the input from which a group's leader chooses the next membership step.
-type view struct {
+type membershipView struct {
 	self     quorum.Server
 	members  []quorum.Member // the Raft configuration
 	reported []quorum.Member // the members recorded in the catalog
-	want     wanted
+	desired  desiredMembers
 	// successor is the target of the previous leadership transfer, if there was one.
 	successor string
 	// server returns the registered instance of a node.
@@ -52,7 +52,7 @@ func (k stepKind) String() string {
 type step struct {
 	kind   stepKind
 	server quorum.Server
-	why    string
+	reason string
 }
 
 // nextStep chooses a group's next membership change. Members change one at a time, and each change is recorded
@@ -61,7 +61,7 @@ type step struct {
 //
 // A server whose data directory is no longer registered can never return, and is removed first. While it
 // counts as a voter, it only makes a majority harder to reach.
-func nextStep(v view) step {
+func nextStep(v membershipView) step {
 	if !sameMembers(v.members, v.reported) {
 		return step{stepReport, v.self, "members changed"}
 	}
@@ -70,7 +70,7 @@ func nextStep(v view) step {
 			return step{stepRemove, m.Server, "its data directory is no longer registered in the cluster"}
 		}
 	}
-	for _, next := range []func(view) step{stepIn, stepUp, stepOut} {
+	for _, next := range []func(membershipView) step{planAdd, planPromote, planRemove} {
 		if s := next(v); s.kind != stepNone {
 			return s
 		}
@@ -80,9 +80,9 @@ func nextStep(v view) step {
 
 // planAdd adds a missing learner. Only one learner catches up at a time, to limit the load on the leader's
 // disk and network. An unreachable node does not block the others.
-func stepIn(v view) step {
+func planAdd(v membershipView) step {
 	waiting := step{}
-	for _, node := range slices.Concat(v.want.voters, v.want.learners) {
+	for _, node := range slices.Concat(v.desired.voters, v.desired.learners) {
 		s, registered := v.server(node)
 		if !registered {
 			continue
@@ -102,15 +102,15 @@ func stepIn(v view) step {
 		}
 		return step{stepAdd, s, "the catalog assigns it a replica"}
 	}
-	if s := stepUp(v); s.kind != stepNone { // an unreachable node must not delay a promotion
+	if s := planPromote(v); s.kind != stepNone { // an unreachable node must not delay a promotion
 		return s
 	}
 	return waiting
 }
 
 // planPromote promotes a desired voter that has caught up as a learner.
-func stepUp(v view) step {
-	for _, node := range v.want.voters {
+func planPromote(v membershipView) step {
+	for _, node := range v.desired.voters {
 		s, registered := v.server(node)
 		m, in := memberOf(v.members, s)
 		if !registered || !in || m.Voter {
@@ -124,22 +124,22 @@ func stepUp(v view) step {
 }
 
 // planRemove removes an unwanted member, or demotes a voter that should be a learner.
-func stepOut(v view) step {
+func planRemove(v membershipView) step {
 	for _, m := range v.members {
-		if node := m.Node; !m.Voter && !slices.Contains(v.want.voters, node) && !slices.Contains(v.want.learners, node) {
+		if node := m.Node; !m.Voter && !slices.Contains(v.desired.voters, node) && !slices.Contains(v.desired.learners, node) {
 			return step{stepRemove, m.Server, "the catalog assigns it no replica"}
 		}
 	}
 	var leaving []quorum.Member
 	for _, m := range v.members {
-		if m.Voter && !slices.Contains(v.want.voters, m.Node) {
+		if m.Voter && !slices.Contains(v.desired.voters, m.Node) {
 			leaving = append(leaving, m)
 		}
 	}
-	if len(leaving) == 0 || len(v.want.voters) == 0 {
+	if len(leaving) == 0 || len(v.desired.voters) == 0 {
 		return step{}
 	}
-	for _, node := range v.want.voters {
+	for _, node := range v.desired.voters {
 		s, registered := v.server(node)
 		if m, in := memberOf(v.members, s); !registered || !in || !m.Voter {
 			return step{stepWait, s, node + " must become a voter before a member is removed"}
@@ -149,24 +149,24 @@ func stepOut(v view) step {
 	slices.SortStableFunc(leaving, func(a, b quorum.Member) int {
 		return boolRank(a.Server == v.self) - boolRank(b.Server == v.self)
 	})
-	goes := leaving[0].Server
-	if goes == v.self {
-		return handOver(v)
+	candidate := leaving[0].Server
+	if candidate == v.self {
+		return planTransfer(v)
 	}
-	if alive, need := aliveWithout(v, goes); alive < need {
-		return step{stepWait, goes, fmt.Sprintf("without %s there would be no majority: %d of %d required voters are reachable", goes.Node, alive, need)}
+	if alive, need := aliveWithout(v, candidate); alive < need {
+		return step{stepWait, candidate, fmt.Sprintf("without %s there would be no majority: %d of %d required voters are reachable", candidate.Node, alive, need)}
 	}
-	if slices.Contains(v.want.learners, goes.Node) {
-		return step{stepDemote, goes, "other brokers replace it as a voter"}
+	if slices.Contains(v.desired.learners, candidate.Node) {
+		return step{stepDemote, candidate, "other brokers replace it as a voter"}
 	}
-	return step{stepRemove, goes, "the catalog assigns it no replica"}
+	return step{stepRemove, candidate, "the catalog assigns it no replica"}
 }
 
 // planTransfer transfers the leadership to a voter that stays. It tries them in turn, because a voter that
 // reaches only this leader loses its election.
-func handOver(v view) step {
-	next := slices.Index(v.want.voters, v.successor) + 1
-	for _, node := range slices.Concat(v.want.voters[next:], v.want.voters[:next]) {
+func planTransfer(v membershipView) step {
+	next := slices.Index(v.desired.voters, v.successor) + 1
+	for _, node := range slices.Concat(v.desired.voters[next:], v.desired.voters[:next]) {
 		s, _ := v.server(node)
 		if ok, _ := v.caughtUp(s); ok && s != v.self && v.up(node) {
 			return step{stepTransfer, s, "the leader must be removed as a voter"}
@@ -176,10 +176,10 @@ func handOver(v view) step {
 }
 
 // aliveWithout returns the number of caught-up voters other than excluded, and the majority size without it.
-func aliveWithout(v view, goes quorum.Server) (alive, need int) {
+func aliveWithout(v membershipView, excluded quorum.Server) (alive, need int) {
 	voters := 0
 	for _, m := range v.members {
-		if !m.Voter || m.Server == goes {
+		if !m.Voter || m.Server == excluded {
 			continue
 		}
 		voters++

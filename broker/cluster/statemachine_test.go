@@ -40,10 +40,10 @@ func (tp *tape) entry(cmd catalog.Command) (id string, data []byte) {
 	return id, data
 }
 
-func (tp *tape) apply(data []byte) applied {
+func (tp *tape) apply(data []byte) applyResult {
 	tp.t.Helper()
 	tp.entries = append(tp.entries, data)
-	done, ok := tp.m.Apply(uint64(len(tp.entries)), 1, data).(applied)
+	done, ok := tp.m.Apply(uint64(len(tp.entries)), 1, data).(applyResult)
 	if !ok {
 		tp.t.Fatal("no outcome")
 	}
@@ -129,7 +129,7 @@ func TestEntryIsAppliedOnce(t *testing.T) {
 	tp := newTape(t)
 	tp.do(founding())
 	id, data := tp.entry(catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: "b:1"}})
-	outcome, forget := tp.m.expect(id)
+	outcome, forget := tp.m.addWaiter(id)
 	defer forget()
 	tp.apply(data)
 	if r := tp.do(catalog.RemoveBroker{Node: "b"}); r.Err != nil {

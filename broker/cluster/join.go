@@ -17,19 +17,19 @@ import (
 )
 
 // waitLogInterval is how often a starting broker logs the reason why it is waiting.
-const sayAfter = 10 * time.Second
+const waitLogInterval = 10 * time.Second
 
 // join bootstraps, joins or rejoins the cluster, and returns once this broker has the catalog.
-func (c *Cluster) enter(ctx context.Context) error {
+func (c *Cluster) join(ctx context.Context) error {
 	book := c.cfg.Book
 	if err := c.checkFence(ctx); err != nil {
 		return err
 	}
-	c.around.start()
+	c.peers.start()
 	c.wg.Go(c.followCatalog)
-	switch cluster, founding := book.Cluster(), book.founding(); {
-	case founding:
-		return c.found(ctx, cluster)
+	switch cluster, bootstrapping := book.Cluster(), book.bootstrapping(); {
+	case bootstrapping:
+		return c.bootstrap(ctx, cluster)
 	case cluster != "":
 		// Old members could form a majority among themselves, so look for a recovered cluster
 		// before serving.
@@ -40,12 +40,12 @@ func (c *Cluster) enter(ctx context.Context) error {
 		return cmp.Or(c.Err(), err)
 	}
 	if c.cfg.Found {
-		others, err := c.askToFound(ctx)
+		exists, err := c.discoverCluster(ctx)
 		if err != nil {
 			return err
 		}
-		if !others {
-			return c.found(ctx, "")
+		if !exists {
+			return c.bootstrap(ctx, "")
 		}
 	}
 	index, err := c.register(ctx)
@@ -55,7 +55,7 @@ func (c *Cluster) enter(ctx context.Context) error {
 	if err := c.openMetadata(ctx, false); err != nil {
 		return err
 	}
-	return c.arrive(ctx, index)
+	return c.catchUpCatalog(ctx, index)
 }
 
 // rejoin resumes this broker's membership after a restart.
@@ -63,8 +63,8 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 	if err := c.openMetadata(ctx, false); err != nil {
 		return err
 	}
-	if st := c.meta.Load().State(); st.Last == 0 && !st.Rebuilding && c.cfg.Book.settled() {
-		return refuse(CodeDamaged, "this broker was in cluster %s, but its metadata group state is missing: "+
+	if st := c.meta.Load().State(); st.Last == 0 && !st.Rebuilding && c.cfg.Book.hasJoined() {
+		return permanentError(CodeDamaged, "this broker was in cluster %s, but its metadata group state is missing: "+
 			"restore the data directory from a backup, or delete the whole directory to rejoin as a new instance", c.cfg.Book.Cluster())
 	}
 	if c.cfg.Book.Recovering() {
@@ -76,25 +76,25 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.arrive(ctx, index)
+	return c.catchUpCatalog(ctx, index)
 }
 
 // catchUpCatalog waits until the local catalog has reached index and is verified, then marks the broker as
 // joined.
-func (c *Cluster) arrive(ctx context.Context, index uint64) error {
-	say := time.NewTicker(sayAfter)
-	defer say.Stop()
+func (c *Cluster) catchUpCatalog(ctx context.Context, index uint64) error {
+	logTicker := time.NewTicker(waitLogInterval)
+	defer logTicker.Stop()
 	for {
 		at, more := c.machine.progress()
 		if at >= index {
 			if err := c.awaitVerifiedCatalog(ctx); err != nil {
 				return err
 			}
-			return c.cfg.Book.settle()
+			return c.cfg.Book.markJoined()
 		}
 		select {
 		case <-more:
-		case <-say.C:
+		case <-logTicker.C:
 			c.cfg.Log.Info("waiting for the catalog", "index", at, "wanted", index)
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the catalog (have %d of %d): %w", at, index, context.Cause(ctx))
@@ -103,7 +103,7 @@ func (c *Cluster) arrive(ctx context.Context, index uint64) error {
 }
 
 func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
-	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.metadataLed, OnDiverged: c.metadataDiverged, ForceSoleVoter: c.cfg.Book.Recovering()}
+	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.onMetadataLeadership, OnDiverged: c.metadataDiverged, ForceSoleVoter: c.cfg.Book.Recovering()}
 	if bootstrap {
 		cfg.Bootstrap = []quorum.Server{c.cfg.Self}
 	}
@@ -112,24 +112,24 @@ func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
 		return fmt.Errorf("open metadata group: %w", err)
 	}
 	c.meta.Store(g)
-	c.replicas.adopt(catalog.MetadataGroup, g, cfg.Machine)
+	c.replicas.add(catalog.MetadataGroup, g, cfg.Machine)
 	c.learnLeaders()
 	return nil
 }
 
 // onMetadataLeadership is called when this broker gains or loses the leadership of the metadata group.
-func (c *Cluster) metadataLed(l quorum.Leadership) {
+func (c *Cluster) onMetadataLeadership(l quorum.Leadership) {
 	c.cfg.Log.Info("metadata group leadership changed", "leading", l.Leading, "term", l.Term)
-	c.led(catalog.MetadataGroup)
-	c.placementController.wake.now()
+	c.onLeadership(catalog.MetadataGroup)
+	c.placementController.wake.signal()
 }
 
 // discoverCluster reports whether a cluster already exists. It returns when one join address belongs to a
 // cluster, or when all have confirmed that they belong to none. An unreachable address could be a member, so
 // it is retried until it responds.
-func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
+func (c *Cluster) discoverCluster(ctx context.Context) (exists bool, err error) {
 	missing := slices.Clone(c.cfg.Join)
-	said, began := time.Time{}, time.Now()
+	lastLogged, began := time.Time{}, time.Now()
 	for {
 		var waiting []string
 		for _, addr := range missing {
@@ -141,15 +141,15 @@ func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
 			case a.Cluster != "":
 				c.cfg.Log.Info("discovered an existing cluster", "cluster", a.Cluster, "broker", a.Node)
 				return true, nil
-			case a.Founds && a.Node != c.cfg.Self.Node && a.Node < c.cfg.Self.Node:
+			case a.Bootstraps && a.Node != c.cfg.Self.Node && a.Node < c.cfg.Self.Node:
 				waiting = append(waiting, fmt.Sprintf("%s: broker %s is also configured to bootstrap the cluster and takes precedence", addr, a.Node))
 			}
 		}
 		if len(waiting) == 0 {
 			return false, nil
 		}
-		if time.Since(said) > sayAfter {
-			said = time.Now()
+		if time.Since(lastLogged) > waitLogInterval {
+			lastLogged = time.Now()
 			c.cfg.Log.Info("checking for an existing cluster", "waiting", strings.Join(waiting, "; "))
 		}
 		if err := sleepFor(ctx, c.retrySince(began)); err != nil {
@@ -158,16 +158,16 @@ func (c *Cluster) askToFound(ctx context.Context) (others bool, err error) {
 	}
 }
 
-func (c *Cluster) hello(ctx context.Context, addr string) (helloAnswer, error) {
+func (c *Cluster) hello(ctx context.Context, addr string) (helloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
-	var a helloAnswer
+	var a helloResponse
 	err := c.cfg.Peer.CallAddr(ctx, addr, methodHello, struct{}{}, &a)
 	return a, err
 }
 
 // waitRetry sleeps for about Timings.Retry.
-func (c *Cluster) pause(ctx context.Context) error {
+func (c *Cluster) waitRetry(ctx context.Context) error {
 	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
 }
 
@@ -190,26 +190,26 @@ func sleepFor(ctx context.Context, d time.Duration) error {
 
 // bootstrap creates a cluster with this broker as its only member. If cluster is not empty, it resumes the
 // interrupted bootstrap of that cluster.
-func (c *Cluster) found(ctx context.Context, cluster string) error {
+func (c *Cluster) bootstrap(ctx context.Context, cluster string) error {
 	if cluster == "" {
 		var b [16]byte
 		_, _ = rand.Read(b[:]) // never fails
 		cluster = hex.EncodeToString(b[:])
-		if err := c.cfg.Book.enter(cluster, c.cfg.Self, true); err != nil {
+		if err := c.cfg.Book.setCluster(cluster, c.cfg.Self, true); err != nil {
 			return err
 		}
 	}
-	if err := c.finalizeFounded(); err != nil {
+	if err := c.finalizeBootstrap(); err != nil {
 		return err
 	}
 	if err := c.openMetadata(ctx, true); err != nil {
 		return err
 	}
-	single := c.cfg.Import
-	if single == nil {
-		single = catalog.New()
+	standalone := c.cfg.Import
+	if standalone == nil {
+		standalone = catalog.New()
 	}
-	commands, err := catalog.Founding(catalog.FoundCluster{Cluster: cluster, Settings: c.cfg.Settings, Founder: c.cfg.Broker}, single)
+	commands, err := catalog.Founding(catalog.FoundCluster{Cluster: cluster, Settings: c.cfg.Settings, Founder: c.cfg.Broker}, standalone)
 	if err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (c *Cluster) found(ctx context.Context, cluster string) error {
 		commands = slices.Insert(commands, 1, catalog.Command(catalog.Finalize{Version: int(v)}))
 	}
 	for _, cmd := range commands {
-		r, err := c.insist(ctx, cmd)
+		r, err := c.proposeWithRetry(ctx, cmd)
 		if err == nil {
 			err = r.Err
 		}
@@ -226,20 +226,20 @@ func (c *Cluster) found(ctx context.Context, cluster string) error {
 		}
 	}
 	c.cfg.Log.Info("bootstrapped a cluster", "cluster", cluster, "broker", c.cfg.Self.String())
-	return c.cfg.Book.settle()
+	return c.cfg.Book.markJoined()
 }
 
 // proposeWithRetry retries a proposal until it has a result, fails permanently or ctx ends.
-func (c *Cluster) insist(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
+func (c *Cluster) proposeWithRetry(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
 	for {
 		try, cancel := context.WithTimeout(ctx, c.cfg.Timings.Propose)
 		r, err := c.Propose(try, cmd)
 		cancel()
-		if err == nil || final(err) || ctx.Err() != nil {
+		if err == nil || isPermanent(err) || ctx.Err() != nil {
 			return r, err
 		}
 		c.cfg.Log.Info("waiting for the metadata group", "error", err)
-		if err := c.pause(ctx); err != nil {
+		if err := c.waitRetry(ctx); err != nil {
 			return catalog.Result{}, err
 		}
 	}
@@ -251,10 +251,10 @@ func (c *Cluster) followCatalog() {
 	for {
 		changed := c.Changed()
 		if st := c.State(); st.Cluster() != "" {
-			if err := c.cfg.Book.record(positions(st)); err != nil {
+			if err := c.cfg.Book.updateFromCatalog(peerAddresses(st)); err != nil {
 				c.cfg.Log.Error("failed to save peer addresses", "error", err)
 			}
-			c.around.follow()
+			c.peers.syncPollers()
 			c.learnLeaders()
 			c.learnFinalized()
 		}
@@ -266,10 +266,10 @@ func (c *Cluster) followCatalog() {
 	}
 }
 
-func positions(st *catalog.State) map[string]position {
-	out := make(map[string]position)
+func peerAddresses(st *catalog.State) map[string]peerAddress {
+	out := make(map[string]peerAddress)
 	for _, b := range st.Brokers() {
-		out[b.NodeID] = position{Instance: b.Instance, Peer: b.Peer}
+		out[b.NodeID] = peerAddress{Instance: b.Instance, Peer: b.Peer}
 	}
 	return out
 }

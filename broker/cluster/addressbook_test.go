@@ -35,28 +35,28 @@ func TestBookRemembers(t *testing.T) {
 	if b.Cluster() != "" || b.owner() != (quorum.Server{}) {
 		t.Error("a new book is of a cluster")
 	}
-	if err := b.record(map[string]position{"a": {"1", "a:1"}}); err != nil {
+	if err := b.updateFromCatalog(map[string]peerAddress{"a": {"1", "a:1"}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, BookName)); !os.IsNotExist(err) {
 		t.Errorf("something was written for no cluster: %v", err)
 	}
 	self := quorum.Server{Node: "a", Instance: "1"}
-	if err := b.enter("c1", self, true); err != nil {
+	if err := b.setCluster("c1", self, true); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.record(map[string]position{"a": {"1", "a:1"}, "b": {"2", "b:1"}}); err != nil {
+	if err := b.updateFromCatalog(map[string]peerAddress{"a": {"1", "a:1"}, "b": {"2", "b:1"}}); err != nil {
 		t.Fatal(err)
 	}
-	if again := openBook(t, dir); again.Cluster() != "c1" || !again.founding() || again.settled() || again.owner() != self {
-		t.Errorf("got %+v", again.page)
+	if again := openBook(t, dir); again.Cluster() != "c1" || !again.bootstrapping() || again.hasJoined() || again.owner() != self {
+		t.Errorf("got %+v", again.state)
 	}
-	if err := b.settle(); err != nil {
+	if err := b.markJoined(); err != nil {
 		t.Fatal(err)
 	}
 	again := openBook(t, dir)
-	if again.founding() || !again.settled() {
-		t.Errorf("got %+v", again.page)
+	if again.bootstrapping() || !again.hasJoined() {
+		t.Errorf("got %+v", again.state)
 	}
 	again.resolves(t, "b", "b:1")
 	again.resolves(t, "c", "")
@@ -69,17 +69,17 @@ func TestBookRemembers(t *testing.T) {
 // catalog still says of the past does not undo it.
 func TestBookHears(t *testing.T) {
 	b := openBook(t, t.TempDir())
-	if err := b.enter("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
+	if err := b.setCluster("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
 		t.Fatal(err)
 	}
 	record := func(instance, addr string) {
 		t.Helper()
-		if err := b.record(map[string]position{"b": {instance, addr}}); err != nil {
+		if err := b.updateFromCatalog(map[string]peerAddress{"b": {instance, addr}}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	hear := func(instance, addr string, since int64) {
-		b.hear(map[string]reportedPosition{"b": {position{instance, addr}, since}})
+		b.mergeReported(map[string]reportedAddress{"b": {peerAddress{instance, addr}, since}})
 	}
 	record("2", "b:1")
 	b.resolves(t, "b", "b:1")
@@ -96,7 +96,7 @@ func TestBookHears(t *testing.T) {
 	hear("3", "", 30)
 	b.resolves(t, "b", "b:3")
 	hear("4", "c:1", 40)
-	if err := b.record(map[string]position{}); err != nil { // removed
+	if err := b.updateFromCatalog(map[string]peerAddress{}); err != nil { // removed
 		t.Fatal(err)
 	}
 	b.resolves(t, "b", "")
@@ -140,14 +140,14 @@ func TestBookOnAFailingDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.enter("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
+	if err := b.setCluster("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.record(map[string]position{"b": {"2", "b:1"}}); err != nil {
+	if err := b.updateFromCatalog(map[string]peerAddress{"b": {"2", "b:1"}}); err != nil {
 		t.Fatal(err)
 	}
 	disk.Inject(faultfs.Fault{Op: faultfs.OpWrite})
-	if err := b.record(map[string]position{"b": {"2", "b:2"}}); err == nil {
+	if err := b.updateFromCatalog(map[string]peerAddress{"b": {"2", "b:2"}}); err == nil {
 		t.Error("no error")
 	}
 	b.resolves(t, "b", "b:1")
@@ -159,11 +159,11 @@ func TestBookOnAFailingDisk(t *testing.T) {
 
 func TestGoldenBook(t *testing.T) {
 	b := openBook(t, filepath.Join("testdata", "v1"))
-	want := page{
+	want := bookState{
 		Version: 1, Cluster: "9e107d9d372bb6826bd81d3542a419d6", Node: "a", Instance: "0123456789abcdef", Settled: true,
-		Brokers: map[string]position{"a": {"0123456789abcdef", "a.felix:5002"}, "b": {"fedcba9876543210", "b.felix:5002"}},
+		Brokers: map[string]peerAddress{"a": {"0123456789abcdef", "a.felix:5002"}, "b": {"fedcba9876543210", "b.felix:5002"}},
 	}
-	if diff := cmp.Diff(b.page, want); diff != "" {
+	if diff := cmp.Diff(b.state, want); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 }
@@ -183,37 +183,37 @@ func TestBookOnAFullDisk(t *testing.T) {
 		return b
 	}
 	b := reopen()
-	if err := b.enter("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
+	if err := b.setCluster("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.settle(); err != nil {
+	if err := b.markJoined(); err != nil {
 		t.Fatal(err)
 	}
 	disk.SetSpace(0)
 	b = reopen()
-	first, err := b.begin(100)
+	first, err := b.nextStartID(100)
 	if err != nil || first < 100 {
 		t.Fatalf("got %d, %v", first, err)
 	}
-	others := map[string]position{"b": {"1", "b:1"}}
-	if err := b.record(others); err != nil {
+	others := map[string]peerAddress{"b": {"1", "b:1"}}
+	if err := b.updateFromCatalog(others); err != nil {
 		t.Fatal(err)
 	}
 	if addr, ok := b.Resolve("b"); !ok || addr != "b:1" {
 		t.Errorf("got %q, %v", addr, ok)
 	}
-	if err := reopen().enter("c2", quorum.Server{Node: "a", Instance: "1"}, false); err == nil {
+	if err := reopen().setCluster("c2", quorum.Server{Node: "a", Instance: "1"}, false); err == nil {
 		t.Error("it belongs to a cluster now, and would not know of it after a restart")
 	}
 	disk.Heal()
-	if err := b.record(others); err != nil { // the same again
+	if err := b.updateFromCatalog(others); err != nil { // the same again
 		t.Fatal(err)
 	}
 	again := reopen()
-	if addr, ok := again.Resolve("b"); !ok || addr != "b:1" || !again.settled() {
+	if addr, ok := again.Resolve("b"); !ok || addr != "b:1" || !again.hasJoined() {
 		t.Errorf("got %q, %v", addr, ok)
 	}
-	if since, err := again.begin(1); err != nil || since <= first {
+	if since, err := again.nextStartID(1); err != nil || since <= first {
 		t.Errorf("got %d after %d, %v", since, first, err)
 	}
 }

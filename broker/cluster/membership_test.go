@@ -76,7 +76,7 @@ func TestNextStep(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := nextStep(tableView(tc.self, tc.members, tc.reported, tc.voters, tc.learners, tc.registered, tc.away, tc.behind)); got.brief() != tc.want {
-				t.Errorf("got %s (%s), want %s", got.brief(), got.why, tc.want)
+				t.Errorf("got %s (%s), want %s", got.brief(), got.reason, tc.want)
 			}
 		})
 	}
@@ -98,11 +98,11 @@ func (s step) brief() string {
 	return s.kind.String() + " " + s.server.Node + s.server.Instance
 }
 
-func tableView(self, members, reported, voters, learners, registered, away, behind string) view {
-	v := view{
+func tableView(self, members, reported, voters, learners, registered, away, behind string) membershipView {
+	v := membershipView{
 		self: server(self), members: membersOf(members), reported: membersOf(members),
-		want: wanted{voters: strings.Fields(voters), learners: strings.Fields(learners)},
-		up:   func(node string) bool { return !slices.Contains(strings.Fields(away), node) },
+		desired: desiredMembers{voters: strings.Fields(voters), learners: strings.Fields(learners)},
+		up:      func(node string) bool { return !slices.Contains(strings.Fields(away), node) },
 		caughtUp: func(s quorum.Server) (bool, uint64) {
 			late := slices.Contains(strings.Fields(behind), s.Node+s.Instance)
 			return !late, map[bool]uint64{true: 9}[late]
@@ -147,7 +147,7 @@ func arrives(r *rand.Rand) error {
 		g.members = append(g.members, quorum.Member{Server: quorum.Server{Node: node, Instance: "0"}, Voter: true})
 	}
 	g.leader = g.members[0].Server
-	want := wanted{voters: pick(1 + r.IntN(5))}
+	want := desiredMembers{voters: pick(1 + r.IntN(5))}
 	for _, node := range nodes {
 		if !slices.Contains(want.voters, node) && r.IntN(2) == 0 {
 			want.learners = append(want.learners, node)
@@ -160,8 +160,8 @@ func arrives(r *rand.Rand) error {
 		return quorum.Server{Node: node, Instance: fmt.Sprint(instance[node])}, true
 	}
 	for n := range 200 {
-		v := view{
-			self: g.leader, members: slices.Clone(g.members), reported: slices.Clone(g.reported), want: want, server: at,
+		v := membershipView{
+			self: g.leader, members: slices.Clone(g.members), reported: slices.Clone(g.reported), desired: want, server: at,
 			up:       func(node string) bool { return !g.away[node] },
 			caughtUp: func(s quorum.Server) (bool, uint64) { return g.caught[s] && !g.away[s.Node], 1 },
 		}
@@ -262,7 +262,7 @@ func (g *fakeGroup) do(s step, at func(string) (quorum.Server, bool)) error {
 	return nil
 }
 
-func (g *fakeGroup) is(want wanted, at func(string) (quorum.Server, bool)) error {
+func (g *fakeGroup) is(want desiredMembers, at func(string) (quorum.Server, bool)) error {
 	var expect []quorum.Member
 	for _, node := range want.voters {
 		s, _ := at(node)

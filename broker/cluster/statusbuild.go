@@ -14,14 +14,14 @@ func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(
 	s := Status{Cluster: st.Cluster(), Settings: st.Settings()}
 	up := func(node, instance string) bool {
 		w, ok := lastReports[node]
-		return ok && !w.at.IsZero() && w.failed == "" && w.report.Instance == instance
+		return ok && !w.at.IsZero() && w.failure == "" && w.report.Instance == instance
 	}
 	for _, g := range st.Groups() {
 		s.Groups = append(s.Groups, groupStatus(&g, lastReports, leader, up))
 	}
 	for _, b := range st.Brokers() {
 		w := lastReports[b.NodeID]
-		bs := BrokerStatus{Broker: b, Up: up(b.NodeID, b.Instance), Trouble: w.failed, Heard: w.at}
+		bs := BrokerStatus{Broker: b, Up: up(b.NodeID, b.Instance), Trouble: w.failure, Heard: w.at}
 		if w.report.Instance == b.Instance {
 			bs.Facts = w.report.Facts
 		}
@@ -46,27 +46,27 @@ func groupStatus(
 ) GroupStatus {
 	out := GroupStatus{ID: g.ID, Target: g.Target}
 	out.Leader, out.Term = leader(g.ID)
-	led := lastReports[out.Leader].report.group(g.ID)
-	if led == nil || !led.Leading || lastReports[out.Leader].failed != "" {
-		led = nil
-		if !followed(lastReports, g.ID, out.Leader) {
+	leaderView := lastReports[out.Leader].report.group(g.ID)
+	if leaderView == nil || !leaderView.Leading || lastReports[out.Leader].failure != "" {
+		leaderView = nil
+		if !hasFollower(lastReports, g.ID, out.Leader) {
 			out.Leader = ""
 		}
 	}
 	members := g.Members
-	if led != nil {
-		out.Next = led.Next
+	if leaderView != nil {
+		out.Next = leaderView.Next
 		members = nil
-		for _, m := range led.Members {
+		for _, m := range leaderView.Members {
 			members = append(members, catalog.Member{Node: m.Node, Instance: m.Instance, Voter: m.Voter})
 		}
 	}
 	for _, m := range members {
 		ms := MemberStatus{Node: m.Node, Instance: m.Instance, Voter: m.Voter, Up: up(m.Node, m.Instance)}
-		if led != nil {
-			i := slices.IndexFunc(led.Members, func(r memberReport) bool { return r.Node == m.Node && r.Instance == m.Instance })
-			ms.CaughtUp, ms.Lag = led.Members[i].CaughtUp, led.Members[i].Lag
-			if led.Members[i].Diverged {
+		if leaderView != nil {
+			i := slices.IndexFunc(leaderView.Members, func(r memberReport) bool { return r.Node == m.Node && r.Instance == m.Instance })
+			ms.CaughtUp, ms.Lag = leaderView.Members[i].CaughtUp, leaderView.Members[i].Lag
+			if leaderView.Members[i].Diverged {
 				ms.State = "diverged from the majority"
 			}
 		}
@@ -88,9 +88,9 @@ func groupStatus(
 }
 
 // hasFollower reports whether a reachable broker follows a leader.
-func followed(lastReports map[string]lastReport, group uint32, leader string) bool {
+func hasFollower(lastReports map[string]lastReport, group uint32, leader string) bool {
 	for _, w := range lastReports {
-		if own := w.report.group(group); w.failed == "" && own != nil && own.Leader == leader {
+		if own := w.report.group(group); w.failure == "" && own != nil && own.Leader == leader {
 			return true
 		}
 	}
@@ -113,29 +113,29 @@ func assess(b *BrokerStatus, groups []GroupStatus) {
 		b.Because = append(b.Because, "it is unreachable")
 	}
 	self := serverOf(b.Broker)
-	var toCome, minority []uint32
-	var late lagSummary
+	var notYetVoter, minority []uint32
+	var lagging lagSummary
 	for i := range groups {
 		g := &groups[i]
 		meta := g.ID == catalog.MetadataGroup
-		voters, caught, led := 0, 0, false
+		voters, caught, hasLeader := 0, 0, false
 		var own *MemberStatus
 		for k := range g.Members {
 			m := &g.Members[k]
-			is := quorum.Server{Node: m.Node, Instance: m.Instance} == self
-			led = led || m.CaughtUp // a leader always reports itself as caught up
-			if is {
+			isSelf := quorum.Server{Node: m.Node, Instance: m.Instance} == self
+			hasLeader = hasLeader || m.CaughtUp // a leader always reports itself as caught up
+			if isSelf {
 				own = m
 			}
 			if m.Voter {
 				voters++
-				if !is && m.CaughtUp && m.Up && m.State == "" {
+				if !isSelf && m.CaughtUp && m.Up && m.State == "" {
 					caught++
 				}
 			}
 		}
 		if slices.Contains(g.Target, b.NodeID) && (own == nil || !own.Voter) {
-			toCome = append(toCome, g.ID)
+			notYetVoter = append(notYetVoter, g.ID)
 		}
 		if own == nil {
 			continue
@@ -148,17 +148,17 @@ func assess(b *BrokerStatus, groups []GroupStatus) {
 			b.Holds.Leads++
 		}
 		if b.Up {
-			late.add(g.ID, own, led)
+			lagging.add(g.ID, own, hasLeader)
 		}
 		if need := voters/2 + 1; own.Voter && caught < need {
 			minority = append(minority, g.ID)
 		}
 	}
-	for _, why := range late.reasons() {
-		b.lacks("%s", why)
+	for _, reason := range lagging.reasons() {
+		b.markOutOfSync("%s", reason)
 	}
-	if len(toCome) > 0 {
-		b.lacks("it is not yet a voter of %s", groupsText(toCome))
+	if len(notYetVoter) > 0 {
+		b.markOutOfSync("it is not yet a voter of %s", groupsText(notYetVoter))
 	}
 	if len(minority) > 0 {
 		b.CanStop = false
@@ -173,7 +173,7 @@ func groupsText(ids []uint32) string {
 	return "groups " + strings.Trim(fmt.Sprint(ids), "[]")
 }
 
-func (b *BrokerStatus) lacks(format string, args ...any) {
+func (b *BrokerStatus) markOutOfSync(format string, args ...any) {
 	b.InSync = false
 	b.Because = append(b.Because, fmt.Sprintf(format, args...))
 }
