@@ -8,18 +8,17 @@ import (
 	"strings"
 )
 
-// TokenVerifier checks tokens. A refusal is an *Error; an *UndecidedError or the
-// context's error means that nothing was decided.
+// TokenVerifier verifies tokens. It returns an *Error for a rejected token. An *UndecidedError or a context error means
+// that the token could not be checked.
 type TokenVerifier interface {
-	// Verify checks a token that somebody presents for a tenant.
+	// Verify verifies a token that a client presents for a tenant.
 	Verify(ctx context.Context, tenant, token string) (*Principal, error)
-	// VerifyBearer checks a token that comes without a tenant.
+	// VerifyBearer verifies a token that is presented without a tenant.
 	VerifyBearer(ctx context.Context, token string) (*Principal, error)
 }
 
-// ByIssuer has tokens of two kinds: those that say to be of this package's Issuer go to
-// Signed, all others to Others. What a token says of itself chooses who checks it, and
-// is believed no further than that.
+// ByIssuer passes tokens whose iss claim is [Issuer] to Signed, and all others to Others. The unverified claim is used
+// only to select the verifier.
 type ByIssuer struct {
 	Signed *Verifier
 	Others TokenVerifier
@@ -39,18 +38,18 @@ func (b ByIssuer) of(token string) TokenVerifier {
 	if claims, ok := Peek(token); ok && claims.Issuer != Issuer {
 		return b.Others
 	}
-	return b.Signed // which says what is wrong with a token that is none
+	return b.Signed // Signed reports why a malformed token is invalid
 }
 
-// Peeked is what a token says of itself, unverified.
+// Peeked contains the unverified claims of a token.
 type Peeked struct {
 	Issuer  string   `json:"iss"`
 	Expires *float64 `json:"exp"`
-	// Audience is as it stands there: RFC 7519 allows a string or a list.
+	// Audience is not decoded, because RFC 7519 allows a string or a list.
 	Audience json.RawMessage `json:"aud"`
 }
 
-// Peek reads what a JWT says of itself, without believing it; false: it is none.
+// Peek decodes the claims of a JWT without verifying them. It returns false if token is not a JWT.
 func Peek(token string) (Peeked, bool) {
 	var p Peeked
 	if len(token) > MaxTokenBytes || strings.Count(token, ".") != 2 {
@@ -65,7 +64,7 @@ func Peek(token string) (Peeked, bool) {
 	return p, true
 }
 
-// For reports whether the token says to be for an audience.
+// For reports whether the aud claim includes audience.
 func (p Peeked) For(audience string) bool {
 	var one string
 	if json.Unmarshal(p.Audience, &one) == nil {

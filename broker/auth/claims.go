@@ -13,7 +13,7 @@ type tokenClaims struct {
 	Tenant      string   `json:"tid"`
 	Permissions []string `json:"perms"`
 
-	// wantTenant is not part of the token: the tenant that it is checked for.
+	// wantTenant is the tenant that the tid claim must match. It is not part of the token.
 	wantTenant string
 }
 
@@ -24,12 +24,10 @@ var (
 	errOtherTenant = errors.New("tid does not match the requested tenant")
 )
 
-// maxUnix is the end of the year 9999. Times beyond it are refused rather than
-// left to overflow.
+// maxUnix is the end of the year 9999. Later times are rejected to avoid overflow.
 const maxUnix = 253402300799
 
-// Validate implements jwt.ClaimsValidator: the checks that the jwt package does
-// not have. It runs after the signature was found good.
+// Validate implements jwt.ClaimsValidator. The jwt package calls it after verifying the signature.
 func (c *tokenClaims) Validate() error {
 	for _, t := range []*jwt.NumericDate{c.ExpiresAt, c.NotBefore} {
 		if t != nil && (t.Unix() < 0 || t.Unix() > maxUnix) {

@@ -5,11 +5,10 @@ import (
 	"fmt"
 )
 
-// Reason is why a token was refused. The set is closed and small, so that it
-// can be a metric label.
+// Reason identifies why a token was rejected. The set is small and fixed, so it can be used as a metric label.
 type Reason string
 
-// Reasons for refusing a token.
+// Reasons for rejecting a token.
 const (
 	ReasonMissing       Reason = "missing"
 	ReasonMalformed     Reason = "malformed"
@@ -22,7 +21,7 @@ const (
 	ReasonAudience      Reason = "audience"
 	ReasonSubject       Reason = "subject"
 	ReasonTenant        Reason = "tenant"
-	// ReasonReview is a token that the Kubernetes API server does not know.
+	// ReasonReview means that the Kubernetes API server did not authenticate the token.
 	ReasonReview Reason = "review"
 )
 
@@ -34,15 +33,14 @@ func Reasons() []Reason {
 	}
 }
 
-// Error says that a token was refused. On the wire it is code unauthenticated,
-// retry fatal: the same token will be refused again; another token may not be.
-// It never contains the token.
+// Error reports a rejected token and never contains the token. Clients receive the code unauthenticated with the retry
+// class fatal, because only a different token can succeed.
 type Error struct {
 	Reason Reason
-	Err    error // detail, may be nil
+	Err    error // optional detail
 }
 
-// Error says why the token was refused.
+// Error returns the reason and the detail.
 func (e *Error) Error() string {
 	if e.Err == nil {
 		return "auth: token refused: " + string(e.Reason)

@@ -15,21 +15,20 @@ import (
 
 // FileKeysConfig configures FileKeys.
 type FileKeysConfig struct {
-	// Paths is tenant to JWKS file. At least one.
+	// Paths maps each tenant to its JWKS file. At least one entry is required.
 	Paths map[string]string
-	// FS is where the files are. Nil: vfs.OS.
+	// FS is the file system. Defaults to vfs.OS.
 	FS vfs.FS
-	// Every is how often, at most, a file is looked at. 0: 1 s.
+	// Every is the minimum time between two checks of a file. Defaults to 1 s.
 	Every time.Duration
-	// Now is the clock. Nil: time.Now.
+	// Now is the clock. Defaults to time.Now.
 	Now func() time.Time
-	// OnProblem is told when a file becomes unreadable (once for each different
-	// message) and, with a nil error, when it is good again. It runs on the
-	// goroutine of a Verify and must not block. Nil: nobody is told.
+	// OnProblem, if set, is called when a file becomes unusable or its error message changes, and with a nil error when
+	// the file recovers. It runs on the goroutine that calls Verify and must not block.
 	OnProblem func(tenant string, err error)
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate returns all configuration errors.
 func (c FileKeysConfig) Validate() error {
 	var errs []error
 	if len(c.Paths) == 0 {
@@ -46,7 +45,7 @@ func (c FileKeysConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// ParseKeyFlag reads "tenant=path", the form of key files on a command line.
+// ParseKeyFlag parses a key file flag of the form tenant=path.
 func ParseKeyFlag(s string) (tenant, path string, err error) {
 	tenant, path, ok := strings.Cut(s, "=")
 	if !ok || tenant == "" || path == "" {

@@ -6,70 +6,66 @@ import (
 	"time"
 )
 
-// Judge decides for principals whose permissions are not in their token. Asking may
-// take time and may fail; it is never done for each publish.
+// Judge is an external authorizer for principals whose permissions are not in their token. Its methods may block or
+// fail, so they are never called per publish.
 type Judge interface {
-	// JudgeStream says whether the principal may do action on a stream. An error
-	// is an *UndecidedError, or the context's.
+	// JudgeStream decides whether the principal may perform action on a stream. The error is an *UndecidedError or a
+	// context error.
 	JudgeStream(ctx context.Context, action Action, s Stream) (Decision, error)
-	// JudgeStreams says it for many streams at once, in their order. The error may
-	// also be ErrTooManyStreams.
+	// JudgeStreams returns one decision per stream, in order. It may also return ErrTooManyStreams.
 	JudgeStreams(ctx context.Context, action Action, all []Stream) ([]bool, error)
-	// JudgeCluster says whether the principal may look at the cluster, or change it.
+	// JudgeCluster decides whether the principal may view the cluster or, if change is set, modify it.
 	JudgeCluster(ctx context.Context, change bool) (Decision, error)
 }
 
 // Stream is the name of a stream.
 type Stream struct{ Tenant, Namespace, Name string }
 
-// Decision is a judge's answer.
+// Decision is the result of an authorization check.
 type Decision struct {
 	Allowed bool
-	// Until is when the answer is to be asked for again. Zero: it does not change.
+	// Until is when the decision expires and must be checked again. Zero means never.
 	Until time.Time
 }
 
-// UndecidedError says that a token or a permission could not be checked, because who
-// knows could not be asked. Nothing was decided: asking again later helps.
+// UndecidedError reports that a token or permission could not be checked because the external authorizer was
+// unavailable. The request can be retried.
 type UndecidedError struct {
-	// What could not be found out: "token" or "permission".
+	// What is the subject of the check: "token" or "permission".
 	What string
-	// RetryAfter is when it is worth asking again.
+	// RetryAfter is the suggested delay before a retry.
 	RetryAfter time.Duration
 	Err        error
 }
 
-// Error says what could not be found out, and why.
+// Error returns the subject of the check and the cause of the failure.
 func (e *UndecidedError) Error() string {
 	return "auth: the " + e.What + " could not be checked (retryable): " + e.Err.Error()
 }
 
-// Unwrap returns why it could not.
+// Unwrap returns the cause.
 func (e *UndecidedError) Unwrap() error { return e.Err }
 
-// ErrTooManyStreams says that a judge would have to be asked for too many streams one
-// by one. Asking for less helps.
+// ErrTooManyStreams means that a request needs too many per-stream authorization checks.
 var ErrTooManyStreams = errors.New("too many streams to check permissions individually: request fewer, or grant the permission on their whole namespaces")
 
-// AsUndecided finds the UndecidedError in an error; nil: there is none.
+// AsUndecided returns the UndecidedError in err's chain, or nil if there is none.
 func AsUndecided(err error) *UndecidedError {
 	e, _ := errors.AsType[*UndecidedError](err)
 	return e
 }
 
-// NewJudged builds a principal whose permissions are a judge's to tell. Tenant is the
-// one that it works in, empty for one that names none (an HTTP header's); home is the
-// tenant that it belongs to.
+// NewJudged returns a principal that judge authorizes. tenant is the tenant of the session, and is empty for an HTTP
+// bearer token. home is the tenant that the principal belongs to.
 func NewJudged(subject, tenant, home string, judge Judge) *Principal {
 	return &Principal{Subject: subject, Tenant: tenant, home: home, judge: judge}
 }
 
-// Judged says whether the principal's permissions are a judge's to tell: then they may
-// change while it works, and Allows and AllowsStream say no.
+// Judged reports whether a Judge authorizes the principal. If so, its permissions may change during a session, and
+// Allows and AllowsStream always return false.
 func (p *Principal) Judged() bool { return p != nil && p.judge != nil }
 
-// AtHome reports whether the principal belongs to its tenant, as whoever has a token
-// that a tenant has signed does.
+// AtHome reports whether the principal belongs to p.Tenant. This is always true for a token signed with a tenant's key.
 func (p *Principal) AtHome() bool { return p != nil && (p.judge == nil || p.home == p.Tenant) }
 
 // Home returns the tenant that the principal belongs to. It is empty for a Kubernetes user that is not a ServiceAccount.
@@ -80,9 +76,8 @@ func (p *Principal) Home() string {
 	return p.Tenant
 }
 
-// Decide says whether the principal may do action on a stream, and for how long that
-// holds. Without a judge it is AllowsStream, and costs no more. A judged principal is
-// not held to a tenant: how far it reaches is the judge's matter.
+// Decide returns whether the principal may perform action on a stream, and when that decision expires. Without a Judge
+// it is equivalent to AllowsStream. With a Judge, access is not restricted to p.Tenant.
 func (p *Principal) Decide(ctx context.Context, action Action, s Stream) (Decision, error) {
 	if !p.Judged() {
 		return Decision{Allowed: p.AllowsStream(action, s.Tenant, s.Namespace, s.Name)}, nil
@@ -90,7 +85,7 @@ func (p *Principal) Decide(ctx context.Context, action Action, s Stream) (Decisi
 	return p.judge.JudgeStream(ctx, action, s)
 }
 
-// DecideEach is Decide for many streams at once, in their order.
+// DecideEach returns one decision per stream, in order.
 func (p *Principal) DecideEach(ctx context.Context, action Action, all []Stream) ([]bool, error) {
 	if p.Judged() {
 		return p.judge.JudgeStreams(ctx, action, all)
@@ -102,8 +97,8 @@ func (p *Principal) DecideEach(ctx context.Context, action Action, all []Stream)
 	return may, nil
 }
 
-// DecideCluster says whether a judged principal may look at the cluster, or change it.
-// Without a judge it may not: who may by a signed token is the admin server's matter.
+// DecideCluster asks the principal's Judge whether it may view or, if change is set, modify the cluster. It denies a
+// principal without a Judge; the admin server authorizes signed tokens itself.
 func (p *Principal) DecideCluster(ctx context.Context, change bool) (Decision, error) {
 	if !p.Judged() {
 		return Decision{}, nil

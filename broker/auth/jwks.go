@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// jwk is one key of a JWK set, as far as an Ed25519 public key needs it.
+// jwk contains the JSON Web Key fields that apply to Ed25519 keys.
 type jwk struct {
 	Type      string `json:"kty"`
 	Curve     string `json:"crv,omitempty"`
@@ -26,9 +26,8 @@ type jwks struct {
 	Keys []jwk `json:"keys"`
 }
 
-// ParseJWKS reads a JWK set. Keys of other types, curves or uses are skipped,
-// as the standard asks; a set without one usable key is an error, and so is a
-// private key, which has no business in a file that is handed around.
+// ParseJWKS parses a JWK set. As the standard requires, it skips keys of other types, curves or uses. It rejects a set
+// that has no usable key, and one that contains a private key, because JWKS files are not kept secret.
 func ParseJWKS(data []byte) (*KeySet, error) {
 	data, err := usertext.Decode(data)
 	if err != nil {
@@ -68,7 +67,7 @@ func (k jwk) usable() bool {
 		(k.Algorithm == "" || k.Algorithm == "EdDSA" || k.Algorithm == "Ed25519")
 }
 
-// JWKS writes the set as a JWK set document.
+// JWKS encodes the set as a JWK set document.
 func (s *KeySet) JWKS() ([]byte, error) {
 	doc := jwks{Keys: make([]jwk, len(s.keys))}
 	for i, k := range s.keys {
@@ -84,8 +83,7 @@ func (s *KeySet) JWKS() ([]byte, error) {
 	return append(data, '\n'), nil
 }
 
-// thumbprint is the RFC 7638 thumbprint of a public key: the same key has the
-// same id wherever it is loaded.
+// thumbprint returns the RFC 7638 thumbprint of a public key, which gives the key the same ID wherever it is loaded.
 func thumbprint(pub ed25519.PublicKey) string {
 	sum := sha256.Sum256([]byte(`{"crv":"Ed25519","kty":"OKP","x":"` + base64.RawURLEncoding.EncodeToString(pub) + `"}`))
 	return base64.RawURLEncoding.EncodeToString(sum[:])

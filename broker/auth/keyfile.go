@@ -9,9 +9,8 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// SaveKey writes a private key to a file that only its owner may read. It does
-// not replace a file that is there: a key that was in use is not to be lost to a
-// mistyped name.
+// SaveKey writes a private key to a file that only its owner can read. It fails if the file exists, so that a mistyped
+// path cannot destroy a key that is in use.
 func SaveKey(fsys vfs.FS, path string, key SigningKey) error {
 	data, err := key.marshalPEM()
 	if err != nil {
@@ -29,8 +28,7 @@ func SaveKey(fsys vfs.FS, path string, key SigningKey) error {
 	return nil
 }
 
-// LoadKey reads a private key that SaveKey, or any tool that writes PKCS #8 in
-// PEM, has written.
+// LoadKey reads a PEM-encoded PKCS #8 private key, such as one written by SaveKey.
 func LoadKey(fsys vfs.FS, path string) (SigningKey, error) {
 	data, err := vfs.ReadFile(fsys, path)
 	if err == nil {
@@ -46,8 +44,7 @@ func LoadKey(fsys vfs.FS, path string) (SigningKey, error) {
 	return key, nil
 }
 
-// WriteJWKS writes the public keys of a tenant for brokers to read. The file is
-// replaced in one step, so that a broker that reloads it sees all or nothing.
+// WriteJWKS writes a tenant's public keys. It replaces the file atomically, so a broker never reloads a partial file.
 func WriteJWKS(fsys vfs.FS, path string, set *KeySet) error {
 	data, err := set.JWKS()
 	if err != nil {

@@ -10,23 +10,22 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// MaxKeys bounds a key set, because a token with a bad signature costs one
-// check for each key.
+// MaxKeys limits the size of a key set, because a token with an invalid signature is verified against every key.
 const MaxKeys = 64
 
-// Key is a public key that tokens of a tenant may be signed with.
+// Key is a public key that verifies a tenant's tokens.
 type Key struct {
-	ID     string // kid; may be empty, then it is only found by trying
+	ID     string // the kid header; a key without an ID is tried after those that match
 	Public ed25519.PublicKey
 }
 
-// KeySet is an immutable list of keys. Its address is its version: a source
-// hands out the same pointer for as long as nothing has changed.
+// KeySet is an immutable list of keys. Pointer identity serves as its version, so a KeySource returns the same pointer
+// until the keys change.
 type KeySet struct {
 	keys []Key
 }
 
-// NewKeySet checks the keys and makes a set of them.
+// NewKeySet validates the keys and returns them as a set.
 func NewKeySet(keys ...Key) (*KeySet, error) {
 	if len(keys) == 0 {
 		return nil, errors.New("key set is empty")
@@ -45,8 +44,7 @@ func NewKeySet(keys ...Key) (*KeySet, error) {
 // Keys returns a copy of the set's keys.
 func (s *KeySet) Keys() []Key { return slices.Clone(s.keys) }
 
-// candidates returns the public keys in the order in which to try them: those
-// named by kid first.
+// candidates returns all public keys, starting with those whose ID is kid.
 func (s *KeySet) candidates(kid string) []ed25519.PublicKey {
 	out := make([]ed25519.PublicKey, 0, len(s.keys))
 	for _, named := range []bool{true, false} {
@@ -76,14 +74,13 @@ func (s *KeySet) contains(key ed25519.PublicKey) bool {
 	return slices.ContainsFunc(s.keys, func(k Key) bool { return k.Public.Equal(key) })
 }
 
-// KeySource finds the current keys of a tenant. KeySet must be cheap: it is
-// called for every verification, also for those answered from memory. An
-// unknown tenant is ErrUnknownTenant.
+// KeySource returns the current keys of a tenant, or ErrUnknownTenant. KeySet must be cheap, because it is called for
+// every verification, including cache hits.
 type KeySource interface {
 	KeySet(tenant string) (*KeySet, error)
 }
 
-// StaticKeys is a KeySource that never changes: tenant to key set.
+// StaticKeys is a KeySource with a fixed key set for each tenant.
 type StaticKeys map[string]*KeySet
 
 // KeySet returns the tenant's keys or ErrUnknownTenant.

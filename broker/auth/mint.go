@@ -9,26 +9,26 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// What a token says about its issuer and the service that it is for.
+// Values of the iss and aud claims.
 const (
 	Issuer               = "felix-auth"
 	AudienceBroker       = "felix-broker"
 	AudienceControlPlane = "felix-controlplane"
 )
 
-// Claims is what a minted token is to say.
+// Claims specifies the content of a new token.
 type Claims struct {
 	Subject     string    // required
 	Tenant      string    // required
-	Audience    string    // empty: AudienceBroker
-	Permissions []string  // action:resource each; unknown actions are an error
+	Audience    string    // defaults to AudienceBroker
+	Permissions []string  // each is action:resource; an unknown action is an error
 	IssuedAt    time.Time // required
-	NotBefore   time.Time // zero: left out
+	NotBefore   time.Time // omitted if zero
 	Expires     time.Time // required, after IssuedAt
-	ID          string    // jti; empty: left out
+	ID          string    // the jti claim; omitted if empty
 }
 
-// Validate reports every problem of the claims at once.
+// Validate returns all errors in the claims.
 func (c Claims) Validate() error {
 	var errs []error
 	if c.Subject == "" {

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// cacheKey is a hash over tenant and token. The token itself is not kept.
+// cacheKey is a hash of a tenant and a token, so that the cache does not store tokens.
 type cacheKey [sha256.Size]byte
 
 func keyOf(tenant, token string) cacheKey {
-	// The length keeps bytes from being shifted between the two.
+	// The length prefix makes the boundary between tenant and token unambiguous.
 	buf := binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64+len(tenant)+len(token)), uint64(len(tenant)))
 	buf = append(buf, tenant...)
 	buf = append(buf, token...)
 	return sha256.Sum256(buf)
 }
 
-// outcome is what a verification came to: one of the two pointers is set.
+// verifyResult is the result of a verification. Exactly one of principal and rejection is set.
 type outcome struct {
 	principal *Principal
 	refusal   *Error
-	set       *KeySet   // the keys it was decided with
-	until     time.Time // not to be used from then on
+	set       *KeySet   // the keys that were used
+	until     time.Time // when the cached result expires
 }

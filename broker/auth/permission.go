@@ -6,11 +6,10 @@ import (
 	"strings"
 )
 
-// Action is what a permission allows. An action outside the list below grants
-// nothing and is never granted.
+// Action is the operation that a permission allows. Unknown actions are never granted.
 type Action string
 
-// Actions that a broker knows.
+// The supported actions.
 const (
 	StreamPublish   Action = "stream.publish"
 	StreamSubscribe Action = "stream.subscribe" // implies group.consume
@@ -26,8 +25,7 @@ const (
 	TenantManage    Action = "tenant.manage"
 )
 
-// implied names, for an action, the other action that grants it on the same
-// stream.
+// impliedBy maps an action to another action that also grants it on the same stream.
 var implied = map[Action]Action{
 	GroupConsume: StreamSubscribe,
 	GroupManage:  StreamManage,
@@ -43,13 +41,13 @@ func known(a Action) bool {
 	return false
 }
 
-// StreamResource names a stream the way permissions do.
+// StreamResource returns the resource name of a stream, as used in permissions.
 func StreamResource(tenant, namespace, stream string) string {
 	return "stream:" + tenant + "/" + namespace + "/" + stream
 }
 
-// CheckPermission says what is wrong with a permission string that somebody is
-// about to put into a token. Verification ignores such entries instead.
+// CheckPermission validates a permission string for a new token. Verification ignores invalid permissions instead of
+// failing.
 func CheckPermission(s string) error {
 	action, resource, ok := strings.Cut(s, ":")
 	switch {
@@ -65,7 +63,7 @@ func CheckPermission(s string) error {
 	return nil
 }
 
-// grants are the compiled permissions of a principal; immutable once built.
+// grants are the compiled permissions of a principal. They are immutable.
 type grants map[Action][]grant
 
 func compile(perms []string) grants {
@@ -95,14 +93,13 @@ func (g grants) matches(action Action, resource string) bool {
 	return slices.ContainsFunc(g[action], func(p grant) bool { return p.match(resource) })
 }
 
-// pattern is a resource pattern cut at its stars: the resource must begin with
-// the first piece, end with the last, and hold the others in between in order.
-// Taking the leftmost place for each middle piece is enough, because a star
-// takes anything: there is no backtracking to do.
+// pattern is a resource pattern split at its wildcards. A matching resource starts with first, ends with last and
+// contains the middle pieces in order. A wildcard matches any text, so taking the leftmost match of each middle piece
+// is sufficient and no backtracking is needed.
 type pattern struct {
 	first, last string
 	middle      []string
-	exact       bool // no star: first is the whole resource
+	exact       bool // the pattern has no wildcard and equals first
 }
 
 func compilePattern(s string) pattern {
@@ -112,7 +109,7 @@ func compilePattern(s string) pattern {
 	}
 	p := pattern{first: pieces[0], last: pieces[len(pieces)-1]}
 	for _, m := range pieces[1 : len(pieces)-1] {
-		if m != "" { // two stars in a row are one
+		if m != "" { // consecutive wildcards are equivalent to one
 			p.middle = append(p.middle, m)
 		}
 	}

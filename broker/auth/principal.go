@@ -2,32 +2,29 @@ package auth
 
 import "time"
 
-// Principal is who a verified token speaks for. It is immutable; copies of the
-// pointer are shared between sessions that came with the same token.
+// Principal is an authenticated identity. It is immutable, and sessions with the same token share one instance.
 type Principal struct {
-	// Subject is the token's sub, never empty.
+	// Subject is the token's sub claim. It is never empty.
 	Subject string
-	// Tenant is the token's tid, never empty. Whoever uses a Principal checks
-	// that a request is for this tenant before asking Allows: a grant whose
-	// resource is "*" reaches no further than its own tenant.
+	// Tenant is the tid claim of a signed token, or the tenant passed to NewJudged. Before calling Allows, check that
+	// the request is for this tenant, because a grant on "*" must not extend to other tenants.
 	Tenant string
 	// Expires is the token's exp. See Ended for when access ends.
 	Expires time.Time
 
 	lifetime *Lifetime // nil if access never ends
 	grants   grants
-	judge    Judge  // nil: grants are all that it may do
-	home     string // with a judge: the tenant that it belongs to
+	judge    Judge  // nil if the permissions are in grants
+	home     string // the tenant that the principal belongs to; set only with judge
 }
 
-// NewPrincipal builds a principal that came by another way than a token, such as a
-// test. Permissions that are not understood grant nothing.
+// NewPrincipal returns a principal without a token, for example in tests. Invalid permissions are ignored.
 func NewPrincipal(subject, tenant string, permissions []string) *Principal {
 	return &Principal{Subject: subject, Tenant: tenant, grants: compile(permissions)}
 }
 
-// Allows reports whether the principal may do action on resource, as granted
-// or as implied by another grant. A nil principal may do nothing.
+// Allows reports whether the principal has a direct or implied grant for action on resource. A nil principal has no
+// grants.
 func (p *Principal) Allows(action Action, resource string) bool {
 	return p != nil && p.grants.allows(action, resource)
 }
@@ -42,8 +39,8 @@ func (p *Principal) GrantsOnly(action Action) bool {
 	return true
 }
 
-// AllowsStream is Allows for a stream, with the check of the tenant in front. For a cache action, it
-// decides for the whole cache of that name.
+// AllowsStream checks the tenant and then calls Allows for the stream. For a cache action, it decides for the whole
+// cache of that name.
 func (p *Principal) AllowsStream(action Action, tenant, namespace, stream string) bool {
 	if p == nil || p.Tenant != tenant {
 		return false

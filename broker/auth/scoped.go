@@ -9,7 +9,7 @@ import (
 // clusterResource is the only resource of NodeView. No pattern matches it.
 const clusterResource = "cluster:*"
 
-// CacheResource names a cache the way permissions do.
+// CacheResource returns the resource name of a cache, as used in permissions.
 func CacheResource(tenant, namespace, cache string) string {
 	return "cache:" + tenant + "/" + namespace + "/" + cache
 }

@@ -9,14 +9,14 @@ import (
 	"io"
 )
 
-// SigningKey signs tokens. Its ID goes into the token's header as kid.
+// SigningKey signs tokens. Its ID becomes the token's kid header.
 type SigningKey struct {
 	ID      string
 	Private ed25519.PrivateKey
 }
 
-// GenerateKey makes a new key. A nil random is the system's secure source; its
-// ID is the RFC 7638 thumbprint of the public key.
+// GenerateKey generates a key whose ID is the RFC 7638 thumbprint of its public key. If random is nil, it uses the
+// system's secure source.
 func GenerateKey(random io.Reader) (SigningKey, error) {
 	pub, priv, err := ed25519.GenerateKey(random)
 	if err != nil {
@@ -25,9 +25,9 @@ func GenerateKey(random io.Reader) (SigningKey, error) {
 	return SigningKey{ID: thumbprint(pub), Private: priv}, nil
 }
 
-// Public is the key that verifies what k signs.
+// Public returns the public key that verifies k's signatures.
 func (k SigningKey) Public() Key {
-	pub, _ := k.Private.Public().(ed25519.PublicKey) // it always is one
+	pub, _ := k.Private.Public().(ed25519.PublicKey) // the assertion cannot fail
 	return Key{ID: k.ID, Public: pub}
 }
 
@@ -42,7 +42,7 @@ func (k SigningKey) marshalPEM() ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: der}), nil
 }
 
-// parsePEM decodes what marshalPEM wrote. The key's ID is its thumbprint.
+// parsePEM decodes a PKCS #8 private key in PEM. The key's ID is its thumbprint.
 func parsePEM(data []byte) (SigningKey, error) {
 	block, _ := pem.Decode(data)
 	if block == nil || block.Type != pemType {

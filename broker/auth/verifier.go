@@ -12,30 +12,28 @@ import (
 	"felix.dev/felix/broker/internal/ttlcache"
 )
 
-// MaxTokenBytes is the longest token that is looked at.
+// MaxTokenBytes is the maximum length of a token.
 const MaxTokenBytes = 64 << 10
 
-// Config configures a Verifier. The zero value of each field but Keys is usable.
+// Config configures a Verifier. Only Keys is required.
 type Config struct {
-	// Keys finds the keys of a tenant. Required.
+	// Keys provides the keys of each tenant.
 	Keys KeySource
-	// Audiences are the accepted values of aud. Empty: AudienceBroker.
+	// Audiences are the accepted values of the aud claim. Defaults to AudienceBroker.
 	Audiences []string
-	// Skew is how far clocks may differ. 0: 60 s. Negative: none.
+	// Skew is the clock skew tolerance. Defaults to 60 s. A negative value allows no skew.
 	Skew time.Duration
-	// CacheSize bounds how many good tokens are remembered. 0: 4096. Negative:
-	// none are.
+	// CacheSize limits the number of cached valid tokens. Defaults to 4096. A negative value disables the cache.
 	CacheSize int
-	// RefusedCacheSize bounds how many refused tokens are remembered. 0: 1024.
-	// Negative: none are.
+	// RefusedCacheSize is CacheSize for rejected tokens. Defaults to 1024.
 	RefusedCacheSize int
-	// RefusedFor is how long a refused token is remembered. 0: 2 s.
+	// RefusedFor is how long a rejection is cached. Defaults to 2 s.
 	RefusedFor time.Duration
-	// Now is the clock. Nil: time.Now.
+	// Now is the clock. Defaults to time.Now.
 	Now func() time.Time
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate returns all configuration errors.
 func (c Config) Validate() error {
 	var errs []error
 	if c.Keys == nil {
@@ -68,7 +66,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// orDefault reads 0 as def and a negative number as 0.
+// orDefault returns def if v is 0, and 0 if v is negative.
 func orDefault[T int | time.Duration](v, def T) T {
 	if v == 0 {
 		return def
@@ -76,7 +74,7 @@ func orDefault[T int | time.Duration](v, def T) T {
 	return max(v, 0)
 }
 
-// Verifier checks tokens. Safe for concurrent use.
+// Verifier verifies signed tokens and caches the results. It is safe for concurrent use.
 type Verifier struct {
 	cfg    Config
 	parser *jwt.Parser
@@ -84,7 +82,7 @@ type Verifier struct {
 	mu      sync.Mutex
 	good    *ttlcache.Cache[cacheKey, outcome] // guarded by mu
 	refused *ttlcache.Cache[cacheKey, outcome] // guarded by mu
-	flights map[flightKey]*inFlight            // guarded by mu; verifications under way
+	flights map[flightKey]*inFlight            // guarded by mu; verifications in progress
 }
 
 type flightKey struct {
@@ -93,11 +91,11 @@ type flightKey struct {
 }
 
 type inFlight struct {
-	done chan struct{} // closed when out is set
+	done chan struct{} // closed when result is set
 	out  outcome
 }
 
-// NewVerifier checks the configuration and makes a Verifier of it.
+// NewVerifier validates cfg and returns a Verifier.
 func NewVerifier(cfg Config) (*Verifier, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -120,9 +118,8 @@ func NewVerifier(cfg Config) (*Verifier, error) {
 	}, nil
 }
 
-// Verify checks a token that somebody presents for a tenant. A refusal is an
-// *Error; the only other error is the context's. Calls with the same token at
-// the same time are one verification.
+// Verify verifies a token that a client presents for a tenant. It returns an *Error for a rejected token, or the
+// context's error. Concurrent calls with the same token share one verification.
 func (v *Verifier) Verify(ctx context.Context, tenant, token string) (*Principal, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -147,8 +144,8 @@ func (v *Verifier) Verify(ctx context.Context, tenant, token string) (*Principal
 	return out.principal, nil
 }
 
-// VerifyBearer checks a token that comes without a tenant, as in an HTTP
-// header: the token's own tid chooses the keys, and is then verified with them.
+// VerifyBearer verifies a token that is presented without a tenant, as in an HTTP header. The token's tid claim selects
+// the keys.
 func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, error) {
 	switch {
 	case token == "":
@@ -163,8 +160,7 @@ func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, 
 	return v.Verify(ctx, c.Tenant, token)
 }
 
-// recall answers from memory, joins a verification that is under way, or does
-// it.
+// verifyCached returns a cached result, waits for an identical verification in progress, or verifies the token.
 func (v *Verifier) recall(ctx context.Context, tenant, token string, set *KeySet) (outcome, error) {
 	key := keyOf(tenant, token)
 	flight := flightKey{token: key, set: set}
@@ -204,11 +200,11 @@ func (v *Verifier) recall(ctx context.Context, tenant, token string, set *KeySet
 	return f.out, nil
 }
 
-// check does the work of a verification: it uses no memory and takes no lock.
+// verifyUncached verifies the signature and claims. It uses neither the cache nor mu.
 func (v *Verifier) check(tenant, token string, set *KeySet) outcome {
 	c := tokenClaims{wantTenant: tenant}
 	parsed, err := v.parser.ParseWithClaims(token, &c, func(t *jwt.Token) (any, error) {
-		// Extensions that must be understood are not: there are none here.
+		// The crit header lists extensions that a verifier must support, and Felix supports none.
 		if _, ok := t.Header["crit"]; ok {
 			return nil, errCritical
 		}
@@ -229,12 +225,12 @@ func (v *Verifier) check(tenant, token string, set *KeySet) outcome {
 		current, err := v.cfg.Keys.KeySet(tenant)
 		return err == nil && (current == set || current.contains(signer))
 	}})
-	// Remembered exactly as long as a fresh check would still say yes.
+	// The result is cached for exactly as long as the token is valid.
 	return outcome{principal: p, set: set, until: exp.Add(v.cfg.Skew)}
 }
 
-// classify finds the reason in an error of the jwt package. The signature comes
-// first: what an unsigned token says of itself is not worth reporting.
+// classify maps an error of the jwt package to a Reason. Signature errors take precedence over errors in the registered
+// claims, because unauthenticated claims are meaningless.
 func classify(err error) *Error {
 	for _, m := range []struct {
 		target error

@@ -11,12 +11,11 @@ const (
 	classes       = 14 // 512 B, 1 KiB, ... 4 MiB
 )
 
-// pools holds buffers by size, each a power of two. They are package state because idle
-// memory is a matter of the process, like the heap itself.
+// pools has one pool for each power-of-two size. The pools are global because, like the heap, idle memory belongs to
+// the process.
 var pools [classes]sync.Pool
 
-// Buffer is a pooled slice. The box travels with it, so that giving it back does not
-// allocate.
+// Buffer is a pooled slice. The struct is pooled with the slice, so that returning it does not allocate.
 type Buffer struct{ B []byte }
 
 func classOf(n int) int {
@@ -26,7 +25,7 @@ func classOf(n int) int {
 	return bits.Len(uint(n-1)) - bits.Len(smallest-1)
 }
 
-// Room is the memory of a buffer for n bytes.
+// Room returns the capacity of the buffer that Take(n) allocates.
 func Room(n int) int {
 	class := classOf(n)
 	if class >= classes {
@@ -35,7 +34,7 @@ func Room(n int) int {
 	return smallest << class
 }
 
-// Take gives an empty buffer with room for n bytes.
+// Take returns an empty buffer with a capacity of at least n bytes.
 func Take(n int) *Buffer {
 	class := classOf(n)
 	if class >= classes {
@@ -47,8 +46,7 @@ func Take(n int) *Buffer {
 	return &Buffer{B: make([]byte, 0, smallest<<class)}
 }
 
-// Give returns the buffer to its pool. Nobody may use its bytes afterwards. Giving none
-// is allowed.
+// Give returns the buffer to its pool. Its bytes must not be used afterwards. b may be nil.
 func (b *Buffer) Give() {
 	if b == nil {
 		return
@@ -58,6 +56,6 @@ func (b *Buffer) Give() {
 		return
 	}
 	b.B = b.B[:0]
-	// The class that the buffer can serve in full.
+	// Use the largest size class that does not exceed the capacity.
 	pools[bits.Len(uint(c))-bits.Len(smallest)].Put(b)
 }

@@ -15,18 +15,17 @@ import (
 	"felix.dev/felix/broker/metrics"
 )
 
-// accessKey is a question about a permission.
+// accessKey identifies a SubjectAccessReview in the cache.
 type accessKey struct {
 	user                                 [sha256.Size]byte
 	verb, resource, namespace, objectKey string
 }
 
-// fingerprint is equal for users that the API server cannot tell apart, but for the
-// token that they came with: RBAC does not look at that, and projected tokens change
-// every hour.
+// fingerprint hashes a user's identity. It omits the credential ID, which RBAC ignores and which changes with every
+// hourly renewal of a projected token.
 func fingerprint(u *authenticationv1.UserInfo) [sha256.Size]byte {
 	var b []byte
-	add := func(s string) { // the length keeps bytes from being shifted from one to the next
+	add := func(s string) { // the length prefix makes field boundaries unambiguous
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
 	addAll := func(all []string) {
@@ -47,14 +46,14 @@ func fingerprint(u *authenticationv1.UserInfo) [sha256.Size]byte {
 	return sha256.Sum256(b)
 }
 
-// objectName is a FelixStream.
+// objectName identifies a FelixStream or FelixCache.
 type objectName struct{ namespace, name string }
 
-// maxName is the longest name of an object in Kubernetes.
+// maxName is the maximum length of a Kubernetes object name.
 const maxName = 253
 
-// possible says whether there can be such an object. To the API server, an empty name is
-// all of them.
+// valid reports whether an object with this name can exist. The API server would interpret an empty name as all
+// objects.
 func (o objectName) possible() bool {
 	return o.namespace != "" && o.name != "" && len(o.namespace) <= maxName && len(o.name) <= maxName
 }
@@ -77,7 +76,7 @@ type authorizer struct {
 	u *user
 }
 
-// verbOf is the verb that an action needs; empty: none grants it.
+// verbOf returns the RBAC verb that an action requires, or "" if no verb grants the action.
 func verbOf(action auth.Action) string {
 	switch action {
 	case auth.StreamPublish, auth.CacheWrite:
@@ -112,7 +111,7 @@ func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth
 	return j.a.decide(ctx, j.u, verb, resourceOf(action), o.namespace, o.name)
 }
 
-// JudgeCluster implements auth.Judge: who may get the FelixBroker may look.
+// JudgeCluster implements auth.Judge. The verb get on the FelixBroker allows viewing, and manage also allows changes.
 func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decision, error) {
 	c := &j.a.cfg
 	if c.Broker == "" {
@@ -127,7 +126,7 @@ func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decisi
 	return j.a.decide(ctx, j.u, verbManage, brokerResource, c.BrokerNamespace, c.Broker)
 }
 
-// decide answers one question. An empty object is all of the namespace.
+// decide returns the cached or reviewed decision for one permission. An empty object means the whole namespace.
 func (a *Authenticator) decide(ctx context.Context, u *user, verb, resource, namespace, object string) (auth.Decision, error) {
 	key := accessKey{user: u.id, verb: verb, resource: resource, namespace: namespace, objectKey: object}
 	got := a.access.get(ctx, key, func(ctx context.Context) reviewResult[struct{}] { return a.reviewAccess(ctx, u, &key) })
@@ -137,7 +136,7 @@ func (a *Authenticator) decide(ctx context.Context, u *user, verb, resource, nam
 	return auth.Decision{Allowed: got.good, Until: got.until}, nil
 }
 
-// reviewAccess has the API server decide.
+// reviewAccess sends a SubjectAccessReview.
 func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey) reviewResult[struct{}] {
 	var status authorizationv1.SubjectAccessReviewStatus
 	err := a.review(ctx, a.accessQueue, "access", func(ctx context.Context) (err error) {
@@ -157,7 +156,7 @@ func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey)
 		return reviewResult[struct{}]{err: err}
 	case !status.Allowed || status.Denied:
 		count.With(metrics.ReviewDenied).Inc()
-		if k.objectKey != "" { // one for all of a namespace is a shortcut, and no is no refusal
+		if k.objectKey != "" { // a namespace-wide denial is not final: per-object reviews follow
 			a.cfg.Log.Info("permission denied by Kubernetes", slog.String("user", u.info.Username), slog.String("verb", k.verb),
 				slog.String("resource", k.resource+"."+group), slog.String("namespace", k.namespace), slog.String("name", k.objectKey),
 				slog.String("detail", status.Reason+status.EvaluationError))

@@ -17,33 +17,32 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// Server says where the API server is. All fields empty: that of the pod's cluster,
-// with the pod's ServiceAccount.
+// Server locates the API server. The zero value uses the pod's in-cluster configuration and ServiceAccount.
 type Server struct {
-	// URL is its address; CAFile has the certificates that it is trusted by, and
-	// TokenFile the broker's own token, read again as it changes.
+	// URL is the API server's address and CAFile its CA bundle. TokenFile contains the broker's own token and is
+	// reloaded on change.
 	URL, CAFile, TokenFile string
-	// DialTimeout bounds a connection attempt (2 s).
+	// DialTimeout limits a connection attempt. Defaults to 2 s.
 	DialTimeout time.Duration
-	// UserAgent names the broker in the API server's logs.
+	// UserAgent identifies the broker in the API server's logs.
 	UserAgent string
 }
 
-// What one broker asks at most, per second and at once: a broker that has just started
-// is asked by all of its clients. The API server's own fairness is above that.
+// The client-side rate limit for reviews. It is high because all clients authenticate at once when a broker starts. API
+// Priority and Fairness still applies on the server.
 const (
 	reviewsPerSecond = 200
 	reviewsBurst     = 500
 )
 
-// API is Reviews over REST. Safe for concurrent use.
+// API implements Reviews with the Kubernetes REST API. It is safe for concurrent use.
 type API struct {
 	http           *http.Client
 	authentication rest.Interface
 	authorization  rest.Interface
 }
 
-// Connect makes a client of an API server; it does not connect yet.
+// Connect returns a client for an API server. Connections are opened on first use.
 func Connect(s Server) (*API, error) {
 	cfg, err := s.config()
 	if err != nil {
@@ -82,9 +81,8 @@ func (s Server) config() (*rest.Config, error) {
 		}
 	}
 	or(&s.DialTimeout, 2*time.Second)
-	// HTTP/1.1, because a request that is given up there closes its connection: the next
-	// one finds another API server. One connection of HTTP/2 that nobody answers on would
-	// be used until its pings fail, for half a minute.
+	// With HTTP/1.1, a canceled request closes its connection, so the next request can reach another API server. An
+	// unresponsive HTTP/2 connection would stay in use for about 30 s, until its pings fail.
 	cfg.NextProtos = []string{"http/1.1"}
 	cfg.Dial = (&net.Dialer{Timeout: s.DialTimeout}).DialContext
 	cfg.QPS, cfg.Burst = reviewsPerSecond, reviewsBurst
@@ -93,8 +91,8 @@ func (s Server) config() (*rest.Config, error) {
 	return cfg, nil
 }
 
-// client is one for a group; each has a limit of its own, so that strange tokens do not
-// keep permissions waiting.
+// client returns a REST client for one API group. Each client has its own rate limit, so that a flood of invalid tokens
+// does not delay access reviews.
 func (a *API) client(cfg *rest.Config, gv schema.GroupVersion) (rest.Interface, error) {
 	own := rest.CopyConfig(cfg)
 	own.APIPath, own.GroupVersion = "/apis", &gv
@@ -105,7 +103,7 @@ func (a *API) client(cfg *rest.Config, gv schema.GroupVersion) (rest.Interface, 
 	return c, nil
 }
 
-// Close closes connections that are idle.
+// Close closes idle connections.
 func (a *API) Close() { utilnet.CloseIdleConnectionsFor(a.http.Transport) }
 
 // Token implements Reviews.
@@ -128,8 +126,8 @@ func (a *API) Access(ctx context.Context, spec authorizationv1.SubjectAccessRevi
 	return out.Status, err
 }
 
-// twice asks once more over another connection if the one that was used was gone, as all
-// idle ones are after a restart of the API server. A review changes nothing.
+// retryOnReset retries send once if the connection was closed, as idle connections are after an API server restart.
+// Reviews have no side effects, so the retry is safe.
 func twice(ctx context.Context, ask func() error) error {
 	err := ask()
 	if ctx.Err() == nil && (utilnet.IsProbableEOF(err) || utilnet.IsConnectionReset(err)) {

@@ -14,20 +14,18 @@ import (
 	"felix.dev/felix/broker/metrics"
 )
 
-// Authenticator checks tokens and permissions with the API server. It is an
-// auth.TokenVerifier.
+// Authenticator is an auth.TokenVerifier that checks tokens and permissions with the API server.
 type Authenticator struct {
 	cfg Config
 
-	life context.Context // of questions; ends with Close
+	life context.Context // parent of all reviews; canceled by Close
 	end  context.CancelFunc
 
-	mu     sync.Mutex // guards closed, and tasks.Go against Close
+	mu     sync.Mutex // guards closed, and orders tasks.Go before Close waits
 	closed bool
 	tasks  sync.WaitGroup
 
-	// Each kind of question has a line of its own: anybody can come with tokens that
-	// nobody knows, and they must not keep the permissions of others waiting.
+	// The queues are separate so that invalid tokens, which any client can send, do not delay access reviews.
 	tokenQueue, accessQueue *reviewQueue
 
 	tokens *reviewCache[tokenKey, *user]
@@ -36,8 +34,8 @@ type Authenticator struct {
 
 // reviewQueue queues the review requests of one kind.
 type reviewQueue struct {
-	asking  chan struct{} // holds one for each that is with the API server
-	waiting atomic.Int64  // those without an answer
+	asking  chan struct{} // semaphore for requests to the API server
+	waiting atomic.Int64  // reviews that are queued or in flight
 }
 
 var _ auth.TokenVerifier = (*Authenticator)(nil)
@@ -47,10 +45,10 @@ var (
 	errClosed  = errors.New("the broker is shutting down")
 )
 
-// retryAfter is when a question that had no answer is worth asking again.
+// retryAfter is the suggested delay before retrying a failed review.
 const retryAfter = time.Second
 
-// New checks the configuration and makes an Authenticator of it. Close ends it.
+// New validates cfg and returns an Authenticator. The caller must close it.
 func New(cfg Config) (*Authenticator, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -71,7 +69,7 @@ func New(cfg Config) (*Authenticator, error) {
 	return a, nil
 }
 
-// Close ends all questions, which then have no answer, and waits for them.
+// Close cancels all pending reviews and waits for them to end.
 func (a *Authenticator) Close() {
 	a.mu.Lock()
 	a.closed = true
@@ -80,13 +78,13 @@ func (a *Authenticator) Close() {
 	a.tasks.Wait()
 }
 
-// starter is start for questions of one line.
+// starter binds start to a queue.
 func (a *Authenticator) starter(l *reviewQueue) func(func(context.Context)) bool {
 	return func(question func(context.Context)) bool { return a.start(l, question) }
 }
 
-// start runs a question on a goroutine of its own, with the time that it has; false:
-// there are too many.
+// start runs a review on a new goroutine with the configured timeout. It returns false if the queue is full or the
+// Authenticator is closed.
 func (a *Authenticator) start(l *reviewQueue, question func(context.Context)) bool {
 	if l.waiting.Add(1) > int64(a.cfg.MaxWaiting) {
 		l.waiting.Add(-1)
@@ -107,8 +105,7 @@ func (a *Authenticator) start(l *reviewQueue, question func(context.Context)) bo
 	return true
 }
 
-// review takes one of the places at the API server and asks. The error says why there
-// is no answer.
+// review waits for an in-flight slot and then calls send.
 func (a *Authenticator) review(ctx context.Context, l *reviewQueue, kind string, ask func(context.Context) error) error {
 	select {
 	case l.asking <- struct{}{}:
@@ -125,8 +122,7 @@ func (a *Authenticator) review(ctx context.Context, l *reviewQueue, kind string,
 	return nil
 }
 
-// unanswered says to people why a question has no answer. The log of a broker limits
-// how often.
+// logFailure logs a failed review and returns the error for the caller. The broker's logger rate-limits the messages.
 func (a *Authenticator) unanswered(kind string, err error) error {
 	if a.life.Err() != nil {
 		return errClosed
@@ -145,8 +141,8 @@ func (a *Authenticator) unanswered(kind string, err error) error {
 	return err
 }
 
-// undecided makes the error of a question without an answer. The context's own error
-// stays what it is: nobody asked the API server in vain.
+// undecided wraps a review failure in an auth.UndecidedError. If ctx has ended, it returns the context's error instead,
+// because the API server is not at fault.
 func undecided(ctx context.Context, what string, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -18,45 +18,43 @@ const (
 	DefaultTimeout  = 2 * time.Second
 )
 
-// Config configures an Authenticator. Zero values are the defaults in brackets.
+// Config configures an Authenticator. Zero values select the defaults, shown in parentheses.
 type Config struct {
-	// Reviews asks the API server. Required.
+	// Reviews sends reviews to the API server. Required.
 	Reviews Reviews
-	// Audience is what tokens must be for: the broker's own, so that a token that was
-	// given to another service opens nothing here. Required.
+	// Audience is the audience that tokens must have. It is specific to the broker, so that tokens issued for other
+	// services are rejected. Required.
 	Audience string
-	// Object names the FelixStream that stands for a stream; permissions are looked up
-	// on it. It is asked for each decision, so that it must be quick as a rule; an error
-	// says that it is not known, and nothing is decided then. Nil: the object is named
-	// like the stream, in the namespace that is named like the tenant.
+	// Object returns the FelixStream on which a stream's permissions are checked. It is called for every decision and
+	// should normally be fast. An error leaves the request undecided. By default, the object has the stream's name and
+	// its namespace is the tenant.
 	Object func(ctx context.Context, tenant, namespace, stream string) (objectNamespace, object string, err error)
 	// CacheObject is Object for the FelixCache of a cache, with the same default.
 	CacheObject func(ctx context.Context, tenant, namespace, cache string) (objectNamespace, object string, err error)
-	// BrokerNamespace and Broker name the FelixBroker that permissions on the cluster
-	// are looked up on. Empty: nobody has any.
+	// BrokerNamespace and Broker name the FelixBroker on which cluster permissions are checked. If they are empty, all
+	// cluster permissions are denied.
 	BrokerNamespace, Broker string
 
-	// AllowFor and DenyFor are how long answers are used (60 s, 10 s).
+	// AllowFor and DenyFor are how long allowed and denied results are cached (60 s, 10 s).
 	AllowFor, DenyFor time.Duration
-	// Timeout bounds one question, waiting for its turn included (2 s). It is below what
-	// clients wait for a connection.
+	// Timeout limits one review, including its time in the queue (2 s). The default is below the clients' connection
+	// timeout.
 	Timeout time.Duration
-	// MaxTokens and MaxDecisions bound how many good tokens and permissions are
-	// remembered (4096, 16384); a quarter of that are refusals.
+	// MaxTokens and MaxDecisions limit the cached valid tokens and allowed permissions (4096, 16384). Denials are
+	// cached separately, up to a quarter of these limits.
 	MaxTokens, MaxDecisions int
-	// MaxAsking is how many questions are with the API server at a time (32), and
-	// MaxWaiting how many may be unanswered in all (2048): of tokens, and as many of
-	// permissions.
+	// MaxAsking limits the reviews in flight (32), and MaxWaiting those queued or in flight (2048). Token reviews and
+	// access reviews are counted separately.
 	MaxAsking, MaxWaiting int
 
-	// Now is the clock; nil: time.Now.
+	// Now is the clock (time.Now).
 	Now func() time.Time
-	// Metrics; nil: none. Log; nil: none.
+	// Metrics and Log are optional.
 	Metrics *metrics.Kubernetes
 	Log     *slog.Logger
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate returns all configuration errors.
 func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("kubeauth: "+format, args...)) }
@@ -110,11 +108,10 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// audiencePrefix begins the audience that the operator gives a FelixBroker's tokens.
+// audiencePrefix is the prefix of the audience that the operator assigns to a FelixBroker.
 const audiencePrefix = group + "/"
 
-// BrokerOf is the FelixBroker that an audience of the operator's form names,
-// felix.dev/NAMESPACE/NAME; false: it has another form.
+// BrokerOf parses an audience of the form felix.dev/NAMESPACE/NAME, which the operator derives from a FelixBroker.
 func BrokerOf(audience string) (namespace, name string, ok bool) {
 	rest, ok := strings.CutPrefix(audience, audiencePrefix)
 	if !ok {
@@ -123,7 +120,7 @@ func BrokerOf(audience string) (namespace, name string, ok bool) {
 	return CutObject(rest)
 }
 
-// CutObject reads NAMESPACE/NAME.
+// CutObject parses NAMESPACE/NAME.
 func CutObject(s string) (namespace, name string, ok bool) {
 	namespace, name, ok = strings.Cut(s, "/")
 	if !ok || namespace == "" || name == "" || strings.Contains(name, "/") {

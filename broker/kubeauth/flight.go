@@ -13,19 +13,19 @@ type reviewResult[V any] struct {
 	value V
 	good  bool
 	until time.Time
-	err   error // nothing was decided
+	err   error // the review failed; such a result is not cached
 }
 
 // reviewCache serves one kind of review from its cache or from the API server. Concurrent
 // identical requests share one review.
 type reviewCache[K comparable, V any] struct {
-	start func(func(context.Context)) bool // of the Authenticator; false: too many wait
+	start func(func(context.Context)) bool // runs a review asynchronously; returns false if it cannot be queued
 	now   func() time.Time
 
 	mu      sync.Mutex
 	good    *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
 	bad     *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
-	flights map[K]chan *reviewResult[V]         // guarded by mu; what is being asked: the channel keeps its result
+	flights map[K]chan *reviewResult[V]         // guarded by mu; pending reviews, each with a channel for its result
 }
 
 func newReviewCache[K comparable, V any](limit int, now func() time.Time, start func(func(context.Context)) bool) *reviewCache[K, V] {
@@ -35,7 +35,7 @@ func newReviewCache[K comparable, V any](limit int, now func() time.Time, start 
 	}
 }
 
-// get answers key, with ask if nobody knows. ctx is for waiting only.
+// get returns the cached result for key, or waits for a review. Canceling ctx ends the wait but not the review.
 func (d *reviewCache[K, V]) get(ctx context.Context, key K, ask func(context.Context) reviewResult[V]) reviewResult[V] {
 	if err := ctx.Err(); err != nil {
 		return reviewResult[V]{err: err}
@@ -57,14 +57,14 @@ func (d *reviewCache[K, V]) get(ctx context.Context, key K, ask func(context.Con
 	d.mu.Unlock()
 	select {
 	case a := <-flight:
-		flight <- a // for the next who waits
+		flight <- a // pass the result on to the next waiter
 		return *a
 	case <-ctx.Done():
 		return reviewResult[V]{err: ctx.Err()}
 	}
 }
 
-// recall looks in memory. The caller holds mu.
+// lookup returns the cached result for key. The caller holds mu.
 func (d *reviewCache[K, V]) recall(key K) (reviewResult[V], bool) {
 	now := d.now()
 	if a, ok := d.good.Get(key, now); ok {
@@ -73,7 +73,7 @@ func (d *reviewCache[K, V]) recall(key K) (reviewResult[V], bool) {
 	return d.bad.Get(key, now)
 }
 
-// settle keeps an answer and hands it out.
+// complete caches a review's result and delivers it to the waiters.
 func (d *reviewCache[K, V]) settle(key K, flight chan *reviewResult[V], a reviewResult[V]) {
 	d.mu.Lock()
 	delete(d.flights, key)

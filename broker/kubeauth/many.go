@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// atOnce is how many permissions of a list are asked for at a time: a list leaves
-	// most of MaxAsking to who wants to publish.
+	// batchConcurrency limits the concurrent reviews for one list of streams, which leaves most of MaxAsking for
+	// publishers.
 	atOnce = 8
-	// maxSingle is how many objects of a list are asked for one by one.
+	// maxObjectReviews limits the per-object reviews for one list of streams.
 	maxSingle = 256
 )
 
-// JudgeStreams implements auth.Judge. Who may do it in all of a namespace is asked for
-// once; who may not, for each object.
+// JudgeStreams implements auth.Judge. It first reviews each namespace as a whole, and reviews individual objects only
+// in namespaces that were denied.
 func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all []auth.Stream) ([]bool, error) {
 	may := make([]bool, len(all))
 	verb, resource := verbOf(action), resourceOf(action)
@@ -64,7 +64,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 	return may, nil
 }
 
-// ask fills in what is allowed of single objects.
+// reviewObjects reviews each object and stores the decision in the map's value.
 func (j *authorizer) ask(ctx context.Context, verb, resource string, single map[objectName]*bool) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce)

@@ -7,14 +7,14 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 )
 
-// Reviews asks the API server. An error means that there is no answer; it is read with
-// the predicates of k8s.io/apimachinery/pkg/api/errors.
+// Reviews sends TokenReviews and SubjectAccessReviews. An error means that the request failed, and can be inspected
+// with k8s.io/apimachinery/pkg/api/errors.
 type Reviews interface {
 	Token(ctx context.Context, spec authenticationv1.TokenReviewSpec) (authenticationv1.TokenReviewStatus, error)
 	Access(ctx context.Context, spec authorizationv1.SubjectAccessReviewSpec) (authorizationv1.SubjectAccessReviewStatus, error)
 }
 
-// What permissions are about.
+// The API group, resources and verbs of Felix's RBAC rules.
 const (
 	group          = "felix.dev"
 	cacheResource  = "felixcaches"

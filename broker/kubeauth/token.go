@@ -16,16 +16,16 @@ import (
 	"felix.dev/felix/broker/metrics"
 )
 
-// tokenKey stands for a token, which itself is not kept.
+// tokenKey is the hash of a token, so that the cache does not store tokens.
 type tokenKey [sha256.Size]byte
 
-// skew is how far the API server's clock may be from this one's.
+// skew is the tolerated difference between the clocks of the API server and the broker.
 const skew = 60 * time.Second
 
 var errNoJWT = errors.New("not a JWT")
 
-// Verify checks a token that somebody presents for a tenant. Any tenant will do: which
-// of its streams the token's owner may use is asked for each of them.
+// Verify verifies a token that a client presents for a tenant. It accepts any tenant, because access is authorized for
+// each stream.
 func (a *Authenticator) Verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
 	if tenant == "" {
 		return nil, &auth.Error{Reason: auth.ReasonTenant, Err: errors.New("no tenant specified")}
@@ -37,7 +37,7 @@ func (a *Authenticator) Verify(ctx context.Context, tenant, token string) (*auth
 	return a.principal(u, tenant), nil
 }
 
-// VerifyBearer checks a token that comes without a tenant.
+// VerifyBearer verifies a token that is presented without a tenant.
 func (a *Authenticator) VerifyBearer(ctx context.Context, token string) (*auth.Principal, error) {
 	u, err := a.user(ctx, token)
 	if err != nil {
@@ -55,7 +55,7 @@ func (a *Authenticator) principal(u *user, tenant string) *auth.Principal {
 	return p.WithLifetime(auth.Lifetime{Until: u.expires.Add(skew), Now: a.cfg.Now})
 }
 
-// user finds out whose a token is.
+// authenticate returns the user that a token belongs to.
 func (a *Authenticator) user(ctx context.Context, token string) (*user, error) {
 	expires, err := a.worthAsking(token)
 	if err != nil {
@@ -73,7 +73,8 @@ func (a *Authenticator) user(ctx context.Context, token string) (*user, error) {
 	return got.value, nil
 }
 
-// worthAsking refuses what cannot be good, by what the token says of itself.
+// precheck rejects a token locally if its unverified claims show that it is invalid. It returns the token's expiry, or
+// the zero time if there is none.
 func (a *Authenticator) worthAsking(token string) (expires time.Time, err error) {
 	claims, isJWT := auth.Peek(token)
 	switch {
@@ -86,7 +87,7 @@ func (a *Authenticator) worthAsking(token string) (expires time.Time, err error)
 	case claims.Expires == nil:
 		return expires, nil
 	}
-	const latest = 253402300799 // the end of the year 9999: far above what does not overflow
+	const latest = 253402300799 // the end of the year 9999; clamping avoids overflow
 	expires = time.Unix(int64(max(0, min(*claims.Expires, latest))), 0)
 	if !a.cfg.Now().Before(expires.Add(skew)) {
 		return expires, &auth.Error{Reason: auth.ReasonExpired}
@@ -94,7 +95,7 @@ func (a *Authenticator) worthAsking(token string) (expires time.Time, err error)
 	return expires, nil
 }
 
-// reviewToken has the API server check a token.
+// reviewToken sends a TokenReview.
 func (a *Authenticator) reviewToken(ctx context.Context, token string, expires time.Time) reviewResult[*user] {
 	var status authenticationv1.TokenReviewStatus
 	err := a.review(ctx, a.tokenQueue, "token", func(ctx context.Context) (err error) {
@@ -120,13 +121,13 @@ func (a *Authenticator) reviewToken(ctx context.Context, token string, expires t
 	return reviewResult[*user]{value: newUser(status.User, expires), good: true, until: until}
 }
 
-// refusal is why a review does not make a principal; empty: it does.
+// rejectionReason returns why a TokenReview yields no principal, or "" if it yields one.
 func refusal(s *authenticationv1.TokenReviewStatus, audience string) auth.Reason {
 	switch {
 	case !s.Authenticated:
 		return auth.ReasonReview
 	case !slices.Contains(s.Audiences, audience):
-		// An API server that knows no audiences has checked the token for its own.
+		// An authenticator without audience support validated the token for the API server's own audience.
 		return auth.ReasonAudience
 	case s.User.Username == "":
 		return auth.ReasonSubject
@@ -134,16 +135,16 @@ func refusal(s *authenticationv1.TokenReviewStatus, audience string) auth.Reason
 	return ""
 }
 
-// user is the owner of a token, shared by all that came with it. It does not change.
+// user is the identity behind a token. It is immutable and shared by all sessions with that token.
 type user struct {
 	info      authenticationv1.UserInfo
-	namespace string // of the ServiceAccount; empty: it is none
+	namespace string // the ServiceAccount's namespace; empty for other users
 	id        [sha256.Size]byte
 	expires   time.Time
-	refused   auth.Reason // of a token that is nobody's
+	refused   auth.Reason // set only if the token was rejected
 }
 
-// credentialID is the part of a user that is another one with each token.
+// credentialID is the key of the extra user attribute that differs for each token.
 const credentialID = "authentication.kubernetes.io/credential-id"
 
 func newUser(info authenticationv1.UserInfo, expires time.Time) *user {

@@ -13,10 +13,10 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 )
 
-// acceptPause is how long accepting rests after it failed: descriptors may be free then.
+// acceptPause is the delay after a failed Accept, which gives file descriptors time to be released.
 const acceptPause = 50 * time.Millisecond
 
-// accept takes connections until the transport is closed.
+// accept accepts connections until the transport is closed.
 func (t *Transport) accept() {
 	for {
 		raw, err := t.listener.Accept()
@@ -39,9 +39,8 @@ func (t *Transport) accept() {
 	}
 }
 
-// greet counts a connection that has not said who it is. There is always room for one
-// more: that which has taken longest is closed. So those that say nothing cannot keep
-// those out that do.
+// trackHandshake registers a connection whose hello is still outstanding. At the limit it closes the oldest such
+// connection, so that idle connections cannot lock out real peers. It returns false if the transport is closed.
 func (t *Transport) greet(s *socket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -49,7 +48,7 @@ func (t *Transport) greet(s *socket) bool {
 		return false
 	}
 	if len(t.greeting) >= t.cfg.MaxHandshakes {
-		_ = t.greeting[0].Close() // its handshake fails and reports that
+		_ = t.greeting[0].Close() // its handshake fails and logs the error
 		t.greeting = slices.Delete(t.greeting, 0, 1)
 	}
 	t.greeting = append(t.greeting, s)
@@ -64,7 +63,7 @@ func (t *Transport) greeted(s *socket) {
 	}
 }
 
-// receive brings an incoming connection to its handler.
+// serveConn completes the handshake of an incoming connection and runs its handler.
 func (t *Transport) receive(s *socket) {
 	c, err := t.welcome(s)
 	t.greeted(s)
@@ -77,11 +76,10 @@ func (t *Transport) receive(s *socket) {
 	t.handler(c.Kind)(c.ctx, c)
 }
 
-// welcome does the handshake, reads the hello and answers it. Without an error the
-// connection is open; with one it is closed.
+// serverHandshake performs the TLS handshake, reads the hello and responds. On error it closes the connection.
 func (t *Transport) welcome(s *socket) (*Conn, error) {
 	if err := s.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
-		_ = s.Close() // err says it
+		_ = s.Close() // err takes precedence
 		return nil, err
 	}
 	secure := tls.Server(s, t.tlsConfig(x509.ExtKeyUsageClientAuth, ""))
@@ -98,7 +96,7 @@ func (t *Transport) welcome(s *socket) (*Conn, error) {
 		if errors.Is(err, ErrProtocol) {
 			t.refuse(s, secure, reason, err)
 		}
-		_ = s.Close() // err says why
+		_ = s.Close() // err takes precedence
 		return nil, fmt.Errorf("hello: %w", err)
 	}
 	c := &Conn{Conn: &corkedConn{Conn: secure, socket: s}, secure: secure, Node: h.from, Kind: h.kind, Target: h.target, incoming: true, socket: s}
@@ -122,7 +120,7 @@ func (t *Transport) welcome(s *socket) (*Conn, error) {
 	return c, nil
 }
 
-// check says why a hello is refused for what it says.
+// validateHello returns the reason for rejecting a hello, or 0 if its fields are acceptable.
 func (t *Transport) check(h *hello, secure *tls.Conn) (Reason, error) {
 	if ours := t.cfg.Cluster(); h.cluster != "" && ours != "" && h.cluster != ours {
 		return RefusedCluster, fmt.Errorf("local cluster is %q, but the hello names %q", ours, h.cluster)
@@ -130,14 +128,14 @@ func (t *Transport) check(h *hello, secure *tls.Conn) (Reason, error) {
 	if h.to != "" && h.to != t.cfg.NodeID {
 		return RefusedNode, fmt.Errorf("local node is %q, but the hello is addressed to %q", t.cfg.NodeID, h.to)
 	}
-	// There is one: the handshake demands it.
+	// The TLS handshake guarantees a peer certificate.
 	if leaf := secure.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, h.from) {
 		return RefusedCertificate, fmt.Errorf("the certificate names %v %v, but the hello is from %q", leaf.DNSNames, leaf.URIs, h.from)
 	}
 	return 0, nil
 }
 
-// refuse answers a hello with a reason and closes the connection.
+// reject responds to a hello with a rejection and closes the connection.
 func (t *Transport) refuse(s *socket, secure *tls.Conn, reason Reason, why error) {
 	a := answer{reason: reason, node: t.cfg.NodeID, cluster: t.cfg.Cluster(), message: clip(why.Error())}
 	if _, err := secure.Write(a.bytes()); err != nil {
@@ -146,7 +144,7 @@ func (t *Transport) refuse(s *socket, secure *tls.Conn, reason Reason, why error
 	s.part(secure)
 }
 
-// clip keeps a message small enough for an answer.
+// truncate limits the length of a message that is sent to a peer.
 func clip(message string) string {
 	const most = 512
 	if len(message) > most {

@@ -8,18 +8,17 @@ import (
 	"time"
 )
 
-// Call sends req (as JSON) to a node and decodes the answer into resp (nil: it is
-// dropped). An answer that is an error is an *Error. Without an answer the error is
-// that of Dial, and the call was not carried out, or it wraps ErrUnanswered or
-// ErrTooLarge. A context without a deadline gets Config.CallTimeout.
+// Call sends req to a node as JSON and decodes the response into resp, unless resp is nil. An error response is
+// returned as an *Error. An error like those of Dial means that the call was not executed. Other transport errors wrap
+// ErrUnanswered or ErrTooLarge. If ctx has no deadline, Config.CallTimeout applies.
 func (t *Transport) Call(ctx context.Context, node, method string, req, resp any) error {
-	// A name cannot be an address, so the two kinds of keys do not meet.
+	// The prefix keeps pool keys for nodes distinct from those for addresses, which contain no space.
 	return t.call(ctx, "node "+node, method, req, resp, func(ctx context.Context) (*Conn, error) {
 		return t.dialNode(ctx, node, KindCall, "")
 	})
 }
 
-// CallAddr is Call for whoever is at addr.
+// CallAddr is like Call but accepts any node at addr.
 func (t *Transport) CallAddr(ctx context.Context, addr, method string, req, resp any) error {
 	return t.call(ctx, addr, method, req, resp, func(ctx context.Context) (*Conn, error) {
 		return t.dial(ctx, addr, "", KindCall, "")
@@ -52,7 +51,7 @@ func (t *Transport) call(ctx context.Context, to, method string, req, resp any, 
 	return answer.decode(resp)
 }
 
-// exchange sends the call on a connection that idles, or on a new one.
+// roundTrip sends the call on an idle connection or a new one.
 func (t *Transport) exchange(
 	ctx context.Context, pool *callPool, method string, body []byte, dial func(context.Context) (*Conn, error),
 ) (*result, error) {
@@ -81,6 +80,6 @@ func (t *Transport) exchange(
 		case ctx.Err() != nil || fresh:
 			return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
-		// The connection had died while it idled, and nothing was sent: another one.
+		// The idle connection was dead and nothing was sent, so retry on another one.
 	}
 }

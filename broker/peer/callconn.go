@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// callConn is a connection for calls, one at a time. A goroutine reads from it at all
-// times, so that one whose other side is gone is not found out by a call.
+// callConn is an outgoing connection that carries one call at a time. A goroutine always reads from it, so that a
+// closed connection is detected before the next call.
 type callConn struct {
 	*Conn
 	pool    *callPool
 	most    int
 	waiting atomic.Bool
-	answers chan result   // of the call that waits; never full
-	idle    *time.Timer   // closes it; nil unless it idles. Guarded by callPools.mu
-	read    chan struct{} // closed when nothing will be read anymore
-	err     error         // why; set before
+	answers chan result   // the response to the pending call; a send never blocks
+	idle    *time.Timer   // closes the connection after IdleTimeout; guarded by callPools.mu
+	read    chan struct{} // closed when the reader exits
+	err     error         // the reader's error; set before readDone is closed
 }
 
-// newCallConn begins to read from a connection; nil: the transport is closed.
+// newCallConn starts the connection's reader. It returns nil if the transport is closed.
 func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
 	c := &callConn{Conn: conn, pool: pool, most: t.cfg.MaxCallBytes, answers: make(chan result, 1), read: make(chan struct{})}
 	ok := t.start(func() {
 		c.err = c.readAnswers()
 		close(c.read)
 		t.calls.drop(c)
-		_ = c.Close() // it is of no use anymore
+		_ = c.Close() // the connection has already failed
 	})
 	if !ok {
 		return nil
@@ -35,7 +35,7 @@ func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
 	return c
 }
 
-// readAnswers returns when nothing can be expected of the connection anymore.
+// readResponses delivers responses until the connection fails.
 func (c *callConn) readAnswers() error {
 	for {
 		r, err := readResult(c, c.most)
@@ -49,18 +49,18 @@ func (c *callConn) readAnswers() error {
 	}
 }
 
-// exchange sends a call and waits for its answer. Unless it was sent, it was not
-// carried out. After an error the connection is closed.
+// roundTrip sends a call and waits for the response. If sent is false, the call was not executed. On error it closes
+// the connection.
 func (c *callConn) exchange(ctx context.Context, r *request) (answer *result, sent bool, err error) {
 	c.waiting.Store(true)
 	stop := context.AfterFunc(ctx, c.abort)
 	defer func() {
 		if !stop() && err == nil {
-			// The answer came as time ran out: it is good, the connection is not.
+			// The context ended as the response arrived. The response is valid, but the connection is unusable.
 			c.abort()
 		}
 		if err != nil {
-			_ = c.Close() // err says why
+			_ = c.Close() // err takes precedence
 		}
 	}()
 	if _, err := c.Write(r.bytes()); err != nil {
@@ -72,14 +72,14 @@ func (c *callConn) exchange(ctx context.Context, r *request) (answer *result, se
 	case <-c.read:
 	}
 	select {
-	case a := <-c.answers: // it closed right after
+	case a := <-c.answers: // the connection closed just after the response
 		return &a, true, nil
 	default:
 		return nil, true, because(ctx, c.err)
 	}
 }
 
-// because gives the context's error if it had to do with it.
+// causeOr returns the context's cause if it has ended, and err otherwise.
 func because(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// maxIdle is how many connections for calls to one address are kept that nobody uses.
+// maxIdle limits the idle call connections to one destination.
 const maxIdle = 4
 
-// callPools are the connections for calls, by whom they are to.
+// callPools contains one pool of call connections for each destination.
 type callPools struct {
 	mu     sync.Mutex
 	of     map[string]*callPool
 	closed bool
 }
 
-// callPool is there while somebody calls or a connection idles.
+// callPool exists while its destination has pending calls or idle connections.
 type callPool struct {
 	to    string
-	slots chan struct{} // one for each call that is under way
-	users int           // with those that wait for a slot
-	idle  []*callConn   // the one that was used last is the last
+	slots chan struct{} // semaphore for calls in flight
+	users int           // calls that are in flight or waiting for a slot
+	idle  []*callConn   // most recently used last
 }
 
-// enter waits until one more call may be under way.
+// acquire waits for an in-flight slot in the destination's pool.
 func (p *callPools) enter(ctx context.Context, to string, most int) (*callPool, error) {
 	pool, err := p.join(to, most)
 	if err != nil {
@@ -68,14 +68,14 @@ func (p *callPools) part(pool *callPool) {
 	p.sweep(pool)
 }
 
-// sweep forgets a pool with nothing in it. The caller holds mu.
+// removeIfUnused deletes a pool that has no calls and no idle connections. The caller holds mu.
 func (p *callPools) sweep(pool *callPool) {
 	if pool.users == 0 && len(pool.idle) == 0 {
 		delete(p.of, pool.to)
 	}
 }
 
-// take gives a connection that idled; nil: there is none.
+// takeIdle removes and returns the most recently used idle connection, or nil if there is none.
 func (p *callPools) take(pool *callPool) *callConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,13 +88,13 @@ func (p *callPools) take(pool *callPool) *callConn {
 	return c
 }
 
-// put keeps a connection for the next call, for a while.
+// putIdle keeps a connection for reuse for up to idleFor.
 func (p *callPools) put(c *callConn, idleFor time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
 	case <-c.read:
-		return // it closes itself
+		return // the reader closes the connection
 	default:
 	}
 	if p.closed || c.ctx.Err() != nil || len(c.pool.idle) >= maxIdle {
@@ -109,8 +109,8 @@ func (p *callPools) put(c *callConn, idleFor time.Duration) {
 	c.pool.idle = append(c.pool.idle, c)
 }
 
-// suspect ends what idles, after a call that got no answer: the peer's host may be gone,
-// and back at another address, without a word to any of its connections.
+// closeIdle closes a pool's idle connections after a call received no response. The peer may have moved to another
+// address without closing any of them.
 func (p *callPools) suspect(pool *callPool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +121,7 @@ func (p *callPools) suspect(pool *callPool) {
 	}
 }
 
-// drop takes a connection out of those that idle, and says whether it did.
+// removeIdle removes a connection from the idle list and reports whether it was there.
 func (p *callPools) drop(c *callConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,7 +132,7 @@ func (p *callPools) drop(c *callConn) bool {
 	return true
 }
 
-// wake is drop for one that holds mu.
+// removeIdleLocked is like removeIdle but keeps an unused pool. The caller holds mu.
 func (p *callPools) wake(c *callConn) bool {
 	i := slices.Index(c.pool.idle, c)
 	if i < 0 {
@@ -143,7 +143,7 @@ func (p *callPools) wake(c *callConn) bool {
 	return true
 }
 
-// close refuses calls from now on. Connections are the transport's to close.
+// close rejects further calls. Transport.Close closes the connections.
 func (p *callPools) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

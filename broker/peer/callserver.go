@@ -12,25 +12,24 @@ import (
 	"time"
 )
 
-// smallCall is a body that needs not wait for memory. largeCalls bodies of the
-// largest size may be there at once.
+// Requests of up to smallCall bytes bypass the memory budget. The budget fits largeCalls requests of the maximum size.
 const (
 	smallCall  = 64 << 10
 	largeCalls = 16
 )
 
-// callServer answers the calls of one connection, one after the other.
+// callServer serves the calls of one incoming connection sequentially.
 type callServer struct {
 	t      *Transport
 	c      *Conn
 	r      *bufio.Reader
 	busy   atomic.Bool
 	calls  chan request
-	readBy error // why reading ended, once calls is closed
+	readBy error // the reader's error; valid once calls is closed
 }
 
-// serveCalls is the handler of KindCall. A goroutine reads on while a call is being
-// answered: so it is noticed when the caller goes away.
+// serveCalls is the handler for KindCall. A second goroutine keeps reading during a call, so that the call is canceled
+// if the caller disconnects.
 func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &callServer{t: t, c: c, r: bufio.NewReader(c), calls: make(chan request)}
@@ -43,14 +42,14 @@ func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 	}()
 	err := s.answerAll(ctx)
 	cancel()
-	_ = c.Close() // reading ends by it
+	_ = c.Close() // unblocks the reader
 	<-done
 	if err != nil && t.ctx.Err() == nil {
 		t.cfg.Log.Warn("RPC connection closed", slog.String("node", c.Node), slog.Any("error", err))
 	}
 }
 
-// read gives the calls that come, until none will anymore.
+// read sends incoming requests to s.calls until the connection fails or ctx ends.
 func (s *callServer) read(ctx context.Context) error {
 	for {
 		if err := s.await(ctx); err != nil {
@@ -79,8 +78,8 @@ func (s *callServer) read(ctx context.Context) error {
 	}
 }
 
-// await returns as soon as there is something to read. Callers keep a connection for
-// IdleTimeout; here it may idle for longer, so that theirs is the side that closes it.
+// awaitRequest blocks until data is available. Its timeout is twice IdleTimeout, so that the calling side closes an
+// idle connection first.
 func (s *callServer) await(ctx context.Context) error {
 	for {
 		if err := s.c.SetReadDeadline(time.Now().Add(2 * s.t.cfg.IdleTimeout)); err != nil {
@@ -93,14 +92,14 @@ func (s *callServer) await(ctx context.Context) error {
 	}
 }
 
-// answerAll ends without an error when there are no more calls.
+// serve responds to calls until the reader stops. It returns nil unless a write failed or a request was invalid.
 func (s *callServer) answerAll(ctx context.Context) error {
 	for r := range s.calls {
 		b := s.t.answerCall(ctx, s.c.Node, &r)
 		s.t.largeCalls.Release(r.held)
 		s.busy.Store(false)
 		if ctx.Err() != nil {
-			continue // nobody is there to hear it
+			continue // the caller has disconnected
 		}
 		if err := s.write(b); err != nil {
 			return fmt.Errorf("response to %s: %w", r.method, err)
@@ -129,7 +128,7 @@ func (s *callServer) write(b []byte) error {
 	return err
 }
 
-// admit waits until a body that is large may take memory.
+// reserve acquires memory budget for a request of n bytes and returns the amount reserved.
 func (s *callServer) admit(ctx context.Context, n int) (held int64, err error) {
 	if n <= smallCall {
 		return 0, nil
@@ -140,7 +139,7 @@ func (s *callServer) admit(ctx context.Context, n int) (held int64, err error) {
 	return int64(n), nil
 }
 
-// answerCall has the method's handler answer.
+// dispatch runs the method's handler and returns the encoded response.
 func (t *Transport) answerCall(ctx context.Context, from string, r *request) []byte {
 	within := r.within
 	if within <= 0 {
@@ -169,7 +168,7 @@ func (t *Transport) answerCall(ctx context.Context, from string, r *request) []b
 	return resultBytes(answerOK, body)
 }
 
-// asError is what a caller gets of a handler's error.
+// asError converts a handler's error to the *Error that the caller receives.
 func asError(ctx context.Context, err error) *Error {
 	var e *Error
 	switch {
@@ -181,10 +180,10 @@ func asError(ctx context.Context, err error) *Error {
 	return &Error{Code: CodeInternal, Message: err.Error()}
 }
 
-// failure is the answer with an error. A handler may give the same one many times.
+// encodeError encodes an error response. It does not modify e, which a handler may reuse.
 func failure(e *Error) []byte {
 	body, err := json.Marshal(Error{Code: e.Code, Message: clip(e.Message), Retry: e.Retry})
-	if err != nil { // strings always can
+	if err != nil { // unreachable: the fields are strings and a bool
 		body = []byte(`{"code":"internal","message":""}`)
 	}
 	return resultBytes(answerFailed, body)

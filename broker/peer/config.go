@@ -13,64 +13,61 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Config says who a broker is among its peers. Zero values are the defaults in brackets.
+// Config configures a Transport. Zero values select the defaults, shown in brackets.
 type Config struct {
-	// NodeID names this broker. Required, at most 128 bytes.
+	// NodeID identifies this broker. Required, at most 128 bytes.
 	NodeID string
-	// Cluster is the id of the cluster that the broker belongs to, asked at each
-	// connection, "" while it belongs to none: then nothing is compared (nil: always "").
+	// Cluster returns the broker's cluster ID and is called for each connection. If it is nil or returns "", the broker
+	// belongs to no cluster yet and cluster IDs are not compared.
 	Cluster func() string
 	// Listen is the TCP address to listen on. Required.
 	Listen string
 
-	// Certificate and CAs are asked at each handshake: what they give may change.
-	// pki.Files has both. Required.
+	// Certificate and CAs are called for each handshake, so their results may change. pki.Files implements both.
+	// Required.
 	Certificate func() (*tls.Certificate, error)
 	CAs         func() *x509.CertPool
 
-	// Resolve gives the address of a node at present, a host name or an IP address
-	// with a port. It is asked at each Dial, and a host name is looked up each time.
-	// Required for Dial and Call; nil: no node has an address.
+	// Resolve returns a node's current address as host:port. It is called for each dial, and host names are looked up
+	// each time. Dial and Call require it.
 	Resolve func(node string) (addr string, ok bool)
-	// DialNet makes the connection below TLS (nil: TCP). Tests put faults there.
+	// DialNet opens the connection underneath TLS [TCP]. Tests use it to inject faults.
 	DialNet func(ctx context.Context, addr string) (net.Conn, error)
 	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
 	Network network.Host
 
-	// HandshakeTimeout bounds all that comes before a connection can be used: dialing,
-	// TLS, the hello and its answer, on both sides [5 s].
+	// HandshakeTimeout limits connection setup on both sides: dialing, TLS, the hello and its response [5 s].
 	HandshakeTimeout time.Duration
-	// DeadAfter ends a connection, in either direction, whose other side takes no bytes for
-	// so long: its host is gone, or its process hangs (Linux only) [10 s].
+	// DeadAfter closes an incoming or outgoing connection whose peer accepts no data for this long, because its host is
+	// down or its process hangs. Linux only [10 s].
 	DeadAfter time.Duration
-	// MaxHandshakes bounds the incoming connections that have not said who they are.
-	// One more closes the one that has taken longest [128].
+	// MaxHandshakes limits the incoming connections that have not sent a hello. At the limit, a new connection closes
+	// the oldest one [128].
 	MaxHandshakes int
-	// MaxConns and MaxConnsPerPeer bound incoming connections after their hello [4096, 512].
+	// MaxConns and MaxConnsPerPeer limit established incoming connections [4096, 512].
 	MaxConns, MaxConnsPerPeer int
 
-	// MaxCallBytes bounds the body of a call and of its answer [4 MiB].
+	// MaxCallBytes limits the body of a request or response [4 MiB].
 	MaxCallBytes int
-	// MaxCallsPerPeer bounds the calls to one address that are under way; one more
-	// waits [64].
+	// MaxCallsPerPeer limits the calls in flight to one destination. Further calls wait [64].
 	MaxCallsPerPeer int
-	// CallTimeout bounds a call whose context has no deadline [10 s].
+	// CallTimeout limits a call whose context has no deadline [10 s].
 	CallTimeout time.Duration
-	// IdleTimeout is how long a connection for calls is kept that nobody uses [1 min].
+	// IdleTimeout is how long an unused call connection stays open [1 min].
 	IdleTimeout time.Duration
 
-	// Log (nil: nothing is logged).
+	// Log is optional.
 	Log *slog.Logger
 }
 
 const (
-	// maxName bounds the names of nodes and clusters, maxTarget that of a target, in
-	// bytes: a hello is read before anything else is known of who sends it.
+	// maxName limits the bytes of a node or cluster ID, and maxTarget those of a target. The limits are needed because
+	// a hello is read before its sender is identified.
 	maxName   = 128
 	maxTarget = 1024
 )
 
-// Validate reports every problem.
+// Validate returns all configuration errors.
 func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("peer: "+format, args...)) }

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// goodbye bounds how long Close tries to say so to a peer that takes no bytes.
+	// closeAlertTimeout limits how long Close tries to send the TLS closing alert to an unresponsive peer.
 	goodbye = 100 * time.Millisecond
-	// drainFor and drainBytes bound reading on after a handshake that failed: a socket
-	// that is closed with bytes unread takes the alert back that says why.
+	// drainFor and drainBytes limit the reading that follows a failed handshake. Closing a socket with unread data
+	// resets the connection, which would discard the alert that explains the failure.
 	drainFor   = time.Second
 	drainBytes = 64 << 10
 )
 
-// Conn is a connection between two brokers that know who the other is. Reads and
-// writes have no deadline but what its user sets. A host that is gone ends it: after
-// Config.DeadAfter if there are bytes on the way to it, else within half a minute.
+// Conn is a mutually authenticated connection between two brokers. Reads and writes have no default deadline. If the
+// remote host disappears, the connection fails after Config.DeadAfter when data is unacknowledged, and otherwise within
+// 30 s.
 type Conn struct {
-	net.Conn // secure
-	// Node is the other side. Kind and Target are those of the hello.
+	net.Conn // the TLS connection
+	// Node is the remote node. Kind and Target come from the hello.
 	Node   string
 	Kind   Kind
 	Target string
@@ -38,7 +38,7 @@ type Conn struct {
 	once     iolock.Once
 }
 
-// Close closes the connection. It does not wait for a peer that takes no bytes.
+// Close closes the connection. It does not block on an unresponsive peer.
 func (c *Conn) Close() error {
 	var err error
 	c.once.Do(func() {
@@ -47,17 +47,17 @@ func (c *Conn) Close() error {
 		err = c.Conn.Close()
 		c.forget()
 	})
-	// What closing cannot say anymore, nobody would hear.
+	// A closing alert that cannot be sent is not an error, because the peer would not receive it.
 	if errors.Is(err, net.ErrClosed) || isTimeout(err) {
 		return nil
 	}
 	return err
 }
 
-// abort ends what the connection's users wait for; they close it then.
+// abort interrupts pending reads and writes. The connection's owner must still call Close.
 func (c *Conn) abort() {
 	c.cancel()
-	_ = c.socket.Close() // whoever uses the connection gets an error either way
+	_ = c.socket.Close() // the connection's users receive an error in any case
 }
 
 func isTimeout(err error) bool {

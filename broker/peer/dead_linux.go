@@ -7,9 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deadAfter has the system end a connection on which bytes are not taken by the other
-// side for that long. Without, it tries for a quarter of an hour to reach a host that
-// is gone, or whose address another one has now.
+// userTimeout sets TCP_USER_TIMEOUT, which fails a connection whose data stays unacknowledged for d. By default, the
+// kernel retransmits for about 15 minutes to a host that is down or whose address was reassigned.
 func deadAfter(d time.Duration) func(network, address string, c syscall.RawConn) error {
 	return func(_, _ string, c syscall.RawConn) error {
 		var failed error

@@ -7,6 +7,5 @@ import (
 	"time"
 )
 
-// deadAfter is known to Linux only: elsewhere a connection whose other side is gone ends
-// when the system gives up.
+// userTimeout returns nil, because only Linux has TCP_USER_TIMEOUT. The system's retransmission timeout applies.
 func deadAfter(time.Duration) func(network, address string, c syscall.RawConn) error { return nil }

@@ -11,10 +11,9 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 )
 
-// Dial opens a connection to a node, at the address that Config.Resolve gives now.
-// target is for the handler of the kind, at most 1024 bytes. Errors are
-// *RefusedError, or wrap ErrUnreachable, ErrCertificate, ErrProtocol or ErrClosed;
-// nothing was sent then.
+// Dial opens a connection to a node at the address that Config.Resolve returns. target is passed to the remote handler
+// and is limited to 1024 bytes. An error is a *RefusedError or wraps ErrUnreachable, ErrCertificate, ErrProtocol or
+// ErrClosed, and means that no application data was sent.
 func (t *Transport) Dial(ctx context.Context, node string, kind Kind, target string) (*Conn, error) {
 	c, err := t.dialNode(ctx, node, kind, target)
 	if err != nil {
@@ -23,7 +22,7 @@ func (t *Transport) Dial(ctx context.Context, node string, kind Kind, target str
 	return c, nil
 }
 
-// DialAddr is Dial for whoever is at addr: Conn.Node says who.
+// DialAddr is like Dial but accepts any node at addr. Conn.Node identifies that node.
 func (t *Transport) DialAddr(ctx context.Context, addr string, kind Kind, target string) (*Conn, error) {
 	c, err := t.dial(ctx, addr, "", kind, target)
 	if err != nil {
@@ -58,13 +57,13 @@ func (t *Transport) dial(ctx context.Context, addr, node string, kind Kind, targ
 	case errors.As(err, &refused):
 		return nil, err
 	case ctx.Err() != nil:
-		// Whatever it broke off is a consequence.
+		// err is only a consequence of the ended context.
 		return nil, fmt.Errorf("%s: %w: %w", addr, ErrUnreachable, context.Cause(ctx))
 	}
 	return nil, fmt.Errorf("%s: %w", addr, classify(err))
 }
 
-// approach dials, says hello and hears the answer.
+// connect dials addr and performs the client handshake.
 func (t *Transport) approach(ctx context.Context, addr string, h hello) (*Conn, error) {
 	raw, err := t.cfg.DialNet(ctx, addr)
 	if err != nil {
@@ -73,7 +72,7 @@ func (t *Transport) approach(ctx context.Context, addr string, h hello) (*Conn, 
 	s := newSocket(raw, t.cfg.DeadAfter)
 	c, err := t.sayHello(ctx, s, addr, h)
 	if err != nil {
-		_ = s.Close() // err says why
+		_ = s.Close() // err takes precedence
 		return nil, err
 	}
 	return c, nil
@@ -84,10 +83,10 @@ func (t *Transport) sayHello(ctx context.Context, s *socket, addr string, h hell
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = s.Close() }) // reading and writing fail then
+	stop := context.AfterFunc(ctx, func() { _ = s.Close() }) // interrupts the write and read below
 	defer stop()
 	_, writeErr := secure.Write(h.bytes())
-	// Why it could not be written may be there to read.
+	// Read even if the write failed, because the peer may have sent an alert that explains the failure.
 	a, err := readAnswer(secure)
 	if err != nil {
 		return nil, errors.Join(err, writeErr)

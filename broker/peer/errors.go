@@ -6,35 +6,33 @@ import (
 )
 
 var (
-	// ErrUnreachable means that no connection came about and nothing was sent. Trying
-	// again helps when the peer is back, or has an address.
+	// ErrUnreachable means that no connection was established and nothing was sent. A retry can succeed once the peer
+	// is up and its address is known.
 	ErrUnreachable = errors.New("peer unreachable")
-	// ErrUnanswered means that a call was sent and no answer came. It may have been
-	// carried out.
+	// ErrUnanswered means that a call was sent but no response arrived. The call may have been executed.
 	ErrUnanswered = errors.New("call was sent but no response was received")
-	// ErrCertificate means that one side does not take the other's certificate, or has
-	// none to show. Trying again helps only after certificates have changed.
+	// ErrCertificate means that one side rejected the other's certificate or has none. A retry can succeed only after
+	// the certificates change.
 	ErrCertificate = errors.New("peer certificate not accepted")
-	// ErrProtocol means that the other side does not speak this protocol.
+	// ErrProtocol means that the remote side violated or does not implement this protocol.
 	ErrProtocol = errors.New("not a felix peer")
-	// ErrTooLarge means that a body is above Config.MaxCallBytes.
+	// ErrTooLarge means that a body exceeds Config.MaxCallBytes.
 	ErrTooLarge = errors.New("call body too large")
 	// ErrClosed means that this broker's transport is closed.
 	ErrClosed = errors.New("peer transport is closed")
 )
 
-// Reason is why a connection was refused. It is part of the answer to a hello: a
-// reason keeps its number.
+// Reason identifies why a connection was rejected. It is sent in the hello response, so its values must not change.
 type Reason byte
 
-// The reasons.
+// Reasons for rejecting a connection.
 const (
 	RefusedHello       Reason = 1 // the hello could not be read
-	RefusedVersion     Reason = 2 // the hello's version is not known
-	RefusedCluster     Reason = 3 // another cluster
-	RefusedNode        Reason = 4 // another node than was meant
-	RefusedCertificate Reason = 5 // the certificate does not name the node that the hello does
-	RefusedKind        Reason = 6 // nobody handles the kind
+	RefusedVersion     Reason = 2 // the hello's version is unsupported
+	RefusedCluster     Reason = 3 // the cluster IDs differ
+	RefusedNode        Reason = 4 // the node is not the one that was dialed
+	RefusedCertificate Reason = 5 // the certificate does not match the claimed node ID
+	RefusedKind        Reason = 6 // the kind has no handler
 	RefusedBusy        Reason = 7 // too many connections
 	RefusedClosing     Reason = 8 // the broker is shutting down
 )
@@ -61,13 +59,13 @@ func (r Reason) String() string {
 	return fmt.Sprintf("reason %d", byte(r))
 }
 
-// RefusedError is a hello that was refused: nothing else was sent. With RefusedCluster
-// and RefusedNode it may also be this side that refused what the other side is.
+// RefusedError reports a rejected hello. No application data was sent. With RefusedCluster, RefusedNode and
+// RefusedCertificate, the dialing side may be the one that rejected the connection.
 type RefusedError struct {
 	Reason Reason
-	// Addr was dialed, and Node of Cluster is there ("": it did not say).
+	// Addr is the dialed address. Node and Cluster identify the remote broker, and are empty if it did not send them.
 	Addr, Node, Cluster string
-	// Message says more, for people.
+	// Message is a human-readable detail.
 	Message string
 }
 
@@ -79,26 +77,26 @@ func (e *RefusedError) Error() string {
 	return text
 }
 
-// Temporary says whether the same connection may be taken later.
+// Temporary reports whether a later attempt may be accepted.
 func (e *RefusedError) Temporary() bool {
 	return e.Reason == RefusedBusy || e.Reason == RefusedClosing || e.Reason == RefusedKind
 }
 
-// Codes of errors that calls answer by themselves. Handlers have their own besides.
+// Error codes that the transport returns. Handlers may define others.
 const (
 	CodeUnknownMethod = "unknown_method"
 	CodeBadRequest    = "bad_request"
 	CodeTooLarge      = "too_large"
-	CodeTimeout       = "timeout" // the handler ran out of the caller's time; it may have done its work
+	CodeTimeout       = "timeout" // the caller's deadline passed in the handler; the call may have been executed
 	CodeInternal      = "internal"
 )
 
-// Error is the answer of a call that failed at the other side. A handler returns one
-// to choose what the caller gets; any other error becomes CodeInternal.
+// Error is the error response to a call. A handler returns an *Error to choose the code. Other errors become
+// CodeTimeout or CodeInternal.
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
-	// Retry says that the same call may succeed later, and was not carried out.
+	// Retry reports that the call was not executed and may succeed later.
 	Retry bool `json:"retry,omitempty"`
 }
 

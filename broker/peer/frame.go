@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxFrame is the most that Config.MaxCallBytes may be.
+	// maxFrame is the maximum value of Config.MaxCallBytes.
 	maxFrame  = 64 << 20
 	maxMethod = 255
 
@@ -20,12 +20,12 @@ const (
 	answerFailed = 1
 )
 
-// request is one call on its way. docs/internals/formats/peer.md has the layout.
+// request is the request of a call. docs/internals/formats/peer.md has the layout.
 type request struct {
-	within time.Duration // how long the caller waits
+	within time.Duration // the time until the caller's deadline
 	method string
 	body   []byte
-	held   int64 // of Transport.largeCalls
+	held   int64 // bytes acquired from Transport.largeCalls
 }
 
 func (r *request) bytes() []byte {
@@ -38,8 +38,7 @@ func (r *request) bytes() []byte {
 	return append(b, r.body...)
 }
 
-// readRequest reads a call whose body is at most most bytes. admit is asked before
-// memory is taken for it.
+// readRequest reads a request whose body has at most limit bytes. It calls admit before allocating memory.
 func readRequest(r io.Reader, most int, admit func(n int) error) (request, error) {
 	frame, err := readFrame(r, 4+1+maxMethod+most, admit)
 	if err != nil {
@@ -56,7 +55,7 @@ func readRequest(r io.Reader, most int, admit func(n int) error) (request, error
 	return request{within: within, method: string(method), body: body}, nil
 }
 
-// resultBytes is the answer of a call.
+// encodeResponse encodes the response to a call.
 func resultBytes(status byte, body []byte) []byte {
 	b := make([]byte, 0, 4+1+len(body))
 	b = binary.BigEndian.AppendUint32(b, uint32(1+len(body)))
@@ -64,7 +63,7 @@ func resultBytes(status byte, body []byte) []byte {
 	return append(b, body...)
 }
 
-// result is the answer of a call: JSON of what the handler gave, or of an Error.
+// response is the response to a call. Its body is the handler's result or an Error, as JSON.
 type result struct {
 	failed bool
 	body   []byte
@@ -81,7 +80,7 @@ func readResult(r io.Reader, most int) (result, error) {
 	return result{failed: frame[0] == answerFailed, body: frame[1:]}, nil
 }
 
-// decode gives resp, or the error that the answer is.
+// decode unmarshals the body into resp, or returns the error that the response contains.
 func (r *result) decode(resp any) error {
 	if r.failed {
 		var failure Error
@@ -99,8 +98,7 @@ func (r *result) decode(resp any) error {
 	return nil
 }
 
-// readFrame reads what has its length before it. Memory is taken as bytes come, not
-// as they are announced.
+// readFrame reads a length-prefixed frame. It allocates memory as data arrives instead of trusting the length.
 func readFrame(r io.Reader, most int, admit func(n int) error) ([]byte, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {

@@ -7,29 +7,28 @@ import (
 	"io"
 )
 
-// magic begins a hello and its answer, version is the layout of what follows.
-// docs/internals/formats/peer.md has the layouts.
+// A hello and its response start with magic and a layout version. docs/internals/formats/peer.md has the layouts.
 const (
 	magic        = "FELIXPER"
 	helloVersion = 1
 
 	helloHeader = 14
-	// maxHello bounds what follows the header, with room for fields of later versions.
+	// maxHello limits the bytes after the header. It leaves space for fields that later versions may add.
 	maxHello = 4096
 )
 
-// hello is what the dialing side says first.
+// hello is the first message from the dialing side.
 type hello struct {
 	kind    Kind
 	cluster string
 	from    string
-	to      string // "": whoever is there
+	to      string // empty if any node is acceptable
 	target  string
 }
 
-// answer is what the other side says to a hello.
+// helloResponse accepts or rejects a hello.
 type answer struct {
-	reason  Reason // 0: the connection is open
+	reason  Reason // 0 if the connection is accepted
 	node    string
 	cluster string
 	message string
@@ -60,7 +59,7 @@ func readAnswer(r io.Reader) (answer, error) {
 	_, otherVersion := errors.AsType[versionError](err)
 	switch {
 	case otherVersion && reason != 0:
-		// Why it was refused can be told of every version.
+		// The reason has the same position and meaning in every version.
 		return answer{reason: Reason(reason), message: err.Error()}, nil
 	case err != nil:
 		return answer{}, err
@@ -72,7 +71,7 @@ func readAnswer(r io.Reader) (answer, error) {
 	return a, nil
 }
 
-// greeting is the layout that a hello and an answer share.
+// encodeHandshake encodes the layout that a hello and its response share.
 func greeting(code byte, fields ...string) []byte {
 	size := 0
 	for _, f := range fields {
@@ -89,7 +88,7 @@ func greeting(code byte, fields ...string) []byte {
 	return b
 }
 
-// versionError is a greeting of a version that is not known here.
+// versionError reports a handshake message with an unsupported version.
 type versionError uint16
 
 func (e versionError) Error() string {
@@ -98,7 +97,7 @@ func (e versionError) Error() string {
 
 func (e versionError) Is(target error) bool { return target == ErrProtocol }
 
-// readGreeting gives the code also with a versionError.
+// readHandshake reads a hello or its response. The code is valid even with a versionError.
 func readGreeting(r io.Reader) (code byte, f fields, err error) {
 	var header [helloHeader]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
@@ -121,8 +120,7 @@ func readGreeting(r io.Reader) (code byte, f fields, err error) {
 	return header[10], fields{rest: rest}, nil
 }
 
-// fields are the strings of a greeting. What follows those that are asked for is of
-// a later version and ignored.
+// fieldReader decodes the strings of a handshake message. Trailing fields, which later versions may add, are ignored.
 type fields struct {
 	rest []byte
 	bad  bool

@@ -2,16 +2,16 @@ package peer
 
 import "fmt"
 
-// Kind is what a connection is for. It is part of the hello: a kind keeps its letter.
+// Kind identifies the traffic that a connection carries. It is sent in the hello, so its values must not change.
 type Kind byte
 
 // The kinds of connections.
 const (
-	KindRaft    Kind = 'R' // one quorum group's messages
-	KindForward Kind = 'F' // publishes on their way to the owner of a shard
-	KindFetch   Kind = 'P' // records that a follower lacks
+	KindRaft    Kind = 'R' // Raft messages
+	KindForward Kind = 'F' // publishes forwarded to a shard's owner
+	KindFetch   Kind = 'P' // records that a follower is missing
 	KindProxy   Kind = 'S' // subscriptions that a broker proxies for its clients
-	KindCall    Kind = 'C' // requests with an answer; the transport's own
+	KindCall    Kind = 'C' // request-response calls, served by the transport itself
 )
 
 func (k Kind) String() string {

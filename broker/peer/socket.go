@@ -29,7 +29,7 @@ type socket struct {
 	mu     iolock.Mutex // held while writing
 	direct rawio.Writer
 	corked *bufpool.Buffer // collects the writes between cork and uncork; otherwise nil
-	err    error           // of a write, after which the TLS stream is incomplete
+	err    error           // the first write error, after which the TLS stream is incomplete
 }
 
 func newSocket(conn net.Conn, deadAfter time.Duration) *socket {
@@ -90,14 +90,14 @@ func (s *socket) SetWriteDeadline(at time.Time) error {
 	return s.Conn.SetWriteDeadline(at)
 }
 
-// part closes a socket after the final message was written.
+// shutdown closes a socket after the final message was written.
 func (s *socket) part(secure *tls.Conn) {
 	s.closing.Store(true)
-	_ = secure.CloseWrite() // what follows closes it
+	_ = secure.CloseWrite() // drain closes the socket in any case
 	s.drain()
 }
 
-// drain closes a socket in a way that lets the other side read what was sent.
+// drain half-closes the socket and discards input before closing it, so that the peer can read the data already sent.
 func (s *socket) drain() {
 	if tcp, ok := s.Conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && tcp.SetReadDeadline(time.Now().Add(drainFor)) == nil {
 		_, _ = io.CopyN(io.Discard, tcp, drainBytes)

@@ -11,12 +11,11 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 )
 
-// protocol is what both sides agree on before they say anything (ALPN): a server for
-// something else at the address is found out by it.
+// protocol is the ALPN identifier. Negotiating it detects an unrelated server at a peer's address.
 const protocol = "felix-peer/1"
 
-// tlsConfig is that of one side. node is who must be at the other one ("": anybody of
-// the cluster).
+// tlsConfig returns the TLS configuration for one side of a connection. node is the expected remote node, or "" for any
+// node of the cluster.
 func (t *Transport) tlsConfig(usage x509.ExtKeyUsage, node string) *tls.Config {
 	own := func() (*tls.Certificate, error) {
 		c, err := t.cfg.Certificate()
@@ -32,19 +31,19 @@ func (t *Transport) tlsConfig(usage x509.ExtKeyUsage, node string) *tls.Config {
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{protocol},
 		ClientAuth: tls.RequireAnyClientCert,
-		// Certificates name nodes and not hosts, so verifying them is verify's.
+		// Certificates identify nodes instead of hosts, so verify replaces the standard verification.
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection checks the whole chain and the node's name
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			return t.verify(cs, usage, node)
 		},
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
-		// A session that is taken up again would not see what is trusted now.
+		// A resumed session would bypass changes to the trusted CAs.
 		SessionTicketsDisabled: true,
 	}
 }
 
-// verify takes the certificate of the other side, or says why not.
+// verify checks the negotiated protocol, the peer's certificate chain and its node name.
 func (t *Transport) verify(cs tls.ConnectionState, usage x509.ExtKeyUsage, node string) error {
 	if cs.NegotiatedProtocol != protocol {
 		return fmt.Errorf("%w: the peer did not negotiate %s", ErrProtocol, protocol)
@@ -55,7 +54,7 @@ func (t *Transport) verify(cs tls.ConnectionState, usage x509.ExtKeyUsage, node 
 	leaf := cs.PeerCertificates[0]
 	roots := t.cfg.CAs()
 	if roots == nil {
-		roots = x509.NewCertPool() // nil would be the system's
+		roots = x509.NewCertPool() // nil would select the system roots
 	}
 	opts := x509.VerifyOptions{
 		Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage},
@@ -72,7 +71,7 @@ func (t *Transport) verify(cs tls.ConnectionState, usage x509.ExtKeyUsage, node 
 	return nil
 }
 
-// certificateAlerts are what the other side's TLS says of a certificate that it does not take.
+// certificateAlerts are the TLS alerts with which a peer rejects a certificate.
 var certificateAlerts = []tls.AlertError{
 	42,  // bad_certificate
 	43,  // unsupported_certificate
@@ -85,8 +84,7 @@ var certificateAlerts = []tls.AlertError{
 
 const noProtocolAlert = tls.AlertError(120) // no_application_protocol
 
-// classify wraps what went wrong before a connection was open in the error that
-// says what it means.
+// classify wraps a connection setup error in ErrCertificate, ErrProtocol or ErrUnreachable.
 func classify(err error) error {
 	var record tls.RecordHeaderError
 	switch {
@@ -100,8 +98,8 @@ func classify(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
 }
 
-// alerted says whether the other side ended TLS with an alert. Package tls does not
-// export the type of those that come over TCP, but it says the same of both.
+// isRemoteAlert reports whether err is the given TLS alert from the peer. It compares error texts, because crypto/tls
+// does not export the type of alerts received over TCP.
 func alerted(err error, alert tls.AlertError) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "remote error" && op.Err != nil && op.Err.Error() == alert.Error()

@@ -15,8 +15,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Transport is one broker's end of all connections with its peers. Safe for
-// concurrent use.
+// Transport manages all connections between a broker and its peers. It is safe for concurrent use.
 type Transport struct {
 	cfg      Config
 	listener net.Listener
@@ -24,7 +23,7 @@ type Transport struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 	calls    callPools
-	// largeCalls bounds the memory of incoming calls.
+	// largeCalls is the memory budget for incoming calls.
 	largeCalls *semaphore.Weighted
 
 	mu       sync.Mutex
@@ -32,21 +31,20 @@ type Transport struct {
 	closed   bool
 	handlers map[Kind]func(ctx context.Context, c *Conn)
 	methods  map[string]CallHandler
-	greeting []*socket // incoming, before their hello; oldest first
+	greeting []*socket // incoming connections awaiting their hello, oldest first
 	conns    map[*Conn]struct{}
-	incoming int            // of conns
-	by       map[string]int // incoming, by node
+	incoming int            // number of incoming connections in conns
+	by       map[string]int // the same count for each remote node
 }
 
-// CallHandler answers calls. from is the calling node. The context ends when the caller's time
-// does or when it goes away. See Error for what it may return.
+// CallHandler serves a call from the node named by from. The context ends when the caller's deadline passes or the
+// caller disconnects. See Error for how errors are returned.
 type CallHandler func(ctx context.Context, from string, body json.RawMessage) (any, error)
 
-// keepAlive finds a peer whose host is gone, on connections on which nothing is sent.
+// keepAlive detects an unreachable host on an idle connection.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// Listen binds the address. Peers may connect from now on and wait for Serve. The
-// context is for binding only.
+// Listen binds the address. Incoming connections queue until Serve is called. ctx applies only to binding.
 func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -68,13 +66,12 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// Addr is where the transport listens.
+// Addr returns the listener's address.
 func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 
-// Handle has h take the incoming connections of a kind, other than KindCall; until
-// then they are refused. h owns the connection: it closes it, or hands it on to
-// somebody who does. The context ends with the connection's Close and with the
-// transport's; h must return then, Close waits for it.
+// Handle registers h for incoming connections of a kind other than KindCall. Kinds without a handler are rejected. h
+// owns the connection and must close it or pass it on. The context ends when the connection or the transport is closed.
+// h must then return, because Close waits for it.
 func (t *Transport) Handle(kind Kind, h func(ctx context.Context, c *Conn)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,15 +80,14 @@ func (t *Transport) Handle(kind Kind, h func(ctx context.Context, c *Conn)) {
 	}
 }
 
-// HandleCall has h answer the calls of a method; until then they get
-// CodeUnknownMethod.
+// HandleCall registers h for a method. Calls to unregistered methods fail with CodeUnknownMethod.
 func (t *Transport) HandleCall(method string, h CallHandler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.methods[method] = h
 }
 
-// Serve begins to accept, and returns.
+// Serve starts accepting connections in the background.
 func (t *Transport) Serve() {
 	t.mu.Lock()
 	again := t.serving
@@ -102,8 +98,7 @@ func (t *Transport) Serve() {
 	}
 }
 
-// Close closes the listener and every connection, incoming and outgoing, and waits
-// for the handlers and for what else runs here.
+// Close closes the listener and all connections, and waits for the handlers and other goroutines.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	first := !t.closed
@@ -120,7 +115,7 @@ func (t *Transport) Close() error {
 		t.cancel()
 		err = t.listener.Close()
 		for _, s := range greeting {
-			_ = s.Close() // its handshake fails, which is what is wanted
+			_ = s.Close() // aborts the handshake
 		}
 		for _, c := range conns {
 			c.abort()
@@ -145,8 +140,8 @@ func (t *Transport) start(f func()) bool {
 	return true
 }
 
-// open makes a connection one of the transport's, or says why not. Nobody refuses
-// what goes out.
+// register adds a connection to the transport, or returns the reason for rejecting it. Limits apply only to incoming
+// connections.
 func (t *Transport) open(c *Conn) (Reason, error) {
 	c.ctx, c.cancel = context.WithCancel(t.ctx)
 	c.forget = func() { t.forget(c) }

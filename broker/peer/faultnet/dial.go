@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// Dial is for peer.Config.DialNet. An address that no node ever had is dialed as if
-// its node were called by it.
+// Dial implements peer.Config.DialNet. An address that was never registered is treated as a node name.
 func (n *Node) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	l := n.network.linkTo(n.name, addr)
 	if err := n.network.wayThere(ctx, l, addr); err != nil {
@@ -42,7 +41,7 @@ func (n *Network) linkTo(from, addr string) link {
 	return link{from, addr}
 }
 
-// wayThere waits while a link is cut, for either way there and back.
+// awaitLink simulates the TCP handshake. It waits until neither direction is cut, and then for the round-trip delay.
 func (n *Network) wayThere(ctx context.Context, l link, addr string) error {
 	for {
 		n.mu.Lock()
@@ -70,20 +69,20 @@ func (n *Network) wayThere(ctx context.Context, l link, addr string) error {
 	}
 }
 
-// pair is a connection with itself.
+// socketPair returns both ends of a loopback TCP connection.
 func pair(ctx context.Context) (here, middle net.Conn, err error) {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, nil, err
 	}
-	defer l.Close() //nolint:errcheck // nobody else connects to it
+	defer l.Close() //nolint:errcheck // the listener is used only here
 	var d net.Dialer
 	here, err = d.DialContext(ctx, "tcp", l.Addr().String())
 	if err != nil {
 		return nil, nil, err
 	}
-	// It waits in the listener's queue already.
+	// The connection is already in the accept queue.
 	for {
 		if middle, err = l.Accept(); err != nil {
 			return nil, nil, errors.Join(err, here.Close())
@@ -91,11 +90,11 @@ func pair(ctx context.Context) (here, middle net.Conn, err error) {
 		if middle.RemoteAddr().String() == here.LocalAddr().String() {
 			return here, middle, nil
 		}
-		_ = middle.Close() // somebody else's
+		_ = middle.Close() // an unrelated connection
 	}
 }
 
-// relay is a connection: what comes from near goes far, and the other way round.
+// proxy copies data in both directions between near, which faces the dialer, and far.
 type relay struct {
 	link      link
 	near, far net.Conn
@@ -107,12 +106,12 @@ type relay struct {
 func (r *relay) close() {
 	r.once.Do(func() {
 		close(r.done)
-		_ = r.near.Close() // both ends get to know
+		_ = r.near.Close() // both endpoints observe the close
 		_ = r.far.Close()
 	})
 }
 
-// relay begins to pass on what comes; false: the network is closed.
+// startProxy starts copying between near and far. It returns false if the network is closed.
 func (n *Network) relay(l link, near, far net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -139,13 +138,13 @@ func (n *Network) relay(l link, near, far net.Conn) bool {
 	return true
 }
 
-// direction is one half of a relay.
+// newDirection returns one direction of a proxy, with a deterministic random source.
 func (n *Network) direction(r *relay, l link, from, to net.Conn, count uint64) *direction {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(l.from + "\x00" + l.to)) // never fails
 	return &direction{
 		network: n, relay: r, link: l, from: from, to: to,
 		chunks: make(chan chunk, queued),
-		random: rand.New(rand.NewPCG(n.seed, h.Sum64()+count)), //nolint:gosec // it is to be predictable
+		random: rand.New(rand.NewPCG(n.seed, h.Sum64()+count)), //nolint:gosec // runs must be reproducible
 	}
 }

@@ -9,45 +9,44 @@ import (
 	"sync"
 )
 
-// TB is what a Network needs of a *testing.T.
+// TB is the subset of testing.TB that a Network uses.
 type TB interface {
 	Helper()
 	Logf(format string, args ...any)
 	Cleanup(f func())
 }
 
-// Network connects nodes. What is done to a link is done to the connections that
-// exist on it too. Safe for concurrent use.
+// Network connects nodes. Faults on a link also apply to its existing connections. It is safe for concurrent use.
 type Network struct {
 	seed    uint64
 	running sync.WaitGroup
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and made anew with each change of a rule
+	changed chan struct{} // closed and replaced whenever a rule changes
 	closed  bool
-	addrs   map[string]string // by node
-	nodes   map[string]string // by each address that it ever had
+	addrs   map[string]string // current address of each node
+	nodes   map[string]string // node of each current or former address
 	links   map[link]rule
-	lonely  map[string]bool // isolated
-	gone    map[string]bool // refused
+	lonely  map[string]bool
+	gone    map[string]bool // nodes that refuse connections
 	dialed  map[link]uint64
 	relays  map[*relay]struct{}
 }
 
-// link is one direction.
+// link is the directed path from one node to another.
 type link struct{ from, to string }
 
 func (l link) back() link { return link{l.to, l.from} }
 
-// New makes a network that ends with the test. Seed 0 stands for $FELIX_SEED, and
-// without it for any; which one it is, is logged.
+// New returns a network that is closed when the test ends, and logs its seed. If seed is 0, it uses $FELIX_SEED or a
+// random seed.
 func New(tb TB, seed uint64) *Network {
 	tb.Helper()
 	if s, err := strconv.ParseUint(os.Getenv("FELIX_SEED"), 10, 64); seed == 0 && err == nil {
 		seed = s
 	}
 	for seed == 0 {
-		seed = rand.Uint64() //nolint:gosec // it is to be repeated, not to be secret
+		seed = rand.Uint64() //nolint:gosec // a test seed is not a secret
 	}
 	tb.Logf("faultnet: seed %d (replay with FELIX_SEED=%d)", seed, seed)
 	n := &Network{
@@ -59,17 +58,16 @@ func New(tb TB, seed uint64) *Network {
 	return n
 }
 
-// Node gives one broker's view of the network.
+// Node returns one broker's view of the network.
 func (n *Network) Node(name string) *Node { return &Node{network: n, name: name} }
 
-// Node is one broker's view of the network. Its methods Dial and Resolve go into a
-// peer.Config.
+// Node is one broker's view of the network. Pass its Dial and Resolve methods to peer.Config.
 type Node struct {
 	network *Network
 	name    string
 }
 
-// SetAddr says where the node listens from now on.
+// SetAddr sets the node's current listen address.
 func (n *Node) SetAddr(addr string) {
 	n.network.mu.Lock()
 	defer n.network.mu.Unlock()
@@ -77,7 +75,7 @@ func (n *Node) SetAddr(addr string) {
 	n.network.nodes[addr] = n.name
 }
 
-// Resolve is for peer.Config.Resolve.
+// Resolve implements peer.Config.Resolve.
 func (n *Node) Resolve(node string) (addr string, ok bool) {
 	n.network.mu.Lock()
 	defer n.network.mu.Unlock()
@@ -85,7 +83,7 @@ func (n *Node) Resolve(node string) (addr string, ok bool) {
 	return addr, ok
 }
 
-// close ends every connection and waits for the relays.
+// close closes all connections and waits for their proxies.
 func (n *Network) close() {
 	n.mu.Lock()
 	n.closed = true
@@ -97,13 +95,13 @@ func (n *Network) close() {
 	n.running.Wait()
 }
 
-// change tells those who wait for another rule. The caller holds mu.
+// notify wakes the goroutines that wait for a rule change. The caller holds mu.
 func (n *Network) change() {
 	close(n.changed)
 	n.changed = make(chan struct{})
 }
 
-// dialError is the error of a network.
+// dialError wraps err in a *net.OpError, as a real dial would.
 func dialError(addr string, err error) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Err: fmt.Errorf("%s: %w (faultnet)", addr, err)}
 }

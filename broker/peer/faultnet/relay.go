@@ -8,25 +8,25 @@ import (
 
 const (
 	chunkBytes = 32 << 10
-	queued     = 64 // chunks on their way, whatever the delay
+	queued     = 64 // limit on buffered chunks, regardless of the delay
 )
 
-// direction passes on what one end sends to the other.
+// direction copies data from one end of a proxied connection to the other.
 type direction struct {
 	network  *Network
 	relay    *relay
 	link     link
 	from, to net.Conn
 	chunks   chan chunk
-	random   *rand.Rand // of read
+	random   *rand.Rand // used only by read
 }
 
 type chunk struct {
-	data []byte // nil: the end
+	data []byte // nil at end of stream
 	due  time.Time
 }
 
-// read takes what the sending end sends.
+// read queues the sender's data as chunks, each with its delivery time.
 func (d *direction) read() {
 	defer close(d.chunks)
 	buffer := make([]byte, chunkBytes)
@@ -64,14 +64,14 @@ func (d *direction) push(c chunk) bool {
 	}
 }
 
-// write has the other end get it, each chunk when it is due and the link is whole.
+// write delivers each chunk once it is due and the link is not cut.
 func (d *direction) write() {
 	for c := range d.chunks {
 		if !d.wait(c.due) {
 			return
 		}
 		if c.data == nil {
-			// The end is news like any other: the one that sent it may still get answers.
+			// Forward the end of stream as a half-close, because the sender may still receive responses.
 			if tcp, ok := d.to.(*net.TCPConn); ok && tcp.CloseWrite() == nil {
 				return
 			}
@@ -85,7 +85,7 @@ func (d *direction) write() {
 	}
 }
 
-// wait returns when a chunk may pass; false: the connection is closed.
+// wait blocks until a chunk may be delivered. It returns false if the connection is closed.
 func (d *direction) wait(due time.Time) bool {
 	for {
 		rule, changed := d.rule()

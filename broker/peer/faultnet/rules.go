@@ -2,36 +2,35 @@ package faultnet
 
 import "time"
 
-// rule is what is wrong with a link. The zero rule is nothing.
+// rule describes the faults of a link. The zero value has none.
 type rule struct {
 	cut           bool
 	delay, jitter time.Duration
-	oneIn         int // chunk that closes its connection
+	oneIn         int // each chunk closes its connection with probability 1/oneIn
 }
 
-// Cut has nothing pass between a and b, in either direction.
+// Cut blocks traffic between a and b in both directions.
 func (n *Network) Cut(a, b string) {
 	n.set(func(r *rule) { r.cut = true }, link{a, b}, link{b, a})
 }
 
-// CutOneWay has nothing pass that from sends to to. Dialing takes both directions.
+// CutOneWay blocks traffic in one direction. Dials block in both, because a handshake needs a round trip.
 func (n *Network) CutOneWay(from, to string) {
 	n.set(func(r *rule) { r.cut = true }, link{from, to})
 }
 
-// Delay has everything that from sends to to arrive later, by delay and up to jitter.
+// Delay adds a latency of delay, plus a random amount up to jitter, to one direction.
 func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
 	n.set(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
 }
 
-// Flaky has one in oneIn chunks that pass between a and b close its connection
-// instead, at random; 0: none. A chunk is what is read at once, 32 KiB at most.
+// Flaky closes connections between a and b at random, with probability 1/oneIn for each chunk. A chunk is one read of
+// at most 32 KiB. A oneIn of 0 disables the fault.
 func (n *Network) Flaky(a, b string, oneIn int) {
 	n.set(func(r *rule) { r.oneIn = oneIn }, link{a, b}, link{b, a})
 }
 
-// Partition cuts every link between nodes of different groups. It leaves other links
-// as they are.
+// Partition cuts every link between nodes of different groups. Other links are unchanged.
 func (n *Network) Partition(groups ...[]string) {
 	var cut []link
 	for i, these := range groups {
@@ -49,13 +48,12 @@ func (n *Network) Partition(groups ...[]string) {
 	n.set(func(r *rule) { r.cut = true }, cut...)
 }
 
-// Heal takes away what is wrong between a and b. A node that is isolated or refuses
-// goes on doing so.
+// Heal removes the faults of the link between a and b. It does not undo Isolate or Refuse.
 func (n *Network) Heal(a, b string) {
 	n.set(func(r *rule) { *r = rule{} }, link{a, b}, link{b, a})
 }
 
-// HealAll takes away everything that is wrong.
+// HealAll removes all link faults and undoes Isolate and Refuse.
 func (n *Network) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -65,18 +63,17 @@ func (n *Network) HealAll() {
 	n.change()
 }
 
-// Isolate cuts a node from all others; Rejoin takes that back.
+// Isolate cuts a node off from all others until Rejoin is called.
 func (n *Network) Isolate(node string) { n.mark(n.lonely, node, true) }
 
-// Rejoin ends Isolate.
+// Rejoin undoes Isolate.
 func (n *Network) Rejoin(node string) { n.mark(n.lonely, node, false) }
 
-// Refuse has dialing to a node fail at once, as if no process were there.
+// Refuse sets whether dials to a node fail immediately, as if its process had stopped.
 func (n *Network) Refuse(node string, on bool) { n.mark(n.gone, node, on) }
 
-// Strand has nothing pass ever again on the connections that exist between a and b, and
-// leaves new ones alone: what a host leaves behind that lost power and came back, or
-// came back at another address. Neither end hears of it.
+// Strand permanently stalls the existing connections between a and b without notifying either end. New connections
+// work. It simulates a host that lost power and restarted, possibly at another address.
 func (n *Network) Strand(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -88,7 +85,7 @@ func (n *Network) Strand(a, b string) {
 	n.change()
 }
 
-// Reset closes the connections that exist between a and b.
+// Reset closes the existing connections between a and b.
 func (n *Network) Reset(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -117,8 +114,7 @@ func (n *Network) mark(set map[string]bool, node string, on bool) {
 	n.change()
 }
 
-// rule is that of one direction of a connection now. changed is closed when it may be
-// another.
+// rule returns the direction's current rule, and a channel that is closed when the rule may have changed.
 func (d *direction) rule() (r rule, changed <-chan struct{}) {
 	n := d.network
 	n.mu.Lock()
@@ -128,7 +124,7 @@ func (d *direction) rule() (r rule, changed <-chan struct{}) {
 	return r, n.changed
 }
 
-// ruleOf is that of a link now. The caller holds mu. A node always reaches itself.
+// ruleOf returns a link's current rule. A node can always reach itself. The caller holds mu.
 func (n *Network) ruleOf(l link) rule {
 	if l.from == l.to {
 		return rule{}

@@ -18,16 +18,14 @@ const (
 	caCert = "ca.crt"
 	caKey  = "ca.key"
 
-	// caFor is how long a CA signs: changing it takes every broker.
+	// caValidity is long because replacing the CA involves every broker.
 	caFor = 10 * 365 * 24 * time.Hour
-	// clockSkew is by how much the clocks of two brokers may differ for a certificate
-	// that was made just now.
+	// clockSkew backdates new certificates, so that brokers with slower clocks accept them.
 	clockSkew = time.Hour
 )
 
-// CreateCA makes a CA for a new cluster: dir/ca.crt, which every broker is given,
-// and dir/ca.key, which none needs. A CA that is there is never replaced: the error
-// wraps fs.ErrExist.
+// CreateCA creates the CA of a new cluster. Every broker needs dir/ca.crt, and none needs dir/ca.key. If either file
+// exists, CreateCA returns an error that wraps fs.ErrExist.
 func CreateCA(dir string, now time.Time) error {
 	certFile, keyFile := filepath.Join(dir, caCert), filepath.Join(dir, caKey)
 	for _, name := range []string{certFile, keyFile} {
@@ -54,7 +52,7 @@ func CreateCA(dir string, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("pki: create CA: %w", err)
 	}
-	// The key first: a certificate without its key would be a CA that signs nothing.
+	// Write the key first, so that a crash cannot leave a certificate without its key.
 	if err := vfs.MkdirAllSync(vfs.OS, dir, 0o700); err != nil {
 		return fmt.Errorf("pki: create CA: %w", err)
 	}
@@ -67,7 +65,7 @@ func CreateCA(dir string, now time.Time) error {
 	return nil
 }
 
-// loadCA reads what CreateCA wrote. pemText is the certificate as it is in the file.
+// loadCA reads the files that CreateCA wrote. pemText is the whole certificate file.
 func loadCA(dir string) (cert *x509.Certificate, pemText []byte, key crypto.Signer, err error) {
 	certFile, keyFile := filepath.Join(dir, caCert), filepath.Join(dir, caKey)
 	pemText, err = readFile(certFile)
@@ -86,7 +84,7 @@ func loadCA(dir string) (cert *x509.Certificate, pemText []byte, key crypto.Sign
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("CA key %s: %w", keyFile, err)
 	}
-	// The file may hold an older CA too, while one takes over from the other.
+	// During a CA rotation, the file also contains the other CA.
 	for _, c := range certs {
 		if public, ok := c.PublicKey.(interface{ Equal(x crypto.PublicKey) bool }); ok && public.Equal(key.Public()) {
 			return c, pemText, key, nil

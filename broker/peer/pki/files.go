@@ -12,14 +12,14 @@ import (
 	"felix.dev/felix/internal/reload"
 )
 
-// Paths are the files that a broker reads.
+// Paths names the certificate files of a broker.
 type Paths struct {
-	CA   string // certificates of the CAs that are trusted, one or more
-	Cert string // the node's certificate, and those between it and the CA
-	Key  string // the certificate's key
+	CA   string // one or more trusted CA certificates
+	Cert string // the node's certificate, followed by any intermediates
+	Key  string // the certificate's private key
 }
 
-// In names the files of a directory as Issue writes them.
+// In returns the paths of the files that Issue writes to dir.
 func In(dir string) Paths {
 	return Paths{CA: filepath.Join(dir, caCert), Cert: filepath.Join(dir, nodeCert), Key: filepath.Join(dir, nodeKey)}
 }

@@ -17,17 +17,17 @@ const (
 	nodeKey  = "node.key"
 )
 
-// NodeFor is how long a certificate of Issue is valid.
+// NodeFor is the validity of certificates created by Issue.
 const NodeFor = 365 * 24 * time.Hour
 
-// Issue makes a certificate for a node, or for every node with AnyNode, signed by
-// the CA of caDir: dir/node.crt and dir/node.key, and a copy of ca.crt beside them. Those that
-// are there are replaced: a broker that uses them takes the new ones at its next handshake.
+// Issue creates a certificate for a node, or for all nodes if node is AnyNode, signed by the CA in caDir. It writes
+// node.crt, node.key and a copy of ca.crt to dir, replacing existing files. A running broker uses the new files at its
+// next handshake.
 func Issue(caDir, dir, node string, now time.Time) error {
 	return IssueFor(caDir, dir, node, now, NodeFor)
 }
 
-// IssueFor is Issue with another validity. It ends with the CA's at the latest.
+// IssueFor is like Issue with a custom validity. The certificate expires no later than the CA.
 func IssueFor(caDir, dir, node string, now time.Time, validFor time.Duration) error {
 	if err := issue(caDir, dir, node, now, validFor); err != nil {
 		return fmt.Errorf("pki: certificate for node %q: %w", node, err)
@@ -84,7 +84,7 @@ func issue(caDir, dir, node string, now time.Time, validFor time.Duration) error
 	return vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, caCert), caPEM, 0o644)
 }
 
-// dnsName says whether x509 may write node as a DNS name.
+// isDNSName reports whether node can be encoded as a DNS name in a certificate.
 func dnsName(node string) bool {
 	for _, r := range node {
 		if r <= ' ' || r > '~' || r == '*' || r == '/' || r == ':' || r == '@' {

@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// AnyNode is the DNS name of a certificate that names every node.
+// AnyNode is the DNS name that makes a certificate valid for every node.
 const AnyNode = "felix-peer"
 
-// nodeURI is the name of a node that need not look like a DNS name.
+// nodeURI returns the URI name of a node. Unlike a DNS name, it can represent any node ID.
 func nodeURI(node string) *url.URL {
 	return &url.URL{Scheme: "felix", Host: "node", Path: "/" + node}
 }
 
-// Names says whether a certificate names a node. Who signed it is not looked at.
+// Names reports whether cert is issued for node. It does not verify the signature.
 func Names(cert *x509.Certificate, node string) bool {
 	if node == "" {
 		return false

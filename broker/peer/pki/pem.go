@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// maxFile bounds what is read of a file: some hundred certificates.
+// maxFile limits the size of a PEM file. It allows several hundred certificates.
 const maxFile = 1 << 20
 
 const (
@@ -35,7 +35,7 @@ func readFile(name string) ([]byte, error) {
 	return usertext.ReadFile(name)
 }
 
-// parsePool reads the certificates of CAs, at least one.
+// parsePool parses one or more CA certificates.
 func parsePool(text []byte) (*x509.CertPool, error) {
 	certs, err := parseCertificates(text)
 	if err != nil {
@@ -89,7 +89,7 @@ func parseKey(text []byte) (crypto.Signer, error) {
 	return signer, nil
 }
 
-// newKey makes a key, and what is written of it.
+// newKey generates a key and returns it with its PEM encoding.
 func newKey() (*ecdsa.PrivateKey, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -102,7 +102,7 @@ func newKey() (*ecdsa.PrivateKey, []byte, error) {
 	return key, pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: der}), nil
 }
 
-// sign gives a certificate as it is written.
+// sign assigns cert a random serial number, signs it and returns it in PEM.
 func sign(cert, by *x509.Certificate, public crypto.PublicKey, key crypto.Signer) ([]byte, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
@@ -116,8 +116,7 @@ func sign(cert, by *x509.Certificate, public crypto.PublicKey, key crypto.Signer
 	return pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: der}), nil
 }
 
-// Serials are the serial numbers of certificates in PEM, hexadecimal and sorted; of what
-// is none, nothing.
+// Serials returns the sorted hexadecimal serial numbers of PEM certificates, or nil if text cannot be parsed.
 func Serials(text []byte) []string {
 	certs, err := parseCertificates(text)
 	if err != nil {
@@ -131,5 +130,5 @@ func Serials(text []byte) []string {
 	return out
 }
 
-// Serial is the serial number of a certificate, hexadecimal.
+// Serial returns a certificate's serial number in hexadecimal.
 func Serial(c *x509.Certificate) string { return c.SerialNumber.Text(16) }
