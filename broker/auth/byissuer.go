@@ -26,15 +26,15 @@ type ByIssuer struct {
 
 // Verify implements TokenVerifier.
 func (b ByIssuer) Verify(ctx context.Context, tenant, token string) (*Principal, error) {
-	return b.of(token).Verify(ctx, tenant, token)
+	return b.verifierFor(token).Verify(ctx, tenant, token)
 }
 
 // VerifyBearer implements TokenVerifier.
 func (b ByIssuer) VerifyBearer(ctx context.Context, token string) (*Principal, error) {
-	return b.of(token).VerifyBearer(ctx, token)
+	return b.verifierFor(token).VerifyBearer(ctx, token)
 }
 
-func (b ByIssuer) of(token string) TokenVerifier {
+func (b ByIssuer) verifierFor(token string) TokenVerifier {
 	if claims, ok := Peek(token); ok && claims.Issuer != Issuer {
 		return b.Others
 	}

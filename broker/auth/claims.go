@@ -18,10 +18,10 @@ type tokenClaims struct {
 }
 
 var (
-	errCritical    = errors.New("crit header is not supported")
-	errTimeRange   = errors.New("exp or nbf is out of range")
-	errNoSubject   = errors.New("sub is empty")
-	errOtherTenant = errors.New("tid does not match the requested tenant")
+	errCritical       = errors.New("crit header is not supported")
+	errTimeRange      = errors.New("exp or nbf is out of range")
+	errNoSubject      = errors.New("sub is empty")
+	errTenantMismatch = errors.New("tid does not match the requested tenant")
 )
 
 // maxUnix is the end of the year 9999. Later times are rejected to avoid overflow.
@@ -38,7 +38,7 @@ func (c *tokenClaims) Validate() error {
 		return errNoSubject
 	}
 	if c.Tenant != c.wantTenant {
-		return errOtherTenant
+		return errTenantMismatch
 	}
 	return nil
 }

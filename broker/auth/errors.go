@@ -54,4 +54,4 @@ func (e *Error) Unwrap() error { return e.Err }
 // ErrUnknownTenant is returned by a KeySource that has no keys for a tenant.
 var ErrUnknownTenant = errors.New("no keys for this tenant")
 
-func refuse(r Reason, err error) *Error { return &Error{Reason: r, Err: err} }
+func reject(r Reason, err error) *Error { return &Error{Reason: r, Err: err} }

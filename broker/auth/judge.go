@@ -90,11 +90,11 @@ func (p *Principal) DecideEach(ctx context.Context, action Action, all []Stream)
 	if p.Judged() {
 		return p.judge.JudgeStreams(ctx, action, all)
 	}
-	may := make([]bool, len(all))
+	allowed := make([]bool, len(all))
 	for i, s := range all {
-		may[i] = p.AllowsStream(action, s.Tenant, s.Namespace, s.Name)
+		allowed[i] = p.AllowsStream(action, s.Tenant, s.Namespace, s.Name)
 	}
-	return may, nil
+	return allowed, nil
 }
 
 // DecideCluster asks the principal's Judge whether it may view or, if change is set, modify the cluster. It denies a

@@ -26,13 +26,13 @@ const (
 )
 
 // impliedBy maps an action to another action that also grants it on the same stream.
-var implied = map[Action]Action{
+var impliedBy = map[Action]Action{
 	GroupConsume: StreamSubscribe,
 	GroupManage:  StreamManage,
 	StreamTrim:   StreamManage,
 }
 
-func known(a Action) bool {
+func isKnownAction(a Action) bool {
 	switch a {
 	case StreamPublish, StreamSubscribe, StreamManage, CacheRead, CacheWrite, CacheManage,
 		GroupConsume, GroupManage, NamespaceManage, TenantManage, StreamTrim, NodeView:
@@ -53,7 +53,7 @@ func CheckPermission(s string) error {
 	switch {
 	case !ok:
 		return fmt.Errorf("permission %q: must be action:resource", s)
-	case !known(Action(action)):
+	case !isKnownAction(Action(action)):
 		return fmt.Errorf("permission %q: unknown action %q", s, action)
 	case resource == "":
 		return fmt.Errorf("permission %q: empty resource", s)
@@ -66,7 +66,7 @@ func CheckPermission(s string) error {
 // grants are the compiled permissions of a principal. They are immutable.
 type grants map[Action][]grant
 
-func compile(perms []string) grants {
+func compileGrants(perms []string) grants {
 	g := make(grants)
 	seen := make(map[string]struct{}, len(perms))
 	for _, p := range perms {
@@ -82,7 +82,7 @@ func compile(perms []string) grants {
 
 // allows decides for one action and one resource, including implied actions.
 func (g grants) allows(action Action, resource string) bool {
-	via, isImplied := implied[action]
+	via, isImplied := impliedBy[action]
 	if isImplied && strings.HasPrefix(resource, "group:") {
 		return g.allowsGroup(action, resource)
 	}

@@ -20,7 +20,7 @@ type Principal struct {
 
 // NewPrincipal returns a principal without a token, for example in tests. Invalid permissions are ignored.
 func NewPrincipal(subject, tenant string, permissions []string) *Principal {
-	return &Principal{Subject: subject, Tenant: tenant, grants: compile(permissions)}
+	return &Principal{Subject: subject, Tenant: tenant, grants: compileGrants(permissions)}
 }
 
 // Allows reports whether the principal has a direct or implied grant for action on resource. A nil principal has no

@@ -79,10 +79,10 @@ type Verifier struct {
 	cfg    Config
 	parser *jwt.Parser
 
-	mu      sync.Mutex
-	good    *ttlcache.Cache[cacheKey, outcome] // guarded by mu
-	refused *ttlcache.Cache[cacheKey, outcome] // guarded by mu
-	flights map[flightKey]*inFlight            // guarded by mu; verifications in progress
+	mu       sync.Mutex
+	accepted *ttlcache.Cache[cacheKey, verifyResult] // guarded by mu
+	rejected *ttlcache.Cache[cacheKey, verifyResult] // guarded by mu
+	flights  map[flightKey]*verification             // guarded by mu; verifications in progress
 }
 
 type flightKey struct {
@@ -90,9 +90,9 @@ type flightKey struct {
 	set   *KeySet
 }
 
-type inFlight struct {
-	done chan struct{} // closed when result is set
-	out  outcome
+type verification struct {
+	done   chan struct{} // closed when result is set
+	result verifyResult
 }
 
 // NewVerifier validates cfg and returns a Verifier.
@@ -112,9 +112,9 @@ func NewVerifier(cfg Config) (*Verifier, error) {
 			jwt.WithLeeway(cfg.Skew),
 			jwt.WithTimeFunc(cfg.Now),
 		),
-		good:    ttlcache.New[cacheKey, outcome](cfg.CacheSize),
-		refused: ttlcache.New[cacheKey, outcome](cfg.RefusedCacheSize),
-		flights: make(map[flightKey]*inFlight),
+		accepted: ttlcache.New[cacheKey, verifyResult](cfg.CacheSize),
+		rejected: ttlcache.New[cacheKey, verifyResult](cfg.RefusedCacheSize),
+		flights:  make(map[flightKey]*verification),
 	}, nil
 }
 
@@ -126,22 +126,22 @@ func (v *Verifier) Verify(ctx context.Context, tenant, token string) (*Principal
 	}
 	switch {
 	case token == "":
-		return nil, refuse(ReasonMissing, nil)
+		return nil, reject(ReasonMissing, nil)
 	case len(token) > MaxTokenBytes:
-		return nil, refuse(ReasonMalformed, fmt.Errorf("longer than %d bytes", MaxTokenBytes))
+		return nil, reject(ReasonMalformed, fmt.Errorf("longer than %d bytes", MaxTokenBytes))
 	}
 	set, err := v.cfg.Keys.KeySet(tenant)
 	if err != nil {
-		return nil, refuse(ReasonUnknownTenant, err)
+		return nil, reject(ReasonUnknownTenant, err)
 	}
-	out, err := v.recall(ctx, tenant, token, set)
+	result, err := v.verifyCached(ctx, tenant, token, set)
 	if err != nil {
 		return nil, err
 	}
-	if out.refusal != nil {
-		return nil, out.refusal
+	if result.rejection != nil {
+		return nil, result.rejection
 	}
-	return out.principal, nil
+	return result.principal, nil
 }
 
 // VerifyBearer verifies a token that is presented without a tenant, as in an HTTP header. The token's tid claim selects
@@ -149,9 +149,9 @@ func (v *Verifier) Verify(ctx context.Context, tenant, token string) (*Principal
 func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, error) {
 	switch {
 	case token == "":
-		return nil, refuse(ReasonMissing, nil)
+		return nil, reject(ReasonMissing, nil)
 	case len(token) > MaxTokenBytes:
-		return nil, refuse(ReasonMalformed, fmt.Errorf("longer than %d bytes", MaxTokenBytes))
+		return nil, reject(ReasonMalformed, fmt.Errorf("longer than %d bytes", MaxTokenBytes))
 	}
 	var c tokenClaims
 	if _, _, err := v.parser.ParseUnverified(token, &c); err != nil {
@@ -161,47 +161,47 @@ func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, 
 }
 
 // verifyCached returns a cached result, waits for an identical verification in progress, or verifies the token.
-func (v *Verifier) recall(ctx context.Context, tenant, token string, set *KeySet) (outcome, error) {
-	key := keyOf(tenant, token)
+func (v *Verifier) verifyCached(ctx context.Context, tenant, token string, set *KeySet) (verifyResult, error) {
+	key := newCacheKey(tenant, token)
 	flight := flightKey{token: key, set: set}
 
 	v.mu.Lock()
 	now := v.cfg.Now()
-	for _, c := range []*ttlcache.Cache[cacheKey, outcome]{v.good, v.refused} {
-		if out, ok := c.Get(key, now); ok && out.set == set {
+	for _, c := range []*ttlcache.Cache[cacheKey, verifyResult]{v.accepted, v.rejected} {
+		if result, ok := c.Get(key, now); ok && result.set == set {
 			v.mu.Unlock()
-			return out, nil
+			return result, nil
 		}
 	}
 	if f, ok := v.flights[flight]; ok {
 		v.mu.Unlock()
 		select {
 		case <-f.done:
-			return f.out, nil
+			return f.result, nil
 		case <-ctx.Done():
-			return outcome{}, ctx.Err()
+			return verifyResult{}, ctx.Err()
 		}
 	}
-	f := &inFlight{done: make(chan struct{})}
+	f := &verification{done: make(chan struct{})}
 	v.flights[flight] = f
 	v.mu.Unlock()
 
-	f.out = v.check(tenant, token, set)
+	f.result = v.verifyUncached(tenant, token, set)
 
 	v.mu.Lock()
-	if f.out.refusal != nil {
-		v.refused.Put(key, f.out, f.out.until)
+	if f.result.rejection != nil {
+		v.rejected.Put(key, f.result, f.result.until)
 	} else {
-		v.good.Put(key, f.out, f.out.until)
+		v.accepted.Put(key, f.result, f.result.until)
 	}
 	delete(v.flights, flight)
 	v.mu.Unlock()
 	close(f.done)
-	return f.out, nil
+	return f.result, nil
 }
 
 // verifyUncached verifies the signature and claims. It uses neither the cache nor mu.
-func (v *Verifier) check(tenant, token string, set *KeySet) outcome {
+func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResult {
 	c := tokenClaims{wantTenant: tenant}
 	parsed, err := v.parser.ParseWithClaims(token, &c, func(t *jwt.Token) (any, error) {
 		// The crit header lists extensions that a verifier must support, and Felix supports none.
@@ -216,17 +216,17 @@ func (v *Verifier) check(tenant, token string, set *KeySet) outcome {
 		return keys, nil
 	})
 	if err != nil {
-		return outcome{refusal: classify(err), set: set, until: v.cfg.Now().Add(v.cfg.RefusedFor)}
+		return verifyResult{rejection: classify(err), set: set, until: v.cfg.Now().Add(v.cfg.RefusedFor)}
 	}
 	exp := c.ExpiresAt.Time
-	p := &Principal{Subject: c.Subject, Tenant: c.Tenant, Expires: exp, grants: compile(c.Permissions)}
+	p := &Principal{Subject: c.Subject, Tenant: c.Tenant, Expires: exp, grants: compileGrants(c.Permissions)}
 	signer := set.signer(parsed)
 	p = p.WithLifetime(Lifetime{Until: exp.Add(v.cfg.Skew), Now: v.cfg.Now, KeyTrusted: func() bool {
 		current, err := v.cfg.Keys.KeySet(tenant)
 		return err == nil && (current == set || current.contains(signer))
 	}})
 	// The result is cached for exactly as long as the token is valid.
-	return outcome{principal: p, set: set, until: exp.Add(v.cfg.Skew)}
+	return verifyResult{principal: p, set: set, until: exp.Add(v.cfg.Skew)}
 }
 
 // classify maps an error of the jwt package to a Reason. Signature errors take precedence over errors in the registered
@@ -239,7 +239,7 @@ func classify(err error) *Error {
 		{errCritical, ReasonMalformed},
 		{errTimeRange, ReasonMalformed},
 		{errNoSubject, ReasonSubject},
-		{errOtherTenant, ReasonTenant},
+		{errTenantMismatch, ReasonTenant},
 		{jwt.ErrEd25519Verification, ReasonSignature},
 		{jwt.ErrTokenSignatureInvalid, ReasonAlgorithm},
 		{jwt.ErrTokenUnverifiable, ReasonAlgorithm},
@@ -249,8 +249,8 @@ func classify(err error) *Error {
 		{jwt.ErrTokenNotValidYet, ReasonNotYetValid},
 	} {
 		if errors.Is(err, m.target) {
-			return refuse(m.reason, err)
+			return reject(m.reason, err)
 		}
 	}
-	return refuse(ReasonMalformed, err)
+	return reject(ReasonMalformed, err)
 }

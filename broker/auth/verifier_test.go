@@ -317,7 +317,7 @@ func TestMemoryIsBounded(t *testing.T) {
 			t.Fatal("junk accepted")
 		}
 	}
-	if got := v.refused.Len(); got != 5 {
+	if got := v.rejected.Len(); got != 5 {
 		t.Errorf("got %d refused tokens in memory, want 5", got)
 	}
 	if again, _ := v.Verify(t.Context(), "t1", good); again != p {
@@ -330,7 +330,7 @@ func TestMemoryIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := v.good.Len(); got != 3 {
+	if got := v.accepted.Len(); got != 3 {
 		t.Errorf("got %d good tokens in memory, want 3", got)
 	}
 }
@@ -367,7 +367,7 @@ func TestWaitingForAnotherVerificationEndsWithTheContext(t *testing.T) {
 	v := newVerifier(t, Config{Keys: StaticKeys{"t1": set}})
 	token := sign(t, jwt.SigningMethodEdDSA, key.Private, nil, goodClaims())
 	// A verification that never ends.
-	v.flights[flightKey{token: keyOf("t1", token), set: set}] = &inFlight{done: make(chan struct{})}
+	v.flights[flightKey{token: newCacheKey("t1", token), set: set}] = &verification{done: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	errs := make(chan error, 1)
 	go func() {
@@ -392,7 +392,7 @@ func TestConfigValidate(t *testing.T) {
 }
 
 func TestCacheKeySeparatesTenantAndToken(t *testing.T) {
-	if keyOf("a", "bc") == keyOf("ab", "c") {
+	if newCacheKey("a", "bc") == newCacheKey("ab", "c") {
 		t.Error("tenant and token run into each other")
 	}
 }

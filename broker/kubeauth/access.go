@@ -54,7 +54,7 @@ const maxName = 253
 
 // valid reports whether an object with this name can exist. The API server would interpret an empty name as all
 // objects.
-func (o objectName) possible() bool {
+func (o objectName) valid() bool {
 	return o.namespace != "" && o.name != "" && len(o.namespace) <= maxName && len(o.name) <= maxName
 }
 
@@ -72,8 +72,8 @@ func (a *Authenticator) object(ctx context.Context, resource string, s auth.Stre
 
 // authorizer is the auth.Judge of one user.
 type authorizer struct {
-	a *Authenticator
-	u *user
+	authenticator *Authenticator
+	user          *user
 }
 
 // verbOf returns the RBAC verb that an action requires, or "" if no verb grants the action.
@@ -104,36 +104,36 @@ func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth
 	if verb == "" {
 		return auth.Decision{}, nil
 	}
-	o, err := j.a.object(ctx, resourceOf(action), s)
-	if err != nil || !o.possible() {
+	o, err := j.authenticator.object(ctx, resourceOf(action), s)
+	if err != nil || !o.valid() {
 		return auth.Decision{}, err
 	}
-	return j.a.decide(ctx, j.u, verb, resourceOf(action), o.namespace, o.name)
+	return j.authenticator.decide(ctx, j.user, verb, resourceOf(action), o.namespace, o.name)
 }
 
 // JudgeCluster implements auth.Judge. The verb get on the FelixBroker allows viewing, and manage also allows changes.
 func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decision, error) {
-	c := &j.a.cfg
+	c := &j.authenticator.cfg
 	if c.Broker == "" {
 		return auth.Decision{}, nil
 	}
 	if !change {
-		d, err := j.a.decide(ctx, j.u, verbGet, brokerResource, c.BrokerNamespace, c.Broker)
+		d, err := j.authenticator.decide(ctx, j.user, verbGet, brokerResource, c.BrokerNamespace, c.Broker)
 		if err != nil || d.Allowed {
 			return d, err
 		}
 	}
-	return j.a.decide(ctx, j.u, verbManage, brokerResource, c.BrokerNamespace, c.Broker)
+	return j.authenticator.decide(ctx, j.user, verbManage, brokerResource, c.BrokerNamespace, c.Broker)
 }
 
 // decide returns the cached or reviewed decision for one permission. An empty object means the whole namespace.
 func (a *Authenticator) decide(ctx context.Context, u *user, verb, resource, namespace, object string) (auth.Decision, error) {
 	key := accessKey{user: u.id, verb: verb, resource: resource, namespace: namespace, objectKey: object}
-	got := a.access.get(ctx, key, func(ctx context.Context) reviewResult[struct{}] { return a.reviewAccess(ctx, u, &key) })
-	if got.err != nil {
-		return auth.Decision{}, undecided(ctx, "permission", got.err)
+	result := a.access.get(ctx, key, func(ctx context.Context) reviewResult[struct{}] { return a.reviewAccess(ctx, u, &key) })
+	if result.err != nil {
+		return auth.Decision{}, undecided(ctx, "permission", result.err)
 	}
-	return auth.Decision{Allowed: got.good, Until: got.until}, nil
+	return auth.Decision{Allowed: result.allowed, Until: result.until}, nil
 }
 
 // reviewAccess sends a SubjectAccessReview.
@@ -164,7 +164,7 @@ func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey)
 		return reviewResult[struct{}]{until: now.Add(a.cfg.DenyFor)}
 	}
 	count.With(metrics.ReviewAllowed).Inc()
-	return reviewResult[struct{}]{good: true, until: now.Add(a.cfg.AllowFor)}
+	return reviewResult[struct{}]{allowed: true, until: now.Add(a.cfg.AllowFor)}
 }
 
 func extraOf(in map[string]authenticationv1.ExtraValue) map[string]authorizationv1.ExtraValue {

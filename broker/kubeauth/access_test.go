@@ -175,7 +175,7 @@ func TestHowLongDecisionsAreRemembered(t *testing.T) {
 	}
 	w.api.set(func() { w.api.err = nil; clear(w.api.allowed) })
 	step(0, false, 1)
-	if got := w.access.good.Len(); got != 0 {
+	if got := w.access.allowed.Len(); got != 0 {
 		t.Errorf("%d withdrawn permissions are remembered", got)
 	}
 }

@@ -80,7 +80,7 @@ func (s Server) config() (*rest.Config, error) {
 			return nil, fmt.Errorf("kubeauth: API server: %w", err)
 		}
 	}
-	or(&s.DialTimeout, 2*time.Second)
+	setDefault(&s.DialTimeout, 2*time.Second)
 	// With HTTP/1.1, a canceled request closes its connection, so the next request can reach another API server. An
 	// unresponsive HTTP/2 connection would stay in use for about 30 s, until its pings fail.
 	cfg.NextProtos = []string{"http/1.1"}
@@ -94,9 +94,9 @@ func (s Server) config() (*rest.Config, error) {
 // client returns a REST client for one API group. Each client has its own rate limit, so that a flood of invalid tokens
 // does not delay access reviews.
 func (a *API) client(cfg *rest.Config, gv schema.GroupVersion) (rest.Interface, error) {
-	own := rest.CopyConfig(cfg)
-	own.APIPath, own.GroupVersion = "/apis", &gv
-	c, err := rest.RESTClientForConfigAndClient(own, a.http)
+	groupCfg := rest.CopyConfig(cfg)
+	groupCfg.APIPath, groupCfg.GroupVersion = "/apis", &gv
+	c, err := rest.RESTClientForConfigAndClient(groupCfg, a.http)
 	if err != nil {
 		return nil, fmt.Errorf("kubeauth: API server: %w", err)
 	}
@@ -110,7 +110,7 @@ func (a *API) Close() { utilnet.CloseIdleConnectionsFor(a.http.Transport) }
 func (a *API) Token(ctx context.Context, spec authenticationv1.TokenReviewSpec) (authenticationv1.TokenReviewStatus, error) {
 	in := &authenticationv1.TokenReview{Spec: spec}
 	var out authenticationv1.TokenReview
-	err := twice(ctx, func() error {
+	err := retryOnReset(ctx, func() error {
 		return a.authentication.Post().Resource("tokenreviews").Body(in).MaxRetries(0).Do(ctx).Into(&out)
 	})
 	return out.Status, err
@@ -120,7 +120,7 @@ func (a *API) Token(ctx context.Context, spec authenticationv1.TokenReviewSpec) 
 func (a *API) Access(ctx context.Context, spec authorizationv1.SubjectAccessReviewSpec) (authorizationv1.SubjectAccessReviewStatus, error) {
 	in := &authorizationv1.SubjectAccessReview{Spec: spec}
 	var out authorizationv1.SubjectAccessReview
-	err := twice(ctx, func() error {
+	err := retryOnReset(ctx, func() error {
 		return a.authorization.Post().Resource("subjectaccessreviews").Body(in).MaxRetries(0).Do(ctx).Into(&out)
 	})
 	return out.Status, err
@@ -128,10 +128,10 @@ func (a *API) Access(ctx context.Context, spec authorizationv1.SubjectAccessRevi
 
 // retryOnReset retries send once if the connection was closed, as idle connections are after an API server restart.
 // Reviews have no side effects, so the retry is safe.
-func twice(ctx context.Context, ask func() error) error {
-	err := ask()
+func retryOnReset(ctx context.Context, send func() error) error {
+	err := send()
 	if ctx.Err() == nil && (utilnet.IsProbableEOF(err) || utilnet.IsConnectionReset(err)) {
-		return ask()
+		return send()
 	}
 	return err
 }

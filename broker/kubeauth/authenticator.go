@@ -18,8 +18,8 @@ import (
 type Authenticator struct {
 	cfg Config
 
-	life context.Context // parent of all reviews; canceled by Close
-	end  context.CancelFunc
+	ctx    context.Context // parent of all reviews; canceled by Close
+	cancel context.CancelFunc
 
 	mu     sync.Mutex // guards closed, and orders tasks.Go before Close waits
 	closed bool
@@ -34,15 +34,15 @@ type Authenticator struct {
 
 // reviewQueue queues the review requests of one kind.
 type reviewQueue struct {
-	asking  chan struct{} // semaphore for requests to the API server
-	waiting atomic.Int64  // reviews that are queued or in flight
+	inFlight chan struct{} // semaphore for requests to the API server
+	pending  atomic.Int64  // reviews that are queued or in flight
 }
 
 var _ auth.TokenVerifier = (*Authenticator)(nil)
 
 var (
-	errTooMany = errors.New("too many pending requests to the Kubernetes API server")
-	errClosed  = errors.New("the broker is shutting down")
+	errQueueFull = errors.New("too many pending requests to the Kubernetes API server")
+	errClosed    = errors.New("the broker is shutting down")
 )
 
 // retryAfter is the suggested delay before retrying a failed review.
@@ -61,9 +61,9 @@ func New(cfg Config) (*Authenticator, error) {
 		}
 		cfg.Metrics = &m.Kubernetes
 	}
-	newReviewQueue := func() *reviewQueue { return &reviewQueue{asking: make(chan struct{}, cfg.MaxAsking)} }
+	newReviewQueue := func() *reviewQueue { return &reviewQueue{inFlight: make(chan struct{}, cfg.MaxAsking)} }
 	a := &Authenticator{cfg: cfg, tokenQueue: newReviewQueue(), accessQueue: newReviewQueue()}
-	a.life, a.end = context.WithCancel(context.Background())
+	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.tokens = newReviewCache[tokenKey, *user](cfg.MaxTokens, cfg.Now, a.starter(a.tokenQueue))
 	a.access = newReviewCache[accessKey, struct{}](cfg.MaxDecisions, cfg.Now, a.starter(a.accessQueue))
 	return a, nil
@@ -74,57 +74,57 @@ func (a *Authenticator) Close() {
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()
-	a.end()
+	a.cancel()
 	a.tasks.Wait()
 }
 
 // starter binds start to a queue.
-func (a *Authenticator) starter(l *reviewQueue) func(func(context.Context)) bool {
-	return func(question func(context.Context)) bool { return a.start(l, question) }
+func (a *Authenticator) starter(queue *reviewQueue) func(func(context.Context)) bool {
+	return func(run func(context.Context)) bool { return a.start(queue, run) }
 }
 
 // start runs a review on a new goroutine with the configured timeout. It returns false if the queue is full or the
 // Authenticator is closed.
-func (a *Authenticator) start(l *reviewQueue, question func(context.Context)) bool {
-	if l.waiting.Add(1) > int64(a.cfg.MaxWaiting) {
-		l.waiting.Add(-1)
+func (a *Authenticator) start(queue *reviewQueue, run func(context.Context)) bool {
+	if queue.pending.Add(1) > int64(a.cfg.MaxWaiting) {
+		queue.pending.Add(-1)
 		return false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
-		l.waiting.Add(-1)
+		queue.pending.Add(-1)
 		return false
 	}
 	a.tasks.Go(func() {
-		defer l.waiting.Add(-1)
-		ctx, cancel := context.WithTimeout(a.life, a.cfg.Timeout)
+		defer queue.pending.Add(-1)
+		ctx, cancel := context.WithTimeout(a.ctx, a.cfg.Timeout)
 		defer cancel()
-		question(ctx)
+		run(ctx)
 	})
 	return true
 }
 
 // review waits for an in-flight slot and then calls send.
-func (a *Authenticator) review(ctx context.Context, l *reviewQueue, kind string, ask func(context.Context) error) error {
+func (a *Authenticator) review(ctx context.Context, queue *reviewQueue, kind string, send func(context.Context) error) error {
 	select {
-	case l.asking <- struct{}{}:
-		defer func() { <-l.asking }()
+	case queue.inFlight <- struct{}{}:
+		defer func() { <-queue.inFlight }()
 	case <-ctx.Done():
-		return a.unanswered(kind, errors.Join(errTooMany, ctx.Err()))
+		return a.logFailure(kind, errors.Join(errQueueFull, ctx.Err()))
 	}
 	began := a.cfg.Now()
-	err := ask(ctx)
+	err := send(ctx)
 	a.cfg.Metrics.Review.Observe(a.cfg.Now().Sub(began).Seconds())
 	if err != nil {
-		return a.unanswered(kind, err)
+		return a.logFailure(kind, err)
 	}
 	return nil
 }
 
 // logFailure logs a failed review and returns the error for the caller. The broker's logger rate-limits the messages.
-func (a *Authenticator) unanswered(kind string, err error) error {
-	if a.life.Err() != nil {
+func (a *Authenticator) logFailure(kind string, err error) error {
+	if a.ctx.Err() != nil {
 		return errClosed
 	}
 	switch {
@@ -143,9 +143,9 @@ func (a *Authenticator) unanswered(kind string, err error) error {
 
 // undecided wraps a review failure in an auth.UndecidedError. If ctx has ended, it returns the context's error instead,
 // because the API server is not at fault.
-func undecided(ctx context.Context, what string, err error) error {
+func undecided(ctx context.Context, subject string, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return &auth.UndecidedError{What: what, RetryAfter: retryAfter, Err: err}
+	return &auth.UndecidedError{What: subject, RetryAfter: retryAfter, Err: err}
 }

@@ -78,7 +78,7 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func or[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
@@ -86,13 +86,13 @@ func or[T comparable](v *T, def T) {
 }
 
 func (c *Config) setDefaults() {
-	or(&c.AllowFor, DefaultAllowFor)
-	or(&c.DenyFor, DefaultDenyFor)
-	or(&c.Timeout, DefaultTimeout)
-	or(&c.MaxTokens, 4096)
-	or(&c.MaxDecisions, 16384)
-	or(&c.MaxAsking, 32)
-	or(&c.MaxWaiting, 2048)
+	setDefault(&c.AllowFor, DefaultAllowFor)
+	setDefault(&c.DenyFor, DefaultDenyFor)
+	setDefault(&c.Timeout, DefaultTimeout)
+	setDefault(&c.MaxTokens, 4096)
+	setDefault(&c.MaxDecisions, 16384)
+	setDefault(&c.MaxAsking, 32)
+	setDefault(&c.MaxWaiting, 2048)
 	sameName := func(_ context.Context, tenant, _, name string) (string, string, error) { return tenant, name, nil }
 	if c.Object == nil {
 		c.Object = sameName

@@ -30,7 +30,7 @@ func (a *Authenticator) Verify(ctx context.Context, tenant, token string) (*auth
 	if tenant == "" {
 		return nil, &auth.Error{Reason: auth.ReasonTenant, Err: errors.New("no tenant specified")}
 	}
-	u, err := a.user(ctx, token)
+	u, err := a.authenticate(ctx, token)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (a *Authenticator) Verify(ctx context.Context, tenant, token string) (*auth
 
 // VerifyBearer verifies a token that is presented without a tenant.
 func (a *Authenticator) VerifyBearer(ctx context.Context, token string) (*auth.Principal, error) {
-	u, err := a.user(ctx, token)
+	u, err := a.authenticate(ctx, token)
 	if err != nil {
 		return nil, err
 	}
@@ -56,26 +56,26 @@ func (a *Authenticator) principal(u *user, tenant string) *auth.Principal {
 }
 
 // authenticate returns the user that a token belongs to.
-func (a *Authenticator) user(ctx context.Context, token string) (*user, error) {
-	expires, err := a.worthAsking(token)
+func (a *Authenticator) authenticate(ctx context.Context, token string) (*user, error) {
+	expires, err := a.precheck(token)
 	if err != nil {
 		return nil, err
 	}
-	got := a.tokens.get(ctx, sha256.Sum256([]byte(token)), func(ctx context.Context) reviewResult[*user] {
+	result := a.tokens.get(ctx, sha256.Sum256([]byte(token)), func(ctx context.Context) reviewResult[*user] {
 		return a.reviewToken(ctx, token, expires)
 	})
 	switch {
-	case got.err != nil:
-		return nil, undecided(ctx, "token", got.err)
-	case !got.good:
-		return nil, &auth.Error{Reason: got.value.refused, Err: errors.New("rejected by the Kubernetes API server")}
+	case result.err != nil:
+		return nil, undecided(ctx, "token", result.err)
+	case !result.allowed:
+		return nil, &auth.Error{Reason: result.value.rejection, Err: errors.New("rejected by the Kubernetes API server")}
 	}
-	return got.value, nil
+	return result.value, nil
 }
 
 // precheck rejects a token locally if its unverified claims show that it is invalid. It returns the token's expiry, or
 // the zero time if there is none.
-func (a *Authenticator) worthAsking(token string) (expires time.Time, err error) {
+func (a *Authenticator) precheck(token string) (expires time.Time, err error) {
 	claims, isJWT := auth.Peek(token)
 	switch {
 	case token == "":
@@ -104,25 +104,25 @@ func (a *Authenticator) reviewToken(ctx context.Context, token string, expires t
 	})
 	count := a.cfg.Metrics.Tokens
 	now := a.cfg.Now()
-	switch refused := refusal(&status, a.cfg.Audience); {
+	switch rejection := rejectionReason(&status, a.cfg.Audience); {
 	case err != nil:
 		count.With(metrics.ReviewFailed).Inc()
 		return reviewResult[*user]{err: err}
-	case refused != "":
+	case rejection != "":
 		count.With(metrics.ReviewDenied).Inc()
-		a.cfg.Log.Info("the Kubernetes API server rejected a token", slog.String("reason", string(refused)), slog.String("detail", status.Error))
-		return reviewResult[*user]{value: &user{refused: refused}, until: now.Add(a.cfg.DenyFor)}
+		a.cfg.Log.Info("the Kubernetes API server rejected a token", slog.String("reason", string(rejection)), slog.String("detail", status.Error))
+		return reviewResult[*user]{value: &user{rejection: rejection}, until: now.Add(a.cfg.DenyFor)}
 	}
 	count.With(metrics.ReviewAllowed).Inc()
 	until := now.Add(a.cfg.AllowFor)
 	if end := expires.Add(skew); !expires.IsZero() && end.Before(until) {
 		until = end
 	}
-	return reviewResult[*user]{value: newUser(status.User, expires), good: true, until: until}
+	return reviewResult[*user]{value: newUser(status.User, expires), allowed: true, until: until}
 }
 
 // rejectionReason returns why a TokenReview yields no principal, or "" if it yields one.
-func refusal(s *authenticationv1.TokenReviewStatus, audience string) auth.Reason {
+func rejectionReason(s *authenticationv1.TokenReviewStatus, audience string) auth.Reason {
 	switch {
 	case !s.Authenticated:
 		return auth.ReasonReview
@@ -141,7 +141,7 @@ type user struct {
 	namespace string // the ServiceAccount's namespace; empty for other users
 	id        [sha256.Size]byte
 	expires   time.Time
-	refused   auth.Reason // set only if the token was rejected
+	rejection auth.Reason // set only if the token was rejected
 }
 
 // credentialID is the key of the extra user attribute that differs for each token.

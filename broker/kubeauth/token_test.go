@@ -267,7 +267,7 @@ func TestLRUCacheIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := w.tokens.bad.Len(); got != 1 {
+	if got := w.tokens.denied.Len(); got != 1 {
 		t.Errorf("%d refused tokens are remembered, want 1", got)
 	}
 	before, _ := w.api.asked()
@@ -278,11 +278,11 @@ func TestLRUCacheIsBounded(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		w.principal(w.userToken(name), "shop")
 	}
-	if got := w.tokens.good.Len(); got != 4 {
+	if got := w.tokens.allowed.Len(); got != 4 {
 		t.Errorf("%d good tokens are remembered, want 4", got)
 	}
 	w.Close()
-	if len(w.tokens.flights) != 0 || w.tokenQueue.waiting.Load() != 0 || w.accessQueue.waiting.Load() != 0 {
+	if len(w.tokens.flights) != 0 || w.tokenQueue.pending.Load() != 0 || w.accessQueue.pending.Load() != 0 {
 		t.Error("questions were left over")
 	}
 }

@@ -23,7 +23,7 @@ func (t *Transport) accept() {
 		switch {
 		case err == nil:
 			s := newSocket(raw, t.cfg.DeadAfter)
-			if !t.greet(s) || !t.start(func() { t.receive(s) }) {
+			if !t.trackHandshake(s) || !t.start(func() { t.serveConn(s) }) {
 				_ = s.Close() // the transport is closed
 			}
 		case t.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
@@ -41,32 +41,32 @@ func (t *Transport) accept() {
 
 // trackHandshake registers a connection whose hello is still outstanding. At the limit it closes the oldest such
 // connection, so that idle connections cannot lock out real peers. It returns false if the transport is closed.
-func (t *Transport) greet(s *socket) bool {
+func (t *Transport) trackHandshake(s *socket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
 		return false
 	}
-	if len(t.greeting) >= t.cfg.MaxHandshakes {
-		_ = t.greeting[0].Close() // its handshake fails and logs the error
-		t.greeting = slices.Delete(t.greeting, 0, 1)
+	if len(t.handshakes) >= t.cfg.MaxHandshakes {
+		_ = t.handshakes[0].Close() // its handshake fails and logs the error
+		t.handshakes = slices.Delete(t.handshakes, 0, 1)
 	}
-	t.greeting = append(t.greeting, s)
+	t.handshakes = append(t.handshakes, s)
 	return true
 }
 
-func (t *Transport) greeted(s *socket) {
+func (t *Transport) untrackHandshake(s *socket) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if i := slices.Index(t.greeting, s); i >= 0 {
-		t.greeting = slices.Delete(t.greeting, i, i+1)
+	if i := slices.Index(t.handshakes, s); i >= 0 {
+		t.handshakes = slices.Delete(t.handshakes, i, i+1)
 	}
 }
 
 // serveConn completes the handshake of an incoming connection and runs its handler.
-func (t *Transport) receive(s *socket) {
-	c, err := t.welcome(s)
-	t.greeted(s)
+func (t *Transport) serveConn(s *socket) {
+	c, err := t.serverHandshake(s)
+	t.untrackHandshake(s)
 	if err != nil {
 		if t.ctx.Err() == nil {
 			t.cfg.Log.Warn("peer connection refused", slog.String("from", s.RemoteAddr().String()), slog.Any("error", err))
@@ -77,43 +77,43 @@ func (t *Transport) receive(s *socket) {
 }
 
 // serverHandshake performs the TLS handshake, reads the hello and responds. On error it closes the connection.
-func (t *Transport) welcome(s *socket) (*Conn, error) {
+func (t *Transport) serverHandshake(s *socket) (*Conn, error) {
 	if err := s.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		_ = s.Close() // err takes precedence
 		return nil, err
 	}
-	secure := tls.Server(s, t.tlsConfig(x509.ExtKeyUsageClientAuth, ""))
-	if err := secure.HandshakeContext(t.ctx); err != nil {
+	tlsConn := tls.Server(s, t.tlsConfig(x509.ExtKeyUsageClientAuth, ""))
+	if err := tlsConn.HandshakeContext(t.ctx); err != nil {
 		s.drain()
 		return nil, err
 	}
-	h, err := readHello(secure)
+	h, err := readHello(tlsConn)
 	if err != nil {
 		reason := RefusedHello
 		if _, ok := errors.AsType[versionError](err); ok {
 			reason = RefusedVersion
 		}
 		if errors.Is(err, ErrProtocol) {
-			t.refuse(s, secure, reason, err)
+			t.reject(s, tlsConn, reason, err)
 		}
 		_ = s.Close() // err takes precedence
 		return nil, fmt.Errorf("hello: %w", err)
 	}
-	c := &Conn{Conn: &corkedConn{Conn: secure, socket: s}, secure: secure, Node: h.from, Kind: h.kind, Target: h.target, incoming: true, socket: s}
-	reason, why := t.check(&h, secure)
+	c := &Conn{Conn: &corkedConn{Conn: tlsConn, socket: s}, tlsConn: tlsConn, Node: h.from, Kind: h.kind, Target: h.target, incoming: true, socket: s}
+	reason, cause := t.validateHello(&h, tlsConn)
 	if reason == 0 {
-		reason, why = t.open(c)
+		reason, cause = t.register(c)
 	}
 	if reason != 0 {
-		t.refuse(s, secure, reason, why)
-		return nil, fmt.Errorf("node %q, %v: %v: %w", h.from, h.kind, reason, why)
+		t.reject(s, tlsConn, reason, cause)
+		return nil, fmt.Errorf("node %q, %v: %v: %w", h.from, h.kind, reason, cause)
 	}
-	ok := answer{node: t.cfg.NodeID, cluster: t.cfg.Cluster()}
-	if _, err := secure.Write(ok.bytes()); err != nil {
+	ok := helloResponse{node: t.cfg.NodeID, cluster: t.cfg.Cluster()}
+	if _, err := tlsConn.Write(ok.encode()); err != nil {
 		c.abort()
 		return nil, errors.Join(fmt.Errorf("hello response: %w", err), c.Close())
 	}
-	if err := secure.SetDeadline(time.Time{}); err != nil {
+	if err := tlsConn.SetDeadline(time.Time{}); err != nil {
 		c.abort()
 		return nil, errors.Join(err, c.Close())
 	}
@@ -121,34 +121,34 @@ func (t *Transport) welcome(s *socket) (*Conn, error) {
 }
 
 // validateHello returns the reason for rejecting a hello, or 0 if its fields are acceptable.
-func (t *Transport) check(h *hello, secure *tls.Conn) (Reason, error) {
-	if ours := t.cfg.Cluster(); h.cluster != "" && ours != "" && h.cluster != ours {
-		return RefusedCluster, fmt.Errorf("local cluster is %q, but the hello names %q", ours, h.cluster)
+func (t *Transport) validateHello(h *hello, tlsConn *tls.Conn) (Reason, error) {
+	if localCluster := t.cfg.Cluster(); h.cluster != "" && localCluster != "" && h.cluster != localCluster {
+		return RefusedCluster, fmt.Errorf("local cluster is %q, but the hello names %q", localCluster, h.cluster)
 	}
 	if h.to != "" && h.to != t.cfg.NodeID {
 		return RefusedNode, fmt.Errorf("local node is %q, but the hello is addressed to %q", t.cfg.NodeID, h.to)
 	}
 	// The TLS handshake guarantees a peer certificate.
-	if leaf := secure.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, h.from) {
+	if leaf := tlsConn.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, h.from) {
 		return RefusedCertificate, fmt.Errorf("the certificate names %v %v, but the hello is from %q", leaf.DNSNames, leaf.URIs, h.from)
 	}
 	return 0, nil
 }
 
 // reject responds to a hello with a rejection and closes the connection.
-func (t *Transport) refuse(s *socket, secure *tls.Conn, reason Reason, why error) {
-	a := answer{reason: reason, node: t.cfg.NodeID, cluster: t.cfg.Cluster(), message: clip(why.Error())}
-	if _, err := secure.Write(a.bytes()); err != nil {
+func (t *Transport) reject(s *socket, tlsConn *tls.Conn, reason Reason, cause error) {
+	a := helloResponse{reason: reason, node: t.cfg.NodeID, cluster: t.cfg.Cluster(), message: truncate(cause.Error())}
+	if _, err := tlsConn.Write(a.encode()); err != nil {
 		t.cfg.Log.Debug("failed to send the rejection reason to the peer", slog.Any("error", err))
 	}
-	s.part(secure)
+	s.shutdown(tlsConn)
 }
 
 // truncate limits the length of a message that is sent to a peer.
-func clip(message string) string {
-	const most = 512
-	if len(message) > most {
-		return message[:most]
+func truncate(message string) string {
+	const limit = 512
+	if len(message) > limit {
+		return message[:limit]
 	}
 	return message
 }

@@ -166,7 +166,7 @@ func TestHostileClient(t *testing.T) {
 	hurried, patient := listen(5*time.Second), listen(patience) // TLS has to be through within either
 	evil := d.certify("evil")
 	good := hello{kind: KindRaft, cluster: "c1", from: "evil", to: "b"}
-	text := good.bytes()
+	text := good.encode()
 	other := good
 	other.cluster = "c2"
 	strange := bytes.Clone(text)
@@ -188,7 +188,7 @@ func TestHostileClient(t *testing.T) {
 		{name: "a hello without its last byte", tls: true, text: text[:len(text)-1]},
 		{name: "a hello that is too large", tls: true, text: append(bytes.Clone(text[:12]), 0xff, 0xff), answer: RefusedHello},
 		{name: "another version", tls: true, text: strange, answer: RefusedVersion},
-		{name: "another cluster", tls: true, text: other.bytes(), answer: RefusedCluster},
+		{name: "another cluster", tls: true, text: other.encode(), answer: RefusedCluster},
 	}
 	conns := make([]net.Conn, len(cases)) // all at the same time: some take all of theirs
 	for i, c := range cases {
@@ -206,7 +206,7 @@ func TestHostileClient(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			said := wantEnd(t, conns[i])
 			if c.answer != 0 {
-				if a, err := readAnswer(bytes.NewReader(said)); err != nil || a.reason != c.answer {
+				if a, err := readHelloResponse(bytes.NewReader(said)); err != nil || a.reason != c.answer {
 					t.Errorf("answered %+v, %v, want %v", a, err, c.answer)
 				}
 			} else if c.tls && len(said) > 0 {
@@ -247,7 +247,7 @@ func TestSilentCrowd(t *testing.T) {
 	defer c.Close()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n := len(b.greeting); n > 4 {
+	if n := len(b.handshakes); n > 4 {
 		t.Errorf("%d connections have not said who they are", n)
 	}
 }

@@ -25,7 +25,7 @@ func (t *Transport) CallAddr(ctx context.Context, addr, method string, req, resp
 	})
 }
 
-func (t *Transport) call(ctx context.Context, to, method string, req, resp any, dial func(context.Context) (*Conn, error)) error {
+func (t *Transport) call(ctx context.Context, dest, method string, req, resp any, dial func(context.Context) (*Conn, error)) error {
 	body, err := json.Marshal(req)
 	if err != nil {
 		return fmt.Errorf("peer: call %s: request: %w", method, err)
@@ -39,25 +39,25 @@ func (t *Transport) call(ctx context.Context, to, method string, req, resp any, 
 		defer cancel()
 	}
 
-	pool, err := t.calls.enter(ctx, to, t.cfg.MaxCallsPerPeer)
+	pool, err := t.calls.acquire(ctx, dest, t.cfg.MaxCallsPerPeer)
 	if err != nil {
-		return fmt.Errorf("peer: call %s to %s: %w", method, to, err)
+		return fmt.Errorf("peer: call %s to %s: %w", method, dest, err)
 	}
-	defer t.calls.leave(pool)
-	answer, err := t.exchange(ctx, pool, method, body, dial)
+	defer t.calls.release(pool)
+	reply, err := t.roundTrip(ctx, pool, method, body, dial)
 	if err != nil {
-		return fmt.Errorf("peer: call %s to %s: %w", method, to, err)
+		return fmt.Errorf("peer: call %s to %s: %w", method, dest, err)
 	}
-	return answer.decode(resp)
+	return reply.decode(resp)
 }
 
 // roundTrip sends the call on an idle connection or a new one.
-func (t *Transport) exchange(
+func (t *Transport) roundTrip(
 	ctx context.Context, pool *callPool, method string, body []byte, dial func(context.Context) (*Conn, error),
-) (*result, error) {
+) (*response, error) {
 	deadline, _ := ctx.Deadline()
 	for {
-		c := t.calls.take(pool)
+		c := t.calls.takeIdle(pool)
 		fresh := c == nil
 		if fresh {
 			conn, err := dial(ctx)
@@ -68,14 +68,14 @@ func (t *Transport) exchange(
 				return nil, errors.Join(ErrClosed, conn.Close())
 			}
 		}
-		r := request{within: time.Until(deadline), method: method, body: body}
-		answer, sent, err := c.exchange(ctx, &r)
+		r := request{timeout: time.Until(deadline), method: method, body: body}
+		reply, sent, err := c.roundTrip(ctx, &r)
 		switch {
 		case err == nil:
-			t.calls.put(c, t.cfg.IdleTimeout)
-			return answer, nil
+			t.calls.putIdle(c, t.cfg.IdleTimeout)
+			return reply, nil
 		case errors.Is(err, ErrTooLarge), sent:
-			t.calls.suspect(pool)
+			t.calls.closeIdle(pool)
 			return nil, fmt.Errorf("%w: %w", ErrUnanswered, err)
 		case ctx.Err() != nil || fresh:
 			return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)

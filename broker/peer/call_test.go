@@ -125,7 +125,7 @@ func TestCall(t *testing.T) {
 	testkit.Eventually(t, "pools without connections are forgotten", func() bool {
 		a.calls.mu.Lock()
 		defer a.calls.mu.Unlock()
-		return len(a.calls.of) <= 2
+		return len(a.calls.byDest) <= 2
 	})
 }
 
@@ -137,9 +137,9 @@ func TestHandlerOutOfTime(t *testing.T) {
 		<-ctx.Done()
 		return nil, fmt.Errorf("waiting: %w", ctx.Err())
 	})
-	r := request{within: time.Millisecond, method: "slow", body: []byte("null")}
-	want := string(failure(&Error{Code: CodeTimeout, Message: "waiting: context deadline exceeded"}))
-	if got := string(a.answerCall(t.Context(), "b", &r)); got != want {
+	r := request{timeout: time.Millisecond, method: "slow", body: []byte("null")}
+	want := string(encodeError(&Error{Code: CodeTimeout, Message: "waiting: context deadline exceeded"}))
+	if got := string(a.dispatch(t.Context(), "b", &r)); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

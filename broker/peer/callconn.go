@@ -11,22 +11,22 @@ import (
 // closed connection is detected before the next call.
 type callConn struct {
 	*Conn
-	pool    *callPool
-	most    int
-	waiting atomic.Bool
-	answers chan result   // the response to the pending call; a send never blocks
-	idle    *time.Timer   // closes the connection after IdleTimeout; guarded by callPools.mu
-	read    chan struct{} // closed when the reader exits
-	err     error         // the reader's error; set before readDone is closed
+	pool      *callPool
+	maxBytes  int
+	waiting   atomic.Bool
+	responses chan response // the response to the pending call; a send never blocks
+	idleTimer *time.Timer   // closes the connection after IdleTimeout; guarded by callPools.mu
+	readDone  chan struct{} // closed when the reader exits
+	err       error         // the reader's error; set before readDone is closed
 }
 
 // newCallConn starts the connection's reader. It returns nil if the transport is closed.
 func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
-	c := &callConn{Conn: conn, pool: pool, most: t.cfg.MaxCallBytes, answers: make(chan result, 1), read: make(chan struct{})}
+	c := &callConn{Conn: conn, pool: pool, maxBytes: t.cfg.MaxCallBytes, responses: make(chan response, 1), readDone: make(chan struct{})}
 	ok := t.start(func() {
-		c.err = c.readAnswers()
-		close(c.read)
-		t.calls.drop(c)
+		c.err = c.readResponses()
+		close(c.readDone)
+		t.calls.removeIdle(c)
 		_ = c.Close() // the connection has already failed
 	})
 	if !ok {
@@ -36,22 +36,22 @@ func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
 }
 
 // readResponses delivers responses until the connection fails.
-func (c *callConn) readAnswers() error {
+func (c *callConn) readResponses() error {
 	for {
-		r, err := readResult(c, c.most)
+		r, err := readResponse(c, c.maxBytes)
 		if err != nil {
 			return err
 		}
 		if !c.waiting.CompareAndSwap(true, false) {
 			return fmt.Errorf("%w: unsolicited response", ErrProtocol)
 		}
-		c.answers <- r
+		c.responses <- r
 	}
 }
 
 // roundTrip sends a call and waits for the response. If sent is false, the call was not executed. On error it closes
 // the connection.
-func (c *callConn) exchange(ctx context.Context, r *request) (answer *result, sent bool, err error) {
+func (c *callConn) roundTrip(ctx context.Context, r *request) (reply *response, sent bool, err error) {
 	c.waiting.Store(true)
 	stop := context.AfterFunc(ctx, c.abort)
 	defer func() {
@@ -63,24 +63,24 @@ func (c *callConn) exchange(ctx context.Context, r *request) (answer *result, se
 			_ = c.Close() // err takes precedence
 		}
 	}()
-	if _, err := c.Write(r.bytes()); err != nil {
-		return nil, false, because(ctx, err)
+	if _, err := c.Write(r.encode()); err != nil {
+		return nil, false, causeOr(ctx, err)
 	}
 	select {
-	case a := <-c.answers:
+	case a := <-c.responses:
 		return &a, true, nil
-	case <-c.read:
+	case <-c.readDone:
 	}
 	select {
-	case a := <-c.answers: // the connection closed just after the response
+	case a := <-c.responses: // the connection closed just after the response
 		return &a, true, nil
 	default:
-		return nil, true, because(ctx, c.err)
+		return nil, true, causeOr(ctx, c.err)
 	}
 }
 
 // causeOr returns the context's cause if it has ended, and err otherwise.
-func because(ctx context.Context, err error) error {
+func causeOr(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

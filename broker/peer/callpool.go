@@ -14,21 +14,21 @@ const maxIdle = 4
 // callPools contains one pool of call connections for each destination.
 type callPools struct {
 	mu     sync.Mutex
-	of     map[string]*callPool
+	byDest map[string]*callPool
 	closed bool
 }
 
 // callPool exists while its destination has pending calls or idle connections.
 type callPool struct {
-	to    string
+	dest  string
 	slots chan struct{} // semaphore for calls in flight
-	users int           // calls that are in flight or waiting for a slot
+	refs  int           // calls that are in flight or waiting for a slot
 	idle  []*callConn   // most recently used last
 }
 
 // acquire waits for an in-flight slot in the destination's pool.
-func (p *callPools) enter(ctx context.Context, to string, most int) (*callPool, error) {
-	pool, err := p.join(to, most)
+func (p *callPools) acquire(ctx context.Context, dest string, limit int) (*callPool, error) {
+	pool, err := p.ref(dest, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -36,47 +36,47 @@ func (p *callPools) enter(ctx context.Context, to string, most int) (*callPool, 
 	case pool.slots <- struct{}{}:
 		return pool, nil
 	case <-ctx.Done():
-		p.part(pool)
-		return nil, fmt.Errorf("%w: %d calls are in flight: %w", ErrUnreachable, most, context.Cause(ctx))
+		p.unref(pool)
+		return nil, fmt.Errorf("%w: %d calls are in flight: %w", ErrUnreachable, limit, context.Cause(ctx))
 	}
 }
 
-func (p *callPools) leave(pool *callPool) {
+func (p *callPools) release(pool *callPool) {
 	<-pool.slots
-	p.part(pool)
+	p.unref(pool)
 }
 
-func (p *callPools) join(to string, most int) (*callPool, error) {
+func (p *callPools) ref(dest string, limit int) (*callPool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, ErrClosed
 	}
-	pool := p.of[to]
+	pool := p.byDest[dest]
 	if pool == nil {
-		pool = &callPool{to: to, slots: make(chan struct{}, most)}
-		p.of[to] = pool
+		pool = &callPool{dest: dest, slots: make(chan struct{}, limit)}
+		p.byDest[dest] = pool
 	}
-	pool.users++
+	pool.refs++
 	return pool, nil
 }
 
-func (p *callPools) part(pool *callPool) {
+func (p *callPools) unref(pool *callPool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	pool.users--
-	p.sweep(pool)
+	pool.refs--
+	p.removeIfUnused(pool)
 }
 
 // removeIfUnused deletes a pool that has no calls and no idle connections. The caller holds mu.
-func (p *callPools) sweep(pool *callPool) {
-	if pool.users == 0 && len(pool.idle) == 0 {
-		delete(p.of, pool.to)
+func (p *callPools) removeIfUnused(pool *callPool) {
+	if pool.refs == 0 && len(pool.idle) == 0 {
+		delete(p.byDest, pool.dest)
 	}
 }
 
 // takeIdle removes and returns the most recently used idle connection, or nil if there is none.
-func (p *callPools) take(pool *callPool) *callConn {
+func (p *callPools) takeIdle(pool *callPool) *callConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := len(pool.idle) - 1
@@ -84,16 +84,16 @@ func (p *callPools) take(pool *callPool) *callConn {
 		return nil
 	}
 	c := pool.idle[last]
-	p.wake(c)
+	p.removeIdleLocked(c)
 	return c
 }
 
 // putIdle keeps a connection for reuse for up to idleFor.
-func (p *callPools) put(c *callConn, idleFor time.Duration) {
+func (p *callPools) putIdle(c *callConn, idleFor time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
-	case <-c.read:
+	case <-c.readDone:
 		return // the reader closes the connection
 	default:
 	}
@@ -101,8 +101,8 @@ func (p *callPools) put(c *callConn, idleFor time.Duration) {
 		c.abort()
 		return
 	}
-	c.idle = time.AfterFunc(idleFor, func() {
-		if p.drop(c) {
+	c.idleTimer = time.AfterFunc(idleFor, func() {
+		if p.removeIdle(c) {
 			c.abort()
 		}
 	})
@@ -111,35 +111,35 @@ func (p *callPools) put(c *callConn, idleFor time.Duration) {
 
 // closeIdle closes a pool's idle connections after a call received no response. The peer may have moved to another
 // address without closing any of them.
-func (p *callPools) suspect(pool *callPool) {
+func (p *callPools) closeIdle(pool *callPool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for len(pool.idle) > 0 {
 		c := pool.idle[0]
-		p.wake(c)
+		p.removeIdleLocked(c)
 		c.abort()
 	}
 }
 
 // removeIdle removes a connection from the idle list and reports whether it was there.
-func (p *callPools) drop(c *callConn) bool {
+func (p *callPools) removeIdle(c *callConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.wake(c) {
+	if !p.removeIdleLocked(c) {
 		return false
 	}
-	p.sweep(c.pool)
+	p.removeIfUnused(c.pool)
 	return true
 }
 
 // removeIdleLocked is like removeIdle but keeps an unused pool. The caller holds mu.
-func (p *callPools) wake(c *callConn) bool {
+func (p *callPools) removeIdleLocked(c *callConn) bool {
 	i := slices.Index(c.pool.idle, c)
 	if i < 0 {
 		return false
 	}
 	c.pool.idle = slices.Delete(c.pool.idle, i, i+1)
-	c.idle.Stop()
+	c.idleTimer.Stop()
 	return true
 }
 
@@ -148,9 +148,9 @@ func (p *callPools) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	for _, pool := range p.of {
+	for _, pool := range p.byDest {
 		for _, c := range pool.idle {
-			c.idle.Stop()
+			c.idleTimer.Stop()
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestIdleConnectionsEnd(t *testing.T) {
 	testkit.Eventually(t, "no pool is left", func() bool {
 		a.calls.mu.Lock()
 		defer a.calls.mu.Unlock()
-		return len(a.calls.of) == 0
+		return len(a.calls.byDest) == 0
 	})
 
 	// A handler may take longer than connections idle. The call has to come before that, on a busy machine too.

@@ -20,12 +20,12 @@ const (
 
 // callServer serves the calls of one incoming connection sequentially.
 type callServer struct {
-	t      *Transport
-	c      *Conn
-	r      *bufio.Reader
-	busy   atomic.Bool
-	calls  chan request
-	readBy error // the reader's error; valid once calls is closed
+	t       *Transport
+	c       *Conn
+	r       *bufio.Reader
+	busy    atomic.Bool
+	calls   chan request
+	readErr error // the reader's error; valid once calls is closed
 }
 
 // serveCalls is the handler for KindCall. A second goroutine keeps reading during a call, so that the call is canceled
@@ -37,10 +37,10 @@ func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 	go func() {
 		defer close(done)
 		defer cancel()
-		s.readBy = s.read(ctx)
+		s.readErr = s.read(ctx)
 		close(s.calls)
 	}()
-	err := s.answerAll(ctx)
+	err := s.serve(ctx)
 	cancel()
 	_ = c.Close() // unblocks the reader
 	<-done
@@ -52,27 +52,27 @@ func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 // read sends incoming requests to s.calls until the connection fails or ctx ends.
 func (s *callServer) read(ctx context.Context) error {
 	for {
-		if err := s.await(ctx); err != nil {
+		if err := s.awaitRequest(ctx); err != nil {
 			return err
 		}
 		if err := s.c.SetReadDeadline(time.Now().Add(s.t.cfg.CallTimeout)); err != nil {
 			return err
 		}
-		var held int64
+		var reserved int64
 		r, err := readRequest(s.r, s.t.cfg.MaxCallBytes, func(n int) (err error) {
-			held, err = s.admit(ctx, n)
+			reserved, err = s.reserve(ctx, n)
 			return err
 		})
 		if err != nil {
-			s.t.largeCalls.Release(held)
+			s.t.largeCalls.Release(reserved)
 			return err
 		}
-		r.held = held
+		r.reserved = reserved
 		s.busy.Store(true)
 		select {
 		case s.calls <- r:
 		case <-ctx.Done():
-			s.t.largeCalls.Release(held)
+			s.t.largeCalls.Release(reserved)
 			return ctx.Err()
 		}
 	}
@@ -80,7 +80,7 @@ func (s *callServer) read(ctx context.Context) error {
 
 // awaitRequest blocks until data is available. Its timeout is twice IdleTimeout, so that the calling side closes an
 // idle connection first.
-func (s *callServer) await(ctx context.Context) error {
+func (s *callServer) awaitRequest(ctx context.Context) error {
 	for {
 		if err := s.c.SetReadDeadline(time.Now().Add(2 * s.t.cfg.IdleTimeout)); err != nil {
 			return err
@@ -93,10 +93,10 @@ func (s *callServer) await(ctx context.Context) error {
 }
 
 // serve responds to calls until the reader stops. It returns nil unless a write failed or a request was invalid.
-func (s *callServer) answerAll(ctx context.Context) error {
+func (s *callServer) serve(ctx context.Context) error {
 	for r := range s.calls {
-		b := s.t.answerCall(ctx, s.c.Node, &r)
-		s.t.largeCalls.Release(r.held)
+		b := s.t.dispatch(ctx, s.c.Node, &r)
+		s.t.largeCalls.Release(r.reserved)
 		s.busy.Store(false)
 		if ctx.Err() != nil {
 			continue // the caller has disconnected
@@ -107,17 +107,17 @@ func (s *callServer) answerAll(ctx context.Context) error {
 	}
 	var e *Error
 	switch {
-	case errors.Is(s.readBy, ErrTooLarge):
-		e = &Error{Code: CodeTooLarge, Message: s.readBy.Error()}
-	case errors.Is(s.readBy, ErrProtocol):
-		e = &Error{Code: CodeBadRequest, Message: s.readBy.Error()}
+	case errors.Is(s.readErr, ErrTooLarge):
+		e = &Error{Code: CodeTooLarge, Message: s.readErr.Error()}
+	case errors.Is(s.readErr, ErrProtocol):
+		e = &Error{Code: CodeBadRequest, Message: s.readErr.Error()}
 	default:
 		return nil
 	}
-	if s.write(failure(e)) == nil {
-		s.c.socket.part(s.c.secure)
+	if s.write(encodeError(e)) == nil {
+		s.c.socket.shutdown(s.c.tlsConn)
 	}
-	return s.readBy
+	return s.readErr
 }
 
 func (s *callServer) write(b []byte) error {
@@ -129,7 +129,7 @@ func (s *callServer) write(b []byte) error {
 }
 
 // reserve acquires memory budget for a request of n bytes and returns the amount reserved.
-func (s *callServer) admit(ctx context.Context, n int) (held int64, err error) {
+func (s *callServer) reserve(ctx context.Context, n int) (reserved int64, err error) {
 	if n <= smallCall {
 		return 0, nil
 	}
@@ -140,32 +140,32 @@ func (s *callServer) admit(ctx context.Context, n int) (held int64, err error) {
 }
 
 // dispatch runs the method's handler and returns the encoded response.
-func (t *Transport) answerCall(ctx context.Context, from string, r *request) []byte {
-	within := r.within
-	if within <= 0 {
-		within = t.cfg.CallTimeout
+func (t *Transport) dispatch(ctx context.Context, from string, r *request) []byte {
+	timeout := r.timeout
+	if timeout <= 0 {
+		timeout = t.cfg.CallTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, within)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	h := t.method(r.method)
 	if h == nil {
-		return failure(&Error{Code: CodeUnknownMethod, Message: fmt.Sprintf("node %s has no method %q", t.cfg.NodeID, r.method), Retry: true})
+		return encodeError(&Error{Code: CodeUnknownMethod, Message: fmt.Sprintf("node %s has no method %q", t.cfg.NodeID, r.method), Retry: true})
 	}
 	if !json.Valid(r.body) {
-		return failure(&Error{Code: CodeBadRequest, Message: "the body is not JSON"})
+		return encodeError(&Error{Code: CodeBadRequest, Message: "the body is not JSON"})
 	}
 	resp, err := h(ctx, from, r.body)
 	if err != nil {
-		return failure(asError(ctx, err))
+		return encodeError(asError(ctx, err))
 	}
 	body, err := json.Marshal(resp)
 	if err != nil {
-		return failure(&Error{Code: CodeInternal, Message: "response: " + err.Error()})
+		return encodeError(&Error{Code: CodeInternal, Message: "response: " + err.Error()})
 	}
 	if len(body) > t.cfg.MaxCallBytes {
-		return failure(&Error{Code: CodeTooLarge, Message: fmt.Sprintf("response of %d bytes is too large", len(body))})
+		return encodeError(&Error{Code: CodeTooLarge, Message: fmt.Sprintf("response of %d bytes is too large", len(body))})
 	}
-	return resultBytes(answerOK, body)
+	return encodeResponse(statusOK, body)
 }
 
 // asError converts a handler's error to the *Error that the caller receives.
@@ -181,10 +181,10 @@ func asError(ctx context.Context, err error) *Error {
 }
 
 // encodeError encodes an error response. It does not modify e, which a handler may reuse.
-func failure(e *Error) []byte {
-	body, err := json.Marshal(Error{Code: e.Code, Message: clip(e.Message), Retry: e.Retry})
+func encodeError(e *Error) []byte {
+	body, err := json.Marshal(Error{Code: e.Code, Message: truncate(e.Message), Retry: e.Retry})
 	if err != nil { // unreachable: the fields are strings and a bool
 		body = []byte(`{"code":"internal","message":""}`)
 	}
-	return resultBytes(answerFailed, body)
+	return encodeResponse(statusFailed, body)
 }

@@ -57,12 +57,12 @@ func TestHostileCaller(t *testing.T) {
 	}
 	patient, hurried := listen("patient", patience), listen("hurried", 200*time.Millisecond)
 	a := d.node("a")
-	ok := request{within: patience, method: "ok", body: []byte("null")}
-	noTime := ok.bytes()
+	ok := request{timeout: patience, method: "ok", body: []byte("null")}
+	noTime := ok.encode()
 	clear(noTime[4:8])
-	notJSON := request{within: patience, method: "ok", body: []byte("{")}
-	large := request{within: patience, method: "ok", body: make([]byte, 200<<10)}
-	halfLarge := large.bytes()[:1000]
+	notJSON := request{timeout: patience, method: "ok", body: []byte("{")}
+	large := request{timeout: patience, method: "ok", body: make([]byte, 200<<10)}
+	halfLarge := large.encode()[:1000]
 	halfLarge[1], halfLarge[2] = 1, 0xff // one that may be
 
 	for _, c := range []struct {
@@ -71,14 +71,14 @@ func TestHostileCaller(t *testing.T) {
 		want []string // of each answer
 		ends bool     // then, at once
 	}{
-		{"one after the other", append(ok.bytes(), ok.bytes()...), []string{`"fine"`, `"fine"`}, false},
+		{"one after the other", append(ok.encode(), ok.encode()...), []string{`"fine"`, `"fine"`}, false},
 		{"no time", noTime, []string{`"fine"`}, false},
-		{"not json", notJSON.bytes(), []string{CodeBadRequest}, false},
+		{"not json", notJSON.encode(), []string{CodeBadRequest}, false},
 		{"huge announcement", []byte{0xff, 0xff, 0xff, 0xff, 1, 2, 3}, []string{CodeTooLarge}, true},
-		{"huge body", large.bytes(), []string{CodeTooLarge}, true},
+		{"huge body", large.encode(), []string{CodeTooLarge}, true},
 		{"frame without a header", []byte{0, 0, 0, 1, 9}, []string{CodeBadRequest}, true},
 		{"silence", nil, nil, true},
-		{"half a call", ok.bytes()[:10], nil, true},
+		{"half a call", ok.encode()[:10], nil, true},
 		{"half a large call", halfLarge, nil, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestHostileCaller(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, want := range c.want {
-				r, err := readResult(conn, 1<<20)
+				r, err := readResponse(conn, 1<<20)
 				if err != nil || !strings.Contains(string(r.body), want) {
 					t.Errorf("answered %q, %v, want %s", r.body, err, want)
 				}
@@ -126,13 +126,13 @@ func TestCallerThatDoesNotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := request{within: time.Second, method: "large", body: []byte("null")}
+	r := request{timeout: time.Second, method: "large", body: []byte("null")}
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer conn.Close()
 	writing.Go(func() {
 		for range 100 {
-			if _, err := conn.Write(r.bytes()); err != nil {
+			if _, err := conn.Write(r.encode()); err != nil {
 				return
 			}
 		}
@@ -160,7 +160,7 @@ func TestTimedOutConnectionEndsRunningCall(t *testing.T) {
 	defer other.Close()
 	s := &callServer{t: &Transport{}, c: &Conn{Conn: conn}, r: bufio.NewReader(&failingReader{os.ErrDeadlineExceeded, syscall.ETIMEDOUT})}
 	s.busy.Store(true)
-	if err := s.await(t.Context()); !errors.Is(err, syscall.ETIMEDOUT) {
+	if err := s.awaitRequest(t.Context()); !errors.Is(err, syscall.ETIMEDOUT) {
 		t.Errorf("await returned %v, want ETIMEDOUT", err)
 	}
 }

@@ -131,7 +131,7 @@ func (c *Config) setDefaults() {
 		c.Resolve = func(string) (string, bool) { return "", false }
 	}
 	if c.DialNet == nil {
-		d := net.Dialer{KeepAliveConfig: keepAlive, Control: deadAfter(c.DeadAfter)}
+		d := net.Dialer{KeepAliveConfig: keepAlive, Control: userTimeout(c.DeadAfter)}
 		c.DialNet = func(ctx context.Context, addr string) (net.Conn, error) {
 			return network.Dial(ctx, c.Network, &d, "tcp", addr)
 		}

@@ -12,7 +12,7 @@ import (
 
 const (
 	// closeAlertTimeout limits how long Close tries to send the TLS closing alert to an unresponsive peer.
-	goodbye = 100 * time.Millisecond
+	closeAlertTimeout = 100 * time.Millisecond
 	// drainFor and drainBytes limit the reading that follows a failed handshake. Closing a socket with unread data
 	// resets the connection, which would discard the alert that explains the failure.
 	drainFor   = time.Second
@@ -29,13 +29,13 @@ type Conn struct {
 	Kind   Kind
 	Target string
 
-	incoming bool
-	secure   *tls.Conn
-	socket   *socket
-	ctx      context.Context
-	cancel   context.CancelFunc
-	forget   func()
-	once     iolock.Once
+	incoming   bool
+	tlsConn    *tls.Conn
+	socket     *socket
+	ctx        context.Context
+	cancel     context.CancelFunc
+	unregister func()
+	once       iolock.Once
 }
 
 // Close closes the connection. It does not block on an unresponsive peer.
@@ -45,7 +45,7 @@ func (c *Conn) Close() error {
 		c.socket.closing.Store(true)
 		c.cancel()
 		err = c.Conn.Close()
-		c.forget()
+		c.unregister()
 	})
 	// A closing alert that cannot be sent is not an error, because the peer would not receive it.
 	if errors.Is(err, net.ErrClosed) || isTimeout(err) {

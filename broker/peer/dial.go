@@ -47,7 +47,7 @@ func (t *Transport) dial(ctx context.Context, addr, node string, kind Kind, targ
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
 
-	c, err := t.approach(ctx, addr, hello{kind: kind, cluster: t.cfg.Cluster(), from: t.cfg.NodeID, to: node, target: target})
+	c, err := t.connect(ctx, addr, hello{kind: kind, cluster: t.cfg.Cluster(), from: t.cfg.NodeID, to: node, target: target})
 	var refused *RefusedError
 	switch {
 	case err == nil:
@@ -64,13 +64,13 @@ func (t *Transport) dial(ctx context.Context, addr, node string, kind Kind, targ
 }
 
 // connect dials addr and performs the client handshake.
-func (t *Transport) approach(ctx context.Context, addr string, h hello) (*Conn, error) {
+func (t *Transport) connect(ctx context.Context, addr string, h hello) (*Conn, error) {
 	raw, err := t.cfg.DialNet(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	s := newSocket(raw, t.cfg.DeadAfter)
-	c, err := t.sayHello(ctx, s, addr, h)
+	c, err := t.clientHandshake(ctx, s, addr, h)
 	if err != nil {
 		_ = s.Close() // err takes precedence
 		return nil, err
@@ -78,16 +78,16 @@ func (t *Transport) approach(ctx context.Context, addr string, h hello) (*Conn, 
 	return c, nil
 }
 
-func (t *Transport) sayHello(ctx context.Context, s *socket, addr string, h hello) (*Conn, error) {
-	secure := tls.Client(s, t.tlsConfig(x509.ExtKeyUsageServerAuth, h.to))
-	if err := secure.HandshakeContext(ctx); err != nil {
+func (t *Transport) clientHandshake(ctx context.Context, s *socket, addr string, h hello) (*Conn, error) {
+	tlsConn := tls.Client(s, t.tlsConfig(x509.ExtKeyUsageServerAuth, h.to))
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() }) // interrupts the write and read below
 	defer stop()
-	_, writeErr := secure.Write(h.bytes())
+	_, writeErr := tlsConn.Write(h.encode())
 	// Read even if the write failed, because the peer may have sent an alert that explains the failure.
-	a, err := readAnswer(secure)
+	a, err := readHelloResponse(tlsConn)
 	if err != nil {
 		return nil, errors.Join(err, writeErr)
 	}
@@ -100,14 +100,14 @@ func (t *Transport) sayHello(ctx context.Context, s *socket, addr string, h hell
 	if h.to != "" && a.node != h.to {
 		return nil, refused(RefusedNode, fmt.Sprintf("connected to node %q", a.node))
 	}
-	if leaf := secure.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, a.node) {
+	if leaf := tlsConn.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, a.node) {
 		return nil, refused(RefusedCertificate, fmt.Sprintf("the certificate names %v %v, but the response is from %q", leaf.DNSNames, leaf.URIs, a.node))
 	}
-	if ours := t.cfg.Cluster(); ours != "" && a.cluster != "" && a.cluster != ours {
-		return nil, refused(RefusedCluster, fmt.Sprintf("local cluster is %q, remote cluster is %q", ours, a.cluster))
+	if localCluster := t.cfg.Cluster(); localCluster != "" && a.cluster != "" && a.cluster != localCluster {
+		return nil, refused(RefusedCluster, fmt.Sprintf("local cluster is %q, remote cluster is %q", localCluster, a.cluster))
 	}
-	c := &Conn{Conn: &corkedConn{Conn: secure, socket: s}, secure: secure, Node: a.node, Kind: h.kind, Target: h.target, socket: s}
-	if _, err := t.open(c); err != nil {
+	c := &Conn{Conn: &corkedConn{Conn: tlsConn, socket: s}, tlsConn: tlsConn, Node: a.node, Kind: h.kind, Target: h.target, socket: s}
+	if _, err := t.register(c); err != nil {
 		return nil, err
 	}
 	if !stop() {

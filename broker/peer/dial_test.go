@@ -113,8 +113,8 @@ func TestHostileServer(t *testing.T) {
 	}
 	other, none := config.Clone(), config.Clone()
 	other.NextProtos, none.NextProtos = []string{"h2"}, nil
-	liar := answer{node: "somebody", cluster: "c1"}
-	foreign := answer{node: "b", cluster: "c2"}
+	liar := helloResponse{node: "somebody", cluster: "c1"}
+	foreign := helloResponse{node: "b", cluster: "c2"}
 
 	for _, c := range []struct {
 		name  string
@@ -129,8 +129,8 @@ func TestHostileServer(t *testing.T) {
 		{"silence after tls", afterTLS(config, hold), ErrUnreachable},
 		{"closes after tls", afterTLS(config, func(c net.Conn) { c.Close() }), ErrUnreachable},
 		{"garbage after tls", afterTLS(config, func(c net.Conn) { send(c, string(make([]byte, 100))); hold(c) }), ErrProtocol},
-		{"answer of another node", afterTLS(config, func(c net.Conn) { send(c, string(liar.bytes())); hold(c) }), &RefusedError{Reason: RefusedNode}},
-		{"answer of another cluster", afterTLS(config, func(c net.Conn) { send(c, string(foreign.bytes())); hold(c) }), &RefusedError{Reason: RefusedCluster}},
+		{"answer of another node", afterTLS(config, func(c net.Conn) { send(c, string(liar.encode())); hold(c) }), &RefusedError{Reason: RefusedNode}},
+		{"answer of another cluster", afterTLS(config, func(c net.Conn) { send(c, string(foreign.encode())); hold(c) }), &RefusedError{Reason: RefusedCluster}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			from := a

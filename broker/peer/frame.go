@@ -16,20 +16,20 @@ const (
 	maxFrame  = 64 << 20
 	maxMethod = 255
 
-	answerOK     = 0
-	answerFailed = 1
+	statusOK     = 0
+	statusFailed = 1
 )
 
 // request is the request of a call. docs/internals/formats/peer.md has the layout.
 type request struct {
-	within time.Duration // the time until the caller's deadline
-	method string
-	body   []byte
-	held   int64 // bytes acquired from Transport.largeCalls
+	timeout  time.Duration // the time until the caller's deadline
+	method   string
+	body     []byte
+	reserved int64 // bytes acquired from Transport.largeCalls
 }
 
-func (r *request) bytes() []byte {
-	ms := min(max(r.within.Milliseconds(), 1), math.MaxUint32)
+func (r *request) encode() []byte {
+	ms := min(max(r.timeout.Milliseconds(), 1), math.MaxUint32)
 	b := make([]byte, 0, 4+4+1+len(r.method)+len(r.body))
 	b = binary.BigEndian.AppendUint32(b, uint32(4+1+len(r.method)+len(r.body)))
 	b = binary.BigEndian.AppendUint32(b, uint32(ms))
@@ -39,8 +39,8 @@ func (r *request) bytes() []byte {
 }
 
 // readRequest reads a request whose body has at most limit bytes. It calls admit before allocating memory.
-func readRequest(r io.Reader, most int, admit func(n int) error) (request, error) {
-	frame, err := readFrame(r, 4+1+maxMethod+most, admit)
+func readRequest(r io.Reader, limit int, admit func(n int) error) (request, error) {
+	frame, err := readFrame(r, 4+1+maxMethod+limit, admit)
 	if err != nil {
 		return request{}, err
 	}
@@ -48,15 +48,15 @@ func readRequest(r io.Reader, most int, admit func(n int) error) (request, error
 		return request{}, fmt.Errorf("%w: truncated call", ErrProtocol)
 	}
 	method, body := frame[5:5+int(frame[4])], frame[5+int(frame[4]):]
-	if len(body) > most {
-		return request{}, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(body), most)
+	if len(body) > limit {
+		return request{}, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(body), limit)
 	}
-	within := time.Duration(binary.BigEndian.Uint32(frame)) * time.Millisecond
-	return request{within: within, method: string(method), body: body}, nil
+	timeout := time.Duration(binary.BigEndian.Uint32(frame)) * time.Millisecond
+	return request{timeout: timeout, method: string(method), body: body}, nil
 }
 
 // encodeResponse encodes the response to a call.
-func resultBytes(status byte, body []byte) []byte {
+func encodeResponse(status byte, body []byte) []byte {
 	b := make([]byte, 0, 4+1+len(body))
 	b = binary.BigEndian.AppendUint32(b, uint32(1+len(body)))
 	b = append(b, status)
@@ -64,24 +64,24 @@ func resultBytes(status byte, body []byte) []byte {
 }
 
 // response is the response to a call. Its body is the handler's result or an Error, as JSON.
-type result struct {
+type response struct {
 	failed bool
 	body   []byte
 }
 
-func readResult(r io.Reader, most int) (result, error) {
-	frame, err := readFrame(r, 1+most, nil)
+func readResponse(r io.Reader, limit int) (response, error) {
+	frame, err := readFrame(r, 1+limit, nil)
 	if err != nil {
-		return result{}, err
+		return response{}, err
 	}
-	if len(frame) < 1 || frame[0] > answerFailed {
-		return result{}, fmt.Errorf("%w: call response has no status", ErrProtocol)
+	if len(frame) < 1 || frame[0] > statusFailed {
+		return response{}, fmt.Errorf("%w: call response has no status", ErrProtocol)
 	}
-	return result{failed: frame[0] == answerFailed, body: frame[1:]}, nil
+	return response{failed: frame[0] == statusFailed, body: frame[1:]}, nil
 }
 
 // decode unmarshals the body into resp, or returns the error that the response contains.
-func (r *result) decode(resp any) error {
+func (r *response) decode(resp any) error {
 	if r.failed {
 		var failure Error
 		if err := json.Unmarshal(r.body, &failure); err != nil {
@@ -99,14 +99,14 @@ func (r *result) decode(resp any) error {
 }
 
 // readFrame reads a length-prefixed frame. It allocates memory as data arrives instead of trusting the length.
-func readFrame(r io.Reader, most int, admit func(n int) error) ([]byte, error) {
+func readFrame(r io.Reader, limit int, admit func(n int) error) ([]byte, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {
 		return nil, err
 	}
 	n := binary.BigEndian.Uint32(length[:])
-	if int64(n) > int64(most) {
-		return nil, fmt.Errorf("%w: frame of %d bytes exceeds the limit of %d", ErrTooLarge, n, most)
+	if int64(n) > int64(limit) {
+		return nil, fmt.Errorf("%w: frame of %d bytes exceeds the limit of %d", ErrTooLarge, n, limit)
 	}
 	if admit != nil {
 		if err := admit(int(n)); err != nil {

@@ -16,12 +16,12 @@ import (
 // TestGolden holds the bytes against files that stay for ever; docs/internals/formats/peer.md explains them.
 func TestGolden(t *testing.T) {
 	h := hello{kind: KindRaft, cluster: "c0ffee", from: "felix-0", to: "felix-1", target: "3/0badf00d"}
-	opened := answer{node: "felix-1", cluster: "c0ffee"}
-	refused := answer{reason: RefusedCluster, node: "felix-1", cluster: "decaf", message: "no"}
-	call := request{within: 1500 * time.Millisecond, method: "catalog.propose", body: []byte(`{"a":1}`)}
+	opened := helloResponse{node: "felix-1", cluster: "c0ffee"}
+	refused := helloResponse{reason: RefusedCluster, node: "felix-1", cluster: "decaf", message: "no"}
+	call := request{timeout: 1500 * time.Millisecond, method: "catalog.propose", body: []byte(`{"a":1}`)}
 	readCall := func(r io.Reader) (any, error) { return readRequest(r, 100, nil) }
-	readOpen := func(r io.Reader) (any, error) { return readAnswer(r) }
-	readCallResult := func(r io.Reader) (any, error) { return readResult(r, 100) }
+	readOpen := func(r io.Reader) (any, error) { return readHelloResponse(r) }
+	readCallResult := func(r io.Reader) (any, error) { return readResponse(r, 100) }
 
 	for _, c := range []struct {
 		name    string
@@ -29,14 +29,14 @@ func TestGolden(t *testing.T) {
 		value   any
 		read    func(r io.Reader) (any, error)
 	}{
-		{"hello", h.bytes(), h, func(r io.Reader) (any, error) { return readHello(r) }},
-		{"answer-open", opened.bytes(), opened, readOpen},
-		{"answer-refused", refused.bytes(), refused, readOpen},
-		{"call", call.bytes(), call, readCall},
-		{"result", resultBytes(answerOK, []byte(`{"b":2}`)), result{body: []byte(`{"b":2}`)}, readCallResult},
+		{"hello", h.encode(), h, func(r io.Reader) (any, error) { return readHello(r) }},
+		{"answer-open", opened.encode(), opened, readOpen},
+		{"answer-refused", refused.encode(), refused, readOpen},
+		{"call", call.encode(), call, readCall},
+		{"result", encodeResponse(statusOK, []byte(`{"b":2}`)), response{body: []byte(`{"b":2}`)}, readCallResult},
 		{
-			"failure", failure(&Error{Code: "not_leader", Message: "ask c", Retry: true}),
-			result{failed: true, body: []byte(`{"code":"not_leader","message":"ask c","retry":true}`)},
+			"failure", encodeError(&Error{Code: "not_leader", Message: "ask c", Retry: true}),
+			response{failed: true, body: []byte(`{"code":"not_leader","message":"ask c","retry":true}`)},
 			readCallResult,
 		},
 	} {
@@ -51,7 +51,7 @@ func TestGolden(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
-		if diff := cmp.Diff(got, c.value, cmp.AllowUnexported(hello{}, answer{}, request{}, result{})); diff != "" {
+		if diff := cmp.Diff(got, c.value, cmp.AllowUnexported(hello{}, helloResponse{}, request{}, response{})); diff != "" {
 			t.Errorf("%s (-got +want)\n%s", c.name, diff)
 		}
 		for n := range len(golden) {
@@ -63,13 +63,13 @@ func TestGolden(t *testing.T) {
 }
 
 func TestFrames(t *testing.T) {
-	long := request{within: math.MaxInt64, method: "m", body: []byte("{}")}
-	if r, err := readRequest(bytes.NewReader(long.bytes()), 10, nil); err != nil || r.within < 49*24*time.Hour {
-		t.Errorf("got %v, %v", r.within, err)
+	long := request{timeout: math.MaxInt64, method: "m", body: []byte("{}")}
+	if r, err := readRequest(bytes.NewReader(long.encode()), 10, nil); err != nil || r.timeout < 49*24*time.Hour {
+		t.Errorf("got %v, %v", r.timeout, err)
 	}
-	late := request{within: -1, method: "m", body: []byte("{}")}
-	if r, err := readRequest(bytes.NewReader(late.bytes()), 10, nil); err != nil || r.within != time.Millisecond {
-		t.Errorf("got %v, %v: no time left is not any time", r.within, err)
+	late := request{timeout: -1, method: "m", body: []byte("{}")}
+	if r, err := readRequest(bytes.NewReader(late.encode()), 10, nil); err != nil || r.timeout != time.Millisecond {
+		t.Errorf("got %v, %v: no time left is not any time", r.timeout, err)
 	}
 	for name, text := range map[string]string{
 		"no room for a header": "\x00\x00\x00\x04\x00\x00\x00\x00",
@@ -79,15 +79,15 @@ func TestFrames(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	if _, err := readRequest(bytes.NewReader(long.bytes()), 1, nil); !errors.Is(err, ErrTooLarge) {
+	if _, err := readRequest(bytes.NewReader(long.encode()), 1, nil); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a body of 2 bytes where 1 may be: %v", err)
 	}
 	for name, text := range map[string]string{"empty": "\x00\x00\x00\x00", "status": "\x00\x00\x00\x01\x02"} {
-		if _, err := readResult(bytes.NewReader([]byte(text)), 10); !errors.Is(err, ErrProtocol) {
+		if _, err := readResponse(bytes.NewReader([]byte(text)), 10); !errors.Is(err, ErrProtocol) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	bad := result{failed: true, body: []byte("x")}
+	bad := response{failed: true, body: []byte("x")}
 	if err := bad.decode(nil); !errors.Is(err, ErrProtocol) || !errors.Is(err, ErrUnanswered) {
 		t.Errorf("got %v", err)
 	}

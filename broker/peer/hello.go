@@ -27,52 +27,52 @@ type hello struct {
 }
 
 // helloResponse accepts or rejects a hello.
-type answer struct {
+type helloResponse struct {
 	reason  Reason // 0 if the connection is accepted
 	node    string
 	cluster string
 	message string
 }
 
-func (h *hello) bytes() []byte {
-	return greeting(byte(h.kind), h.cluster, h.from, h.to, h.target)
+func (h *hello) encode() []byte {
+	return encodeHandshake(byte(h.kind), h.cluster, h.from, h.to, h.target)
 }
 
-func (a *answer) bytes() []byte {
-	return greeting(byte(a.reason), a.node, a.cluster, a.message)
+func (a *helloResponse) encode() []byte {
+	return encodeHandshake(byte(a.reason), a.node, a.cluster, a.message)
 }
 
 func readHello(r io.Reader) (hello, error) {
-	kind, f, err := readGreeting(r)
+	kind, f, err := readHandshake(r)
 	if err != nil {
 		return hello{}, err
 	}
 	h := hello{kind: Kind(kind), cluster: f.next(maxName), from: f.next(maxName), to: f.next(maxName), target: f.next(maxTarget)}
-	if f.bad || h.from == "" {
+	if f.invalid || h.from == "" {
 		return hello{}, fmt.Errorf("%w: a hello field is truncated or too long", ErrProtocol)
 	}
 	return h, nil
 }
 
-func readAnswer(r io.Reader) (answer, error) {
-	reason, f, err := readGreeting(r)
+func readHelloResponse(r io.Reader) (helloResponse, error) {
+	reason, f, err := readHandshake(r)
 	_, otherVersion := errors.AsType[versionError](err)
 	switch {
 	case otherVersion && reason != 0:
 		// The reason has the same position and meaning in every version.
-		return answer{reason: Reason(reason), message: err.Error()}, nil
+		return helloResponse{reason: Reason(reason), message: err.Error()}, nil
 	case err != nil:
-		return answer{}, err
+		return helloResponse{}, err
 	}
-	a := answer{reason: Reason(reason), node: f.next(maxName), cluster: f.next(maxName), message: f.next(maxHello)}
-	if f.bad {
-		return answer{}, fmt.Errorf("%w: a hello response field is truncated or too long", ErrProtocol)
+	a := helloResponse{reason: Reason(reason), node: f.next(maxName), cluster: f.next(maxName), message: f.next(maxHello)}
+	if f.invalid {
+		return helloResponse{}, fmt.Errorf("%w: a hello response field is truncated or too long", ErrProtocol)
 	}
 	return a, nil
 }
 
 // encodeHandshake encodes the layout that a hello and its response share.
-func greeting(code byte, fields ...string) []byte {
+func encodeHandshake(code byte, fields ...string) []byte {
 	size := 0
 	for _, f := range fields {
 		size += 2 + len(f)
@@ -98,42 +98,42 @@ func (e versionError) Error() string {
 func (e versionError) Is(target error) bool { return target == ErrProtocol }
 
 // readHandshake reads a hello or its response. The code is valid even with a versionError.
-func readGreeting(r io.Reader) (code byte, f fields, err error) {
+func readHandshake(r io.Reader) (code byte, f fieldReader, err error) {
 	var header [helloHeader]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
-		return 0, fields{}, err
+		return 0, fieldReader{}, err
 	}
 	if string(header[:len(magic)]) != magic {
-		return 0, fields{}, fmt.Errorf("%w: unexpected prefix %q", ErrProtocol, header[:len(magic)])
+		return 0, fieldReader{}, fmt.Errorf("%w: unexpected prefix %q", ErrProtocol, header[:len(magic)])
 	}
 	size := int(binary.BigEndian.Uint16(header[12:]))
 	if size > maxHello {
-		return 0, fields{}, fmt.Errorf("%w: invalid handshake length of %d bytes", ErrProtocol, size)
+		return 0, fieldReader{}, fmt.Errorf("%w: invalid handshake length of %d bytes", ErrProtocol, size)
 	}
 	rest := make([]byte, size)
 	if _, err := io.ReadFull(r, rest); err != nil {
-		return 0, fields{}, err
+		return 0, fieldReader{}, err
 	}
 	if v := binary.BigEndian.Uint16(header[8:]); v != helloVersion {
-		return header[10], fields{}, versionError(v)
+		return header[10], fieldReader{}, versionError(v)
 	}
-	return header[10], fields{rest: rest}, nil
+	return header[10], fieldReader{rest: rest}, nil
 }
 
 // fieldReader decodes the strings of a handshake message. Trailing fields, which later versions may add, are ignored.
-type fields struct {
-	rest []byte
-	bad  bool
+type fieldReader struct {
+	rest    []byte
+	invalid bool
 }
 
-func (f *fields) next(most int) string {
-	if f.bad || len(f.rest) < 2 {
-		f.bad = true
+func (f *fieldReader) next(limit int) string {
+	if f.invalid || len(f.rest) < 2 {
+		f.invalid = true
 		return ""
 	}
 	n := int(binary.BigEndian.Uint16(f.rest))
-	if n > most || n > len(f.rest)-2 {
-		f.bad = true
+	if n > limit || n > len(f.rest)-2 {
+		f.invalid = true
 		return ""
 	}
 	s := string(f.rest[2 : 2+n])

@@ -84,16 +84,16 @@ func (s *socket) send(p []byte) (n int, _ error) {
 
 // SetWriteDeadline shortens the time that TLS allows for its closing alert, so that an unresponsive peer does not block Close.
 func (s *socket) SetWriteDeadline(at time.Time) error {
-	if latest := time.Now().Add(goodbye); s.closing.Load() && at.After(latest) {
+	if latest := time.Now().Add(closeAlertTimeout); s.closing.Load() && at.After(latest) {
 		at = latest
 	}
 	return s.Conn.SetWriteDeadline(at)
 }
 
 // shutdown closes a socket after the final message was written.
-func (s *socket) part(secure *tls.Conn) {
+func (s *socket) shutdown(tlsConn *tls.Conn) {
 	s.closing.Store(true)
-	_ = secure.CloseWrite() // drain closes the socket in any case
+	_ = tlsConn.CloseWrite() // drain closes the socket in any case
 	s.drain()
 }
 

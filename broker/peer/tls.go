@@ -17,7 +17,7 @@ const protocol = "felix-peer/1"
 // tlsConfig returns the TLS configuration for one side of a connection. node is the expected remote node, or "" for any
 // node of the cluster.
 func (t *Transport) tlsConfig(usage x509.ExtKeyUsage, node string) *tls.Config {
-	own := func() (*tls.Certificate, error) {
+	localCert := func() (*tls.Certificate, error) {
 		c, err := t.cfg.Certificate()
 		if err == nil && c == nil {
 			err = errors.New("no certificate is configured")
@@ -36,8 +36,8 @@ func (t *Transport) tlsConfig(usage x509.ExtKeyUsage, node string) *tls.Config {
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			return t.verify(cs, usage, node)
 		},
-		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
+		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return localCert() },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return localCert() },
 		// A resumed session would bypass changes to the trusted CAs.
 		SessionTicketsDisabled: true,
 	}
@@ -90,9 +90,9 @@ func classify(err error) error {
 	switch {
 	case errors.Is(err, ErrCertificate), errors.Is(err, ErrProtocol), errors.Is(err, ErrUnreachable):
 		return err
-	case slices.ContainsFunc(certificateAlerts, func(a tls.AlertError) bool { return alerted(err, a) }):
+	case slices.ContainsFunc(certificateAlerts, func(a tls.AlertError) bool { return isRemoteAlert(err, a) }):
 		return fmt.Errorf("%w: the peer reported: %w", ErrCertificate, err)
-	case alerted(err, noProtocolAlert), errors.As(err, &record):
+	case isRemoteAlert(err, noProtocolAlert), errors.As(err, &record):
 		return fmt.Errorf("%w: %w", ErrProtocol, err)
 	}
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
@@ -100,7 +100,7 @@ func classify(err error) error {
 
 // isRemoteAlert reports whether err is the given TLS alert from the peer. It compares error texts, because crypto/tls
 // does not export the type of alerts received over TCP.
-func alerted(err error, alert tls.AlertError) bool {
+func isRemoteAlert(err error, alert tls.AlertError) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "remote error" && op.Err != nil && op.Err.Error() == alert.Error()
 }

@@ -80,7 +80,7 @@ func TestNoCertificate(t *testing.T) {
 	if err == nil {
 		_, err = c.Read(make([]byte, 1))
 	}
-	if !alerted(err, 116) {
+	if !isRemoteAlert(err, 116) {
 		t.Errorf("got %v, want certificate_required", err)
 	}
 	if got := classify(err); !errors.Is(got, ErrCertificate) {

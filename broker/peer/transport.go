@@ -26,15 +26,15 @@ type Transport struct {
 	// largeCalls is the memory budget for incoming calls.
 	largeCalls *semaphore.Weighted
 
-	mu       sync.Mutex
-	serving  bool
-	closed   bool
-	handlers map[Kind]func(ctx context.Context, c *Conn)
-	methods  map[string]CallHandler
-	greeting []*socket // incoming connections awaiting their hello, oldest first
-	conns    map[*Conn]struct{}
-	incoming int            // number of incoming connections in conns
-	by       map[string]int // the same count for each remote node
+	mu             sync.Mutex
+	serving        bool
+	closed         bool
+	handlers       map[Kind]func(ctx context.Context, c *Conn)
+	methods        map[string]CallHandler
+	handshakes     []*socket // incoming connections awaiting their hello, oldest first
+	conns          map[*Conn]struct{}
+	incoming       int            // number of incoming connections in conns
+	incomingByNode map[string]int // the same count for each remote node
 }
 
 // CallHandler serves a call from the node named by from. The context ends when the caller's deadline passes or the
@@ -50,18 +50,18 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	l, err := network.Listen(ctx, cfg.Network, &net.ListenConfig{KeepAliveConfig: keepAlive, Control: deadAfter(cfg.DeadAfter)}, cfg.Listen)
+	l, err := network.Listen(ctx, cfg.Network, &net.ListenConfig{KeepAliveConfig: keepAlive, Control: userTimeout(cfg.DeadAfter)}, cfg.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("peer: %w", err)
 	}
 	t := &Transport{
 		cfg: cfg, listener: l,
 		handlers: map[Kind]func(context.Context, *Conn){}, methods: map[string]CallHandler{},
-		conns: map[*Conn]struct{}{}, by: map[string]int{},
+		conns: map[*Conn]struct{}{}, incomingByNode: map[string]int{},
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.largeCalls = semaphore.NewWeighted(largeCalls * int64(cfg.MaxCallBytes+maxMethod+16))
-	t.calls.of = map[string]*callPool{}
+	t.calls.byDest = map[string]*callPool{}
 	t.handlers[KindCall] = t.serveCalls
 	return t, nil
 }
@@ -103,7 +103,7 @@ func (t *Transport) Close() error {
 	t.mu.Lock()
 	first := !t.closed
 	t.closed = true
-	greeting := slices.Clone(t.greeting)
+	handshakes := slices.Clone(t.handshakes)
 	conns := make([]*Conn, 0, len(t.conns))
 	for c := range t.conns {
 		conns = append(conns, c)
@@ -114,7 +114,7 @@ func (t *Transport) Close() error {
 	if first {
 		t.cancel()
 		err = t.listener.Close()
-		for _, s := range greeting {
+		for _, s := range handshakes {
 			_ = s.Close() // aborts the handshake
 		}
 		for _, c := range conns {
@@ -142,9 +142,9 @@ func (t *Transport) start(f func()) bool {
 
 // register adds a connection to the transport, or returns the reason for rejecting it. Limits apply only to incoming
 // connections.
-func (t *Transport) open(c *Conn) (Reason, error) {
+func (t *Transport) register(c *Conn) (Reason, error) {
 	c.ctx, c.cancel = context.WithCancel(t.ctx)
-	c.forget = func() { t.forget(c) }
+	c.unregister = func() { t.unregister(c) }
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	refuse := func(r Reason, err error) (Reason, error) {
@@ -161,17 +161,17 @@ func (t *Transport) open(c *Conn) (Reason, error) {
 		if n := t.incoming; n >= t.cfg.MaxConns {
 			return refuse(RefusedBusy, fmt.Errorf("%d incoming connections are open", n))
 		}
-		if n := t.by[c.Node]; n >= t.cfg.MaxConnsPerPeer {
+		if n := t.incomingByNode[c.Node]; n >= t.cfg.MaxConnsPerPeer {
 			return refuse(RefusedBusy, fmt.Errorf("node %s has %d open connections", c.Node, n))
 		}
 		t.incoming++
-		t.by[c.Node]++
+		t.incomingByNode[c.Node]++
 	}
 	t.conns[c] = struct{}{}
 	return 0, nil
 }
 
-func (t *Transport) forget(c *Conn) {
+func (t *Transport) unregister(c *Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.conns[c]; !ok {
@@ -182,8 +182,8 @@ func (t *Transport) forget(c *Conn) {
 		return
 	}
 	t.incoming--
-	if t.by[c.Node]--; t.by[c.Node] == 0 {
-		delete(t.by, c.Node)
+	if t.incomingByNode[c.Node]--; t.incomingByNode[c.Node] == 0 {
+		delete(t.incomingByNode, c.Node)
 	}
 }
 

@@ -21,22 +21,22 @@ type Network struct {
 	seed    uint64
 	running sync.WaitGroup
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced whenever a rule changes
-	closed  bool
-	addrs   map[string]string // current address of each node
-	nodes   map[string]string // node of each current or former address
-	links   map[link]rule
-	lonely  map[string]bool
-	gone    map[string]bool // nodes that refuse connections
-	dialed  map[link]uint64
-	relays  map[*relay]struct{}
+	mu       sync.Mutex
+	changed  chan struct{} // closed and replaced whenever a rule changes
+	closed   bool
+	addrs    map[string]string // current address of each node
+	nodes    map[string]string // node of each current or former address
+	links    map[link]rule
+	isolated map[string]bool
+	refusing map[string]bool // nodes that refuse connections
+	dialed   map[link]uint64
+	proxies  map[*proxy]struct{}
 }
 
 // link is the directed path from one node to another.
 type link struct{ from, to string }
 
-func (l link) back() link { return link{l.to, l.from} }
+func (l link) reverse() link { return link{l.to, l.from} }
 
 // New returns a network that is closed when the test ends, and logs its seed. If seed is 0, it uses $FELIX_SEED or a
 // random seed.
@@ -51,8 +51,8 @@ func New(tb TB, seed uint64) *Network {
 	tb.Logf("faultnet: seed %d (replay with FELIX_SEED=%d)", seed, seed)
 	n := &Network{
 		seed: seed, changed: make(chan struct{}), addrs: map[string]string{}, nodes: map[string]string{},
-		links: map[link]rule{}, lonely: map[string]bool{}, gone: map[string]bool{},
-		dialed: map[link]uint64{}, relays: map[*relay]struct{}{},
+		links: map[link]rule{}, isolated: map[string]bool{}, refusing: map[string]bool{},
+		dialed: map[link]uint64{}, proxies: map[*proxy]struct{}{},
 	}
 	tb.Cleanup(n.close)
 	return n
@@ -87,16 +87,16 @@ func (n *Node) Resolve(node string) (addr string, ok bool) {
 func (n *Network) close() {
 	n.mu.Lock()
 	n.closed = true
-	for r := range n.relays {
+	for r := range n.proxies {
 		r.close()
 	}
-	n.change()
+	n.notify()
 	n.mu.Unlock()
 	n.running.Wait()
 }
 
 // notify wakes the goroutines that wait for a rule change. The caller holds mu.
-func (n *Network) change() {
+func (n *Network) notify() {
 	close(n.changed)
 	n.changed = make(chan struct{})
 }

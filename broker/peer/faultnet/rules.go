@@ -11,23 +11,23 @@ type rule struct {
 
 // Cut blocks traffic between a and b in both directions.
 func (n *Network) Cut(a, b string) {
-	n.set(func(r *rule) { r.cut = true }, link{a, b}, link{b, a})
+	n.updateRules(func(r *rule) { r.cut = true }, link{a, b}, link{b, a})
 }
 
 // CutOneWay blocks traffic in one direction. Dials block in both, because a handshake needs a round trip.
 func (n *Network) CutOneWay(from, to string) {
-	n.set(func(r *rule) { r.cut = true }, link{from, to})
+	n.updateRules(func(r *rule) { r.cut = true }, link{from, to})
 }
 
 // Delay adds a latency of delay, plus a random amount up to jitter, to one direction.
 func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
-	n.set(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
+	n.updateRules(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
 }
 
 // Flaky closes connections between a and b at random, with probability 1/oneIn for each chunk. A chunk is one read of
 // at most 32 KiB. A oneIn of 0 disables the fault.
 func (n *Network) Flaky(a, b string, oneIn int) {
-	n.set(func(r *rule) { r.oneIn = oneIn }, link{a, b}, link{b, a})
+	n.updateRules(func(r *rule) { r.oneIn = oneIn }, link{a, b}, link{b, a})
 }
 
 // Partition cuts every link between nodes of different groups. Other links are unchanged.
@@ -45,12 +45,12 @@ func (n *Network) Partition(groups ...[]string) {
 			}
 		}
 	}
-	n.set(func(r *rule) { r.cut = true }, cut...)
+	n.updateRules(func(r *rule) { r.cut = true }, cut...)
 }
 
 // Heal removes the faults of the link between a and b. It does not undo Isolate or Refuse.
 func (n *Network) Heal(a, b string) {
-	n.set(func(r *rule) { *r = rule{} }, link{a, b}, link{b, a})
+	n.updateRules(func(r *rule) { *r = rule{} }, link{a, b}, link{b, a})
 }
 
 // HealAll removes all link faults and undoes Isolate and Refuse.
@@ -58,45 +58,45 @@ func (n *Network) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.links)
-	clear(n.lonely)
-	clear(n.gone)
-	n.change()
+	clear(n.isolated)
+	clear(n.refusing)
+	n.notify()
 }
 
 // Isolate cuts a node off from all others until Rejoin is called.
-func (n *Network) Isolate(node string) { n.mark(n.lonely, node, true) }
+func (n *Network) Isolate(node string) { n.setNodeFlag(n.isolated, node, true) }
 
 // Rejoin undoes Isolate.
-func (n *Network) Rejoin(node string) { n.mark(n.lonely, node, false) }
+func (n *Network) Rejoin(node string) { n.setNodeFlag(n.isolated, node, false) }
 
 // Refuse sets whether dials to a node fail immediately, as if its process had stopped.
-func (n *Network) Refuse(node string, on bool) { n.mark(n.gone, node, on) }
+func (n *Network) Refuse(node string, on bool) { n.setNodeFlag(n.refusing, node, on) }
 
 // Strand permanently stalls the existing connections between a and b without notifying either end. New connections
 // work. It simulates a host that lost power and restarted, possibly at another address.
 func (n *Network) Strand(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for r := range n.relays {
+	for r := range n.proxies {
 		if r.link == (link{a, b}) || r.link == (link{b, a}) {
 			r.stranded = true
 		}
 	}
-	n.change()
+	n.notify()
 }
 
 // Reset closes the existing connections between a and b.
 func (n *Network) Reset(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for r := range n.relays {
+	for r := range n.proxies {
 		if r.link == (link{a, b}) || r.link == (link{b, a}) {
 			r.close()
 		}
 	}
 }
 
-func (n *Network) set(change func(*rule), links ...link) {
+func (n *Network) updateRules(change func(*rule), links ...link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range links {
@@ -104,14 +104,14 @@ func (n *Network) set(change func(*rule), links ...link) {
 		change(&r)
 		n.links[l] = r
 	}
-	n.change()
+	n.notify()
 }
 
-func (n *Network) mark(set map[string]bool, node string, on bool) {
+func (n *Network) setNodeFlag(set map[string]bool, node string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	set[node] = on
-	n.change()
+	n.notify()
 }
 
 // rule returns the direction's current rule, and a channel that is closed when the rule may have changed.
@@ -120,7 +120,7 @@ func (d *direction) rule() (r rule, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r = n.ruleOf(d.link)
-	r.cut = r.cut || d.relay.stranded
+	r.cut = r.cut || d.proxy.stranded
 	return r, n.changed
 }
 
@@ -130,6 +130,6 @@ func (n *Network) ruleOf(l link) rule {
 		return rule{}
 	}
 	r := n.links[l]
-	r.cut = r.cut || n.lonely[l.from] || n.lonely[l.to]
+	r.cut = r.cut || n.isolated[l.from] || n.isolated[l.to]
 	return r
 }

@@ -19,7 +19,7 @@ const (
 	caKey  = "ca.key"
 
 	// caValidity is long because replacing the CA involves every broker.
-	caFor = 10 * 365 * 24 * time.Hour
+	caValidity = 10 * 365 * 24 * time.Hour
 	// clockSkew backdates new certificates, so that brokers with slower clocks accept them.
 	clockSkew = time.Hour
 )
@@ -42,7 +42,7 @@ func CreateCA(dir string, now time.Time) error {
 	ca := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "felix cluster CA"},
 		NotBefore:             now.Add(-clockSkew),
-		NotAfter:              now.Add(caFor),
+		NotAfter:              now.Add(caValidity),
 		KeyUsage:              x509.KeyUsageCertSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,

@@ -59,7 +59,7 @@ func issue(caDir, dir, node string, now time.Time, validFor time.Duration) error
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		BasicConstraintsValid: true,
 	}
-	if node == AnyNode || dnsName(node) {
+	if node == AnyNode || isDNSName(node) {
 		cert.DNSNames = []string{node}
 	}
 	if node != AnyNode {
@@ -85,7 +85,7 @@ func issue(caDir, dir, node string, now time.Time, validFor time.Duration) error
 }
 
 // isDNSName reports whether node can be encoded as a DNS name in a certificate.
-func dnsName(node string) bool {
+func isDNSName(node string) bool {
 	for _, r := range node {
 		if r <= ' ' || r > '~' || r == '*' || r == '/' || r == ':' || r == '@' {
 			return false

@@ -53,7 +53,7 @@ func TestIssue(t *testing.T) {
 				}
 			}
 			for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-				at := now.Add(min(c.validFor, caFor) - time.Minute)
+				at := now.Add(min(c.validFor, caValidity) - time.Minute)
 				opts := x509.VerifyOptions{Roots: files.CAs(), CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{usage}}
 				if _, err := pair.Leaf.Verify(opts); err != nil {
 					t.Error(err)

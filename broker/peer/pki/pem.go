@@ -103,13 +103,13 @@ func newKey() (*ecdsa.PrivateKey, []byte, error) {
 }
 
 // sign assigns cert a random serial number, signs it and returns it in PEM.
-func sign(cert, by *x509.Certificate, public crypto.PublicKey, key crypto.Signer) ([]byte, error) {
+func sign(cert, issuer *x509.Certificate, public crypto.PublicKey, key crypto.Signer) ([]byte, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
 		return nil, err
 	}
 	cert.SerialNumber = serial
-	der, err := x509.CreateCertificate(rand.Reader, cert, by, public, key)
+	der, err := x509.CreateCertificate(rand.Reader, cert, issuer, public, key)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 
 // userTimeout sets TCP_USER_TIMEOUT, which fails a connection whose data stays unacknowledged for d. By default, the
 // kernel retransmits for about 15 minutes to a host that is down or whose address was reassigned.
-func deadAfter(d time.Duration) func(network, address string, c syscall.RawConn) error {
+func userTimeout(d time.Duration) func(network, address string, c syscall.RawConn) error {
 	return func(_, _ string, c syscall.RawConn) error {
 		var failed error
 		err := c.Control(func(fd uintptr) {

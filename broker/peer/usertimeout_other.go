@@ -8,4 +8,4 @@ import (
 )
 
 // userTimeout returns nil, because only Linux has TCP_USER_TIMEOUT. The system's retransmission timeout applies.
-func deadAfter(time.Duration) func(network, address string, c syscall.RawConn) error { return nil }
+func userTimeout(time.Duration) func(network, address string, c syscall.RawConn) error { return nil }

@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	chunkBytes = 32 << 10
-	queued     = 64 // limit on buffered chunks, regardless of the delay
+	chunkBytes      = 32 << 10
+	maxQueuedChunks = 64 // limit on buffered chunks, regardless of the delay
 )
 
 // direction copies data from one end of a proxied connection to the other.
 type direction struct {
 	network  *Network
-	relay    *relay
+	proxy    *proxy
 	link     link
 	from, to net.Conn
 	chunks   chan chunk
@@ -39,7 +39,7 @@ func (d *direction) read() {
 		}
 		if n > 0 {
 			if rule.oneIn > 0 && d.random.IntN(rule.oneIn) == 0 {
-				d.relay.close()
+				d.proxy.close()
 				return
 			}
 			c.data = append([]byte(nil), buffer[:n]...)
@@ -59,7 +59,7 @@ func (d *direction) push(c chunk) bool {
 	select {
 	case d.chunks <- c:
 		return true
-	case <-d.relay.done:
+	case <-d.proxy.done:
 		return false
 	}
 }
@@ -75,11 +75,11 @@ func (d *direction) write() {
 			if tcp, ok := d.to.(*net.TCPConn); ok && tcp.CloseWrite() == nil {
 				return
 			}
-			d.relay.close()
+			d.proxy.close()
 			return
 		}
 		if _, err := d.to.Write(c.data); err != nil {
-			d.relay.close()
+			d.proxy.close()
 			return
 		}
 	}
@@ -90,19 +90,19 @@ func (d *direction) wait(due time.Time) bool {
 	for {
 		rule, changed := d.rule()
 		var timer *time.Timer
-		var then <-chan time.Time
+		var expired <-chan time.Time
 		if !rule.cut {
 			left := time.Until(due)
 			if left <= 0 {
 				return true
 			}
 			timer = time.NewTimer(left)
-			then = timer.C
+			expired = timer.C
 		}
 		select {
 		case <-changed:
-		case <-then:
-		case <-d.relay.done:
+		case <-expired:
+		case <-d.proxy.done:
 			return false
 		}
 		if timer != nil {

@@ -9,7 +9,7 @@ import (
 // cacheKey is a hash of a tenant and a token, so that the cache does not store tokens.
 type cacheKey [sha256.Size]byte
 
-func keyOf(tenant, token string) cacheKey {
+func newCacheKey(tenant, token string) cacheKey {
 	// The length prefix makes the boundary between tenant and token unambiguous.
 	buf := binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64+len(tenant)+len(token)), uint64(len(tenant)))
 	buf = append(buf, tenant...)
@@ -18,9 +18,9 @@ func keyOf(tenant, token string) cacheKey {
 }
 
 // verifyResult is the result of a verification. Exactly one of principal and rejection is set.
-type outcome struct {
+type verifyResult struct {
 	principal *Principal
-	refusal   *Error
+	rejection *Error
 	set       *KeySet   // the keys that were used
 	until     time.Time // when the cached result expires
 }
