@@ -17,10 +17,11 @@ import (
 //
 // The first record of a term, unless it is the first of all, is a hidden one.
 func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) error {
-	if s.rep == nil {
+	r, ok := s.store.(*replicaShard)
+	if !ok {
 		return errNotReplica
 	}
-	if s.rep.sealed {
+	if r.sealed {
 		for i := range batches {
 			results[i] = Result{Err: closedError(EndDeleted)}
 		}
@@ -28,52 +29,52 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	}
 	c := newWriteGroup()
 	defer c.release()
-	s.admitBatches(c, term, at, batches, results)
+	r.admitBatches(c, term, at, batches, results)
 	if c.batch != nil {
 		defer c.batch.Release()
 	}
 	if len(c.publishes) == 0 {
-		s.advance(s.next, c.batch)
+		s.advance(r.next, c.batch)
 		return nil
 	}
-	ring := s.rep.serving.Load()
-	if ring && s.staging.end != s.next { // what came meanwhile is not in the ring
+	ring := r.serving.Load()
+	if ring && r.staging.end != r.next { // what came meanwhile is not in the ring
 		s.tail.clear()
-		s.staging = staging{end: s.next, at: s.tail.position()}
+		r.staging = staging{end: r.next, at: s.tail.position()}
 	}
-	at = s.appendTime(at)
-	from, place := s.next, s.staging
-	for i := 0; i < len(c.publishes); {
-		i = s.stage(c, i, at, ring)
+	to := toLog
+	if ring {
+		to |= toRing
 	}
-	if err := s.appendNew(c.records); err != nil {
-		s.producers.forget()
+	from, place := r.next, r.staging
+	r.stage(c, max(at, r.log.Stats().NewestMicros), to) // repair and catch-up also extend the log
+	if err := r.appendNew(c.records); err != nil {
+		r.producers.forget()
 		if ring {
 			s.tail.unstage(place.c, place.n)
 		}
-		s.next, s.staging = from, place
+		r.next, r.staging = from, place
 		return err
 	}
-	s.producers.keep()
-	clear(s.rep.publishes) // they hold on to the records
-	s.rep.term = term
+	r.producers.keep()
+	clear(r.publishes) // they hold on to the records
+	r.term = term
 	for _, f := range c.frames {
 		s.tail.show(f.c, f.upTo, f.entries)
 	}
-	s.advance(s.next, c.batch)
+	s.advance(r.next, c.batch)
 	s.watchers.wake()
 	return nil
 }
 
 // admitBatches answers batches that were sent again, refuses wrong ones and gives the
 // others their offsets: they are the write group's publishes.
-func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
-	r := s.rep
+func (r *replicaShard) admitBatches(c *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
 	if cap(r.publishes) < len(batches)+1 {
 		r.publishes = make([]Publish, len(batches)+1)
 	}
 	r.publishes = r.publishes[:len(batches)+1]
-	next := s.next
+	next := r.next
 	if r.term != 0 && r.term != term {
 		p := &r.publishes[len(batches)]
 		*p = Publish{hidden: true, Records: wire.Records{Count: 1, Bytes: binary.BigEndian.AppendUint64(nil, term)}}
@@ -86,7 +87,7 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Bat
 		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence}
 		if b.IsCommand() {
 			if c.batch == nil {
-				c.batch = s.Tables().Begin()
+				c.batch = r.shard.Tables().Begin()
 			}
 			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: hidden > 0 && len(c.publishes) == hidden}
 			results[i] = runCommand(c.batch, &b.Command, in, p)
@@ -98,7 +99,7 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Bat
 		}
 		if p.HasProducer {
 			p.digest = digestOf(p.Records)
-			first, err := s.producers.check(p)
+			first, err := r.producers.check(p)
 			if err != nil {
 				results[i] = Result{Err: err}
 				continue
@@ -115,7 +116,7 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Bat
 		p.offset = next
 		next += uint64(p.Records.Count)
 		if p.HasProducer {
-			s.producers.hold(p)
+			r.producers.hold(p)
 		}
 		results[i] = Result{Offset: p.offset}
 		c.publishes = append(c.publishes, p)
@@ -127,13 +128,13 @@ func (s *Shard) admitBatches(c *writeGroup, term uint64, at int64, batches []Bat
 
 // appendNew writes those records that the log does not hold yet: after a restart the
 // replicas' log is read again from a place before the end of the shard's own.
-func (s *Shard) appendNew(records []seglog.Record) error {
-	records, err := seglog.RecordsFrom(records, s.log.Next())
+func (r *replicaShard) appendNew(records []seglog.Record) error {
+	records, err := seglog.RecordsFrom(records, r.log.Next())
 	if err != nil {
-		return fmt.Errorf("stream: %s shard %d: %w", s.cfg.Name, s.cfg.Shard, err)
+		return fmt.Errorf("stream: %s shard %d: %w", r.shard.cfg.Name, r.shard.cfg.Shard, err)
 	}
 	if len(records) == 0 {
 		return nil
 	}
-	return s.log.Append(records)
+	return r.log.Append(records)
 }

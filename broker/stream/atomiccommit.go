@@ -103,7 +103,7 @@ type StateValue struct {
 
 // StateGet is a linearizable read of the shard's state map.
 func (s *Shard) StateGet(ctx context.Context, key string) (v StateValue, _ error) {
-	if s.history == nil {
+	if !s.hasHistory() {
 		return v, notDurable()
 	}
 	view, err := s.ReadState(ctx)

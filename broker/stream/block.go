@@ -118,7 +118,7 @@ func (s *Shard) waitForRoom(since time.Time, publishes int) error {
 		if since.IsZero() { // the subscription is newer than the publish
 			since = now
 		}
-		deadline, full := b.full(s.ahead(), s.tail.position(), now, s.cfg.BlockTimeout)
+		deadline, full := b.full(s.writer.pendingEnd(), s.tail.position(), now, s.cfg.BlockTimeout)
 		if !full {
 			return nil
 		}
@@ -175,12 +175,4 @@ func (b *blockers) wait(within time.Duration, over <-chan struct{}) bool {
 	case <-over:
 		return true
 	}
-}
-
-// ahead is where the ring ends once what is under way is in it. The sequencer's.
-func (s *Shard) ahead() position {
-	if s.ext != nil { // the applying goroutine has the staging
-		return s.ext.proposed(s.tail.position())
-	}
-	return s.staging.at
 }

@@ -31,7 +31,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 			case len(q.waiting) > 0 && !q.running:
 				q.running = true
 				q.mu.Unlock()
-				s.sequence(false)
+				s.writer.drain()
 				q.mu.Lock()
 			default:
 				q.idle.Wait()
@@ -58,10 +58,10 @@ func (s *Shard) CloseLog() error {
 	if s.Info().Subscriptions == 0 {
 		s.forget()
 	}
-	if s.history == nil {
-		return nil
+	if h, ok := s.store.history(); ok {
+		return h.Close()
 	}
-	return s.history.Close()
+	return nil
 }
 
 // forget gives the ring's memory back.
@@ -70,7 +70,7 @@ func (s *Shard) forget() {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	if !s.queue.running { // else the sequencer has it, which Close could not wait for
-		s.staging.c = nil
+		s.writer.releaseChunk()
 	}
 }
 

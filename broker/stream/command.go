@@ -40,22 +40,22 @@ type commandQueue struct {
 
 func commandBytes(p *Publish) int { return len(p.Command.Data) + commandOverhead }
 
-func (s *Shard) queueCommand(p *Publish) {
-	q := &s.queue
+func (w *sequencer) submit(p *Publish) {
+	q := &w.shard.queue
 	q.mu.Lock()
 	err := q.closed
 	switch {
 	case err != nil:
-	case s.log != nil && s.state.log == nil:
+	case !w.store.acceptsCommands():
 		err = notDurable()
-	case q.commands.bytes+commandBytes(p) > commandQueueBytes:
+	case w.commands.bytes+commandBytes(p) > commandQueueBytes:
 		err = &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: 50 * time.Millisecond, Message: "too many writes are waiting for the shard; nothing was written"}
 	default:
-		q.commands.waiting = append(q.commands.waiting, p)
-		q.commands.bytes += commandBytes(p)
-		if !q.commands.running {
-			q.commands.running = true
-			s.tasks.Go(s.runCommands)
+		w.commands.waiting = append(w.commands.waiting, p)
+		w.commands.bytes += commandBytes(p)
+		if !w.commands.running {
+			w.commands.running = true
+			w.shard.tasks.Go(w.runCommands)
 		}
 	}
 	q.mu.Unlock()
@@ -65,10 +65,11 @@ func (s *Shard) queueCommand(p *Publish) {
 }
 
 // takeCommands returns the next batch, and an error if the shard is closed.
-func (q *queue) takeCommands() ([]*Publish, error) {
+func (w *sequencer) takeCommands() ([]*Publish, error) {
+	q := &w.shard.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	c := &q.commands
+	c := &w.commands
 	n, bytes := 0, 0
 	for ; n < len(c.waiting) && bytes < writeGroupBytes; n++ {
 		bytes += commandBytes(c.waiting[n])
@@ -81,15 +82,15 @@ func (q *queue) takeCommands() ([]*Publish, error) {
 }
 
 // runCommands executes one batch at a time. Commands that arrive during a flush share the next one.
-func (s *Shard) runCommands() {
+func (w *sequencer) runCommands() {
 	for {
-		commands, err := s.queue.takeCommands()
+		commands, err := w.takeCommands()
 		if len(commands) == 0 {
 			return
 		}
 		appends := slices.ContainsFunc(commands, func(p *Publish) bool { return p.Command.Appends })
 		if err == nil && appends {
-			err = s.awaitTurn()
+			err = w.awaitTurn()
 		}
 		if err != nil {
 			for _, p := range commands {
@@ -98,7 +99,7 @@ func (s *Shard) runCommands() {
 			continue
 		}
 		results, finished := make([]Result, len(commands)), make(chan struct{})
-		s.writeCommands(commands, appends, results, func(written Result) {
+		w.writeCommands(commands, appends, results, func(written Result) {
 			for i, p := range commands {
 				if written.Err != nil { // even a rejection may depend on a command that was not written
 					results[i] = written
@@ -108,73 +109,71 @@ func (s *Shard) runCommands() {
 			close(finished)
 		})
 		if appends {
-			s.begin()
+			w.begin()
 		}
 		select {
 		case <-finished:
-			s.reclaimTrimmed()
-		case <-s.closing:
+			w.store.reclaimTrimmed()
+		case <-w.shard.closing:
 		}
 	}
 }
 
 // awaitTurn takes the sequencer's role after the publishes that are waiting now.
-func (s *Shard) awaitTurn() error {
-	q := &s.queue
+func (w *sequencer) awaitTurn() error {
+	q := &w.shard.queue
 	q.mu.Lock()
-	q.commands.wanted, q.commands.ahead = true, len(q.waiting)
-	start := s.startLocked() // publishes may be in a commit delay
+	w.commands.wanted, w.commands.ahead = true, len(q.waiting)
+	start := w.startLocked() // publishes may be in a commit delay
 	q.mu.Unlock()
 	if start {
-		s.sequence(false)
+		w.sequence(false)
 	}
-	err := s.becomeSequencer(context.Background()) // Close ends the wait
+	err := w.becomeSequencer(context.Background()) // Close ends the wait
 	q.mu.Lock()
-	q.commands.wanted = false
+	w.commands.wanted = false
 	q.mu.Unlock()
 	return err
 }
 
 // writeCommands executes a batch and calls done when it has committed or failed. With appends, the
 // caller is the sequencer and no write group is in flight.
-func (s *Shard) writeCommands(commands []*Publish, appends bool, results []Result, done func(Result)) {
-	if err := s.refusing(); err != nil {
+func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []Result, done func(Result)) {
+	if err := w.shard.refusing(); err != nil {
 		done(Result{Err: err})
 		return
 	}
 	c := newWriteGroup()
-	c.batch = s.Tables().Begin()
-	now := s.executeCommands(c, commands, appends, results)
+	c.batch = w.shard.Tables().Begin()
+	now := w.executeCommands(c, commands, appends, results)
 	if len(c.publishes) == 0 {
 		defer c.release()
-		done(Result{Err: s.commitChanges(c.batch)})
+		done(Result{Err: w.commitChanges(c.batch)})
 		return
 	}
-	now = s.appendTime(now)
-	from, place := s.next, s.staging
-	for i := 0; i < len(c.publishes); {
-		i = s.stage(c, i, now, true)
-	}
+	now = w.appendTime(now)
+	from, place := w.next, w.staging
+	w.stage(c, now, w.stageTo)
 	clear(c.publishes)
-	c.end, c.publishes = s.next, append(c.publishes[:0], &Publish{Done: done})
-	if err := s.reserve(c.end); err != nil {
-		s.unstage(from, place)
+	c.end, c.publishes = w.next, append(c.publishes[:0], &Publish{Done: done})
+	if err := w.store.reserve(c.end); err != nil {
+		w.unstage(from, place)
 		c.fail(err)
 		return
 	}
-	s.write(c, from, place)
+	w.store.write(c, from, place)
 }
 
 // executeCommands runs commands in c.batch, adds those that append records to c, and returns their time.
-func (s *Shard) executeCommands(c *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
+func (w *sequencer) executeCommands(c *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
 	var in shardstate.Input
 	var blocked error
-	maxBytes, room := s.maxBytes.Load(), int64(0)
+	maxBytes, room := w.shard.maxBytes.Load(), int64(0)
 	if appends {
-		blocked = s.waitForRoom(time.Time{}, len(commands))
-		in.Next, room = s.next, s.room(&writeGroup{publishes: commands}, maxBytes)
+		blocked = w.shard.waitForRoom(time.Time{}, len(commands))
+		in.Next, room = w.next, w.room(commands, maxBytes)
 	}
-	in.TimeMicros = s.Now().UnixMicro()
+	in.TimeMicros = w.shard.Now().UnixMicro()
 	for i, p := range commands {
 		if blocked != nil && p.Command.Appends {
 			results[i].Err = blocked
@@ -194,15 +193,34 @@ func (s *Shard) executeCommands(c *writeGroup, commands []*Publish, appends bool
 }
 
 // commitChanges commits a batch that appends no records. Publishes continue meanwhile.
-func (s *Shard) commitChanges(batch *shardstate.Batch) error {
+func (w *sequencer) commitChanges(batch *shardstate.Batch) error {
 	if len(batch.Changes()) == 0 {
 		return nil
 	}
-	if s.log != nil {
-		if err := s.state.log.CommitState(batch.Finish(), batch.Changes(), nil, s.Mark()); err != nil {
-			return s.appendFailed(err)
-		}
+	if err := w.store.commitState(batch); err != nil {
+		return err
 	}
-	s.state.current.Store(batch.Finish())
+	w.shard.state.current.Store(batch.Finish())
 	return nil
+}
+
+// becomeSequencer waits until no write is in flight and takes the sequencer's role.
+func (w *sequencer) becomeSequencer(ctx context.Context) error {
+	q := &w.shard.queue
+	stop := context.AfterFunc(ctx, w.shard.wakeIdleWaiters)
+	defer stop()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for {
+		switch {
+		case q.closed != nil:
+			return q.closed
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case !q.running && len(q.inflight) == 0:
+			q.running = true
+			return nil
+		}
+		q.idle.Wait()
+	}
 }

@@ -10,8 +10,8 @@ import (
 const minDelayRecords = 16
 
 // beginDelay starts the commit delay after the last write groups in flight have committed. The caller holds queue.mu.
-func (s *Shard) beginDelay(committed []*writeGroup) {
-	q, now := &s.queue, time.Now()
+func (w *sequencer) beginDelay(committed []*writeGroup) {
+	q, now := &w.shard.queue, time.Now()
 	c := commitdelay.Commit{Round: now.Sub(committed[0].appended), Queued: countRecords(q.waiting)}
 	for _, group := range committed {
 		c.Publishes += len(group.publishes)
@@ -20,23 +20,23 @@ func (s *Shard) beginDelay(committed []*writeGroup) {
 	if c.Records == 0 || c.Records+c.Queued < minDelayRecords { // commands and imports have no records here
 		return
 	}
-	switch limit := q.delay.Begin(now, c); {
+	switch limit := w.delay.Begin(now, c); {
 	case limit == 0:
-	case q.expiry == nil:
-		q.expiry = time.AfterFunc(limit, s.expireDelay)
+	case w.expiry == nil:
+		w.expiry = time.AfterFunc(limit, w.expireDelay)
 	default:
-		q.expiry.Reset(limit)
+		w.expiry.Reset(limit)
 	}
 }
 
 // expireDelay writes the publishes that arrived in time. It does nothing after Close, which leaves none waiting.
-func (s *Shard) expireDelay() {
-	s.queue.mu.Lock()
-	s.queue.delay.Update(time.Now(), 0)
-	start := s.startLocked()
-	s.queue.mu.Unlock()
+func (w *sequencer) expireDelay() {
+	w.shard.queue.mu.Lock()
+	w.delay.Update(time.Now(), 0)
+	start := w.startLocked()
+	w.shard.queue.mu.Unlock()
 	if start {
-		s.sequence(false)
+		w.sequence(false)
 	}
 }
 

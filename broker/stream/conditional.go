@@ -103,7 +103,7 @@ func (w *conditionalWrite) checkOffset(tx *shardstate.Tx) error {
 
 // writeIf executes a conditional write and returns the offset that its machine reports.
 func (s *Shard) writeIf(ctx context.Context, machine shardstate.MachineID, w conditionalWrite) (uint64, error) {
-	if s.history == nil {
+	if !s.hasHistory() {
 		return 0, notDurable()
 	}
 	result, err := s.Execute(ctx, shardstate.Command{Machine: machine, Appends: true, Data: w.encode()})

@@ -1,11 +1,6 @@
 package stream
 
-import (
-	"errors"
-	"time"
-)
-
-var errCatchUpInMemory = errors.New("stream: OnFull CatchUp needs a log: a memory stream has none")
+import "time"
 
 // Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge and Compress of cfg to the open shard and its
 // subscriptions. It ignores the other fields, which are not settings of a stream. After an
@@ -16,17 +11,10 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	}
 	cfg.setDefaults()
 	var keep func() position
-	if s.history == nil {
-		switch cfg.Queue.OnFull {
-		case CatchUp:
-			return errCatchUpInMemory
-		case Block:
-			cfg.Queue.Bytes = min(cfg.Queue.Bytes, cfg.TailBytes)
-			keep = s.blockers.oldest
-		case DropNew:
-		}
-		if cfg.MaxBytes > 0 {
-			keep = func() position { return position{} } // everything
+	if m, ok := s.store.(*memoryShard); ok {
+		var err error
+		if keep, err = m.adaptConfig(&cfg); err != nil {
+			return err
 		}
 	}
 	s.subs.mu.Lock()

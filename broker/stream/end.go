@@ -109,7 +109,7 @@ func (s *Subscription) checkEnd() (Status, bool) {
 		return s.ended(r, nil), true
 	}
 	if next, oldest := s.next.Load(), s.shard.expired.Load(); next < oldest {
-		if !s.shard.isMirror() {
+		if !s.shard.store.remote() {
 			return s.ended(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
 		}
 		s.cur, s.into = cursor{}, false // the history decides whether the record is retained

@@ -9,44 +9,67 @@ import (
 // external is the state of a shard whose records are ordered elsewhere: by a Raft group for a
 // replica, or by a database or an upstream broker for a mirror.
 type external struct {
+	appender
 	proposer Proposer
 	paced    bool // publishers wait for subscribers at the source
 
-	oldest  atomic.Uint64
-	serving atomic.Bool // records go into the tail ring
-	flight  struct{ entries, bytes atomic.Int64 }
-	sealed  bool // used only by the goroutine that applies or feeds
+	firstReadable atomic.Uint64
+	serving       atomic.Bool // records go into the tail ring
+	flight        struct{ entries, bytes atomic.Int64 }
+	sealed        bool // used only by the goroutine that applies or feeds
 }
 
-// hand gives a publish to the proposer: at once, or behind others that wait for a
+// external returns the writer of a replica or mirror.
+func (s *Shard) external() *external {
+	switch w := s.writer.(type) {
+	case *replicaShard:
+		return &w.external
+	case *mirrorShard:
+		return &w.external
+	}
+	panic("stream: the shard is neither a replica nor a mirror")
+}
+
+// written excludes records beyond the committed mark, which a replica's log can contain while it replays entries.
+func (e *external) written() uint64 { return e.shard.Mark() }
+
+func (e *external) submit(p *Publish) {
+	if p.Command.Appends {
+		e.publish(p)
+	} else {
+		e.proposer.Propose(e.shard, p)
+	}
+}
+
+// publish gives a publish to the proposer: at once, or behind others that wait for a
 // reader's room.
-func (s *Shard) hand(p *Publish) {
-	q := &s.queue
+func (e *external) publish(p *Publish) {
+	q := &e.shard.queue
 	q.mu.Lock()
 	if err := q.closed; err != nil {
 		q.mu.Unlock()
 		p.Done(Result{Err: err})
 		return
 	}
-	if !q.running && (s.ext.paced || !s.blockers.any()) {
+	if !q.running && (e.paced || !e.shard.blockers.any()) {
 		q.mu.Unlock()
-		s.ext.proposer.Propose(s, p)
+		e.proposer.Propose(e.shard, p)
 		return
 	}
-	p.since = s.cfg.Now()
+	p.since = e.shard.cfg.Now()
 	q.waiting = append(q.waiting, p)
 	q.bytes += p.Records.Size()
 	start := !q.running
 	q.running = true
 	q.mu.Unlock()
 	if start {
-		s.tasks.Go(s.handWaiting)
+		e.shard.tasks.Go(e.drain)
 	}
 }
 
-// handWaiting proposes what waits, as readers under Block leave room for it.
-func (s *Shard) handWaiting() {
-	q := &s.queue
+// drain proposes what waits, as readers under Block leave room for it.
+func (e *external) drain() {
+	q := &e.shard.queue
 	for {
 		q.mu.Lock()
 		if len(q.waiting) == 0 {
@@ -58,11 +81,11 @@ func (s *Shard) handWaiting() {
 		c := q.take()
 		q.mu.Unlock()
 		for _, p := range c.publishes {
-			if err := s.waitForRoom(p.since, 1); err != nil {
+			if err := e.shard.waitForRoom(p.since, 1); err != nil {
 				p.Done(Result{Err: err})
 				continue
 			}
-			s.ext.proposer.Propose(s, s.ext.count(p))
+			e.proposer.Propose(e.shard, e.count(p))
 		}
 		c.release()
 	}
@@ -70,19 +93,19 @@ func (s *Shard) handWaiting() {
 
 // count has a publish count as lag of blocking readers until it is answered: nobody
 // sees it in the ring before.
-func (r *external) count(p *Publish) *Publish {
+func (e *external) count(p *Publish) *Publish {
 	done, bytes := p.Done, int64(p.Records.Size()+wire.OffsetFrameOverhead)
-	r.flight.entries.Add(1)
-	r.flight.bytes.Add(bytes)
+	e.flight.entries.Add(1)
+	e.flight.bytes.Add(bytes)
 	p.Done = func(res Result) {
-		r.flight.entries.Add(-1)
-		r.flight.bytes.Add(-bytes)
+		e.flight.entries.Add(-1)
+		e.flight.bytes.Add(-bytes)
 		done(res)
 	}
 	return p
 }
 
-// proposed is where the ring ends once what is under way is in it.
-func (r *external) proposed(at position) position {
-	return at.plus(int(max(r.flight.entries.Load(), 0)), int(max(r.flight.bytes.Load(), 0)))
+// pendingEnd cannot use the staging position, which belongs to the goroutine that applies or feeds.
+func (e *external) pendingEnd() position {
+	return e.shard.tail.position().plus(int(max(e.flight.entries.Load(), 0)), int(max(e.flight.bytes.Load(), 0)))
 }

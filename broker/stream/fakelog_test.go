@@ -177,6 +177,15 @@ func closeShard(t *testing.T, s *Shard, reason EndReason) {
 	}
 }
 
+func durableOf(t *testing.T, s *Shard) *durableShard {
+	t.Helper()
+	d, ok := s.store.(*durableShard)
+	if !ok {
+		t.Fatalf("the shard's store is %T", s.store)
+	}
+	return d
+}
+
 func records(payloads ...string) wire.Records {
 	var b []byte
 	for _, p := range payloads {

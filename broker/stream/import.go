@@ -44,33 +44,38 @@ func (in Import) from(next uint64) ([]seglog.Record, error) {
 // ApplyImport is Apply for an import. The result is the same on every replica, and its offset is
 // the new end of the shard. After an error the call must be repeated.
 func (s *Shard) ApplyImport(in Import) (Result, error) {
-	if s.rep.sealed {
+	r, ok := s.store.(*replicaShard)
+	if !ok {
+		return Result{}, errNotReplica
+	}
+	if r.sealed {
 		return Result{Err: closedError(EndDeleted)}, nil
 	}
-	records, rejected := in.from(s.next)
+	records, rejected := in.from(r.next)
 	if len(records) == 0 {
-		return Result{Offset: s.next, Err: rejected}, nil
+		return Result{Offset: r.next, Err: rejected}, nil
 	}
-	if err := s.appendNew(slices.Clone(records)); err != nil {
+	if err := r.appendNew(slices.Clone(records)); err != nil {
 		return Result{}, err
 	}
-	s.imported(records)
-	s.mark.Store(s.next)
+	r.imported(records)
+	s.mark.Store(r.next)
 	s.watchers.wake()
-	return Result{Offset: s.next}, nil
+	return Result{Offset: r.next}, nil
 }
 
 // Import appends to a Durable shard and returns its new end once that is committed.
 func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) {
-	if s.log == nil || s.rep != nil {
+	d, ok := s.store.(*durableShard)
+	if !ok {
 		return 0, errors.New("stream: only a Durable shard accepts a direct import")
 	}
-	if err := s.becomeSequencer(ctx); err != nil {
+	if err := d.becomeSequencer(ctx); err != nil {
 		return 0, err
 	}
 	done := make(chan Result, 1)
-	s.appendImport(in, func(r Result) { done <- r })
-	s.begin() // takes the publishes that arrived meanwhile and releases the role
+	d.appendImport(in, func(r Result) { done <- r })
+	d.begin() // takes the publishes that arrived meanwhile and releases the role
 	select {
 	case r := <-done:
 		return r.Offset, r.Err
@@ -79,72 +84,49 @@ func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) 
 	}
 }
 
-// becomeSequencer waits until no write is in flight and takes the sequencer's role.
-func (s *Shard) becomeSequencer(ctx context.Context) error {
-	q := &s.queue
-	stop := context.AfterFunc(ctx, s.wakeIdleWaiters)
-	defer stop()
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for {
-		switch {
-		case q.closed != nil:
-			return q.closed
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case !q.running && len(q.inflight) == 0:
-			q.running = true
-			return nil
-		}
-		q.idle.Wait()
-	}
-}
-
-func (s *Shard) appendImport(in Import, done func(Result)) {
-	if err := s.refusing(); err != nil {
+func (d *durableShard) appendImport(in Import, done func(Result)) {
+	if err := d.shard.refusing(); err != nil {
 		done(Result{Err: err})
 		return
 	}
-	records, err := in.from(s.next)
+	records, err := in.from(d.next)
 	if len(records) == 0 {
-		done(Result{Offset: s.next, Err: err})
+		done(Result{Offset: d.next, Err: err})
 		return
 	}
 	c := newWriteGroup()
 	c.end = records[len(records)-1].Next()
 	c.publishes = append(c.publishes, &Publish{offset: c.end, Done: done})
-	s.queue.mu.Lock()
-	s.queue.inflight = append(s.queue.inflight, c)
-	s.queue.mu.Unlock()
+	d.shard.queue.addInFlight(c)
 
-	s.appendMu.Lock()
-	if err = s.log.Append(records); err == nil {
-		s.imported(records)
+	d.appendMu.Lock()
+	if err = d.log.Append(records); err == nil {
+		d.imported(records)
+		d.lastTime = 0
 	}
-	s.appendMu.Unlock()
-	if err != nil && s.queue.remove(c) { // a poisoned log may have failed the write group already
+	d.appendMu.Unlock()
+	if err != nil && d.shard.queue.remove(c) { // a poisoned log may have failed the write group already
 		c.fail(appendError(err))
 	}
 }
 
 // imported advances the sequencer's state past records that are now in the log.
-func (s *Shard) imported(records []seglog.Record) {
-	s.lastTime = 0
+func (a *appender) imported(records []seglog.Record) {
 	for _, r := range records {
-		s.recovered(r)
-		s.next = r.Next()
+		a.producers.replay(r)
+		a.next = r.Next()
 		if r.Kind == seglog.KindEvents {
-			s.staging.end = s.next // the ring must not report these offsets as skipped
+			a.staging.end = a.next // the ring must not report these offsets as skipped
 		}
 	}
 }
 
 // gaps returns the offset ranges that restores and recoveries skipped.
 func (s *Shard) gaps() *seglog.Gaps {
-	if s.log == nil || s.Mark() < seglog.MinGapEnd {
+	if s.Mark() < seglog.MinGapEnd {
 		return nil
 	}
-	return s.log.Stats().Gaps
+	return s.store.logStats().Gaps
 }
 
 // GapCount returns the number of offset gaps in the log.

@@ -5,9 +5,9 @@ package stream
 func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	if !s.ext.serving.Load() {
+	if e := s.external(); !e.serving.Load() {
 		s.tail.clear() // what was left in it does not end where the log does
-		s.ext.serving.Store(true)
+		e.serving.Store(true)
 	}
 	s.state.epoch.Add(1)
 	s.subs.leads = true
@@ -18,7 +18,7 @@ func (s *Shard) Pause() {
 	defer s.watchers.wake()
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	s.subs.leads = false
+	_, s.subs.leads = s.writer.(*sequencer) // a shard with its own sequencer always leads
 }
 
 // Unlead lets no more subscriptions in and ends those that are here: with EndMoved
@@ -45,7 +45,7 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	}
 	// Only now: whoever stands at the ring's end takes what lies between it and what he
 	// may read for hidden.
-	served := s.ext.serving.Swap(false)
+	served := s.external().serving.Swap(false)
 	s.subs.mu.Unlock()
 	for _, sub := range all {
 		sub.Stop(reason)
@@ -57,9 +57,6 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 
 // Leads says whether subscriptions are taken.
 func (s *Shard) Leads() bool {
-	if s.ext == nil {
-		return true
-	}
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	return s.subs.leads

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -41,7 +42,8 @@ type Sparse interface {
 
 // recordsEnd returns mark, less the skipped offsets that a Sparse history ends with.
 func (s *Shard) recordsEnd(mark uint64) uint64 {
-	if h, ok := s.history.(Sparse); ok {
+	history, _ := s.store.history()
+	if h, ok := history.(Sparse); ok {
 		return min(mark, max(h.RecordsEnd(), h.Oldest()))
 	}
 	return mark
@@ -59,47 +61,6 @@ type Held interface {
 	Release()
 }
 
-func (s *Shard) isMirror() bool { return s.ext != nil && s.rep == nil }
-
-// bindReader prepares a reader of a mirror for a history that is held.
-func (s *Subscription) bindReader() {
-	if s.shard.isMirror() {
-		s.wanted, s.unwanted = context.WithCancel(context.Background())
-	}
-}
-
-// endReader ends a Read under way, but for readers who are still to get all there is.
-func (s *Subscription) endReader(why EndReason) {
-	if s.unwanted != nil && why != EndDeleted {
-		s.unwanted()
-	}
-}
-
-// Abandon says that what is read does not reach anybody any more.
-func (s *Subscription) Abandon() { s.endReader(EndCancelled) }
-
-// unread says that nobody wants what is read of a mirror's history.
-func (s *Subscription) unread() bool { return s.wanted != nil && s.wanted.Err() != nil }
-
-// reader is the one of history from the cursor on.
-func (s *Subscription) reader() Reader {
-	if s.log == nil {
-		s.log = s.shard.history.Reader(s.next.Load())
-		if h, ok := s.log.(Held); ok && s.wanted != nil {
-			h.Bind(s.wanted)
-		}
-	}
-	s.log.Seek(s.next.Load())
-	return s.log
-}
-
-// releaseReader gives up what a reader of history holds.
-func (s *Subscription) releaseReader() {
-	if h, ok := s.log.(Held); ok {
-		h.Release()
-	}
-}
-
 // Holds says whether a reader at offset needs no history.
 func (s *Shard) Holds(offset uint64) bool {
 	if offset >= s.Mark() {
@@ -111,6 +72,23 @@ func (s *Shard) Holds(offset uint64) bool {
 
 // ErrFedAlready refuses records that are below the mirror's mark: readers have passed it.
 var ErrFedAlready = errors.New("stream: a mirror received duplicate records")
+
+var errNotMirror = errors.New("stream: the shard is not a mirror")
+
+// mirrorShard caches the newest records of a shard that is stored in a database or on another broker.
+type mirrorShard struct {
+	external
+	source History
+}
+
+func (m *mirrorShard) history() (History, bool)            { return m.source, true }
+func (m *mirrorShard) remote() bool                        { return true }
+func (m *mirrorShard) logStats() seglog.Stats              { return seglog.Stats{} }
+func (m *mirrorShard) confirmLeader(context.Context) error { return notDurable() }
+
+func (m *mirrorShard) oldest() uint64 {
+	return max(m.firstReadable.Load(), m.source.Oldest(), m.shard.trimmed())
+}
 
 // OpenMirror makes a shard whose records come through Feed. It takes subscriptions at
 // once: what lies below m.Next is read from the history.
@@ -124,10 +102,11 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	cfg.setDefaults()
 	cfg.First = min(m.History.Oldest(), m.Next)
 	s := newShard(cfg)
-	s.ext, s.history, s.next = &external{proposer: m.Proposer, paced: m.Paced}, m.History, m.Next
-	s.ext.oldest.Store(cfg.First)
+	w := &mirrorShard{source: m.History}
+	w.shard, w.proposer, w.paced, w.next, s.writer, s.store = s, m.Proposer, m.Paced, m.Next, w, w
+	w.firstReadable.Store(cfg.First)
 	s.mark.Store(m.Next)
-	s.staging = staging{end: m.Next, at: s.tail.position()}
+	w.staging = staging{end: m.Next, at: s.tail.position()}
 	s.tail.timed = true
 	s.retainTail(cfg.MaxAge)
 	s.Lead()
@@ -139,10 +118,14 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 // are hidden from then on, so that base must only leave out what is never delivered;
 // after anything else Jump comes first. One goroutine at a time feeds.
 func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
-	if base < s.next {
-		return fmt.Errorf("%w: %s shard %d expects offset %d, got %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, base)
+	m, ok := s.store.(*mirrorShard)
+	if !ok {
+		return errNotMirror
 	}
-	if s.ext.sealed {
+	if base < m.next {
+		return fmt.Errorf("%w: %s shard %d expects offset %d, got %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, m.next, base)
+	}
+	if m.sealed {
 		return closedError(EndDeleted)
 	}
 	c := newWriteGroup()
@@ -152,14 +135,12 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 		publishes[i].Records = batches[i]
 		c.publishes = append(c.publishes, &publishes[i])
 	}
-	s.next = base
-	for i := 0; i < len(c.publishes); {
-		i = s.stage(c, i, at, true)
-	}
+	m.next = base
+	m.stage(c, at, toRing)
 	for _, f := range c.frames {
 		s.tail.show(f.c, f.upTo, f.entries)
 	}
-	s.mark.Store(s.next)
+	s.mark.Store(m.next)
 	s.watchers.wake()
 	return nil
 }
@@ -168,13 +149,17 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 // from the history. It is how a mirror takes up again that lost touch with its records.
 // The feeding goroutine's.
 func (s *Shard) Jump(next uint64) error {
-	if next < s.next {
-		return fmt.Errorf("%w: %s shard %d is at offset %d and cannot rewind to %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, s.next, next)
+	m, ok := s.store.(*mirrorShard)
+	if !ok {
+		return errNotMirror
+	}
+	if next < m.next {
+		return fmt.Errorf("%w: %s shard %d is at offset %d and cannot rewind to %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, m.next, next)
 	}
 	s.tail.clear()   // before the mark moves: at the ring's end a reader takes what follows for hidden
 	s.shapes.clear() // a restored database may hold other records at the same offsets
-	s.next = next
-	s.staging = staging{end: next, at: s.tail.position()}
+	m.next = next
+	m.staging = staging{end: next, at: s.tail.position()}
 	s.mark.Store(next)
 	s.watchers.wake()
 	return nil

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"context"
 	"errors"
 	"sync"
 
@@ -20,7 +21,8 @@ const (
 // readPage reads the next page of history. It says failed with the status to give
 // when there is none.
 func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
-	if s.shard.history == nil { // the ring was all there was
+	history, ok := s.shard.store.history()
+	if !ok { // the ring was all there was
 		if st, over := s.checkEnd(); over { // the record has just expired
 			return st, true
 		}
@@ -45,7 +47,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	if pageBytes > largePiece {
 		pageBytes /= copies
 	}
-	p, err := s.reader().Read(mark, pageBytes, s.page)
+	p, err := s.reader(history).Read(mark, pageBytes, s.page)
 	if err != nil {
 		if s.unread() { // what was waited for
 			return s.ended(max(EndReason(s.stopped.Load()), EndCancelled), nil), true
@@ -121,4 +123,43 @@ func (s *Subscription) releasePage() {
 		pages.Put(&b)
 	}
 	s.page, s.rest = nil, nil
+}
+
+// bindReader prepares a reader of a mirror for a history that is held.
+func (s *Subscription) bindReader() {
+	if s.shard.store.remote() {
+		s.wanted, s.unwanted = context.WithCancel(context.Background())
+	}
+}
+
+// endReader ends a Read under way, but for readers who are still to get all there is.
+func (s *Subscription) endReader(why EndReason) {
+	if s.unwanted != nil && why != EndDeleted {
+		s.unwanted()
+	}
+}
+
+// Abandon says that what is read does not reach anybody any more.
+func (s *Subscription) Abandon() { s.endReader(EndCancelled) }
+
+// unread says that nobody wants what is read of a mirror's history.
+func (s *Subscription) unread() bool { return s.wanted != nil && s.wanted.Err() != nil }
+
+// reader is the one of history from the cursor on.
+func (s *Subscription) reader(history History) Reader {
+	if s.log == nil {
+		s.log = history.Reader(s.next.Load())
+		if h, ok := s.log.(Held); ok && s.wanted != nil {
+			h.Bind(s.wanted)
+		}
+	}
+	s.log.Seek(s.next.Load())
+	return s.log
+}
+
+// releaseReader gives up what a reader of history holds.
+func (s *Subscription) releaseReader() {
+	if h, ok := s.log.(Held); ok {
+		h.Release()
+	}
 }

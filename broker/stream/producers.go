@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -141,6 +142,18 @@ func (ps *producers) record(id, sequence uint64, b batchMark) {
 	k.batches = append(k.batches, b)
 	k.next = sequence + 1
 	k.used = b.offset
+}
+
+// replay remembers a record of the log if it is an idempotent batch.
+func (ps *producers) replay(r seglog.Record) {
+	if !r.HasProducer {
+		return
+	}
+	records, err := wire.FrameRecords(r.Frame)
+	if err != nil {
+		return
+	}
+	ps.record(r.Producer, r.Sequence, batchMark{r.Base, r.Count, digestOf(records)})
 }
 
 func (ps *producers) evict() {

@@ -44,20 +44,21 @@ func TestIdempotentProducer(t *testing.T) {
 	}
 
 	// The state comes back from a snapshot and from the log's records.
-	state := s.producers.snapshot()
+	live := durableOf(t, s).producers
+	state := live.snapshot()
 	again := newProducers()
 	if err := again.restore(state); err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(s.producers.byID, again.byID, cmp.AllowUnexported(producer{}, batchMark{})); d != "" {
+	if d := cmp.Diff(live.byID, again.byID, cmp.AllowUnexported(producer{}, batchMark{})); d != "" {
 		t.Errorf("restored (-want +got):\n%s", d)
 	}
-	replayed := &Shard{producers: newProducers()}
+	replayed := newProducers()
 	for _, r := range l.records {
-		replayed.recovered(r)
-		replayed.recovered(r)
+		replayed.replay(r)
+		replayed.replay(r)
 	}
-	if d := cmp.Diff(s.producers.byID, replayed.producers.byID, cmp.AllowUnexported(producer{}, batchMark{})); d != "" {
+	if d := cmp.Diff(live.byID, replayed.byID, cmp.AllowUnexported(producer{}, batchMark{})); d != "" {
 		t.Errorf("replayed twice (-want +got):\n%s", d)
 	}
 	for n := range state {

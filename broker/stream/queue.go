@@ -1,11 +1,6 @@
 package stream
 
-import (
-	"sync"
-	"time"
-
-	"felix.dev/felix/broker/internal/commitdelay"
-)
+import "sync"
 
 const (
 	// writeGroupPublishes and writeGroupBytes bound what one append takes.
@@ -23,25 +18,22 @@ type queue struct {
 	waiting  []*Publish
 	bytes    int
 	running  bool
-	commands commandQueue
 	closed   error         // non-nil: refuse
 	inflight []*writeGroup // appended, not committed; oldest first
-	delay    commitdelay.Delay
-	expiry   *time.Timer // ends the delay; nil until the first one
 }
 
 // holds says that what waits is better written together after the sync under way.
 // The caller holds queue.mu.
-func (s *Shard) holds() bool {
-	q := &s.queue
-	return q.commands.wanted && q.commands.ahead <= 0 ||
-		(len(q.inflight) > 0 || q.delay.Active() && !q.commands.wanted) && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
+func (w *sequencer) holds() bool {
+	q := &w.shard.queue
+	return w.commands.wanted && w.commands.ahead <= 0 ||
+		(len(q.inflight) > 0 || w.delay.Active() && !w.commands.wanted) && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
 }
 
 // startLocked reports whether the caller has become the sequencer. The caller holds queue.mu.
-func (s *Shard) startLocked() bool {
-	q := &s.queue
-	start := !q.running && len(q.waiting) > 0 && !s.holds()
+func (w *sequencer) startLocked() bool {
+	q := &w.shard.queue
+	start := !q.running && len(q.waiting) > 0 && !w.holds()
 	q.running = q.running || start
 	return start
 }
@@ -59,8 +51,13 @@ func (q *queue) take() *writeGroup {
 	clear(q.waiting[rest:])
 	q.waiting = q.waiting[:rest]
 	q.bytes -= bytes
-	q.commands.ahead -= n
 	return c
+}
+
+func (q *queue) addInFlight(c *writeGroup) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.inflight = append(q.inflight, c)
 }
 
 // remove takes back a write group that the log refused.

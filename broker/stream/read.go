@@ -97,8 +97,8 @@ func (r *pageReader) step(ctx context.Context) error {
 			return r.take(frames, func(base uint64) int64 { return s.tail.timeAt(cur.c, base) })
 		}
 	}
-	if s.history != nil {
-		return r.readLog(ctx)
+	if history, ok := s.store.history(); ok {
+		return r.readLog(ctx, history)
 	}
 	if oldest := s.Oldest(); r.next < oldest {
 		return &CursorError{TooOld, r.next, oldest}
@@ -107,9 +107,9 @@ func (r *pageReader) step(ctx context.Context) error {
 	return nil
 }
 
-func (r *pageReader) readLog(ctx context.Context) error {
+func (r *pageReader) readLog(ctx context.Context, history History) error {
 	if r.log == nil {
-		r.log = r.shard.history.Reader(r.next)
+		r.log = history.Reader(r.next)
 		if h, ok := r.log.(Held); ok {
 			h.Bind(ctx)
 		}
@@ -195,8 +195,8 @@ func (s *Shard) readError(offset uint64, err error) error {
 func (s *Shard) noteCorruption(offset uint64, err error) *corruption {
 	c := &corruption{offset, err}
 	s.damaged.Store(c)
-	if r := s.rep; r != nil && r.Damaged != nil {
-		r.Damaged(err)
+	if r, ok := s.store.(*replicaShard); ok && r.onCorruption != nil {
+		r.onCorruption(err)
 	}
 	return c
 }

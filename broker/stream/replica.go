@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -54,12 +55,13 @@ type Batch struct {
 // IsCommand reports whether Command is executed instead of appending Records.
 func (b *Batch) IsCommand() bool { return b.Command.Machine != 0 }
 
-// replica is what a replicated shard has beside others. Of the fields without a comment
-// the applying goroutine is the owner.
-type replica struct {
-	Replicated
+// replicaShard is one replica of a Quorum shard. Its mutable fields belong to the goroutine that calls Apply.
+type replicaShard struct {
 	external
+	localLog
+	onCorruption func(error) // Replicated.Damaged
 
+	first     uint64
 	term      uint64
 	publishes []Publish // scratch of Apply
 	encoded   []byte    // the producers as of encodedAt changes; never changed
@@ -79,29 +81,39 @@ func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 	}
 	cfg.setDefaults()
 	s := newShard(cfg)
-	s.rep = &replica{Replicated: r, external: external{proposer: r.Proposer}}
-	s.ext, s.log, s.history = &s.rep.external, r.Log, r.Log
+	w := &replicaShard{localLog: localLog{r.Log}, onCorruption: r.Damaged}
+	w.shard, w.proposer, s.writer, s.store = s, r.Proposer, w, w
 	if err := s.Restore(r.State); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
+func (r *replicaShard) oldest() uint64 {
+	return max(r.firstReadable.Load(), r.log.Oldest(), r.shard.trimmed())
+}
+
+func (r *replicaShard) confirmLeader(ctx context.Context) error {
+	if c, ok := r.proposer.(LeaderConfirmer); ok {
+		return c.ConfirmLeader(ctx)
+	}
+	return notLeading()
+}
+
 // State is the shard as of the last Apply. The applying goroutine's.
 func (s *Shard) State() ReplicaState {
-	if s.isMirror() {
-		return ReplicaState{First: s.cfg.First, Next: s.next, Oldest: s.ext.oldest.Load(), Sealed: s.ext.sealed}
+	e := s.external()
+	st := ReplicaState{First: s.cfg.First, Next: e.next, Oldest: e.firstReadable.Load(), Sealed: e.sealed}
+	if r, ok := s.store.(*replicaShard); ok {
+		st.First, st.Term, st.Producers, st.Tables = r.first, r.term, r.encode(), s.Tables()
 	}
-	r := s.rep
-	return ReplicaState{
-		First: r.State.First, Next: s.next, Oldest: r.oldest.Load(),
-		Term: r.term, Sealed: r.sealed, Producers: r.encode(s.producers), Tables: s.Tables(),
-	}
+	return st
 }
 
 // encode gives the bytes of before while nothing has changed: snapshots of a group take
 // all shards, of which few have.
-func (r *replica) encode(ps *producers) []byte {
+func (r *replicaShard) encode() []byte {
+	ps := r.producers
 	if len(ps.byID) == 0 {
 		return nil
 	}
@@ -114,7 +126,8 @@ func (r *replica) encode(ps *producers) []byte {
 // Restore puts the shard where another replica stands. What lies between State.Oldest
 // and State.Next is to be in the log before anybody reads. The applying goroutine's.
 func (s *Shard) Restore(st ReplicaState) error {
-	if s.rep == nil {
+	r, ok := s.store.(*replicaShard)
+	if !ok {
 		return errNotReplica
 	}
 	if st.Next < st.First || st.Oldest > st.Next {
@@ -126,11 +139,10 @@ func (s *Shard) Restore(st ReplicaState) error {
 			return err
 		}
 	}
-	r := s.rep
-	r.State.First = st.First
-	r.oldest.Store(max(st.Oldest, st.First))
+	r.first = st.First
+	r.firstReadable.Store(max(st.Oldest, st.First))
 	r.term = st.Term
-	s.producers, s.next, r.encoded = producers, st.Next, nil
+	r.producers, r.next, r.encoded = producers, st.Next, nil
 	s.state.current.Store(st.Tables)
 	s.mark.Store(st.Next)
 	s.watchers.wake()
@@ -143,15 +155,16 @@ func (s *Shard) Restore(st ReplicaState) error {
 // Seal refuses all later batches, ends readers with EndDeleted behind what is there,
 // and gives the end. The applying goroutine's.
 func (s *Shard) Seal() (end uint64) {
-	s.ext.sealed = true
+	e := s.external()
+	e.sealed = true
 	s.endSubscriptions(EndDeleted)
-	return s.next
+	return e.next
 }
 
 // TrimBefore moves the first offset that can be read. The applying goroutine's.
 func (s *Shard) TrimBefore(oldest uint64) {
-	r := s.ext
-	r.oldest.Store(max(r.oldest.Load(), min(oldest, s.next)))
+	e := s.external()
+	e.firstReadable.Store(max(e.firstReadable.Load(), min(oldest, e.next)))
 }
 
 // Repaired says that the log can be read again where Damaged had said it cannot.

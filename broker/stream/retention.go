@@ -56,7 +56,11 @@ func (r *retention) appended() {
 // shard's own log. Oldest reflects the limits when Retain returns, and space is freed in the
 // background. failed receives the first error of each run of failed checks.
 func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(error)) {
-	defer s.reclaimTrimmed()
+	d, ok := s.store.(*durableShard)
+	if !ok {
+		return
+	}
+	defer d.reclaimTrimmed()
 	r := &s.retention
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,30 +82,30 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 		return
 	}
 	_, _, _ = log.AdvanceOldest(s.Mark()) // the check repeats it and reports errors
-	r.schedule(0, s.checkRetention)
+	r.schedule(0, d.checkRetention)
 }
 
-func (s *Shard) checkRetention() {
-	r := &s.retention
+func (d *durableShard) checkRetention() {
+	r := &d.shard.retention
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped {
 		return
 	}
 	checked := r.log.Next()
-	wait, again, err := r.log.AdvanceOldest(s.Mark())
+	wait, again, err := r.log.AdvanceOldest(d.shard.Mark())
 	if err != nil && !again { // closed or corrupt
 		return
 	}
-	freeErr := s.freeSpace()
+	freeErr := d.freeSpace()
 	if errors.Is(freeErr, seglog.ErrDiskFull) { // the first attempt may have made space for the roll
-		freeErr = s.freeSpace()
+		freeErr = d.freeSpace()
 	}
 	if r.storeOldest {
 		storeErr := r.log.StoreOldest()
 		err, r.storeOldest = cmp.Or(err, storeErr), storeErr != nil
 	}
-	s.ExpireTail(r.log.Expired())
+	d.shard.ExpireTail(r.log.Expired())
 	if err = cmp.Or(err, freeErr); err != nil {
 		wait, again = 0, true
 		if !r.failing && !errors.Is(err, seglog.ErrClosed) {
@@ -119,12 +123,26 @@ func (s *Shard) checkRetention() {
 }
 
 // freeSpace removes the records below the log's oldest offset. The caller holds retention.mu.
-func (s *Shard) freeSpace() error {
-	s.appendMu.Lock()
-	rollErr := s.retention.log.RollTrimmed()
-	s.appendMu.Unlock()
-	_, trimErr := s.retention.log.Trim()
+func (d *durableShard) freeSpace() error {
+	d.appendMu.Lock()
+	rollErr := d.shard.retention.log.RollTrimmed()
+	d.appendMu.Unlock()
+	_, trimErr := d.shard.retention.log.Trim()
 	return cmp.Or(rollErr, trimErr)
+}
+
+// reclaimTrimmed schedules the removal of trimmed records from an unreplicated shard's log.
+func (d *durableShard) reclaimTrimmed() {
+	if d.shard.trimmed() <= d.log.Oldest() {
+		return
+	}
+	r := &d.shard.retention
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.log != nil && !r.stopped {
+		r.log.DiscardBefore(d.shard.trimmed())
+		r.schedule(0, d.checkRetention)
+	}
 }
 
 func (r *retention) stop() {

@@ -26,26 +26,18 @@ func NoRoom(maxBytes int64) *Error {
 
 // room is how many bytes the write group at hand may add. What is too old is removed first, if
 // there is not enough for all of it. The sequencer's.
-func (s *Shard) room(c *writeGroup, maxBytes int64) int64 {
+func (w *sequencer) room(publishes []*Publish, maxBytes int64) int64 {
 	if maxBytes == 0 {
 		return math.MaxInt64
 	}
 	wanted := int64(0)
-	for _, p := range c.publishes {
+	for _, p := range publishes {
 		wanted += p.Room()
 	}
-	left := maxBytes - s.kept()
-	if left < wanted && s.cfg.Expire != nil {
-		s.cfg.Expire()
-		left = maxBytes - s.kept()
+	left := maxBytes - w.store.usedBytes()
+	if left < wanted && w.shard.cfg.Expire != nil {
+		w.shard.cfg.Expire()
+		left = maxBytes - w.store.usedBytes()
 	}
 	return left
-}
-
-// kept is what the shard holds, in flight or committed.
-func (s *Shard) kept() int64 {
-	if s.log == nil {
-		return int64(s.staging.at.bytes - s.tail.removed.Load())
-	}
-	return s.log.Stats().Bytes
 }

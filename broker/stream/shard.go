@@ -4,7 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/iolock"
 )
@@ -12,11 +11,10 @@ import (
 // Shard is one ordered log of a stream and everyone who reads it. All methods may
 // be called from any goroutine.
 type Shard struct {
-	cfg     Config
-	log     Log       // nil for a memory shard or a mirror
-	history History   // serves reads behind the tail ring; nil for a memory shard
-	ext     *external // nil if the shard has its own sequencer
-	rep     *replica  // nil: not replicated
+	cfg Config
+	// writer and store depend on the kind of shard and are constant once it is open.
+	writer writer
+	store  store
 
 	mark    atomic.Uint64              // committed: readers stop here
 	failed  atomic.Pointer[Error]      // the log is poisoned
@@ -32,18 +30,6 @@ type Shard struct {
 	maxBytes  atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
 	compress  atomic.Bool   // the current Config.Compress
 	expired   atomic.Uint64 // records below it are not delivered, even from the tail ring
-	// appendMu keeps retention from rolling a segment, and so from storing the producer
-	// state, while that state lags behind the log.
-	appendMu iolock.Mutex
-
-	// The sequencer's own: whoever holds queue.running.
-	next      uint64 // offset of the next record
-	reserved  uint64 // memory: offsets below may be handed out
-	lastTime  int64  // of the newest record; 0 if it must be read from the log
-	staging   staging
-	producers *producers
-
-	done []*writeGroup // the committer's scratch
 
 	watchers watchers
 	blockers blockers
@@ -71,34 +57,14 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	s := newShard(cfg)
-	if openLog != nil {
-		log, err := openLog(Hooks{
-			Committed: s.logCommitted, OnRecover: s.recovered,
-			RestoreState: s.producers.restore, SnapshotState: s.producers.snapshot,
-		})
-		if err != nil {
-			return nil, err
-		}
-		s.log, s.history, s.next = log, log, log.Next()
-		if l, ok := log.(StateLog); ok {
-			s.state.log = l
-			s.state.current.Store(l.TakeState())
-		}
+	if openLog == nil {
+		return openMemory(cfg)
 	}
-	s.staging.end = s.next
-	s.mark.Store(s.next)
-	if s.log == nil {
-		s.tail.timed = true
-		if err := s.Reconfigure(cfg); err != nil {
-			return nil, err
-		}
-	}
-	return s, nil
+	return openDurable(cfg, openLog)
 }
 
 func newShard(cfg Config) *Shard {
-	s := &Shard{cfg: cfg, producers: newProducers(), closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes}, next: cfg.First}
+	s := &Shard{cfg: cfg, closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes}}
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
 	s.queue.idle.L = &s.queue.mu
@@ -107,17 +73,9 @@ func newShard(cfg Config) *Shard {
 	return s
 }
 
-// recovered rebuilds what the log remembers of idempotent producers.
-func (s *Shard) recovered(r seglog.Record) {
-	if !r.HasProducer {
-		return
-	}
-	records, err := wire.FrameRecords(r.Frame)
-	if err != nil {
-		return
-	}
-	s.producers.record(r.Producer, r.Sequence, batchMark{r.Base, r.Count, digestOf(records)})
-}
+// Publish queues a batch. It never waits for a subscriber or a commit, and the caller's admission
+// control limits the size of the queue. p.Done is called exactly once.
+func (s *Shard) Publish(p *Publish) { s.writer.publish(p) }
 
 // StartGeneration appends a generation-start record: it takes one offset, is never
 // delivered, and shows as skipped_before. done is called like Publish.Done.
@@ -138,26 +96,10 @@ func (s *Shard) Mark() uint64 { return s.mark.Load() }
 
 // Written is the offset after the last record that was written, committed or not: what
 // lies below may have been or may yet be told to a publisher.
-func (s *Shard) Written() uint64 {
-	if s.log == nil || s.rep != nil { // a replica's log may hold more than it has applied again
-		return s.Mark()
-	}
-	return max(s.Mark(), s.log.Next())
-}
+func (s *Shard) Written() uint64 { return s.store.written() }
 
 // Oldest is the first offset that can still be read.
-func (s *Shard) Oldest() uint64 {
-	if s.ext != nil {
-		return max(s.ext.oldest.Load(), s.history.Oldest(), s.trimmed())
-	}
-	if s.log != nil {
-		return max(s.log.Oldest(), s.trimmed())
-	}
-	if o, ok := s.tail.oldest(); ok {
-		return max(o, s.expired.Load())
-	}
-	return s.cfg.First
-}
+func (s *Shard) Oldest() uint64 { return s.store.oldest() }
 
 // ShardInfo is a shard at a glance.
 type ShardInfo struct {
@@ -172,9 +114,7 @@ type ShardInfo struct {
 // Info describes the shard.
 func (s *Shard) Info() ShardInfo {
 	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blocked.Load(), Dropped: s.dropped.Load()}
-	if s.log != nil {
-		i.LogBytes = s.log.Stats().Bytes
-	}
+	i.LogBytes = s.store.logStats().Bytes
 	s.subs.mu.Lock()
 	i.Subscriptions = len(s.subs.byID)
 	s.subs.mu.Unlock()

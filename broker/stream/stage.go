@@ -14,15 +14,41 @@ type staging struct {
 	at  position
 }
 
-// stage encodes one frame from publish i on: as many small plain publishes as the
+// appender assigns offsets and encodes write groups. It belongs to one goroutine at a time: the
+// sequencer's, the one that applies to a replica, or the one that feeds a mirror.
+type appender struct {
+	shard     *Shard
+	next      uint64 // offset of the next record
+	staging   staging
+	producers *producers // nil for a mirror
+}
+
+// destination selects where frames are staged.
+type destination uint8
+
+const (
+	toRing destination = 1 << iota
+	toLog
+)
+
+func (a *appender) releaseChunk() { a.staging.c = nil }
+
+// stage encodes all publishes of c as frames with the append time now.
+func (a *appender) stage(c *writeGroup, now int64, to destination) {
+	for i := 0; i < len(c.publishes); {
+		i = a.stageFrame(c, i, now, to)
+	}
+}
+
+// stageFrame encodes one frame from publish i on: as many small plain publishes as the
 // batch bounds allow, or one idempotent publish, whose record must stay its own. Without
 // ring the frame goes to the log only.
-func (s *Shard) stage(c *writeGroup, i int, now int64, ring bool) (after int) {
+func (a *appender) stageFrame(c *writeGroup, i int, now int64, to destination) (after int) {
 	first := c.publishes[i]
 	if first.hidden {
-		s.next++
-		if s.log != nil {
-			c.records = append(c.records, seglog.Record{Kind: seglog.KindGenerationStart, Base: s.next - 1, Count: 1, TimeMicros: now, Frame: first.Records.Bytes})
+		a.next++
+		if to&toLog != 0 {
+			c.records = append(c.records, seglog.Record{Kind: seglog.KindGenerationStart, Base: a.next - 1, Count: 1, TimeMicros: now, Frame: first.Records.Bytes})
 		}
 		return i + 1
 	}
@@ -31,10 +57,10 @@ func (s *Shard) stage(c *writeGroup, i int, now int64, ring bool) (after int) {
 	j := i + 1
 	for ; j < len(c.publishes) && !first.HasProducer; j++ {
 		p := c.publishes[j]
-		if p.HasProducer || p.hidden || int(count+p.Records.Count) > s.cfg.BatchEvents || bytes+len(p.Records.Bytes) > s.cfg.BatchBytes {
+		if p.HasProducer || p.hidden || int(count+p.Records.Count) > a.shard.cfg.BatchEvents || bytes+len(p.Records.Bytes) > a.shard.cfg.BatchBytes {
 			break
 		}
-		if n := metaBytes + len(p.Records.Meta); n > 0 && n+bytes+len(p.Records.Bytes) > min(s.cfg.BatchBytes, maxJoinedBytes) {
+		if n := metaBytes + len(p.Records.Meta); n > 0 && n+bytes+len(p.Records.Bytes) > min(a.shard.cfg.BatchBytes, maxJoinedBytes) {
 			break
 		}
 		metaBytes += len(p.Records.Meta)
@@ -49,26 +75,26 @@ func (s *Shard) stage(c *writeGroup, i int, now int64, ring bool) (after int) {
 	size := wire.OffsetFrameOverhead + wire.Records{Meta: meta}.Size() + bytes
 	var k *chunk
 	var b []byte
-	if ring {
-		k, b = s.tail.room(s.next, size, s.staging, now, appended)
+	if to&toRing != 0 {
+		k, b = a.shard.tail.room(a.next, size, a.staging, now, appended)
 	} else {
 		b = c.room(size)
 	}
-	b = wire.BeginMetadataFrame(b, s.next, count, meta, bytes)
+	b = wire.BeginMetadataFrame(b, a.next, count, meta, bytes)
 	for _, p := range c.publishes[i:j] {
 		b = append(b, p.Records.Bytes...)
 	}
-	if s.log != nil {
+	if to&toLog != 0 {
 		c.records = append(c.records, seglog.Record{
-			Kind: seglog.KindEvents, Base: s.next, Count: count, TimeMicros: now,
+			Kind: seglog.KindEvents, Base: a.next, Count: count, TimeMicros: now,
 			HasProducer: first.HasProducer, Producer: first.Producer, Sequence: first.Sequence, Frame: b,
 		})
 	}
-	s.next += uint64(count)
-	if !ring {
+	a.next += uint64(count)
+	if to&toRing == 0 {
 		return j
 	}
-	s.staging = staging{c: k, n: k.staged, end: s.next, at: s.staging.at.plus(1, size)}
+	a.staging = staging{c: k, n: k.staged, end: a.next, at: a.staging.at.plus(1, size)}
 	if n := len(c.frames); n > 0 && c.frames[n-1].c == k {
 		c.frames[n-1] = staged{k, k.staged, c.frames[n-1].entries + 1}
 	} else {
@@ -100,14 +126,4 @@ func (c *writeGroup) joinMetadata(publishes []*Publish, now int64) (wire.Metadat
 		c.meta = c.meta.Join(p.Records)
 	}
 	return c.meta, now
-}
-
-// appendTime returns the time for the next records: clock, unless an earlier record has a later time.
-func (s *Shard) appendTime(clock int64) int64 {
-	// A replica's log also grows by repair and catch-up.
-	if s.log != nil && (s.rep != nil || s.lastTime == 0) {
-		s.lastTime = s.log.Stats().NewestMicros
-	}
-	s.lastTime = max(s.lastTime, clock)
-	return s.lastTime
 }

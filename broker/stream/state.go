@@ -24,7 +24,6 @@ type committedState struct {
 	current atomic.Pointer[shardstate.State]
 	epoch   atomic.Uint64
 	store   atomic.Pointer[shardstate.Store] // of a mirror
-	log     StateLog                         // nil unless the shard is Durable
 }
 
 // LeaderConfirmer is a Proposer that supports linearizable reads.
@@ -50,7 +49,7 @@ func (s *Shard) Tables() *shardstate.State { return s.state.current.Load() }
 // LocalState returns the committed state without contacting other brokers, so a deposed leader can
 // return a stale view. It fails if this broker is known not to serve the shard.
 func (s *Shard) LocalState() (shardstate.View, error) {
-	if s.isMirror() {
+	if s.store.remote() {
 		return shardstate.View{}, notDurable()
 	}
 	epoch := s.state.epoch.Load()
@@ -60,7 +59,7 @@ func (s *Shard) LocalState() (shardstate.View, error) {
 	switch {
 	case end != 0:
 		return shardstate.View{}, closedError(end)
-	case s.rep != nil && !leads:
+	case !leads:
 		return shardstate.View{}, notLeading()
 	}
 	s.state.mu.RLock()
@@ -73,14 +72,8 @@ func (s *Shard) ReadState(ctx context.Context) (shardstate.View, error) {
 	if store := s.StateStore(); store != nil {
 		return store.ReadState(ctx)
 	}
-	if s.rep != nil {
-		c, ok := s.rep.Proposer.(LeaderConfirmer)
-		if !ok {
-			return shardstate.View{}, notLeading()
-		}
-		if err := c.ConfirmLeader(ctx); err != nil {
-			return shardstate.View{}, err
-		}
+	if err := s.writer.confirmLeader(ctx); err != nil {
+		return shardstate.View{}, err
 	}
 	return s.LocalState()
 }
@@ -103,7 +96,7 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 	switch {
 	case s.StateStore() != nil:
 		s.StateStore().Submit(c, func(result any, err error) { done(Result{Value: result, Err: err}) })
-	case s.isMirror():
+	case s.store.remote():
 		done(Result{Err: notDurable()})
 	case !c.Machine.Registered(): // it would stop every replica
 		done(Result{Err: invalidRequest("", "unknown state machine %d", c.Machine)})
@@ -112,12 +105,8 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 			Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: ReasonShardState,
 			Message: "the operation requires a format version that is not finalized: upgrade and start all brokers, then run 'felix cluster finalize'",
 		}})
-	case s.rep == nil:
-		s.queueCommand(p)
-	case c.Appends:
-		s.hand(p)
 	default:
-		s.rep.Proposer.Propose(s, p)
+		s.writer.submit(p)
 	}
 }
 

@@ -67,7 +67,7 @@ func (f *firstOnly) Propose(_ *Shard, p *Publish) {
 }
 
 func TestExecuteAllReportsEachCommandOnceAtItsDeadline(t *testing.T) {
-	s := &Shard{rep: &replica{}, ext: &external{proposer: &firstOnly{}}}
+	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, &firstOnly{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var reported []int

@@ -38,7 +38,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if s.subs.end != 0 {
 		return nil, closedError(s.subs.end)
 	}
-	if s.ext != nil && !s.subs.leads {
+	if !s.subs.leads {
 		return nil, notLeading()
 	}
 	sub.setQueue(s.subs.queue)
@@ -72,7 +72,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	}
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
 		at := s.tail.position() // not before mark, but perhaps behind a commit under way
-		if s.history == nil && sub.queue.Load().OnFull == Block {
+		if !s.hasHistory() && sub.queue.Load().OnFull == Block {
 			if _, exact, _, ok := s.tail.seek(start); ok { // what it needs must be kept from now on
 				at = exact
 			}

@@ -44,7 +44,7 @@ func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 		expected, t.Expected = nil, s.Mark()
 	}
 	switch {
-	case s.log == nil:
+	case !s.hasHistory() || s.store.remote():
 		return Trimmed{}, notDurable()
 	case t.Before > t.Expected:
 		return Trimmed{}, invalidRequest(ReasonTrimPastTail, "cannot trim before offset %d, which is beyond the next offset %d", t.Before, t.Expected)
@@ -97,17 +97,3 @@ func (s *Shard) TrimHeaders() []byte {
 
 // trimmed returns the offset below which trims have removed the records.
 func (s *Shard) trimmed() uint64 { return min(s.Tables().Trimmed(), s.Mark()) }
-
-// reclaimTrimmed schedules the removal of trimmed records from an unreplicated shard's log.
-func (s *Shard) reclaimTrimmed() {
-	if s.log == nil || s.trimmed() <= s.log.Oldest() {
-		return
-	}
-	r := &s.retention
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.log != nil && !r.stopped {
-		r.log.DiscardBefore(s.trimmed())
-		r.schedule(0, s.checkRetention)
-	}
-}

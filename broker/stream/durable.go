@@ -1,0 +1,147 @@
+package stream
+
+import (
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// durableShard stores records in a local log, and commits a write group when the log reports it committed.
+type durableShard struct {
+	sequencer
+	localLog
+	stateLog StateLog // nil if the log cannot store state
+	// appendMu keeps retention from rolling a segment, and so from storing the producer
+	// state, while that state lags behind the log.
+	appendMu iolock.Mutex
+	done     []*writeGroup // scratch space of logCommitted
+}
+
+func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
+	s, d := newShard(cfg), new(durableShard)
+	d.shard, d.producers = s, newProducers()
+	log, err := openLog(Hooks{
+		Committed: d.logCommitted, OnRecover: d.producers.replay,
+		RestoreState: d.producers.restore, SnapshotState: d.producers.snapshot,
+	})
+	if err != nil {
+		return nil, err
+	}
+	d.log = log
+	d.start(d, log.Next(), toRing|toLog)
+	if l, ok := log.(StateLog); ok {
+		d.stateLog = l
+		s.state.current.Store(l.TakeState())
+	}
+	return s, nil
+}
+
+func (d *durableShard) oldest() uint64        { return max(d.log.Oldest(), d.shard.trimmed()) }
+func (d *durableShard) written() uint64       { return max(d.shard.Mark(), d.log.Next()) }
+func (d *durableShard) usedBytes() int64      { return d.log.Stats().Bytes }
+func (d *durableShard) reserve(uint64) error  { return nil }
+func (d *durableShard) acceptsCommands() bool { return d.stateLog != nil }
+
+func (d *durableShard) write(c *writeGroup, from uint64, before staging) {
+	c.users.Add(1) // it may be answered before the log has done reading it
+	defer c.release()
+	c.appended = time.Now()
+	d.shard.queue.addInFlight(c)
+	if err := d.appendToLog(c, from); err != nil {
+		failure := d.appendFailed(err)
+		if d.shard.queue.remove(c) { // else the log was poisoned and the write group is answered
+			d.unstage(from, before)
+			c.fail(failure)
+		}
+	}
+}
+
+// appendToLog writes records and updates the producer state to match.
+func (d *durableShard) appendToLog(c *writeGroup, from uint64) (err error) {
+	d.appendMu.Lock()
+	defer d.appendMu.Unlock()
+	if c.batch != nil && len(c.batch.Changes()) > 0 {
+		err = d.stateLog.CommitState(c.batch.Finish(), c.batch.Changes(), c.records, from)
+	} else {
+		err = d.log.Append(c.records)
+	}
+	if err != nil {
+		d.producers.forget()
+		return err
+	}
+	d.producers.keep()
+	d.shard.retention.appended()
+	return nil
+}
+
+func (d *durableShard) commitState(batch *shardstate.Batch) error {
+	if err := d.stateLog.CommitState(batch.Finish(), batch.Changes(), nil, d.shard.Mark()); err != nil {
+		return d.appendFailed(err)
+	}
+	return nil
+}
+
+// appendFailed returns the error for a failed write, and fails the shard if its log is poisoned.
+func (d *durableShard) appendFailed(err error) *Error {
+	failure := appendError(err)
+	if errors.Is(err, seglog.ErrPoisoned) { // the log may not have reported it yet
+		d.shard.failed.Store(failure)
+	}
+	return failure
+}
+
+// logCommitted is the log's callback: everything below next is committed, or, with
+// an error, nothing more ever will be.
+func (d *durableShard) logCommitted(next uint64, err error) {
+	if err != nil {
+		d.poison(err)
+		return
+	}
+	q := &d.shard.queue
+	q.mu.Lock()
+	n := 0
+	for n < len(q.inflight) && q.inflight[n].end <= next {
+		n++
+	}
+	done := append(d.done[:0], q.inflight[:n]...)
+	rest := copy(q.inflight, q.inflight[n:])
+	clear(q.inflight[rest:])
+	q.inflight = q.inflight[:rest]
+	if n > 0 && rest == 0 && !q.running {
+		d.beginDelay(done)
+	}
+	start := d.startLocked()
+	q.idle.Broadcast()
+	q.mu.Unlock()
+	d.commit(done...)
+	clear(done)
+	d.done = done
+	if start { // not here: the log's goroutine must be free for what an append waits for
+		d.shard.tasks.Go(d.drain)
+	}
+}
+
+// poison fails what is in flight and refuses what comes: the log could not make it
+// durable, and nobody knows what is on the disk.
+func (d *durableShard) poison(err error) {
+	failure := commitError(err)
+	d.shard.failed.Store(failure)
+	d.shard.blockers.signal()
+	q := &d.shard.queue
+	q.mu.Lock()
+	lost := q.inflight
+	q.inflight = nil
+	q.idle.Broadcast()
+	start := !q.running && len(q.waiting) > 0
+	q.running = q.running || start
+	q.mu.Unlock()
+	for _, c := range lost {
+		c.fail(failure)
+	}
+	if start {
+		d.shard.tasks.Go(d.drain)
+	}
+}

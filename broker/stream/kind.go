@@ -1,0 +1,48 @@
+package stream
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/seglog"
+)
+
+// writer orders a shard's publishes and commands. A memory or durable shard uses a sequencer. A
+// replica or mirror passes them to its Proposer, see external.
+type writer interface {
+	publish(p *Publish)
+	// submit accepts a validated command.
+	submit(p *Publish)
+	// drain processes the queue until it is empty or must wait for a commit. The caller has set queue.running.
+	drain()
+	// pendingEnd returns the ring's end position including the writes in flight. Only the owner of queue.running may call it.
+	pendingEnd() position
+	// confirmLeader returns nil if the local state includes every write that completed before the call.
+	confirmLeader(ctx context.Context) error
+	// releaseChunk drops the writer's reference to the ring's newest chunk.
+	releaseChunk()
+}
+
+// store describes where a shard's records are kept. Each kind of shard implements it: memoryShard,
+// durableShard, replicaShard and mirrorShard.
+type store interface {
+	// history returns the source of the records that precede the tail ring, or false if there is none.
+	history() (History, bool)
+	// remote reports whether the records and the state are stored outside this broker.
+	remote() bool
+	oldest() uint64
+	written() uint64
+	// logStats returns the statistics of the local log, or the zero value if there is none.
+	logStats() seglog.Stats
+}
+
+// localLog implements the part of store that durable shards and replicas share.
+type localLog struct{ log Log }
+
+func (l localLog) history() (History, bool) { return l.log, true }
+func (l localLog) remote() bool             { return false }
+func (l localLog) logStats() seglog.Stats   { return l.log.Stats() }
+
+func (s *Shard) hasHistory() bool {
+	_, ok := s.store.history()
+	return ok
+}

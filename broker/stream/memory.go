@@ -1,0 +1,79 @@
+package stream
+
+import (
+	"errors"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+var errCatchUpInMemory = errors.New("stream: OnFull CatchUp needs a log: a memory stream has none")
+
+// memoryShard stores records only in the tail ring, and commits a write group as soon as it is staged.
+type memoryShard struct {
+	sequencer
+	reserved uint64 // offsets below it may be assigned; owned by the sequencer
+}
+
+func openMemory(cfg Config) (*Shard, error) {
+	s, m := newShard(cfg), new(memoryShard)
+	m.shard, m.producers, s.tail.timed = s, newProducers(), true
+	m.start(m, cfg.First, toRing)
+	if err := s.Reconfigure(cfg); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (m *memoryShard) history() (History, bool)            { return nil, false }
+func (m *memoryShard) remote() bool                        { return false }
+func (m *memoryShard) written() uint64                     { return m.shard.Mark() }
+func (m *memoryShard) logStats() seglog.Stats              { return seglog.Stats{} }
+func (m *memoryShard) acceptsCommands() bool               { return true }
+func (m *memoryShard) commitState(*shardstate.Batch) error { return nil }
+func (m *memoryShard) reclaimTrimmed()                     {}
+
+func (m *memoryShard) oldest() uint64 {
+	if o, ok := m.shard.tail.oldest(); ok {
+		return max(o, m.shard.expired.Load())
+	}
+	return m.shard.cfg.First
+}
+
+func (m *memoryShard) usedBytes() int64 {
+	return int64(m.staging.at.bytes - m.shard.tail.removed.Load())
+}
+
+func (m *memoryShard) reserve(end uint64) error {
+	if m.shard.cfg.Reserve == nil || end <= m.reserved {
+		return nil
+	}
+	mark, err := m.shard.cfg.Reserve(end)
+	if err != nil {
+		return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "offsets cannot be reserved; nothing was written", Err: err}
+	}
+	m.reserved = mark
+	return nil
+}
+
+func (m *memoryShard) write(c *writeGroup, _ uint64, _ staging) {
+	m.producers.keep()
+	m.commit(c)
+}
+
+// adaptConfig adapts cfg to a ring that has the only copy of the records, and returns the ring's keep function.
+func (m *memoryShard) adaptConfig(cfg *Config) (keep func() position, err error) {
+	switch cfg.Queue.OnFull {
+	case CatchUp:
+		return nil, errCatchUpInMemory
+	case Block:
+		cfg.Queue.Bytes = min(cfg.Queue.Bytes, cfg.TailBytes)
+		keep = m.shard.blockers.oldest
+	case DropNew:
+	}
+	if cfg.MaxBytes > 0 {
+		keep = func() position { return position{} } // everything
+	}
+	return keep, nil
+}

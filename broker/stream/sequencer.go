@@ -1,0 +1,244 @@
+package stream
+
+import (
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/internal/commitdelay"
+	"felix.dev/felix/internal/shardstate"
+)
+
+// inlineWriteGroups bounds how long a publisher's goroutine sequences for others.
+const inlineWriteGroups = 16
+
+// sequencer is the writer of a memory or durable shard. It has no goroutine of its own: the goroutine
+// that sets queue.running acts as the sequencer, and owns the appender and lastTime.
+type sequencer struct {
+	appender
+	store    localStore
+	stageTo  destination
+	lastTime int64 // append time of the newest record, or 0 if it must be read from the log
+
+	// queue.mu guards the remaining fields.
+	commands commandQueue
+	delay    commitdelay.Delay
+	expiry   *time.Timer // ends the delay; nil until the first one
+}
+
+// localStore is the store that a sequencer writes to.
+type localStore interface {
+	store
+	// reserve ensures that the offsets below end are never assigned again after a restart.
+	reserve(end uint64) error
+	// write stores a staged write group, and commits or fails it, possibly later. from and before are the
+	// appender's state before the group was staged.
+	write(c *writeGroup, from uint64, before staging)
+	// usedBytes returns the size that counts against Config.MaxBytes, including writes in flight.
+	usedBytes() int64
+	acceptsCommands() bool
+	// commitState stores the changes of a batch that appends no records.
+	commitState(batch *shardstate.Batch) error
+	// reclaimTrimmed schedules the removal of trimmed records.
+	reclaimTrimmed()
+}
+
+// start makes w the writer of its shard, whose next offset is next.
+func (w *sequencer) start(store localStore, next uint64, to destination) {
+	s := w.shard
+	w.store, w.stageTo, w.next, w.staging.end = store, to, next, next
+	s.writer, s.store, s.subs.leads = w, store, true
+	s.mark.Store(next)
+}
+
+func (w *sequencer) drain()                              { w.sequence(false) }
+func (w *sequencer) pendingEnd() position                { return w.staging.at }
+func (w *sequencer) confirmLeader(context.Context) error { return nil }
+
+func (w *sequencer) publish(p *Publish) {
+	if p.HasProducer {
+		p.digest = digestOf(p.Records)
+	}
+	p.since = time.Time{}
+	if w.shard.blockers.any() {
+		p.since = w.shard.cfg.Now()
+	}
+	q := &w.shard.queue
+	q.mu.Lock()
+	if err := q.closed; err != nil {
+		q.mu.Unlock()
+		p.Done(Result{Err: err})
+		return
+	}
+	q.waiting = append(q.waiting, p)
+	q.bytes += p.Records.Size()
+	if w.delay.Active() {
+		w.delay.Update(time.Now(), int(p.Records.Count))
+	}
+	start := w.startLocked()
+	q.mu.Unlock()
+	if start {
+		w.begin()
+	}
+}
+
+// begin runs the sequencer on this goroutine, or on one of its own where it may wait.
+func (w *sequencer) begin() {
+	if w.shard.blockers.any() {
+		w.shard.tasks.Go(w.drain)
+		return
+	}
+	w.sequence(true)
+}
+
+// sequence is the sequencer: one at a time, while there is something to take. A
+// publisher's goroutine (inline) does it for a bounded time and never waits in it:
+// a blocking subscription that is newer than the look at the blockers cannot be full.
+func (w *sequencer) sequence(inline bool) {
+	q := &w.shard.queue
+	for n := 0; ; n++ {
+		if inline && (n == inlineWriteGroups || w.shard.blockers.any()) {
+			w.shard.tasks.Go(w.drain)
+			return
+		}
+		q.mu.Lock()
+		if len(q.waiting) == 0 || (q.closed == nil && w.holds()) {
+			q.running = false
+			q.idle.Broadcast()
+			q.mu.Unlock()
+			return
+		}
+		c := q.take()
+		w.commands.ahead -= len(c.publishes)
+		q.mu.Unlock()
+		if !inline {
+			if err := w.shard.waitForRoom(c.publishes[0].since, len(c.publishes)); err != nil {
+				c.fail(err)
+				continue
+			}
+		}
+		w.append(c)
+	}
+}
+
+// append encodes a write group into the ring, gives it to the log and, for a memory
+// stream, commits it. A write group that the log refuses leaves nothing behind.
+func (w *sequencer) append(c *writeGroup) {
+	if err := w.shard.refusing(); err != nil {
+		c.fail(err)
+		return
+	}
+	from, place := w.next, w.staging
+	end := w.admitProducers(c)
+	if len(c.publishes) == 0 && len(c.echoes) == 0 {
+		c.release()
+		return
+	}
+	if err := w.store.reserve(end); err != nil {
+		w.producers.forget()
+		c.fail(err)
+		return
+	}
+	w.stage(c, w.appendTime(w.shard.Now().UnixMicro()), w.stageTo)
+	c.end = w.next
+	w.store.write(c, from, place)
+}
+
+// appendTime returns the time for the next records: clock, unless an earlier record has a later time.
+func (w *sequencer) appendTime(clock int64) int64 {
+	if w.lastTime == 0 {
+		w.lastTime = w.store.logStats().NewestMicros
+	}
+	w.lastTime = max(w.lastTime, clock)
+	return w.lastTime
+}
+
+func (w *sequencer) unstage(from uint64, place staging) {
+	w.shard.tail.unstage(place.c, place.n)
+	w.next, w.staging = from, place
+}
+
+// admitProducers assigns offsets, answers re-sent idempotent batches and refuses
+// wrong ones and those without room; what is left in the write group is to be appended and
+// ends at end.
+func (w *sequencer) admitProducers(c *writeGroup) (end uint64) {
+	maxBytes := w.shard.maxBytes.Load()
+	room := w.room(c.publishes, maxBytes)
+	keep, next := c.publishes[:0], w.next
+	for _, p := range c.publishes {
+		if p.HasProducer {
+			first, err := w.producers.check(p)
+			if err != nil {
+				p.Done(Result{Err: err})
+				continue
+			}
+			if first != nil {
+				w.echo(c, p, *first)
+				continue
+			}
+		}
+		if p.Room() > room && !p.hidden {
+			p.Done(Result{Err: NoRoom(maxBytes)})
+			continue
+		}
+		room -= p.Room()
+		p.offset = next
+		next += uint64(p.Records.Count)
+		if p.HasProducer {
+			w.producers.hold(p)
+		}
+		keep = append(keep, p)
+	}
+	clear(c.publishes[len(keep):])
+	c.publishes = keep
+	return next
+}
+
+// echo answers a re-sent batch when the first one is committed.
+func (w *sequencer) echo(c *writeGroup, p *Publish, first batchMark) {
+	p.offset = first.offset
+	if first.offset >= w.next { // of this very write group
+		c.echoes = append(c.echoes, p)
+		return
+	}
+	if first.end() <= w.shard.mark.Load() {
+		p.Done(Result{Offset: p.offset})
+		return
+	}
+	w.shard.queue.mu.Lock()
+	for _, earlier := range w.shard.queue.inflight {
+		if first.end() <= earlier.end {
+			earlier.echoes = append(earlier.echoes, p)
+			w.shard.queue.mu.Unlock()
+			return
+		}
+	}
+	w.shard.queue.mu.Unlock()
+	if err := w.shard.refusing(); err != nil { // its commit failed
+		p.Done(Result{Err: err})
+		return
+	}
+	p.Done(Result{Offset: p.offset})
+}
+
+// commit makes write groups readable, wakes who waits for them, and answers.
+func (w *sequencer) commit(cs ...*writeGroup) {
+	if len(cs) == 0 {
+		return
+	}
+	for _, c := range cs {
+		for _, f := range c.frames {
+			w.shard.tail.show(f.c, f.upTo, f.entries)
+		}
+	}
+	w.shard.advance(cs[len(cs)-1].end, cs[0].batch) // commands wait for all earlier write groups
+	w.shard.watchers.wake()
+	for _, c := range cs {
+		for _, p := range c.publishes {
+			p.Done(Result{Offset: p.offset})
+		}
+		for _, p := range c.echoes {
+			p.Done(Result{Offset: p.offset})
+		}
+		c.release()
+	}
+}
