@@ -6,22 +6,19 @@ import (
 	"sync"
 )
 
-// appendBufs holds claims as they go to disk. It is shared by all logs: most of a
-// broker's many logs are idle at any moment. A buffer that was needed for one large
-// record isn't kept.
+// appendBufs pools the buffers in which write groups are encoded. All logs share it, because most of a
+// broker's logs are idle at any moment. Buffers above maxPooledAppendBuf are not returned to it.
 var appendBufs = sync.Pool{New: func() any { return new([]byte) }}
 
 const keepAppendBuf = 4 << 20
 
-// Append writes records behind the last one. It returns when they are written but
-// before they are durable: Config.Committed tells that. Either all of them are in
-// the log or none is; after ErrDiskFull and ErrReadOnly none is, and the same
-// records may be appended again later. Records and frames are the caller's again
-// when it returns. It must not be called from two goroutines at once.
+// Append writes records at the end of the log. It returns before they are durable; Config.Committed reports when they
+// are committed. It appends either all records or none. After ErrDiskFull or ErrReadOnly none was appended, and the
+// caller may retry later. Append does not retain recs or their frames. It must not be called concurrently.
 func (l *Log) Append(recs []Record) error { return l.append(recs, false) }
 
-// AppendLogged is Append for records that are durable in a log of the caller, so they commit
-// without a flush. Until Sync has covered them, the caller must append them again after a crash.
+// AppendLogged is Append for records that are already durable in the caller's own log, so they commit without
+// a sync. Until Sync has covered them, the caller must append them again after a crash.
 func (l *Log) AppendLogged(recs []Record) error { return l.append(recs, true) }
 
 func (l *Log) append(recs []Record, logged bool) error {
@@ -56,7 +53,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 	}
 
 	pos, stable := w.seg.end.Load(), l.synced.Load()
-	pooled := appendBufs.Get().(*[]byte) //nolint:errcheck // the pool holds nothing else
+	pooled := appendBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
 	if int64(cap(*pooled)) < size {
 		*pooled = make([]byte, 0, size)
 	}
@@ -106,8 +103,8 @@ func (l *Log) append(recs []Record, logged bool) error {
 	return nil
 }
 
-// noteRecord adds a written record to the active segment's index. Only a new entry
-// needs the lock: readers look at nothing else of it.
+// indexRecord adds a written record to the active segment's index. Only a new entry needs idxMu, because
+// readers use no other field of that index.
 func (s *segment) noteRecord(r *Record, pos int64, every int) (end int64) {
 	end = pos + recordHeaderLen + int64(len(r.Frame))
 	if r.HasProducer {
@@ -122,9 +119,8 @@ func (s *segment) noteRecord(r *Record, pos int64, every int) (end int64) {
 	return end
 }
 
-// writeFailed takes back what a failed write left behind the end: if the process
-// died now, its whole records would come to life at the next Open though the
-// caller was told that they are not there.
+// writeFailed truncates the n bytes that a failed write left at pos. Otherwise, after a crash, Open would
+// recover the complete records among them although their append had failed.
 func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
 	final, err := classify(fmt.Sprintf("write %s", w.seg.path), err)
 	if final {
@@ -134,7 +130,7 @@ func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
 	if n > 0 {
 		l.badTail = true
 		if cutErr := l.cutBadTail(w, pos); errors.Is(cutErr, ErrPoisoned) {
-			return cutErr // they may be back: that is not a plain refusal
+			return cutErr // the records may reappear, so the outcome of the append is unknown
 		} else if cutErr != nil {
 			l.log.Warn("failed to truncate the log after a failed append", "dir", l.cfg.Dir, "err", cutErr)
 		}
@@ -144,7 +140,7 @@ func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
 	return err
 }
 
-// cutBadTail removes the bytes of a failed append, for good.
+// truncateBadTail durably removes the bytes of a failed append.
 func (l *Log) cutBadTail(w *writer, pos int64) error {
 	if err := w.fill.truncate(w.file, pos); err != nil {
 		final, err := classify(fmt.Sprintf("truncate %s", w.seg.path), err)
@@ -157,8 +153,8 @@ func (l *Log) cutBadTail(w *writer, pos int64) error {
 	return l.waitSync()
 }
 
-// ready returns the writer to append size bytes with, after whatever must come
-// first: repairs that Open had to put off, and the next segment.
+// prepareAppend returns the writer for an append of size bytes. It first completes any deferred repair, and
+// rolls the active segment if the append does not fit.
 func (l *Log) ready(size int64) (*writer, error) {
 	if l.pending != nil {
 		if err := l.repairNow(); err != nil {
@@ -186,7 +182,8 @@ func (l *Log) ready(size int64) (*writer, error) {
 	return w, nil
 }
 
-// fail classifies an error of a step whose failure leaves unknown what is durable.
+// failOrPoison classifies the error of an operation that can leave the state on disk unknown, and poisons the
+// log unless the error is retryable.
 func (l *Log) fail(op string, err error) error {
 	final, err := classify(op+" "+l.cfg.Dir, err)
 	if final {

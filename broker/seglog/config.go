@@ -9,19 +9,18 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// Fsync says when an append counts as committed.
+// Fsync selects when an append counts as committed.
 type Fsync uint8
 
 const (
-	// FsyncAlways commits after the flush that covers the append.
+	// FsyncAlways commits an append after a sync that covers it.
 	FsyncAlways Fsync = iota
-	// FsyncInterval commits after the write; flushes follow within FsyncEvery. A
-	// power cut takes what was written since the last flush, a crash of the
-	// process takes nothing.
+	// FsyncInterval commits an append after the write and syncs within FsyncEvery. A power loss loses the
+	// records written since the last sync. A process crash loses nothing.
 	FsyncInterval
-	// FsyncManual commits after the write; nothing is flushed but by Sync, Checkpoint,
-	// the end of a segment and Close, and nothing is removed but by TrimTo and Reset.
-	// It is for who can bring back what was not flushed, from a log of his own.
+	// FsyncManual commits an append after the write. The log syncs only in Sync, Checkpoint, Close and when a
+	// segment rolls, and removes records only in TrimTo and Reset. This mode is for owners that can restore
+	// unsynced records from their own log.
 	FsyncManual
 )
 
@@ -31,77 +30,76 @@ const (
 	defaultFsyncEvery   = time.Second
 	defaultJournalMax   = 32 << 10
 
-	// Segments are cut so that retention by bytes frees about an eighth of
-	// MaxBytes at a time, not most of it.
+	// A log with MaxBytes uses smaller segments, so that size retention frees about an eighth of the limit at a time.
 	segmentsPerMaxBytes   = 8
 	minSegmentForMaxBytes = 64 << 10
 )
 
-// Config says where a log is and how it behaves. Only Dir is needed.
+// Config specifies the location and behavior of a log. Only Dir is required.
 type Config struct {
-	FS  vfs.FS // nil: vfs.OS
-	Dir string // the log's own directory, created if it is missing
+	FS  vfs.FS // defaults to vfs.OS
+	Dir string // the log's own directory; created if missing
 
-	SegmentBytes int64         // a segment is closed when an append would pass this; 0: 64 MiB. An append is never split, so that one larger than this makes a larger segment. With MaxBytes, segments are at most an eighth of it.
-	IndexEvery   int           // bytes between two entries of the sparse index; 0: 64 KiB
-	Fsync        Fsync         // zero value: FsyncAlways
-	FsyncEvery   time.Duration // for FsyncInterval; 0: 1 s
-	Prefill      bool          // fill segments with zeros ahead of use, in the background: flushes get cheaper, the disk fuller by up to 32 MiB. A log that holds little is not filled ahead, nor one in FsyncManual mode, nor while the journal takes what is appended.
+	// SegmentBytes is the size at which a segment rolls, 64 MiB by default. MaxBytes reduces it to an eighth
+	// of that limit, but not below 64 KiB. An append is never split, so a large one can exceed it.
+	SegmentBytes int64
+	IndexEvery   int           // bytes between entries of the sparse index; defaults to 64 KiB
+	Fsync        Fsync         // defaults to FsyncAlways
+	FsyncEvery   time.Duration // the sync period of FsyncInterval; defaults to 1 s
+	// Prefill preallocates segments with zeros in the background, which makes syncs cheaper and uses up to 32
+	// MiB more disk. It has no effect on a small log, in FsyncManual mode, or while appends use the journal.
+	Prefill bool
 
-	First       uint64   // offset of the first record ever, for a log that holds nothing yet
-	Incarnation [16]byte // which log this is: a segment that says otherwise is refused with ErrFormat
+	First       uint64   // the offset at which a new log starts
+	Incarnation [16]byte // identifies the log; Open rejects segments of another incarnation with ErrFormat
 
-	// Journal holds what is appended under FsyncAlways until the segment is flushed, so
-	// that many logs need one flush together; nil: each append has its own segment
-	// flushed. In the other modes it is only read, at Open: an earlier Open may have
-	// used it. JournalMax is the largest append, in bytes, that goes there; 0: 32 KiB.
+	// Journal stores FsyncAlways appends until their segment is synced, so that many logs share one sync. If it is
+	// nil, each append syncs its segment. In the other modes Open still replays it, because the log may have used it
+	// earlier. JournalMax is the size in bytes of the largest journaled append, 32 KiB by default.
 	Journal    Journal
 	JournalMax int
 
-	MaxBytes int64         // retention: remove the oldest segments while the log is larger; 0: no bound
-	MaxAge   time.Duration // retention: remove segments whose newest record is older; 0: no bound
-	KeepAll  bool          // MaxBytes removes nothing: who appends sees to it that there is room, see Expire
+	MaxBytes int64         // retention removes the oldest segments while the log is larger; 0 means no limit
+	MaxAge   time.Duration // retention removes segments whose newest record is older; 0 means no limit
+	KeepAll  bool          // MaxBytes removes nothing, and the owner must limit its appends; see Log.Expire
 
 	// MayPunch reports whether retention may free the start of a segment by punching a hole,
 	// which makes it a version 2 segment. While it reports false, a trim that needs a hole
 	// returns an error. If it is nil, space is freed in whole segments.
 	MayPunch func() bool
 
-	// RestoreState is called by Open, before any OnRecover, with the newest state
-	// that is intact. If it returns an error an older one is tried.
+	// RestoreState is called by Open with the newest intact state snapshot, before any call of OnRecover. If
+	// it returns an error, Open tries an older snapshot.
 	RestoreState func(state []byte) error
-	// OnRecover is called by Open for each record after that state, or each record
-	// of the last segment if RestoreState is nil. Frame is only valid during the call.
+	// OnRecover is called by Open for each record after that snapshot, or for each record of the last segment
+	// if RestoreState is nil. The record's Frame is valid only during the call.
 	OnRecover func(Record)
-	// SnapshotState is called from inside Append when a segment begins, before any
-	// of that call's records is written. It must return the state as of all records
-	// of earlier Appends and of none of this one.
+	// SnapshotState is called when a segment rolls, which can happen inside Append before its records are
+	// written. The state must cover all records of earlier appends and none of the current one.
 	SnapshotState func() []byte
 
-	// Committed is called with the first offset that is not yet committed, rising,
-	// from one goroutine at a time, possibly before the Append that it belongs to
-	// has returned. FsyncAlways: all below is flushed. FsyncInterval: all below is
-	// written. With a non-nil error (once, ErrPoisoned) nothing more will be
-	// committed. It must not call Append or Close.
+	// Committed is called with the first uncommitted offset whenever it increases, possibly before the
+	// corresponding Append returns. Calls do not overlap. Under FsyncAlways all lower offsets are durable; in
+	// the other modes they are written. If the log is poisoned, a final call passes an error that wraps
+	// ErrPoisoned. Committed must not call Append or Close.
 	Committed func(next uint64, err error)
 
-	// Synced is told how long each flush of records took and what came of it, Trimmed
-	// how many segments retention removed. They are for counting: called from the
-	// log's own goroutines or from Trim, they must not block and not call the log.
-	// nil: nobody is told.
+	// Synced and Trimmed are optional metrics hooks. Synced receives the duration and result of each sync of
+	// records, and Trimmed the number of segments that retention removed. They run on the log's goroutines or
+	// inside Trim, and must not block or call the log.
 	Synced  func(took time.Duration, err error)
 	Trimmed func(segments int)
 
 	// Cutoff returns the time before which a record has exceeded an age limit. It defaults to Now minus the limit.
 	Cutoff func(maxAge time.Duration) time.Time
 
-	Now func() time.Time // nil: time.Now
-	Log *slog.Logger     // nil: nothing is logged
+	Now func() time.Time // defaults to time.Now
+	Log *slog.Logger     // if nil, nothing is logged
 
-	prefill prefillSizes // for tests
+	prefill prefillSizes // overridden by tests
 }
 
-// Validate reports every problem of the configuration.
+// Validate reports all problems in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("seglog: config: "+format, args...)) }
@@ -152,7 +150,7 @@ func (c *Config) setDefaults() {
 	if c.FsyncEvery == 0 {
 		c.FsyncEvery = defaultFsyncEvery
 	}
-	if c.Fsync == FsyncManual { // no flush that somebody waits for
+	if c.Fsync == FsyncManual { // appends do not wait for syncs, so preallocation gains nothing
 		c.Prefill = false
 	}
 	if c.JournalMax == 0 {
@@ -177,7 +175,7 @@ func segmentBytesFor(configured, maxBytes int64) int64 {
 	return min(configured, max(maxBytes/segmentsPerMaxBytes, minSegmentForMaxBytes))
 }
 
-// WithDefaults is the configuration with what is not set filled in.
+// WithDefaults returns a copy of c with unset fields set to their defaults.
 func (c Config) WithDefaults() Config {
 	c.setDefaults()
 	return c

@@ -6,31 +6,30 @@ import (
 	"time"
 )
 
-// Expire removes what is older than MaxAge, the active segment included if that is true of
-// all that is in it: another one is begun. Retention by itself leaves the active segment
-// alone, which is all that there may be of a log that takes nothing more until it has room.
-// Like Append it may call SnapshotState, and is not to be called beside it.
+// Expire removes the segments older than MaxAge. Unlike Trim, it first rolls the active segment if all its
+// records have expired, because a log that rejects appends at its size limit may have no other segment. Like
+// Append, it may call SnapshotState. It must not run concurrently with Append.
 func (l *Log) Expire() error {
 	maxAge := l.maxAge()
 	if maxAge == 0 {
 		return nil
 	}
 	_, closing := l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, maxAge) })
-	_, err := l.Trim() // also where a full disk has no room for another segment
+	_, err := l.Trim() // even if the roll failed on a full disk
 	return errors.Join(closing, err)
 }
 
-// closeActive begins another segment if there are records in the active one and it is as
-// asked, with appendMu held. It says whether it was.
+// rollIf rolls the active segment if it has records and satisfies cond, which runs under appendMu. It reports
+// whether it attempted the roll.
 func (l *Log) closeActive(is func(w *writer) bool) (was bool, err error) {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
 	w := l.active.Load()
 	if l.Err() != nil || w == nil || w.seg.end.Load() <= segmentHeaderLen || !is(w) {
-		return false, nil // what is wrong with the log is said to the next append
+		return false, nil // the next append reports any error of the log
 	}
-	l.discardPrepared()                 // a quiet log would keep its zeros indefinitely
-	_, err = l.ready(math.MaxInt64 / 2) // more than any segment holds
+	l.discardPrepared()                 // an idle log would otherwise retain its preallocated space indefinitely
+	_, err = l.ready(math.MaxInt64 / 2) // a size that fits in no segment forces the roll
 	return true, err
 }
 

@@ -7,20 +7,19 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// fill keeps the appender and the zero-filler of a segment apart: the filler only
-// writes beyond everything that the appender has claimed, and the appender waits
-// for a chunk under way if it has caught up with it (a write of at most
-// prefillSizes.chunk, never a flush).
+// prefillState coordinates the appender with the maintainer, which preallocates the active segment. The
+// maintainer writes zeros only beyond the bytes that the appender has reserved. An appender that catches up
+// waits for the write of one chunk, never for a sync.
 type fill struct {
 	mu      iolock.Mutex
-	done    *sync.Cond // on mu; nil until the filler first runs
-	claimed int64      // appender's: everything below is, or is about to be, its bytes
-	filled  int64      // size of the file: below are zeros or records
-	busy    bool       // the filler is writing [busyAt, ...)
+	done    *sync.Cond // uses mu; nil until the first beginChunk
+	claimed int64      // end of the bytes that the appender has written or is about to write
+	filled  int64      // file size; all earlier bytes are zeros or records
+	busy    bool       // the maintainer is writing a chunk that starts at busyAt
 	busyAt  int64
 }
 
-// claim reserves the bytes below end for the appender.
+// reserve reserves the bytes below end for the appender.
 func (z *fill) claim(end int64) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -31,7 +30,7 @@ func (z *fill) claim(end int64) {
 	z.filled = max(z.filled, end)
 }
 
-// truncate cuts the file at pos, for the appender.
+// truncate truncates the file at pos once no chunk is being written. Only the appender calls it.
 func (z *fill) truncate(f vfs.File, pos int64) error {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -45,7 +44,7 @@ func (z *fill) truncate(f vfs.File, pos int64) error {
 	return nil
 }
 
-// begin picks the next chunk for the filler to write.
+// beginChunk returns the next range below limit to fill with zeros. If ok, the caller must call finishChunk.
 func (z *fill) begin(limit, chunk int64) (from, to int64, ok bool) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -61,7 +60,7 @@ func (z *fill) begin(limit, chunk int64) (from, to int64, ok bool) {
 	return from, to, true
 }
 
-// finish ends what begin began; to is 0 if the chunk was not written.
+// finishChunk records that the chunk was written up to to, which is 0 if the write failed.
 func (z *fill) finish(to int64) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -70,7 +69,7 @@ func (z *fill) finish(to int64) {
 	z.done.Broadcast()
 }
 
-// ahead is how much of the file lies beyond what the appender has used.
+// ahead returns the number of preallocated bytes beyond the appender's reservation.
 func (z *fill) ahead() int64 {
 	z.mu.Lock()
 	defer z.mu.Unlock()

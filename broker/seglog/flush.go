@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// waitSync has everything that is written so far flushed, and the file's size, and
-// waits for it. It returns ErrPoisoned if a flush failed. There is an active segment.
+// waitSync requests a sync of all written data and the file size, and waits for it. It returns ErrPoisoned if
+// a sync has failed. The log must have an active segment.
 func (l *Log) waitSync() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed && l.failure == nil {
-		return ErrClosed // there may be nobody to do it
+		return ErrClosed // the flusher may already have stopped
 	}
 	l.wantSync++
 	want := l.wantSync
@@ -23,29 +23,29 @@ func (l *Log) waitSync() error {
 	return l.failure
 }
 
-// flushState is the flusher's own; no other goroutine touches it.
+// flushState is the flusher's private state. Close uses it after the flusher has stopped.
 type flushState struct {
-	committed uint64 // last reported to the owner
-	reported  bool   // the failure was
-	resets    uint64 // as of Log.resets
+	committed uint64 // the last offset passed to Config.Committed
+	reported  bool   // Log.failure has been passed to Config.Committed
+	resets    uint64 // the last observed value of Log.resets
 
-	timer   *time.Timer   // FsyncInterval: until the next flush
+	timer   *time.Timer   // fires when the next FsyncInterval sync is due
 	armed   time.Duration // the interval that timer is running for, or 0
 	done    chan error
-	running *syncTask // a flush beside
+	running *syncTask // the sync in progress on another goroutine, which sends its result to done
 }
 
-// runFlusher flushes appended records and reports them, until the log is idle or stopping.
+// runFlusher syncs appended records and reports commits until the log is idle or stopping.
 func (l *Log) runFlusher() {
 	for l.flushUntilIdle(&l.flushing) {
-		l.flushing.done, l.flushing.timer = nil, nil // an idle log does not pay for them
+		l.flushing.done, l.flushing.timer = nil, nil // saves memory while the log is idle
 		if l.flusher.retire() {
 			return
 		}
 	}
 }
 
-// flushUntilIdle returns false if the log is stopping.
+// flushUntilIdle runs the flusher's loop. It returns true when the log is idle and false when it is stopping.
 func (l *Log) flushUntilIdle(st *flushState) bool {
 	st.done, st.timer = make(chan error, 1), time.NewTimer(time.Hour)
 	st.timer.Stop()
@@ -78,8 +78,8 @@ func (l *Log) flushUntilIdle(st *flushState) bool {
 	}
 }
 
-// flush begins what has to be flushed, and does it here if nobody has to be told of
-// anything meanwhile.
+// flush starts a sync if one is due or requested. The sync runs inline unless commits may have to be reported
+// while it is in progress.
 func (l *Log) flush(st *flushState, due bool) {
 	asked := l.syncRequested()
 	policy := l.policy.Load()
@@ -101,8 +101,8 @@ func (l *Log) flush(st *flushState, due bool) {
 	if !ok {
 		return
 	}
-	// With a journal, what it commits meanwhile is to be reported: a lone append is the
-	// exception, nobody else is there to wait.
+	// Journal commits must be reported during the sync. The sync can therefore run inline only if no journaled
+	// append is in flight and, in a log with a journal, only an append is waiting for it.
 	if policy.mode == FsyncAlways && l.inJournal.Load() == 0 && (!asked || l.cfg.Journal == nil) {
 		l.endSync(t, t.sync())
 		return
@@ -111,7 +111,7 @@ func (l *Log) flush(st *flushState, due bool) {
 	go func() { st.done <- t.sync() }() // received by the flusher or lastFlush
 }
 
-// lastFlush flushes and reports everything, after the flusher has stopped.
+// lastFlush syncs and reports all remaining records after the flusher has stopped.
 func (l *Log) lastFlush(st *flushState) {
 	if st.running != nil {
 		l.endSync(*st.running, <-st.done)
@@ -122,7 +122,7 @@ func (l *Log) lastFlush(st *flushState) {
 	l.report(st)
 }
 
-// syncTask is one flush: what it will have covered when it is done.
+// syncTask is one sync. It covers the offsets below next and the waitSync requests up to request.
 type syncTask struct {
 	w     *writer
 	next  uint64
@@ -132,7 +132,7 @@ type syncTask struct {
 
 func (t *syncTask) sync() error { return t.w.flush() }
 
-// beginSync returns false when there is nothing to flush or no point in it.
+// beginSync returns the next sync task. It returns false if there is nothing to sync or the log is poisoned.
 func (l *Log) beginSync() (syncTask, bool) {
 	l.mu.Lock()
 	want, asked, failed := l.wantSync, l.wantSync > l.doneSync, l.failure != nil
@@ -140,9 +140,8 @@ func (l *Log) beginSync() (syncTask, bool) {
 	if failed {
 		return syncTask{}, false
 	}
-	// The order matters: what next counts was written before it was loaded, and to
-	// the writer loaded after it, because the appender changes writers only when
-	// everything is flushed.
+	// next must be loaded before the writer. Every record below next is then either in that writer's file or
+	// already synced, because the appender syncs a segment before it switches to another.
 	next := l.next.Load()
 	w := l.active.Load()
 	if w == nil || (next == l.synced.Load() && !asked) {
@@ -183,7 +182,7 @@ func (l *Log) failed() error {
 	return l.failure
 }
 
-// report tells the owner what is committed, and once that nothing more will be.
+// report passes a new committed offset to Config.Committed, and a failure exactly once.
 func (l *Log) report(st *flushState) {
 	l.mu.Lock()
 	err, resets := l.failure, l.resets

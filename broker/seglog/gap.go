@@ -98,7 +98,7 @@ func (g *Gaps) all() []gapRange {
 	return g.ranges
 }
 
-// noteGap adds r to the log's gaps if it is a gap record. Only the appender calls it.
+// addGap adds r to the log's gaps if it is a gap record. Only the appender and Open call it.
 func (l *Log) noteGap(r *Record) {
 	if r.Kind != KindGap {
 		return
@@ -121,7 +121,7 @@ func (l *Log) findGaps() error {
 		}
 		switch {
 		case len(records) == 0:
-			at = l.segmentAfter(at) // subscribers are told of the corruption when they read there
+			at = l.segmentAfter(at) // subscribers receive the corruption error when they read there
 		case records[0].Kind == KindGap:
 			l.noteGap(&records[0])
 			at = records[0].Next()

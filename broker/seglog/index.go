@@ -7,13 +7,13 @@ import (
 	"sort"
 )
 
-// index says where some of a segment's records begin. It is only ever a shortcut:
-// a missing, damaged or stale one is rebuilt from the segment.
+// index is a sparse map from offsets to record positions in one segment. It is only an optimization: a
+// missing, corrupt or stale index is rebuilt from the segment.
 type index struct {
-	entries []indexEntry // rising; the first record has none: it is at segmentHeaderLen
+	entries []indexEntry // ascending; the first record, at segmentHeaderLen, has no entry
 	end     int64        // position after the last record
 	next    uint64       // offset after the last record
-	newest  int64        // largest time of a record, microseconds; 0: no records
+	newest  int64        // latest record time in Unix microseconds, or 0 if there are no records
 	records uint64
 }
 
@@ -22,7 +22,7 @@ type indexEntry struct {
 	pos    int64
 }
 
-// lookup returns a position at or before the record that holds offset.
+// lookup returns a position at or before the record that contains offset.
 func (x *index) lookup(offset uint64) indexEntry {
 	i := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].offset > offset })
 	if i == 0 {
@@ -31,7 +31,7 @@ func (x *index) lookup(offset uint64) indexEntry {
 	return x.entries[i-1]
 }
 
-// wantsEntry says whether the record that begins at pos should have an entry.
+// needsEntry reports whether the record at pos is at least every bytes past the last entry.
 func (x *index) wantsEntry(pos int64, every int) bool {
 	last := int64(segmentHeaderLen)
 	if n := len(x.entries); n > 0 {
@@ -40,14 +40,14 @@ func (x *index) wantsEntry(pos int64, every int) bool {
 	return pos-last >= int64(every)
 }
 
-// extend notes the end of one more record.
+// extend updates the totals for one more record.
 func (x *index) extend(next uint64, time, end int64) {
 	x.end, x.next = end, next
 	x.newest = max(x.newest, time)
 	x.records++
 }
 
-// add notes a record that begins at pos and ends at end.
+// add indexes a record that occupies the positions [pos, end).
 func (x *index) add(h *recordHeader, pos, end int64, every int) {
 	if x.wantsEntry(pos, every) {
 		x.entries = append(x.entries, indexEntry{offset: h.base, pos: pos})
@@ -55,7 +55,7 @@ func (x *index) add(h *recordHeader, pos, end int64, every int) {
 	x.extend(h.next(), h.time, end)
 }
 
-// An index file, big-endian.
+// Layout of an index file. Integers are big-endian.
 //
 //	 0  8 bytes  "FELIXIDX"
 //	 8  u16      version
@@ -64,11 +64,11 @@ func (x *index) add(h *recordHeader, pos, end int64, every int) {
 //	16  u64      base offset of the segment
 //	24  16 bytes incarnation
 //	40  u64      end: position after the segment's last record
-//	48  u64      next: offset after it
-//	56  i64      newest: largest time of its records, microseconds
+//	48  u64      next: offset after the segment's last record
+//	56  i64      newest: latest record time, microseconds
 //	64  u64      records
 //	72  entries, each u64 offset, u64 position
-//	    u32      CRC-32C of everything before
+//	    u32      CRC-32C of all preceding bytes
 const (
 	indexMagic     = "FELIXIDX"
 	indexHeaderLen = 72

@@ -11,9 +11,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// Inspect reads a whole log that isn't open and checks every record. It changes
-// nothing. The error is the file system's; what is wrong with the log is in the
-// report.
+// Inspect verifies every record of a log that is not open, without modifying it. It returns an error only if
+// the file system fails. Problems in the log are described by the report.
 func Inspect(fsys vfs.FS, dir string) (Report, error) {
 	return inspect(fsys, dir, func(Record) error { return nil })
 }
@@ -39,10 +38,10 @@ type inspector struct {
 	ls    listing
 	rep   Report
 	visit func(Record) error
-	known bool // the incarnation is
+	known bool // rep.Incarnation is set
 }
 
-// problem notes what stops a reader or an Open.
+// addProblem records a problem that would stop a reader or Open, and updates the verdict.
 func (in *inspector) problem(p *Problem, row *SegmentReport) {
 	if row != nil && row.Problem == nil {
 		row.Problem = p
@@ -81,13 +80,13 @@ func (in *inspector) segments() error {
 		in.rep.Bytes += row.Bytes
 		in.rep.Next = row.Next
 		if row.Problem != nil && !row.Problem.Torn {
-			break // what comes after it can't be reached in order
+			break // a sequential reader cannot reach later segments
 		}
 	}
 	return nil
 }
 
-// floor is the offset below which everything is known to have been durable.
+// durableFloor returns the offset below which all records are known to have been durable.
 func (in *inspector) floor() uint64 {
 	floor := uint64(0)
 	if in.ls.mark {
@@ -116,7 +115,7 @@ func (in *inspector) segment(i int, base uint64) error {
 	if err != nil {
 		return fmt.Errorf("seglog: inspect: %w", err)
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // opened read-only
 	size, err := f.Size()
 	if err != nil {
 		return fmt.Errorf("seglog: inspect %s: %w", path, err)
@@ -194,7 +193,7 @@ func (in *inspector) tail(sc *scanner, scanErr error, row *SegmentReport) error 
 	return nil
 }
 
-// count reads records to their end.
+// count adds the scanner's remaining records to row and returns the error that ended the scan.
 func (row *SegmentReport) count(sc *scanner, visit func(Record) error) error {
 	for {
 		h, body, err := sc.record()
@@ -218,7 +217,7 @@ func (row *SegmentReport) count(sc *scanner, visit func(Record) error) error {
 	}
 }
 
-// leftovers notes files that belong to no segment.
+// noteLeftovers adds a note for each file that belongs to no segment.
 func (in *inspector) leftovers() {
 	for suffix, bases := range map[string][]uint64{indexSuffix: in.ls.indexes, stateSuffix: in.ls.states} {
 		for _, base := range bases {

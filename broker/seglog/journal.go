@@ -4,30 +4,28 @@ import (
 	"slices"
 )
 
-// Journal is where a log's appends are durable before its own segment is: one file
-// that many logs share. The log gives up what its segment holds with Release, and
-// asks for the rest when it is opened (Replay).
+// Journal is a log's view of a write-ahead log that many logs share. An append becomes durable there before its
+// segment is synced. The log releases records once its segment has them on disk, and Open replays the rest.
 type Journal interface {
-	// Append writes the bytes of [from, next), which it copies. It returns before they
-	// are durable and calls done with them, once, in the order of the appends; done
-	// does not block. It returns false, and has done nothing, if the log should rather
-	// flush its segment.
+	// Append copies data, the encoded records of the offsets [from, next), and returns before it is durable.
+	// The journal later calls done once with the result, in append order; done must not block. If Append
+	// returns false, it has done nothing and the log must sync its segment instead.
 	Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool
-	// Replay calls f with what is held, in the order of the appends. It may hold what
-	// was released, and what was not reported as durable.
+	// Replay calls f for each stored append, in append order. It may include appends that were released or
+	// never reported as durable.
 	Replay(f func(from, next uint64, data []byte) error) error
-	// Release says that everything below upTo is not needed any more.
+	// Release allows the journal to drop the records below upTo.
 	Release(upTo uint64)
-	// Discard says that nothing that is held so far is needed any more, whatever its
-	// offsets: they may be used again. That is durable when it returns nil.
+	// Discard drops all stored records, so that their offsets can be reassigned. The change is durable when
+	// Discard returns nil.
 	Discard() error
 }
 
-// span is a run of offsets, [from, next).
+// span is the offset range [from, next).
 type span struct{ from, next uint64 }
 
-// journal hands an append that was written to the segment to the journal, if it may
-// and does take it. Otherwise the segment has to be flushed for it.
+// tryJournal passes an append that was written to the segment to the journal, and reports whether the journal
+// accepted it. Otherwise the append needs a sync of the segment.
 func (l *Log) journal(from, next uint64, data []byte) bool {
 	if l.cfg.Journal == nil || l.policy.Load().mode != FsyncAlways || len(data) > l.cfg.JournalMax {
 		return false
@@ -43,8 +41,8 @@ func (l *Log) journal(from, next uint64, data []byte) bool {
 	return false
 }
 
-// onJournal is told what became of an append in the journal. One that failed there is
-// in the segment, like any other: that is flushed then.
+// onJournal receives the result of a journaled append. If the journal failed, the records are still in the
+// segment, so it schedules a sync of the segment.
 func (l *Log) onJournal(from, next uint64, err error) {
 	if err != nil {
 		raise(&l.need, next)
@@ -58,9 +56,8 @@ func (l *Log) onJournal(from, next uint64, err error) {
 	l.flusher.wake()
 }
 
-// advanceLocked computes what is durable: what the segment holds, and what the journal
-// holds without a gap behind that. An append that the journal did not take is such a
-// gap, until the segment is flushed.
+// advanceDurableLocked advances durable over the synced records and the journaled records that follow them
+// contiguously. An append that bypassed the journal stops the advance until the segment is synced.
 func (l *Log) advanceLocked() {
 	durable := max(l.durable.Load(), l.synced.Load())
 	n := 0
@@ -72,7 +69,7 @@ func (l *Log) advanceLocked() {
 	l.durable.Store(durable)
 }
 
-// releaseJournal gives up what the segments hold.
+// releaseJournal releases the journal's records below upTo, which must be synced in the segments.
 func (l *Log) releaseJournal(upTo uint64) {
 	if l.cfg.Journal != nil {
 		l.cfg.Journal.Release(upTo)

@@ -9,16 +9,15 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// inJournal is what the journal says of a log that is being opened.
+// journalSummary describes the journal's records during recovery.
 type inJournal struct {
-	next   uint64 // the end of what it and the segments hold together, without a gap
-	stable uint64 // the segments had everything below it
-	top    uint64 // the end of all that it holds
+	next   uint64 // end of the contiguous records in the segments and the journal together
+	stable uint64 // all lower offsets were durable in the segments
+	top    uint64 // end of the journal's highest record
 }
 
-// lookAtJournal reads what the journal holds behind the last segment's records, which
-// end at end. What follows a gap was never reported as durable: the gap is an append
-// that the journal did not take, and that the segment lost.
+// scanJournal summarizes the journal's records for the last segment s, whose own records end at end. Records after a
+// gap were never reported as durable: the gap is an append that bypassed the journal and that the segment lost.
 func (l *Log) lookAtJournal(s *segment, end uint64) (inJournal, error) {
 	more := inJournal{next: end, top: end}
 	if l.cfg.Journal == nil {
@@ -26,7 +25,7 @@ func (l *Log) lookAtJournal(s *segment, end uint64) (inJournal, error) {
 	}
 	err := l.cfg.Journal.Replay(func(from, next uint64, data []byte) error {
 		if next <= s.base {
-			return nil // of an earlier segment, which was flushed as a whole
+			return nil // belongs to an earlier segment, which was synced completely
 		}
 		return eachJournaled(s, from, next, data, func(h *recordHeader, _ []byte) error {
 			more.stable = max(more.stable, h.stable)
@@ -43,8 +42,8 @@ func (l *Log) lookAtJournal(s *segment, end uint64) (inJournal, error) {
 	return more, nil
 }
 
-// journalFloor raises the floor of a log without segments to what its journal holds: a
-// segment gets its name before anything of it is in a journal.
+// journalFloor raises floor to the end of the journal's records, for a log without segments. A segment's name
+// is durable before any of its records is journaled, so such records prove that a segment is missing.
 func (l *Log) journalFloor(floor uint64) (uint64, error) {
 	if l.cfg.Journal == nil {
 		return floor, nil
@@ -61,7 +60,7 @@ func (l *Log) journalFloor(floor uint64) (uint64, error) {
 
 var errNotOurs = errors.New("journal records do not match the log's last segment")
 
-// eachJournaled calls f with the records of one append, as they were written to s.
+// eachJournaled verifies the records of one journaled append to s and calls f with each encoded record.
 func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordHeader, record []byte) error) error {
 	for len(data) > 0 {
 		h, err := parseRecordHeader(data, s.seed)
@@ -85,9 +84,9 @@ func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordH
 	return nil
 }
 
-// takeFromJournal writes the records that only the journal holds behind those of the
-// last segment, where they were. It can't wait: what they hold was acknowledged, and
-// the owner has to see it now. The repair flushes them.
+// restoreFromJournal writes the records that only the journal has to their original positions in the last
+// segment. This cannot be deferred, because they were acknowledged and the owner must receive them during
+// Open. The pending repair syncs them.
 func (l *Log) takeFromJournal(s *segment, r *repair, rec *Recovery) error {
 	f, err := l.fs.OpenFile(s.path, os.O_RDWR, 0)
 	if err != nil {
@@ -115,7 +114,7 @@ func (l *Log) rewriteFrom(f vfs.File, s *segment, r *repair, rec *Recovery) erro
 		}
 		return eachJournaled(s, from, upTo, data, func(h *recordHeader, record []byte) error {
 			if h.base != next {
-				return nil // the segment has it, or it follows a gap
+				return nil // already in the segment, or after a gap
 			}
 			pos := s.end.Load()
 			if _, err := f.WriteAt(record, pos); err != nil {

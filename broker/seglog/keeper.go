@@ -9,19 +9,19 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// prefillSizes say how much is filled with zeros ahead of use, and when.
+// prefillSizes controls when and how far a segment is preallocated with zeros.
 type prefillSizes struct {
-	after    int64 // nothing before a segment holds this much: most logs are small
-	min, max int64 // as much as the segment holds, within these
-	chunk    int64 // bytes written and flushed at a time: what an append may have to wait for
+	after    int64 // segment size at which preallocation starts; most logs stay smaller
+	min, max int64 // limits of the preallocated length, which otherwise equals the used size
+	chunk    int64 // bytes per write and sync, which limits how long an append can wait
 }
 
 var defaultPrefill = prefillSizes{after: 64 << 10, min: 1 << 20, max: 16 << 20, chunk: 1 << 20}
 
-// fillRetry is how long the keeper leaves a disk alone that refused its zeros.
+// prefillRetryDelay is how long preallocation pauses after an error.
 const fillRetry = 10 * time.Second
 
-// ahead is how far beyond used the file should reach.
+// ahead returns how many bytes to preallocate in a segment that has used bytes.
 func (p *prefillSizes) ahead(used int64) int64 {
 	if used < p.after {
 		return 0
@@ -29,14 +29,15 @@ func (p *prefillSizes) ahead(used int64) int64 {
 	return min(max(used, p.min), p.max)
 }
 
-// prepared is a zero-filled file that a roll can take.
+// preparedFile is a zero-filled file that the next roll turns into a segment.
 type prepared struct {
 	file vfs.File
 	path string
 	size int64
 }
 
-// wantsFill says whether the keeper should be woken: half of what lay ahead is used.
+// needsPrefill reports whether to wake the maintainer. That is the case when half of the preallocated space is
+// used, or when the segment has just become half full and its successor should be prepared.
 func (w *writer) wantsFill(cfg *Config, segmentBytes int64) bool {
 	used := w.seg.end.Load()
 	ahead := w.fill.ahead()
@@ -44,8 +45,8 @@ func (w *writer) wantsFill(cfg *Config, segmentBytes int64) bool {
 		used > segmentBytes/2 && used < segmentBytes/2+cfg.prefill.min
 }
 
-// runKeeper does what can wait: it finishes closed segments, removes old ones and
-// fills files with zeros ahead of use. It holds no lock while it does.
+// runMaintainer does the background work: it finalizes closed segments, applies retention and preallocates
+// space. It never takes appendMu.
 func (l *Log) runKeeper() {
 	for !l.isStopping() && !l.keeper.retire() {
 		<-l.keeper.signal // pending, since retire reported false
@@ -63,7 +64,7 @@ func (l *Log) runKeeper() {
 	}
 }
 
-// scheduleAgeCheck arranges the keeper's next Trim if there are closed segments that can expire.
+// scheduleAgeCheck schedules the maintainer's next Trim if there are closed segments that can expire.
 func (l *Log) scheduleAgeCheck() {
 	maxAge := l.maxAge()
 	if maxAge == 0 || len(*l.segs.Load()) < 2 {
@@ -78,7 +79,7 @@ func (l *Log) scheduleAgeCheck() {
 	})
 }
 
-// trimAndLog says once what keeps retention from its work, however often it tries.
+// trimAndLog calls Trim and logs its error, unless the previous call failed with the same error.
 func (l *Log) trimAndLog() {
 	trouble := ""
 	if _, err := l.Trim(); err != nil {
@@ -90,8 +91,8 @@ func (l *Log) trimAndLog() {
 	l.trimTrouble = trouble
 }
 
-// finishClosed gives back the zeros that closed segments did not need and writes
-// their indexes. None of it has to survive a crash.
+// finalizeClosed truncates the unused preallocated space of newly closed segments and writes their indexes.
+// Neither step has to survive a crash. It reports whether there were any such segments.
 func (l *Log) finishClosed() bool {
 	l.mu.Lock()
 	closed := l.finish
@@ -108,14 +109,14 @@ func (l *Log) finishClosed() bool {
 		w.seg.idxMu.Lock()
 		w.seg.newest.Store(w.seg.idx.newest)
 		if err := l.writeIndex(w.seg, w.seg.idx); err == nil {
-			w.seg.idx = nil // read again when somebody needs it
+			w.seg.idx = nil // reloaded on demand
 		}
 		w.seg.idxMu.Unlock()
 	}
 	return len(closed) > 0
 }
 
-// fillAhead extends the zeros of the active segment and then prepares the next.
+// preallocate extends the zeros of the active segment. Once that is half full, it also prepares the next one.
 func (l *Log) fillAhead() error {
 	w := l.active.Load()
 	if w == nil {
@@ -136,13 +137,13 @@ func (l *Log) fillAhead() error {
 	return l.prepare()
 }
 
-// fillSegment works through a handle of its own (see writer).
+// prefillSegment writes zeros up to limit. It opens its own handle, for the reason given at writer.
 func (l *Log) fillSegment(w *writer, limit int64) error {
 	f, err := l.fs.OpenFile(w.seg.path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // zeros only
+	defer func() { _ = f.Close() }() // only zeros were written
 	zeros := make([]byte, l.cfg.prefill.chunk)
 	for !l.isStopping() && w.seg.following.Load() == nil {
 		from, to, ok := w.fill.begin(limit, l.cfg.prefill.chunk)
@@ -155,7 +156,7 @@ func (l *Log) fillSegment(w *writer, limit int64) error {
 		}
 		w.fill.finish(to)
 		if err := f.Datasync(); err != nil {
-			// The flush was of records as well.
+			// The failed sync also covered records.
 			l.poison(fmt.Errorf("%w: flush %s: %w", ErrPoisoned, w.seg.path, err))
 			return err
 		}
@@ -164,7 +165,7 @@ func (l *Log) fillSegment(w *writer, limit int64) error {
 }
 
 func (l *Log) prepare() error {
-	// Never the name of an earlier one: a roll may be about to rename that.
+	// Each file gets a new name, because a roll may be about to rename the previous one.
 	l.preparedCount++
 	path := filepath.Join(l.cfg.Dir, fmt.Sprintf(preparedName, l.preparedCount))
 	f, err := l.fs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePerm)
@@ -211,7 +212,7 @@ func (l *Log) takePrepared() *prepared {
 func (l *Log) discardPrepared() {
 	if p := l.takePrepared(); p != nil {
 		_ = p.file.Close()
-		_ = l.fs.Remove(p.path) // zeros; Open removes it too
+		_ = l.fs.Remove(p.path) // Open also removes it
 	}
 }
 

@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 )
 
-// removeLeftovers removes files that hold no records. That it can't is no reason
-// not to open.
+// removeLeftovers removes temporary files and the indexes and snapshots of missing segments. They contain no
+// records, so an error does not fail Open.
 func (l *Log) removeLeftovers(ls *listing, rec *Recovery) {
 	known := make(map[uint64]bool, len(ls.segments))
 	for _, base := range ls.segments {

@@ -18,66 +18,64 @@ const (
 	dirPerm  = 0o750
 )
 
-// Log is an open log. One goroutine at a time appends; everything else may be
-// called from any goroutine at any time.
+// Log is an open segmented log. One goroutine at a time may append. Other methods are safe for concurrent use.
 //
-// Locks, in the order in which they may be taken: appendMu, syncMu, trimMu, listMu,
-// segment.idxMu, segment.mu, fill.mu, mu (docs/internals/locks.md). Of these listMu and mu are
-// never held across disk I/O, and readers take neither appendMu nor trimMu.
+// The lock order is appendMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu, prefillState.mu, mu (see
+// docs/internals/locks.md). listMu and mu are never held across disk I/O. Readers never take appendMu or trimMu.
 type Log struct {
 	cfg Config // limits, policy and segmentBytes supersede the fields that can change
 	fs  vfs.FS
 	log *slog.Logger
 
-	// appendMu serialises Append, and Close against it.
+	// appendMu serializes appends, rolls, Reset and Close, and guards the next two fields.
 	appendMu iolock.Mutex
-	pending  *repair // what Open could not do, to be done before the next append; nil: nothing
-	badTail  bool    // a failed append left bytes behind the end, to be cut first
+	pending  *repair // must be completed before the next append; nil if there is none
+	badTail  bool    // a failed append left bytes after the end, which must be truncated first
 
 	// syncDirs is set while the newest segment's name may not be durable. Only the appender stores it.
 	syncDirs atomic.Bool
 
-	// active is where appends go; nil until the first segment exists and after an
-	// Open that could not repair it yet. Only the appender stores it.
+	// active is the writer of the newest segment. It is nil until the first segment is created or the pending
+	// repair succeeds. Only the appender stores it.
 	active atomic.Pointer[writer]
 
-	// corrupt is what Open found; appends are refused. Never changes after Open.
+	// corrupt is the corruption that Open found, if any, and makes appends fail. It is immutable after Open.
 	corrupt *CorruptionError
 
-	// segs is every segment, oldest first; replaced as a whole under listMu.
+	// segs lists all segments, oldest first. The slice is immutable and is replaced under listMu.
 	segs   atomic.Pointer[[]*segment]
 	listMu sync.Mutex
-	idle   []*segment // closed segments whose files are kept open, oldest use first; guarded by listMu
+	idle   []*segment // open segments without readers, least recently used first; guarded by listMu
 
-	sealed atomic.Pointer[sealedBytes] // of the list as it was at the last look
+	sealed atomic.Pointer[sealedBytes] // caches the size of the closed segments
 	gaps   atomic.Pointer[Gaps]
 
 	newestTime atomic.Int64 // see Stats.NewestMicros
 
 	next    atomic.Uint64 // first offset not written
-	synced  atomic.Uint64 // first offset that the segments are not known to have on disk
-	durable atomic.Uint64 // first offset not known to be on disk, here or in the journal; from synced to next
-	need    atomic.Uint64 // FsyncAlways: the segment has to be flushed up to here
-	oldest  atomic.Uint64 // first offset kept
-	// stateFrom is the base of the newest segment with an intact owner's state: it
-	// and what follows is needed to rebuild the owner's state.
+	synced  atomic.Uint64 // first offset not known to be durable in the segments
+	durable atomic.Uint64 // first offset not known to be durable in the segments or journal; synced <= durable <= next
+	need    atomic.Uint64 // under FsyncAlways, the offset up to which the segment must be synced
+	oldest  atomic.Uint64 // first retained offset
+	// stateFrom is the base of the newest segment with an intact state snapshot. That segment and all later
+	// ones are needed to rebuild the owner's state.
 	stateFrom atomic.Uint64
 
-	// mu guards what follows; it is never held across I/O or a callback.
+	// mu guards the fields of this group. It is never held across I/O or a callback.
 	mu       sync.Mutex
-	flushed  *sync.Cond // doneSync or failure changed
-	wantSync uint64     // flushes asked for by number (waitSync)
-	doneSync uint64     // flushes done, as of their wantSync
+	flushed  *sync.Cond // broadcast when completedSync or failure changes
+	wantSync uint64     // sequence number of the latest waitSync request
+	doneSync uint64     // sequence number of the latest request that a sync has covered
 	failure  error      // wraps ErrPoisoned once set; never cleared
 	prepared *prepared  // a zero-filled file for the next segment
-	finish   []*writer  // closed segments that the keeper has to finish
-	held     []span     // what the journal holds behind a gap; rising
-	resets   uint64     // how often Reset was called
+	finish   []*writer  // closed segments that await finalizeClosed
+	held     []span     // ascending ranges that are durable in the journal but follow a gap
+	resets   uint64     // number of calls of Reset
 	closed   bool
 
-	journaled func(from, next uint64, err error) // onJournal
-	inJournal atomic.Int64                       // appends that the journal has not answered for
-	direct    atomic.Bool                        // the last append was not for the journal
+	journaled func(from, next uint64, err error) // l.onJournal, bound once to avoid an allocation per append
+	inJournal atomic.Int64                       // journaled appends whose result is pending
+	direct    atomic.Bool                        // the last append bypassed the journal
 
 	features [featureCount]atomic.Bool
 	logged   atomic.Uint64 // the end of the last AppendLogged
@@ -87,23 +85,23 @@ type Log struct {
 	stopping chan struct{} // closed by Close, after the last append
 
 	policy   atomic.Pointer[syncPolicy]
-	flushing flushState // the flusher's
+	flushing flushState // owned by the flusher
 
-	preparedCount uint64      // the keeper's, for names
-	trimTrouble   string      // the keeper's: the last retention error it logged
-	fillAfter     time.Time   // the keeper's: the earliest next attempt to preallocate
-	ageTimer      *time.Timer // the keeper's: wakes it to apply the age limit
+	preparedCount uint64      // numbers the prepared files; owned by the maintainer
+	trimTrouble   string      // the last retention error; owned by the maintainer
+	fillAfter     time.Time   // earliest next attempt to preallocate; owned by the maintainer
+	ageTimer      *time.Timer // wakes the maintainer to apply the age limit; owned by the maintainer
 	ageDue        atomic.Bool // ageTimer has fired
 
-	syncMu    iolock.Mutex // one Sync at a time, and none while the log is reset
-	trimMu    iolock.Mutex // one retention pass at a time
-	unlinking *segment     // trimmed, but its file is still there; guarded by trimMu
+	syncMu    iolock.Mutex // serializes Sync and Reset
+	trimMu    iolock.Mutex // serializes retention
+	unlinking *segment     // removed from segs, but its file is not yet durably deleted; guarded by trimMu
 
 	maxSegmentBytes atomic.Int64 // Config.SegmentBytes before MaxBytes reduced it
 	segmentBytes    atomic.Int64 // the size at which segments roll
 
 	limits      atomic.Pointer[Retention]
-	ownerLimits atomic.Pointer[Retention] // FsyncManual: enforced by the owner, never by Trim
+	ownerLimits atomic.Pointer[Retention] // in FsyncManual mode, limits that the owner enforces and Trim ignores
 	pin         atomic.Pointer[pin]
 	expired     atomic.Uint64 // see Expired
 	earlyRoll   atomic.Int64  // when RollTrimmed last rolled, in Unix microseconds
@@ -120,12 +118,11 @@ type Log struct {
 	damaged   atomic.Uint64 // reads that ended in a CorruptionError
 }
 
-// Open opens the log in cfg.Dir, creating it if there is none. It repairs what a
-// crash may leave behind and says so in Recovery.
+// Open opens the log in cfg.Dir, creating it if necessary. It repairs the effects of a crash and describes
+// them in the Recovery.
 //
-// A log that can be read but not appended to is not an error: Recovery.ReadOnly
-// then says why. That is so when the log is damaged (a *CorruptionError: it stays
-// so) and when the disk is full or read-only (the next Append tries again).
+// Open also succeeds for a log that is readable but not writable, and sets Recovery.ReadOnly to the cause.
+// A *CorruptionError is permanent. If the disk is full or read-only, the next Append retries the repair.
 func Open(cfg Config) (*Log, Recovery, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, Recovery{}, err
@@ -165,18 +162,17 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	return l, rec, nil
 }
 
-// Next is the first offset that has not been appended.
+// Next returns the offset of the next append.
 func (l *Log) Next() uint64 { return l.next.Load() }
 
-// Oldest is the first offset that is kept; equal to Next if the log is empty.
+// Oldest returns the first retained offset. It equals Next if the log is empty.
 func (l *Log) Oldest() uint64 { return l.oldest.Load() }
 
-// Durable is the first offset that is not known to have been flushed, with its segment
-// or in the journal.
+// Durable returns the first offset that is not known to be synced in its segment or in the journal.
 func (l *Log) Durable() uint64 { return l.durable.Load() }
 
-// Err is nil while the log can be appended to as far as is known, and otherwise
-// the error that Append would return. A full or read-only disk is not remembered.
+// Err returns the permanent error that makes Append fail, or nil if there is none. It does not report a full
+// or read-only disk.
 func (l *Log) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -189,7 +185,7 @@ func (l *Log) Err() error {
 	return l.failure
 }
 
-// poison records the first failure that leaves the disk's content unknown.
+// poison records the first failure that leaves the state on disk unknown.
 func (l *Log) poison(err error) {
 	l.mu.Lock()
 	first := l.failure == nil
@@ -201,10 +197,10 @@ func (l *Log) poison(err error) {
 	if first {
 		l.log.Error("log poisoned: appends fail until it is reopened", "dir", l.cfg.Dir, "err", err)
 	}
-	l.flusher.wake() // the flusher tells the owner
+	l.flusher.wake() // the flusher reports the failure to the owner
 }
 
-// raise makes a rising value at least v.
+// storeMax atomically raises the counter to v if it is lower.
 func raise(at *atomic.Uint64, v uint64) {
 	for {
 		old := at.Load()
@@ -214,9 +210,8 @@ func raise(at *atomic.Uint64, v uint64) {
 	}
 }
 
-// Close flushes, waits for the log's goroutines and gives up its files. Reads that
-// are under way finish; later ones get ErrClosed. It waits for a flush that hangs.
-// The error says that what was appended last may not be on disk.
+// Close syncs the log, waits for its goroutines and closes its files. It blocks for as long as a sync hangs. Reads in
+// progress complete, and later reads return ErrClosed. An error means that the last appends may not be durable.
 func (l *Log) Close() error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
@@ -228,7 +223,7 @@ func (l *Log) Close() error {
 	l.closed = true
 	l.mu.Unlock()
 
-	close(l.stopping) // no append is under way, none will begin: the last flush is complete
+	close(l.stopping) // no further append can run, so lastFlush covers every record
 	l.flusher.stop()
 	l.lastFlush(&l.flushing)
 	l.keeper.stop()
@@ -241,7 +236,7 @@ func (l *Log) Close() error {
 	if err == nil && l.corrupt == nil && l.pending == nil {
 		l.writeMark()
 	}
-	l.trimMu.Lock() // a pass that is under way may still use segments
+	l.trimMu.Lock() // a retention pass in progress may still use the segments
 	defer l.trimMu.Unlock()
 	for _, s := range *l.segs.Load() {
 		s.retire(false)
@@ -252,15 +247,15 @@ func (l *Log) Close() error {
 	return err
 }
 
-// writeMark notes that the log was closed with everything on disk. Without it the
-// next Open can tell a little less, so that an error of it is not one of Close.
+// writeMark writes the durable mark if all records are synced. The mark only improves corruption detection in
+// the next Open, so an error does not fail Close.
 func (l *Log) writeMark() {
 	next := l.next.Load()
 	if l.synced.Load() != next || next == l.cfg.First {
 		return
 	}
 	if readMark(l.fs, l.cfg.Dir, l.cfg.Incarnation) == next {
-		return // nothing happened since the last close
+		return // nothing was appended since the last Close
 	}
 	err := vfs.WriteFileAtomic(l.fs, filepath.Join(l.cfg.Dir, markName), appendMark(nil, next, l.cfg.Incarnation), filePerm)
 	if err != nil {
@@ -268,23 +263,23 @@ func (l *Log) writeMark() {
 	}
 }
 
-// Stats is a snapshot of a log's counters; those that count began at Open.
+// Stats is a snapshot of a log's offsets and counters. The counters start at zero in Open.
 type Stats struct {
 	Oldest, Next, Durable uint64
 	Segments              int
-	Bytes                 int64 // of records and headers, not of zeros ahead of use
+	Bytes                 int64 // records and headers, excluding preallocated space
 	Appends               uint64
 	AppendedBytes         int64
-	Syncs                 uint64 // flushes of segments for appends
+	Syncs                 uint64 // segment syncs for appended records
 	SyncTime              time.Duration
 	TrimmedSegments       uint64
 	DamagedReads          uint64
-	Err                   error // as Log.Err
+	Err                   error // the result of Log.Err
 	Gaps                  *Gaps
 	NewestMicros          int64 // the latest append time of a record; 0 if there is none
 }
 
-// Stats returns a snapshot; its values may be from slightly different moments.
+// Stats returns the log's statistics. The fields are not read atomically as a group.
 func (l *Log) Stats() Stats {
 	segs := *l.segs.Load()
 	return Stats{
@@ -303,14 +298,14 @@ func (l *Log) Stats() Stats {
 	}
 }
 
-// sealedBytes are those of all segments of a list but the last: they do not change any more.
+// sealedBytes caches the total size of all but the last segment of one segment list.
 type sealedBytes struct {
 	of    *[]*segment
 	bytes int64
 }
 
-// size is what all segments hold. Bounds are held against it at every append, however many
-// there are.
+// size returns the total size of all segments. Limits are checked against it on every append, so it caches the
+// size of the closed segments.
 func (l *Log) size() int64 {
 	segs := l.segs.Load()
 	if len(*segs) == 0 {

@@ -6,11 +6,10 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// keepOpen is how many closed segments stay open between reads.
+// maxIdleSegments is the number of segment files that stay open between reads.
 const keepOpen = 16
 
-// lookup returns where to begin reading in a segment to find offset. f is the
-// segment's file.
+// lookup returns the position from which to scan s for offset. f is the segment's file.
 func (l *Log) lookup(s *segment, f vfs.File, offset uint64) (indexEntry, error) {
 	s.idxMu.Lock()
 	defer s.idxMu.Unlock()
@@ -26,9 +25,8 @@ func (l *Log) lookup(s *segment, f vfs.File, offset uint64) (indexEntry, error) 
 	return s.seek(offset), nil
 }
 
-// loadIndex reads a closed segment's index, or rebuilds it; with idxMu held. A
-// damaged segment yields the index of its readable part: readers find the damage
-// themselves when they come to it.
+// loadIndex reads or rebuilds a closed segment's index. The index of a corrupt segment covers its readable
+// prefix, and readers detect the corruption when they reach it. The caller holds idxMu.
 func (l *Log) loadIndex(s *segment, f vfs.File) error {
 	if s.idx != nil {
 		return nil
@@ -60,7 +58,7 @@ func readIndex(fsys vfs.FS, path string, base uint64, incarnation [16]byte) (*in
 	return parseIndex(b, base, incarnation)
 }
 
-// buildIndex scans a segment up to its end or the first damage.
+// buildIndex indexes a segment up to its end or its first corrupt record.
 func buildIndex(f vfs.File, s *segment, every int) (*index, error) {
 	first := s.first()
 	x := &index{end: first.pos, next: first.offset}
@@ -76,7 +74,7 @@ func buildIndex(f vfs.File, s *segment, every int) (*index, error) {
 	}
 }
 
-// writeIndex stores an index, unsynced. A damaged log is left exactly as it is.
+// writeIndex writes an index file without syncing it. It does not modify a corrupt log.
 func (l *Log) writeIndex(s *segment, x *index) error {
 	if l.corrupt != nil {
 		return l.corrupt
@@ -90,13 +88,13 @@ func (l *Log) writeIndex(s *segment, x *index) error {
 	path := l.path(s.base, indexSuffix)
 	size := indexHeaderLen + len(x.entries)*indexEntryLen + 4
 	err := vfs.WriteFileUnsynced(l.fs, path, appendIndex(make([]byte, 0, size), s.base, l.cfg.Incarnation, x), filePerm)
-	if err == nil && s.isRemoved() { // perhaps after retention had removed its index
+	if err == nil && s.isRemoved() { // retention may have deleted the index before this write
 		_ = l.fs.Remove(path)
 	}
 	return err
 }
 
-// release gives up a reader's reference and closes what was not used for longest.
+// release drops a reader's reference to s. If too many files are then idle, it closes the least recently used.
 func (l *Log) release(s *segment) {
 	if !s.release() {
 		return

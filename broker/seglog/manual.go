@@ -8,11 +8,11 @@ import (
 	"slices"
 )
 
-// errNotManual is a caller's mistake.
+// errNotManual reports a call that is valid only in FsyncManual mode.
 var errNotManual = errors.New("seglog: manual removal requires FsyncManual mode")
 
-// Sync flushes what was appended before it was called, and returns when that is
-// done. Appends and retention go on meanwhile.
+// Sync blocks until all records appended before the call are synced in their segment. Appends and retention
+// continue meanwhile.
 func (l *Log) Sync() error {
 	if err := l.Err(); err != nil {
 		return err
@@ -30,7 +30,7 @@ func (l *Log) Sync() error {
 	return l.waitSync()
 }
 
-// repairFirst does what Open or Reset had to put off.
+// repairIfPending completes a repair that Open or Reset deferred.
 func (l *Log) repairFirst() error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
@@ -40,7 +40,7 @@ func (l *Log) repairFirst() error {
 	return l.repairNow()
 }
 
-// Checkpoint flushes the segment, so that the journal holds nothing of the log.
+// Checkpoint syncs the active segment and releases the log's records in the journal.
 func (l *Log) Checkpoint() error {
 	if err := l.Sync(); err != nil {
 		return err
@@ -49,16 +49,15 @@ func (l *Log) Checkpoint() error {
 	return nil
 }
 
-// TrimTo says that nothing below offset is needed any more: Oldest is at least that at
-// once, and segments that lie below it and were flushed are removed, but for what is
-// needed to rebuild the owner's state. The active segment is rolled first, under the
-// conditions of RollTrimmed. It is for logs in FsyncManual mode. After Open Oldest is where
-// the stored records begin: call it again.
+// TrimTo discards the records below offset from a log in FsyncManual mode. It advances Oldest immediately and
+// removes the synced segments below offset, except those needed to rebuild the owner's state. It first rolls
+// the active segment under the conditions of RollTrimmed. Open resets Oldest to the first stored record, so
+// the owner must then repeat the call.
 func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	if l.cfg.Fsync != FsyncManual {
 		return 0, errNotManual
 	}
-	closing := l.rollBefore(offset) // a full disk may need the rest of it first
+	closing := l.rollBefore(offset) // on a full disk, the roll may succeed only after the removal
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
 	if err := l.Err(); err != nil && !errors.Is(err, ErrPoisoned) {
@@ -69,18 +68,17 @@ func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	return removed, errors.Join(closing, err)
 }
 
-// Reset removes every record and goes on at base, for a log in FsyncManual mode. The
-// owner's state is forgotten too. After an error that is not final the log is empty as
-// far as this process is concerned, and the next append or Reset tries again. A crash
-// in the middle leaves some of the earliest records, or an empty log at Config.First: its
-// owner sees that the end is missing. Reset is to be called again.
+// Reset removes all records and state snapshots from a log in FsyncManual mode and restarts it at base. After
+// a retryable error the log is empty in memory, and the next Append or Reset retries the removal. A crash
+// during Reset leaves a prefix of the old records, or an empty log at Config.First. The owner can detect the
+// missing end and must call Reset again.
 func (l *Log) Reset(base uint64) error {
 	if l.cfg.Fsync != FsyncManual {
 		return errNotManual
 	}
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
-	l.syncMu.Lock() // no Sync is under way, nor a pass of retention
+	l.syncMu.Lock() // excludes Sync; trimMu excludes retention
 	defer l.syncMu.Unlock()
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
@@ -88,8 +86,8 @@ func (l *Log) Reset(base uint64) error {
 		return err
 	}
 	if w := l.active.Load(); w != nil {
-		// So that no flush of the old segments comes after this. What it flushes is going
-		// away, but a failure means that flushes can't be trusted.
+		// Wait so that no sync of an old segment completes after the reset. The records are about to be
+		// removed, but a failure means that later syncs cannot be trusted.
 		if err := l.waitSync(); err != nil {
 			return err
 		}
@@ -100,7 +98,7 @@ func (l *Log) Reset(base uint64) error {
 	return l.repairNow()
 }
 
-// forgetSegments empties the log in memory; the files go with the repair.
+// clearSegments empties the log in memory and schedules a repair that deletes the files.
 func (l *Log) forgetSegments(base uint64) {
 	l.listMu.Lock()
 	old := *l.segs.Load()
@@ -130,9 +128,9 @@ func (l *Log) forgetSegments(base uint64) {
 	l.pending = &repair{purge: true}
 }
 
-// purge removes the files of a log that was reset: first what vouches for segments,
-// then these, latest first, each for good before the next: what a crash leaves must not
-// end where the whole log did.
+// purge deletes the files of a log that was reset. The marks, indexes and snapshots are deleted first, because
+// they are evidence that segments exist. The segments follow, newest first and each durably before the next,
+// so that a partly deleted log never ends at the same offset as the complete one.
 func (l *Log) purge() error {
 	ls, err := list(l.fs, l.cfg.Dir)
 	if err != nil {

@@ -9,18 +9,16 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// The mark says: every offset below next was durable when this was written, at
-// Close. It is a floor, and a floor never becomes false: a log that is opened
-// again only grows, so that a mark left over from an earlier close is merely low.
-// A log that ends below its mark has lost what was acknowledged, which without
-// the mark could pass for a torn tail.
+// The durable mark, written by Close, records that every offset below next was durable. It is a lower bound: a
+// reopened log only grows, so a mark from an earlier Close remains true. A log that ends below its mark has
+// lost acknowledged records, which would otherwise look like a torn tail.
 //
 //	 0  8 bytes  "FELIXEND"
 //	 8  u16      version
 //	10  6 bytes  zero
 //	16  u64      next
 //	24  16 bytes incarnation
-//	40  u32      CRC-32C of everything before
+//	40  u32      CRC-32C of all preceding bytes
 const (
 	markMagic = "FELIXEND"
 	markLen   = 44
@@ -54,8 +52,8 @@ func parseOffsetFile(b []byte, magic string) (offset uint64, incarnation [16]byt
 	return binary.BigEndian.Uint64(b[16:]), [16]byte(b[24:40]), nil
 }
 
-// readMark returns the floor, or 0 if there is none that can be trusted: it is
-// an additional check, so that a damaged one doesn't stop the log.
+// readMark returns the offset in the durable mark, or 0 if the mark is missing or invalid. The mark is only an
+// additional check, so a corrupt one does not prevent opening the log.
 func readMark(fsys vfs.FS, dir string, incarnation [16]byte) uint64 {
 	b, err := vfs.ReadFile(fsys, filepath.Join(dir, markName))
 	if err != nil {

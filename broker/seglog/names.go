@@ -19,8 +19,8 @@ const (
 	stateSuffix   = ".state"
 	markName      = "durable.mark"
 	startName     = "start.mark"
-	newSegment    = "segment" + vfs.TempSuffix     // being created by a roll
-	preparedName  = "prepared-%d" + vfs.TempSuffix // filled with zeros, for the next roll
+	newSegment    = "segment" + vfs.TempSuffix     // a segment that a roll is creating
+	preparedName  = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
 	baseDigits    = 20
 )
 
@@ -32,19 +32,19 @@ func pathIn(dir string, base uint64, suffix string) string {
 	return filepath.Join(dir, fmt.Sprintf("%0*d%s", baseDigits, base, suffix))
 }
 
-// listing is what is in a log's directory, by kind, each in rising order.
+// listing is the contents of a log's directory by file type. Base offsets are in ascending order.
 type listing struct {
 	segments []uint64
 	indexes  []uint64
 	states   []uint64
-	temps    []string // unfinished files: they hold nothing that was acknowledged
+	temps    []string // unfinished files, which contain no acknowledged data
 	features [featureCount]bool
 	mark     bool
 	start    bool
 	other    []string
 }
 
-// list reads a log's directory. One that doesn't exist is an empty one.
+// list reads a log's directory. A missing directory is treated as empty.
 func list(fsys vfs.FS, dir string) (listing, error) {
 	var ls listing
 	entries, err := fsys.ReadDir(dir)

@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// Extent is what the file names in a log's directory reveal.
+// Extent describes a log as far as its file names reveal it.
 type Extent struct {
 	Segments int
 	// First and Last are the base offsets of the oldest and newest segment.

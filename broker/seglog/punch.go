@@ -20,7 +20,7 @@ const (
 	reasonEndsInHole = "the file ends before its first record"
 )
 
-// errPunchDeferred makes the owner retry, which it would not otherwise do for a quiet log.
+// errPunchDeferred makes the owner retry, which it would not otherwise do for an idle log.
 var errPunchDeferred = errors.New("seglog: retention: part of a segment cannot be freed until the upgrade is finalized with 'felix cluster finalize'")
 
 // Punched reports whether the oldest segment has a hole, which gives its header version 2.
@@ -103,7 +103,7 @@ func (l *Log) punch(s *segment, start indexEntry) error {
 	}
 	active := s.following.Load() == nil
 	if err := f.Datasync(); err != nil {
-		if active { // the flush covered records as well
+		if active { // the failed sync also covered records
 			l.poison(fmt.Errorf("%w: flush %s: %w", ErrPoisoned, s.path, err))
 		}
 		return err

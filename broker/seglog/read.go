@@ -12,35 +12,34 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// minWindow is the least that is read from a file at once.
+// minWindow is the minimum size of a file read, in bytes.
 const minWindow = 4096
 
-// Page is a run of records without a hole.
+// Page is a sequence of event frames with contiguous offsets.
 type Page struct {
-	// Skipped counts the hidden offsets directly before First that this read passed.
-	// Those at the end of an earlier page without frames are not in it.
+	// Skipped is the number of control-record offsets that this read passed directly before First. It excludes
+	// those that an earlier page without frames passed.
 	Skipped uint64
 	First   uint64 // offset of the first event in Frames
-	Next    uint64 // where to read on
-	// Frames holds whole wire frames in the offset shape, one after another, in the
-	// caller's buffer or a larger one. Empty with Next beyond the offset asked for:
-	// only hidden records were there. Empty with Next equal to it: nothing below limit.
+	Next    uint64 // offset at which to continue reading
+	// Frames contains consecutive, complete wire frames with offsets, in the caller's buffer or a larger one.
+	// If it is empty and Next has advanced, the read found only control records. If Next has not advanced and
+	// Need is 0, no record lies below the limit.
 	Frames  []byte
-	Records int // frames in Frames
-	// Need is set, without Frames, if the next frame is large and the reader wants to
-	// be asked: it is read with a maxBytes of Need.
+	Records int // number of frames in Frames
+	// Need is set instead of Frames if the next frame exceeds Cursor.AskAbove and maxBytes. To read that
+	// frame, pass Need as maxBytes.
 	Need int
-	// Times dates the frames, if Cursor.WithTimes is set. It is valid until the next Read.
+	// Times has the append times of the frames if Cursor.WithTimes is set. It is valid until the next Read.
 	Times Times
 }
 
-// Cursor reads a log in order. It remembers where it is, so that reading on costs
-// one read of the file and no search. It holds nothing between reads: retention may
-// remove what it points at, the next Read then returns a *TooOldError. It needs no
-// Close, and belongs to one goroutine at a time.
+// Cursor reads a log sequentially. It caches its file position, so a subsequent Read costs one file read and
+// no index lookup. It pins nothing between reads and needs no Close. If retention removes its position, Read
+// returns a *TooOldError. A Cursor is not safe for concurrent use.
 type Cursor struct {
-	// AskAbove is the largest frame, in bytes, that is read although it is above the
-	// maxBytes of a Read. 0: any is. Set it before the first Read.
+	// AskAbove is the size in bytes of the largest frame that Read returns despite a lower maxBytes. For a
+	// larger frame, Read sets Page.Need. Zero means no limit. Set it before the first Read.
 	AskAbove int
 	// WithTimes makes Read fill Page.Times.
 	WithTimes bool
@@ -48,9 +47,9 @@ type Cursor struct {
 	l    *Log
 	next uint64 // offset to deliver next
 
-	seg *segment // nil: to be searched
-	pos int64    // of the record in seg that begins at at
-	at  uint64   // never above next
+	seg *segment // nil if the position must be looked up
+	pos int64    // file position of a record in seg
+	at  uint64   // base offset of the record at pos; at most next
 
 	times *Times // reused by each Read; a pointer keeps Cursor comparable
 }
@@ -58,30 +57,28 @@ type Cursor struct {
 // NewCursor returns a cursor that begins at the given offset.
 func (l *Log) NewCursor(from uint64) *Cursor { return &Cursor{l: l, next: from} }
 
-// Offset is where the next Read begins.
+// Offset returns the offset at which the next Read starts.
 func (c *Cursor) Offset() uint64 { return c.next }
 
-// Seek moves the cursor.
+// Seek moves the cursor to the given offset.
 func (c *Cursor) Seek(from uint64) {
 	if from != c.next {
 		c.next, c.seg = from, nil
 	}
 }
 
-// Read is Cursor.Read for a single page.
+// Read reads a single page starting at from. See Cursor.Read.
 func (l *Log) Read(from, limit uint64, maxBytes int, buf []byte) (Page, error) {
 	c := Cursor{l: l, next: from}
 	return c.Read(limit, maxBytes, buf)
 }
 
-// Read returns the records from the cursor on and moves it behind them: whole
-// frames, at most maxBytes of them but at least one, none that reaches limit or
-// beyond. The first is cut if the cursor is in its middle. buf is used for them if
-// it is large enough; its content is overwritten in any case.
+// Read returns the frames at the cursor and advances past them. It returns whole frames that end at or before
+// limit, up to maxBytes in total but at least one. If the cursor is inside a batch, the first frame is sliced
+// to start there. Read overwrites buf, and returns the frames in it if it is large enough.
 //
-// A *TooOldError says that retention has been here, a *CorruptionError that the
-// next record is damaged. After any error the cursor stays where it was. Other
-// errors come from the file system; trying again may help.
+// Read returns a *TooOldError if retention has removed the offset, and a *CorruptionError if the next record
+// is corrupt. Other errors come from the file system and may be retried. An error does not move the cursor.
 func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 	start := c.next
 	page := Page{First: start, Next: start, Frames: buf[:0]}
@@ -105,7 +102,7 @@ func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 		}
 		stop, err := c.readOn(limit, maxBytes, &buf, &page)
 		if err != nil {
-			c.next, c.seg = start, nil // hidden records may have been passed
+			c.next, c.seg = start, nil // the read may have passed control records
 			return Page{First: start, Next: start, Frames: buf[:0]}, c.fail(err)
 		}
 		if stop {
@@ -123,7 +120,7 @@ func (c *Cursor) fail(err error) error {
 	return err
 }
 
-// readOn reads from one segment; stop says that limit was reached.
+// readNext reads from the segment that contains the cursor. stop reports that Read must not continue.
 func (c *Cursor) readOn(limit uint64, maxBytes int, buf *[]byte, page *Page) (stop bool, err error) {
 	s := c.seg
 	if s == nil {
@@ -144,7 +141,7 @@ func (c *Cursor) readOn(limit uint64, maxBytes int, buf *[]byte, page *Page) (st
 	if err != nil {
 		return false, err
 	}
-	if !ok { // retention took it: search again, which tells what is left
+	if !ok { // removed by retention; the next lookup uses the remaining segments
 		c.seg = nil
 		return false, nil
 	}
@@ -164,13 +161,12 @@ func (c *Cursor) readOn(limit uint64, maxBytes int, buf *[]byte, page *Page) (st
 	return stop, err
 }
 
-// readSegment fills the page from the cursor's segment. The file's bytes are read
-// into the caller's buffer and the frames moved together in place: what is written
-// never overtakes what is still to be parsed, because headers are left out.
+// readSegment fills the page from the cursor's segment. It reads the file into the caller's buffer and
+// compacts the frames in place. Record headers are dropped, so the output never overtakes the unparsed input.
 func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte, page *Page) (stop bool, err error) {
 	endOffset := uint64(math.MaxUint64)
 	if f := c.seg.following.Load(); f != nil {
-		endOffset = f.base // zeros may follow
+		endOffset = f.base // preallocated zeros may follow the last record
 	}
 	end := c.seg.end.Load()
 	window := int64(max(maxBytes, minWindow))
@@ -185,11 +181,11 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 		need, stop, err := c.parse(raw, min(limit, endOffset), maxBytes, page)
 		switch {
 		case page.Records > 0:
-			return stop, nil // an error behind them is met again by the next read
+			return stop, nil // the next read encounters any error after these records again
 		case err != nil:
 			return false, err
 		case stop && endOffset <= limit && c.next < endOffset:
-			return false, c.damage(errNoContinue) // a record reaches into the next segment
+			return false, c.damage(errNoContinue) // a record extends into the next segment
 		case stop:
 			return c.next >= limit || limit < endOffset, nil
 		case need > 0:
@@ -221,9 +217,8 @@ func (c *Cursor) fetch(f vfs.File, n int64, buf *[]byte) ([]byte, error) {
 	return raw[:got], nil
 }
 
-// parse takes records out of raw, the bytes at the cursor's position, and moves the
-// cursor behind those it took, up to limit. need is how many bytes the next record takes if raw
-// doesn't hold it all and nothing was put into the page.
+// parse decodes the records in raw, which starts at the cursor's position, adds them to the page and advances
+// the cursor, up to limit. If raw ends inside the next record, need is the number of bytes to read for it.
 func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need int64, stop bool, err error) {
 	r, w := 0, 0
 	defer func() {
@@ -234,7 +229,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		if c.next >= limit {
 			return 0, true, nil
 		}
-		if r > len(raw) { // records before the one asked for were passed
+		if r > len(raw) { // a skipped record extends beyond raw
 			return 0, false, nil
 		}
 		h, err := parseRecordHeader(raw[r:], c.seg.seed)
@@ -298,10 +293,10 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 	}
 }
 
-// damage describes that no record could be read at the cursor's position.
+// corruptionError returns the error for an unreadable record at the cursor's position.
 func (c *Cursor) damage(reason error) *CorruptionError {
 	if known := c.l.corrupt; known != nil && known.Segment == c.seg.base && known.Offset == c.at {
-		bad := *known // what Open knows says more
+		bad := *known // the error from Open has more detail
 		return &bad
 	}
 	text := reason.Error()

@@ -10,25 +10,25 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Kind says what a record is. Zero is no kind, so that zeros are never a record.
+// Kind is the type of a record. Zero is invalid, so that preallocated zeros never parse as a record.
 type Kind uint8
 
 const (
-	// KindEvents is a batch: Frame is a whole wire frame in the offset shape.
+	// KindEvents is a batch of events. Its Frame is a complete wire frame with offsets.
 	KindEvents Kind = 1
-	// KindGenerationStart opens a generation. It takes one offset, is never part of
-	// a Page, and its body is the owner's business.
+	// KindGenerationStart marks the start of a generation. It occupies one offset and never appears in a Page.
+	// Its body is opaque to the log.
 	KindGenerationStart Kind = 2
 	// KindGap skips offsets whose records may have been lost. See GapRecord.
 	KindGap Kind = 3
 )
 
-// Record is one append: a batch of events, or a hidden record.
+// Record is one entry of the log: a batch of events or a control record.
 type Record struct {
 	Kind        Kind
-	Base        uint64 // offset of its first event
-	Count       uint32 // offsets that it takes, at least 1; a gap counts in millions, so use Next
-	TimeMicros  int64  // when it was appended, microseconds since the Unix epoch
+	Base        uint64 // first offset of the record
+	Count       uint32 // number of offsets, at least 1; a gap counts in millions, so use Next
+	TimeMicros  int64  // append time in Unix microseconds
 	HasProducer bool
 	Producer    uint64
 	Sequence    uint64
@@ -50,8 +50,8 @@ func (r *Record) HasMetadata() bool {
 // Validate reports why a log that ends at r.Base would reject the record.
 func (r *Record) Validate() error { return checkRecord(r, r.Base) }
 
-// RecordsFrom drops what lies below offset from contiguous records. If offset is inside a batch,
-// it replaces that element of records with the rest of the batch.
+// RecordsFrom drops the offsets below offset from contiguous records. If offset is inside a batch, it replaces
+// that element of records with the rest of the batch.
 func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 	for len(records) > 0 && records[0].Next() <= offset {
 		records = records[1:]
@@ -69,8 +69,8 @@ func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 	return records, nil
 }
 
-// The header of a record in a segment, big-endian. docs/internals/formats/seglog.md has the
-// same table; changing one is changing both, and the version.
+// Layout of a record header. Integers are big-endian. Any change needs a new format version and the same
+// change in docs/internals/formats/seglog.md.
 //
 //	 0  u32  CRC-32C of bytes 4 to the end of the header, seeded (see seedOf)
 //	 4  u32  CRC-32C of the body
@@ -95,9 +95,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seedOf ties a record's checksum to its segment. Bytes that were copied out of
-// another log, or another segment, and published are then never taken for
-// records when a damaged tail is searched.
+// seedOf returns the checksum seed that ties a record header to its segment. If a client publishes bytes
+// copied from another log or segment, the search of a corrupt tail therefore cannot mistake them for records.
 func seedOf(incarnation [16]byte, segment uint64) uint32 {
 	var b [24]byte
 	copy(b[:], incarnation[:])
@@ -105,7 +104,7 @@ func seedOf(incarnation [16]byte, segment uint64) uint32 {
 	return crc32.Checksum(b[:], castagnoli)
 }
 
-// recordHeader is a decoded header whose checksum was right.
+// recordHeader is a decoded record header with a valid checksum.
 type recordHeader struct {
 	kind        Kind
 	hasProducer bool
@@ -145,8 +144,8 @@ var (
 	errNoContinue = errors.New("record offset is not contiguous")
 )
 
-// parseRecordHeader decodes the header that b starts with. errShort means that b
-// is too short to tell, errNotRecord that the bytes can't be a header at all.
+// parseRecordHeader decodes the header at the start of b. It returns errShort if b is too short, and
+// errNotRecord if the bytes cannot be a header.
 func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	if len(b) < recordHeaderLen {
 		return recordHeader{}, errShort
@@ -186,8 +185,8 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	return h, nil
 }
 
-// appendRecord appends the record as it is on disk. The header is made in place: a
-// local array would be moved to the heap for the checksum, once a record.
+// appendRecord appends the encoded record to dst. It builds the header in place, because computing the
+// checksum of a local array would move that to the heap for every record.
 func appendRecord(dst []byte, r *Record, seed uint32, stable uint64) []byte {
 	at := len(dst)
 	dst = append(dst, make([]byte, recordHeaderLen)...)
@@ -211,7 +210,7 @@ func appendRecord(dst []byte, r *Record, seed uint32, stable uint64) []byte {
 	return append(dst, r.Frame...)
 }
 
-// checkRecord refuses what could not be read back: a caller's mistake.
+// checkRecord verifies that r starts at offset want and can be read back. An error indicates a bug in the caller.
 func checkRecord(r *Record, want uint64) error {
 	if r.Base != want {
 		return fmt.Errorf("seglog: append: record begins at offset %d, the log ends at %d", r.Base, want)

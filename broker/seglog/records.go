@@ -5,13 +5,12 @@ import (
 	"sort"
 )
 
-// Records reads whole records, hidden ones included, with what their headers say: as
-// many from the one that holds offset from on as maxBytes has room for, but at least
-// one. The first may begin before from. None and no error: the log ends at or before
-// from. Frames lie in buf if it is large enough, and in what is returned in its place.
+// Records reads whole records with their header fields, including control records. It starts with the record
+// that contains from, which may begin earlier, and returns up to maxBytes of bodies but at least one record.
+// It returns no records and no error if the log ends at or before from. The frames point into the returned
+// buffer, which is buf if that is large enough.
 //
-// A *TooOldError says that retention has been here, a *CorruptionError that the record
-// is damaged.
+// It returns a *TooOldError if retention has removed the record, and a *CorruptionError if it is corrupt.
 func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, error) {
 	out, buf := []Record(nil), buf[:0]
 	for len(out) == 0 && from < l.Next() {
@@ -38,7 +37,7 @@ func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, 
 	return out, buf, nil
 }
 
-// recordsOf reads from one segment; again says that it is gone and another may be there.
+// segmentRecords reads records from s. retry reports that retention removed them and the lookup must be repeated.
 func (l *Log) recordsOf(s *segment, from uint64, maxBytes int, buf []byte) (out []Record, _ []byte, again bool, err error) {
 	f, ok, err := s.acquire(l.fs)
 	if err != nil {
@@ -62,7 +61,7 @@ func (l *Log) recordsOf(s *segment, from uint64, maxBytes int, buf []byte) (out 
 		h, body, err := sc.record()
 		if err != nil {
 			if len(out) > 0 {
-				break // who reads on meets it again
+				break // the next read encounters the error again
 			}
 			if s.discarded(sc.pos) {
 				return nil, buf, true, nil

@@ -8,8 +8,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// recover reads the directory, fills the log's fields and repairs it. It runs
-// before the log has goroutines.
+// recover initializes the log from its directory and repairs it. It runs before the log's goroutines start.
 func (l *Log) recover() (Recovery, error) {
 	var rec Recovery
 	ls, err := list(l.fs, l.cfg.Dir)
@@ -32,9 +31,8 @@ func (l *Log) recover() (Recovery, error) {
 		last = segs[len(segs)-1].base
 	}
 	for _, base := range ls.indexes {
-		// Indexes are written for segments whose names are durable, and removed after
-		// them. One beyond the last segment says that a segment is missing, unless the log
-		// may have been reset.
+		// An index is written only after its segment's name is durable, and is deleted after the segment. An index
+		// beyond the last segment therefore proves that a segment is missing, unless the log can be reset.
 		if l.cfg.Fsync == FsyncManual {
 			break
 		}
@@ -56,7 +54,7 @@ func (l *Log) recover() (Recovery, error) {
 	}
 	l.synced.Store(l.next.Load())
 	if p := l.pending; p != nil && p.seg != nil {
-		l.synced.Store(min(l.next.Load(), p.stable)) // until repairNow
+		l.synced.Store(min(l.next.Load(), p.stable)) // until runRepair succeeds
 	}
 	l.durable.Store(l.synced.Load())
 
@@ -85,7 +83,7 @@ func (l *Log) recoverEmpty(floor uint64) {
 	l.pending = &repair{}
 }
 
-// openSegments makes the chain of segments and checks their headers.
+// openSegments verifies the segments' headers and links each segment to its successor.
 func (l *Log) openSegments(ls *listing) ([]*segment, error) {
 	segs := make([]*segment, 0, len(ls.segments))
 	for _, base := range ls.segments {
@@ -114,14 +112,14 @@ func (l *Log) CorruptHeader() *CorruptionError {
 	return nil
 }
 
-// checkHeader returns a *CorruptionError for a header that is damaged and ErrFormat
-// for one that is not ours.
+// checkHeader verifies the header of s and returns the file size. It returns a *CorruptionError for a corrupt
+// header, and ErrFormat for one of another version or log.
 func (l *Log) checkHeader(s *segment) (size int64, err error) {
 	f, err := l.fs.OpenFile(s.path, os.O_RDONLY, 0)
 	if err != nil {
 		return 0, l.wrap("open segment", err)
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // opened read-only
 	size, err = f.Size()
 	if err != nil {
 		return 0, l.wrap("open segment", err)
@@ -139,8 +137,8 @@ func (l *Log) checkHeader(s *segment) (size int64, err error) {
 	return size, err
 }
 
-// recoverSegments restores the owner's state, checks how segments follow each other
-// and finds the end of the last one.
+// recoverSegments restores the owner's state, verifies that the segments are contiguous and finds the end of
+// the last one.
 func (l *Log) recoverSegments(segs []*segment, floor uint64, rec *Recovery) error {
 	last := segs[len(segs)-1]
 	l.oldest.Store(segs[0].first().offset)
@@ -169,8 +167,8 @@ func (l *Log) noteCorruption(bad *CorruptionError) {
 	}
 }
 
-// scan reads records until the scanner's end, which err tells. stable is the first
-// offset that none of them knows to be durable.
+// scan indexes records until the scanner returns an error, which it returns. stable is the highest stable
+// offset in their headers. If deliver is set, it passes each record to Config.OnRecover.
 func (l *Log) scan(sc *scanner, deliver bool, rec *Recovery) (x *index, stable uint64, err error) {
 	x = &index{end: sc.pos, next: sc.next}
 	for {
@@ -188,8 +186,8 @@ func (l *Log) scan(sc *scanner, deliver bool, rec *Recovery) (x *index, stable u
 	}
 }
 
-// recoverLast finds the end of the last segment and decides what lies behind it:
-// nothing, a torn tail, or damage.
+// recoverLast finds the last valid record of the last segment, classifies the remainder as a clean end, a torn
+// tail or corruption, and restores records from the journal.
 func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	if s.damaged != nil {
 		l.noteCorruption(s.damaged)
@@ -202,7 +200,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	if err != nil {
 		return l.wrap("open segment", err)
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // opened read-only
 	size := s.end.Load()
 	sc := newScanner(f, size, s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
@@ -227,7 +225,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 		l.noteCorruption(end.bad)
 		return nil
 	}
-	if l.corrupt != nil { // elsewhere: nothing is changed
+	if l.corrupt != nil { // an earlier segment is corrupt, so no file may be modified
 		l.next.Store(max(sc.next, more.top))
 		return nil
 	}
@@ -245,11 +243,11 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 			return err
 		}
 	}
-	l.syncDirs.Store(true) // this segment's creator may have died before it had synced its name
+	l.syncDirs.Store(true) // the previous process may have crashed before it synced this segment's name
 	return nil
 }
 
-// findOffset returns the position of the record that holds an offset.
+// findOffset returns the position of the record that contains offset.
 func findOffset(f vfs.File, s *segment, offset uint64) (int64, error) {
 	e := s.seek(offset)
 	sc := newScanner(f, s.end.Load(), s.seed, e.pos, e.offset)

@@ -1,36 +1,34 @@
 package seglog
 
-// Recovery says what Open found and did.
+// Recovery describes the state in which Open found the log and the repairs that it made.
 type Recovery struct {
 	Oldest, Next uint64
 	Segments     int
-	Scanned      uint64   // records read and checked
-	Cut          *Cut     // the torn tail; nil: there was none
-	Journaled    uint64   // records that only the journal still had
-	Removed      []string // left-over files without records, removed
-	// StateFrom is the offset that the restored state belongs to. StateLost says
-	// that there was none although records before the oldest kept one are gone, so
-	// that OnRecover has not seen everything the owner once knew.
+	Scanned      uint64   // number of records read and verified
+	Cut          *Cut     // the torn tail, or nil if there was none
+	Journaled    uint64   // number of records restored from the journal
+	Removed      []string // names of the deleted leftover files, which contained no records
+	// StateFrom is the offset of the restored state snapshot. StateLost reports that retention has removed
+	// records that no usable snapshot covers, so the owner's rebuilt state is incomplete.
 	StateFrom uint64
 	StateLost bool
-	// Corruption is the damage that was found. The log can be read up to it, and
-	// behind it if it is not in the last segment; appends are refused. Next is then
-	// the end of what is known to have been written, so that a reader who gets there
-	// is told.
+	// Corruption is the first corruption that Open found. Appends fail. The log is readable up to the
+	// corruption, and in any later segments. Next is then the highest offset known to have been written, so
+	// that readers receive an error instead of an early end of the log.
 	Corruption *CorruptionError
-	// ReadOnly is why Append refuses for now; nil: it doesn't. It is Corruption, or
-	// wraps ErrDiskFull, ErrReadOnly, ErrNoDescriptors or ErrPoisoned.
+	// ReadOnly is the reason that Append currently fails, or nil. It is Corruption, or wraps ErrDiskFull,
+	// ErrReadOnly, ErrNoDescriptors or ErrPoisoned.
 	ReadOnly error
 }
 
-// Cut describes a torn tail: bytes that a crash left behind the last whole record.
-// Nothing in them was ever committed under FsyncAlways.
+// Cut describes a torn tail: the bytes that a crash left after the last complete record. Under FsyncAlways,
+// they contain no committed data.
 type Cut struct {
 	Segment uint64 // base offset
-	Pos     int64  // where it began
-	Offset  uint64 // first offset that is not there; the log goes on with it
-	Bytes   int64  // up to the last byte that wasn't zero
-	Reason  string // why no record could be read there
+	Pos     int64  // file position of the torn tail
+	Offset  uint64 // first missing offset, at which the log continues
+	Bytes   int64  // length up to the last nonzero byte
+	Reason  string // the reason that no record could be read at Pos
 }
 
 func (l *Log) logRecovery(rec *Recovery) {

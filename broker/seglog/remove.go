@@ -13,16 +13,15 @@ import (
 // ErrUnrelatedFiles reports that Remove deleted the log but had to leave its directory.
 var ErrUnrelatedFiles = errors.New("unrelated files")
 
-// Remove deletes a log that isn't open, for good: its files, then its directory.
-// Files that are not the log's are left alone, and the directory with them. If it is
-// interrupted it can be called again; one that is not there is removed already.
+// Remove durably deletes the files and the directory of a log that is not open. If the directory contains
+// unrelated files, Remove leaves them and returns ErrUnrelatedFiles. It can be repeated after an interruption,
+// and succeeds if the log does not exist.
 func Remove(fsys vfs.FS, dir string) error {
 	ls, err := list(fsys, dir)
 	if err != nil {
 		return err
 	}
-	// What vouches for segments goes before them: a log that is half removed must not
-	// look damaged for want of what was removed on purpose.
+	// Delete the files that prove a segment's existence first, so that a partly removed log does not look corrupt.
 	var first []string
 	if ls.start {
 		first = append(first, startName)
@@ -38,8 +37,8 @@ func Remove(fsys vfs.FS, dir string) error {
 	}
 	first = append(first, ls.temps...)
 	steps := [][]string{first}
-	// Latest first, each for good before the next: what an interruption leaves must not end
-	// where the whole log did, for it may be opened again, to be filled from elsewhere.
+	// Delete the segments newest first, each durably before the next. A partly removed log may be reopened and
+	// refilled from another replica, so it must not end at the same offset as the complete log.
 	for _, base := range slices.Backward(ls.segments) {
 		steps = append(steps, []string{segmentName(base)})
 	}
@@ -66,7 +65,7 @@ func Remove(fsys vfs.FS, dir string) error {
 	if err := fsys.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("seglog: remove %s: %w", dir, err)
 	}
-	// Also if it was gone: an earlier attempt may not have got this far.
+	// Sync even if the directory was already missing, because an earlier attempt may have failed before this step.
 	if err := fsys.SyncDir(filepath.Dir(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("seglog: remove %s: %w", dir, err)
 	}

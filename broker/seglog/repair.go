@@ -7,22 +7,22 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// repair is what Open found to be done before the log can be appended to.
+// repair is the work that must be completed after Open or Reset before the log accepts appends.
 type repair struct {
-	seg    *segment // the last segment; nil: create the first
-	purge  bool     // of a log that was reset: files are to be removed before that
-	cut    bool     // bytes after the segment's end are to go
-	stable uint64   // first offset not known to be on disk
-	// stale says that the journal holds appends behind a gap. They must not be found
-	// any more once their offsets are used again.
+	seg    *segment // the last segment, or nil if the first segment must be created
+	purge  bool     // the log was reset, and its old files must be deleted first
+	cut    bool     // the bytes after the segment's end must be truncated
+	stable uint64   // first offset not known to be durable
+	// staleJournal is set if the journal has appends after a gap. They must be discarded before their offsets
+	// are reassigned.
 	stale bool
-	// rewrite is the position from which records are not known to be on disk; they
-	// are written again, not just flushed: a flush that failed before may have left
-	// them in memory only, marked as clean.
+	// rewriteFrom is the position of the first record not known to be durable. The records from there on are
+	// rewritten before the sync, because an earlier failed sync may have left them only in the page cache,
+	// marked as clean.
 	rewrite int64
 }
 
-// repairNow does it. On an error it stays pending and may be tried again, unless
+// runRepair performs the pending repair. After an error the repair remains pending and can be retried, unless
 // the log was poisoned.
 func (l *Log) repairNow() error {
 	r := l.pending
@@ -37,7 +37,7 @@ func (l *Log) repairNow() error {
 			r.purge = false
 		}
 		err := l.roll()
-		if l.active.Load() != nil { // whatever is left to do is not the creation
+		if l.active.Load() != nil { // the segment exists, even if the directory sync failed
 			l.pending = nil
 		}
 		return err

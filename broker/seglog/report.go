@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Verdict is what an inspection comes to.
+// Verdict is the overall result of an inspection.
 type Verdict uint8
 
 const (
-	// VerdictClean says that Open has nothing to repair.
+	// VerdictClean means that the log needs no repair.
 	VerdictClean Verdict = iota
-	// VerdictRepairable says that Open repairs it without losing what was committed.
+	// VerdictRepairable means that Open can repair the log without losing committed records.
 	VerdictRepairable
-	// VerdictRefused says that Open refuses the log, or opens it for reading only.
+	// VerdictRefused means that Open rejects the log or opens it read-only.
 	VerdictRefused
 )
 
@@ -29,40 +29,40 @@ func (v Verdict) String() string {
 	return fmt.Sprintf("verdict %d", uint8(v))
 }
 
-// Report is what Inspect found.
+// Report is the result of Inspect.
 type Report struct {
 	Dir         string
 	Verdict     Verdict
 	Incarnation [16]byte
 	Oldest      uint64
-	Next        uint64 // of what can be read
+	Next        uint64 // end of the sequentially readable records
 	Records     uint64
-	Bytes       int64 // of records and headers, not of zeros ahead of use
+	Bytes       int64 // records and headers, excluding preallocated space
 	Segments    []SegmentReport
-	Problem     *Problem // the first; nil if there is none
-	Notes       []string // what is odd but harmless: left-over files and the like
+	Problem     *Problem // the first corruption, otherwise a torn tail, otherwise nil
+	Notes       []string // harmless anomalies, such as leftover files
 }
 
 // SegmentReport describes one segment.
 type SegmentReport struct {
 	Base, Next     uint64
 	Records        uint64
-	Hidden         uint64 // of them: records that are never delivered
-	Bytes          int64  // up to the end of the last record
+	Hidden         uint64 // number of control records, included in Records
+	Bytes          int64  // size up to the end of the last record
 	FileBytes      int64
-	Oldest, Newest time.Time // of its records; zero if it has none
-	IndexOK        bool      // it has a good index; the active segment needs none
-	StateOK        bool      // it has a good owner's state; the first segment never has one
+	Oldest, Newest time.Time // earliest and latest record time; zero if there are no records
+	IndexOK        bool      // the index is valid; always true for the active segment, which needs none
+	StateOK        bool      // the state snapshot is valid; a log's first segment never has one
 	Problem        *Problem
 }
 
-// Problem is where a log can't be read on, and why.
+// Problem describes where and why a log is unreadable.
 type Problem struct {
 	Segment uint64 // base offset
 	Pos     int64
 	Offset  uint64
 	Reason  string
-	Torn    bool // a torn tail, which Open cuts; otherwise damage
+	Torn    bool // true for a torn tail, which Open truncates; false for corruption
 }
 
 func (p *Problem) String() string {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Retention holds the fields of Config that can change while the log is open.
+// Retention contains the retention limits of Config, which can change while the log is open.
 type Retention struct {
 	MaxBytes int64
 	MaxAge   time.Duration

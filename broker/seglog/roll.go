@@ -6,17 +6,16 @@ import (
 	"slices"
 )
 
-// roll begins the next segment; called by the appender. Its steps make sure that a
-// segment that has a successor is complete and durable, so that a hole in it found
-// later is damage and never the trace of a crash:
+// roll starts a new segment. The caller holds appendMu. The order of the steps ensures that a segment with a
+// successor is complete and durable, so that missing data in it is always corruption and never a torn write:
 //
-//  1. flush the old segment
-//  2. store the owner's state, flushed
-//  3. write the new segment's header to a file under another name, flush
-//  4. rename it
-//  5. sync the directory
+//  1. Sync the old segment.
+//  2. Write and sync the owner's state snapshot.
+//  3. Write and sync the new segment's header in a temporary file.
+//  4. Rename that file.
+//  5. Sync the directory.
 //
-// Until step 4 an error leaves the old segment active and nothing changed.
+// An error up to and including step 4 leaves the old segment active.
 func (l *Log) roll() error {
 	old := l.active.Load()
 	base := l.next.Load()
@@ -49,8 +48,8 @@ func (l *Log) roll() error {
 	return err
 }
 
-// refuse is for errors that changed nothing: not even an I/O error makes what is
-// already in the log doubtful.
+// wrapNonFatal wraps the error of an operation that did not touch existing records. Even an I/O error
+// therefore does not poison the log.
 func (l *Log) refuse(op string, err error) error {
 	final, typed := classify(op, err)
 	if final {
@@ -59,7 +58,8 @@ func (l *Log) refuse(op string, err error) error {
 	return typed
 }
 
-// createSegment returns a nil writer with its error if nothing was created.
+// createSegment creates the segment at base. If only the directory sync fails, it returns both the writer and
+// the error. After other errors the writer is nil.
 func (l *Log) createSegment(base uint64) (*writer, error) {
 	w := &writer{seg: l.newSegment(base)}
 	tmp := ""
@@ -83,12 +83,12 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	}
 	if err != nil {
 		_ = w.file.Close()
-		_ = l.fs.Remove(tmp) // Open removes it too
+		_ = l.fs.Remove(tmp) // Open also removes it
 		return nil, l.refuse("create segment", err)
 	}
 	if err = l.fs.SyncDir(l.cfg.Dir); err != nil {
-		// The new segment is there, and nothing may be written to the old one any
-		// more, but its name may not be durable: the next append syncs again.
+		// The new segment exists, so the old one must not receive more records. The new name may not be
+		// durable yet, so the next append syncs the directory again.
 		l.syncDirs.Store(true)
 		err = l.fail("sync directory", err)
 	}

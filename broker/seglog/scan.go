@@ -11,27 +11,27 @@ import (
 
 const (
 	scanBufLen  = 256 << 10
-	keepScanBuf = 4 * scanBufLen // one large record doesn't pin its size
+	keepScanBuf = 4 * scanBufLen // a buffer grown for one large record is not pooled
 )
 
 var scanBufs = sync.Pool{New: func() any { b := make([]byte, scanBufLen); return &b }}
 
-// scanner reads a segment's records one after another, checking everything.
+// scanner reads and verifies a segment's records sequentially.
 type scanner struct {
 	f    vfs.File
 	size int64
 	seed uint32
 
-	pos  int64  // of the next record
-	next uint64 // offset that it must begin at
+	pos  int64  // file position of the next record
+	next uint64 // expected base offset of the next record
 
-	buf    []byte // file bytes from bufPos
+	buf    []byte // file contents starting at bufPos
 	bufPos int64
 	pooled *[]byte
 }
 
 func newScanner(f vfs.File, size int64, seed uint32, pos int64, next uint64) *scanner {
-	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool holds nothing else
+	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
 	return &scanner{f: f, size: size, seed: seed, pos: pos, next: next, pooled: p}
 }
 
@@ -41,24 +41,24 @@ func (s *scanner) close() {
 	}
 }
 
-// errEnd says that nothing but zeros, or nothing at all, follows: the clean end.
+// errEnd reports that a scanner found zeros or the end of the file in place of a record header.
 var errEnd = errors.New("end of records")
 
-// damage is why the record at a scanner's position can't be read. Other errors of
-// a scanner are the file system's.
+// recordError reports an invalid record at a scanner's position. Apart from errEnd, a scanner's other errors
+// come from the file system.
 type damage struct{ err error }
 
 func (d *damage) Error() string { return d.err.Error() }
 func (d *damage) Unwrap() error { return d.err }
 
-// record returns the next record and moves on; body is valid until the next call.
+// record returns the next record and advances the scanner. body is valid until the next call.
 func (s *scanner) record() (h recordHeader, body []byte, err error) {
 	b, err := s.peek(recordHeaderLen)
 	if err != nil {
 		return h, nil, err
 	}
 	if isZero(b) {
-		// It is the end if nothing else follows; who needs to know looks (tailIsZero).
+		// This is a clean end only if no data follows the zeros, which classifyTail checks.
 		return h, nil, errEnd
 	}
 	if len(b) >= recordHeaderLen && b[17]&flagProducer != 0 {
@@ -92,8 +92,7 @@ func (s *scanner) record() (h recordHeader, body []byte, err error) {
 	return h, body, nil
 }
 
-// peek returns up to n bytes at the scanner's position, fewer only at the end of
-// the file.
+// peek returns n bytes at the scanner's position, or fewer at the end of the file.
 func (s *scanner) peek(n int) ([]byte, error) {
 	if off := s.pos - s.bufPos; off >= 0 && off+int64(n) <= int64(len(s.buf)) {
 		return s.buf[off : off+int64(n)], nil
@@ -112,8 +111,7 @@ func (s *scanner) peek(n int) ([]byte, error) {
 	return s.buf[:min(n, got)], nil
 }
 
-// asScanEnd turns the ways in which a scan comes to its end into nil and leaves
-// the file system's errors.
+// scanIOError returns err if it is a file system error, and nil if it is errEnd or a *recordError.
 func asScanEnd(err error) error {
 	var d *damage
 	if errors.Is(err, errEnd) || errors.As(err, &d) {

@@ -6,9 +6,9 @@ import (
 	"os"
 )
 
-// checkSealed checks that a closed segment ends where the next begins. It reads the
-// whole segment if the owner has to see its records, or if it has no good index and
-// must be known (needEnd); otherwise damage in it is left for its readers to find.
+// checkSealed verifies that a closed segment ends where its successor begins. It scans the segment if the
+// owner needs its records (deliver), if its index disagrees with the files, or if the index is unreadable and
+// needEnd is set. Otherwise corruption in the segment is detected on read.
 func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) error {
 	following := s.following.Load().base
 	if s.damaged != nil {
@@ -29,7 +29,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 	if err != nil {
 		return l.wrap("open segment", err)
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // opened read-only
 	sc := newScanner(f, s.end.Load(), s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
 	x, _, err := l.scan(sc, deliver, rec)

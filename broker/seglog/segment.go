@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-var zeroBlock [4096]byte // never written to
+var zeroBlock [4096]byte // read-only
 
 func isZero(b []byte) bool {
 	for len(b) > 0 {
@@ -24,40 +24,39 @@ func isZero(b []byte) bool {
 	return true
 }
 
-// segment is one file of a log, as readers see it. The newest is the active one:
-// a writer has it open with a handle of its own, readers read up to end.
+// segment is the readers' view of one file of a log. Readers read up to end. The active segment also has a
+// writer, which uses a separate file handle.
 type segment struct {
 	base    uint64
 	path    string
 	seed    uint32
-	damaged *CorruptionError // header that Open could not read; never changes after that
+	damaged *CorruptionError // set if Open could not read the header; immutable afterwards
 
-	// end is the position after the last whole record. Of a segment that was closed
-	// before this process began it is the file's size: zeros may come before it.
-	// The appender stores it after the bytes are written.
+	// end is the position after the last complete record. The appender stores it after writing the bytes. For
+	// a segment closed before Open, it is the file size until the index is loaded, and can include
+	// preallocated zeros.
 	end atomic.Int64
 	// start is the first record after a hole, or nil. It is stored under idxMu before the
 	// hole is punched, and only advances.
 	start   atomic.Pointer[indexEntry]
 	punched int64 // the start position whose hole this process has punched; guarded by trimMu
-	// following is set once, when the segment is closed: it then holds exactly the
-	// offsets below following.base, all flushed.
+	// following is the next segment, set once when this one is closed. This segment then contains exactly the
+	// offsets below following.base, all synced.
 	following atomic.Pointer[segment]
-	// newest is the largest time of a record, microseconds, once the segment is
-	// closed and its index was seen; noTime before.
+	// newest is the latest record time in Unix microseconds. It is noTime until the segment is closed and its
+	// index has been finalized or loaded.
 	newest atomic.Int64
 
-	mu      iolock.Mutex // guards what follows; may be held while the file is opened
-	file    vfs.File     // readers' handle; nil while nobody reads
-	refs    int          // reads under way
-	removed bool         // retention took it; its file is closed with the last reference
-	closed  bool         // the log was closed; likewise
+	mu      iolock.Mutex // guards the fields of this group; may be held while opening the file
+	file    vfs.File     // shared by readers; opened on demand
+	refs    int          // number of reads in progress
+	removed bool         // removed by retention; the last release closes the file
+	closed  bool         // the log is closed; the last release closes the file
 
-	// idxMu guards idx, and of the active segment's index the entries; the appender
-	// alone uses its other fields. It may be held while a closed segment's index is
-	// read or rebuilt.
+	// idxMu guards idx. In the active segment it guards only idx.entries, because only the appender uses the
+	// other fields. It may be held while a closed segment's index is read or rebuilt.
 	idxMu iolock.Mutex
-	idx   *index // nil: not loaded; always there for the active segment
+	idx   *index // nil if not loaded; never nil for the active segment
 }
 
 const noTime = math.MinInt64
@@ -70,10 +69,11 @@ func (s *segment) first() indexEntry {
 	return indexEntry{offset: s.base, pos: segmentHeaderLen}
 }
 
-// size returns the bytes of the header and the records.
+// size returns the size of the header and the records, excluding a hole.
 func (s *segment) size() int64 { return s.end.Load() - s.first().pos + segmentHeaderLen }
 
-// seek returns a record at or before offset, or the first. The index is loaded and locked.
+// seek returns the location of a record at or before offset, or of the first record. The index must be loaded
+// and locked.
 func (s *segment) seek(offset uint64) indexEntry {
 	if e := s.idx.lookup(offset); e.pos > s.first().pos {
 		return e
@@ -84,19 +84,18 @@ func (s *segment) seek(offset uint64) indexEntry {
 // discarded reports whether retention has removed the bytes at pos, which explains a failed read.
 func (s *segment) discarded(pos int64) bool { return pos < s.first().pos || s.isRemoved() }
 
-// writer is the appender's and flusher's side of the active segment. Its handle is
-// flushed by the flusher alone: the kernel reports a failed write-back once per
-// handle, and it is the flusher who must hear of it.
+// writer is the appender's and flusher's view of the active segment. Only the flusher syncs its handle,
+// because the kernel reports a write-back error once per handle and the flusher must receive it.
 type writer struct {
 	seg  *segment
 	file vfs.File
 	fill fill
 
-	flushMu iolock.Mutex // a flush is under way, or the file is being closed
+	flushMu iolock.Mutex // serializes syncing and closing the file
 	closed  bool         // guarded by flushMu
 }
 
-// flush is nil for one that was closed: that was flushed as a whole before.
+// flush syncs the file. It does nothing for a closed writer, which was synced completely before it was closed.
 func (w *writer) flush() error {
 	w.flushMu.Lock()
 	defer w.flushMu.Unlock()
@@ -110,11 +109,11 @@ func (w *writer) close() {
 	w.flushMu.Lock()
 	defer w.flushMu.Unlock()
 	w.closed = true
-	_ = w.file.Close() // flushed, or poisoned
+	_ = w.file.Close() // the file is synced, or the log is poisoned
 }
 
-// acquire returns the readers' handle, which stays open until release; ok is false
-// if retention has removed the segment, the error ErrClosed after Close.
+// acquire returns the readers' handle, which stays open until release. ok is false if retention has removed
+// the segment. After Close it returns ErrClosed.
 func (s *segment) acquire(fsys vfs.FS) (f vfs.File, ok bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,8 +134,8 @@ func (s *segment) acquire(fsys vfs.FS) (f vfs.File, ok bool, err error) {
 	return s.file, true, nil
 }
 
-// release gives up a reference. It returns true when nobody holds one, so that
-// the caller may put the open file among the idle ones.
+// release drops a reference. It reports whether the file is now open and unused, so that the caller can add it
+// to the idle list.
 func (s *segment) release() (idle bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,14 +150,14 @@ func (s *segment) release() (idle bool) {
 	return true
 }
 
-// releaseAndClose gives up a reference without leaving the file open for later reads.
+// releaseAndClose drops a reference without leaving the file open for later reads.
 func (s *segment) releaseAndClose() {
 	if s.release() {
 		s.drop()
 	}
 }
 
-// drop closes the file of a segment that nobody is using.
+// evict closes the file unless a reader is using it, and unloads the index of a finalized segment.
 func (s *segment) drop() {
 	s.mu.Lock()
 	if s.refs == 0 {
@@ -166,13 +165,13 @@ func (s *segment) drop() {
 	}
 	s.mu.Unlock()
 	s.idxMu.Lock()
-	if s.newest.Load() != noTime { // closed, and the keeper has written its index
+	if s.newest.Load() != noTime { // the segment is closed and finalized
 		s.idx = nil
 	}
 	s.idxMu.Unlock()
 }
 
-// retire closes the file once the last reader has let go.
+// retire marks the segment as removed or closed. Its file is closed when the last reader releases it.
 func (s *segment) retire(removed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,6 +195,6 @@ func (s *segment) closeFileLocked() {
 	if s.file == nil {
 		return
 	}
-	_ = s.file.Close() // everything that matters was flushed before, or is being given up
+	_ = s.file.Close() // opened read-only
 	s.file = nil
 }

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// A segment's header, big-endian; records follow at once.
+// Layout of a segment header, which is directly followed by the records. Integers are big-endian.
 //
 //	 0  8 bytes  "FELIXSEG"
 //	 8  u16      version
@@ -22,11 +22,11 @@ import (
 //	40  i64      created, microseconds since the Unix epoch
 //	48  u64      offset of the first record    } version 2, which has a hole
 //	56  u32      position of the first record  } before that record; else zero
-//	60  u32      CRC-32C of bytes 0 to 60
+//	60  u32      CRC-32C of all preceding bytes
 const (
 	segmentHeaderLen = 64
 	formatVersion    = 1
-	punchedVersion   = 2 // of a segment header only
+	punchedVersion   = 2 // used only in segment headers
 	segmentMagic     = "FELIXSEG"
 )
 
@@ -59,8 +59,8 @@ func encodeSegmentHeader(h segmentHeader) []byte {
 	return b
 }
 
-// parseSegmentHeader returns ErrFormat for a header that is whole but not ours to
-// read, and errBadHeader for one that is damaged.
+// parseSegmentHeader decodes a segment header. It returns ErrFormat for a valid header of an unsupported
+// version. Any other error indicates corruption.
 func parseSegmentHeader(b []byte) (segmentHeader, error) {
 	if len(b) < segmentHeaderLen {
 		return segmentHeader{}, errShort
@@ -93,9 +93,8 @@ func parseSegmentHeader(b []byte) (segmentHeader, error) {
 	return h, nil
 }
 
-// readSegmentHeader reads and checks a header. A segment gets its name only when
-// its header is flushed, so that one that is missing is damage, even if nothing
-// else is in the file.
+// readSegmentHeader reads and verifies a segment's header. A segment gets its name only after its header is
+// synced, so a missing header is corruption even in an empty file.
 func readSegmentHeader(f vfs.File, base uint64) (segmentHeader, error) {
 	var b [segmentHeaderLen]byte
 	n, err := f.ReadAt(b[:], 0)

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// A state file holds what the owner of the log knew when a segment began.
+// Layout of a state snapshot, which stores the owner's state at the start of a segment.
 //
 //	 0  8 bytes  "FELIXSTA"
 //	 8  u16      version
@@ -20,7 +20,7 @@ import (
 //	16  u64      base offset of the segment
 //	24  16 bytes incarnation
 //	40  state
-//	    u32      CRC-32C of everything before
+//	    u32      CRC-32C of all preceding bytes
 const (
 	stateMagic     = "FELIXSTA"
 	stateHeaderLen = 40
@@ -61,8 +61,8 @@ func readState(fsys vfs.FS, dir string, base uint64, incarnation [16]byte) ([]by
 	return parseState(b, base, incarnation)
 }
 
-// writeState stores the owner's state for the segment that is about to begin. Its
-// name becomes durable together with the segment's.
+// writeState writes the state snapshot for the segment that is about to start at base. The directory sync for
+// that segment also makes the snapshot's name durable.
 func (l *Log) writeState(base uint64) error {
 	if l.cfg.SnapshotState == nil {
 		return nil
@@ -75,10 +75,9 @@ func (l *Log) writeState(base uint64) error {
 	return vfs.WriteFileSynced(l.fs, l.path(base, stateSuffix), data, filePerm)
 }
 
-// restoreState gives the owner the newest state that is intact, and returns the
-// number of the segment from which it has to see records. A state that can't be read
-// for the disk's reasons is passed over like a damaged one, unless there is no other:
-// the next attempt may find it.
+// restoreState passes the newest intact snapshot to the owner and returns the index of the first segment to
+// replay. It skips a snapshot with an I/O error like a corrupt one. If that would lose state, it returns the
+// error instead, because a later Open may be able to read the snapshot.
 func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error) {
 	if l.cfg.RestoreState == nil {
 		rec.StateFrom = segs[len(segs)-1].base
@@ -98,7 +97,7 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 			rec.StateFrom = base
 			return i, nil
 		}
-		if i > 0 || base != l.cfg.First { // the first segment never has one
+		if i > 0 || base != l.cfg.First { // a log's first segment has no snapshot
 			l.log.Warn("state snapshot is unusable, trying an older one", "dir", l.cfg.Dir, "offset", base, "err", err)
 		}
 	}

@@ -9,16 +9,16 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// tail is what lies behind the last whole record of the last segment: nothing, or
-// one of the two.
+// tail describes the bytes after the last valid record of the last segment. At most one of torn and corruption
+// is set, and neither for a clean end.
 type tail struct {
-	cut  *Cut             // a torn tail
-	bad  *CorruptionError // records that had been durable
-	next uint64           // with bad: the end of what is known to have been written
+	cut  *Cut             // the bytes were never known to be durable
+	bad  *CorruptionError // durable records are unreadable
+	next uint64           // with corruption, the highest offset known to have been written
 }
 
-// judgeTail looks behind the position at which a scan of the last segment came to
-// its end because of scanErr. Offsets below floor are known to have been durable.
+// classifyTail examines the bytes after the position at which scanErr ended the scan of the last segment.
+// Offsets below floor are known to have been durable.
 func judgeTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) {
 	lastByte, err := lastNonZero(sc.f, sc.pos, sc.size)
 	if err != nil {
@@ -47,10 +47,9 @@ func judgeTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) 
 	return tail{cut: &Cut{Segment: segment, Pos: sc.pos, Offset: sc.next, Bytes: lastByte - sc.pos, Reason: reason}}, nil
 }
 
-// lastNonZero returns the position after the last byte at or after from that isn't
-// zero, or from if there is none.
+// lastNonZero returns the position after the last nonzero byte in [from, size), or from if there is none.
 func lastNonZero(f vfs.File, from, size int64) (int64, error) {
-	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool holds nothing else
+	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
 	defer scanBufs.Put(p)
 	last := from
 	for pos := from; pos < size; {
@@ -74,20 +73,18 @@ func lastNonZero(f vfs.File, from, size int64) (int64, error) {
 	return last, nil
 }
 
-// evidence is what a search behind a damaged position found.
+// tailEvidence summarizes the valid record headers found after an unreadable position.
 type evidence struct {
-	stable uint64 // largest stable of a header found
-	next   uint64 // largest offset after a record found
+	stable uint64 // highest stable offset in those headers
+	next   uint64 // highest end offset of their records
 }
 
-// searchBeyond looks for record headers after a position where no record could be
-// read. A header carries its own checksum, seeded for this segment, so that one
-// found anywhere was written by this log: what it says about durability holds,
-// whatever happened to its body. Every byte position is tried, because the length
-// that would lead from record to record is what may be damaged.
+// searchBeyond searches for record headers after an unreadable position. A header has its own checksum, seeded
+// for this segment, so any match was written by this log and its stable offset is valid even if its body is
+// corrupt. The search tries every byte position, because the length fields may be corrupt.
 func searchBeyond(f vfs.File, from, size int64, seed uint32, next uint64) (evidence, error) {
 	var ev evidence
-	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool holds nothing else
+	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
 	defer scanBufs.Put(p)
 	for pos := from; pos < size; {
 		b := (*p)[:min(int64(scanBufLen), size-pos)]
@@ -97,7 +94,7 @@ func searchBeyond(f vfs.File, from, size int64, seed uint32, next uint64) (evide
 		}
 		b = b[:n]
 		for i := 0; i+recordHeaderLen <= n; {
-			if b[i+16] == 0 { // no kind: the cheap way over zeros
+			if b[i+16] == 0 { // a zero kind is invalid; this check skips zeros cheaply
 				i++
 				continue
 			}
@@ -118,8 +115,8 @@ func searchBeyond(f vfs.File, from, size int64, seed uint32, next uint64) (evide
 	return ev, nil
 }
 
-// headerAt is the quick test of searchBeyond: most positions fail before any
-// checksum is computed.
+// headerAt returns the valid header at the start of b, if there is one with a base of at least next. It
+// rejects most positions without computing a checksum.
 func headerAt(b []byte, seed uint32, next uint64) (recordHeader, bool) {
 	if kind := Kind(b[16]); kind > KindGap || b[17]&^flagProducer != 0 || b[18]|b[19] != 0 {
 		return recordHeader{}, false

@@ -6,17 +6,15 @@ import (
 	"os"
 )
 
-// Trim applies the retention of Config: it removes whole segments, oldest first,
-// never the active one, never anything that isn't durable, and never what is needed
-// to rebuild the owner's state. The log does so by
-// itself when a segment is closed and, with MaxAge, from time to time. Readers that
-// are inside a segment finish their read. After an error the rest is tried again by
-// the next call. With Config.MayPunch it can also free the start of a segment.
+// Trim applies the retention limits by removing whole segments, oldest first. It never removes the active
+// segment, unsynced records or segments needed to rebuild the owner's state. With Config.MayPunch it can also
+// free the start of a segment. Reads in progress complete. After an error, the next call retries the rest. The
+// log calls Trim automatically when a segment rolls and, with MaxAge, periodically.
 func (l *Log) Trim() (removed int, err error) {
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
 	if err := l.Err(); err != nil && !errors.Is(err, ErrPoisoned) {
-		return 0, err // closed, or damaged: then everything stays as it is
+		return 0, err // a closed or corrupt log is not modified
 	}
 	point, pointErr := l.retentionPoint(l.limits.Load().trimBytes(), l.maxAge(), false)
 	if point <= min(l.synced.Load(), l.stateFrom.Load()) {
@@ -30,8 +28,8 @@ func (l *Log) Trim() (removed int, err error) {
 // It then frees the start of the oldest remaining one, if due. The caller holds trimMu.
 func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 	for {
-		// One that was taken out of the list before but could not be removed comes
-		// first: a gap between files would be damage to the next Open.
+		// First delete a segment whose deletion failed earlier. The next Open would treat a gap between
+		// segment files as corruption.
 		if err := l.unlinkTrimmed(); err != nil {
 			return removed, err
 		}
@@ -52,7 +50,7 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 	}
 }
 
-// newestOf returns the time of a closed segment's newest record.
+// newestTimeOf returns the latest record time in a closed segment.
 func (l *Log) newestOf(s *segment) (int64, error) {
 	if t := s.newest.Load(); t != noTime {
 		return t, nil
@@ -61,28 +59,28 @@ func (l *Log) newestOf(s *segment) (int64, error) {
 	if err != nil {
 		return 0, l.wrap("retention", err)
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // opened read-only
 	s.idxMu.Lock()
 	defer s.idxMu.Unlock()
-	if s.idx != nil { // closed a moment ago: the keeper has not written it yet
+	if s.idx != nil { // just closed; the maintainer has not written the index yet
 		return s.idx.newest, nil
 	}
 	if err := l.loadIndex(s, f); err != nil {
 		return 0, err
 	}
 	t := s.newest.Load()
-	s.idx = nil // who reads the segment loads it again
+	s.idx = nil // reloaded on demand
 	return t, nil
 }
 
-// takeOldest hides the oldest segment from new reads.
+// detachOldest removes the oldest segment from the list, which hides it from new reads.
 func (l *Log) takeOldest() {
 	l.listMu.Lock()
 	defer l.listMu.Unlock()
 	segs := *l.segs.Load()
 	rest := append([]*segment(nil), segs[1:]...)
 	l.segs.Store(&rest)
-	raise(&l.oldest, rest[0].base) // TrimTo may have said more
+	raise(&l.oldest, rest[0].base) // TrimTo may already have advanced it further
 	for i, s := range l.idle {
 		if s == segs[0] {
 			l.idle = append(l.idle[:i], l.idle[i+1:]...)
@@ -91,8 +89,8 @@ func (l *Log) takeOldest() {
 	}
 }
 
-// unlinkTrimmed removes the files of the segment that was trimmed last. Its name
-// has to be gone for good before the next segment's may go.
+// unlinkTrimmed deletes the files of the most recently detached segment. That deletion must be durable before
+// the next segment is deleted.
 func (l *Log) unlinkTrimmed() error {
 	s := l.unlinking
 	if s == nil {

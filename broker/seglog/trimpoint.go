@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// TrimPoint returns the first offset that a retention of maxBytes and maxAge keeps, where
-// 0 is unlimited. It removes nothing. Both limits apply to whole closed segments, but size
-// applies to each record of a segment that is too large for maxBytes. With all,
-// age applies to each record, and an entirely expired active segment is rolled.
+// TrimPoint returns the first offset that the limits maxBytes and maxAge retain, where 0 means no limit. It
+// removes nothing. Both limits apply to whole closed segments, but the size limit applies to individual
+// records in a segment that is too large for maxBytes. If all is set, the age limit applies to individual
+// records, and an entirely expired active segment is rolled.
 func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	if all && maxAge > 0 { // TrimTo retries a failed roll
 		_, _ = l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, maxAge) })
