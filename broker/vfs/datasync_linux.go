@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// datasync leaves out what fsync adds (the file's times): on a segment that was
-// filled with zeros before, it then needs no journal commit.
+// datasync calls fdatasync, which unlike fsync skips the file's timestamps. Syncing a preallocated file then
+// needs no commit of the file system's journal.
 func datasync(f *os.File) error {
 	raw, err := f.SyscallConn()
 	if err != nil {
@@ -23,7 +23,7 @@ func datasync(f *os.File) error {
 			}
 		}
 	})
-	if err != nil { // only a closed file is refused here
+	if err != nil { // Control fails only if the file is closed
 		return &os.PathError{Op: "fdatasync", Path: f.Name(), Err: fmt.Errorf("%w: %w", os.ErrClosed, err)}
 	}
 	if syncErr != nil {

@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// FS is the file system as the broker's storage sees it. Names are paths in the
-// form of package filepath; flags are those of package os.
+// FS is the file system interface of the broker's storage. Names are paths as in package filepath, and flags
+// are those of package os.
 type FS interface {
 	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 	Rename(oldName, newName string) error
@@ -22,35 +22,34 @@ type FS interface {
 	Stat(name string) (fs.FileInfo, error)
 	// SyncDir makes the names inside a directory durable.
 	SyncDir(name string) error
-	// Link gives a file a second name.
+	// Link creates newName as a hard link to oldName.
 	Link(oldName, newName string) error
 }
 
-// File is an open file. Its methods may be called concurrently; two writes that
-// overlap are the caller's mistake.
+// File is an open file. It is safe for concurrent use, but concurrent writes must not overlap.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// Datasync flushes the file's bytes and, where it changed, its size.
+	// Datasync makes the file's contents and size durable.
 	Datasync() error
 	Truncate(size int64) error
 	Size() (int64, error)
-	// Name is the name the file was opened by; a later rename doesn't change it.
+	// Name returns the name with which the file was opened, even after a rename.
 	Name() string
 }
 
-// TempSuffix ends the name of every file that WriteFileAtomic has not finished.
-// Who owns a directory may remove such files when it is opened.
+// TempSuffix is the suffix of the temporary files that WriteFileAtomic renames into place. The owner of a
+// directory may remove such files at start-up.
 const TempSuffix = ".tmp"
 
-// ReadFile returns the whole content of a file.
+// ReadFile returns the contents of the named file.
 func ReadFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // nothing was written: there is nothing to lose
+	defer func() { _ = f.Close() }() // opened read-only
 	size, err := f.Size()
 	if err != nil {
 		return nil, err
@@ -63,11 +62,10 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 	return b[:n], nil
 }
 
-// WriteFileAtomic replaces name by a file with the given content: after a crash
-// at any moment either the old content or the new one is there, complete. When
-// it returns nil, the new one is durable, and so is its name.
+// WriteFileAtomic replaces the named file with data. A crash at any point leaves either the complete old
+// contents or the complete new contents. When it returns nil, the contents and the name are durable.
 //
-// Callers that may write the same name at once must hold a lock of their own.
+// Callers must serialize writes to the same name.
 func WriteFileAtomic(fsys FS, name string, data []byte, perm fs.FileMode) error {
 	if err := WriteFileSynced(fsys, name, data, perm); err != nil {
 		return err
@@ -75,15 +73,14 @@ func WriteFileAtomic(fsys FS, name string, data []byte, perm fs.FileMode) error 
 	return fsys.SyncDir(filepath.Dir(name))
 }
 
-// WriteFileSynced is WriteFileAtomic without the last step: content and name
-// change together, but the name becomes durable only with the next SyncDir. It is
-// for callers that change several names and sync their directory once.
+// WriteFileSynced is WriteFileAtomic without the directory sync. The replacement is atomic, but becomes
+// durable only with the next SyncDir, so a caller can replace several files and sync their directory once.
 func WriteFileSynced(fsys FS, name string, data []byte, perm fs.FileMode) error {
 	return replaceFile(fsys, name, data, perm, true)
 }
 
-// WriteFileUnsynced is for files that may be lost or torn by a power cut because
-// they can be rebuilt: the content is complete as long as the machine stays up.
+// WriteFileUnsynced replaces the named file without syncing. The replacement is atomic unless the host
+// crashes, which can lose or tear the file. Use it only for files that can be rebuilt.
 func WriteFileUnsynced(fsys FS, name string, data []byte, perm fs.FileMode) error {
 	return replaceFile(fsys, name, data, perm, false)
 }
@@ -91,7 +88,7 @@ func WriteFileUnsynced(fsys FS, name string, data []byte, perm fs.FileMode) erro
 func replaceFile(fsys FS, name string, data []byte, perm fs.FileMode, sync bool) error {
 	tmp := name + TempSuffix
 	if err := writeTemp(fsys, tmp, data, perm, sync); err != nil {
-		_ = fsys.Remove(tmp) // best effort: who opens the directory removes it too
+		_ = fsys.Remove(tmp) // best effort; the directory's owner also removes it at start-up
 		return err
 	}
 	if err := fsys.Rename(tmp, name); err != nil {
@@ -117,12 +114,11 @@ func writeTemp(fsys FS, tmp string, data []byte, perm fs.FileMode, sync bool) er
 	return f.Close()
 }
 
-// MkdirAllSync creates a directory and its missing parents, and makes all their
-// names durable, also those that were there already: who created them may have
-// died, or met an error, before it had synced them.
+// MkdirAllSync creates a directory and its missing parents, and makes their names durable. It also syncs the
+// directories that already exist, because their creator may have crashed or failed before syncing them.
 func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 	dir = filepath.Clean(dir)
-	created := 0 // directories at the end of the path that are new
+	created := 0 // number of trailing path elements that do not exist yet
 	for d := dir; ; d = filepath.Dir(d) {
 		info, err := fsys.Stat(d)
 		if err == nil && !info.IsDir() {
@@ -157,18 +153,18 @@ func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 	return nil
 }
 
-// foreign says that a directory is one that this program doesn't write to: its names
-// are somebody else's to keep.
+// isUnsyncable reports whether a SyncDir error shows that this process cannot write to the directory. It
+// therefore created no names there that need a sync.
 func foreign(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EINVAL)
 }
 
-// IsFull says whether an operation failed because the disk, or a quota, has no room.
+// IsFull reports whether an operation failed because the disk or a quota is full.
 func IsFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// IsReadOnly says whether an operation failed because the file system takes no writes.
+// IsReadOnly reports whether an operation failed because the file system is read-only.
 func IsReadOnly(err error) bool { return errors.Is(err, syscall.EROFS) }
 
 // IsOutOfDescriptors reports whether an operation failed because the process or the system has

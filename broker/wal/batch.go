@@ -2,32 +2,32 @@ package wal
 
 import "fmt"
 
-// keepBuf is the largest buffer that is kept for the next batch.
+// maxRetainedBuf is the capacity of the largest buffer that is reused for the next batch.
 const keepBuf = 8 << 20
 
-// batch is what one commit writes, as it is being gathered.
+// batch accumulates the records that one commit writes.
 type batch struct {
-	buf     []byte // begins with room for the header
+	buf     []byte // starts with space for the header
 	records uint32
-	waiters []waiter // in the order of their records
-	roll    bool     // it begins a new file
+	waiters []waiter // in record order
+	roll    bool     // the batch starts a new file
 }
 
-// waiter is who wants to hear of a commit: a journal through done, others through
-// result.
+// waiter is an append that awaits a commit. Journal.Append is notified through done, and blocking operations
+// through result.
 type waiter struct {
 	owner  owner
-	upTo   uint64 // what the file is then needed for; 0: nothing
+	upTo   uint64 // the offset or index up to which the append pins the file, or 0
 	from   uint64
 	done   func(from, next uint64, err error)
 	result chan<- outcome
 }
 
-// outcome is what became of a commit.
+// commitResult is the result of a commit.
 type outcome struct {
 	err  error
 	file *file
-	pos  int64 // of the batch
+	pos  int64 // file position of the batch
 }
 
 func newBatch() *batch {
@@ -48,8 +48,8 @@ func (b *batch) reset() {
 
 func (b *batch) empty() bool { return b.records == 0 }
 
-// begin returns the batch to append size bytes of records to, with mu held and the
-// owner's id declared, once there is room. With an error mu is not held.
+// beginAppend waits until the pending batch has capacity for size bytes, declares the owner's id in it and
+// returns it. On success it returns with mu held, and the caller must call endAppend.
 func (l *Log) begin(o owner, size int) (*batch, error) {
 	s := o.common()
 	if size > maxItemBytes {
@@ -76,7 +76,7 @@ func (l *Log) begin(o owner, size int) (*batch, error) {
 	return b, nil
 }
 
-// openBatchLocked decides which file a batch goes to, before its first record.
+// openBatchLocked decides, before a batch's first record, whether the batch starts a new file.
 func (l *Log) openBatchLocked(b *batch) {
 	if b.empty() && !b.roll && l.rollDueLocked() {
 		l.reclaiming = l.mostlyStateLocked()
@@ -94,7 +94,7 @@ func (l *Log) declareLocked(b *batch, s *stream) {
 	}
 }
 
-// end gives up mu after records were appended to the batch; somebody waits for them.
+// endAppend registers a waiter for the records just added to b, releases mu and wakes the committer.
 func (l *Log) end(b *batch, records uint32, w waiter) {
 	b.records += records
 	b.waiters = append(b.waiters, w)
@@ -102,7 +102,7 @@ func (l *Log) end(b *batch, records uint32, w waiter) {
 	wake(l.kick)
 }
 
-// note adds a record that nobody waits for: it goes along with the next commit.
+// appendLazyLocked adds a record without a waiter, which is written with the next commit.
 func (l *Log) noteLocked(s *stream, k kind, bound uint64) {
 	if l.errLocked() != nil {
 		return

@@ -5,16 +5,15 @@ import (
 	"hash/crc32"
 )
 
-// A batch is what one commit writes: a header, records, and the checksum of the
-// records. Big-endian.
+// Layout of a batch, the unit that one commit writes. Integers are big-endian.
 //
-//	 0  u32  CRC-32C of bytes 4 to 24, begun with the file's seed
+//	 0  u32  CRC-32C of bytes 4 to 24, initialized with the file's seed
 //	 4  4 bytes "FWB1"
-//	 8  u64  number: one more than that of the batch before
+//	 8  u64  batch number, consecutive across files
 //	16  u32  length of the records
-//	20  u32  how many there are
+//	20  u32  number of records
 //	24  records
-//	    u32  CRC-32C of the records, begun with the header's
+//	    u32  CRC-32C of the records, initialized with the header's checksum
 const (
 	batchHeaderLen  = 24
 	batchTrailerLen = 4
@@ -30,8 +29,7 @@ type batchHeader struct {
 
 func (h *batchHeader) size() int { return batchHeaderLen + h.length + batchTrailerLen }
 
-// sealBatch fills in the header of b, which has room for it and then the records, and
-// appends the trailer.
+// sealBatch fills in the header at the start of b, which the records follow, and appends the trailer.
 func sealBatch(b []byte, seed uint32, number uint64, records uint32) []byte {
 	copy(b[4:], batchMagic)
 	binary.BigEndian.PutUint64(b[8:], number)
@@ -42,7 +40,7 @@ func sealBatch(b []byte, seed uint32, number uint64, records uint32) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Update(crc, castagnoli, b[batchHeaderLen:]))
 }
 
-// parseBatchHeader decodes the header that b starts with; ok is false if none does.
+// parseBatchHeader decodes the header at the start of b. ok is false if there is no valid header.
 func parseBatchHeader(b []byte, seed uint32) (h batchHeader, ok bool) {
 	if len(b) < batchHeaderLen || string(b[4:8]) != batchMagic {
 		return h, false
@@ -61,11 +59,11 @@ func parseBatchHeader(b []byte, seed uint32) (h batchHeader, ok bool) {
 	return h, true
 }
 
-// maxBatchLen is more than any batch has: the bound on what waits, one item above it,
-// and what declares the keys.
+// maxBatchLen is an upper limit on the length of a batch. It allows for the largest Config.BatchBytes, one
+// oversized item and the key declarations.
 const maxBatchLen = maxBatchBytes + 2*maxItemBytes
 
-// bodyOK checks the records against the trailer behind them.
+// bodyOK reports whether the records match the checksum in the trailer.
 func (h *batchHeader) bodyOK(body, trailer []byte) bool {
 	return crc32.Update(h.crc, castagnoli, body) == binary.BigEndian.Uint32(trailer)
 }

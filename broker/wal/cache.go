@@ -1,20 +1,20 @@
 package wal
 
-// cache holds a store's latest entries in memory. It is guarded by Entries.mu.
+// cache stores the newest entries of a store in memory. It is guarded by Entries.mu.
 type cache struct {
-	entries []Entry // the last ones held
+	entries []Entry // a suffix of the store's entries
 	bytes   int64
 	limit   int64
 }
 
-// entryOverhead is what an entry takes beside its bytes.
+// entryOverhead is the memory in bytes that a cached entry uses in addition to Data and Ext.
 const entryOverhead = 112
 
 func cachedSize(e *Entry) int64 { return entryOverhead + int64(len(e.Data)+len(e.Ext)) }
 
-// get returns the entry with an index, of a store that ends at last.
+// get returns the cached entry at index. last is the store's last index.
 func (c *cache) get(index, last uint64) (Entry, bool) {
-	back := last - index // from the end
+	back := last - index // distance from the last entry
 	if n := uint64(len(c.entries)); back < n {
 		return c.entries[n-1-back], true
 	}
@@ -29,7 +29,7 @@ func (c *cache) add(entries []Entry) {
 	c.shrink()
 }
 
-// shrink drops the oldest until the rest is within the limit.
+// shrink evicts the oldest entries until the cache is within its limit.
 func (c *cache) shrink() {
 	n := 0
 	for n < len(c.entries) && c.bytes > c.limit {
@@ -39,7 +39,7 @@ func (c *cache) shrink() {
 	c.drop(n)
 }
 
-// drop forgets the first n; their room is reused when the slice is grown next.
+// drop evicts the first n entries. Their slots are freed when the slice is next reallocated.
 func (c *cache) drop(n int) {
 	clear(c.entries[:n])
 	c.entries = c.entries[n:]
@@ -67,7 +67,7 @@ func (c *cache) removeTo(index, last uint64) {
 	c.drop(n)
 }
 
-// shareCacheLocked gives each store an equal part of what may be cached.
+// shareCacheLocked divides Config.CacheBytes equally among the stores.
 func (l *Log) shareCacheLocked() {
 	if len(l.stores) == 0 {
 		return

@@ -1,8 +1,8 @@
 package wal
 
-// Carry writes what the journal holds once more, at the end of the log, so that it does
-// not keep old files. It is for a journal whose log cannot take its bytes, because it
-// is damaged or was not opened: nothing may be appended meanwhile.
+// Carry rewrites the journal's unreleased records at the end of the log, so that they no longer pin old files.
+// Use it when the journal's own log is corrupt or not open and so cannot release them. The caller must not
+// append to the journal meanwhile.
 func (j *Journal) Carry() error {
 	l := j.l
 	l.mu.Lock()

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// runCommitter writes and flushes what waits, batch by batch: one write and one flush
-// for all who came while the one before was under way. It ends after Close, with
-// everything written or refused.
+// runCommitter performs group commit: all appends that arrive during one commit share the next write and sync.
+// After Close, it returns once every pending append has been committed or failed.
 func (l *Log) runCommitter() {
 	defer l.wg.Done()
 	defer close(l.stopped)
@@ -31,8 +30,8 @@ func (l *Log) runCommitter() {
 	}
 }
 
-// takeBatch returns what is to be written: nil if nobody waits. What nobody waits for
-// is written with what somebody does, and in the end.
+// takeBatch returns the pending batch, or nil if it need not be written yet. A batch without waiters is
+// written only if it is the last one or if it blocks an append.
 func (l *Log) takeBatch(last bool) *batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +50,7 @@ func (l *Log) takeBatch(last bool) *batch {
 	return b
 }
 
-// commit writes and flushes a batch and tells who waits for it.
+// commit writes and syncs a batch and notifies its waiters.
 func (l *Log) commit(b *batch) {
 	pos, err := int64(0), l.failed()
 	if err == nil {
@@ -87,7 +86,7 @@ func (l *Log) tell(waiters []waiter, o outcome) {
 		if w := &waiters[i]; w.done != nil {
 			w.done(w.from, w.upTo, o.err)
 		} else {
-			w.result <- o // has room
+			w.result <- o // buffered, so it never blocks
 		}
 	}
 }
@@ -99,7 +98,7 @@ func (l *Log) giveBack(b *batch) {
 	l.mu.Unlock()
 }
 
-// write puts a batch into the active file and flushes it.
+// write writes a batch to the active file, syncs it and returns its position.
 func (l *Log) write(b *batch) (pos int64, err error) {
 	if err := l.ready(b); err != nil {
 		return 0, err
@@ -121,7 +120,7 @@ func (l *Log) write(b *batch) (pos int64, err error) {
 	return pos, nil
 }
 
-// ready does what must come before a write: what Open had to put off, the next file.
+// prepareWrite completes any repair that Open deferred, and rolls to a new file if b requires one.
 func (l *Log) ready(b *batch) error {
 	if err := l.repairNow(); err != nil {
 		return err
@@ -147,13 +146,13 @@ func (l *Log) sync(f *file) error {
 	return err
 }
 
-// refuseBatch tells everybody who waits that nothing was written, also those who came
-// meanwhile: what they have may follow what was refused.
+// failBatch fails the waiters of b and of the pending batch. The pending records may follow the failed ones,
+// so committing them could leave a gap.
 func (l *Log) refuseBatch(b *batch, err error) {
 	l.mu.Lock()
 	later := l.pending
 	l.pending = newBatch()
-	l.epoch++ // what these two declare is not in the file
+	l.epoch++ // the declarations in both batches never reached the file
 	l.planned = l.cfg.FileBytes
 	if l.active != nil {
 		l.planned = l.active.end.Load()

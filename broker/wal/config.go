@@ -21,49 +21,46 @@ const (
 	maxFileBytes  = 1 << 30
 	maxBatchBytes = 64 << 20
 
-	// maxKeyBytes bounds the key of a journal or a store of entries.
+	// maxKeyBytes limits the key of a journal or an entry store.
 	maxKeyBytes = 200
-	// maxItemBytes bounds what one journal append or one entry takes.
+	// maxItemBytes limits the encoded size of one journal append or entry.
 	maxItemBytes = 64 << 20
 )
 
-// Config says where a write-ahead log is and how it behaves. Only Dir is needed.
+// Config specifies the location and behavior of a write-ahead log. Only Dir is required.
 type Config struct {
-	FS  vfs.FS // nil: vfs.OS
-	Dir string // the log's own directory, created if it is missing
+	FS  vfs.FS // defaults to vfs.OS
+	Dir string // the log's own directory; created if missing
 
-	FileBytes int64 // a file is followed by another when it has reached this; 0: 64 MiB
-	MaxBytes  int64 // Pressure is called while all files together hold more; 0: 512 MiB. It is no limit: nothing is refused
+	FileBytes int64 // size at which the log rolls to a new file; defaults to 64 MiB
+	MaxBytes  int64 // total size above which Pressure is called, without rejecting appends; defaults to 512 MiB
 
-	// BatchBytes bounds what waits to be written while a commit is under way: who
-	// would exceed it waits. 0: 4 MiB. One larger item still goes, alone.
+	// BatchBytes limits the data queued for the next commit. An append that would exceed it blocks, and a
+	// larger item gets its own batch. It defaults to 4 MiB.
 	BatchBytes int
-	// CacheBytes bounds the recent entries that are kept in memory, of all stores
-	// together. 0: 32 MiB; negative: none.
+	// CacheBytes limits the memory for the recent entries of all stores together. It defaults to 32 MiB. A
+	// negative value disables the cache.
 	CacheBytes int64
-	// Alone is how long nobody else must have appended for Journal.Append to decline,
-	// because its log can flush its own file as cheaply. 0: 200 ms; negative: it
-	// never declines for that.
+	// Alone is the time without appends from other keys after which Journal.Append declines, because a single
+	// log can sync its own file as cheaply. It defaults to 200 ms. A negative value disables this.
 	Alone time.Duration
 
-	// Pressure is called with the keys that keep the oldest file from being dropped,
-	// again after a second while it stays so. It comes from a goroutine of its own and
-	// may block; Close waits for it. nil: nobody is asked.
+	// Pressure, if set, is called with the keys that pin the oldest file while the log exceeds MaxBytes, and
+	// again every second until that ends. It runs on its own goroutine and may block. Close waits for it.
 	Pressure func(keys []string)
 	// Reclaim is like Pressure, but is called below MaxBytes while most writes are state writes.
 	// It receives each key's highest index or offset in the oldest file. It may be nil.
 	Reclaim func(pins map[string]uint64)
-	// Synced is told how long each flush of a commit took and what came of it. It
-	// must not block and not call the log. nil: nobody is told.
+	// Synced, if set, receives the duration and result of each file sync. It must not block or call the log.
 	Synced func(took time.Duration, err error)
 
-	Now func() time.Time // nil: time.Now
-	Log *slog.Logger     // nil: nothing is logged
+	Now func() time.Time // defaults to time.Now
+	Log *slog.Logger     // if nil, nothing is logged
 
-	random io.Reader // for tests
+	random io.Reader // overridden by tests
 }
 
-// Validate reports every problem of the configuration.
+// Validate reports all problems in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("wal: config: "+format, args...)) }
@@ -82,7 +79,7 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// WithDefaults is the configuration with what is not set filled in.
+// WithDefaults returns a copy of c with unset fields set to their defaults.
 func (c Config) WithDefaults() Config {
 	c.setDefaults()
 	return c

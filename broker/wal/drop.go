@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// dropRetry is how long the keeper leaves a disk alone that refused to drop a file.
+// dropRetryDelay is how long the cleaner waits after it failed to drop a file.
 const dropRetry = time.Second
 
-// runKeeper drops the files that nobody needs, oldest first.
+// runCleaner drops unpinned files, oldest first, and triggers pressure if the log is still too large.
 func (l *Log) runKeeper() {
 	defer l.wg.Done()
 	timer := time.NewTimer(dropRetry)
@@ -49,9 +49,9 @@ func (l *Log) overfull() bool {
 	return len(l.files) > 1 && l.bytesLocked() > l.cfg.MaxBytes
 }
 
-// dropFiles takes the names of files that are not needed, never of the last one.
-// Each name is gone from the synced directory before the next one goes, so that files
-// that are there follow each other. Of a poisoned log nothing is dropped.
+// dropFiles removes unpinned files from the front of the log and retains some as spares. It never drops the
+// active file or a file of a poisoned log. Each rename is durable before the next, so the remaining file
+// numbers are always consecutive.
 func (l *Log) dropFiles() error {
 	for {
 		f := l.droppable()
@@ -73,7 +73,7 @@ func (l *Log) dropFiles() error {
 		size, err := f.f.Size()
 		f.close()
 		l.mu.Lock()
-		l.droppedFiles.Add(1) // here, so that who has seen it counted finds it gone
+		l.droppedFiles.Add(1) // under mu, so that Stats never counts a file as both dropped and present
 		l.files = append([]*file(nil), l.files[1:]...)
 		keep := err == nil && len(l.spares) < maxSpares && size <= l.cfg.FileBytes+2*int64(l.cfg.BatchBytes)
 		if keep {

@@ -10,34 +10,33 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Entry is one entry of a store.
+// Entry is an element of an entry store.
 type Entry struct {
-	Index, Term uint64 // an index is at least 1
+	Index, Term uint64 // Index is at least 1
 	Type        uint8
 	Data, Ext   []byte
-	AppendedAt  time.Time // zero: none; kept to the nanosecond, in UTC
+	AppendedAt  time.Time // optional; stored with nanosecond precision and returned in UTC
 }
 
-// Entries is an ordered store of entries with dense indexes, for a raft log. Its
-// methods may be called from any goroutine; those that write wait for each other, those
-// that read wait for no disk but to read an entry that is not recent.
+// Entries is a store of entries with consecutive indexes, such as a Raft log. It is safe for concurrent use.
+// Writes are serialized. Reads never wait for a write, and access the disk only on a cache miss.
 type Entries struct {
 	stream
 
-	writing iolock.Mutex // one change at a time; held while a commit is waited for
+	writing iolock.Mutex // serializes changes; held while waiting for a commit
 	result  chan outcome
-	at      []uint32 // where the entries of an append are in their batch; guarded by writing
-	stray   bool     // an append failed when a part of it was in the log; guarded by writing
+	at      []uint32 // positions of the current append's entries in their batch; guarded by writeMu
+	stray   bool     // a failed append left some of its entries in the log; guarded by writeMu
 
 	appending   uint64        // first index of the append in progress, or 0; guarded by Log.mu
-	first, last atomic.Uint64 // 0: none; changed with mu held
+	first, last atomic.Uint64 // 0 if the store is empty; written under mu
 
-	mu    sync.Mutex // guards what follows; never held across I/O
-	refs  []entryRef // of first to last
+	mu    sync.Mutex // guards refs and cache; never held across I/O
+	refs  []entryRef // one for each index from first to last
 	cache cache
 }
 
-// entryRef is where an entry is.
+// entryRef is the location of an entry's record.
 type entryRef struct {
 	file *file
 	pos  uint32
@@ -51,13 +50,13 @@ func (e *Entries) pins(upTo uint64) bool {
 	return !e.forgotten && (e.appending != 0 && upTo >= e.appending || first != 0 && upTo >= first)
 }
 
-// First is the lowest index held; 0: none.
+// First returns the lowest index in the store, or 0 if it is empty.
 func (e *Entries) First() uint64 { return e.first.Load() }
 
-// Last is the highest index held; 0: none.
+// Last returns the highest index in the store, or 0 if it is empty.
 func (e *Entries) Last() uint64 { return e.last.Load() }
 
-// Get returns the entry with this index, or ErrNotFound. Its bytes must not be changed.
+// Get returns the entry at index, or ErrNotFound. The caller must not modify its Data or Ext.
 func (e *Entries) Get(index uint64) (Entry, error) {
 	e.mu.Lock()
 	ref, ok := e.refLocked(index)
@@ -75,10 +74,10 @@ func (e *Entries) Get(index uint64) (Entry, error) {
 	now, ok := e.refLocked(index)
 	e.mu.Unlock()
 	if !ok {
-		return Entry{}, ErrNotFound // and the file may have been dropped under the read
+		return Entry{}, ErrNotFound // removed during the read, possibly together with its file
 	}
 	if now != ref {
-		return e.Get(index) // replaced meanwhile
+		return e.Get(index) // replaced during the read
 	}
 	return entry, err
 }
@@ -107,10 +106,9 @@ func (e *Entries) read(ref entryRef, index uint64) (Entry, error) {
 	return r.entry(), nil
 }
 
-// Append adds entries, durable when it returns nil. The first must follow the last
-// one held; if none is held it may have any index from 1 on. After an error none of
-// them is held, though after a crash some may be. Data and Ext are kept for a while:
-// they must not be changed any more.
+// Append durably adds entries. The first must directly follow Last, or have any index from 1 if the store is
+// empty. After an error the store contains none of them, although some may reappear after a crash. The cache
+// retains Data and Ext, so the caller must not modify them.
 func (e *Entries) Append(entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
@@ -148,7 +146,7 @@ func (e *Entries) Append(entries []Entry) error {
 	return nil
 }
 
-// write makes entries durable that fit into one batch, and adds where they are.
+// write commits entries that fit into one batch, and appends their locations to refs.
 func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef, error) {
 	b, err := e.l.begin(e, size)
 	if err != nil {
@@ -158,7 +156,7 @@ func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef,
 		e.appending = entries[0].Index
 	}
 	records := uint32(len(entries))
-	if e.stray { // what is held ends before these, whatever is in the log
+	if e.stray { // remove the entries of the failed append from the log first
 		b.buf = appendBound(b.buf, kindTruncateFrom, e.id, e.last.Load()+1)
 		records++
 	}
@@ -182,14 +180,14 @@ func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef,
 	return refs, nil
 }
 
-// settle ends an append.
+// finishAppend releases the file pins that protected the append in progress.
 func (e *Entries) settle() {
 	e.l.mu.Lock()
 	e.appending = 0
 	e.l.mu.Unlock()
 }
 
-// keep shows entries that are durable.
+// addCommitted makes committed entries visible to readers.
 func (e *Entries) keep(entries []Entry, refs []entryRef) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -203,7 +201,7 @@ func (e *Entries) keep(entries []Entry, refs []entryRef) {
 
 var errEntryGap = errors.New("entry index is not contiguous")
 
-// recovered takes an entry that recovery found; with Log.mu held.
+// recoverEntryLocked adds an entry found by recovery, replacing any at or after index. The caller holds Log.mu.
 func (e *Entries) recoveredLocked(index uint64, ref entryRef) error {
 	if last := e.last.Load(); last != 0 {
 		if index > last+1 {

@@ -8,32 +8,30 @@ import (
 )
 
 var (
-	// ErrDiskFull says that the disk (or a quota) had no room: nothing of the append
-	// was kept, and the same append may succeed once there is room.
+	// ErrDiskFull reports that the disk or a quota is full. Nothing was appended, and the same append may
+	// succeed once space is free.
 	ErrDiskFull = errors.New("wal: disk full")
-	// ErrReadOnly says that the file system refuses writes for now: nothing of the
-	// append was kept, and the same append may succeed once it is writable again.
+	// ErrReadOnly reports that the file system is read-only. Nothing was appended, and the same append may
+	// succeed once it is writable again.
 	ErrReadOnly = errors.New("wal: file system is read-only")
 	// ErrNoDescriptors reports that a file could not be opened because too many are open.
 	// Nothing was appended, and the same append may succeed later.
 	ErrNoDescriptors = errors.New("wal: out of file descriptors")
-	// ErrPoisoned says that a write or flush failed in a way that leaves unknown what
-	// is on disk. It lasts until the log is opened again; the outcome of appends that
-	// were told of it is unknown.
+	// ErrPoisoned reports that a failed write or sync left the state on disk unknown. The log stays poisoned
+	// until it is reopened. An append that failed with this error may or may not survive.
 	ErrPoisoned = errors.New("wal: poisoned by an earlier write failure, until it is reopened")
-	// ErrClosed says that Close was called. Trying again doesn't help.
+	// ErrClosed reports that the log is closed or the key was removed. It is not retryable.
 	ErrClosed = errors.New("wal: closed")
-	// ErrFormat says that a file is of another format or version, or of another log.
-	// Nothing was changed.
+	// ErrFormat reports that a file has another format or version, or belongs to another log. No file was modified.
 	ErrFormat = errors.New("wal: not a file of this log")
-	// ErrNotFound says that a store holds no entry with the index asked for.
+	// ErrNotFound reports that a store has no entry at the requested index.
 	ErrNotFound = errors.New("wal: no such entry")
-	// ErrGap says that an entry does not follow the last one. Trying again doesn't help.
+	// ErrGap reports that an entry does not directly follow the last one. It is not retryable.
 	ErrGap = errors.New("wal: entry index is not contiguous")
 )
 
-// CorruptionError says that bytes which had been durable are no longer what was
-// written. Trying again doesn't help; nothing is deleted because of it.
+// CorruptionError reports that data that was durable has changed or is missing. It is not retryable, and the
+// log deletes nothing in response.
 type CorruptionError struct {
 	File   string
 	Pos    int64
@@ -44,8 +42,8 @@ func (e *CorruptionError) Error() string {
 	return fmt.Sprintf("wal: %s is corrupt at byte %d: %s", e.File, e.Pos, e.Reason)
 }
 
-// classify gives a failed write the error that tells the caller what to do next.
-// final is true when the log can't go on: what is on disk is unknown.
+// classify wraps a write error in the matching sentinel error. fatal is true if the state on disk is unknown,
+// in which case the sentinel is ErrPoisoned.
 func classify(op string, err error) (final bool, typed error) {
 	switch {
 	case vfs.IsFull(err):

@@ -7,45 +7,45 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// file is one file of the log. The last one is written to, by the committer alone.
+// file is one file of the log. Only the committer writes, and only to the last file.
 type file struct {
 	number uint64
 	path   string
-	f      vfs.File // for reading
-	w      vfs.File // for writing, may be the same; nil of those that are not written to, and the committer's
+	f      vfs.File
+	w      vfs.File // may be the same handle as reader; nil if this process has not opened the file for writing
 	seed   uint32
 	first  uint64 // number of its first batch
 
-	end    atomic.Int64 // position after the last batch that was flushed
-	filled int64        // size: what lies beyond end costs no growth; the committer's
+	end    atomic.Int64 // position after the last synced batch
+	filled int64        // file size, including preallocated space; owned by the committer
 
-	// pins says up to where each owner has something here; guarded by Log.mu.
+	// pins maps each owner to its highest offset or index in this file. It is guarded by Log.mu.
 	pins    map[owner]uint64
-	renamed bool // it has lost its name, perhaps not durably yet; the keeper's
+	renamed bool // renamed to a spare, possibly not yet durably; owned by the cleaner
 }
 
 func (f *file) close() {
-	_ = f.f.Close() // what matters was flushed before, or the log is poisoned
+	_ = f.f.Close() // committed data is synced, or the log is poisoned
 	if f.w != nil {
-		_ = f.w.Close() // again, if it is the same
+		_ = f.w.Close() // a harmless second Close if both are the same handle
 	}
 }
 
-// pinLocked notes that an owner has something here, up to a bound.
+// pinLocked records that o has data in the file up to the offset or index upTo.
 func (f *file) pinLocked(o owner, upTo uint64) { f.pins[o] = max(f.pins[o], upTo) }
 
-// neededLocked says whether anybody needs something here.
+// neededLocked reports whether any owner still needs data in the file.
 func (f *file) neededLocked() bool {
 	for o, upTo := range f.pins {
 		if o.pins(upTo) {
 			return true
 		}
-		delete(f.pins, o) // never again: bounds only rise
+		delete(f.pins, o) // released data is never needed again
 	}
 	return false
 }
 
-// lowerPinsLocked notes that an owner's entries from index on are gone.
+// lowerPinsLocked updates the pins after o's entries from index on were truncated.
 func (l *Log) lowerPinsLocked(o owner, index uint64) {
 	for _, f := range l.files {
 		if upTo, ok := f.pins[o]; ok && upTo >= index {
@@ -54,18 +54,16 @@ func (l *Log) lowerPinsLocked(o owner, index uint64) {
 	}
 }
 
-// The zeros that are written ahead of a growing file: a flush that finds the size
-// unchanged is cheaper than one that has to make it durable.
+// A growing file is preallocated with zeros, because a sync is cheaper if the file size has not changed.
 const (
-	fillAfter = 64 << 10 // a file that holds less is not filled ahead: most logs are small
+	fillAfter = 64 << 10 // file size at which preallocation starts; most logs stay smaller
 	fillMin   = 128 << 10
 	fillMax   = 1 << 20
 )
 
-var zeros [64 << 10]byte // never written to
+var zeros [64 << 10]byte // read-only
 
-// fillAhead extends the file's zeros if what is written now, up to end, makes it
-// grow. That they can't be written is no reason to fail.
+// preallocate writes zeros after end if the write up to end has extended the file. An error does not fail the commit.
 func (f *file) fillAhead(end, limit int64) error {
 	if end <= f.filled {
 		return nil

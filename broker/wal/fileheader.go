@@ -10,18 +10,18 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// A file's header, big-endian; batches follow at once.
+// Layout of a file header, which is directly followed by the batches. Integers are big-endian.
 //
 //	 0  8 bytes  "FELIXWAL"
 //	 8  u16      version
 //	10  u16      zero
 //	12  u32      length of this header
-//	16  u64      number, as in the name
-//	24  16 bytes which log this is, the same in all its files
+//	16  u64      file number, as in the file name
+//	24  16 bytes log id, the same in all files of a log
 //	40  u64      number of the first batch
-//	48  u64      random: what an earlier use of the file left in it is not taken for this one's
+//	48  u64      random salt, which invalidates the old batches in a recycled file
 //	56  u32      zero
-//	60  u32      CRC-32C of bytes 0 to 60
+//	60  u32      CRC-32C of all preceding bytes
 const (
 	fileHeaderLen = 64
 	formatVersion = 1
@@ -50,12 +50,12 @@ func encodeFileHeader(h *fileHeader) []byte {
 	return b
 }
 
-// seed ties the checksums of a file's batches to this use of the file.
+// seed returns the checksum seed that ties batches to this use of the file.
 func (h *fileHeader) seed() uint32 { return crc32.Checksum(encodeFileHeader(h)[16:56], castagnoli) }
 
 var errBadFileHeader = errors.New("file header is corrupt")
 
-// parseFileHeader returns ErrFormat for a header that is whole but not ours to read.
+// parseFileHeader decodes a file header. It returns ErrFormat for a valid header of an unsupported version.
 func parseFileHeader(b []byte) (fileHeader, error) {
 	var h fileHeader
 	if len(b) < fileHeaderLen || string(b[:8]) != fileMagic ||
@@ -75,8 +75,8 @@ func parseFileHeader(b []byte) (fileHeader, error) {
 	return h, nil
 }
 
-// readFileHeader reads and checks a header. A file gets its name only when its header
-// is flushed, so that one that is missing is damage.
+// readFileHeader reads and verifies a file's header. A file gets its name only after its header is synced, so
+// a missing header is corruption.
 func readFileHeader(f vfs.File, number uint64) (fileHeader, error) {
 	var b [fileHeaderLen]byte
 	n, err := f.ReadAt(b[:], 0)

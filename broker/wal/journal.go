@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// Journal holds the bytes of one log that its own file does not hold durably yet.
-// One goroutine at a time appends; the rest may be called from any.
+// Journal stores the records of one log until that log has synced them in its own files. One goroutine at a
+// time may append. Other methods are safe for concurrent use.
 type Journal struct {
 	stream
 
 	// Guarded by Log.mu.
 	released uint64
-	top      uint64    // highest offset written since the last Discard
-	found    []foundAt // what recovery found, until something is appended or released
-	live     bool      // something was: Replay has to read the files
+	top      uint64    // highest end offset appended since the last Discard
+	found    []foundAt // unreleased records found by Open; nil once modified is set
+	live     bool      // the journal has changed since Open, so Replay must rescan the files
 }
 
-// foundAt is where a journal's bytes are.
+// journalRef is the location of a journal record.
 type foundAt struct {
 	file *file
 	next uint64
@@ -27,12 +27,12 @@ type foundAt struct {
 
 func (j *Journal) pins(upTo uint64) bool { return !j.forgotten && upTo > j.released }
 
-// Append writes the bytes of [from, next). It copies data, and returns before they
-// are durable; done is called once, with both, in the order of the appends of this
-// journal, from the committer's goroutine: it must not block. It waits only while a
-// whole batch waits already. It returns false, and has done nothing, if its log should
-// flush its own file instead: because nobody else appends at the moment, or because
-// this one cannot take it.
+// Append copies data, the bytes of the offsets [from, next), and returns before it is durable. It blocks only
+// while the pending batch is full. The committer later calls done once with from, next and the result, in this
+// journal's append order; done must not block.
+//
+// If Append returns false, it has done nothing and the caller must sync its own file. That happens when no
+// other key has appended recently (see Config.Alone) or the log cannot accept the data.
 func (j *Journal) Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool {
 	l := j.l
 	if next <= from || !l.shared(&j.stream) {
@@ -51,7 +51,7 @@ func (j *Journal) Append(from, next uint64, data []byte, done func(from, next ui
 	return true
 }
 
-// shared notes who appends, and says whether others do.
+// trackSharing records an append by s and reports whether different keys have appended within Config.Alone.
 func (l *Log) shared(s *stream) bool {
 	now := int64(time.Since(l.start)) + 1
 	if last := l.lastUser.Load(); last != s {
@@ -66,7 +66,7 @@ func (l *Log) shared(s *stream) bool {
 	return at != 0 && now-at < int64(l.cfg.Alone)
 }
 
-// Release says that everything below upTo is safe elsewhere. It does not wait.
+// Release allows the log to drop the records below upTo, which must be durable elsewhere. It does not block.
 func (j *Journal) Release(upTo uint64) {
 	l := j.l
 	l.mu.Lock()
@@ -86,9 +86,8 @@ func (j *Journal) Release(upTo uint64) {
 	}
 }
 
-// Discard says that nothing that was appended so far is needed any more, whatever its
-// offsets: they may be used again. That is durable when it returns nil. No append may
-// be under way.
+// Discard drops all of the journal's records, so that their offsets can be reassigned. The change is durable
+// when Discard returns nil. No append may be in progress.
 func (j *Journal) Discard() error {
 	l := j.l
 	b, err := l.begin(j, prefixLen)
@@ -116,8 +115,8 @@ func (j *Journal) discardLocked() {
 	}
 }
 
-// Forget releases everything and ends the journal. It does not wait: after a crash
-// the key may be found once more.
+// Forget releases all records and removes the journal. It does not wait for a commit, so the key may reappear
+// after a crash.
 func (j *Journal) Forget() {
 	l := j.l
 	l.mu.Lock()
@@ -133,16 +132,15 @@ func (j *Journal) Forget() {
 	wake(l.work)
 }
 
-// Replay calls f with every append that is durable and not released, in the order in
-// which they were made. The journal must not be used meanwhile. It stops at the first
-// error of f.
+// Replay calls f for each durable, unreleased append, in append order, and stops at the first error. The
+// journal must not be used meanwhile.
 func (j *Journal) Replay(f func(from, next uint64, data []byte) error) error {
 	l := j.l
 	l.mu.Lock()
 	live, released := j.live, j.released
 	var found []foundAt
 	for _, at := range j.found {
-		if j.pins(at.file.pins[j]) { // otherwise the file may be dropped at any moment
+		if j.pins(at.file.pins[j]) { // an unpinned file can be dropped at any time
 			found = append(found, at)
 		}
 	}

@@ -13,56 +13,56 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Log is an open write-ahead log. Everything may be called from any goroutine.
+// Log is an open write-ahead log. It is safe for concurrent use.
 //
-// Locks, in the order in which they may be taken: Entries.writing, Log.mu, Entries.mu.
-// Neither mu is held across disk I/O or a callback.
+// The lock order is Entries.writeMu, Log.mu, Entries.mu. After Open, the last two are never held across disk
+// I/O or a callback.
 type Log struct {
 	cfg   Config
 	fs    vfs.FS
 	log   *slog.Logger
 	start time.Time
 
-	mu       sync.Mutex // guards what follows
-	room     *sync.Cond // there may be room in pending
+	mu       sync.Mutex // guards the fields of this group
+	room     *sync.Cond // broadcast when pending is replaced, or the log fails or closes
 	journals map[string]*Journal
 	stores   map[string]*Entries
 	lastID   uint32
-	files    []*file // oldest first; the last is where the committer writes
+	files    []*file // oldest first; the committer writes to the last
 	spares   []spare
-	crowd    int    // how many wait for room
-	pending  *batch // what the next commit writes
-	unused   *batch // the buffer that is not pending and not being written
-	planned  int64  // where pending begins in the file that it will be written to
-	epoch    uint64 // ids that were declared in an earlier one must be declared again
+	crowd    int    // number of appends waiting on batchTaken
+	pending  *batch // the batch for the next commit
+	unused   *batch // replaces pending when a commit starts; nil during the commit
+	planned  int64  // position after the last batch that the committer has taken
+	epoch    uint64 // incremented on a roll or failed batch, after which ids must be declared again
 	failure  error  // wraps ErrPoisoned once set; never cleared
 	closing  bool
 
-	reclaiming bool         // the last complete file holds mostly state writes; guarded by mu
-	stateBytes atomic.Int64 // of the active file
+	reclaiming bool         // the last complete file contains mostly state writes; guarded by mu
+	stateBytes atomic.Int64 // bytes of state writes in the active file
 
-	// active is the last of files, nil until there is one; the committer's, after Open.
+	// After Open, the committer owns this group. active is the last element of files, or nil if there is none.
 	active   *file
 	id       [16]byte
-	number   uint64  // of the next batch; the committer's
-	lastFile uint64  // number of the newest file; the committer's
-	todo     *repair // what Open could not do; the committer's; nil: nothing
-	syncDir  bool    // names may not be durable yet; the committer's
+	number   uint64  // number of the next batch
+	lastFile uint64  // number of the newest file
+	todo     *repair // must be completed before the next write; nil if there is none
+	syncDir  bool    // file names may not be durable yet
 
-	lastUser   atomic.Pointer[stream] // who appended last
-	lastSwitch atomic.Int64           // when it was another than the one before, since start; 0: never
+	lastUser   atomic.Pointer[stream] // the owner of the latest append
+	lastSwitch atomic.Int64           // when lastAppender last changed, in nanoseconds since start; 0 if never
 
-	kick     chan struct{} // wakes the committer
-	work     chan struct{} // wakes the keeper
-	press    chan struct{} // wakes the one who asks for relief
+	kick     chan struct{}
+	work     chan struct{}
+	press    chan struct{}
 	stopping chan struct{}
-	stopped  chan struct{} // the committer has ended
+	stopped  chan struct{} // closed when the committer has returned
 	wg       sync.WaitGroup
 	closed   iolock.Once
 	closeErr error
 
-	spareCount   uint64 // the keeper's, for names
-	dropTrouble  string // the keeper's: what it said last
+	spareCount   uint64 // numbers the spare files; owned by the cleaner
+	dropTrouble  string // owned by the cleaner
 	commits      atomic.Uint64
 	syncs        atomic.Uint64
 	syncNanos    atomic.Int64
@@ -71,11 +71,10 @@ type Log struct {
 	droppedFiles atomic.Uint64
 }
 
-// Open opens the log in cfg.Dir, creating it if there is none. Damage in it is a
-// *CorruptionError: the log is not opened, and nothing is changed.
+// Open opens the log in cfg.Dir, creating it if necessary. If the log is corrupt, Open returns a
+// *CorruptionError and modifies nothing.
 //
-// A disk that is full or read-only is not an error: Recovery.ReadOnly then says so,
-// and the next append tries again.
+// A full or read-only disk does not fail Open. It is reported in Recovery.ReadOnly, and the next append retries.
 func Open(cfg Config) (*Log, Recovery, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, Recovery{}, err
@@ -102,9 +101,8 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	return l, rec, nil
 }
 
-// Close writes what waits, flushes, waits for the log's goroutines and gives up the
-// files. Its users must have ended: who still appends gets ErrClosed. It waits for a
-// flush that hangs.
+// Close commits the pending records, waits for the log's goroutines and closes the files. It blocks for as
+// long as a sync hangs. Stop the log's users first: later appends fail with ErrClosed.
 func (l *Log) Close() error {
 	l.closed.Do(func() {
 		l.mu.Lock()
@@ -127,8 +125,8 @@ func (l *Log) closeFiles() {
 	}
 }
 
-// Err is nil while the log can be appended to as far as is known, and otherwise the
-// error that an append gets. A full or read-only disk is not remembered.
+// Err returns the permanent error that makes appends fail, or nil if there is none. It does not report a full
+// or read-only disk.
 func (l *Log) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,21 +140,21 @@ func (l *Log) errLocked() error {
 	return l.failure
 }
 
-// Stats is a snapshot of a log's counters; those that count began at Open.
+// Stats is a snapshot of a log's size and counters. The counters start at zero in Open.
 type Stats struct {
 	Files         int
-	Bytes         int64  // of the files, as far as they are written
-	Commits       uint64 // batches written and flushed
-	Syncs         uint64 // flushes, also those of new files
+	Bytes         int64  // total size of the files, excluding preallocated space
+	Commits       uint64 // batches written and synced
+	Syncs         uint64 // file syncs, including those of new file headers
 	SyncTime      time.Duration
 	Appends       uint64 // journal appends and entries
 	AppendedBytes int64
-	Dropped       uint64   // files that nobody needed any more
-	Pinned        []string // the keys that keep the oldest file; none while it is the only one
-	Err           error    // as Log.Err
+	Dropped       uint64   // files dropped after their data was released
+	Pinned        []string // keys that pin the oldest file; empty if there is only one file
+	Err           error    // the result of Log.Err
 }
 
-// Stats returns a snapshot; its values may be from slightly different moments.
+// Stats returns the log's statistics. The fields are not read atomically as a group.
 func (l *Log) Stats() Stats {
 	st := Stats{
 		Commits: l.commits.Load(), Syncs: l.syncs.Load(), SyncTime: time.Duration(l.syncNanos.Load()),
@@ -178,7 +176,7 @@ func (l *Log) bytesLocked() (total int64) {
 	return total
 }
 
-// pinnersLocked are the keys that need something in a file.
+// pinningKeysLocked returns the sorted keys that still need data in f.
 func (l *Log) pinnersLocked(f *file) (keys []string) {
 	for o, upTo := range f.pins {
 		if o.pins(upTo) {
@@ -189,7 +187,7 @@ func (l *Log) pinnersLocked(f *file) (keys []string) {
 	return keys
 }
 
-// poison records the first failure that leaves the disk's content unknown.
+// poison records the first failure that leaves the state on disk unknown.
 func (l *Log) poison(err error) {
 	l.mu.Lock()
 	first := l.failure == nil
@@ -203,7 +201,8 @@ func (l *Log) poison(err error) {
 	}
 }
 
-// fail classifies an error of a step whose failure leaves unknown what is durable.
+// failOrPoison classifies the error of an operation that can leave the state on disk unknown, and poisons the
+// log unless the error is retryable.
 func (l *Log) fail(op string, err error) error {
 	final, err := classify(op+" "+l.cfg.Dir, err)
 	if final {
@@ -212,8 +211,8 @@ func (l *Log) fail(op string, err error) error {
 	return err
 }
 
-// refuse is for errors that changed nothing: not even an I/O error makes what is
-// already in the log doubtful.
+// wrapNonFatal wraps the error of an operation that did not touch existing records. Even an I/O error
+// therefore does not poison the log.
 func (l *Log) refuse(op string, err error) error {
 	if final, typed := classify(op, err); !final {
 		return typed
@@ -232,7 +231,7 @@ func wake(c chan struct{}) {
 	}
 }
 
-// retryable says that the same may succeed later.
+// retryable reports whether an append that failed with err may succeed later.
 func retryable(err error) bool {
 	return errors.Is(err, ErrDiskFull) || errors.Is(err, ErrReadOnly) || errors.Is(err, ErrNoDescriptors)
 }

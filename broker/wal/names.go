@@ -19,21 +19,21 @@ const (
 
 	fileSuffix   = ".wal"
 	numberDigits = 20
-	newName      = "new" + vfs.TempSuffix      // being made by a roll
-	spareName    = "spare-%d" + vfs.TempSuffix // dropped, for a roll to take
+	newName      = "new" + vfs.TempSuffix      // a file that a roll is creating
+	spareName    = "spare-%d" + vfs.TempSuffix // a dropped file that a roll can recycle
 )
 
 func fileName(number uint64) string { return fmt.Sprintf("%0*d%s", numberDigits, number, fileSuffix) }
 
 func (l *Log) path(number uint64) string { return filepath.Join(l.cfg.Dir, fileName(number)) }
 
-// listing is what is in a log's directory.
+// listing is the contents of a log's directory.
 type listing struct {
-	files []uint64 // numbers, rising
-	temps []string // hold nothing that is needed
+	files []uint64 // file numbers in ascending order
+	temps []string // unfinished and spare files, which contain no needed data
 }
 
-// list reads a log's directory. One that doesn't exist is an empty one.
+// listDir reads a log's directory. A missing directory is treated as empty.
 func list(fsys vfs.FS, dir string) (listing, error) {
 	var ls listing
 	entries, err := fsys.ReadDir(dir)

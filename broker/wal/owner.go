@@ -5,15 +5,15 @@ import (
 	"sync/atomic"
 )
 
-// owner is what has a key: a journal or a store of entries.
+// owner is the writer of one key: a Journal or an Entries.
 type owner interface {
 	common() *stream
-	// pins says whether what was written for the owner up to a bound, in some file, is
-	// still needed; with Log.mu held.
+	// pins reports whether the owner still needs a file that has its data up to the offset or index upTo. The
+	// caller holds Log.mu.
 	pins(upTo uint64) bool
 }
 
-// stream is what all owners have.
+// ownerBase is the state that Journal and Entries have in common.
 type stream struct {
 	l     *Log
 	key   string
@@ -23,7 +23,7 @@ type stream struct {
 
 	// Guarded by Log.mu.
 	id        uint32
-	epoch     uint64 // the Log's epoch in which the id was declared last
+	epoch     uint64 // the value of Log.epoch when id was last declared
 	forgotten bool
 }
 
@@ -41,8 +41,7 @@ func (l *Log) newStreamLocked(space uint8, key string) stream {
 	return stream{l: l, key: key, space: space, id: l.lastID, checkpointBytes: new(atomic.Int64)}
 }
 
-// Journal returns the journal with this key, new or as recovery found it. Keys have 1
-// to 200 bytes.
+// Journal returns the journal for key, creating it if necessary. A key is 1 to 200 bytes long.
 func (l *Log) Journal(key string) (*Journal, error) {
 	if err := checkKey(key); err != nil {
 		return nil, err
@@ -61,8 +60,7 @@ func (l *Log) journalLocked(key string) *Journal {
 	return j
 }
 
-// Entries returns the store with this key, new or as recovery found it. Keys have 1
-// to 200 bytes.
+// Entries returns the entry store for key, creating it if necessary. A key is 1 to 200 bytes long.
 func (l *Log) Entries(key string) (*Entries, error) {
 	if err := checkKey(key); err != nil {
 		return nil, err

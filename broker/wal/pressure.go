@@ -2,10 +2,10 @@ package wal
 
 import "time"
 
-// pressAgain is how long who was asked has before he is asked again.
+// pressureInterval is the delay before Config.Pressure or Config.Reclaim is called again.
 const pressAgain = time.Second
 
-// runPressure asks those who keep the oldest file to let go, while there is too much.
+// runPressure asks the owners that pin the oldest file to release it while the log is too large.
 func (l *Log) runPressure() {
 	defer l.wg.Done()
 	timer := time.NewTimer(pressAgain)
@@ -32,7 +32,7 @@ func (l *Log) runPressure() {
 	}
 }
 
-// pinners are the keys to ask, none while there is room.
+// pressureKeys returns the keys that pin the oldest file, or nil if the log is within Config.MaxBytes.
 func (l *Log) pinners() []string {
 	if !l.overfull() {
 		return nil

@@ -7,39 +7,39 @@ import (
 	"time"
 )
 
-// kind says what a record is. Zero is no kind.
+// kind is the type of a record. Zero is invalid.
 type kind uint8
 
 const (
-	kindDeclare      kind = 1 // an id is a key's from here on, in this file
-	kindJournal      kind = 2 // bytes of a journal
-	kindRelease      kind = 3 // everything of a journal so far that is below an offset is not needed
-	kindForget       kind = 4 // likewise everything of the key, which ends
-	kindEntry        kind = 5 // an entry; one with an index that is held replaces it and those after it
-	kindTruncateFrom kind = 6 // entries from an index on are removed
-	kindTruncateTo   kind = 7 // entries below an index are removed
-	kindDiscard      kind = 8 // everything of a journal so far is not needed, whatever its offsets
+	kindDeclare      kind = 1 // binds an id to a key for the rest of the file
+	kindJournal      kind = 2 // stores the bytes of one journal append
+	kindRelease      kind = 3 // releases the journal's earlier records below an offset
+	kindForget       kind = 4 // releases all data of the key and unbinds its id
+	kindEntry        kind = 5 // appends an entry, replacing any entries at or after its index
+	kindTruncateFrom kind = 6 // removes the entries at or after an index
+	kindTruncateTo   kind = 7 // removes the entries before an index
+	kindDiscard      kind = 8 // releases all of the journal's earlier records, regardless of offset
 )
 
-// What a key names.
+// Journals and entry stores have separate key spaces.
 const (
 	spaceJournal uint8 = 1
 	spaceEntries uint8 = 2
 )
 
-// A record, big-endian. It begins with
+// Layout of a record. Integers are big-endian. Every record starts with this prefix:
 //
 //	0  u8   kind
-//	1  u8   type: of a declaration the space, of an entry its type; otherwise zero
+//	1  u8   key space of a declaration, or type of an entry; otherwise zero
 //	2  u16  zero
 //	4  u32  id
 //
-// and goes on, by kind:
+// The remaining fields depend on the kind:
 //
 //	declare                     u16 length, key
 //	journal                     u64 from, u64 next, u32 length, bytes
-//	release, truncate from, to  u64
-//	forget, discard             nothing
+//	release, truncate from, to  u64 offset or index
+//	forget, discard             none
 //	entry                       u64 index, u64 term, i64 time in nanoseconds or 0, u32 length of ext,
 //	                            u32 length of data, u32 CRC-32C of the record without this field, ext, data
 const (
@@ -56,11 +56,11 @@ type record struct {
 	kind kind
 	typ  uint8
 	id   uint32
-	a, b uint64 // from and next; index and term; a bound
+	a, b uint64 // from and next of a journal record, or index and term of an entry; otherwise a is the offset or index
 	time int64
-	data []byte // also the key
+	data []byte // the payload, or the key of a declaration
 	ext  []byte
-	pos  int64 // in the file
+	pos  int64 // file position of the record
 	size int
 }
 
@@ -70,7 +70,7 @@ var (
 	errEntryCRC    = errors.New("an entry's checksum does not match")
 )
 
-// parseRecord decodes the record that b starts with.
+// parseRecord decodes the record at the start of b into r.
 func parseRecord(b []byte, r *record) error {
 	if len(b) < prefixLen {
 		return errShortRecord
@@ -207,7 +207,7 @@ func appendEntry(dst []byte, id uint32, e *Entry) []byte {
 	return dst
 }
 
-// entry is the entry that an entry record holds; its bytes are the record's.
+// entry converts an entry record to an Entry that shares its bytes.
 func (r *record) entry() Entry {
 	e := Entry{Index: r.a, Term: r.b, Type: r.typ, Data: r.data, Ext: r.ext}
 	if r.time != 0 {

@@ -9,19 +9,18 @@ import (
 	"slices"
 )
 
-// Recovery says what Open found and did.
+// Recovery describes the state in which Open found the log.
 type Recovery struct {
 	Files    int
 	Batches  uint64
 	Bytes    int64
-	Journals []string // keys that hold something, sorted: who opens the log forgets what nobody owns
-	Entries  []string // likewise
-	Cut      *Cut     // the torn tail; nil: there was none
-	ReadOnly error    // why appends are refused for now; nil: they are not
+	Journals []string // sorted keys with unreleased records; the caller must Forget those that it no longer uses
+	Entries  []string // the same for entry stores that are not empty
+	Cut      *Cut     // the torn tail, or nil if there was none
+	ReadOnly error    // the reason that appends currently fail, or nil
 }
 
-// Cut describes a torn tail: what a crash left of a commit that it interrupted.
-// Nothing in it was ever reported as durable.
+// Cut describes a torn tail: the remains of a commit that a crash interrupted. None of it was reported as durable.
 type Cut struct {
 	File   string
 	Pos    int64
@@ -29,8 +28,7 @@ type Cut struct {
 	Reason string
 }
 
-// recover reads the directory, fills the log's fields and repairs it. It runs before
-// the log has goroutines.
+// recover initializes the log from its directory and repairs it. It runs before the log's goroutines start.
 func (l *Log) recover() (Recovery, error) {
 	var rec Recovery
 	ls, err := list(l.fs, l.cfg.Dir)
@@ -45,7 +43,7 @@ func (l *Log) recover() (Recovery, error) {
 	}
 	l.removeTemps(ls.temps)
 	l.todo.dir = l.active == nil
-	l.syncDir = true // who made the last name may have died before it was durable
+	l.syncDir = true // the previous process may have crashed before it synced the last file's name
 	if err := l.repairNow(); err != nil {
 		rec.ReadOnly = err
 	} else if l.active != nil {
@@ -92,7 +90,7 @@ func (l *Log) report(rec *Recovery) {
 	}
 }
 
-// readFiles opens and reads all files.
+// readFiles opens the files, verifies that they form one contiguous log and applies their records.
 func (l *Log) readFiles(numbers []uint64, rec *Recovery) error {
 	l.todo = &repair{}
 	l.number = 1
@@ -156,7 +154,7 @@ func (l *Log) openFile(number uint64) (fileHeader, error) {
 	return h, nil
 }
 
-// readFile takes what is in a file's batches, up to the first that can't be read.
+// readFile applies the records of f up to its first unreadable batch.
 func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
 	sc := &scanner{w: window{f: f.f, size: f.filled}, path: f.path, seed: f.seed, pos: fileHeaderLen, next: l.number}
 	if f.first != l.number {
@@ -180,7 +178,7 @@ func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
 	}
 }
 
-// takeLocked does what a record says.
+// applyRecordLocked applies a recovered record to the in-memory state.
 func (l *Log) takeLocked(known ids, f *file, r *record) error {
 	if r.kind == kindDeclare {
 		if r.typ == spaceJournal {
@@ -239,7 +237,8 @@ func (l *Log) takeLocked(known ids, f *file, r *record) error {
 	return errBadRecord
 }
 
-// judgeTail decides what lies behind the last batch of the last file.
+// classifyTail classifies the bytes after the last valid batch as a clean end, a torn tail or corruption. It
+// also schedules the rewrite of that batch.
 func (l *Log) judgeTail(sc *scanner, rec *Recovery) error {
 	later, err := sc.later()
 	if err != nil {

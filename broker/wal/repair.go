@@ -5,15 +5,15 @@ import (
 	"os"
 )
 
-// repair is what has to be done before the log can be appended to.
+// repair is the work that must be completed after Open before the log accepts appends.
 type repair struct {
-	dir bool // the directory may not be there
-	// The last batch may be in the machine's memory only, and a flush that failed
-	// earlier may have left it there for good: it is written again, not just flushed.
+	dir bool // the directory may not exist yet
+	// pos and size locate the last batch. It is rewritten before the sync, because an earlier failed sync may
+	// have left it only in the page cache, marked as clean.
 	pos, size int64
 }
 
-// repairNow does it. On an error it may be tried again, unless the log was poisoned.
+// runRepair performs the pending repair, if any. It can be retried after an error, unless the log was poisoned.
 func (l *Log) repairNow() error {
 	r := l.todo
 	if r == nil {

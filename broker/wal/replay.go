@@ -2,8 +2,8 @@ package wal
 
 import "errors"
 
-// findAgain looks for what is in the files of a journal that was used since Open. It
-// is for a log that is opened again by its owner, which happens rarely.
+// rescanJournal scans the files for the records of a journal that has changed since Open. It is needed only in
+// the rare case that an owner reopens its own log.
 func (l *Log) findAgain(j *Journal) ([]foundAt, error) {
 	type part struct {
 		f   *file
@@ -12,7 +12,7 @@ func (l *Log) findAgain(j *Journal) ([]foundAt, error) {
 	var parts []part
 	l.mu.Lock()
 	for _, f := range l.files {
-		if upTo, ok := f.pins[j]; ok && j.pins(upTo) { // so that it is not dropped meanwhile
+		if upTo, ok := f.pins[j]; ok && j.pins(upTo) { // a pinned file cannot be dropped during the scan
 			parts = append(parts, part{f, f.end.Load()})
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// spare is a file that was dropped: its blocks are allocated, so that writing it
-// again needs no change of the file system's own records.
+// spare is a dropped file that a roll can recycle. Its blocks are already allocated, so overwriting them
+// changes no file system metadata.
 type spare struct {
 	path string
 	size int64
@@ -20,9 +20,9 @@ type spare struct {
 
 const maxSpares = 2
 
-// roll begins the next file; the committer's, or Open's. A file gets its name when its
-// header is on disk, and a batch is written to it when its name is. Until the rename an
-// error leaves everything as it was.
+// roll starts the next file. Only the committer and Open call it. The file gets its name after its header is
+// synced, and receives batches after its name is durable. An error up to and including the rename leaves the
+// old file active.
 func (l *Log) roll() error {
 	var nonce [8]byte
 	if _, err := io.ReadFull(l.cfg.random, nonce[:]); err != nil {
@@ -49,7 +49,7 @@ func (l *Log) roll() error {
 	}
 	if err != nil {
 		f.close()
-		_ = l.fs.Remove(tmp) // Open removes it too
+		_ = l.fs.Remove(tmp) // Open also removes it
 		return l.refuse("create file", err)
 	}
 	l.lastFile = h.number
@@ -64,7 +64,7 @@ func (l *Log) roll() error {
 	return l.syncNames()
 }
 
-// syncNames makes the files' names durable, if they may not be.
+// syncDirIfNeeded syncs the directory if a file name may not be durable yet.
 func (l *Log) syncNames() error {
 	if !l.syncDir {
 		return nil
@@ -98,7 +98,7 @@ func (l *Log) takeSpare() (spare, bool) {
 	return s, true
 }
 
-// makeDir makes the log's directory, and who it is, before its first file.
+// makeDir durably creates the log's directory.
 func (l *Log) makeDir() error {
 	if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
 		return l.refuse("create directory", err)
@@ -106,8 +106,7 @@ func (l *Log) makeDir() error {
 	return nil
 }
 
-// removeTemps removes files without a name: nothing in them is needed. That it can't
-// is no reason not to open.
+// removeTemps removes temporary files. They contain no needed data, so an error does not fail Open.
 func (l *Log) removeTemps(names []string) {
 	for _, name := range names {
 		if err := l.fs.Remove(filepath.Join(l.cfg.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {

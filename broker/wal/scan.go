@@ -11,16 +11,15 @@ import (
 
 const windowLen = 1 << 20
 
-// window reads a file from front to back, a piece at a time.
+// window is a buffered reader for scanning a file forwards.
 type window struct {
 	f    vfs.File
 	size int64
 	buf  []byte
-	at   int64 // of buf in the file
+	at   int64 // file position of buf
 }
 
-// peek returns up to n bytes at pos, fewer only at the end of the file. They are valid
-// until the next call.
+// peek returns n bytes at pos, or fewer at the end of the file. They are valid until the next call.
 func (w *window) peek(pos int64, n int) ([]byte, error) {
 	if off := pos - w.at; off >= 0 && off+int64(n) <= int64(len(w.buf)) {
 		return w.buf[off : off+int64(n)], nil
@@ -37,22 +36,21 @@ func (w *window) peek(pos int64, n int) ([]byte, error) {
 	return w.buf[:min(n, got)], nil
 }
 
-// scanner reads the batches of a file one after another.
+// scanner reads and verifies the batches of a file sequentially.
 type scanner struct {
 	w    window
 	path string
 	seed uint32
-	pos  int64  // of the next batch
-	next uint64 // its number
-	last int64  // where the one before begins; 0: there was none
+	pos  int64  // file position of the next batch
+	next uint64 // expected number of the next batch
+	last int64  // file position of the previous batch, or 0 if there is none
 
-	reason string // why there is no batch at pos
-	torn   int64  // with a reason: how long the batch is that should be there, if its header says so
+	reason string // the reason that no batch could be read at pos
+	torn   int64  // length of the invalid batch at pos, or 0 if it has no valid header
 }
 
-// batch calls f with the records of the next batch and moves behind it; false means
-// that there is none. A batch whose checksums are right and whose records make no sense
-// is damage.
+// batch calls f for each record of the next batch and advances past it. It returns false if there is no valid
+// batch. Invalid records in a batch with valid checksums are corruption.
 func (s *scanner) batch(f func(*record) error) (bool, error) {
 	b, err := s.w.peek(s.pos, batchHeaderLen)
 	if err != nil {
@@ -98,9 +96,8 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 	return true, nil
 }
 
-// later says whether a batch that was written after the one at pos is found behind it.
-// It was written when that one had been flushed; so what is unreadable had been
-// durable.
+// hasLaterBatch reports whether the rest of the file contains the header of a batch numbered above next. A
+// batch is written only after its predecessor is synced, so this proves that the unreadable batch was durable.
 func (s *scanner) later() (bool, error) {
 	for pos := s.pos; pos < s.w.size; {
 		b, err := s.w.peek(pos, windowLen)
@@ -128,7 +125,7 @@ func (s *scanner) later() (bool, error) {
 	return false, nil
 }
 
-// ids resolves the ids of one file's records, as scanning goes on.
+// ownersByID maps the ids declared so far in one file to their owners.
 type ids map[uint32]owner
 
 var errUnknownID = errors.New("a record's id was not declared")

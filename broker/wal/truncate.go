@@ -1,6 +1,6 @@
 package wal
 
-// TruncateFrom removes the entries from index on, durable when it returns nil.
+// TruncateFrom durably removes the entries at and after index.
 func (e *Entries) TruncateFrom(index uint64) error {
 	e.writing.Lock()
 	defer e.writing.Unlock()
@@ -16,7 +16,7 @@ func (e *Entries) TruncateFrom(index uint64) error {
 	return nil
 }
 
-// TruncateTo removes the entries below index, durable when it returns nil.
+// TruncateTo durably removes the entries before index.
 func (e *Entries) TruncateTo(index uint64) error {
 	e.writing.Lock()
 	defer e.writing.Unlock()
@@ -31,7 +31,7 @@ func (e *Entries) TruncateTo(index uint64) error {
 	return nil
 }
 
-// Forget removes everything and ends the store, durable when it returns nil.
+// Forget durably removes the store and all its entries.
 func (e *Entries) Forget() error {
 	e.writing.Lock()
 	defer e.writing.Unlock()
@@ -55,7 +55,7 @@ func (e *Entries) isForgotten() bool {
 	return e.forgotten
 }
 
-// mark makes the record of a removal durable.
+// commitRemoval commits a truncate or forget record.
 func (e *Entries) mark(k kind, bound uint64) error {
 	b, err := e.l.begin(e, boundRecordLen)
 	if err != nil {
@@ -70,7 +70,8 @@ func (e *Entries) mark(k kind, bound uint64) error {
 	return (<-e.result).err
 }
 
-// removeFromLocked is with Log.mu held, because files are needed for less afterwards.
+// removeFromLocked removes the entries at and after index from memory. The caller holds Log.mu, which guards
+// the file pins.
 func (e *Entries) removeFromLocked(index uint64) {
 	e.l.lowerPinsLocked(e, index)
 	e.mu.Lock()
@@ -108,6 +109,6 @@ func (e *Entries) removeTo(index uint64) {
 	e.cache.removeTo(index, last)
 	gone := index - first
 	clear(e.refs[:gone])
-	e.refs = e.refs[gone:] // the next append that needs room copies what is left
+	e.refs = e.refs[gone:] // the array is freed when a later append reallocates it
 	e.first.Store(index)
 }

@@ -17,11 +17,10 @@
 //   - Drop retains only durable contents and sizes.
 //   - Keep retains the visible contents, as when a process is killed.
 //   - Random retains or drops each dirty sector independently, so writes can be reordered
-//     and records torn. An unflushed size becomes the old size, the new size or, if the
+//     and records torn. An unsynced size becomes the old size, the new size or, if the
 //     file grew, a size in between. Bytes that were never persisted read as zeros.
 //
-// SetWriteback persists dirty sectors without a flush, so an overwritten version of a
-// sector can also survive.
+// SetWriteback persists dirty sectors without a sync, so an overwritten version of a sector can also survive.
 //
 // Directories likewise have visible and durable entries. FS.SyncDir persists the entries of
 // one directory. Syncing a file or directory does not persist its own entry in its parent.
@@ -29,12 +28,12 @@
 // reverts each independently, so any combination can survive. A rename within a directory
 // is atomic; a rename between directories is two operations.
 //
-// # Failed flushes
+// # Failed syncs
 //
-// A failed Datasync behaves as on Linux. The dirty sectors are marked clean without
-// becoming durable: they stay visible, later flushes succeed without writing them, and a
-// power loss discards them. Every other open handle of the file gets one error from its
-// next flush; handles opened later get none. Rewriting the sectors marks them dirty again.
+// A failed Datasync behaves as on Linux. The dirty sectors are marked clean without becoming durable: they
+// stay visible, later syncs succeed without writing them, and a power loss discards them. Every other open
+// handle of the file gets one error from its next sync; handles opened later get none. Rewriting the sectors
+// marks them dirty again.
 //
 // # Faults
 //
@@ -42,7 +41,7 @@
 //   - SetSpace limits the disk size. A write that does not fit is partial and returns
 //     ENOSPC.
 //   - SetReadOnly makes all modifications fail with EROFS, including writes to open files
-//     and flushes of dirty data.
+//     and syncs of dirty data.
 //   - Hold blocks operations until they are released.
 //
 // Counts returns the number of calls to each operation. All methods are safe for concurrent

@@ -8,7 +8,7 @@ import (
 // Op is an operation on the file system or on a file.
 type Op uint8
 
-// The operations, as faults and counts name them.
+// The operations that can be counted, blocked and made to fail.
 const (
 	OpOpen Op = iota
 	OpRead
@@ -34,22 +34,22 @@ func (o Op) String() string {
 	return "unknown"
 }
 
-// Fault makes an operation fail.
+// Fault describes an injected failure of an operation.
 type Fault struct {
 	Op    Op
-	Name  func(name string) bool // which names; nil: all. For a rename or link it is asked for the new one
-	Skip  int                    // how many are let pass first
-	Times int                    // how many fail; 0: one, negative: all that follow
-	Err   error                  // nil: EIO
-	Bytes int                    // OpWrite: how many bytes are written before it fails
+	Name  func(name string) bool // selects paths, or all if nil; receives the new path of a rename or link
+	Skip  int                    // number of matching calls that succeed first
+	Times int                    // number of calls that fail; 0 means one, and a negative value means all
+	Err   error                  // defaults to EIO
+	Bytes int                    // for OpWrite, the number of bytes written before the failure
 }
 
-// HasSuffix is a Fault.Name for names with an ending.
+// HasSuffix returns a Fault.Name function that matches paths ending in suffix.
 func HasSuffix(suffix string) func(string) bool {
 	return func(name string) bool { return strings.HasSuffix(name, suffix) }
 }
 
-// Inject adds a fault. If several match an operation, the one added first decides.
+// Inject adds a fault. If several faults match an operation, the earliest added applies.
 func (f *FS) Inject(fault Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,37 +62,37 @@ func (f *FS) Inject(fault Fault) {
 	f.faults = append(f.faults, &fault)
 }
 
-// Heal removes all faults, the bound on space and the read-only state.
+// Heal removes all faults, the space limit and the read-only state.
 func (f *FS) Heal() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.faults, f.space, f.readOnly = nil, -1, false
 }
 
-// SetSpace bounds what all files together may hold; negative: no bound.
+// SetSpace limits the total size of all files. A negative value removes the limit.
 func (f *FS) SetSpace(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.space = bytes
 }
 
-// SetReadOnly makes everything that writes fail with EROFS.
+// SetReadOnly sets whether modifications fail with EROFS.
 func (f *FS) SetReadOnly(on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.readOnly = on
 }
 
-// SetWriteback sets the probability that a write is followed by some dirty sectors
-// of that file getting to the platter by themselves.
+// SetWriteback sets the probability that, after a write, some of the file's dirty sectors become durable
+// without a sync.
 func (f *FS) SetWriteback(p float64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.writeback = p
 }
 
-// Hold makes an operation hang where it is, before it does anything, until release
-// is called. entered receives once for each call that hangs. name as in Fault.
+// Hold blocks matching operations, before they take effect, until release is called. entered receives the path
+// of each blocked call. name selects paths as in Fault.
 func (f *FS) Hold(op Op, name func(string) bool) (entered <-chan string, release func()) {
 	h := &hold{op: op, name: name, entered: make(chan string, 64), released: make(chan struct{})}
 	f.mu.Lock()
@@ -117,28 +117,28 @@ type hold struct {
 	released chan struct{}
 }
 
-// Counts is how often each operation was called, whether it failed or not.
+// Counts is the number of calls of each operation, including failed ones.
 type Counts [numOps]int
 
 // Of returns the count of one operation.
 func (c Counts) Of(op Op) int { return c[op] }
 
-// Counts returns the counts since New.
+// Counts returns the number of calls of each operation since New.
 func (f *FS) Counts() Counts {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.counts
 }
 
-// OpenFiles is how many files were opened and not closed.
+// OpenFiles returns the number of open file handles.
 func (f *FS) OpenFiles() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.open
 }
 
-// enter counts an operation, hangs if it must, and returns the fault that it meets.
-// It returns with mu held.
+// enter counts an operation, blocks while a Hold matches it, and returns the fault to apply or nil. It returns
+// with mu held.
 func (f *FS) enter(op Op, name string) *Fault {
 	f.mu.Lock()
 	f.counts[op]++
@@ -150,11 +150,11 @@ func (f *FS) enter(op Op, name string) *Fault {
 		f.mu.Unlock()
 		select {
 		case h.entered <- name:
-		default: // nobody counts any more
+		default: // the test is not draining the channel
 		}
 		<-h.released
 		f.mu.Lock()
-		i = -1 // the list has changed
+		i = -1 // restart, because f.holds has changed
 	}
 	for _, fault := range f.faults {
 		if fault.Op != op || fault.Times == 0 || (fault.Name != nil && !fault.Name(name)) {

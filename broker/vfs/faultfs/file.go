@@ -8,14 +8,14 @@ import (
 
 const sectorLen = 512
 
-// file is an open file.
+// file is an open file handle.
 type file struct {
 	fs       *FS
 	node     *node
 	name     string
 	writable bool
 	closed   bool
-	failures int // of node, as far as this handle has told
+	failures int // the value of node.failures that this handle has already reported
 }
 
 func (f *file) Name() string { return f.name }
@@ -122,7 +122,7 @@ func (f *file) Datasync() error {
 		return pathErr(OpDatasync, f.name, fault.Err)
 	}
 	f.node.flush()
-	if f.failures < f.node.failures { // met by another handle
+	if f.failures < f.node.failures { // a sync through another handle failed
 		f.failures = f.node.failures
 		return pathErr(OpDatasync, f.name, syscall.EIO)
 	}

@@ -14,29 +14,28 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// FS is the file system. Use New.
+// FS is an in-memory vfs.FS with fault injection. Create one with New.
 type FS struct {
-	mu        sync.Mutex // guards everything, nodes included
+	mu        sync.Mutex // guards all fields and all nodes
 	root      *node
 	rng       *rand.Rand
 	faults    []*Fault
 	holds     []*hold
 	counts    Counts
 	open      int
-	space     int64 // negative: no bound
+	space     int64 // limit on the total file size; negative means no limit
 	readOnly  bool
 	writeback float64
 }
 
 var _ vfs.FS = (*FS)(nil)
 
-// New returns an empty file system with a root directory. The seed decides what
-// SetWriteback does.
+// New returns a file system with an empty root directory. seed determines the random choices of SetWriteback.
 func New(seed uint64) *FS {
 	return &FS{root: newDir(), rng: newRand(seed), space: -1}
 }
 
-func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) } //nolint:gosec // a test must be able to repeat it
+func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) } //nolint:gosec // tests must be reproducible
 
 func pathErr(op Op, name string, err error) error {
 	return &fs.PathError{Op: op.String(), Path: name, Err: err}
@@ -50,7 +49,7 @@ func split(name string) []string {
 	return strings.Split(clean, "/")
 }
 
-// find returns the node of a name.
+// find returns the node at the given path.
 func (f *FS) find(name string) (*node, error) {
 	n := f.root
 	for _, part := range split(name) {
@@ -66,7 +65,7 @@ func (f *FS) find(name string) (*node, error) {
 	return n, nil
 }
 
-// parent returns the directory that a name is in, and its last part.
+// parent returns the directory that contains name, and the last element of name.
 func (f *FS) parent(name string) (*node, string, error) {
 	parts := split(name)
 	if len(parts) == 0 {
@@ -82,8 +81,8 @@ func (f *FS) parent(name string) (*node, string, error) {
 	return n, parts[len(parts)-1], nil
 }
 
-// begin is enter for operations that need no more than the fault's error; write
-// says that the operation changes something. It returns with mu held.
+// begin calls enter and returns the injected error. If write is set, it also fails on a read-only file system.
+// It returns with mu held.
 func (f *FS) begin(op Op, name string, write bool) error {
 	if fault := f.enter(op, name); fault != nil {
 		return pathErr(op, name, fault.Err)
@@ -293,7 +292,7 @@ func (f *FS) Used() int64 {
 	return f.used()
 }
 
-// used is what all files together hold.
+// used returns the total size of all files, excluding holes.
 func (f *FS) used() int64 {
 	seen := map[*node]bool{}
 	var walk func(n *node) int64

@@ -9,23 +9,23 @@ import (
 type node struct {
 	dir bool
 
-	// A file.
-	data  []byte             // what programs see
-	disk  []byte             // what is on the platter
-	dirty map[int64]struct{} // sectors of data that a flush has to copy
+	// Fields of a file.
+	data  []byte             // visible contents
+	disk  []byte             // durable contents
+	dirty map[int64]struct{} // sectors that the next sync copies from data to disk
 
 	holes map[int64]struct{} // sectors of data that use no space
 
-	failures int // flushes that failed
+	failures int // number of failed syncs
 
-	// A directory.
-	names   map[string]*node // what programs see
-	durable map[string]*node // what is on the platter
-	pending []step           // what led from durable to names
+	// Fields of a directory.
+	names   map[string]*node // visible entries
+	durable map[string]*node // durable entries
+	pending []step           // changes since the last SyncDir, in order
 }
 
-// step is one change of a directory's names.
-type step map[string]*node // nil: the name is gone
+// dirChange is one atomic change to a directory's entries.
+type step map[string]*node // a nil node removes the name
 
 func newDir() *node {
 	return &node{dir: true, names: map[string]*node{}, durable: map[string]*node{}}

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// resize returns b with n bytes; what is new is zeros.
+// resize returns b with length n, extended with zeros if necessary.
 func resize(b []byte, n int) []byte {
 	if n <= len(b) {
 		return b[:n]
@@ -41,8 +41,8 @@ func (n *node) write(b []byte, off int64) {
 func (n *node) truncate(size int64) {
 	was := int64(len(n.data))
 	n.data = resize(n.data, int(size))
-	// What the platter holds there stays until a flush says that it is gone, also if
-	// the file grows again before that.
+	// Mark the range dirty, so that its old durable contents remain until the next sync and are then
+	// overwritten even if the file has grown again.
 	n.touch(min(size, was), max(size, was))
 }
 
@@ -60,7 +60,7 @@ func (n *node) punch(from, to int64) {
 	}
 }
 
-// settle copies one sector to the platter, as far as it lies below its size.
+// persistSector copies sector s to the durable contents, without extending them.
 func (n *node) settle(s int64) {
 	from := s * sectorLen
 	if to := min(from+sectorLen, int64(len(n.data)), int64(len(n.disk))); from < to {
@@ -76,10 +76,10 @@ func (n *node) flush() {
 	clear(n.dirty)
 }
 
-// sectors returns the dirty sectors in order, so that a seed decides everything.
+// dirtySectors returns the dirty sectors in ascending order, so that a seed gives reproducible results.
 func (n *node) sectors() []int64 { return slices.Sorted(maps.Keys(n.dirty)) }
 
-// writeBack lets a run of dirty sectors get to the platter.
+// writeBack makes a random range of the dirty sectors durable.
 func (n *node) writeBack(rng *rand.Rand) {
 	dirty := n.sectors()
 	from := rng.IntN(len(dirty))
@@ -93,18 +93,18 @@ func (n *node) writeBack(rng *rand.Rand) {
 	}
 }
 
-// Policy is what a power cut does to what wasn't flushed; see the package comment.
+// Policy selects which unsynced changes survive a power loss. See the package documentation.
 type Policy uint8
 
-// The policies.
+// The crash policies.
 const (
 	Drop Policy = iota
 	Keep
 	Random
 )
 
-// CrashImage returns what a power cut at this moment would leave, as a file system
-// of its own without faults. The seed decides what Random does.
+// CrashImage returns a new file system, without faults, with the contents that would survive a power loss now.
+// seed determines the choices of the Random policy.
 func (f *FS) CrashImage(p Policy, seed uint64) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,7 +117,7 @@ func (f *FS) CrashImage(p Policy, seed uint64) *FS {
 type cutter struct {
 	policy Policy
 	rng    *rand.Rand
-	done   map[*node]*node // files with several names stay one file
+	done   map[*node]*node // maps nodes to their images, which preserves hard links
 }
 
 func (c *cutter) keeps() bool { return c.rng.IntN(2) == 0 }
