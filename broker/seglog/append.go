@@ -10,7 +10,7 @@ import (
 // broker's logs are idle at any moment. Buffers above maxPooledAppendBuf are not returned to it.
 var appendBufs = sync.Pool{New: func() any { return new([]byte) }}
 
-const keepAppendBuf = 4 << 20
+const maxPooledAppendBuf = 4 << 20
 
 // Append writes records at the end of the log. It returns before they are durable; Config.Committed reports when they
 // are committed. It appends either all records or none. After ErrDiskFull or ErrReadOnly none was appended, and the
@@ -47,7 +47,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 			size += producerLen
 		}
 	}
-	w, err := l.ready(size)
+	w, err := l.prepareAppend(size)
 	if err != nil {
 		return err
 	}
@@ -62,55 +62,55 @@ func (l *Log) append(recs []Record, logged bool) error {
 		buf = appendRecord(buf, &recs[i], w.seg.seed, stable)
 	}
 	defer func() {
-		if cap(buf) <= keepAppendBuf {
+		if cap(buf) <= maxPooledAppendBuf {
 			appendBufs.Put(pooled)
 		}
 	}()
-	w.fill.claim(pos + size)
+	w.prefill.reserve(pos + size)
 	if n, err := w.file.WriteAt(buf, pos); err != nil {
 		return l.writeFailed(w, pos, n, err)
 	}
 
 	at := pos
 	for i := range recs {
-		at = w.seg.noteRecord(&recs[i], at, l.cfg.IndexEvery)
-		l.noteGap(&recs[i])
+		at = w.seg.indexRecord(&recs[i], at, l.cfg.IndexEvery)
+		l.addGap(&recs[i])
 	}
 	w.seg.end.Store(at)
 	l.newestTime.Store(max(l.newestTime.Load(), w.seg.idx.newest))
 	l.next.Store(next)
 	l.appends.Add(1)
-	l.appended.Add(size)
+	l.appendedBytes.Add(size)
 	if logged {
-		l.logged.Store(next)
-		l.direct.Store(false)
-		l.inJournal.Add(1)
+		l.loggedEnd.Store(next)
+		l.bypassedJournal.Store(false)
+		l.journalInFlight.Add(1)
 		l.onJournal(recs[0].Base, next, nil)
 		return nil
 	}
-	if l.journal(recs[0].Base, next, buf) {
-		l.direct.Store(false)
+	if l.tryJournal(recs[0].Base, next, buf) {
+		l.bypassedJournal.Store(false)
 		return nil
 	}
-	l.direct.Store(true)
-	raise(&l.need, next)
+	l.bypassedJournal.Store(true)
+	storeMax(&l.syncTarget, next)
 	if l.cfg.Fsync != FsyncManual || l.cfg.Committed != nil {
 		l.flusher.wake()
 	}
-	if l.cfg.Prefill && w.wantsFill(&l.cfg, l.segmentBytes.Load()) {
-		l.keeper.wake()
+	if l.cfg.Prefill && w.needsPrefill(&l.cfg, l.segmentBytes.Load()) {
+		l.maintainer.wake()
 	}
 	return nil
 }
 
 // indexRecord adds a written record to the active segment's index. Only a new entry needs idxMu, because
 // readers use no other field of that index.
-func (s *segment) noteRecord(r *Record, pos int64, every int) (end int64) {
+func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 	end = pos + recordHeaderLen + int64(len(r.Frame))
 	if r.HasProducer {
 		end += producerLen
 	}
-	if s.idx.wantsEntry(pos, every) {
+	if s.idx.needsEntry(pos, every) {
 		s.idxMu.Lock()
 		s.idx.entries = append(s.idx.entries, indexEntry{offset: r.Base, pos: pos})
 		s.idxMu.Unlock()
@@ -122,29 +122,29 @@ func (s *segment) noteRecord(r *Record, pos int64, every int) (end int64) {
 // writeFailed truncates the n bytes that a failed write left at pos. Otherwise, after a crash, Open would
 // recover the complete records among them although their append had failed.
 func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
-	final, err := classify(fmt.Sprintf("write %s", w.seg.path), err)
-	if final {
+	fatal, err := classify(fmt.Sprintf("write %s", w.seg.path), err)
+	if fatal {
 		l.poison(err)
 		return err
 	}
 	if n > 0 {
 		l.badTail = true
-		if cutErr := l.cutBadTail(w, pos); errors.Is(cutErr, ErrPoisoned) {
+		if cutErr := l.truncateBadTail(w, pos); errors.Is(cutErr, ErrPoisoned) {
 			return cutErr // the records may reappear, so the outcome of the append is unknown
 		} else if cutErr != nil {
 			l.log.Warn("failed to truncate the log after a failed append", "dir", l.cfg.Dir, "err", cutErr)
 		}
 	} else {
-		w.fill.claim(pos)
+		w.prefill.reserve(pos)
 	}
 	return err
 }
 
 // truncateBadTail durably removes the bytes of a failed append.
-func (l *Log) cutBadTail(w *writer, pos int64) error {
-	if err := w.fill.truncate(w.file, pos); err != nil {
-		final, err := classify(fmt.Sprintf("truncate %s", w.seg.path), err)
-		if final {
+func (l *Log) truncateBadTail(w *writer, pos int64) error {
+	if err := w.prefill.truncate(w.file, pos); err != nil {
+		fatal, err := classify(fmt.Sprintf("truncate %s", w.seg.path), err)
+		if fatal {
 			l.poison(err)
 		}
 		return err
@@ -155,23 +155,23 @@ func (l *Log) cutBadTail(w *writer, pos int64) error {
 
 // prepareAppend returns the writer for an append of size bytes. It first completes any deferred repair, and
 // rolls the active segment if the append does not fit.
-func (l *Log) ready(size int64) (*writer, error) {
-	if l.pending != nil {
-		if err := l.repairNow(); err != nil {
+func (l *Log) prepareAppend(size int64) (*writer, error) {
+	if l.pendingRepair != nil {
+		if err := l.runRepair(); err != nil {
 			return nil, err
 		}
 	}
 	w := l.active.Load()
 	if w != nil && l.badTail {
-		if err := l.cutBadTail(w, w.seg.end.Load()); err != nil {
+		if err := l.truncateBadTail(w, w.seg.end.Load()); err != nil {
 			return nil, err
 		}
 	}
-	if l.syncDirs.Load() {
+	if l.dirSyncNeeded.Load() {
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
-			return nil, l.fail("sync directory", err)
+			return nil, l.failOrPoison("sync directory", err)
 		}
-		l.syncDirs.Store(false)
+		l.dirSyncNeeded.Store(false)
 	}
 	if end := w.seg.end.Load(); end > segmentHeaderLen && end+size > l.segmentBytes.Load() {
 		if err := l.roll(); err != nil {
@@ -184,9 +184,9 @@ func (l *Log) ready(size int64) (*writer, error) {
 
 // failOrPoison classifies the error of an operation that can leave the state on disk unknown, and poisons the
 // log unless the error is retryable.
-func (l *Log) fail(op string, err error) error {
-	final, err := classify(op+" "+l.cfg.Dir, err)
-	if final {
+func (l *Log) failOrPoison(op string, err error) error {
+	fatal, err := classify(op+" "+l.cfg.Dir, err)
+	if fatal {
 		l.poison(err)
 	}
 	return err

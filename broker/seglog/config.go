@@ -102,36 +102,36 @@ type Config struct {
 // Validate reports all problems in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("seglog: config: "+format, args...)) }
+	addErr := func(format string, args ...any) { errs = append(errs, fmt.Errorf("seglog: config: "+format, args...)) }
 	if c.Dir == "" {
-		bad("dir is empty")
+		addErr("dir is empty")
 	}
 	if c.SegmentBytes < 0 {
-		bad("segment bytes %d is negative", c.SegmentBytes)
+		addErr("segment bytes %d is negative", c.SegmentBytes)
 	}
 	if c.IndexEvery < 0 {
-		bad("index interval %d is negative", c.IndexEvery)
+		addErr("index interval %d is negative", c.IndexEvery)
 	}
 	if c.Fsync > FsyncManual {
-		bad("unknown fsync mode %d", c.Fsync)
+		addErr("unknown fsync mode %d", c.Fsync)
 	}
 	if c.JournalMax < 0 {
-		bad("journal max %d is negative", c.JournalMax)
+		addErr("journal max %d is negative", c.JournalMax)
 	}
 	if c.Fsync == FsyncManual && (c.MaxBytes != 0 || c.MaxAge != 0) {
-		bad("retention is not supported with fsync mode %d", c.Fsync)
+		addErr("retention is not supported with fsync mode %d", c.Fsync)
 	}
 	if c.FsyncEvery < 0 {
-		bad("fsync interval %s is negative", c.FsyncEvery)
+		addErr("fsync interval %s is negative", c.FsyncEvery)
 	}
 	if c.MaxBytes < 0 {
-		bad("max bytes %d is negative", c.MaxBytes)
+		addErr("max bytes %d is negative", c.MaxBytes)
 	}
 	if c.MaxAge < 0 {
-		bad("max age %s is negative", c.MaxAge)
+		addErr("max age %s is negative", c.MaxAge)
 	}
 	if c.SnapshotState != nil && c.RestoreState == nil {
-		bad("SnapshotState requires RestoreState")
+		addErr("SnapshotState requires RestoreState")
 	}
 	return errors.Join(errs...)
 }

@@ -79,7 +79,7 @@ func TestIdleLogHasNoGoroutines(t *testing.T) {
 		cfg.Committed = c.report
 		l, _ := mustOpen(t, cfg)
 		for range 3 {
-			if l.flusher.running.Load() || l.keeper.running.Load() {
+			if l.flusher.running.Load() || l.maintainer.running.Load() {
 				t.Fatalf("a goroutine is running at offset %d", l.Next())
 			}
 			fillLog(t, l, c, l.Next()+50, 200)

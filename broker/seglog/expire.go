@@ -14,26 +14,26 @@ func (l *Log) Expire() error {
 	if maxAge == 0 {
 		return nil
 	}
-	_, closing := l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, maxAge) })
+	_, rollErr := l.rollIf(func(w *writer) bool { return l.exceedsAge(w.seg.idx.newest, maxAge) })
 	_, err := l.Trim() // even if the roll failed on a full disk
-	return errors.Join(closing, err)
+	return errors.Join(rollErr, err)
 }
 
 // rollIf rolls the active segment if it has records and satisfies cond, which runs under appendMu. It reports
 // whether it attempted the roll.
-func (l *Log) closeActive(is func(w *writer) bool) (was bool, err error) {
+func (l *Log) rollIf(cond func(w *writer) bool) (attempted bool, err error) {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
 	w := l.active.Load()
-	if l.Err() != nil || w == nil || w.seg.end.Load() <= segmentHeaderLen || !is(w) {
+	if l.Err() != nil || w == nil || w.seg.end.Load() <= segmentHeaderLen || !cond(w) {
 		return false, nil // the next append reports any error of the log
 	}
-	l.discardPrepared()                 // an idle log would otherwise retain its preallocated space indefinitely
-	_, err = l.ready(math.MaxInt64 / 2) // a size that fits in no segment forces the roll
+	l.discardPrepared()                         // an idle log would otherwise retain its preallocated space indefinitely
+	_, err = l.prepareAppend(math.MaxInt64 / 2) // a size that fits in no segment forces the roll
 	return true, err
 }
 
-func (l *Log) aged(newest int64, maxAge time.Duration) bool {
+func (l *Log) exceedsAge(newest int64, maxAge time.Duration) bool {
 	return time.UnixMicro(newest).Before(l.cutoff(maxAge))
 }
 

@@ -259,7 +259,7 @@ func failAt(t *testing.T, op faultfs.Op, errno syscall.Errno, n int) {
 			checkDense(t, reopened, rec.Oldest, rec.Next)
 			mustClose(t, reopened)
 		}
-		if _, err := l.Trim(); err != nil && !errors.Is(err, errno) { // or the keeper does while we read
+		if _, err := l.Trim(); err != nil && !errors.Is(err, errno) { // or the maintainer does while we read
 			t.Fatalf("%d: trim: %v", n, err)
 		}
 		if _, err := l.Read(l.Oldest(), acked, 100, nil); err != nil && !errors.Is(err, errno) { // it may open a file

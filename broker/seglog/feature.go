@@ -39,14 +39,14 @@ func (l *Log) Require(f Feature) error {
 	}
 	if l.active.Load() == nil { // Open cannot create the directory on a full disk
 		if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
-			return l.refuse("create directory", err)
+			return l.wrapNonFatal("create directory", err)
 		}
 	}
 	b := encodeSegmentHeader(segmentHeader{base: f.base(), incarnation: l.cfg.Incarnation})
 	binary.BigEndian.PutUint16(b[8:], markerVersion)
 	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
 	if err := vfs.WriteFileAtomic(l.fs, l.path(f.base(), segmentSuffix), b, filePerm); err != nil {
-		return l.refuse("write feature marker", err)
+		return l.wrapNonFatal("write feature marker", err)
 	}
 	l.features[f].Store(true)
 	return nil
@@ -54,6 +54,6 @@ func (l *Log) Require(f Feature) error {
 
 // Requires reports whether the log in dir, which need not be open, has a feature's marker.
 func Requires(fsys vfs.FS, dir string, f Feature) (bool, error) {
-	ls, err := list(fsys, dir)
+	ls, err := listDir(fsys, dir)
 	return ls.features[f], err
 }

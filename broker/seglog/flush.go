@@ -14,20 +14,20 @@ func (l *Log) waitSync() error {
 	if l.closed && l.failure == nil {
 		return ErrClosed // the flusher may already have stopped
 	}
-	l.wantSync++
-	want := l.wantSync
+	l.requestedSync++
+	request := l.requestedSync
 	l.flusher.wake()
-	for l.doneSync < want && l.failure == nil {
-		l.flushed.Wait()
+	for l.completedSync < request && l.failure == nil {
+		l.syncDone.Wait()
 	}
 	return l.failure
 }
 
 // flushState is the flusher's private state. Close uses it after the flusher has stopped.
 type flushState struct {
-	committed uint64 // the last offset passed to Config.Committed
-	reported  bool   // Log.failure has been passed to Config.Committed
-	resets    uint64 // the last observed value of Log.resets
+	committed       uint64 // the last offset passed to Config.Committed
+	failureReported bool   // Log.failure has been passed to Config.Committed
+	resets          uint64 // the last observed value of Log.resets
 
 	timer   *time.Timer   // fires when the next FsyncInterval sync is due
 	armed   time.Duration // the interval that timer is running for, or 0
@@ -81,20 +81,20 @@ func (l *Log) flushUntilIdle(st *flushState) bool {
 // flush starts a sync if one is due or requested. The sync runs inline unless commits may have to be reported
 // while it is in progress.
 func (l *Log) flush(st *flushState, due bool) {
-	asked := l.syncRequested()
+	requested := l.syncRequested()
 	policy := l.policy.Load()
 	switch policy.mode {
 	case FsyncAlways:
-		due = l.need.Load() > l.synced.Load()
+		due = l.syncTarget.Load() > l.synced.Load()
 	case FsyncInterval:
-		if !due && !asked && st.armed != policy.every && l.failed() == nil && l.synced.Load() < l.next.Load() {
+		if !due && !requested && st.armed != policy.every && l.failed() == nil && l.synced.Load() < l.next.Load() {
 			st.timer.Reset(policy.every)
 			st.armed = policy.every
 		}
 	case FsyncManual:
 		due = false
 	}
-	if !due && !asked {
+	if !due && !requested {
 		return
 	}
 	t, ok := l.beginSync()
@@ -103,7 +103,7 @@ func (l *Log) flush(st *flushState, due bool) {
 	}
 	// Journal commits must be reported during the sync. The sync can therefore run inline only if no journaled
 	// append is in flight and, in a log with a journal, only an append is waiting for it.
-	if policy.mode == FsyncAlways && l.inJournal.Load() == 0 && (!asked || l.cfg.Journal == nil) {
+	if policy.mode == FsyncAlways && l.journalInFlight.Load() == 0 && (!requested || l.cfg.Journal == nil) {
 		l.endSync(t, t.sync())
 		return
 	}
@@ -124,10 +124,10 @@ func (l *Log) lastFlush(st *flushState) {
 
 // syncTask is one sync. It covers the offsets below next and the waitSync requests up to request.
 type syncTask struct {
-	w     *writer
-	next  uint64
-	want  uint64
-	began time.Time
+	w       *writer
+	next    uint64
+	request uint64
+	start   time.Time
 }
 
 func (t *syncTask) sync() error { return t.w.flush() }
@@ -135,7 +135,7 @@ func (t *syncTask) sync() error { return t.w.flush() }
 // beginSync returns the next sync task. It returns false if there is nothing to sync or the log is poisoned.
 func (l *Log) beginSync() (syncTask, bool) {
 	l.mu.Lock()
-	want, asked, failed := l.wantSync, l.wantSync > l.doneSync, l.failure != nil
+	request, requested, failed := l.requestedSync, l.requestedSync > l.completedSync, l.failure != nil
 	l.mu.Unlock()
 	if failed {
 		return syncTask{}, false
@@ -144,14 +144,14 @@ func (l *Log) beginSync() (syncTask, bool) {
 	// already synced, because the appender syncs a segment before it switches to another.
 	next := l.next.Load()
 	w := l.active.Load()
-	if w == nil || (next == l.synced.Load() && !asked) {
+	if w == nil || (next == l.synced.Load() && !requested) {
 		return syncTask{}, false
 	}
-	return syncTask{w: w, next: next, want: want, began: time.Now()}, true
+	return syncTask{w: w, next: next, request: request, start: time.Now()}, true
 }
 
 func (l *Log) endSync(t syncTask, err error) {
-	took := time.Since(t.began)
+	took := time.Since(t.start)
 	l.syncs.Add(1)
 	l.syncNanos.Add(int64(took))
 	if l.cfg.Synced != nil {
@@ -163,9 +163,9 @@ func (l *Log) endSync(t syncTask, err error) {
 	}
 	l.mu.Lock()
 	l.synced.Store(t.next)
-	l.doneSync = t.want
-	l.advanceLocked()
-	l.flushed.Broadcast()
+	l.completedSync = t.request
+	l.advanceDurableLocked()
+	l.syncDone.Broadcast()
 	l.mu.Unlock()
 	l.releaseJournal(t.next)
 }
@@ -173,7 +173,7 @@ func (l *Log) endSync(t syncTask, err error) {
 func (l *Log) syncRequested() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.wantSync > l.doneSync && l.failure == nil
+	return l.requestedSync > l.completedSync && l.failure == nil
 }
 
 func (l *Log) failed() error {
@@ -195,7 +195,7 @@ func (l *Log) report(st *flushState) {
 	if resets != st.resets {
 		st.resets, st.committed = resets, 0
 	}
-	if st.reported {
+	if st.failureReported {
 		return
 	}
 	if next > st.committed {
@@ -205,7 +205,7 @@ func (l *Log) report(st *flushState) {
 		}
 	}
 	if err != nil {
-		st.reported = true
+		st.failureReported = true
 		if l.cfg.Committed != nil {
 			l.cfg.Committed(st.committed, err)
 		}

@@ -99,7 +99,7 @@ func (g *Gaps) all() []gapRange {
 }
 
 // addGap adds r to the log's gaps if it is a gap record. Only the appender and Open call it.
-func (l *Log) noteGap(r *Record) {
+func (l *Log) addGap(r *Record) {
 	if r.Kind != KindGap {
 		return
 	}
@@ -123,7 +123,7 @@ func (l *Log) findGaps() error {
 		case len(records) == 0:
 			at = l.segmentAfter(at) // subscribers receive the corruption error when they read there
 		case records[0].Kind == KindGap:
-			l.noteGap(&records[0])
+			l.addGap(&records[0])
 			at = records[0].Next()
 		default:
 			at += min(MinGap, l.Next()-at)

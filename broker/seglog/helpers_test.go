@@ -303,7 +303,7 @@ func (d *disk) flip(path string, pos int64, bit int) {
 
 func (d *disk) bases(suffix string) []uint64 {
 	d.t.Helper()
-	ls, err := list(d.fs, diskDir)
+	ls, err := listDir(d.fs, diskDir)
 	if err != nil {
 		d.t.Fatal(err)
 	}

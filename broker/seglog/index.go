@@ -32,7 +32,7 @@ func (x *index) lookup(offset uint64) indexEntry {
 }
 
 // needsEntry reports whether the record at pos is at least every bytes past the last entry.
-func (x *index) wantsEntry(pos int64, every int) bool {
+func (x *index) needsEntry(pos int64, every int) bool {
 	last := int64(segmentHeaderLen)
 	if n := len(x.entries); n > 0 {
 		last = x.entries[n-1].pos
@@ -49,7 +49,7 @@ func (x *index) extend(next uint64, time, end int64) {
 
 // add indexes a record that occupies the positions [pos, end).
 func (x *index) add(h *recordHeader, pos, end int64, every int) {
-	if x.wantsEntry(pos, every) {
+	if x.needsEntry(pos, every) {
 		x.entries = append(x.entries, indexEntry{offset: h.base, pos: pos})
 	}
 	x.extend(h.next(), h.time, end)

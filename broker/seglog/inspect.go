@@ -21,64 +21,64 @@ func inspect(fsys vfs.FS, dir string, visit func(Record) error) (Report, error) 
 	if _, err := fsys.Stat(dir); err != nil {
 		return Report{}, fmt.Errorf("seglog: inspect: %w", err)
 	}
-	ls, err := list(fsys, dir)
+	ls, err := listDir(fsys, dir)
 	if err != nil {
 		return Report{}, err
 	}
-	in := &inspector{fs: fsys, ls: ls, rep: Report{Dir: dir}, visit: visit}
-	if err := in.segments(); err != nil {
-		return in.rep, err
+	in := &inspector{fs: fsys, ls: ls, report: Report{Dir: dir}, visit: visit}
+	if err := in.checkSegments(); err != nil {
+		return in.report, err
 	}
-	in.leftovers()
-	return in.rep, nil
+	in.noteLeftovers()
+	return in.report, nil
 }
 
 type inspector struct {
-	fs    vfs.FS
-	ls    listing
-	rep   Report
-	visit func(Record) error
-	known bool // rep.Incarnation is set
+	fs             vfs.FS
+	ls             listing
+	report         Report
+	visit          func(Record) error
+	hasIncarnation bool // rep.Incarnation is set
 }
 
 // addProblem records a problem that would stop a reader or Open, and updates the verdict.
-func (in *inspector) problem(p *Problem, row *SegmentReport) {
+func (in *inspector) addProblem(p *Problem, row *SegmentReport) {
 	if row != nil && row.Problem == nil {
 		row.Problem = p
 	}
-	if in.rep.Problem == nil || (in.rep.Problem.Torn && !p.Torn) {
-		in.rep.Problem = p
+	if in.report.Problem == nil || (in.report.Problem.Torn && !p.Torn) {
+		in.report.Problem = p
 	}
 	v := VerdictRefused
 	if p.Torn {
 		v = VerdictRepairable
 	}
-	in.rep.Verdict = max(in.rep.Verdict, v)
+	in.report.Verdict = max(in.report.Verdict, v)
 }
 
 func (in *inspector) note(format string, args ...any) {
-	in.rep.Notes = append(in.rep.Notes, fmt.Sprintf(format, args...))
+	in.report.Notes = append(in.report.Notes, fmt.Sprintf(format, args...))
 }
 
-func (in *inspector) segments() error {
+func (in *inspector) checkSegments() error {
 	bases := in.ls.segments
 	for i, base := range bases {
-		if err := in.segment(i, base); err != nil {
+		if err := in.checkSegment(i, base); err != nil {
 			return err
 		}
 	}
 	if len(bases) == 0 {
-		if floor := in.floor(); floor > 0 {
-			in.problem(&Problem{Reason: fmt.Sprintf("no segments found, but the log previously reached offset %d", floor)}, nil)
+		if floor := in.durableFloor(); floor > 0 {
+			in.addProblem(&Problem{Reason: fmt.Sprintf("no segments found, but the log previously reached offset %d", floor)}, nil)
 		}
 		return nil
 	}
-	in.rep.Oldest = max(in.rep.Oldest, bases[0])
-	for i := range in.rep.Segments {
-		row := &in.rep.Segments[i]
-		in.rep.Records += row.Records
-		in.rep.Bytes += row.Bytes
-		in.rep.Next = row.Next
+	in.report.Oldest = max(in.report.Oldest, bases[0])
+	for i := range in.report.Segments {
+		row := &in.report.Segments[i]
+		in.report.Records += row.Records
+		in.report.Bytes += row.Bytes
+		in.report.Next = row.Next
 		if row.Problem != nil && !row.Problem.Torn {
 			break // a sequential reader cannot reach later segments
 		}
@@ -87,15 +87,15 @@ func (in *inspector) segments() error {
 }
 
 // durableFloor returns the offset below which all records are known to have been durable.
-func (in *inspector) floor() uint64 {
+func (in *inspector) durableFloor() uint64 {
 	floor := uint64(0)
-	if in.ls.mark {
-		b, err := vfs.ReadFile(in.fs, filepath.Join(in.rep.Dir, markName))
+	if in.ls.hasDurableMark {
+		b, err := vfs.ReadFile(in.fs, filepath.Join(in.report.Dir, markName))
 		next, incarnation, parseErr := parseMark(b)
 		switch {
 		case err != nil || parseErr != nil:
 			in.note("%s is corrupt; the log can be opened without it", markName)
-		case in.known && incarnation != in.rep.Incarnation:
+		case in.hasIncarnation && incarnation != in.report.Incarnation:
 			in.note("%s belongs to another log", markName)
 		default:
 			floor = next
@@ -109,8 +109,8 @@ func (in *inspector) floor() uint64 {
 	return floor
 }
 
-func (in *inspector) segment(i int, base uint64) error {
-	path := pathIn(in.rep.Dir, base, segmentSuffix)
+func (in *inspector) checkSegment(i int, base uint64) error {
+	path := pathIn(in.report.Dir, base, segmentSuffix)
 	f, err := in.fs.OpenFile(path, os.O_RDONLY, 0)
 	if err != nil {
 		return fmt.Errorf("seglog: inspect: %w", err)
@@ -121,43 +121,43 @@ func (in *inspector) segment(i int, base uint64) error {
 		return fmt.Errorf("seglog: inspect %s: %w", path, err)
 	}
 	row := SegmentReport{Base: base, Next: base, FileBytes: size}
-	defer func() { in.rep.Segments = append(in.rep.Segments, row) }()
+	defer func() { in.report.Segments = append(in.report.Segments, row) }()
 
 	h, err := readSegmentHeader(f, base)
-	var bad *CorruptionError
+	var corruption *CorruptionError
 	switch {
-	case errors.As(err, &bad):
-		in.problem(&Problem{Segment: base, Offset: base, Reason: bad.Reason}, &row)
+	case errors.As(err, &corruption):
+		in.addProblem(&Problem{Segment: base, Offset: base, Reason: corruption.Reason}, &row)
 		return nil
 	case errors.Is(err, ErrFormat):
-		in.problem(&Problem{Segment: base, Offset: base, Reason: err.Error()}, &row)
+		in.addProblem(&Problem{Segment: base, Offset: base, Reason: err.Error()}, &row)
 		return nil
 	case err != nil:
 		return err
-	case !in.known:
-		in.rep.Incarnation, in.known = h.incarnation, true
-	case h.incarnation != in.rep.Incarnation:
-		in.problem(&Problem{Segment: base, Offset: base, Reason: fmt.Sprintf("the segment belongs to another log: incarnation %x, expected %x", h.incarnation, in.rep.Incarnation)}, &row)
+	case !in.hasIncarnation:
+		in.report.Incarnation, in.hasIncarnation = h.incarnation, true
+	case h.incarnation != in.report.Incarnation:
+		in.addProblem(&Problem{Segment: base, Offset: base, Reason: fmt.Sprintf("the segment belongs to another log: incarnation %x, expected %x", h.incarnation, in.report.Incarnation)}, &row)
 		return nil
 	}
 	if h.start.pos > size {
-		in.problem(&Problem{Segment: base, Offset: h.start.offset, Pos: size, Reason: reasonEndsInHole}, &row)
+		in.addProblem(&Problem{Segment: base, Offset: h.start.offset, Pos: size, Reason: reasonEndsInHole}, &row)
 		return nil
 	}
-	in.rep.Oldest = max(in.rep.Oldest, h.start.offset)
+	in.report.Oldest = max(in.report.Oldest, h.start.offset)
 	last := i == len(in.ls.segments)-1
 	sc := newScanner(f, size, seedOf(h.incarnation, base), h.first().pos, h.first().offset)
 	defer sc.close()
 	scanErr := row.count(sc, in.visit)
-	if asScanEnd(scanErr) != nil {
+	if scanIOError(scanErr) != nil {
 		return fmt.Errorf("seglog: inspect %s: %w", path, scanErr)
 	}
 	row.Next, row.Bytes = sc.next, sc.pos-h.first().pos+segmentHeaderLen
-	if _, err := readState(in.fs, in.rep.Dir, base, h.incarnation); err == nil {
+	if _, err := readState(in.fs, in.report.Dir, base, h.incarnation); err == nil {
 		row.StateOK = true
 	}
 	if last {
-		return in.tail(sc, scanErr, &row)
+		return in.checkTail(sc, scanErr, &row)
 	}
 	following := in.ls.segments[i+1]
 	if sc.next != following {
@@ -165,9 +165,9 @@ func (in *inspector) segment(i int, base uint64) error {
 		if errors.Is(scanErr, errEnd) {
 			reason = fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", sc.next, following)
 		}
-		in.problem(&Problem{Segment: base, Pos: sc.pos, Offset: min(sc.next, following), Reason: reason}, &row)
+		in.addProblem(&Problem{Segment: base, Pos: sc.pos, Offset: min(sc.next, following), Reason: reason}, &row)
 	}
-	x, err := readIndex(in.fs, pathIn(in.rep.Dir, base, indexSuffix), base, h.incarnation)
+	x, err := readIndex(in.fs, pathIn(in.report.Dir, base, indexSuffix), base, h.incarnation)
 	row.IndexOK = err == nil && x.next == following && x.end <= size
 	if !row.IndexOK {
 		in.note("%s has no valid index; the index is rebuilt on demand", segmentName(base))
@@ -175,19 +175,19 @@ func (in *inspector) segment(i int, base uint64) error {
 	return nil
 }
 
-func (in *inspector) tail(sc *scanner, scanErr error, row *SegmentReport) error {
+func (in *inspector) checkTail(sc *scanner, scanErr error, row *SegmentReport) error {
 	row.IndexOK = true
-	end, err := judgeTail(sc, scanErr, row.Base, in.floor())
+	end, err := classifyTail(sc, scanErr, row.Base, in.durableFloor())
 	if err != nil {
 		return fmt.Errorf("seglog: inspect segment %s: %w", segmentName(row.Base), err)
 	}
 	switch {
-	case end.bad != nil:
-		in.problem(&Problem{Segment: row.Base, Pos: end.bad.Pos, Offset: end.bad.Offset, Reason: end.bad.Reason}, row)
-	case end.cut != nil:
-		in.problem(&Problem{
-			Segment: row.Base, Pos: end.cut.Pos, Offset: end.cut.Offset, Torn: true,
-			Reason: fmt.Sprintf("%s; %d bytes will be truncated when the log is opened", end.cut.Reason, end.cut.Bytes),
+	case end.corruption != nil:
+		in.addProblem(&Problem{Segment: row.Base, Pos: end.corruption.Pos, Offset: end.corruption.Offset, Reason: end.corruption.Reason}, row)
+	case end.torn != nil:
+		in.addProblem(&Problem{
+			Segment: row.Base, Pos: end.torn.Pos, Offset: end.torn.Offset, Torn: true,
+			Reason: fmt.Sprintf("%s; %d bytes will be truncated when the log is opened", end.torn.Reason, end.torn.Bytes),
 		}, row)
 	}
 	return nil
@@ -218,11 +218,11 @@ func (row *SegmentReport) count(sc *scanner, visit func(Record) error) error {
 }
 
 // noteLeftovers adds a note for each file that belongs to no segment.
-func (in *inspector) leftovers() {
+func (in *inspector) noteLeftovers() {
 	for suffix, bases := range map[string][]uint64{indexSuffix: in.ls.indexes, stateSuffix: in.ls.states} {
 		for _, base := range bases {
 			if _, ok := slices.BinarySearch(in.ls.segments, base); !ok {
-				in.note("%s belongs to no segment", filepath.Base(pathIn(in.rep.Dir, base, suffix)))
+				in.note("%s belongs to no segment", filepath.Base(pathIn(in.report.Dir, base, suffix)))
 			}
 		}
 	}
@@ -234,5 +234,5 @@ func (in *inspector) leftovers() {
 			in.note("%s is not part of the log", name)
 		}
 	}
-	slices.Sort(in.rep.Notes)
+	slices.Sort(in.report.Notes)
 }

@@ -26,18 +26,18 @@ type span struct{ from, next uint64 }
 
 // tryJournal passes an append that was written to the segment to the journal, and reports whether the journal
 // accepted it. Otherwise the append needs a sync of the segment.
-func (l *Log) journal(from, next uint64, data []byte) bool {
+func (l *Log) tryJournal(from, next uint64, data []byte) bool {
 	if l.cfg.Journal == nil || l.policy.Load().mode != FsyncAlways || len(data) > l.cfg.JournalMax {
 		return false
 	}
-	if l.synced.Load() < l.logged.Load() { // recovery would find a gap before these records
+	if l.synced.Load() < l.loggedEnd.Load() { // recovery would find a gap before these records
 		return false
 	}
-	l.inJournal.Add(1)
-	if l.cfg.Journal.Append(from, next, data, l.journaled) {
+	l.journalInFlight.Add(1)
+	if l.cfg.Journal.Append(from, next, data, l.journalDone) {
 		return true
 	}
-	l.inJournal.Add(-1)
+	l.journalInFlight.Add(-1)
 	return false
 }
 
@@ -45,27 +45,27 @@ func (l *Log) journal(from, next uint64, data []byte) bool {
 // segment, so it schedules a sync of the segment.
 func (l *Log) onJournal(from, next uint64, err error) {
 	if err != nil {
-		raise(&l.need, next)
+		storeMax(&l.syncTarget, next)
 	} else {
 		l.mu.Lock()
-		l.held = append(l.held, span{from, next})
-		l.advanceLocked()
+		l.journaledSpans = append(l.journaledSpans, span{from, next})
+		l.advanceDurableLocked()
 		l.mu.Unlock()
 	}
-	l.inJournal.Add(-1)
+	l.journalInFlight.Add(-1)
 	l.flusher.wake()
 }
 
 // advanceDurableLocked advances durable over the synced records and the journaled records that follow them
 // contiguously. An append that bypassed the journal stops the advance until the segment is synced.
-func (l *Log) advanceLocked() {
+func (l *Log) advanceDurableLocked() {
 	durable := max(l.durable.Load(), l.synced.Load())
 	n := 0
-	for n < len(l.held) && l.held[n].from <= durable {
-		durable = max(durable, l.held[n].next)
+	for n < len(l.journaledSpans) && l.journaledSpans[n].from <= durable {
+		durable = max(durable, l.journaledSpans[n].next)
 		n++
 	}
-	l.held = slices.Delete(l.held, 0, n)
+	l.journaledSpans = slices.Delete(l.journaledSpans, 0, n)
 	l.durable.Store(durable)
 }
 

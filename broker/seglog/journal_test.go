@@ -240,7 +240,7 @@ func TestJournalAndSegmentInTurn(t *testing.T) {
 	mustAppend(t, l, batch(2, 1, 10), batch(3, 1, 10))
 	mustAppend(t, l, batch(4, 1, 1000))
 	mustAppend(t, l, batch(5, 1, 10))
-	testkit.Eventually(t, "the journal has the small ones", func() bool { return l.inJournal.Load() == 0 })
+	testkit.Eventually(t, "the journal has the small ones", func() bool { return l.journalInFlight.Load() == 0 })
 	if l.Durable() != 1 || c.committed() != 1 {
 		t.Fatalf("durable to %d, committed to %d, while offset 1 is not", l.Durable(), c.committed())
 	}
@@ -273,7 +273,7 @@ func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	mustAppend(t, l, batch(0, 2, 1000)) // large
 	<-entered
 	mustAppend(t, l, batch(2, 3, 10)) // takes 2 to 5 in the journal
-	testkit.Eventually(t, "it is there", func() bool { return l.inJournal.Load() == 0 })
+	testkit.Eventually(t, "it is there", func() bool { return l.journalInFlight.Load() == 0 })
 	left := j.crash(nothingMore)
 	image := d.crash(faultfs.Drop, 1)
 	release()
@@ -457,7 +457,7 @@ func randomJournal(rng *rand.Rand) *memJournal {
 }
 
 // A flush that was asked for while a segment ends, and that comes to its file when the
-// keeper has closed it, is no failure.
+// maintainer has closed it, is no failure.
 func TestCheckpointMeetsTheEndOfASegment(t *testing.T) {
 	_, _, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 300

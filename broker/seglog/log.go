@@ -28,12 +28,12 @@ type Log struct {
 	log *slog.Logger
 
 	// appendMu serializes appends, rolls, Reset and Close, and guards the next two fields.
-	appendMu iolock.Mutex
-	pending  *repair // must be completed before the next append; nil if there is none
-	badTail  bool    // a failed append left bytes after the end, which must be truncated first
+	appendMu      iolock.Mutex
+	pendingRepair *repair // must be completed before the next append; nil if there is none
+	badTail       bool    // a failed append left bytes after the end, which must be truncated first
 
-	// syncDirs is set while the newest segment's name may not be durable. Only the appender stores it.
-	syncDirs atomic.Bool
+	// dirSyncNeeded is set while the newest segment's name may not be durable. Only the appender stores it.
+	dirSyncNeeded atomic.Bool
 
 	// active is the writer of the newest segment. It is nil until the first segment is created or the pending
 	// repair succeeds. Only the appender stores it.
@@ -52,46 +52,46 @@ type Log struct {
 
 	newestTime atomic.Int64 // see Stats.NewestMicros
 
-	next    atomic.Uint64 // first offset not written
-	synced  atomic.Uint64 // first offset not known to be durable in the segments
-	durable atomic.Uint64 // first offset not known to be durable in the segments or journal; synced <= durable <= next
-	need    atomic.Uint64 // under FsyncAlways, the offset up to which the segment must be synced
-	oldest  atomic.Uint64 // first retained offset
+	next       atomic.Uint64 // first offset not written
+	synced     atomic.Uint64 // first offset not known to be durable in the segments
+	durable    atomic.Uint64 // first offset not known to be durable in the segments or journal; synced <= durable <= next
+	syncTarget atomic.Uint64 // under FsyncAlways, the offset up to which the segment must be synced
+	oldest     atomic.Uint64 // first retained offset
 	// stateFrom is the base of the newest segment with an intact state snapshot. That segment and all later
 	// ones are needed to rebuild the owner's state.
 	stateFrom atomic.Uint64
 
 	// mu guards the fields of this group. It is never held across I/O or a callback.
-	mu       sync.Mutex
-	flushed  *sync.Cond // broadcast when completedSync or failure changes
-	wantSync uint64     // sequence number of the latest waitSync request
-	doneSync uint64     // sequence number of the latest request that a sync has covered
-	failure  error      // wraps ErrPoisoned once set; never cleared
-	prepared *prepared  // a zero-filled file for the next segment
-	finish   []*writer  // closed segments that await finalizeClosed
-	held     []span     // ascending ranges that are durable in the journal but follow a gap
-	resets   uint64     // number of calls of Reset
-	closed   bool
+	mu             sync.Mutex
+	syncDone       *sync.Cond    // broadcast when completedSync or failure changes
+	requestedSync  uint64        // sequence number of the latest waitSync request
+	completedSync  uint64        // sequence number of the latest request that a sync has covered
+	failure        error         // wraps ErrPoisoned once set; never cleared
+	prepared       *preparedFile // a zero-filled file for the next segment
+	unfinalized    []*writer     // closed segments that await finalizeClosed
+	journaledSpans []span        // ascending ranges that are durable in the journal but follow a gap
+	resets         uint64        // number of calls of Reset
+	closed         bool
 
-	journaled func(from, next uint64, err error) // l.onJournal, bound once to avoid an allocation per append
-	inJournal atomic.Int64                       // journaled appends whose result is pending
-	direct    atomic.Bool                        // the last append bypassed the journal
+	journalDone     func(from, next uint64, err error) // l.onJournal, bound once to avoid an allocation per append
+	journalInFlight atomic.Int64                       // journaled appends whose result is pending
+	bypassedJournal atomic.Bool                        // the last append bypassed the journal
 
-	features [featureCount]atomic.Bool
-	logged   atomic.Uint64 // the end of the last AppendLogged
+	features  [featureCount]atomic.Bool
+	loggedEnd atomic.Uint64 // the end of the last AppendLogged
 
-	flusher  worker
-	keeper   worker
-	stopping chan struct{} // closed by Close, after the last append
+	flusher    worker
+	maintainer worker
+	stopping   chan struct{} // closed by Close, after the last append
 
 	policy   atomic.Pointer[syncPolicy]
 	flushing flushState // owned by the flusher
 
-	preparedCount uint64      // numbers the prepared files; owned by the maintainer
-	trimTrouble   string      // the last retention error; owned by the maintainer
-	fillAfter     time.Time   // earliest next attempt to preallocate; owned by the maintainer
-	ageTimer      *time.Timer // wakes the maintainer to apply the age limit; owned by the maintainer
-	ageDue        atomic.Bool // ageTimer has fired
+	preparedCount  uint64      // numbers the prepared files; owned by the maintainer
+	lastTrimError  string      // the last retention error; owned by the maintainer
+	prefillRetryAt time.Time   // earliest next attempt to preallocate; owned by the maintainer
+	ageTimer       *time.Timer // wakes the maintainer to apply the age limit; owned by the maintainer
+	ageDue         atomic.Bool // ageTimer has fired
 
 	syncMu    iolock.Mutex // serializes Sync and Reset
 	trimMu    iolock.Mutex // serializes retention
@@ -110,12 +110,12 @@ type Log struct {
 	rollBlocked atomic.Bool // retention's last roll failed on a full disk
 	head        headRecord  // guarded by trimMu
 
-	syncs     atomic.Uint64
-	syncNanos atomic.Int64
-	appended  atomic.Int64 // bytes
-	appends   atomic.Uint64
-	trimmed   atomic.Uint64 // segments
-	damaged   atomic.Uint64 // reads that ended in a CorruptionError
+	syncs           atomic.Uint64
+	syncNanos       atomic.Int64
+	appendedBytes   atomic.Int64 // bytes
+	appends         atomic.Uint64
+	trimmedSegments atomic.Uint64 // segments
+	corruptReads    atomic.Uint64 // reads that ended in a CorruptionError
 }
 
 // Open opens the log in cfg.Dir, creating it if necessary. It repairs the effects of a crash and describes
@@ -130,19 +130,19 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	maxSegmentBytes := cmp.Or(cfg.SegmentBytes, defaultSegmentBytes)
 	cfg.setDefaults()
 	l := &Log{
-		cfg:      cfg,
-		fs:       cfg.FS,
-		log:      cfg.Log,
-		flusher:  worker{signal: make(chan struct{}, 1)},
-		keeper:   worker{signal: make(chan struct{}, 1)},
-		stopping: make(chan struct{}),
+		cfg:        cfg,
+		fs:         cfg.FS,
+		log:        cfg.Log,
+		flusher:    worker{signal: make(chan struct{}, 1)},
+		maintainer: worker{signal: make(chan struct{}, 1)},
+		stopping:   make(chan struct{}),
 	}
 	l.limits.Store(&Retention{MaxBytes: cfg.MaxBytes, MaxAge: cfg.MaxAge, KeepAll: cfg.KeepAll})
 	l.policy.Store(&syncPolicy{cfg.Fsync, cfg.FsyncEvery})
 	l.maxSegmentBytes.Store(maxSegmentBytes)
 	l.segmentBytes.Store(cfg.SegmentBytes)
-	l.flushed = sync.NewCond(&l.mu)
-	l.journaled = l.onJournal
+	l.syncDone = sync.NewCond(&l.mu)
+	l.journalDone = l.onJournal
 	l.segs.Store(new([]*segment))
 	rec, err := l.recover()
 	if err == nil {
@@ -158,7 +158,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	l.findNewestTime()
 	l.scheduleAgeCheck()
 	l.flusher.enable(l.runFlusher)
-	l.keeper.enable(l.runKeeper)
+	l.maintainer.enable(l.runMaintainer)
 	return l, rec, nil
 }
 
@@ -191,7 +191,7 @@ func (l *Log) poison(err error) {
 	first := l.failure == nil
 	if first {
 		l.failure = err
-		l.flushed.Broadcast()
+		l.syncDone.Broadcast()
 	}
 	l.mu.Unlock()
 	if first {
@@ -201,10 +201,10 @@ func (l *Log) poison(err error) {
 }
 
 // storeMax atomically raises the counter to v if it is lower.
-func raise(at *atomic.Uint64, v uint64) {
+func storeMax(counter *atomic.Uint64, v uint64) {
 	for {
-		old := at.Load()
-		if old >= v || at.CompareAndSwap(old, v) {
+		old := counter.Load()
+		if old >= v || counter.CompareAndSwap(old, v) {
 			return
 		}
 	}
@@ -226,14 +226,14 @@ func (l *Log) Close() error {
 	close(l.stopping) // no further append can run, so lastFlush covers every record
 	l.flusher.stop()
 	l.lastFlush(&l.flushing)
-	l.keeper.stop()
+	l.maintainer.stop()
 	if l.ageTimer != nil {
 		l.ageTimer.Stop()
 	}
-	l.finishClosed()
+	l.finalizeClosed()
 	err := l.failed()
 	l.discardPrepared()
-	if err == nil && l.corrupt == nil && l.pending == nil {
+	if err == nil && l.corrupt == nil && l.pendingRepair == nil {
 		l.writeMark()
 	}
 	l.trimMu.Lock() // a retention pass in progress may still use the segments
@@ -287,11 +287,11 @@ func (l *Log) Stats() Stats {
 		Segments:        len(segs),
 		Bytes:           l.size(),
 		Appends:         l.appends.Load(),
-		AppendedBytes:   l.appended.Load(),
+		AppendedBytes:   l.appendedBytes.Load(),
 		Syncs:           l.syncs.Load(),
 		SyncTime:        time.Duration(l.syncNanos.Load()),
-		TrimmedSegments: l.trimmed.Load(),
-		DamagedReads:    l.damaged.Load(),
+		TrimmedSegments: l.trimmedSegments.Load(),
+		DamagedReads:    l.corruptReads.Load(),
 		Err:             l.Err(),
 		Gaps:            l.gaps.Load(),
 		NewestMicros:    l.newestTime.Load(),
@@ -300,7 +300,7 @@ func (l *Log) Stats() Stats {
 
 // sealedBytes caches the total size of all but the last segment of one segment list.
 type sealedBytes struct {
-	of    *[]*segment
+	segs  *[]*segment
 	bytes int64
 }
 
@@ -312,10 +312,10 @@ func (l *Log) size() int64 {
 		return 0
 	}
 	last := (*segs)[len(*segs)-1].size()
-	if known := l.sealed.Load(); known != nil && known.of == segs {
+	if known := l.sealed.Load(); known != nil && known.segs == segs {
 		return known.bytes + last
 	}
-	sealed := &sealedBytes{of: segs}
+	sealed := &sealedBytes{segs: segs}
 	for _, s := range (*segs)[:len(*segs)-1] {
 		sealed.bytes += s.size()
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // maxIdleSegments is the number of segment files that stay open between reads.
-const keepOpen = 16
+const maxIdleSegments = 16
 
 // lookup returns the position from which to scan s for offset. f is the segment's file.
 func (l *Log) lookup(s *segment, f vfs.File, offset uint64) (indexEntry, error) {
@@ -68,7 +68,7 @@ func buildIndex(f vfs.File, s *segment, every int) (*index, error) {
 		pos := sc.pos
 		h, _, err := sc.record()
 		if err != nil {
-			return x, asScanEnd(err)
+			return x, scanIOError(err)
 		}
 		x.add(&h, pos, sc.pos, every)
 	}
@@ -80,7 +80,7 @@ func (l *Log) writeIndex(s *segment, x *index) error {
 		return l.corrupt
 	}
 	// Survey treats an index as proof of a later segment, so that segment's name must be durable first.
-	if l.syncDirs.Load() {
+	if l.dirSyncNeeded.Load() {
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
 			return err
 		}
@@ -108,12 +108,12 @@ func (l *Log) release(s *segment) {
 		}
 	}
 	l.idle = append(l.idle, s)
-	if len(l.idle) > keepOpen {
+	if len(l.idle) > maxIdleSegments {
 		evicted = l.idle[0]
 		l.idle = append(l.idle[:0], l.idle[1:]...)
 	}
 	l.listMu.Unlock()
 	if evicted != nil {
-		evicted.drop()
+		evicted.evict()
 	}
 }

@@ -18,7 +18,7 @@ func (l *Log) Sync() error {
 		return err
 	}
 	if l.active.Load() == nil {
-		if err := l.repairFirst(); err != nil {
+		if err := l.repairIfPending(); err != nil {
 			return err
 		}
 	}
@@ -31,13 +31,13 @@ func (l *Log) Sync() error {
 }
 
 // repairIfPending completes a repair that Open or Reset deferred.
-func (l *Log) repairFirst() error {
+func (l *Log) repairIfPending() error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
-	if err := l.Err(); err != nil || l.pending == nil {
+	if err := l.Err(); err != nil || l.pendingRepair == nil {
 		return err
 	}
-	return l.repairNow()
+	return l.runRepair()
 }
 
 // Checkpoint syncs the active segment and releases the log's records in the journal.
@@ -57,15 +57,15 @@ func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	if l.cfg.Fsync != FsyncManual {
 		return 0, errNotManual
 	}
-	closing := l.rollBefore(offset) // on a full disk, the roll may succeed only after the removal
+	rollErr := l.rollBefore(offset) // on a full disk, the roll may succeed only after the removal
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
 	if err := l.Err(); err != nil && !errors.Is(err, ErrPoisoned) {
 		return 0, err
 	}
-	raise(&l.oldest, min(offset, l.next.Load()))
+	storeMax(&l.oldest, min(offset, l.next.Load()))
 	removed, err = l.removeBefore(offset)
-	return removed, errors.Join(closing, err)
+	return removed, errors.Join(rollErr, err)
 }
 
 // Reset removes all records and state snapshots from a log in FsyncManual mode and restarts it at base. After
@@ -94,12 +94,12 @@ func (l *Log) Reset(base uint64) error {
 		l.active.Store(nil)
 		w.close()
 	}
-	l.forgetSegments(base)
-	return l.repairNow()
+	l.clearSegments(base)
+	return l.runRepair()
 }
 
 // clearSegments empties the log in memory and schedules a repair that deletes the files.
-func (l *Log) forgetSegments(base uint64) {
+func (l *Log) clearSegments(base uint64) {
 	l.listMu.Lock()
 	old := *l.segs.Load()
 	l.segs.Store(new([]*segment))
@@ -114,33 +114,33 @@ func (l *Log) forgetSegments(base uint64) {
 	l.mu.Lock()
 	l.synced.Store(base)
 	l.durable.Store(base)
-	l.need.Store(0)
-	l.held = nil
+	l.syncTarget.Store(0)
+	l.journaledSpans = nil
 	l.resets++
-	closed := l.finish
-	l.finish = nil
+	closed := l.unfinalized
+	l.unfinalized = nil
 	l.mu.Unlock()
 	for _, w := range closed {
 		w.close()
 	}
 	l.expired.Store(0)
 	l.unlinking, l.badTail, l.head = nil, false, headRecord{}
-	l.pending = &repair{purge: true}
+	l.pendingRepair = &repair{purge: true}
 }
 
 // purge deletes the files of a log that was reset. The marks, indexes and snapshots are deleted first, because
 // they are evidence that segments exist. The segments follow, newest first and each durably before the next,
 // so that a partly deleted log never ends at the same offset as the complete one.
 func (l *Log) purge() error {
-	ls, err := list(l.fs, l.cfg.Dir)
+	ls, err := listDir(l.fs, l.cfg.Dir)
 	if err != nil {
 		return err
 	}
 	var names []string
-	if ls.start {
+	if ls.hasStartMark {
 		names = append(names, startName)
 	}
-	if ls.mark {
+	if ls.hasDurableMark {
 		names = append(names, markName)
 	}
 	for _, base := range ls.indexes {

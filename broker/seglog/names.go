@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	segmentSuffix = ".log"
-	indexSuffix   = ".idx"
-	stateSuffix   = ".state"
-	markName      = "durable.mark"
-	startName     = "start.mark"
-	newSegment    = "segment" + vfs.TempSuffix     // a segment that a roll is creating
-	preparedName  = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
-	baseDigits    = 20
+	segmentSuffix  = ".log"
+	indexSuffix    = ".idx"
+	stateSuffix    = ".state"
+	markName       = "durable.mark"
+	startName      = "start.mark"
+	newSegmentName = "segment" + vfs.TempSuffix     // a segment that a roll is creating
+	preparedName   = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
+	baseDigits     = 20
 )
 
 func segmentName(base uint64) string { return fmt.Sprintf("%0*d%s", baseDigits, base, segmentSuffix) }
@@ -34,18 +34,18 @@ func pathIn(dir string, base uint64, suffix string) string {
 
 // listing is the contents of a log's directory by file type. Base offsets are in ascending order.
 type listing struct {
-	segments []uint64
-	indexes  []uint64
-	states   []uint64
-	temps    []string // unfinished files, which contain no acknowledged data
-	features [featureCount]bool
-	mark     bool
-	start    bool
-	other    []string
+	segments       []uint64
+	indexes        []uint64
+	states         []uint64
+	temps          []string // unfinished files, which contain no acknowledged data
+	features       [featureCount]bool
+	hasDurableMark bool
+	hasStartMark   bool
+	other          []string
 }
 
-// list reads a log's directory. A missing directory is treated as empty.
-func list(fsys vfs.FS, dir string) (listing, error) {
+// listDir reads a log's directory. A missing directory is treated as empty.
+func listDir(fsys vfs.FS, dir string) (listing, error) {
 	var ls listing
 	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,9 +69,9 @@ func list(fsys vfs.FS, dir string) (listing, error) {
 		case ok && suffix == stateSuffix:
 			ls.states = append(ls.states, base)
 		case name == markName:
-			ls.mark = true
+			ls.hasDurableMark = true
 		case name == startName:
-			ls.start = true
+			ls.hasStartMark = true
 		case strings.HasSuffix(name, vfs.TempSuffix):
 			ls.temps = append(ls.temps, name)
 		default:

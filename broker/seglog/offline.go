@@ -17,7 +17,7 @@ type Extent struct {
 
 // Survey lists a log's directory, which need not exist.
 func Survey(fsys vfs.FS, dir string) (Extent, error) {
-	ls, err := list(fsys, dir)
+	ls, err := listDir(fsys, dir)
 	n := len(ls.segments)
 	if n == 0 {
 		return Extent{}, err

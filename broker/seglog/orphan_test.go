@@ -61,7 +61,7 @@ func TestIndexAndSegmentOrphans(t *testing.T) {
 		}, corrupt: -1},
 		{name: "index of what retention removed", damage: func(d *disk) { d.remove(segment(0)) }, corrupt: -1},
 		{name: "unfinished files", damage: func(d *disk) {
-			d.write(diskDir+"/"+newSegment, garbage)
+			d.write(diskDir+"/"+newSegmentName, garbage)
 			d.write(diskDir+"/prepared-3.tmp", garbage)
 			d.write(index(1)+".tmp", garbage)
 		}, corrupt: -1},

@@ -285,7 +285,7 @@ func (h *history) check() {
 	got, err := readUntil(h.l, from, h.next, 1+h.rng.IntN(3000))
 	var old *TooOldError
 	if errors.As(err, &old) || errors.Is(err, syscall.EIO) {
-		return // retention by the keeper; a fault
+		return // retention by the maintainer; a fault
 	}
 	if err != nil {
 		h.t.Fatalf("read from %d: %v", from, err)

@@ -47,9 +47,9 @@ type Cursor struct {
 	l    *Log
 	next uint64 // offset to deliver next
 
-	seg *segment // nil if the position must be looked up
-	pos int64    // file position of a record in seg
-	at  uint64   // base offset of the record at pos; at most next
+	seg       *segment // nil if the position must be looked up
+	pos       int64    // file position of a record in seg
+	posOffset uint64   // base offset of the record at pos; at most next
 
 	times *Times // reused by each Read; a pointer keeps Cursor comparable
 }
@@ -97,13 +97,13 @@ func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 	for c.next < limit && page.Records == 0 {
 		if c.seg != nil {
 			if f := c.seg.following.Load(); f != nil && c.next >= f.base {
-				c.seg, c.pos, c.at = f, segmentHeaderLen, f.base
+				c.seg, c.pos, c.posOffset = f, segmentHeaderLen, f.base
 			}
 		}
-		stop, err := c.readOn(limit, maxBytes, &buf, &page)
+		stop, err := c.readNext(limit, maxBytes, &buf, &page)
 		if err != nil {
 			c.next, c.seg = start, nil // the read may have passed control records
-			return Page{First: start, Next: start, Frames: buf[:0]}, c.fail(err)
+			return Page{First: start, Next: start, Frames: buf[:0]}, c.countError(err)
 		}
 		if stop {
 			break
@@ -113,15 +113,15 @@ func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 	return page, nil
 }
 
-func (c *Cursor) fail(err error) error {
+func (c *Cursor) countError(err error) error {
 	if _, ok := errors.AsType[*CorruptionError](err); ok {
-		c.l.damaged.Add(1)
+		c.l.corruptReads.Add(1)
 	}
 	return err
 }
 
 // readNext reads from the segment that contains the cursor. stop reports that Read must not continue.
-func (c *Cursor) readOn(limit uint64, maxBytes int, buf *[]byte, page *Page) (stop bool, err error) {
+func (c *Cursor) readNext(limit uint64, maxBytes int, buf *[]byte, page *Page) (stop bool, err error) {
 	s := c.seg
 	if s == nil {
 		segs := *c.l.segs.Load()
@@ -134,8 +134,8 @@ func (c *Cursor) readOn(limit uint64, maxBytes int, buf *[]byte, page *Page) (st
 		}
 		s = segs[i]
 	}
-	if s.damaged != nil {
-		return false, s.damaged
+	if s.headerErr != nil {
+		return false, s.headerErr
 	}
 	f, ok, err := s.acquire(c.l.fs)
 	if err != nil {
@@ -151,7 +151,7 @@ func (c *Cursor) readOn(limit uint64, maxBytes int, buf *[]byte, page *Page) (st
 		if err != nil {
 			return false, err
 		}
-		c.seg, c.pos, c.at = s, e.pos, e.offset
+		c.seg, c.pos, c.posOffset = s, e.pos, e.offset
 	}
 	stop, err = c.readSegment(f, limit, maxBytes, buf, page)
 	if err != nil && s.discarded(c.pos) {
@@ -171,7 +171,7 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 	end := c.seg.end.Load()
 	window := int64(max(maxBytes, minWindow))
 	for {
-		if c.next >= limit || c.at >= endOffset {
+		if c.next >= limit || c.posOffset >= endOffset {
 			return c.next >= limit, nil
 		}
 		raw, err := c.fetch(f, min(window, end-c.pos), buf)
@@ -185,12 +185,12 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 		case err != nil:
 			return false, err
 		case stop && endOffset <= limit && c.next < endOffset:
-			return false, c.damage(errNoContinue) // a record extends into the next segment
+			return false, c.corruptionError(errNotContiguous) // a record extends into the next segment
 		case stop:
 			return c.next >= limit || limit < endOffset, nil
 		case need > 0:
 			if c.pos+need > end || int64(len(raw)) < min(window, end-c.pos) && need <= window {
-				return false, c.damage(errShort)
+				return false, c.corruptionError(errShort)
 			}
 			if c.AskAbove > 0 && need > int64(max(maxBytes, c.AskAbove)) {
 				page.Need = int(need)
@@ -239,13 +239,13 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			}
 			return maxHeaderLen, false, nil
 		}
-		if err == nil && h.base != c.at {
-			err = errNoContinue
+		if err == nil && h.base != c.posOffset {
+			err = errNotContiguous
 		}
 		if err != nil {
-			bad := c.damage(err)
-			bad.Pos += int64(r)
-			return 0, false, bad
+			corruption := c.corruptionError(err)
+			corruption.Pos += int64(r)
+			return 0, false, corruption
 		}
 		if h.next() > limit {
 			return 0, true, nil
@@ -253,7 +253,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		size := h.size()
 		if h.next() <= c.next {
 			r += size
-			c.at = h.next()
+			c.posOffset = h.next()
 			continue
 		}
 		if r+size > len(raw) {
@@ -261,9 +261,9 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		}
 		body := raw[r+h.headerLen() : r+size]
 		if crc32.Checksum(body, castagnoli) != h.bodyCRC {
-			bad := c.damage(errBodyCRC)
-			bad.Pos += int64(r)
-			return 0, false, bad
+			corruption := c.corruptionError(errBodyCRC)
+			corruption.Pos += int64(r)
+			return 0, false, corruption
 		}
 		switch {
 		case h.kind != KindEvents:
@@ -289,19 +289,19 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			page.Times = page.Times.Set(h.base, h.time)
 		}
 		r += size
-		c.at, c.next = h.next(), h.next()
+		c.posOffset, c.next = h.next(), h.next()
 	}
 }
 
 // corruptionError returns the error for an unreadable record at the cursor's position.
-func (c *Cursor) damage(reason error) *CorruptionError {
-	if known := c.l.corrupt; known != nil && known.Segment == c.seg.base && known.Offset == c.at {
-		bad := *known // the error from Open has more detail
-		return &bad
+func (c *Cursor) corruptionError(reason error) *CorruptionError {
+	if known := c.l.corrupt; known != nil && known.Segment == c.seg.base && known.Offset == c.posOffset {
+		corruption := *known // the error from Open has more detail
+		return &corruption
 	}
 	text := reason.Error()
 	if f := c.seg.following.Load(); f != nil && (errors.Is(reason, errNotRecord) || errors.Is(reason, errShort)) {
-		text = fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", c.at, f.base)
+		text = fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", c.posOffset, f.base)
 	}
-	return &CorruptionError{Segment: c.seg.base, Offset: c.at, Pos: c.pos, Reason: text}
+	return &CorruptionError{Segment: c.seg.base, Offset: c.posOffset, Pos: c.pos, Reason: text}
 }

@@ -272,7 +272,7 @@ func TestIdleSegmentsAreClosed(t *testing.T) {
 	}
 	for range 2 {
 		checkDense(t, l, 0, l.Next())
-		testkit.Eventually(t, "closed segments are closed", func() bool { return d.fs.OpenFiles() <= keepOpen+1 })
+		testkit.Eventually(t, "closed segments are closed", func() bool { return d.fs.OpenFiles() <= maxIdleSegments+1 })
 	}
 }
 

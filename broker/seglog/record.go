@@ -136,12 +136,12 @@ func (h *recordHeader) record(body []byte) Record {
 }
 
 var (
-	errShort      = errors.New("the file ends inside a record")
-	errHeaderCRC  = errors.New("record header checksum does not match")
-	errBodyCRC    = errors.New("record body checksum does not match")
-	errBadHeader  = errors.New("record header has invalid values")
-	errNotRecord  = errors.New("no record header at this position")
-	errNoContinue = errors.New("record offset is not contiguous")
+	errShort         = errors.New("the file ends inside a record")
+	errHeaderCRC     = errors.New("record header checksum does not match")
+	errBodyCRC       = errors.New("record body checksum does not match")
+	errBadHeader     = errors.New("record header has invalid values")
+	errNotRecord     = errors.New("no record header at this position")
+	errNotContiguous = errors.New("record offset is not contiguous")
 )
 
 // parseRecordHeader decodes the header at the start of b. It returns errShort if b is too short, and

@@ -21,16 +21,16 @@ func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, 
 			return nil, buf, l.corrupt
 		case i < 0:
 			return nil, buf, &TooOldError{Requested: from, Oldest: l.Oldest()}
-		case segs[i].damaged != nil:
-			l.damaged.Add(1)
-			return nil, buf, segs[i].damaged
+		case segs[i].headerErr != nil:
+			l.corruptReads.Add(1)
+			return nil, buf, segs[i].headerErr
 		}
-		var again bool
+		var retry bool
 		var err error
-		if out, buf, again, err = l.recordsOf(segs[i], from, maxBytes, buf); err != nil {
+		if out, buf, retry, err = l.segmentRecords(segs[i], from, maxBytes, buf); err != nil {
 			return nil, buf, err
 		}
-		if len(out) == 0 && !again {
+		if len(out) == 0 && !retry {
 			break
 		}
 	}
@@ -38,7 +38,7 @@ func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, 
 }
 
 // segmentRecords reads records from s. retry reports that retention removed them and the lookup must be repeated.
-func (l *Log) recordsOf(s *segment, from uint64, maxBytes int, buf []byte) (out []Record, _ []byte, again bool, err error) {
+func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) (out []Record, _ []byte, retry bool, err error) {
 	f, ok, err := s.acquire(l.fs)
 	if err != nil {
 		return nil, buf, false, err
@@ -66,15 +66,15 @@ func (l *Log) recordsOf(s *segment, from uint64, maxBytes int, buf []byte) (out 
 			if s.discarded(sc.pos) {
 				return nil, buf, true, nil
 			}
-			if asScanEnd(err) != nil {
+			if scanIOError(err) != nil {
 				return nil, buf, false, l.wrap("read "+s.path, err)
 			}
-			l.damaged.Add(1)
-			c := Cursor{l: l, seg: s, pos: sc.pos, at: sc.next}
+			l.corruptReads.Add(1)
+			c := Cursor{l: l, seg: s, pos: sc.pos, posOffset: sc.next}
 			if errors.Is(err, errEnd) {
 				err = errNotRecord
 			}
-			return nil, buf, false, c.damage(err)
+			return nil, buf, false, c.corruptionError(err)
 		}
 		if h.next() <= from {
 			continue

@@ -11,7 +11,7 @@ import (
 // recover initializes the log from its directory and repairs it. It runs before the log's goroutines start.
 func (l *Log) recover() (Recovery, error) {
 	var rec Recovery
-	ls, err := list(l.fs, l.cfg.Dir)
+	ls, err := listDir(l.fs, l.cfg.Dir)
 	if err != nil {
 		return rec, err
 	}
@@ -19,7 +19,7 @@ func (l *Log) recover() (Recovery, error) {
 		l.features[f].Store(required)
 	}
 	floor := uint64(0)
-	if ls.mark {
+	if ls.hasDurableMark {
 		floor = readMark(l.fs, l.cfg.Dir, l.cfg.Incarnation)
 	}
 	segs, err := l.openSegments(&ls)
@@ -53,7 +53,7 @@ func (l *Log) recover() (Recovery, error) {
 		return rec, err
 	}
 	l.synced.Store(l.next.Load())
-	if p := l.pending; p != nil && p.seg != nil {
+	if p := l.pendingRepair; p != nil && p.seg != nil {
 		l.synced.Store(min(l.next.Load(), p.stable)) // until runRepair succeeds
 	}
 	l.durable.Store(l.synced.Load())
@@ -61,8 +61,8 @@ func (l *Log) recover() (Recovery, error) {
 	if l.corrupt != nil {
 		rec.Corruption, rec.ReadOnly = l.corrupt, l.corrupt
 	} else {
-		if l.pending != nil {
-			rec.ReadOnly = l.repairNow()
+		if l.pendingRepair != nil {
+			rec.ReadOnly = l.runRepair()
 		}
 		l.removeLeftovers(&ls, &rec)
 	}
@@ -80,7 +80,7 @@ func (l *Log) recoverEmpty(floor uint64) {
 		l.corrupt = &CorruptionError{Segment: first, Offset: first, Reason: fmt.Sprintf("the segment is missing, but the log previously reached offset %d", floor)}
 		return
 	}
-	l.pending = &repair{}
+	l.pendingRepair = &repair{}
 }
 
 // openSegments verifies the segments' headers and links each segment to its successor.
@@ -89,7 +89,7 @@ func (l *Log) openSegments(ls *listing) ([]*segment, error) {
 	for _, base := range ls.segments {
 		s := l.newSegment(base)
 		size, err := l.checkHeader(s)
-		if !errors.As(err, &s.damaged) && err != nil {
+		if !errors.As(err, &s.headerErr) && err != nil {
 			return nil, err
 		}
 		s.end.Store(size)
@@ -105,8 +105,8 @@ func (l *Log) openSegments(ls *listing) ([]*segment, error) {
 // segments that recovery had to scan.
 func (l *Log) CorruptHeader() *CorruptionError {
 	for _, s := range *l.segs.Load() {
-		if s.damaged != nil {
-			return s.damaged
+		if s.headerErr != nil {
+			return s.headerErr
 		}
 	}
 	return nil
@@ -152,8 +152,8 @@ func (l *Log) recoverSegments(segs []*segment, floor uint64, rec *Recovery) erro
 	}
 	for i, s := range segs[:len(segs)-1] {
 		err := l.checkSealed(s, i >= from, i == len(segs)-2, rec)
-		if bad, ok := errors.AsType[*CorruptionError](err); ok {
-			l.noteCorruption(bad)
+		if corruption, ok := errors.AsType[*CorruptionError](err); ok {
+			l.setCorrupt(corruption)
 		} else if err != nil {
 			return err
 		}
@@ -161,9 +161,9 @@ func (l *Log) recoverSegments(segs []*segment, floor uint64, rec *Recovery) erro
 	return l.recoverLast(last, floor, rec)
 }
 
-func (l *Log) noteCorruption(bad *CorruptionError) {
+func (l *Log) setCorrupt(corruption *CorruptionError) {
 	if l.corrupt == nil {
-		l.corrupt = bad
+		l.corrupt = corruption
 	}
 }
 
@@ -189,8 +189,8 @@ func (l *Log) scan(sc *scanner, deliver bool, rec *Recovery) (x *index, stable u
 // recoverLast finds the last valid record of the last segment, classifies the remainder as a clean end, a torn
 // tail or corruption, and restores records from the journal.
 func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
-	if s.damaged != nil {
-		l.noteCorruption(s.damaged)
+	if s.headerErr != nil {
+		l.setCorrupt(s.headerErr)
 		s.end.Store(segmentHeaderLen)
 		s.idx = &index{}
 		l.next.Store(max(floor, s.base+1))
@@ -205,45 +205,45 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	sc := newScanner(f, size, s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
 	x, stable, scanErr := l.scan(sc, true, rec)
-	if asScanEnd(scanErr) != nil {
+	if scanIOError(scanErr) != nil {
 		return l.wrap("read segment", scanErr)
 	}
 	s.idx = x
 	s.end.Store(sc.pos)
 	l.next.Store(sc.next)
 
-	more, err := l.lookAtJournal(s, sc.next)
+	journaled, err := l.scanJournal(s, sc.next)
 	if err != nil {
 		return err
 	}
-	end, err := judgeTail(sc, scanErr, s.base, max(floor, more.stable))
+	end, err := classifyTail(sc, scanErr, s.base, max(floor, journaled.stable))
 	if err != nil {
 		return l.wrap("read segment", err)
 	}
-	if end.bad != nil {
-		l.next.Store(max(end.next, more.top))
-		l.noteCorruption(end.bad)
+	if end.corruption != nil {
+		l.next.Store(max(end.next, journaled.highest))
+		l.setCorrupt(end.corruption)
 		return nil
 	}
 	if l.corrupt != nil { // an earlier segment is corrupt, so no file may be modified
-		l.next.Store(max(sc.next, more.top))
+		l.next.Store(max(sc.next, journaled.highest))
 		return nil
 	}
-	rec.Cut = end.cut
-	stable = max(floor, stable, more.stable, s.first().offset)
-	r := &repair{seg: s, cut: rec.Cut != nil, stable: stable, rewrite: sc.pos, stale: more.top > more.next}
+	rec.Cut = end.torn
+	stable = max(floor, stable, journaled.stable, s.first().offset)
+	r := &repair{seg: s, truncate: rec.Cut != nil, stable: stable, rewriteFrom: sc.pos, staleJournal: journaled.highest > journaled.next}
 	if stable < sc.next {
-		if r.rewrite, err = findOffset(f, s, stable); err != nil {
+		if r.rewriteFrom, err = findOffset(f, s, stable); err != nil {
 			return l.wrap("read segment", err)
 		}
 	}
-	l.pending = r
-	if more.next > sc.next {
-		if err := l.takeFromJournal(s, r, rec); err != nil {
+	l.pendingRepair = r
+	if journaled.next > sc.next {
+		if err := l.restoreFromJournal(s, r, rec); err != nil {
 			return err
 		}
 	}
-	l.syncDirs.Store(true) // the previous process may have crashed before it synced this segment's name
+	l.dirSyncNeeded.Store(true) // the previous process may have crashed before it synced this segment's name
 	return nil
 }
 
@@ -256,7 +256,7 @@ func findOffset(f vfs.File, s *segment, offset uint64) (int64, error) {
 		pos := sc.pos
 		h, _, err := sc.record()
 		if err != nil || h.next() > offset {
-			return pos, asScanEnd(err)
+			return pos, scanIOError(err)
 		}
 	}
 }

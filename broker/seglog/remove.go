@@ -17,16 +17,16 @@ var ErrUnrelatedFiles = errors.New("unrelated files")
 // unrelated files, Remove leaves them and returns ErrUnrelatedFiles. It can be repeated after an interruption,
 // and succeeds if the log does not exist.
 func Remove(fsys vfs.FS, dir string) error {
-	ls, err := list(fsys, dir)
+	ls, err := listDir(fsys, dir)
 	if err != nil {
 		return err
 	}
 	// Delete the files that prove a segment's existence first, so that a partly removed log does not look corrupt.
 	var first []string
-	if ls.start {
+	if ls.hasStartMark {
 		first = append(first, startName)
 	}
-	if ls.mark {
+	if ls.hasDurableMark {
 		first = append(first, markName)
 	}
 	for _, base := range ls.indexes {

@@ -9,74 +9,74 @@ import (
 
 // repair is the work that must be completed after Open or Reset before the log accepts appends.
 type repair struct {
-	seg    *segment // the last segment, or nil if the first segment must be created
-	purge  bool     // the log was reset, and its old files must be deleted first
-	cut    bool     // the bytes after the segment's end must be truncated
-	stable uint64   // first offset not known to be durable
+	seg      *segment // the last segment, or nil if the first segment must be created
+	purge    bool     // the log was reset, and its old files must be deleted first
+	truncate bool     // the bytes after the segment's end must be truncated
+	stable   uint64   // first offset not known to be durable
 	// staleJournal is set if the journal has appends after a gap. They must be discarded before their offsets
 	// are reassigned.
-	stale bool
+	staleJournal bool
 	// rewriteFrom is the position of the first record not known to be durable. The records from there on are
 	// rewritten before the sync, because an earlier failed sync may have left them only in the page cache,
 	// marked as clean.
-	rewrite int64
+	rewriteFrom int64
 }
 
 // runRepair performs the pending repair. After an error the repair remains pending and can be retried, unless
 // the log was poisoned.
-func (l *Log) repairNow() error {
-	r := l.pending
+func (l *Log) runRepair() error {
+	r := l.pendingRepair
 	if r.seg == nil {
 		if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
-			return l.refuse("create directory", err)
+			return l.wrapNonFatal("create directory", err)
 		}
 		if r.purge {
 			if err := l.purge(); err != nil {
-				return l.refuse("remove segments", err)
+				return l.wrapNonFatal("remove segments", err)
 			}
 			r.purge = false
 		}
 		err := l.roll()
 		if l.active.Load() != nil { // the segment exists, even if the directory sync failed
-			l.pending = nil
+			l.pendingRepair = nil
 		}
 		return err
 	}
 	f, err := l.fs.OpenFile(r.seg.path, os.O_RDWR, 0)
 	if err != nil {
-		return l.refuse("open segment", err)
+		return l.wrapNonFatal("open segment", err)
 	}
 	if err := l.repairSegment(f, r); err != nil {
-		return errors.Join(l.fail("repair segment", err), f.Close())
+		return errors.Join(l.failOrPoison("repair segment", err), f.Close())
 	}
 	size, err := f.Size()
-	if err == nil && r.stale {
+	if err == nil && r.staleJournal {
 		err = l.cfg.Journal.Discard()
 	}
 	if err != nil {
-		return errors.Join(l.refuse("open segment", err), f.Close())
+		return errors.Join(l.wrapNonFatal("open segment", err), f.Close())
 	}
 	w := &writer{seg: r.seg, file: f}
-	w.fill.claim(r.seg.end.Load())
-	w.fill.filled = max(size, w.fill.filled)
+	w.prefill.reserve(r.seg.end.Load())
+	w.prefill.filled = max(size, w.prefill.filled)
 	l.synced.Store(l.next.Load())
 	l.durable.Store(l.next.Load())
 	l.active.Store(w)
-	l.pending = nil
+	l.pendingRepair = nil
 	l.releaseJournal(l.next.Load())
 	return nil
 }
 
 func (l *Log) repairSegment(f vfs.File, r *repair) error {
 	end := r.seg.end.Load()
-	if r.cut {
+	if r.truncate {
 		if err := f.Truncate(end); err != nil {
 			return err
 		}
 	}
-	if r.rewrite < end {
-		buf := make([]byte, min(end-r.rewrite, 1<<20))
-		for pos := r.rewrite; pos < end; {
+	if r.rewriteFrom < end {
+		buf := make([]byte, min(end-r.rewriteFrom, 1<<20))
+		for pos := r.rewriteFrom; pos < end; {
 			b := buf[:min(int64(len(buf)), end-pos)]
 			if _, err := f.ReadAt(b, pos); err != nil {
 				return err
@@ -87,7 +87,7 @@ func (l *Log) repairSegment(f vfs.File, r *repair) error {
 			pos += int64(len(b))
 		}
 	}
-	if r.cut || r.rewrite < end {
+	if r.truncate || r.rewriteFrom < end {
 		return f.Datasync()
 	}
 	return nil

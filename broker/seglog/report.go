@@ -66,9 +66,9 @@ type Problem struct {
 }
 
 func (p *Problem) String() string {
-	what := "corrupt"
+	kind := "corrupt"
 	if p.Torn {
-		what = "torn"
+		kind = "torn"
 	}
-	return fmt.Sprintf("segment %s %s at byte %d (offset %d): %s", segmentName(p.Segment), what, p.Pos, p.Offset, p.Reason)
+	return fmt.Sprintf("segment %s %s at byte %d (offset %d): %s", segmentName(p.Segment), kind, p.Pos, p.Offset, p.Reason)
 }

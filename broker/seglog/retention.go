@@ -61,7 +61,7 @@ func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, e
 	}
 	maxAge := l.maxAge()
 	point, err := l.retentionPoint(l.limits.Load().trimBytes(), maxAge, true)
-	raise(&l.oldest, min(point, committed))
+	storeMax(&l.oldest, min(point, committed))
 	switch {
 	case err != nil || point > committed:
 		return 0, true, err
@@ -107,7 +107,7 @@ func (l *Log) rollBefore(offset uint64) error {
 		return nil
 	}
 	_ = l.Sync() // shortens the roll's own sync, which blocks appends; a failure poisons the log
-	rolled, err := l.closeActive(needed)
+	rolled, err := l.rollIf(needed)
 	l.rollBlocked.Store(errors.Is(err, ErrDiskFull))
 	if rolled && err == nil {
 		l.earlyRoll.Store(now.UnixMicro())
@@ -128,4 +128,4 @@ func (l *Log) bytesFrom(offset uint64) (total int64) {
 
 // DiscardBefore advances Oldest to offset. Like AdvanceOldest, it frees no space and must be
 // repeated after Open.
-func (l *Log) DiscardBefore(offset uint64) { raise(&l.oldest, min(offset, l.Next())) }
+func (l *Log) DiscardBefore(offset uint64) { storeMax(&l.oldest, min(offset, l.Next())) }

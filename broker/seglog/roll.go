@@ -24,7 +24,7 @@ func (l *Log) roll() error {
 			return err
 		}
 		if err := l.writeState(base); err != nil {
-			return l.refuse("write state snapshot", err)
+			return l.wrapNonFatal("write state snapshot", err)
 		}
 	}
 	w, err := l.createSegment(base)
@@ -41,18 +41,18 @@ func (l *Log) roll() error {
 	if old != nil {
 		old.seg.following.Store(w.seg)
 		l.mu.Lock()
-		l.finish = append(l.finish, old)
+		l.unfinalized = append(l.unfinalized, old)
 		l.mu.Unlock()
-		l.keeper.wake()
+		l.maintainer.wake()
 	}
 	return err
 }
 
 // wrapNonFatal wraps the error of an operation that did not touch existing records. Even an I/O error
 // therefore does not poison the log.
-func (l *Log) refuse(op string, err error) error {
-	final, typed := classify(op, err)
-	if final {
+func (l *Log) wrapNonFatal(op string, err error) error {
+	fatal, typed := classify(op, err)
+	if fatal {
 		return l.wrap(op, err)
 	}
 	return typed
@@ -64,12 +64,12 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	w := &writer{seg: l.newSegment(base)}
 	tmp := ""
 	if prep := l.takePrepared(); prep != nil {
-		w.file, tmp, w.fill.filled = prep.file, prep.path, prep.size
+		w.file, tmp, w.prefill.filled = prep.file, prep.path, prep.size
 	} else {
-		tmp = filepath.Join(l.cfg.Dir, newSegment)
+		tmp = filepath.Join(l.cfg.Dir, newSegmentName)
 		f, err := l.fs.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePerm)
 		if err != nil {
-			return nil, l.refuse("create segment", err)
+			return nil, l.wrapNonFatal("create segment", err)
 		}
 		w.file = f
 	}
@@ -84,17 +84,17 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	if err != nil {
 		_ = w.file.Close()
 		_ = l.fs.Remove(tmp) // Open also removes it
-		return nil, l.refuse("create segment", err)
+		return nil, l.wrapNonFatal("create segment", err)
 	}
 	if err = l.fs.SyncDir(l.cfg.Dir); err != nil {
 		// The new segment exists, so the old one must not receive more records. The new name may not be
 		// durable yet, so the next append syncs the directory again.
-		l.syncDirs.Store(true)
-		err = l.fail("sync directory", err)
+		l.dirSyncNeeded.Store(true)
+		err = l.failOrPoison("sync directory", err)
 	}
 	w.seg.idx = &index{end: segmentHeaderLen, next: base}
 	w.seg.end.Store(segmentHeaderLen)
-	w.fill.claim(segmentHeaderLen)
+	w.prefill.reserve(segmentHeaderLen)
 	return w, err
 }
 

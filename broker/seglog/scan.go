@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	scanBufLen  = 256 << 10
-	keepScanBuf = 4 * scanBufLen // a buffer grown for one large record is not pooled
+	scanBufLen       = 256 << 10
+	maxPooledScanBuf = 4 * scanBufLen // a buffer grown for one large record is not pooled
 )
 
 var scanBufs = sync.Pool{New: func() any { b := make([]byte, scanBufLen); return &b }}
@@ -36,7 +36,7 @@ func newScanner(f vfs.File, size int64, seed uint32, pos int64, next uint64) *sc
 }
 
 func (s *scanner) close() {
-	if cap(*s.pooled) <= keepScanBuf {
+	if cap(*s.pooled) <= maxPooledScanBuf {
 		scanBufs.Put(s.pooled)
 	}
 }
@@ -46,10 +46,10 @@ var errEnd = errors.New("end of records")
 
 // recordError reports an invalid record at a scanner's position. Apart from errEnd, a scanner's other errors
 // come from the file system.
-type damage struct{ err error }
+type recordError struct{ err error }
 
-func (d *damage) Error() string { return d.err.Error() }
-func (d *damage) Unwrap() error { return d.err }
+func (d *recordError) Error() string { return d.err.Error() }
+func (d *recordError) Unwrap() error { return d.err }
 
 // record returns the next record and advances the scanner. body is valid until the next call.
 func (s *scanner) record() (h recordHeader, body []byte, err error) {
@@ -68,24 +68,24 @@ func (s *scanner) record() (h recordHeader, body []byte, err error) {
 	}
 	h, err = parseRecordHeader(b, s.seed)
 	if err != nil {
-		return h, nil, &damage{err}
+		return h, nil, &recordError{err}
 	}
 	if h.base != s.next {
-		return h, nil, &damage{errNoContinue}
+		return h, nil, &recordError{errNotContiguous}
 	}
 	if s.pos+int64(h.size()) > s.size {
-		return h, nil, &damage{errShort}
+		return h, nil, &recordError{errShort}
 	}
 	b, err = s.peek(h.size())
 	if err != nil {
 		return h, nil, err
 	}
 	if len(b) < h.size() {
-		return h, nil, &damage{errShort}
+		return h, nil, &recordError{errShort}
 	}
 	body = b[h.headerLen():h.size()]
 	if crc32.Checksum(body, castagnoli) != h.bodyCRC {
-		return h, nil, &damage{errBodyCRC}
+		return h, nil, &recordError{errBodyCRC}
 	}
 	s.pos += int64(h.size())
 	s.next = h.next()
@@ -112,8 +112,8 @@ func (s *scanner) peek(n int) ([]byte, error) {
 }
 
 // scanIOError returns err if it is a file system error, and nil if it is errEnd or a *recordError.
-func asScanEnd(err error) error {
-	var d *damage
+func scanIOError(err error) error {
+	var d *recordError
 	if errors.Is(err, errEnd) || errors.As(err, &d) {
 		return nil
 	}

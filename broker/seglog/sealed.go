@@ -11,8 +11,8 @@ import (
 // needEnd is set. Otherwise corruption in the segment is detected on read.
 func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) error {
 	following := s.following.Load().base
-	if s.damaged != nil {
-		return s.damaged
+	if s.headerErr != nil {
+		return s.headerErr
 	}
 	if !deliver {
 		x, err := readIndex(l.fs, l.path(s.base, indexSuffix), s.base, l.cfg.Incarnation)
@@ -33,7 +33,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 	sc := newScanner(f, s.end.Load(), s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
 	x, _, err := l.scan(sc, deliver, rec)
-	if asScanEnd(err) != nil {
+	if scanIOError(err) != nil {
 		return l.wrap("read segment", err)
 	}
 	if sc.next == following {

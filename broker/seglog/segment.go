@@ -27,10 +27,10 @@ func isZero(b []byte) bool {
 // segment is the readers' view of one file of a log. Readers read up to end. The active segment also has a
 // writer, which uses a separate file handle.
 type segment struct {
-	base    uint64
-	path    string
-	seed    uint32
-	damaged *CorruptionError // set if Open could not read the header; immutable afterwards
+	base      uint64
+	path      string
+	seed      uint32
+	headerErr *CorruptionError // set if Open could not read the header; immutable afterwards
 
 	// end is the position after the last complete record. The appender stores it after writing the bytes. For
 	// a segment closed before Open, it is the file size until the index is loaded, and can include
@@ -87,9 +87,9 @@ func (s *segment) discarded(pos int64) bool { return pos < s.first().pos || s.is
 // writer is the appender's and flusher's view of the active segment. Only the flusher syncs its handle,
 // because the kernel reports a write-back error once per handle and the flusher must receive it.
 type writer struct {
-	seg  *segment
-	file vfs.File
-	fill fill
+	seg     *segment
+	file    vfs.File
+	prefill prefillState
 
 	flushMu iolock.Mutex // serializes syncing and closing the file
 	closed  bool         // guarded by flushMu
@@ -153,12 +153,12 @@ func (s *segment) release() (idle bool) {
 // releaseAndClose drops a reference without leaving the file open for later reads.
 func (s *segment) releaseAndClose() {
 	if s.release() {
-		s.drop()
+		s.evict()
 	}
 }
 
 // evict closes the file unless a reader is using it, and unloads the index of a finalized segment.
-func (s *segment) drop() {
+func (s *segment) evict() {
 	s.mu.Lock()
 	if s.refs == 0 {
 		s.closeFileLocked()

@@ -36,7 +36,7 @@ func (l *Log) StoreOldest() error {
 // restoreOldest applies the start mark to a recovered log. An invalid mark becomes a leftover:
 // one beyond the end of the log would otherwise hide new records after the next restart.
 func (l *Log) restoreOldest(ls *listing) error {
-	if !ls.start {
+	if !ls.hasStartMark {
 		return nil
 	}
 	b, err := vfs.ReadFile(l.fs, filepath.Join(l.cfg.Dir, startName))
@@ -44,7 +44,7 @@ func (l *Log) restoreOldest(ls *listing) error {
 		return fmt.Errorf("seglog: read the oldest offset: %w", err)
 	}
 	if oldest, incarnation, err := parseOffsetFile(b, startMagic); err == nil && incarnation == l.cfg.Incarnation && oldest <= l.Next() {
-		raise(&l.oldest, oldest)
+		storeMax(&l.oldest, oldest)
 	} else {
 		ls.temps = append(ls.temps, startName)
 	}

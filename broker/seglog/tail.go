@@ -12,19 +12,19 @@ import (
 // tail describes the bytes after the last valid record of the last segment. At most one of torn and corruption
 // is set, and neither for a clean end.
 type tail struct {
-	cut  *Cut             // the bytes were never known to be durable
-	bad  *CorruptionError // durable records are unreadable
-	next uint64           // with corruption, the highest offset known to have been written
+	torn       *Cut             // the bytes were never known to be durable
+	corruption *CorruptionError // durable records are unreadable
+	next       uint64           // with corruption, the highest offset known to have been written
 }
 
 // classifyTail examines the bytes after the position at which scanErr ended the scan of the last segment.
 // Offsets below floor are known to have been durable.
-func judgeTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) {
+func classifyTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) {
 	lastByte, err := lastNonZero(sc.f, sc.pos, sc.size)
 	if err != nil {
 		return tail{}, err
 	}
-	var ev evidence
+	var ev tailEvidence
 	reason := "the segment ends at this position"
 	if lastByte > sc.pos {
 		if ev, err = searchBeyond(sc.f, sc.pos, lastByte, sc.seed, sc.next); err != nil {
@@ -36,7 +36,7 @@ func judgeTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) 
 		}
 	}
 	if acked := max(floor, ev.stable); acked > sc.next {
-		return tail{next: max(acked, ev.next), bad: &CorruptionError{
+		return tail{next: max(acked, ev.next), corruption: &CorruptionError{
 			Segment: segment, Offset: sc.next, Pos: sc.pos,
 			Reason: fmt.Sprintf("%s, but offsets below %d were already durable", reason, acked),
 		}}, nil
@@ -44,7 +44,7 @@ func judgeTail(sc *scanner, scanErr error, segment, floor uint64) (tail, error) 
 	if lastByte == sc.pos {
 		return tail{}, nil
 	}
-	return tail{cut: &Cut{Segment: segment, Pos: sc.pos, Offset: sc.next, Bytes: lastByte - sc.pos, Reason: reason}}, nil
+	return tail{torn: &Cut{Segment: segment, Pos: sc.pos, Offset: sc.next, Bytes: lastByte - sc.pos, Reason: reason}}, nil
 }
 
 // lastNonZero returns the position after the last nonzero byte in [from, size), or from if there is none.
@@ -74,7 +74,7 @@ func lastNonZero(f vfs.File, from, size int64) (int64, error) {
 }
 
 // tailEvidence summarizes the valid record headers found after an unreadable position.
-type evidence struct {
+type tailEvidence struct {
 	stable uint64 // highest stable offset in those headers
 	next   uint64 // highest end offset of their records
 }
@@ -82,8 +82,8 @@ type evidence struct {
 // searchBeyond searches for record headers after an unreadable position. A header has its own checksum, seeded
 // for this segment, so any match was written by this log and its stable offset is valid even if its body is
 // corrupt. The search tries every byte position, because the length fields may be corrupt.
-func searchBeyond(f vfs.File, from, size int64, seed uint32, next uint64) (evidence, error) {
-	var ev evidence
+func searchBeyond(f vfs.File, from, size int64, seed uint32, next uint64) (tailEvidence, error) {
+	var ev tailEvidence
 	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
 	defer scanBufs.Put(p)
 	for pos := from; pos < size; {

@@ -18,7 +18,7 @@ func (l *Log) Trim() (removed int, err error) {
 	}
 	point, pointErr := l.retentionPoint(l.limits.Load().trimBytes(), l.maxAge(), false)
 	if point <= min(l.synced.Load(), l.stateFrom.Load()) {
-		raise(&l.oldest, point)
+		storeMax(&l.oldest, point)
 	}
 	removed, err = l.removeBefore(point)
 	return removed, errors.Join(pointErr, err)
@@ -38,10 +38,10 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 			return removed, l.punchOldest()
 		}
 		oldest := s[0]
-		l.takeOldest()
+		l.detachOldest()
 		oldest.retire(true)
 		l.unlinking = oldest
-		l.trimmed.Add(1)
+		l.trimmedSegments.Add(1)
 		if l.cfg.Trimmed != nil {
 			l.cfg.Trimmed(1)
 		}
@@ -51,7 +51,7 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 }
 
 // newestTimeOf returns the latest record time in a closed segment.
-func (l *Log) newestOf(s *segment) (int64, error) {
+func (l *Log) newestTimeOf(s *segment) (int64, error) {
 	if t := s.newest.Load(); t != noTime {
 		return t, nil
 	}
@@ -74,13 +74,13 @@ func (l *Log) newestOf(s *segment) (int64, error) {
 }
 
 // detachOldest removes the oldest segment from the list, which hides it from new reads.
-func (l *Log) takeOldest() {
+func (l *Log) detachOldest() {
 	l.listMu.Lock()
 	defer l.listMu.Unlock()
 	segs := *l.segs.Load()
 	rest := append([]*segment(nil), segs[1:]...)
 	l.segs.Store(&rest)
-	raise(&l.oldest, rest[0].base) // TrimTo may already have advanced it further
+	storeMax(&l.oldest, rest[0].base) // TrimTo may already have advanced it further
 	for i, s := range l.idle {
 		if s == segs[0] {
 			l.idle = append(l.idle[:i], l.idle[i+1:]...)
@@ -97,7 +97,7 @@ func (l *Log) unlinkTrimmed() error {
 		return nil
 	}
 	// A power loss must not remove the name of the only remaining segment.
-	if len(*l.segs.Load()) == 1 && l.syncDirs.Load() {
+	if len(*l.segs.Load()) == 1 && l.dirSyncNeeded.Load() {
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
 			return l.wrap("retention", err)
 		}

@@ -242,7 +242,7 @@ func TestTrimTroubleIsSaidOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
 		c := newCommits()
-		var lines bytes.Buffer // written by the keeper, read when all is idle
+		var lines bytes.Buffer // written by the maintainer, read when all is idle
 		cfg := d.config()
 		cfg.Committed, cfg.MaxAge, cfg.Log = c.report, time.Minute, slog.New(slog.NewTextHandler(&lines, nil))
 		l, _ := mustOpen(t, cfg)

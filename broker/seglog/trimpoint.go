@@ -12,7 +12,7 @@ import (
 // records, and an entirely expired active segment is rolled.
 func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	if all && maxAge > 0 { // TrimTo retries a failed roll
-		_, _ = l.closeActive(func(w *writer) bool { return l.aged(w.seg.idx.newest, maxAge) })
+		_, _ = l.rollIf(func(w *writer) bool { return l.exceedsAge(w.seg.idx.newest, maxAge) })
 	}
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
@@ -25,7 +25,7 @@ func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (ui
 	oldest := l.Oldest()
 	point, err := l.agePoint(oldest, maxAge, all)
 	if point > oldest {
-		raise(&l.expired, point)
+		storeMax(&l.expired, point)
 	}
 	bySize, sizeErr := l.pinnedSizePoint(maxBytes)
 	return max(point, bySize), cmp.Or(err, sizeErr)
@@ -43,9 +43,9 @@ func (l *Log) sizePoint(maxBytes int64) (point uint64, err error) {
 	}
 	segs, excess := *l.segs.Load(), -maxBytes
 	for i, s := range segs {
-		if i < len(segs)-1 && s.damaged == nil {
+		if i < len(segs)-1 && s.headerErr == nil {
 			// Until its index is loaded, a segment's size can include preallocated space.
-			if _, err := l.newestOf(s); err != nil {
+			if _, err := l.newestTimeOf(s); err != nil {
 				return 0, err
 			}
 		}
@@ -54,7 +54,7 @@ func (l *Log) sizePoint(maxBytes int64) (point uint64, err error) {
 	for i := 0; excess > 0; i++ {
 		s, active := segs[i], i == len(segs)-1
 		newest := active || segs[i+1].base == l.Next()
-		if oversized(s, maxBytes) && s.damaged == nil && (newest || excess < s.size()) {
+		if oversized(s, maxBytes) && s.headerErr == nil && (newest || excess < s.size()) {
 			if active { // the roll that follows adds a header
 				excess += segmentHeaderLen
 			}
@@ -106,7 +106,7 @@ func (l *Log) walk(s *segment, before func(indexEntry) bool, found func(h *recor
 	for {
 		h, _, err := sc.record()
 		if err != nil || found(&h, at.pos) {
-			return at, asScanEnd(err)
+			return at, scanIOError(err)
 		}
 		at = indexEntry{offset: sc.next, pos: sc.pos}
 	}
@@ -122,11 +122,11 @@ func (l *Log) agePoint(point uint64, maxAge time.Duration, all bool) (uint64, er
 		if segs[1].base <= point {
 			continue
 		}
-		newest, err := l.newestOf(segs[0])
+		newest, err := l.newestTimeOf(segs[0])
 		if err != nil {
 			return point, err
 		}
-		if !l.aged(newest, maxAge) {
+		if !l.exceedsAge(newest, maxAge) {
 			break
 		}
 		point = segs[1].base
@@ -148,16 +148,16 @@ type headRecord struct {
 // firstRetained scans s, starting at offset from, for the first record that has not expired.
 // The scan is linear because a clock change can leave times out of order. The caller holds trimMu.
 func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint64, error) {
-	if l.head.known && l.head.offset == from && !l.aged(l.head.time, maxAge) {
+	if l.head.known && l.head.offset == from && !l.exceedsAge(l.head.time, maxAge) {
 		return from, nil
 	}
 	next := l.Next()
-	if from >= next || s.damaged != nil {
+	if from >= next || s.headerErr != nil {
 		return from, nil //nolint:nilerr // a corrupt segment expires as a whole
 	}
 	// Records after corruption expire with their segment.
 	e, err := l.walk(s, func(e indexEntry) bool { return e.offset <= from }, func(h *recordHeader, _ int64) bool {
-		if h.base < next && (h.next() <= from || l.aged(h.time, maxAge)) {
+		if h.base < next && (h.next() <= from || l.exceedsAge(h.time, maxAge)) {
 			return false
 		}
 		l.head = headRecord{known: true, offset: max(from, h.base), time: h.time}

@@ -82,7 +82,7 @@ func TestNoRoomForZeros(t *testing.T) {
 		d.fs.Inject(faultfs.Fault{
 			Op: faultfs.OpWrite, Times: -1, Err: syscall.ENOSPC,
 			Name: func(name string) bool {
-				if strings.HasSuffix(name, segmentSuffix) { // the keeper's handle; the writer's has the name it was created by
+				if strings.HasSuffix(name, segmentSuffix) { // the maintainer's handle; the writer's has the name it was created by
 					entered++
 					return true
 				}
@@ -97,10 +97,10 @@ func TestNoRoomForZeros(t *testing.T) {
 			t.Errorf("%d attempts to fill, want 1", entered)
 		}
 		d.fs.Heal()
-		time.Sleep(fillRetry)
+		time.Sleep(prefillRetryDelay)
 		mustAppend(t, l, batch(l.Next(), 1, 100))
 		synctest.Wait()
-		if got := l.active.Load().fill.ahead(); got < testPrefill.min {
+		if got := l.active.Load().prefill.ahead(); got < testPrefill.min {
 			t.Errorf("%d bytes ahead once there is room", got)
 		}
 		if err := c.wait(101); err != nil {

@@ -10,36 +10,36 @@ import (
 )
 
 // journalSummary describes the journal's records during recovery.
-type inJournal struct {
-	next   uint64 // end of the contiguous records in the segments and the journal together
-	stable uint64 // all lower offsets were durable in the segments
-	top    uint64 // end of the journal's highest record
+type journalSummary struct {
+	next    uint64 // end of the contiguous records in the segments and the journal together
+	stable  uint64 // all lower offsets were durable in the segments
+	highest uint64 // end of the journal's highest record
 }
 
 // scanJournal summarizes the journal's records for the last segment s, whose own records end at end. Records after a
 // gap were never reported as durable: the gap is an append that bypassed the journal and that the segment lost.
-func (l *Log) lookAtJournal(s *segment, end uint64) (inJournal, error) {
-	more := inJournal{next: end, top: end}
+func (l *Log) scanJournal(s *segment, end uint64) (journalSummary, error) {
+	journaled := journalSummary{next: end, highest: end}
 	if l.cfg.Journal == nil {
-		return more, nil
+		return journaled, nil
 	}
 	err := l.cfg.Journal.Replay(func(from, next uint64, data []byte) error {
 		if next <= s.base {
 			return nil // belongs to an earlier segment, which was synced completely
 		}
 		return eachJournaled(s, from, next, data, func(h *recordHeader, _ []byte) error {
-			more.stable = max(more.stable, h.stable)
-			more.top = max(more.top, h.next())
-			if h.base <= more.next {
-				more.next = max(more.next, h.next())
+			journaled.stable = max(journaled.stable, h.stable)
+			journaled.highest = max(journaled.highest, h.next())
+			if h.base <= journaled.next {
+				journaled.next = max(journaled.next, h.next())
 			}
 			return nil
 		})
 	})
 	if err != nil {
-		return more, l.wrap("read journal", err)
+		return journaled, l.wrap("read journal", err)
 	}
-	return more, nil
+	return journaled, nil
 }
 
 // journalFloor raises floor to the end of the journal's records, for a log without segments. A segment's name
@@ -58,20 +58,20 @@ func (l *Log) journalFloor(floor uint64) (uint64, error) {
 	return floor, nil
 }
 
-var errNotOurs = errors.New("journal records do not match the log's last segment")
+var errJournalMismatch = errors.New("journal records do not match the log's last segment")
 
 // eachJournaled verifies the records of one journaled append to s and calls f with each encoded record.
 func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordHeader, record []byte) error) error {
 	for len(data) > 0 {
 		h, err := parseRecordHeader(data, s.seed)
 		if err == nil && (h.base != from || h.size() > len(data)) {
-			err = errNoContinue
+			err = errNotContiguous
 		}
 		if err == nil && crc32.Checksum(data[h.headerLen():h.size()], castagnoli) != h.bodyCRC {
 			err = errBodyCRC
 		}
 		if err != nil {
-			return fmt.Errorf("%w: offset %d: %w", errNotOurs, from, err)
+			return fmt.Errorf("%w: offset %d: %w", errJournalMismatch, from, err)
 		}
 		if err := f(&h, data[:h.size()]); err != nil {
 			return err
@@ -79,7 +79,7 @@ func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordH
 		from, data = h.next(), data[h.size():]
 	}
 	if from != next {
-		return fmt.Errorf("%w: ends at offset %d, expected %d", errNotOurs, from, next)
+		return fmt.Errorf("%w: ends at offset %d, expected %d", errJournalMismatch, from, next)
 	}
 	return nil
 }
@@ -87,22 +87,22 @@ func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordH
 // restoreFromJournal writes the records that only the journal has to their original positions in the last
 // segment. This cannot be deferred, because they were acknowledged and the owner must receive them during
 // Open. The pending repair syncs them.
-func (l *Log) takeFromJournal(s *segment, r *repair, rec *Recovery) error {
+func (l *Log) restoreFromJournal(s *segment, r *repair, rec *Recovery) error {
 	f, err := l.fs.OpenFile(s.path, os.O_RDWR, 0)
 	if err != nil {
-		return l.refuse("open segment", err)
+		return l.wrapNonFatal("open segment", err)
 	}
-	if err := l.rewriteFrom(f, s, r, rec); err != nil {
-		return errors.Join(l.refuse("replay journal", err), f.Close())
+	if err := l.writeJournaled(f, s, r, rec); err != nil {
+		return errors.Join(l.wrapNonFatal("replay journal", err), f.Close())
 	}
 	if err := f.Close(); err != nil {
-		return l.refuse("replay journal", err)
+		return l.wrapNonFatal("replay journal", err)
 	}
 	return nil
 }
 
-func (l *Log) rewriteFrom(f vfs.File, s *segment, r *repair, rec *Recovery) error {
-	if r.cut {
+func (l *Log) writeJournaled(f vfs.File, s *segment, r *repair, rec *Recovery) error {
+	if r.truncate {
 		if err := f.Truncate(s.end.Load()); err != nil {
 			return err
 		}
@@ -135,6 +135,6 @@ func (l *Log) rewriteFrom(f vfs.File, s *segment, r *repair, rec *Recovery) erro
 		return err
 	}
 	l.next.Store(next)
-	r.cut = false
+	r.truncate = false
 	return nil
 }

@@ -19,7 +19,7 @@ type prefillSizes struct {
 var defaultPrefill = prefillSizes{after: 64 << 10, min: 1 << 20, max: 16 << 20, chunk: 1 << 20}
 
 // prefillRetryDelay is how long preallocation pauses after an error.
-const fillRetry = 10 * time.Second
+const prefillRetryDelay = 10 * time.Second
 
 // ahead returns how many bytes to preallocate in a segment that has used bytes.
 func (p *prefillSizes) ahead(used int64) int64 {
@@ -30,7 +30,7 @@ func (p *prefillSizes) ahead(used int64) int64 {
 }
 
 // preparedFile is a zero-filled file that the next roll turns into a segment.
-type prepared struct {
+type preparedFile struct {
 	file vfs.File
 	path string
 	size int64
@@ -38,27 +38,27 @@ type prepared struct {
 
 // needsPrefill reports whether to wake the maintainer. That is the case when half of the preallocated space is
 // used, or when the segment has just become half full and its successor should be prepared.
-func (w *writer) wantsFill(cfg *Config, segmentBytes int64) bool {
+func (w *writer) needsPrefill(cfg *Config, segmentBytes int64) bool {
 	used := w.seg.end.Load()
-	ahead := w.fill.ahead()
+	ahead := w.prefill.ahead()
 	return used+ahead < segmentBytes && ahead < cfg.prefill.ahead(used)/2 ||
 		used > segmentBytes/2 && used < segmentBytes/2+cfg.prefill.min
 }
 
 // runMaintainer does the background work: it finalizes closed segments, applies retention and preallocates
 // space. It never takes appendMu.
-func (l *Log) runKeeper() {
-	for !l.isStopping() && !l.keeper.retire() {
-		<-l.keeper.signal // pending, since retire reported false
-		if due := l.ageDue.Swap(false); l.finishClosed() || due {
+func (l *Log) runMaintainer() {
+	for !l.isStopping() && !l.maintainer.retire() {
+		<-l.maintainer.signal // pending, since retire reported false
+		if due := l.ageDue.Swap(false); l.finalizeClosed() || due {
 			l.trimAndLog()
 			l.scheduleAgeCheck()
 		}
-		if !l.cfg.Prefill || !l.direct.Load() || time.Now().Before(l.fillAfter) {
+		if !l.cfg.Prefill || !l.bypassedJournal.Load() || time.Now().Before(l.prefillRetryAt) {
 			continue
 		}
-		if err := l.fillAhead(); err != nil {
-			l.fillAfter = time.Now().Add(fillRetry)
+		if err := l.preallocate(); err != nil {
+			l.prefillRetryAt = time.Now().Add(prefillRetryDelay)
 			l.log.Debug("segment preallocation paused", "dir", l.cfg.Dir, "err", err)
 		}
 	}
@@ -75,28 +75,28 @@ func (l *Log) scheduleAgeCheck() {
 	}
 	l.ageTimer = time.AfterFunc(min(max(maxAge/8, time.Second), time.Minute), func() {
 		l.ageDue.Store(true)
-		l.keeper.wake()
+		l.maintainer.wake()
 	})
 }
 
 // trimAndLog calls Trim and logs its error, unless the previous call failed with the same error.
 func (l *Log) trimAndLog() {
-	trouble := ""
+	msg := ""
 	if _, err := l.Trim(); err != nil {
-		trouble = err.Error()
+		msg = err.Error()
 	}
-	if trouble != l.trimTrouble && trouble != "" {
-		l.log.Warn("retention cannot remove old segments; retrying periodically", "dir", l.cfg.Dir, "err", trouble)
+	if msg != l.lastTrimError && msg != "" {
+		l.log.Warn("retention cannot remove old segments; retrying periodically", "dir", l.cfg.Dir, "err", msg)
 	}
-	l.trimTrouble = trouble
+	l.lastTrimError = msg
 }
 
 // finalizeClosed truncates the unused preallocated space of newly closed segments and writes their indexes.
 // Neither step has to survive a crash. It reports whether there were any such segments.
-func (l *Log) finishClosed() bool {
+func (l *Log) finalizeClosed() bool {
 	l.mu.Lock()
-	closed := l.finish
-	l.finish = nil
+	closed := l.unfinalized
+	l.unfinalized = nil
 	l.mu.Unlock()
 	for _, w := range closed {
 		end := w.seg.end.Load()
@@ -117,28 +117,28 @@ func (l *Log) finishClosed() bool {
 }
 
 // preallocate extends the zeros of the active segment. Once that is half full, it also prepares the next one.
-func (l *Log) fillAhead() error {
+func (l *Log) preallocate() error {
 	w := l.active.Load()
 	if w == nil {
 		return nil
 	}
 	used := w.seg.end.Load()
-	if want := l.cfg.prefill.ahead(used); w.fill.ahead() < want {
-		if err := l.fillSegment(w, min(used+want, l.segmentBytes.Load())); err != nil {
+	if want := l.cfg.prefill.ahead(used); w.prefill.ahead() < want {
+		if err := l.prefillSegment(w, min(used+want, l.segmentBytes.Load())); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
-	have := l.prepared != nil
+	hasPrepared := l.prepared != nil
 	l.mu.Unlock()
-	if have || used <= l.segmentBytes.Load()/2 || l.segmentBytes.Load() < l.cfg.prefill.min {
+	if hasPrepared || used <= l.segmentBytes.Load()/2 || l.segmentBytes.Load() < l.cfg.prefill.min {
 		return nil
 	}
 	return l.prepare()
 }
 
 // prefillSegment writes zeros up to limit. It opens its own handle, for the reason given at writer.
-func (l *Log) fillSegment(w *writer, limit int64) error {
+func (l *Log) prefillSegment(w *writer, limit int64) error {
 	f, err := l.fs.OpenFile(w.seg.path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -146,15 +146,15 @@ func (l *Log) fillSegment(w *writer, limit int64) error {
 	defer func() { _ = f.Close() }() // only zeros were written
 	zeros := make([]byte, l.cfg.prefill.chunk)
 	for !l.isStopping() && w.seg.following.Load() == nil {
-		from, to, ok := w.fill.begin(limit, l.cfg.prefill.chunk)
+		from, to, ok := w.prefill.beginChunk(limit, l.cfg.prefill.chunk)
 		if !ok {
 			return nil
 		}
 		if _, err := f.WriteAt(zeros[:to-from], from); err != nil {
-			w.fill.finish(0)
+			w.prefill.finishChunk(0)
 			return err
 		}
-		w.fill.finish(to)
+		w.prefill.finishChunk(to)
 		if err := f.Datasync(); err != nil {
 			// The failed sync also covered records.
 			l.poison(fmt.Errorf("%w: flush %s: %w", ErrPoisoned, w.seg.path, err))
@@ -179,7 +179,7 @@ func (l *Log) prepare() error {
 		return err
 	}
 	l.mu.Lock()
-	l.prepared = &prepared{file: f, path: path, size: size}
+	l.prepared = &preparedFile{file: f, path: path, size: size}
 	l.mu.Unlock()
 	return nil
 }
@@ -200,7 +200,7 @@ func (l *Log) zeroFile(f vfs.File, size int64) error {
 	return nil
 }
 
-func (l *Log) takePrepared() *prepared {
+func (l *Log) takePrepared() *preparedFile {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.prepared
