@@ -142,7 +142,7 @@ func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 	}
 	for d := dir; filepath.Dir(d) != d; d = filepath.Dir(d) {
 		err := fsys.SyncDir(filepath.Dir(d))
-		if created <= 0 && d != dir && foreign(err) {
+		if created <= 0 && d != dir && isUnsyncable(err) {
 			break
 		}
 		if err != nil {
@@ -155,7 +155,7 @@ func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 
 // isUnsyncable reports whether a SyncDir error shows that this process cannot write to the directory. It
 // therefore created no names there that need a sync.
-func foreign(err error) bool {
+func isUnsyncable(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EINVAL)
 }
 

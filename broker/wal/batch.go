@@ -3,7 +3,7 @@ package wal
 import "fmt"
 
 // maxRetainedBuf is the capacity of the largest buffer that is reused for the next batch.
-const keepBuf = 8 << 20
+const maxRetainedBuf = 8 << 20
 
 // batch accumulates the records that one commit writes.
 type batch struct {
@@ -20,11 +20,11 @@ type waiter struct {
 	upTo   uint64 // the offset or index up to which the append pins the file, or 0
 	from   uint64
 	done   func(from, next uint64, err error)
-	result chan<- outcome
+	result chan<- commitResult
 }
 
 // commitResult is the result of a commit.
-type outcome struct {
+type commitResult struct {
 	err  error
 	file *file
 	pos  int64 // file position of the batch
@@ -37,7 +37,7 @@ func newBatch() *batch {
 }
 
 func (b *batch) reset() {
-	if cap(b.buf) > keepBuf || b.buf == nil {
+	if cap(b.buf) > maxRetainedBuf || b.buf == nil {
 		b.buf = make([]byte, batchHeaderLen, 4<<10)
 	}
 	b.buf = b.buf[:batchHeaderLen]
@@ -50,17 +50,17 @@ func (b *batch) empty() bool { return b.records == 0 }
 
 // beginAppend waits until the pending batch has capacity for size bytes, declares the owner's id in it and
 // returns it. On success it returns with mu held, and the caller must call endAppend.
-func (l *Log) begin(o owner, size int) (*batch, error) {
-	s := o.common()
+func (l *Log) beginAppend(o owner, size int) (*batch, error) {
+	s := o.base()
 	if size > maxItemBytes {
 		return nil, fmt.Errorf("wal: append of %d bytes is over the limit of %d", size, maxItemBytes)
 	}
 	l.mu.Lock()
 	for l.errLocked() == nil && !l.pending.empty() && len(l.pending.buf)+size > l.cfg.BatchBytes {
-		l.crowd++
-		wake(l.kick)
-		l.room.Wait()
-		l.crowd--
+		l.blockedAppends++
+		wake(l.wakeCommitter)
+		l.batchTaken.Wait()
+		l.blockedAppends--
 	}
 	err := l.errLocked()
 	if s.forgotten {
@@ -86,7 +86,7 @@ func (l *Log) openBatchLocked(b *batch) {
 	}
 }
 
-func (l *Log) declareLocked(b *batch, s *stream) {
+func (l *Log) declareLocked(b *batch, s *ownerBase) {
 	if s.epoch != l.epoch {
 		s.epoch = l.epoch
 		b.buf = appendDeclare(b.buf, s.space, s.id, s.key)
@@ -95,15 +95,15 @@ func (l *Log) declareLocked(b *batch, s *stream) {
 }
 
 // endAppend registers a waiter for the records just added to b, releases mu and wakes the committer.
-func (l *Log) end(b *batch, records uint32, w waiter) {
+func (l *Log) endAppend(b *batch, records uint32, w waiter) {
 	b.records += records
 	b.waiters = append(b.waiters, w)
 	l.mu.Unlock()
-	wake(l.kick)
+	wake(l.wakeCommitter)
 }
 
 // appendLazyLocked adds a record without a waiter, which is written with the next commit.
-func (l *Log) noteLocked(s *stream, k kind, bound uint64) {
+func (l *Log) appendLazyLocked(s *ownerBase, k kind, bound uint64) {
 	if l.errLocked() != nil {
 		return
 	}

@@ -11,14 +11,14 @@ func (j *Journal) Carry() error {
 		end = l.files[n-1].number
 	}
 	l.mu.Unlock()
-	result := make(chan outcome, 1)
+	result := make(chan commitResult, 1)
 	err := j.Replay(func(from, next uint64, data []byte) error {
-		b, err := l.begin(j, journalHeaderLen+len(data))
+		b, err := l.beginAppend(j, journalHeaderLen+len(data))
 		if err != nil {
 			return err
 		}
 		b.buf = appendJournal(b.buf, j.id, from, next, data)
-		l.end(b, 1, waiter{owner: j, upTo: next, result: result})
+		l.endAppend(b, 1, waiter{owner: j, upTo: next, result: result})
 		return (<-result).err
 	})
 	if err != nil {
@@ -26,12 +26,12 @@ func (j *Journal) Carry() error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	j.live, j.found = true, nil
+	j.modified, j.recovered = true, nil
 	for _, f := range l.files {
 		if f.number < end {
 			delete(f.pins, j)
 		}
 	}
-	wake(l.work)
+	wake(l.wakeCleaner)
 	return nil
 }

@@ -13,7 +13,7 @@ func (l *Log) runCommitter() {
 	for {
 		stop := false
 		select {
-		case <-l.kick:
+		case <-l.wakeCommitter:
 		case <-l.stopping:
 			stop = true
 		}
@@ -36,17 +36,17 @@ func (l *Log) takeBatch(last bool) *batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := l.pending
-	if b.empty() || len(b.waiters) == 0 && (l.failure != nil || !last && l.crowd == 0) {
+	if b.empty() || len(b.waiters) == 0 && (l.failure != nil || !last && l.blockedAppends == 0) {
 		return nil
 	}
 	if l.failure == nil {
 		if b.roll {
-			l.planned = fileHeaderLen
+			l.plannedEnd = fileHeaderLen
 		}
-		l.planned += int64(len(b.buf)) + batchTrailerLen
+		l.plannedEnd += int64(len(b.buf)) + batchTrailerLen
 	}
-	l.pending, l.unused = l.unused, nil
-	l.room.Broadcast()
+	l.pending, l.freeBatch = l.freeBatch, nil
+	l.batchTaken.Broadcast()
 	return b
 }
 
@@ -57,11 +57,11 @@ func (l *Log) commit(b *batch) {
 		pos, err = l.write(b)
 	}
 	if err != nil {
-		l.refuseBatch(b, err)
+		l.failBatch(b, err)
 		return
 	}
 	f := l.active
-	l.number++
+	l.nextBatch++
 	l.commits.Add(1)
 	l.mu.Lock()
 	f.end.Store(pos + int64(len(b.buf)))
@@ -71,8 +71,8 @@ func (l *Log) commit(b *batch) {
 		}
 	}
 	l.mu.Unlock()
-	l.tell(b.waiters, outcome{file: f, pos: pos})
-	l.giveBack(b)
+	l.notifyWaiters(b.waiters, commitResult{file: f, pos: pos})
+	l.recycleBatch(b)
 }
 
 func (l *Log) failed() error {
@@ -81,7 +81,7 @@ func (l *Log) failed() error {
 	return l.failure
 }
 
-func (l *Log) tell(waiters []waiter, o outcome) {
+func (l *Log) notifyWaiters(waiters []waiter, o commitResult) {
 	for i := range waiters {
 		if w := &waiters[i]; w.done != nil {
 			w.done(w.from, w.upTo, o.err)
@@ -91,25 +91,25 @@ func (l *Log) tell(waiters []waiter, o outcome) {
 	}
 }
 
-func (l *Log) giveBack(b *batch) {
+func (l *Log) recycleBatch(b *batch) {
 	b.reset()
 	l.mu.Lock()
-	l.unused = b
+	l.freeBatch = b
 	l.mu.Unlock()
 }
 
 // write writes a batch to the active file, syncs it and returns its position.
 func (l *Log) write(b *batch) (pos int64, err error) {
-	if err := l.ready(b); err != nil {
+	if err := l.prepareWrite(b); err != nil {
 		return 0, err
 	}
 	f := l.active
 	pos = f.end.Load()
-	b.buf = sealBatch(b.buf, f.seed, l.number, b.records)
-	if _, err := f.w.WriteAt(b.buf, pos); err != nil {
-		return 0, l.fail("write "+f.path+" in", err)
+	b.buf = sealBatch(b.buf, f.seed, l.nextBatch, b.records)
+	if _, err := f.writer.WriteAt(b.buf, pos); err != nil {
+		return 0, l.failOrPoison("write "+f.path+" in", err)
 	}
-	if err := f.fillAhead(pos+int64(len(b.buf)), l.cfg.FileBytes); err != nil {
+	if err := f.preallocate(pos+int64(len(b.buf)), l.cfg.FileBytes); err != nil {
 		l.log.Debug("failed to preallocate write-ahead log file", "file", f.path, "err", err)
 	}
 	if err := l.sync(f); err != nil {
@@ -121,11 +121,11 @@ func (l *Log) write(b *batch) (pos int64, err error) {
 }
 
 // prepareWrite completes any repair that Open deferred, and rolls to a new file if b requires one.
-func (l *Log) ready(b *batch) error {
-	if err := l.repairNow(); err != nil {
+func (l *Log) prepareWrite(b *batch) error {
+	if err := l.runRepair(); err != nil {
 		return err
 	}
-	if err := l.syncNames(); err != nil {
+	if err := l.syncDirIfNeeded(); err != nil {
 		return err
 	}
 	if b.roll || l.active == nil {
@@ -136,7 +136,7 @@ func (l *Log) ready(b *batch) error {
 
 func (l *Log) sync(f *file) error {
 	began := time.Now()
-	err := f.w.Datasync()
+	err := f.writer.Datasync()
 	took := time.Since(began)
 	l.syncs.Add(1)
 	l.syncNanos.Add(int64(took))
@@ -148,18 +148,18 @@ func (l *Log) sync(f *file) error {
 
 // failBatch fails the waiters of b and of the pending batch. The pending records may follow the failed ones,
 // so committing them could leave a gap.
-func (l *Log) refuseBatch(b *batch, err error) {
+func (l *Log) failBatch(b *batch, err error) {
 	l.mu.Lock()
 	later := l.pending
 	l.pending = newBatch()
 	l.epoch++ // the declarations in both batches never reached the file
-	l.planned = l.cfg.FileBytes
+	l.plannedEnd = l.cfg.FileBytes
 	if l.active != nil {
-		l.planned = l.active.end.Load()
+		l.plannedEnd = l.active.end.Load()
 	}
-	l.room.Broadcast()
+	l.batchTaken.Broadcast()
 	l.mu.Unlock()
-	l.tell(b.waiters, outcome{err: err})
-	l.tell(later.waiters, outcome{err: err})
-	l.giveBack(b)
+	l.notifyWaiters(b.waiters, commitResult{err: err})
+	l.notifyWaiters(later.waiters, commitResult{err: err})
+	l.recycleBatch(b)
 }

@@ -86,7 +86,7 @@ func TestWhatWaitsIsBounded(t *testing.T) {
 	testkit.Eventually(t, "somebody waits for room", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return l.crowd == 1
+		return l.blockedAppends == 1
 	})
 	release()
 	<-through
@@ -135,7 +135,7 @@ func TestAloneDeclines(t *testing.T) {
 		a := newAcks()
 		one, two := mustJournal(t, l, "one"), mustJournal(t, l, "two")
 		try := func(j *Journal) bool {
-			at := j.top
+			at := j.highest
 			took := j.Append(at, at+1, []byte("x"), a.done)
 			synctest.Wait()
 			return took

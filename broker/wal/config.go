@@ -63,18 +63,18 @@ type Config struct {
 // Validate reports all problems in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("wal: config: "+format, args...)) }
+	addErr := func(format string, args ...any) { errs = append(errs, fmt.Errorf("wal: config: "+format, args...)) }
 	if c.Dir == "" {
-		bad("dir is empty")
+		addErr("dir is empty")
 	}
 	if c.FileBytes < 0 || c.FileBytes > maxFileBytes {
-		bad("file bytes %d: must be between 0 and %d", c.FileBytes, maxFileBytes)
+		addErr("file bytes %d: must be between 0 and %d", c.FileBytes, maxFileBytes)
 	}
 	if c.MaxBytes < 0 {
-		bad("max bytes %d is negative", c.MaxBytes)
+		addErr("max bytes %d is negative", c.MaxBytes)
 	}
 	if c.BatchBytes < 0 || c.BatchBytes > maxBatchBytes {
-		bad("batch bytes %d: must be between 0 and %d", c.BatchBytes, maxBatchBytes)
+		addErr("batch bytes %d: must be between 0 and %d", c.BatchBytes, maxBatchBytes)
 	}
 	return errors.Join(errs...)
 }

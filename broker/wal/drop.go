@@ -9,41 +9,41 @@ import (
 )
 
 // dropRetryDelay is how long the cleaner waits after it failed to drop a file.
-const dropRetry = time.Second
+const dropRetryDelay = time.Second
 
 // runCleaner drops unpinned files, oldest first, and triggers pressure if the log is still too large.
-func (l *Log) runKeeper() {
+func (l *Log) runCleaner() {
 	defer l.wg.Done()
-	timer := time.NewTimer(dropRetry)
+	timer := time.NewTimer(dropRetryDelay)
 	timer.Stop()
 	defer timer.Stop()
 	for {
 		stop := false
 		select {
-		case <-l.work:
+		case <-l.wakeCleaner:
 		case <-timer.C:
 		case <-l.stopped: // after the last commit
 			stop = true
 		}
-		trouble := ""
+		msg := ""
 		if err := l.dropFiles(); err != nil {
-			trouble = err.Error()
-			timer.Reset(dropRetry)
+			msg = err.Error()
+			timer.Reset(dropRetryDelay)
 		}
-		if trouble != l.dropTrouble && trouble != "" {
-			l.log.Warn("failed to drop write-ahead log files; retrying", "dir", l.cfg.Dir, "err", trouble)
+		if msg != l.lastDropError && msg != "" {
+			l.log.Warn("failed to drop write-ahead log files; retrying", "dir", l.cfg.Dir, "err", msg)
 		}
-		l.dropTrouble = trouble
+		l.lastDropError = msg
 		if stop {
 			return
 		}
-		if l.overfull() || len(l.reclaimable()) > 0 {
-			wake(l.press)
+		if l.overLimit() || len(l.reclaimable()) > 0 {
+			wake(l.wakePressure)
 		}
 	}
 }
 
-func (l *Log) overfull() bool {
+func (l *Log) overLimit() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.files) > 1 && l.bytesLocked() > l.cfg.MaxBytes
@@ -70,17 +70,17 @@ func (l *Log) dropFiles() error {
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
 			return l.wrap("drop file", err)
 		}
-		size, err := f.f.Size()
+		size, err := f.reader.Size()
 		f.close()
 		l.mu.Lock()
 		l.droppedFiles.Add(1) // under mu, so that Stats never counts a file as both dropped and present
 		l.files = append([]*file(nil), l.files[1:]...)
-		keep := err == nil && len(l.spares) < maxSpares && size <= l.cfg.FileBytes+2*int64(l.cfg.BatchBytes)
-		if keep {
+		recycle := err == nil && len(l.spares) < maxSpares && size <= l.cfg.FileBytes+2*int64(l.cfg.BatchBytes)
+		if recycle {
 			l.spares = append(l.spares, spare{path: path, size: size})
 		}
 		l.mu.Unlock()
-		if !keep {
+		if !recycle {
 			if err := l.fs.Remove(path); err != nil {
 				l.log.Debug("failed to remove a dropped file; retrying at the next open", "file", path, "err", err)
 			}

@@ -21,15 +21,15 @@ type Entry struct {
 // Entries is a store of entries with consecutive indexes, such as a Raft log. It is safe for concurrent use.
 // Writes are serialized. Reads never wait for a write, and access the disk only on a cache miss.
 type Entries struct {
-	stream
+	ownerBase
 
-	writing iolock.Mutex // serializes changes; held while waiting for a commit
-	result  chan outcome
-	at      []uint32 // positions of the current append's entries in their batch; guarded by writeMu
-	stray   bool     // a failed append left some of its entries in the log; guarded by writeMu
+	writeMu       iolock.Mutex // serializes changes; held while waiting for a commit
+	result        chan commitResult
+	positions     []uint32 // positions of the current append's entries in their batch; guarded by writeMu
+	partialAppend bool     // a failed append left some of its entries in the log; guarded by writeMu
 
-	appending   uint64        // first index of the append in progress, or 0; guarded by Log.mu
-	first, last atomic.Uint64 // 0 if the store is empty; written under mu
+	appendingFrom uint64        // first index of the append in progress, or 0; guarded by Log.mu
+	first, last   atomic.Uint64 // 0 if the store is empty; written under mu
 
 	mu    sync.Mutex // guards refs and cache; never held across I/O
 	refs  []entryRef // one for each index from first to last
@@ -43,11 +43,13 @@ type entryRef struct {
 	size uint32
 }
 
-func newEntries(s stream) *Entries { return &Entries{stream: s, result: make(chan outcome, 1)} }
+func newEntries(s ownerBase) *Entries {
+	return &Entries{ownerBase: s, result: make(chan commitResult, 1)}
+}
 
 func (e *Entries) pins(upTo uint64) bool {
 	first := e.first.Load()
-	return !e.forgotten && (e.appending != 0 && upTo >= e.appending || first != 0 && upTo >= first)
+	return !e.forgotten && (e.appendingFrom != 0 && upTo >= e.appendingFrom || first != 0 && upTo >= first)
 }
 
 // First returns the lowest index in the store, or 0 if it is empty.
@@ -71,12 +73,12 @@ func (e *Entries) Get(index uint64) (Entry, error) {
 	e.mu.Unlock()
 	entry, err := e.read(ref, index)
 	e.mu.Lock()
-	now, ok := e.refLocked(index)
+	current, ok := e.refLocked(index)
 	e.mu.Unlock()
 	if !ok {
 		return Entry{}, ErrNotFound // removed during the read, possibly together with its file
 	}
-	if now != ref {
+	if current != ref {
 		return e.Get(index) // replaced during the read
 	}
 	return entry, err
@@ -92,7 +94,7 @@ func (e *Entries) refLocked(index uint64) (entryRef, bool) {
 
 func (e *Entries) read(ref entryRef, index uint64) (Entry, error) {
 	b := make([]byte, ref.size)
-	if n, err := ref.file.f.ReadAt(b, int64(ref.pos)); n < len(b) {
+	if n, err := ref.file.reader.ReadAt(b, int64(ref.pos)); n < len(b) {
 		return Entry{}, e.l.wrap(fmt.Sprintf("read entry %d of %s", index, e.key), err)
 	}
 	var r record
@@ -113,8 +115,8 @@ func (e *Entries) Append(entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	e.writing.Lock()
-	defer e.writing.Unlock()
+	e.writeMu.Lock()
+	defer e.writeMu.Unlock()
 	want := e.last.Load() + 1
 	if want == 1 {
 		want = max(entries[0].Index, 1)
@@ -127,7 +129,7 @@ func (e *Entries) Append(entries []Entry) error {
 			return fmt.Errorf("wal: entry %d of %s has %d bytes, over the limit of %d", entries[i].Index, e.key, size, maxItemBytes)
 		}
 	}
-	defer e.settle()
+	defer e.finishAppend()
 	refs := make([]entryRef, 0, len(entries))
 	for rest := entries; len(rest) > 0; {
 		n, size := 1, entrySize(&rest[0])
@@ -137,58 +139,58 @@ func (e *Entries) Append(entries []Entry) error {
 		}
 		var err error
 		if refs, err = e.write(rest[:n], size, refs); err != nil {
-			e.stray = e.stray || len(refs) > 0
+			e.partialAppend = e.partialAppend || len(refs) > 0
 			return err
 		}
 		rest = rest[n:]
 	}
-	e.keep(entries, refs)
+	e.addCommitted(entries, refs)
 	return nil
 }
 
 // write commits entries that fit into one batch, and appends their locations to refs.
 func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef, error) {
-	b, err := e.l.begin(e, size)
+	b, err := e.l.beginAppend(e, size)
 	if err != nil {
 		return refs, err
 	}
 	if len(refs) == 0 {
-		e.appending = entries[0].Index
+		e.appendingFrom = entries[0].Index
 	}
 	records := uint32(len(entries))
-	if e.stray { // remove the entries of the failed append from the log first
+	if e.partialAppend { // remove the entries of the failed append from the log first
 		b.buf = appendBound(b.buf, kindTruncateFrom, e.id, e.last.Load()+1)
 		records++
 	}
-	e.at = e.at[:0]
+	e.positions = e.positions[:0]
 	for i := range entries {
-		e.at = append(e.at, uint32(len(b.buf)))
+		e.positions = append(e.positions, uint32(len(b.buf)))
 		b.buf = appendEntry(b.buf, e.id, &entries[i])
 	}
-	e.l.shared(&e.stream)
+	e.l.trackSharing(&e.ownerBase)
 	e.l.appends.Add(uint64(len(entries)))
-	e.l.appended.Add(int64(size))
-	e.l.end(b, records, waiter{owner: e, upTo: entries[len(entries)-1].Index, result: e.result})
+	e.l.appendedBytes.Add(int64(size))
+	e.l.endAppend(b, records, waiter{owner: e, upTo: entries[len(entries)-1].Index, result: e.result})
 	o := <-e.result
 	if o.err != nil {
 		return refs, o.err
 	}
-	e.stray = false
+	e.partialAppend = false
 	for i := range entries {
-		refs = append(refs, entryRef{file: o.file, pos: uint32(o.pos) + e.at[i], size: uint32(entrySize(&entries[i]))})
+		refs = append(refs, entryRef{file: o.file, pos: uint32(o.pos) + e.positions[i], size: uint32(entrySize(&entries[i]))})
 	}
 	return refs, nil
 }
 
 // finishAppend releases the file pins that protected the append in progress.
-func (e *Entries) settle() {
+func (e *Entries) finishAppend() {
 	e.l.mu.Lock()
-	e.appending = 0
+	e.appendingFrom = 0
 	e.l.mu.Unlock()
 }
 
 // addCommitted makes committed entries visible to readers.
-func (e *Entries) keep(entries []Entry, refs []entryRef) {
+func (e *Entries) addCommitted(entries []Entry, refs []entryRef) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.first.Load() == 0 {
@@ -202,7 +204,7 @@ func (e *Entries) keep(entries []Entry, refs []entryRef) {
 var errEntryGap = errors.New("entry index is not contiguous")
 
 // recoverEntryLocked adds an entry found by recovery, replacing any at or after index. The caller holds Log.mu.
-func (e *Entries) recoveredLocked(index uint64, ref entryRef) error {
+func (e *Entries) recoverEntryLocked(index uint64, ref entryRef) error {
 	if last := e.last.Load(); last != 0 {
 		if index > last+1 {
 			return errEntryGap

@@ -44,7 +44,7 @@ func (e *CorruptionError) Error() string {
 
 // classify wraps a write error in the matching sentinel error. fatal is true if the state on disk is unknown,
 // in which case the sentinel is ErrPoisoned.
-func classify(op string, err error) (final bool, typed error) {
+func classify(op string, err error) (fatal bool, typed error) {
 	switch {
 	case vfs.IsFull(err):
 		return false, fmt.Errorf("%w: %s: %w", ErrDiskFull, op, err)

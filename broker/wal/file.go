@@ -9,15 +9,15 @@ import (
 
 // file is one file of the log. Only the committer writes, and only to the last file.
 type file struct {
-	number uint64
-	path   string
-	f      vfs.File
-	w      vfs.File // may be the same handle as reader; nil if this process has not opened the file for writing
-	seed   uint32
-	first  uint64 // number of its first batch
+	number     uint64
+	path       string
+	reader     vfs.File
+	writer     vfs.File // may be the same handle as reader; nil if this process has not opened the file for writing
+	seed       uint32
+	firstBatch uint64 // number of its first batch
 
-	end    atomic.Int64 // position after the last synced batch
-	filled int64        // file size, including preallocated space; owned by the committer
+	end  atomic.Int64 // position after the last synced batch
+	size int64        // file size, including preallocated space; owned by the committer
 
 	// pins maps each owner to its highest offset or index in this file. It is guarded by Log.mu.
 	pins    map[owner]uint64
@@ -25,9 +25,9 @@ type file struct {
 }
 
 func (f *file) close() {
-	_ = f.f.Close() // committed data is synced, or the log is poisoned
-	if f.w != nil {
-		_ = f.w.Close() // a harmless second Close if both are the same handle
+	_ = f.reader.Close() // committed data is synced, or the log is poisoned
+	if f.writer != nil {
+		_ = f.writer.Close() // a harmless second Close if both are the same handle
 	}
 }
 
@@ -56,29 +56,29 @@ func (l *Log) lowerPinsLocked(o owner, index uint64) {
 
 // A growing file is preallocated with zeros, because a sync is cheaper if the file size has not changed.
 const (
-	fillAfter = 64 << 10 // file size at which preallocation starts; most logs stay smaller
-	fillMin   = 128 << 10
-	fillMax   = 1 << 20
+	preallocAfter = 64 << 10 // file size at which preallocation starts; most logs stay smaller
+	preallocMin   = 128 << 10
+	preallocMax   = 1 << 20
 )
 
 var zeros [64 << 10]byte // read-only
 
 // preallocate writes zeros after end if the write up to end has extended the file. An error does not fail the commit.
-func (f *file) fillAhead(end, limit int64) error {
-	if end <= f.filled {
+func (f *file) preallocate(end, limit int64) error {
+	if end <= f.size {
 		return nil
 	}
-	f.filled = end
-	if end < fillAfter {
+	f.size = end
+	if end < preallocAfter {
 		return nil
 	}
-	to := min(end+min(max(end/4, fillMin), fillMax), max(limit, end), math.MaxUint32)
-	for f.filled < to {
-		n, err := f.w.WriteAt(zeros[:min(int64(len(zeros)), to-f.filled)], f.filled)
+	to := min(end+min(max(end/4, preallocMin), preallocMax), max(limit, end), math.MaxUint32)
+	for f.size < to {
+		n, err := f.writer.WriteAt(zeros[:min(int64(len(zeros)), to-f.size)], f.size)
 		if err != nil {
 			return err
 		}
-		f.filled += int64(n)
+		f.size += int64(n)
 	}
 	return nil
 }

@@ -31,10 +31,10 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 type fileHeader struct {
-	number uint64
-	log    [16]byte
-	first  uint64
-	nonce  uint64
+	number     uint64
+	logID      [16]byte
+	firstBatch uint64
+	nonce      uint64
 }
 
 func encodeFileHeader(h *fileHeader) []byte {
@@ -43,8 +43,8 @@ func encodeFileHeader(h *fileHeader) []byte {
 	binary.BigEndian.PutUint16(b[8:], formatVersion)
 	binary.BigEndian.PutUint32(b[12:], fileHeaderLen)
 	binary.BigEndian.PutUint64(b[16:], h.number)
-	copy(b[24:], h.log[:])
-	binary.BigEndian.PutUint64(b[40:], h.first)
+	copy(b[24:], h.logID[:])
+	binary.BigEndian.PutUint64(b[40:], h.firstBatch)
 	binary.BigEndian.PutUint64(b[48:], h.nonce)
 	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
 	return b
@@ -69,8 +69,8 @@ func parseFileHeader(b []byte) (fileHeader, error) {
 		return h, errBadFileHeader
 	}
 	h.number = binary.BigEndian.Uint64(b[16:])
-	h.log = [16]byte(b[24:40])
-	h.first = binary.BigEndian.Uint64(b[40:])
+	h.logID = [16]byte(b[24:40])
+	h.firstBatch = binary.BigEndian.Uint64(b[40:])
 	h.nonce = binary.BigEndian.Uint64(b[48:])
 	return h, nil
 }

@@ -8,17 +8,17 @@ import (
 // Journal stores the records of one log until that log has synced them in its own files. One goroutine at a
 // time may append. Other methods are safe for concurrent use.
 type Journal struct {
-	stream
+	ownerBase
 
 	// Guarded by Log.mu.
-	released uint64
-	top      uint64    // highest end offset appended since the last Discard
-	found    []foundAt // unreleased records found by Open; nil once modified is set
-	live     bool      // the journal has changed since Open, so Replay must rescan the files
+	released  uint64
+	highest   uint64       // highest end offset appended since the last Discard
+	recovered []journalRef // unreleased records found by Open; nil once modified is set
+	modified  bool         // the journal has changed since Open, so Replay must rescan the files
 }
 
 // journalRef is the location of a journal record.
-type foundAt struct {
+type journalRef struct {
 	file *file
 	next uint64
 	pos  uint32
@@ -35,27 +35,27 @@ func (j *Journal) pins(upTo uint64) bool { return !j.forgotten && upTo > j.relea
 // other key has appended recently (see Config.Alone) or the log cannot accept the data.
 func (j *Journal) Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool {
 	l := j.l
-	if next <= from || !l.shared(&j.stream) {
+	if next <= from || !l.trackSharing(&j.ownerBase) {
 		return false
 	}
-	b, err := l.begin(j, journalHeaderLen+len(data))
+	b, err := l.beginAppend(j, journalHeaderLen+len(data))
 	if err != nil {
 		return false
 	}
 	b.buf = appendJournal(b.buf, j.id, from, next, data)
-	j.top = max(j.top, next)
-	j.live, j.found = true, nil
+	j.highest = max(j.highest, next)
+	j.modified, j.recovered = true, nil
 	l.appends.Add(1)
-	l.appended.Add(int64(len(data)))
-	l.end(b, 1, waiter{owner: j, from: from, upTo: next, done: done})
+	l.appendedBytes.Add(int64(len(data)))
+	l.endAppend(b, 1, waiter{owner: j, from: from, upTo: next, done: done})
 	return true
 }
 
 // trackSharing records an append by s and reports whether different keys have appended within Config.Alone.
-func (l *Log) shared(s *stream) bool {
+func (l *Log) trackSharing(s *ownerBase) bool {
 	now := int64(time.Since(l.start)) + 1
-	if last := l.lastUser.Load(); last != s {
-		if l.lastUser.Swap(s) != nil {
+	if last := l.lastAppender.Load(); last != s {
+		if l.lastAppender.Swap(s) != nil {
 			l.lastSwitch.Store(now)
 		}
 	}
@@ -74,15 +74,15 @@ func (j *Journal) Release(upTo uint64) {
 	if upTo <= j.released || j.forgotten {
 		return
 	}
-	held := j.top > j.released
+	hadRecords := j.highest > j.released
 	j.released = upTo
-	if !held {
+	if !hadRecords {
 		return
 	}
-	j.live, j.found = true, nil
-	l.noteLocked(&j.stream, kindRelease, upTo)
+	j.modified, j.recovered = true, nil
+	l.appendLazyLocked(&j.ownerBase, kindRelease, upTo)
 	if len(l.files) > 1 {
-		wake(l.work)
+		wake(l.wakeCleaner)
 	}
 }
 
@@ -90,26 +90,26 @@ func (j *Journal) Release(upTo uint64) {
 // when Discard returns nil. No append may be in progress.
 func (j *Journal) Discard() error {
 	l := j.l
-	b, err := l.begin(j, prefixLen)
+	b, err := l.beginAppend(j, prefixLen)
 	if err != nil {
 		return err
 	}
-	result := make(chan outcome, 1)
+	result := make(chan commitResult, 1)
 	b.buf = appendPrefix(b.buf, kindDiscard, 0, j.id)
-	l.end(b, 1, waiter{owner: j, result: result})
+	l.endAppend(b, 1, waiter{owner: j, result: result})
 	if o := <-result; o.err != nil {
 		return o.err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	j.discardLocked()
-	j.live = true
-	wake(l.work)
+	j.modified = true
+	wake(l.wakeCleaner)
 	return nil
 }
 
 func (j *Journal) discardLocked() {
-	j.top, j.released, j.found = 0, 0, nil
+	j.highest, j.released, j.recovered = 0, 0, nil
 	for _, f := range j.l.files {
 		delete(f.pins, j)
 	}
@@ -124,12 +124,12 @@ func (j *Journal) Forget() {
 	if j.forgotten {
 		return
 	}
-	if j.top > j.released {
-		l.noteLocked(&j.stream, kindForget, 0)
+	if j.highest > j.released {
+		l.appendLazyLocked(&j.ownerBase, kindForget, 0)
 	}
 	l.forgetLocked(j)
-	j.found = nil
-	wake(l.work)
+	j.recovered = nil
+	wake(l.wakeCleaner)
 }
 
 // Replay calls f for each durable, unreleased append, in append order, and stops at the first error. The
@@ -137,17 +137,17 @@ func (j *Journal) Forget() {
 func (j *Journal) Replay(f func(from, next uint64, data []byte) error) error {
 	l := j.l
 	l.mu.Lock()
-	live, released := j.live, j.released
-	var found []foundAt
-	for _, at := range j.found {
+	modified, released := j.modified, j.released
+	var found []journalRef
+	for _, at := range j.recovered {
 		if j.pins(at.file.pins[j]) { // an unpinned file can be dropped at any time
 			found = append(found, at)
 		}
 	}
 	l.mu.Unlock()
-	if live {
+	if modified {
 		var err error
-		if found, err = l.findAgain(j); err != nil {
+		if found, err = l.rescanJournal(j); err != nil {
 			return err
 		}
 	}
@@ -157,7 +157,7 @@ func (j *Journal) Replay(f func(from, next uint64, data []byte) error) error {
 			buf = make([]byte, at.size)
 		}
 		b := buf[:at.size]
-		if n, err := at.file.f.ReadAt(b, int64(at.pos)); n < len(b) {
+		if n, err := at.file.reader.ReadAt(b, int64(at.pos)); n < len(b) {
 			return l.wrap("read "+at.file.path, err)
 		}
 		var r record

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -23,52 +22,52 @@ type Log struct {
 	log   *slog.Logger
 	start time.Time
 
-	mu       sync.Mutex // guards the fields of this group
-	room     *sync.Cond // broadcast when pending is replaced, or the log fails or closes
-	journals map[string]*Journal
-	stores   map[string]*Entries
-	lastID   uint32
-	files    []*file // oldest first; the committer writes to the last
-	spares   []spare
-	crowd    int    // number of appends waiting on batchTaken
-	pending  *batch // the batch for the next commit
-	unused   *batch // replaces pending when a commit starts; nil during the commit
-	planned  int64  // position after the last batch that the committer has taken
-	epoch    uint64 // incremented on a roll or failed batch, after which ids must be declared again
-	failure  error  // wraps ErrPoisoned once set; never cleared
-	closing  bool
+	mu             sync.Mutex // guards the fields of this group
+	batchTaken     *sync.Cond // broadcast when pending is replaced, or the log fails or closes
+	journals       map[string]*Journal
+	stores         map[string]*Entries
+	lastID         uint32
+	files          []*file // oldest first; the committer writes to the last
+	spares         []spare
+	blockedAppends int    // number of appends waiting on batchTaken
+	pending        *batch // the batch for the next commit
+	freeBatch      *batch // replaces pending when a commit starts; nil during the commit
+	plannedEnd     int64  // position after the last batch that the committer has taken
+	epoch          uint64 // incremented on a roll or failed batch, after which ids must be declared again
+	failure        error  // wraps ErrPoisoned once set; never cleared
+	closing        bool
 
 	reclaiming bool         // the last complete file contains mostly state writes; guarded by mu
 	stateBytes atomic.Int64 // bytes of state writes in the active file
 
 	// After Open, the committer owns this group. active is the last element of files, or nil if there is none.
-	active   *file
-	id       [16]byte
-	number   uint64  // number of the next batch
-	lastFile uint64  // number of the newest file
-	todo     *repair // must be completed before the next write; nil if there is none
-	syncDir  bool    // file names may not be durable yet
+	active        *file
+	id            [16]byte
+	nextBatch     uint64  // number of the next batch
+	lastFile      uint64  // number of the newest file
+	pendingRepair *repair // must be completed before the next write; nil if there is none
+	dirSyncNeeded bool    // file names may not be durable yet
 
-	lastUser   atomic.Pointer[stream] // the owner of the latest append
-	lastSwitch atomic.Int64           // when lastAppender last changed, in nanoseconds since start; 0 if never
+	lastAppender atomic.Pointer[ownerBase] // the owner of the latest append
+	lastSwitch   atomic.Int64              // when lastAppender last changed, in nanoseconds since start; 0 if never
 
-	kick     chan struct{}
-	work     chan struct{}
-	press    chan struct{}
-	stopping chan struct{}
-	stopped  chan struct{} // closed when the committer has returned
-	wg       sync.WaitGroup
-	closed   iolock.Once
-	closeErr error
+	wakeCommitter chan struct{}
+	wakeCleaner   chan struct{}
+	wakePressure  chan struct{}
+	stopping      chan struct{}
+	stopped       chan struct{} // closed when the committer has returned
+	wg            sync.WaitGroup
+	closeOnce     iolock.Once
+	closeErr      error
 
-	spareCount   uint64 // numbers the spare files; owned by the cleaner
-	dropTrouble  string // owned by the cleaner
-	commits      atomic.Uint64
-	syncs        atomic.Uint64
-	syncNanos    atomic.Int64
-	appends      atomic.Uint64
-	appended     atomic.Int64
-	droppedFiles atomic.Uint64
+	spareCount    uint64 // numbers the spare files; owned by the cleaner
+	lastDropError string // owned by the cleaner
+	commits       atomic.Uint64
+	syncs         atomic.Uint64
+	syncNanos     atomic.Int64
+	appends       atomic.Uint64
+	appendedBytes atomic.Int64
+	droppedFiles  atomic.Uint64
 }
 
 // Open opens the log in cfg.Dir, creating it if necessary. If the log is corrupt, Open returns a
@@ -83,11 +82,11 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	l := &Log{
 		cfg: cfg, fs: cfg.FS, log: cfg.Log, start: time.Now(),
 		journals: make(map[string]*Journal), stores: make(map[string]*Entries),
-		pending: newBatch(), unused: newBatch(), epoch: 1,
-		kick: make(chan struct{}, 1), work: make(chan struct{}, 1), press: make(chan struct{}, 1),
+		pending: newBatch(), freeBatch: newBatch(), epoch: 1,
+		wakeCommitter: make(chan struct{}, 1), wakeCleaner: make(chan struct{}, 1), wakePressure: make(chan struct{}, 1),
 		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
-	l.room = sync.NewCond(&l.mu)
+	l.batchTaken = sync.NewCond(&l.mu)
 	rec, err := l.recover()
 	if err != nil {
 		l.closeFiles()
@@ -95,19 +94,19 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	}
 	l.wg.Add(3)
 	go l.runCommitter()
-	go l.runKeeper()
+	go l.runCleaner()
 	go l.runPressure()
-	wake(l.work)
+	wake(l.wakeCleaner)
 	return l, rec, nil
 }
 
 // Close commits the pending records, waits for the log's goroutines and closes the files. It blocks for as
 // long as a sync hangs. Stop the log's users first: later appends fail with ErrClosed.
 func (l *Log) Close() error {
-	l.closed.Do(func() {
+	l.closeOnce.Do(func() {
 		l.mu.Lock()
 		l.closing = true
-		l.room.Broadcast()
+		l.batchTaken.Broadcast()
 		l.mu.Unlock()
 		close(l.stopping)
 		l.wg.Wait()
@@ -158,13 +157,13 @@ type Stats struct {
 func (l *Log) Stats() Stats {
 	st := Stats{
 		Commits: l.commits.Load(), Syncs: l.syncs.Load(), SyncTime: time.Duration(l.syncNanos.Load()),
-		Appends: l.appends.Load(), AppendedBytes: l.appended.Load(), Dropped: l.droppedFiles.Load(),
+		Appends: l.appends.Load(), AppendedBytes: l.appendedBytes.Load(), Dropped: l.droppedFiles.Load(),
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	st.Files, st.Bytes, st.Err = len(l.files), l.bytesLocked(), l.errLocked()
 	if len(l.files) > 1 {
-		st.Pinned = l.pinnersLocked(l.files[0])
+		st.Pinned = l.pinningKeysLocked(l.files[0])
 	}
 	return st
 }
@@ -177,10 +176,10 @@ func (l *Log) bytesLocked() (total int64) {
 }
 
 // pinningKeysLocked returns the sorted keys that still need data in f.
-func (l *Log) pinnersLocked(f *file) (keys []string) {
+func (l *Log) pinningKeysLocked(f *file) (keys []string) {
 	for o, upTo := range f.pins {
 		if o.pins(upTo) {
-			keys = append(keys, o.common().key)
+			keys = append(keys, o.base().key)
 		}
 	}
 	slices.Sort(keys)
@@ -193,7 +192,7 @@ func (l *Log) poison(err error) {
 	first := l.failure == nil
 	if first {
 		l.failure = err
-		l.room.Broadcast()
+		l.batchTaken.Broadcast()
 	}
 	l.mu.Unlock()
 	if first {
@@ -203,9 +202,9 @@ func (l *Log) poison(err error) {
 
 // failOrPoison classifies the error of an operation that can leave the state on disk unknown, and poisons the
 // log unless the error is retryable.
-func (l *Log) fail(op string, err error) error {
-	final, err := classify(op+" "+l.cfg.Dir, err)
-	if final {
+func (l *Log) failOrPoison(op string, err error) error {
+	fatal, err := classify(op+" "+l.cfg.Dir, err)
+	if fatal {
 		l.poison(err)
 	}
 	return err
@@ -213,8 +212,8 @@ func (l *Log) fail(op string, err error) error {
 
 // wrapNonFatal wraps the error of an operation that did not touch existing records. Even an I/O error
 // therefore does not poison the log.
-func (l *Log) refuse(op string, err error) error {
-	if final, typed := classify(op, err); !final {
+func (l *Log) wrapNonFatal(op string, err error) error {
+	if fatal, typed := classify(op, err); !fatal {
 		return typed
 	}
 	return l.wrap(op, err)
@@ -229,9 +228,4 @@ func wake(c chan struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// retryable reports whether an append that failed with err may succeed later.
-func retryable(err error) bool {
-	return errors.Is(err, ErrDiskFull) || errors.Is(err, ErrReadOnly) || errors.Is(err, ErrNoDescriptors)
 }

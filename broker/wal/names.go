@@ -34,7 +34,7 @@ type listing struct {
 }
 
 // listDir reads a log's directory. A missing directory is treated as empty.
-func list(fsys vfs.FS, dir string) (listing, error) {
+func listDir(fsys vfs.FS, dir string) (listing, error) {
 	var ls listing
 	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

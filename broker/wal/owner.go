@@ -7,14 +7,14 @@ import (
 
 // owner is the writer of one key: a Journal or an Entries.
 type owner interface {
-	common() *stream
+	base() *ownerBase
 	// pins reports whether the owner still needs a file that has its data up to the offset or index upTo. The
 	// caller holds Log.mu.
 	pins(upTo uint64) bool
 }
 
 // ownerBase is the state that Journal and Entries have in common.
-type stream struct {
+type ownerBase struct {
 	l     *Log
 	key   string
 	space uint8
@@ -27,7 +27,7 @@ type stream struct {
 	forgotten bool
 }
 
-func (s *stream) common() *stream { return s }
+func (s *ownerBase) base() *ownerBase { return s }
 
 func checkKey(key string) error {
 	if key == "" || len(key) > maxKeyBytes {
@@ -36,9 +36,9 @@ func checkKey(key string) error {
 	return nil
 }
 
-func (l *Log) newStreamLocked(space uint8, key string) stream {
+func (l *Log) newOwnerLocked(space uint8, key string) ownerBase {
 	l.lastID++
-	return stream{l: l, key: key, space: space, id: l.lastID, checkpointBytes: new(atomic.Int64)}
+	return ownerBase{l: l, key: key, space: space, id: l.lastID, checkpointBytes: new(atomic.Int64)}
 }
 
 // Journal returns the journal for key, creating it if necessary. A key is 1 to 200 bytes long.
@@ -54,7 +54,7 @@ func (l *Log) Journal(key string) (*Journal, error) {
 func (l *Log) journalLocked(key string) *Journal {
 	j := l.journals[key]
 	if j == nil {
-		j = &Journal{stream: l.newStreamLocked(spaceJournal, key)}
+		j = &Journal{ownerBase: l.newOwnerLocked(spaceJournal, key)}
 		l.journals[key] = j
 	}
 	return j
@@ -73,7 +73,7 @@ func (l *Log) Entries(key string) (*Entries, error) {
 func (l *Log) entriesLocked(key string) *Entries {
 	e := l.stores[key]
 	if e == nil {
-		e = newEntries(l.newStreamLocked(spaceEntries, key))
+		e = newEntries(l.newOwnerLocked(spaceEntries, key))
 		l.stores[key] = e
 		l.shareCacheLocked()
 	}
@@ -81,7 +81,7 @@ func (l *Log) entriesLocked(key string) *Entries {
 }
 
 func (l *Log) forgetLocked(o owner) {
-	s := o.common()
+	s := o.base()
 	if s.forgotten {
 		return
 	}

@@ -3,41 +3,41 @@ package wal
 import "time"
 
 // pressureInterval is the delay before Config.Pressure or Config.Reclaim is called again.
-const pressAgain = time.Second
+const pressureInterval = time.Second
 
 // runPressure asks the owners that pin the oldest file to release it while the log is too large.
 func (l *Log) runPressure() {
 	defer l.wg.Done()
-	timer := time.NewTimer(pressAgain)
+	timer := time.NewTimer(pressureInterval)
 	timer.Stop()
 	defer timer.Stop()
 	for {
 		select {
-		case <-l.press:
+		case <-l.wakePressure:
 		case <-timer.C:
 		case <-l.stopping:
 			return
 		}
-		keys := l.pinners()
+		keys := l.pressureKeys()
 		if len(keys) == 0 || l.cfg.Pressure == nil {
 			if pins := l.reclaimable(); len(pins) > 0 {
 				l.cfg.Reclaim(pins)
-				timer.Reset(pressAgain)
+				timer.Reset(pressureInterval)
 			}
 			continue
 		}
 		l.log.Debug("write-ahead log is full, requesting release of its oldest file", "dir", l.cfg.Dir, "keys", len(keys))
 		l.cfg.Pressure(keys)
-		timer.Reset(pressAgain)
+		timer.Reset(pressureInterval)
 	}
 }
 
 // pressureKeys returns the keys that pin the oldest file, or nil if the log is within Config.MaxBytes.
-func (l *Log) pinners() []string {
-	if !l.overfull() {
+func (l *Log) pressureKeys() []string {
+	if !l.overLimit() {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.pinnersLocked(l.files[0])
+	return l.pinningKeysLocked(l.files[0])
 }

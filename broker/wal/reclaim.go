@@ -16,7 +16,7 @@ const (
 
 // NoteState reports that written bytes of the owner's recent appends were state writes, and that
 // its next checkpoint costs about as much as writing checkpointBytes.
-func (s *stream) NoteState(written int, checkpointBytes int64) {
+func (s *ownerBase) NoteState(written int, checkpointBytes int64) {
 	s.checkpointBytes.Store(checkpointBytes)
 	if written > 0 {
 		s.l.stateBytes.Add(int64(written) + writeOverhead)
@@ -24,11 +24,11 @@ func (s *stream) NoteState(written int, checkpointBytes int64) {
 }
 
 // mostlyStateLocked reports whether state writes fill three quarters of the active file.
-func (l *Log) mostlyStateLocked() bool { return 4*l.stateBytes.Load() >= 3*l.planned }
+func (l *Log) mostlyStateLocked() bool { return 4*l.stateBytes.Load() >= 3*l.plannedEnd }
 
 func (l *Log) rollDueLocked() bool {
-	return l.planned >= l.cfg.FileBytes ||
-		l.planned >= l.cfg.FileBytes/smallFiles && len(l.files) < smallFiles && l.mostlyStateLocked()
+	return l.plannedEnd >= l.cfg.FileBytes ||
+		l.plannedEnd >= l.cfg.FileBytes/smallFiles && len(l.files) < smallFiles && l.mostlyStateLocked()
 }
 
 // reclaimable returns the argument of Config.Reclaim, or nil. The more it costs to release the
@@ -46,7 +46,7 @@ func (l *Log) reclaimable() map[string]uint64 {
 	}
 	pins := make(map[string]uint64)
 	for o, upTo := range oldest.pins {
-		if s := o.common(); o.pins(upTo) {
+		if s := o.base(); o.pins(upTo) {
 			if excess -= max(small/ownersPerFile, 2*s.checkpointBytes.Load()); excess < 0 {
 				return nil
 			}

@@ -31,7 +31,7 @@ type Cut struct {
 // recover initializes the log from its directory and repairs it. It runs before the log's goroutines start.
 func (l *Log) recover() (Recovery, error) {
 	var rec Recovery
-	ls, err := list(l.fs, l.cfg.Dir)
+	ls, err := listDir(l.fs, l.cfg.Dir)
 	if err != nil {
 		return rec, err
 	}
@@ -42,36 +42,36 @@ func (l *Log) recover() (Recovery, error) {
 		return rec, err
 	}
 	l.removeTemps(ls.temps)
-	l.todo.dir = l.active == nil
-	l.syncDir = true // the previous process may have crashed before it synced the last file's name
-	if err := l.repairNow(); err != nil {
+	l.pendingRepair.createDir = l.active == nil
+	l.dirSyncNeeded = true // the previous process may have crashed before it synced the last file's name
+	if err := l.runRepair(); err != nil {
 		rec.ReadOnly = err
 	} else if l.active != nil {
-		if err := l.syncNames(); err != nil {
+		if err := l.syncDirIfNeeded(); err != nil {
 			rec.ReadOnly = err
 		}
 	}
 	if l.active == nil && rec.ReadOnly == nil {
-		l.number = 1
+		l.nextBatch = 1
 		if err := l.roll(); err != nil {
 			rec.ReadOnly = err
 		}
 	}
-	l.planned = l.cfg.FileBytes
+	l.plannedEnd = l.cfg.FileBytes
 	if l.active != nil {
-		l.planned = l.active.end.Load()
+		l.plannedEnd = l.active.end.Load()
 	}
-	l.report(&rec)
+	l.summarizeRecovery(&rec)
 	return rec, nil
 }
 
-func (l *Log) report(rec *Recovery) {
+func (l *Log) summarizeRecovery(rec *Recovery) {
 	rec.Files = len(l.files)
 	for _, f := range l.files {
 		rec.Bytes += f.end.Load()
 	}
 	for key, j := range l.journals {
-		if j.top > j.released {
+		if j.highest > j.released {
 			rec.Journals = append(rec.Journals, key)
 		}
 	}
@@ -92,9 +92,9 @@ func (l *Log) report(rec *Recovery) {
 
 // readFiles opens the files, verifies that they form one contiguous log and applies their records.
 func (l *Log) readFiles(numbers []uint64, rec *Recovery) error {
-	l.todo = &repair{}
-	l.number = 1
-	var log [16]byte
+	l.pendingRepair = &repair{}
+	l.nextBatch = 1
+	var logID [16]byte
 	for i, number := range numbers {
 		if i > 0 && number != numbers[i-1]+1 {
 			return &CorruptionError{File: l.path(number - 1), Reason: fmt.Sprintf("file is missing between files %d and %d", numbers[i-1], number)}
@@ -104,13 +104,13 @@ func (l *Log) readFiles(numbers []uint64, rec *Recovery) error {
 			return err
 		}
 		if i == 0 {
-			log, l.number = h.log, h.first
+			logID, l.nextBatch = h.logID, h.firstBatch
 		}
-		if h.log != log {
-			return fmt.Errorf("%w: %s belongs to log %x, expected %x", ErrFormat, l.path(number), h.log, log)
+		if h.logID != logID {
+			return fmt.Errorf("%w: %s belongs to log %x, expected %x", ErrFormat, l.path(number), h.logID, logID)
 		}
 	}
-	l.id = log
+	l.id = logID
 	if len(numbers) == 0 {
 		if _, err := io.ReadFull(l.cfg.random, l.id[:]); err != nil {
 			return fmt.Errorf("wal: random: %w", err)
@@ -123,13 +123,13 @@ func (l *Log) readFiles(numbers []uint64, rec *Recovery) error {
 		if sc, err = l.readFile(f, rec); err != nil {
 			return err
 		}
-		if i < len(l.files)-1 && sc.next != l.files[i+1].first {
-			return &CorruptionError{File: f.path, Pos: sc.pos, Reason: fmt.Sprintf("%s, but the next file begins with batch %d, not %d", sc.reason, l.files[i+1].first, sc.next)}
+		if i < len(l.files)-1 && sc.next != l.files[i+1].firstBatch {
+			return &CorruptionError{File: f.path, Pos: sc.pos, Reason: fmt.Sprintf("%s, but the next file begins with batch %d, not %d", sc.reason, l.files[i+1].firstBatch, sc.next)}
 		}
 	}
 	l.active = l.files[len(l.files)-1]
 	l.lastFile = l.active.number
-	return l.judgeTail(sc, rec)
+	return l.classifyTail(sc, rec)
 }
 
 func (l *Log) openFile(number uint64) (fileHeader, error) {
@@ -138,40 +138,40 @@ func (l *Log) openFile(number uint64) (fileHeader, error) {
 	if err != nil {
 		return fileHeader{}, l.wrap("open "+f.path, err)
 	}
-	f.f = handle
+	f.reader = handle
 	l.files = append(l.files, f)
 	h, err := readFileHeader(handle, number)
 	if err != nil {
 		return h, err
 	}
-	f.seed, f.first = h.seed(), h.first
-	if f.filled, err = handle.Size(); err != nil {
+	f.seed, f.firstBatch = h.seed(), h.firstBatch
+	if f.size, err = handle.Size(); err != nil {
 		return h, l.wrap("open "+f.path, err)
 	}
-	if f.filled > math.MaxUint32 {
-		return h, fmt.Errorf("%w: %s has %d bytes", ErrFormat, f.path, f.filled)
+	if f.size > math.MaxUint32 {
+		return h, fmt.Errorf("%w: %s has %d bytes", ErrFormat, f.path, f.size)
 	}
 	return h, nil
 }
 
 // readFile applies the records of f up to its first unreadable batch.
 func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
-	sc := &scanner{w: window{f: f.f, size: f.filled}, path: f.path, seed: f.seed, pos: fileHeaderLen, next: l.number}
-	if f.first != l.number {
-		return nil, &CorruptionError{File: f.path, Reason: fmt.Sprintf("the file begins with batch %d, expected %d", f.first, l.number)}
+	sc := &scanner{w: window{f: f.reader, size: f.size}, path: f.path, seed: f.seed, pos: fileHeaderLen, next: l.nextBatch}
+	if f.firstBatch != l.nextBatch {
+		return nil, &CorruptionError{File: f.path, Reason: fmt.Sprintf("the file begins with batch %d, expected %d", f.firstBatch, l.nextBatch)}
 	}
-	known := make(ids)
+	owners := make(ownersByID)
 	for {
-		ok, err := sc.batch(func(r *record) error { return l.takeLocked(known, f, r) })
+		ok, err := sc.batch(func(r *record) error { return l.applyRecordLocked(owners, f, r) })
 		if err != nil {
-			if _, bad := errors.AsType[*CorruptionError](err); bad {
+			if _, corrupt := errors.AsType[*CorruptionError](err); corrupt {
 				return nil, err
 			}
 			return nil, l.wrap("read "+f.path, err)
 		}
 		if !ok {
 			f.end.Store(sc.pos)
-			l.number = sc.next
+			l.nextBatch = sc.next
 			return sc, nil
 		}
 		rec.Batches++
@@ -179,27 +179,27 @@ func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
 }
 
 // applyRecordLocked applies a recovered record to the in-memory state.
-func (l *Log) takeLocked(known ids, f *file, r *record) error {
+func (l *Log) applyRecordLocked(owners ownersByID, f *file, r *record) error {
 	if r.kind == kindDeclare {
 		if r.typ == spaceJournal {
-			known[r.id] = l.journalLocked(string(r.data))
+			owners[r.id] = l.journalLocked(string(r.data))
 		} else {
-			known[r.id] = l.entriesLocked(string(r.data))
+			owners[r.id] = l.entriesLocked(string(r.data))
 		}
 		return nil
 	}
-	switch o := known[r.id].(type) {
+	switch o := owners[r.id].(type) {
 	case *Journal:
 		switch r.kind {
 		case kindJournal:
-			o.top = max(o.top, r.b)
-			o.found = append(o.found, foundAt{file: f, next: r.b, pos: uint32(r.pos), size: uint32(r.size)})
+			o.highest = max(o.highest, r.b)
+			o.recovered = append(o.recovered, journalRef{file: f, next: r.b, pos: uint32(r.pos), size: uint32(r.size)})
 			f.pinLocked(o, r.b)
 			return nil
 		case kindRelease:
 			o.released = max(o.released, r.a)
-			for len(o.found) > 0 && o.found[0].next <= r.a {
-				o.found = o.found[1:]
+			for len(o.recovered) > 0 && o.recovered[0].next <= r.a {
+				o.recovered = o.recovered[1:]
 			}
 			return nil
 		case kindDiscard:
@@ -207,15 +207,15 @@ func (l *Log) takeLocked(known ids, f *file, r *record) error {
 			return nil
 		case kindForget:
 			l.forgetLocked(o)
-			o.found = nil
-			delete(known, r.id)
+			o.recovered = nil
+			delete(owners, r.id)
 			return nil
 		default:
 		}
 	case *Entries:
 		switch r.kind {
 		case kindEntry:
-			err := o.recoveredLocked(r.a, entryRef{file: f, pos: uint32(r.pos), size: uint32(r.size)})
+			err := o.recoverEntryLocked(r.a, entryRef{file: f, pos: uint32(r.pos), size: uint32(r.size)})
 			f.pinLocked(o, r.a)
 			return err
 		case kindTruncateFrom:
@@ -227,7 +227,7 @@ func (l *Log) takeLocked(known ids, f *file, r *record) error {
 		case kindForget:
 			l.forgetLocked(o)
 			o.removeTo(math.MaxUint64)
-			delete(known, r.id)
+			delete(owners, r.id)
 			return nil
 		default:
 		}
@@ -239,19 +239,19 @@ func (l *Log) takeLocked(known ids, f *file, r *record) error {
 
 // classifyTail classifies the bytes after the last valid batch as a clean end, a torn tail or corruption. It
 // also schedules the rewrite of that batch.
-func (l *Log) judgeTail(sc *scanner, rec *Recovery) error {
-	later, err := sc.later()
+func (l *Log) classifyTail(sc *scanner, rec *Recovery) error {
+	later, err := sc.hasLaterBatch()
 	if err != nil {
 		return l.wrap("read "+sc.path, err)
 	}
 	if later {
 		return &CorruptionError{File: sc.path, Pos: sc.pos, Reason: sc.reason + ", but a later batch shows that it was already durable"}
 	}
-	if sc.torn > 0 {
-		rec.Cut = &Cut{File: sc.path, Pos: sc.pos, Bytes: sc.torn, Reason: sc.reason}
+	if sc.tornBytes > 0 {
+		rec.Cut = &Cut{File: sc.path, Pos: sc.pos, Bytes: sc.tornBytes, Reason: sc.reason}
 	}
-	if sc.last > 0 {
-		l.todo = &repair{pos: sc.last, size: sc.pos - sc.last}
+	if sc.prevPos > 0 {
+		l.pendingRepair = &repair{pos: sc.prevPos, size: sc.pos - sc.prevPos}
 	}
 	return nil
 }

@@ -4,10 +4,10 @@ import "errors"
 
 // rescanJournal scans the files for the records of a journal that has changed since Open. It is needed only in
 // the rare case that an owner reopens its own log.
-func (l *Log) findAgain(j *Journal) ([]foundAt, error) {
+func (l *Log) rescanJournal(j *Journal) ([]journalRef, error) {
 	type part struct {
-		f   *file
-		end int64
+		f         *file
+		endAppend int64
 	}
 	var parts []part
 	l.mu.Lock()
@@ -17,25 +17,25 @@ func (l *Log) findAgain(j *Journal) ([]foundAt, error) {
 		}
 	}
 	l.mu.Unlock()
-	var found []foundAt
+	var found []journalRef
 	for _, p := range parts {
-		sc := &scanner{w: window{f: p.f.f, size: p.end}, path: p.f.path, seed: p.f.seed, pos: fileHeaderLen, next: p.f.first}
-		ours := make(map[uint32]bool)
-		for sc.pos < p.end {
+		sc := &scanner{w: window{f: p.f.reader, size: p.endAppend}, path: p.f.path, seed: p.f.seed, pos: fileHeaderLen, next: p.f.firstBatch}
+		matches := make(map[uint32]bool)
+		for sc.pos < p.endAppend {
 			ok, err := sc.batch(func(r *record) error {
 				switch {
 				case r.kind == kindDeclare:
-					ours[r.id] = r.typ == spaceJournal && string(r.data) == j.key
-				case !ours[r.id]:
+					matches[r.id] = r.typ == spaceJournal && string(r.data) == j.key
+				case !matches[r.id]:
 				case r.kind == kindJournal:
-					found = append(found, foundAt{file: p.f, next: r.b, pos: uint32(r.pos), size: uint32(r.size)})
+					found = append(found, journalRef{file: p.f, next: r.b, pos: uint32(r.pos), size: uint32(r.size)})
 				case r.kind == kindForget, r.kind == kindDiscard:
 					found = nil
 				}
 				return nil
 			})
 			if err != nil {
-				if _, bad := errors.AsType[*CorruptionError](err); bad {
+				if _, corrupt := errors.AsType[*CorruptionError](err); corrupt {
 					return nil, err
 				}
 				return nil, l.wrap("read "+p.f.path, err)

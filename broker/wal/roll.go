@@ -28,19 +28,19 @@ func (l *Log) roll() error {
 	if _, err := io.ReadFull(l.cfg.random, nonce[:]); err != nil {
 		return l.wrap("random", err)
 	}
-	h := fileHeader{number: l.lastFile + 1, log: l.id, first: l.number, nonce: binary.BigEndian.Uint64(nonce[:])}
-	f := &file{number: h.number, path: l.path(h.number), first: h.first, seed: h.seed(), pins: make(map[owner]uint64)}
+	h := fileHeader{number: l.lastFile + 1, logID: l.id, firstBatch: l.nextBatch, nonce: binary.BigEndian.Uint64(nonce[:])}
+	f := &file{number: h.number, path: l.path(h.number), firstBatch: h.firstBatch, seed: h.seed(), pins: make(map[owner]uint64)}
 	tmp := filepath.Join(l.cfg.Dir, newName)
 	flags := os.O_RDWR | os.O_CREATE | os.O_TRUNC
 	if s, ok := l.takeSpare(); ok {
-		tmp, f.filled, flags = s.path, s.size, os.O_RDWR
+		tmp, f.size, flags = s.path, s.size, os.O_RDWR
 	}
 	var err error
-	if f.w, err = l.fs.OpenFile(tmp, flags, filePerm); err != nil {
-		return l.refuse("create file", err)
+	if f.writer, err = l.fs.OpenFile(tmp, flags, filePerm); err != nil {
+		return l.wrapNonFatal("create file", err)
 	}
-	f.f = f.w
-	_, err = f.w.WriteAt(encodeFileHeader(&h), 0)
+	f.reader = f.writer
+	_, err = f.writer.WriteAt(encodeFileHeader(&h), 0)
 	if err == nil {
 		err = l.sync(f)
 	}
@@ -50,29 +50,29 @@ func (l *Log) roll() error {
 	if err != nil {
 		f.close()
 		_ = l.fs.Remove(tmp) // Open also removes it
-		return l.refuse("create file", err)
+		return l.wrapNonFatal("create file", err)
 	}
 	l.lastFile = h.number
 	f.end.Store(fileHeaderLen)
-	f.filled = max(f.filled, fileHeaderLen)
-	l.syncDir = true
+	f.size = max(f.size, fileHeaderLen)
+	l.dirSyncNeeded = true
 	l.mu.Lock()
 	l.files = append(l.files, f)
 	l.mu.Unlock()
 	l.active = f
-	wake(l.work)
-	return l.syncNames()
+	wake(l.wakeCleaner)
+	return l.syncDirIfNeeded()
 }
 
 // syncDirIfNeeded syncs the directory if a file name may not be durable yet.
-func (l *Log) syncNames() error {
-	if !l.syncDir {
+func (l *Log) syncDirIfNeeded() error {
+	if !l.dirSyncNeeded {
 		return nil
 	}
 	if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
-		return l.fail("sync directory", err)
+		return l.failOrPoison("sync directory", err)
 	}
-	l.syncDir = false
+	l.dirSyncNeeded = false
 	return nil
 }
 
@@ -101,7 +101,7 @@ func (l *Log) takeSpare() (spare, bool) {
 // makeDir durably creates the log's directory.
 func (l *Log) makeDir() error {
 	if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
-		return l.refuse("create directory", err)
+		return l.wrapNonFatal("create directory", err)
 	}
 	return nil
 }

@@ -38,15 +38,15 @@ func (w *window) peek(pos int64, n int) ([]byte, error) {
 
 // scanner reads and verifies the batches of a file sequentially.
 type scanner struct {
-	w    window
-	path string
-	seed uint32
-	pos  int64  // file position of the next batch
-	next uint64 // expected number of the next batch
-	last int64  // file position of the previous batch, or 0 if there is none
+	w       window
+	path    string
+	seed    uint32
+	pos     int64  // file position of the next batch
+	next    uint64 // expected number of the next batch
+	prevPos int64  // file position of the previous batch, or 0 if there is none
 
-	reason string // the reason that no batch could be read at pos
-	torn   int64  // length of the invalid batch at pos, or 0 if it has no valid header
+	reason    string // the reason that no batch could be read at pos
+	tornBytes int64  // length of the invalid batch at pos, or 0 if it has no valid header
 }
 
 // batch calls f for each record of the next batch and advances past it. It returns false if there is no valid
@@ -58,19 +58,19 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 	}
 	h, ok := parseBatchHeader(b, s.seed)
 	if !ok || h.number != s.next {
-		s.reason, s.torn = "no batch header at this position", 0
+		s.reason, s.tornBytes = "no batch header at this position", 0
 		return false, nil
 	}
 	if b, err = s.w.peek(s.pos, h.size()); err != nil {
 		return false, err
 	}
 	if len(b) < h.size() {
-		s.reason, s.torn = "the file ends inside a batch", int64(len(b))
+		s.reason, s.tornBytes = "the file ends inside a batch", int64(len(b))
 		return false, nil
 	}
 	body := b[batchHeaderLen : batchHeaderLen+h.length]
 	if !h.bodyOK(body, b[batchHeaderLen+h.length:]) {
-		s.reason, s.torn = "a batch's checksum does not match", int64(h.size())
+		s.reason, s.tornBytes = "a batch's checksum does not match", int64(h.size())
 		return false, nil
 	}
 	at, n := 0, uint32(0)
@@ -90,7 +90,7 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 	if n != h.records {
 		return false, &CorruptionError{File: s.path, Pos: s.pos, Reason: fmt.Sprintf("batch declares %d records but contains %d", h.records, n)}
 	}
-	s.last = s.pos
+	s.prevPos = s.pos
 	s.pos += int64(h.size())
 	s.next++
 	return true, nil
@@ -98,7 +98,7 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 
 // hasLaterBatch reports whether the rest of the file contains the header of a batch numbered above next. A
 // batch is written only after its predecessor is synced, so this proves that the unreadable batch was durable.
-func (s *scanner) later() (bool, error) {
+func (s *scanner) hasLaterBatch() (bool, error) {
 	for pos := s.pos; pos < s.w.size; {
 		b, err := s.w.peek(pos, windowLen)
 		if err != nil {
@@ -126,6 +126,6 @@ func (s *scanner) later() (bool, error) {
 }
 
 // ownersByID maps the ids declared so far in one file to their owners.
-type ids map[uint32]owner
+type ownersByID map[uint32]owner
 
 var errUnknownID = errors.New("a record's id was not declared")

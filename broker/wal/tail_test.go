@@ -134,9 +134,9 @@ func TestFilesThatDoNotBelong(t *testing.T) {
 		corrupt bool
 	}{
 		{"missing", func(image *faultfs.FS) { do(t, image.Remove(l.path(2))) }, true},
-		{"of another log", header(func(h *fileHeader) { h.log[3]++ }), false},
+		{"of another log", header(func(h *fileHeader) { h.logID[3]++ }), false},
 		{"another number", header(func(h *fileHeader) { h.number++ }), true},
-		{"another first batch", header(func(h *fileHeader) { h.first++ }), true},
+		{"another first batch", header(func(h *fileHeader) { h.firstBatch++ }), true},
 		{"empty", func(image *faultfs.FS) { do(t, vfs.WriteFileAtomic(image, l.path(2), nil, filePerm)) }, true},
 		{"short", func(image *faultfs.FS) {
 			do(t, vfs.WriteFileAtomic(image, l.path(2), content(t, image, l.path(2))[:fileHeaderLen], filePerm))

@@ -2,12 +2,12 @@ package wal
 
 // TruncateFrom durably removes the entries at and after index.
 func (e *Entries) TruncateFrom(index uint64) error {
-	e.writing.Lock()
-	defer e.writing.Unlock()
+	e.writeMu.Lock()
+	defer e.writeMu.Unlock()
 	if last := e.last.Load(); last == 0 || index > last {
 		return nil
 	}
-	if err := e.mark(kindTruncateFrom, index); err != nil {
+	if err := e.commitRemoval(kindTruncateFrom, index); err != nil {
 		return err
 	}
 	e.l.mu.Lock()
@@ -18,24 +18,24 @@ func (e *Entries) TruncateFrom(index uint64) error {
 
 // TruncateTo durably removes the entries before index.
 func (e *Entries) TruncateTo(index uint64) error {
-	e.writing.Lock()
-	defer e.writing.Unlock()
+	e.writeMu.Lock()
+	defer e.writeMu.Unlock()
 	if first := e.first.Load(); first == 0 || index <= first {
 		return nil
 	}
-	if err := e.mark(kindTruncateTo, index); err != nil {
+	if err := e.commitRemoval(kindTruncateTo, index); err != nil {
 		return err
 	}
 	e.removeTo(index)
-	wake(e.l.work)
+	wake(e.l.wakeCleaner)
 	return nil
 }
 
 // Forget durably removes the store and all its entries.
 func (e *Entries) Forget() error {
-	e.writing.Lock()
-	defer e.writing.Unlock()
-	if err := e.mark(kindForget, 0); err != nil {
+	e.writeMu.Lock()
+	defer e.writeMu.Unlock()
+	if err := e.commitRemoval(kindForget, 0); err != nil {
 		if e.isForgotten() {
 			return nil
 		}
@@ -45,7 +45,7 @@ func (e *Entries) Forget() error {
 	e.l.forgetLocked(e)
 	e.l.mu.Unlock()
 	e.removeTo(e.last.Load() + 1)
-	wake(e.l.work)
+	wake(e.l.wakeCleaner)
 	return nil
 }
 
@@ -56,8 +56,8 @@ func (e *Entries) isForgotten() bool {
 }
 
 // commitRemoval commits a truncate or forget record.
-func (e *Entries) mark(k kind, bound uint64) error {
-	b, err := e.l.begin(e, boundRecordLen)
+func (e *Entries) commitRemoval(k kind, bound uint64) error {
+	b, err := e.l.beginAppend(e, boundRecordLen)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (e *Entries) mark(k kind, bound uint64) error {
 	} else {
 		b.buf = appendBound(b.buf, k, e.id, bound)
 	}
-	e.l.end(b, 1, waiter{owner: e, result: e.result})
+	e.l.endAppend(b, 1, waiter{owner: e, result: e.result})
 	return (<-e.result).err
 }
 
@@ -107,8 +107,8 @@ func (e *Entries) removeTo(index uint64) {
 		return
 	}
 	e.cache.removeTo(index, last)
-	gone := index - first
-	clear(e.refs[:gone])
-	e.refs = e.refs[gone:] // the array is freed when a later append reallocates it
+	removed := index - first
+	clear(e.refs[:removed])
+	e.refs = e.refs[removed:] // the array is freed when a later append reallocates it
 	e.first.Store(index)
 }

@@ -66,14 +66,14 @@ func (f *FS) Inject(fault Fault) {
 func (f *FS) Heal() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.faults, f.space, f.readOnly = nil, -1, false
+	f.faults, f.spaceLimit, f.readOnly = nil, -1, false
 }
 
 // SetSpace limits the total size of all files. A negative value removes the limit.
 func (f *FS) SetSpace(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.space = bytes
+	f.spaceLimit = bytes
 }
 
 // SetReadOnly sets whether modifications fail with EROFS.
@@ -134,7 +134,7 @@ func (f *FS) Counts() Counts {
 func (f *FS) OpenFiles() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.open
+	return f.openFiles
 }
 
 // enter counts an operation, blocks while a Hold matches it, and returns the fault to apply or nil. It returns

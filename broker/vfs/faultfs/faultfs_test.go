@@ -235,7 +235,7 @@ func TestFailedDatasyncLosesWhatItClaims(t *testing.T) {
 		t.Errorf("programs see %q", got)
 	}
 	if got := content(t, f.CrashImage(Drop, 1), "/f"); got != "first" {
-		t.Errorf("on the platter: %q", got)
+		t.Errorf("durable contents: %q", got)
 	}
 	write(t, h, []byte("third"), 0)
 	do(t, h.Datasync())

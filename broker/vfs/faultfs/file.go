@@ -61,9 +61,9 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 		b, err = nil, syscall.EBADF
 	case f.fs.readOnly:
 		b, err = nil, syscall.EROFS
-	case f.fs.space >= 0:
+	case f.fs.spaceLimit >= 0:
 		if grow := off + int64(len(b)) - int64(len(f.node.data)); grow > 0 {
-			if over := grow - (f.fs.space - f.fs.used()); over > 0 {
+			if over := grow - (f.fs.spaceLimit - f.fs.used()); over > 0 {
 				b, err = b[:max(int64(len(b))-over, 0)], syscall.ENOSPC
 			}
 		}
@@ -81,15 +81,15 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 }
 
 func (f *file) Truncate(size int64) error {
-	return f.reshape(func() { f.node.truncate(size) })
+	return f.changeExtent(func() { f.node.truncate(size) })
 }
 
 // PunchHole implements vfs.PunchHole. Faults and counts treat it as OpTruncate.
 func (f *file) PunchHole(offset, length int64) error {
-	return f.reshape(func() { f.node.punch(offset, offset+length) })
+	return f.changeExtent(func() { f.node.punch(offset, offset+length) })
 }
 
-func (f *file) reshape(change func()) error {
+func (f *file) changeExtent(change func()) error {
 	fault, err := f.enter(OpTruncate)
 	defer f.fs.mu.Unlock()
 	switch {
@@ -121,7 +121,7 @@ func (f *file) Datasync() error {
 		f.failures = f.node.failures
 		return pathErr(OpDatasync, f.name, fault.Err)
 	}
-	f.node.flush()
+	f.node.sync()
 	if f.failures < f.node.failures { // a sync through another handle failed
 		f.failures = f.node.failures
 		return pathErr(OpDatasync, f.name, syscall.EIO)
@@ -145,6 +145,6 @@ func (f *file) Close() error {
 		return &fs.PathError{Op: "close", Path: f.name, Err: fs.ErrClosed}
 	}
 	f.closed = true
-	f.fs.open--
+	f.fs.openFiles--
 	return nil
 }

@@ -16,23 +16,23 @@ import (
 
 // FS is an in-memory vfs.FS with fault injection. Create one with New.
 type FS struct {
-	mu        sync.Mutex // guards all fields and all nodes
-	root      *node
-	rng       *rand.Rand
-	faults    []*Fault
-	holds     []*hold
-	counts    Counts
-	open      int
-	space     int64 // limit on the total file size; negative means no limit
-	readOnly  bool
-	writeback float64
+	mu         sync.Mutex // guards all fields and all nodes
+	root       *node
+	rng        *rand.Rand
+	faults     []*Fault
+	holds      []*hold
+	counts     Counts
+	openFiles  int
+	spaceLimit int64 // limit on the total file size; negative means no limit
+	readOnly   bool
+	writeback  float64
 }
 
 var _ vfs.FS = (*FS)(nil)
 
 // New returns a file system with an empty root directory. seed determines the random choices of SetWriteback.
 func New(seed uint64) *FS {
-	return &FS{root: newDir(), rng: newRand(seed), space: -1}
+	return &FS{root: newDir(), rng: newRand(seed), spaceLimit: -1}
 }
 
 func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) } //nolint:gosec // tests must be reproducible
@@ -115,12 +115,12 @@ func (f *FS) OpenFile(name string, flag int, _ fs.FileMode) (vfs.File, error) {
 		return nil, pathErr(OpOpen, name, syscall.ENOENT)
 	case !ok:
 		n = &node{dirty: map[int64]struct{}{}}
-		dir.change(step{base: n})
+		dir.change(dirChange{base: n})
 	}
 	if flag&os.O_TRUNC != 0 && writable {
 		n.truncate(0)
 	}
-	f.open++
+	f.openFiles++
 	return &file{fs: f, node: n, name: name, writable: writable, failures: n.failures}, nil
 }
 
@@ -148,12 +148,12 @@ func (f *FS) Rename(oldName, newName string) error {
 	}
 	if from == to {
 		if oldBase != newBase {
-			from.change(step{oldBase: nil, newBase: n})
+			from.change(dirChange{oldBase: nil, newBase: n})
 		}
 		return nil
 	}
-	to.change(step{newBase: n})
-	from.change(step{oldBase: nil})
+	to.change(dirChange{newBase: n})
+	from.change(dirChange{oldBase: nil})
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (f *FS) Remove(name string) error {
 	if n.dir && len(n.names) > 0 {
 		return pathErr(OpRemove, name, syscall.ENOTEMPTY)
 	}
-	dir.change(step{base: nil})
+	dir.change(dirChange{base: nil})
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (f *FS) Link(oldName, newName string) error {
 	if err != nil {
 		return pathErr(OpLink, newName, err)
 	}
-	dir.change(step{base: n})
+	dir.change(dirChange{base: n})
 	return nil
 }
 
@@ -216,7 +216,7 @@ func (f *FS) MkdirAll(name string, _ fs.FileMode) error {
 		next, ok := n.names[part]
 		if !ok {
 			next = newDir()
-			n.change(step{part: next})
+			n.change(dirChange{part: next})
 		}
 		if !next.dir {
 			return pathErr(OpMkdir, name, syscall.ENOTDIR)

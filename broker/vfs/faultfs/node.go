@@ -21,17 +21,17 @@ type node struct {
 	// Fields of a directory.
 	names   map[string]*node // visible entries
 	durable map[string]*node // durable entries
-	pending []step           // changes since the last SyncDir, in order
+	pending []dirChange      // changes since the last SyncDir, in order
 }
 
 // dirChange is one atomic change to a directory's entries.
-type step map[string]*node // a nil node removes the name
+type dirChange map[string]*node // a nil node removes the name
 
 func newDir() *node {
 	return &node{dir: true, names: map[string]*node{}, durable: map[string]*node{}}
 }
 
-func (n *node) change(s step) {
+func (n *node) change(s dirChange) {
 	for name, to := range s {
 		if to == nil {
 			delete(n.names, name)
@@ -42,27 +42,27 @@ func (n *node) change(s step) {
 	n.pending = append(n.pending, s)
 }
 
-type info struct {
+type fileInfo struct {
 	name string
 	size int64
 	mode fs.FileMode
 }
 
-func infoOf(name string, n *node) info {
+func infoOf(name string, n *node) fileInfo {
 	if n.dir {
-		return info{name: name, mode: fs.ModeDir | 0o755}
+		return fileInfo{name: name, mode: fs.ModeDir | 0o755}
 	}
-	return info{name: name, size: int64(len(n.data)), mode: 0o644}
+	return fileInfo{name: name, size: int64(len(n.data)), mode: 0o644}
 }
 
-func (i info) Name() string { return i.name }
+func (i fileInfo) Name() string { return i.name }
 
-func (i info) Size() int64 { return i.size }
+func (i fileInfo) Size() int64 { return i.size }
 
-func (i info) Mode() fs.FileMode { return i.mode }
+func (i fileInfo) Mode() fs.FileMode { return i.mode }
 
-func (i info) ModTime() time.Time { return time.Time{} }
+func (i fileInfo) ModTime() time.Time { return time.Time{} }
 
-func (i info) IsDir() bool { return i.mode.IsDir() }
+func (i fileInfo) IsDir() bool { return i.mode.IsDir() }
 
-func (i info) Sys() any { return nil }
+func (i fileInfo) Sys() any { return nil }

@@ -12,9 +12,9 @@ func resize(b []byte, n int) []byte {
 		return b[:n]
 	}
 	if n <= cap(b) {
-		was := len(b)
+		oldLen := len(b)
 		b = b[:n]
-		clear(b[was:])
+		clear(b[oldLen:])
 		return b
 	}
 	grown := make([]byte, n, max(n, 2*cap(b)))
@@ -22,7 +22,7 @@ func resize(b []byte, n int) []byte {
 	return grown
 }
 
-func (n *node) touch(from, to int64) {
+func (n *node) markDirty(from, to int64) {
 	for s := from / sectorLen; s*sectorLen < to; s++ {
 		n.dirty[s] = struct{}{}
 		delete(n.holes, s)
@@ -35,15 +35,15 @@ func (n *node) write(b []byte, off int64) {
 		n.data = resize(n.data, int(end))
 	}
 	copy(n.data[off:], b)
-	n.touch(off, end)
+	n.markDirty(off, end)
 }
 
 func (n *node) truncate(size int64) {
-	was := int64(len(n.data))
+	oldLen := int64(len(n.data))
 	n.data = resize(n.data, int(size))
 	// Mark the range dirty, so that its old durable contents remain until the next sync and are then
 	// overwritten even if the file has grown again.
-	n.touch(min(size, was), max(size, was))
+	n.markDirty(min(size, oldLen), max(size, oldLen))
 }
 
 func (n *node) punch(from, to int64) {
@@ -51,7 +51,7 @@ func (n *node) punch(from, to int64) {
 		return
 	}
 	clear(n.data[from:to])
-	n.touch(from, to)
+	n.markDirty(from, to)
 	if n.holes == nil {
 		n.holes = map[int64]struct{}{}
 	}
@@ -61,34 +61,34 @@ func (n *node) punch(from, to int64) {
 }
 
 // persistSector copies sector s to the durable contents, without extending them.
-func (n *node) settle(s int64) {
+func (n *node) persistSector(s int64) {
 	from := s * sectorLen
 	if to := min(from+sectorLen, int64(len(n.data)), int64(len(n.disk))); from < to {
 		copy(n.disk[from:to], n.data[from:to])
 	}
 }
 
-func (n *node) flush() {
+func (n *node) sync() {
 	n.disk = resize(n.disk, len(n.data))
 	for s := range n.dirty {
-		n.settle(s)
+		n.persistSector(s)
 	}
 	clear(n.dirty)
 }
 
 // dirtySectors returns the dirty sectors in ascending order, so that a seed gives reproducible results.
-func (n *node) sectors() []int64 { return slices.Sorted(maps.Keys(n.dirty)) }
+func (n *node) dirtySectors() []int64 { return slices.Sorted(maps.Keys(n.dirty)) }
 
 // writeBack makes a random range of the dirty sectors durable.
 func (n *node) writeBack(rng *rand.Rand) {
-	dirty := n.sectors()
+	dirty := n.dirtySectors()
 	from := rng.IntN(len(dirty))
 	run := dirty[from : from+1+rng.IntN(len(dirty)-from)]
 	if end := min((run[len(run)-1]+1)*sectorLen, int64(len(n.data))); end > int64(len(n.disk)) {
 		n.disk = resize(n.disk, int(end))
 	}
 	for _, s := range run {
-		n.settle(s)
+		n.persistSector(s)
 		delete(n.dirty, s)
 	}
 }
@@ -109,30 +109,30 @@ func (f *FS) CrashImage(p Policy, seed uint64) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	image := New(seed)
-	c := cutter{policy: p, rng: newRand(seed), done: map[*node]*node{}}
-	image.root = c.cut(f.root)
+	c := crashImager{policy: p, rng: newRand(seed), images: map[*node]*node{}}
+	image.root = c.image(f.root)
 	return image
 }
 
-type cutter struct {
+type crashImager struct {
 	policy Policy
 	rng    *rand.Rand
-	done   map[*node]*node // maps nodes to their images, which preserves hard links
+	images map[*node]*node // maps nodes to their images, which preserves hard links
 }
 
-func (c *cutter) keeps() bool { return c.rng.IntN(2) == 0 }
+func (c *crashImager) survives() bool { return c.rng.IntN(2) == 0 }
 
-func (c *cutter) cut(n *node) *node {
-	if out, ok := c.done[n]; ok {
+func (c *crashImager) image(n *node) *node {
+	if out, ok := c.images[n]; ok {
 		return out
 	}
 	out := &node{dir: n.dir}
-	c.done[n] = out
+	c.images[n] = out
 	if n.dir {
 		out.names, out.durable = map[string]*node{}, map[string]*node{}
-		left := c.names(n)
-		for _, name := range slices.Sorted(maps.Keys(left)) {
-			child := c.cut(left[name])
+		surviving := c.names(n)
+		for _, name := range slices.Sorted(maps.Keys(surviving)) {
+			child := c.image(surviving[name])
 			out.names[name], out.durable[name] = child, child
 		}
 		return out
@@ -143,50 +143,50 @@ func (c *cutter) cut(n *node) *node {
 	return out
 }
 
-func (c *cutter) names(n *node) map[string]*node {
+func (c *crashImager) names(n *node) map[string]*node {
 	switch c.policy {
 	case Keep:
 		return n.names
 	case Random:
-		left := maps.Clone(n.durable)
+		surviving := maps.Clone(n.durable)
 		for _, s := range n.pending {
-			if !c.keeps() {
+			if !c.survives() {
 				continue
 			}
 			for name, to := range s {
 				if to == nil {
-					delete(left, name)
+					delete(surviving, name)
 				} else {
-					left[name] = to
+					surviving[name] = to
 				}
 			}
 		}
-		return left
+		return surviving
 	default:
 		return n.durable
 	}
 }
 
-func (c *cutter) content(n *node) []byte {
+func (c *crashImager) content(n *node) []byte {
 	switch c.policy {
 	case Keep:
 		return slices.Clone(n.data)
 	case Random:
 		size := len(n.disk)
-		if !c.keeps() {
+		if !c.survives() {
 			size = len(n.data)
-			if grown := (size - len(n.disk)) / sectorLen; grown > 0 && c.keeps() {
+			if grown := (size - len(n.disk)) / sectorLen; grown > 0 && c.survives() {
 				size = len(n.disk)/sectorLen*sectorLen + c.rng.IntN(grown+1)*sectorLen
 				size = max(size, len(n.disk))
 			}
 		}
-		left := node{data: n.data, disk: resize(slices.Clone(n.disk), size)}
-		for _, s := range n.sectors() {
-			if c.keeps() {
-				left.settle(s)
+		surviving := node{data: n.data, disk: resize(slices.Clone(n.disk), size)}
+		for _, s := range n.dirtySectors() {
+			if c.survives() {
+				surviving.persistSector(s)
 			}
 		}
-		return left.disk
+		return surviving.disk
 	default:
 		return slices.Clone(n.disk)
 	}
