@@ -9,25 +9,25 @@ import (
 	"felix.dev/felix/client"
 )
 
-// acks is what a publisher that waits for answers has seen.
+// ackCounts counts the responses that a closed-loop publisher has received.
 type acks struct {
 	acked   int64
-	refused int64 // for now; these records were sent again
+	refused int64 // retryable rejections; the records were published again
 }
 
-// flight is a record without an answer.
+// inflightRecord is a published record that awaits its acknowledgement.
 type flight struct {
 	pending *client.Pending
 	sent    time.Duration
 	seq     uint64
 }
 
-// closedLoop publishes with up to inflight records without an answer, and records
-// how long each answer took.
+// closedLoop publishes with at most inflight unacknowledged records, and records the latency of each
+// acknowledgement.
 func (p *publisher) closedLoop(ctx context.Context, inflight int, l limit) (acks, error) {
 	var a acks
 	ring := make([]flight, inflight)
-	first, landed := p.seq, p.seq // ring holds what lies between landed and seq
+	first, landed := p.seq, p.seq // ring contains the sequence numbers [completed, p.seq)
 	land := func() error {
 		err := p.land(ctx, &ring[landed%uint64(inflight)], &a)
 		landed++
@@ -64,8 +64,8 @@ func (p *publisher) launch(ctx context.Context, seq uint64) (*client.Pending, er
 	return pending, nil
 }
 
-// land waits for an answer. A record that the broker had no room for is sent again,
-// which may change its place in the stream.
+// awaitAck waits for a record's acknowledgement. It republishes the record after a retryable rejection, which
+// can reorder it in the stream.
 func (p *publisher) land(ctx context.Context, f *flight, a *acks) error {
 	for {
 		_, err := f.pending.Wait(ctx)

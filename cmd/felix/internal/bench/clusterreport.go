@@ -8,17 +8,16 @@ import (
 	"felix.dev/felix/client"
 )
 
-// clusterReport is what a cluster has used, broker by broker, in the measured part.
+// clusterReport is each broker's resource usage during the measurement.
 type clusterReport struct {
-	// Leader is of the run's stream, if there is one; Moved says that another broker
-	// leads it at the end, so that the run is of neither.
+	// Leader is the broker that led the stream of a single-stream run. Moved reports that another broker led
+	// it at the end, so the results represent neither.
 	Leader  string         `json:"leader,omitempty"`
 	Moved   bool           `json:"leader_moved"`
 	Brokers []memberReport `json:"brokers"`
-	// Syncs counts data syncs of logs and segments, of all brokers.
+	// Syncs is the number of write-ahead log and segment syncs on all brokers.
 	Syncs float64 `json:"syncs"`
-	// SyncTime is what one took on the disk at rest, and P50PerSync the median latency
-	// as a multiple of it.
+	// SyncTime is the median sync time of the idle disk. P50PerSync is the median latency as a multiple of it.
 	SyncTime   float64 `json:"disk_sync_p50_us"`
 	P50PerSync float64 `json:"p50_per_disk_sync"`
 }
@@ -30,7 +29,7 @@ type memberReport struct {
 	Syncs float64 `json:"syncs"`
 }
 
-// report is made when the run is over, and the cluster still runs.
+// report builds the cluster's report. It must be called after the run and before Close.
 func (c *cluster) report(ctx context.Context, r *report) *clusterReport {
 	out := &clusterReport{Leader: c.leader, SyncTime: float64(c.sync.Nanoseconds()) / 1e3}
 	out.Brokers, out.Syncs = c.used()
@@ -41,13 +40,13 @@ func (c *cluster) report(ctx context.Context, r *report) *clusterReport {
 	return out
 }
 
-// leads is the broker that leads the run's stream now, "" if that is not known.
+// currentLeader returns the node ID of the stream's leader, or "" if it is unknown.
 func (c *cluster) leads(ctx context.Context) string {
 	all, err := client.Dial(ctx, c.cfg)
 	if err != nil {
 		return ""
 	}
-	defer func() { _ = all.Close() }() // it was only asked
+	defer func() { _ = all.Close() }() // the client published nothing
 	name := c.made[0]
 	owners, err := all.ShardOwners(ctx, client.Stream{Namespace: name.Namespace, Name: name.Stream})
 	if err != nil || len(owners) != 1 {
@@ -56,7 +55,7 @@ func (c *cluster) leads(ctx context.Context) string {
 	return owners[0].NodeID
 }
 
-// used is what each broker has used in the measured part, and the data syncs of all.
+// memberUsage returns each broker's usage during the measurement, and the total number of syncs.
 func (c *cluster) used() (brokers []memberReport, syncs float64) {
 	for _, m := range c.members {
 		one := memberReport{
@@ -68,7 +67,7 @@ func (c *cluster) used() (brokers []memberReport, syncs float64) {
 	return brokers, syncs
 }
 
-// summarize prints it for a person.
+// summarize adds the cluster's lines to the text summary.
 func (c *clusterReport) summarize(line func(name, format string, args ...any), r *report) {
 	cores := func(cpu float64) string { return fmt.Sprintf("%.2f", cpu/r.ElapsedS) }
 	var each []string

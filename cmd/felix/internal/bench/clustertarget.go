@@ -14,17 +14,16 @@ import (
 	"felix.dev/felix/cmd/felix/internal/devcluster"
 )
 
-// cluster is brokers that are one cluster, each in a process of its own. It is not safe
-// for concurrent use.
+// cluster is a target with one child process per broker. It is not safe for concurrent use.
 type cluster struct {
 	access
 	through string
 	files   *devcluster.Cluster
 	dir     string
 	members []*member
-	// sync is what a data sync of this disk takes, measured before the load.
+	// syncTime is the disk's median sync time, measured before the load starts.
 	sync time.Duration
-	// leader leads the stream of the run, "" if there are several streams.
+	// leader is the node ID of the stream's leader, or "" if the run has several streams.
 	leader string
 }
 
@@ -32,22 +31,22 @@ type cluster struct {
 type member struct {
 	*process
 	node string
-	// begin and end frame the measured part, like measured's.
+	// begin and end are sampled at the start and end of the measurement.
 	begin, end seen
 }
 
-// seen is what is known of a member at a moment.
+// memberSample is a broker's cumulative usage at one point in time.
 type seen struct {
 	usage usage
-	syncs float64 // data syncs until then
+	syncs float64 // cumulative number of syncs
 }
 
-// balanceWithin bounds the wait for leaders to be spread over the brokers, which a cluster
-// does by itself soon after its start. One that was not balanced in time is measured as it is.
+// balanceTimeout limits the wait for leaders to be spread evenly over the brokers. After it expires, the
+// cluster is measured although it is unbalanced.
 const balanceWithin = 30 * time.Second
 
-// startCluster runs a cluster whose configuration is that of `felix dev-cluster`: defaults. args is how the hidden
-// command is called, dir where a folder for all is made.
+// startCluster starts a cluster with the default configuration of `felix dev-cluster`, in a temporary
+// directory under dir. args returns the command line of one broker process.
 func startCluster(ctx context.Context, p *params, args func(config, node string) ([]string, error), env []string, dir string) (_ *cluster, err error) {
 	if dir, err = os.MkdirTemp(dir, "felix-bench-cluster-"); err != nil {
 		return nil, fmt.Errorf("bench: cluster: %w", err)
@@ -64,7 +63,7 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 	if c.files, err = devcluster.Prepare(ctx, devcluster.Config{Dir: dir, Brokers: p.Brokers, FreePorts: true}); err != nil {
 		return nil, err
 	}
-	// A broker that joins waits for the others, so all are started at once.
+	// A joining broker waits for the others, so all start concurrently.
 	started := make([]*process, len(c.files.Brokers))
 	var g errgroup.Group
 	for i, b := range c.files.Brokers {
@@ -101,14 +100,14 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 	return c, nil
 }
 
-// balanced has leaders spread, and waits for it: one that moves in the middle of a run spoils it. All of them go at once,
-// while a cluster that is left to itself takes its time.
+// balanceLeaders spreads the leaders evenly and waits for the result, because a leader change would distort
+// the run. It requests all transfers at once, which is faster than the cluster's own balancing.
 func (c *cluster) balanced(ctx context.Context) error {
 	admin := c.files.HTTP(c.files.Brokers[0])
 	if st, err := admin.ClusterStatus(ctx); err == nil {
 		for _, g := range st.Groups {
 			if g.Group != 0 && len(g.Target) > 0 && g.Leader != g.Target[0] {
-				// One that is refused for now goes later, by itself.
+				// If the transfer is rejected, the cluster performs it later.
 				_ = admin.TransferLeader(ctx, g.Group, g.Target[0], fmt.Sprintf("bench-%d", g.Group))
 			}
 		}
@@ -136,7 +135,7 @@ func (c *cluster) balanced(ctx context.Context) error {
 	return nil
 }
 
-// spread is the difference between the most and the least.
+// spread returns the difference between the highest and the lowest count.
 func spread(counts map[string]int) int {
 	least, most := -1, 0
 	for _, n := range counts {
@@ -148,7 +147,7 @@ func spread(counts map[string]int) int {
 	return most - max(least, 0)
 }
 
-// streams makes the streams and, if there is one, finds the broker that the run is to go through.
+// streams creates the streams. For a single stream, it also points the clients at the broker that --through selects.
 func (c *cluster) streams(ctx context.Context, p *params) ([]client.Stream, error) {
 	streams, err := c.access.streams(ctx, p)
 	if err != nil || len(streams) != 1 {
@@ -174,14 +173,14 @@ func (c *cluster) streams(ctx context.Context, p *params) ([]client.Stream, erro
 	}
 }
 
-// route is the address of the leader, or that of another broker.
+// entryAddrs returns the address of the leader or of one follower, as --through selects.
 func (c *cluster) route(leader string) []string {
 	addrs := c.files.Addrs()
 	at := slices.IndexFunc(addrs, func(a string) bool { return (a == leader) == (c.through == throughLeader) })
 	return addrs[at : at+1]
 }
 
-// usage is the sum over all processes.
+// usage returns the total usage of all brokers.
 func (c *cluster) usage(ctx context.Context, m moment) (*usage, error) {
 	var sum usage
 	for _, b := range c.members {
@@ -217,13 +216,13 @@ func (u *usage) add(o *usage) {
 	u.Goroutines += o.Goroutines
 }
 
-// Metrics that count data syncs of the log and of segments.
+// These metrics count the syncs of the write-ahead log and of segments.
 const (
 	countCommits  = "felix_wal_commits_total"
 	countLogSyncs = "felix_log_sync_seconds_count"
 )
 
-// syncs counts the data syncs that a broker has made.
+// syncs returns the number of syncs that the broker has performed.
 func (m *member) syncs(ctx context.Context) (float64, error) {
 	values, err := scrape(ctx, m.admin, countCommits, countLogSyncs)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// NewCommand is `felix bench`.
+// NewCommand returns the `felix bench` command.
 func NewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
@@ -65,18 +65,18 @@ publisher is paced by the slowest healthy subscriber, the run also fails when a 
 	return cmd
 }
 
-// options are the flags that are no parameters of the load.
+// options contains the load parameters and the remaining flags of a scenario command.
 type options struct {
 	params
 	external externalFlags
 	broker   brokerOptions
-	// loadProfile is of this process.
+	// loadProfile is the file for the load generator's CPU profile.
 	loadProfile string
 	json        string
 	plot        bool
 }
 
-// scenarioCommand runs a scenario; def has its defaults where they are its own.
+// scenarioCommand returns the command for a scenario. def overrides the common flag defaults.
 func scenarioCommand(name, short string, def params) *cobra.Command {
 	o := &options{params: def}
 	o.Scenario = name
@@ -96,8 +96,8 @@ func scenarioCommand(name, short string, def params) *cobra.Command {
 	return cmd
 }
 
-// takeFile makes `--json FILE` mean what `--json=FILE` does, though --json alone
-// writes to the standard output.
+// parseJSONArg accepts `--json FILE` as `--json=FILE`. The flag's value is optional, so pflag treats FILE as a
+// positional argument.
 func (o *options) takeFile(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
@@ -158,11 +158,11 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 
 func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 	if o.Seed == 0 {
-		o.Seed = rand.Uint64() >> 11 //nolint:gosec // content of records; JSON numbers hold 53 bits
+		o.Seed = rand.Uint64() >> 11 //nolint:gosec // seeds test data; limited to the 53 bits that JSON numbers preserve
 	}
 	b := &bench{p: o.params, version: version(cmd), plot: o.plot, dir: o.broker.dir, say: newProgress(os.Stderr)}
-	// Only flags, and no variable or context file that happens to be there, may name
-	// a broker to put a load on.
+	// Only an explicit flag selects a running broker. An environment variable or default context file must not
+	// direct load at one by accident.
 	if f := cmd.Flags(); f.Changed("addr") || f.Changed("context") {
 		if restartDurability[o.Scenario] != "" {
 			return &UsageError{fmt.Errorf("%s starts its own brokers and does not accept --addr or --context", o.Scenario)}
@@ -194,7 +194,7 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 	r, err := b.run(ctx)
 	err = errors.Join(err, load.end())
 	if ctx.Err() != nil {
-		return context.Cause(ctx) // half a run says nothing
+		return context.Cause(ctx) // the results of an interrupted run are meaningless
 	}
 	if r == nil {
 		return err
@@ -216,7 +216,7 @@ func (o *options) print(cmd *cobra.Command, r *report) error {
 	return r.writeJSON(o.json, out)
 }
 
-// brokerArgs is the command that starts the broker: this program again.
+// brokerArgs returns the command line that runs this executable as the benchmark's broker.
 func brokerArgs(cmd *cobra.Command, o *brokerOptions) ([]string, error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -227,7 +227,7 @@ func brokerArgs(cmd *cobra.Command, o *brokerOptions) ([]string, error) {
 	return append(append([]string{exe}, path...), o.args()...), nil
 }
 
-// startCluster starts a cluster of this program.
+// startCluster starts a cluster whose brokers run this executable.
 func (o *options) startCluster(ctx context.Context, cmd *cobra.Command, env []string) (target, error) {
 	return startCluster(ctx, &o.params, func(config, node string) ([]string, error) {
 		b := brokerOptions{member: config}
@@ -241,7 +241,7 @@ func (o *options) startCluster(ctx context.Context, cmd *cobra.Command, env []st
 	}, env, o.broker.dir)
 }
 
-// version is that of the program.
+// version returns the program's version or, if it has none, its VCS revision.
 func version(cmd *cobra.Command) string {
 	if v := cmd.Root().Version; v != "" {
 		return v

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// better says which direction of a metric is the good one.
+// direction specifies whether higher or lower values of a metric are better.
 type better int8
 
 const (
@@ -23,8 +23,7 @@ const (
 	lower
 )
 
-// compared are the metrics of a comparison, in order. Those that neither side has
-// are left out.
+// comparedMetrics lists the rows of a comparison in order. A metric that neither side reports is omitted.
 var compared = []struct {
 	key  string
 	good better
@@ -56,7 +55,7 @@ var compared = []struct {
 // object is a decoded report.
 type object = map[string]any
 
-// readReports reads one or more reports from a file, one JSON object after another.
+// readReports reads one or more concatenated JSON reports from a file.
 func readReports(name string) ([]object, error) {
 	b, err := usertext.ReadFile(name)
 	if err != nil {
@@ -78,7 +77,7 @@ func readReports(name string) ([]object, error) {
 	}
 }
 
-// lookup finds the value of a dotted key.
+// lookup returns the value at a dot-separated key path.
 func lookup(o object, key string) (any, bool) {
 	var v any = o
 	for part := range strings.SplitSeq(key, ".") {
@@ -93,7 +92,7 @@ func lookup(o object, key string) (any, bool) {
 	return v, true
 }
 
-// medianOf is the median of a key's numbers over reports.
+// medianOf returns the median value of key over the reports that have it.
 func medianOf(reports []object, key string) (float64, bool) {
 	var all []float64
 	for _, o := range reports {
@@ -113,7 +112,7 @@ func median(v []float64) float64 {
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// differences are the parameters in which the sides were run differently.
+// differences describes the parameters, other than the seed, that differ between two reports.
 func differences(a, b object) []string {
 	pa, _ := a["params"].(object)
 	pb, _ := b["params"].(object)
@@ -187,7 +186,7 @@ func comparison(key string, good better, a, b float64, okA, okB bool) []any {
 	return row
 }
 
-// number writes a value with four digits, and whole numbers as they are.
+// formatNumber formats v with four significant digits, or in full if it is large or an integer.
 func number(v float64) string {
 	if v == float64(int64(v)) || v >= 1e4 {
 		return fmt.Sprintf("%.0f", v)

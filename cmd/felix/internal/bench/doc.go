@@ -1,5 +1,8 @@
-// Package bench implements `felix bench`. It generates load through package client, verifies every delivery, and
-// reports throughput, latency and the broker's resource usage.
+// Package bench implements `felix bench`. It generates load through package client, verifies every delivery,
+// and reports throughput, latency and the broker's resource usage.
+//
+// A scenario runs a session (publishers and subscribers) against a target (a broker process, a cluster or a
+// running broker) and produces a report.
 //
 // # Method
 //

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// idleReport is what open subscriptions cost that nothing is sent to.
+// idleReport is the broker's cost of subscriptions that receive no records.
 type idleReport struct {
 	Subscriptions int   `json:"subscriptions"`
 	Before        int64 `json:"broker_rss_before_bytes"`
 	After         int64 `json:"broker_rss_after_bytes"`
-	// Each is the difference; Trimmed is the same after free memory was given back to
-	// the system, which a broker at rest does by itself, in time.
+	// Each is the RSS growth per subscription. Trimmed is the same after free memory was returned to the
+	// operating system, which an idle broker eventually does automatically.
 	Each       float64 `json:"broker_rss_bytes_per_subscription"`
 	Trimmed    float64 `json:"broker_rss_bytes_per_subscription_trimmed"`
 	Heap       float64 `json:"broker_heap_bytes_per_subscription"`
@@ -20,9 +20,8 @@ type idleReport struct {
 	Goroutines float64 `json:"broker_goroutines_per_subscription"`
 }
 
-// idle opens the subscriptions and compares the broker's memory before and after,
-// with garbage collected and nothing given back by force. Then one record is
-// published for each stream, to show that the subscriptions are alive.
+// idle compares the broker's memory before and after opening the subscriptions. It collects garbage but does
+// not force the release of free memory. It then publishes one record per stream to verify the subscriptions.
 func (b *bench) idle(ctx context.Context) (*report, error) {
 	return b.with(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.say)
@@ -63,7 +62,7 @@ func (s *session) idle(ctx context.Context) (*idleReport, error) {
 	if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 		return nil, err
 	}
-	// The connections come to rest: acknowledgements, timers, path discovery.
+	// Let acknowledgements, timers and path MTU discovery finish.
 	if err := sleep(ctx, time.Second); err != nil {
 		return nil, err
 	}
@@ -75,7 +74,7 @@ func (s *session) idle(ctx context.Context) (*idleReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.target.usage(ctx, momentEnd); err != nil { // the heap profile, if it is wanted
+	if _, err := s.target.usage(ctx, momentEnd); err != nil { // writes the heap profile, if requested
 		return nil, err
 	}
 	n := float64(s.p.subscriptions())

@@ -6,12 +6,11 @@ import (
 	"time"
 )
 
-// idleClusterReport is what a cluster costs that has streams and nothing to do, all brokers
-// together.
+// idleClusterReport is the cost of a cluster with idle streams, summed over all brokers.
 type idleClusterReport struct {
 	Streams int     `json:"streams"`
-	Create  float64 `json:"create_s"` // one stream after the other, through one broker
-	// CPU is in percent of one core, over Seconds.
+	Create  float64 `json:"create_s"` // time to create the streams sequentially through one broker
+	// CPU is a percentage of one core, averaged over Seconds.
 	CPU         float64 `json:"cpu_percent"`
 	Seconds     float64 `json:"seconds"`
 	Syncs       float64 `json:"syncs"`
@@ -24,11 +23,11 @@ type idleClusterReport struct {
 	Brokers []memberReport `json:"brokers,omitempty"`
 }
 
-// aliveStreams is how many streams are published to at the end of an idle time, to show that they are alive.
+// verifiedStreams is the number of streams that are published to after the idle period, to verify that they work.
 const aliveStreams = 64
 
-// idleCluster makes the streams, lets the cluster come to rest for the warm-up, and
-// looks what it uses for the duration. Then it publishes to some of the streams.
+// idleCluster creates the streams, waits for the warm-up, and measures the idle cluster's usage for the
+// duration. It then verifies some of the streams.
 func (b *bench) idleCluster(ctx context.Context) (*report, error) {
 	return b.with(ctx, func(t target) (*report, error) {
 		begun := time.Now()
@@ -50,7 +49,7 @@ func (b *bench) idleCluster(ctx context.Context) (*report, error) {
 	})
 }
 
-// rest looks at a cluster that is left alone.
+// measureIdle waits for the warm-up and measures the target's usage without load.
 func (s *session) rest(ctx context.Context) (*idleClusterReport, error) {
 	s.say.phase("settling", time.Duration(s.p.Warmup), s.count)
 	if err := sleep(ctx, time.Duration(s.p.Warmup)); err != nil {
@@ -84,7 +83,7 @@ func (s *session) rest(ctx context.Context) (*idleClusterReport, error) {
 	return out, nil
 }
 
-// alive publishes one record to some streams, and reads them back.
+// verifyStreams publishes one record to each of the first verifiedStreams streams and reads them back.
 func (s *session) alive(ctx context.Context) (*report, error) {
 	p := *s.p
 	p.Streams, p.Acked, p.Duration, p.Warmup, p.Volume = min(len(s.streams), aliveStreams), true, 1, 0, 1
@@ -92,7 +91,7 @@ func (s *session) alive(ctx context.Context) (*report, error) {
 	return s.publishAcked(ctx)
 }
 
-// summarize prints it for a person.
+// summarize adds the idle cluster's lines to the text summary.
 func (i *idleClusterReport) summarize(line func(name, format string, args ...any)) {
 	line("created", "%d streams in %.1f s", i.Streams, i.Create)
 	line("idle", "%.2f %% of one core for all brokers, %.0f data syncs, %.0f context switches/s, over %.0f s", i.CPU, i.Syncs, i.Switches, i.Seconds)

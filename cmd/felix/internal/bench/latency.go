@@ -10,28 +10,26 @@ import (
 )
 
 const (
-	// Histograms count microseconds, up to two minutes, to three digits.
+	// Histograms record microseconds, up to two minutes, with three significant digits.
 	histogramMax    = int64(2 * time.Minute / time.Microsecond)
 	histogramDigits = 3
 	recorderShards  = 8
 	plotSlots       = 72 // columns of a plot on an 80 character terminal
 )
 
-// recorder collects latencies. Readers record into a part of it each, so that they
-// hardly ever wait for one another.
+// recorder collects latencies. It is sharded, so that subscribers rarely contend for a lock.
 type recorder struct {
-	base   time.Time     // stamps count from here
-	from   atomic.Int64  // what was due before this is not recorded: everything, until begin
-	slot   time.Duration // length of a column of the plot; 0: none is wanted
+	base   time.Time     // origin of the run's clock
+	from   atomic.Int64  // records scheduled earlier are ignored; MaxInt64 until begin
+	slot   time.Duration // time covered by one plot column; 0 disables the plot
 	shards [recorderShards]recorderShard
 }
 
 type recorderShard struct {
 	mu   sync.Mutex
-	due  *hdrhistogram.Histogram // since the record was due
-	sent *hdrhistogram.Histogram // since it was handed to the client library
-	// slots has a histogram of due for each column. They are made when needed, and
-	// are coarser.
+	due  *hdrhistogram.Histogram // latency from the scheduled send time
+	sent *hdrhistogram.Histogram // latency from the Publish call
+	// slots has a lower-precision version of due for each plot column, allocated on demand.
 	slots []*hdrhistogram.Histogram
 	_     [64]byte
 }
@@ -50,13 +48,13 @@ func newRecorder(base time.Time, plot time.Duration) *recorder {
 	return r
 }
 
-// now is the time on the run's clock, never 0.
+// now returns the time on the run's clock, which is never 0.
 func (r *recorder) now() time.Duration { return time.Since(r.base) + 1 }
 
-// begin starts the measured part.
+// begin starts the measurement.
 func (r *recorder) begin() { r.from.Store(int64(r.now())) }
 
-// record takes the latency of a record that came at now.
+// record adds the latency of a record that arrived at now.
 func (r *recorder) record(shard int, st stamp, now time.Duration) {
 	from := time.Duration(r.from.Load())
 	if st.due < from {
@@ -83,7 +81,7 @@ func clampMicros(d time.Duration) int64 {
 	return min(max(int64((d+time.Microsecond/2)/time.Microsecond), 1), histogramMax)
 }
 
-// quantiles are what is reported of a histogram, in microseconds.
+// quantiles summarizes a histogram, in microseconds.
 type quantiles struct {
 	Count               int64
 	P50, P99, P999, Max float64
@@ -99,8 +97,7 @@ func summarize(h *hdrhistogram.Histogram) quantiles {
 	}
 }
 
-// summary merges the shards: latencies since a record was due, and since it was
-// sent.
+// summary merges the shards. It returns the latencies from the scheduled and from the actual send time.
 func (r *recorder) summary() (due, sent quantiles) {
 	d := hdrhistogram.New(1, histogramMax, histogramDigits)
 	s := hdrhistogram.New(1, histogramMax, histogramDigits)
@@ -114,8 +111,7 @@ func (r *recorder) summary() (due, sent quantiles) {
 	return summarize(d), summarize(s)
 }
 
-// series is the plot: medians and 99th percentiles over time. Columns in which
-// nothing was due repeat the one before.
+// series returns the median and 99th percentile of each plot column. An empty column repeats the previous one.
 func (r *recorder) series() (p50, p99 []float64) {
 	for i := range plotSlots {
 		h := hdrhistogram.New(1, histogramMax, 2)

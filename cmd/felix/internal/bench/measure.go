@@ -5,24 +5,23 @@ import (
 	"time"
 )
 
-// settle is the time between the last subscribe and the first record: connections
-// finish their handshakes and path discovery. The programs that runs are compared
-// with wait as long.
+// settleDelay is the time between the last subscribe and the first record, in which connections finish their
+// handshakes and path MTU discovery. The benchmarks that Felix is compared with use the same delay.
 const settle = 200 * time.Millisecond
 
-// measured is what was seen of the measured part of a run.
+// measurement contains the raw results of a run, excluding the warm-up.
 type measured struct {
 	elapsed   time.Duration
 	published int64
-	delivered int64 // to healthy readers
+	delivered int64 // to healthy subscribers
 	clientCPU float64
-	// idle is the broker before the load, begin and end frame the measured part;
-	// all nil if not known.
+	// idle is the broker's usage before the load, and begin and end its usage at the start and end of the
+	// measurement. They are nil if unknown.
 	idle, begin, end *usage
 }
 
-// measure runs warm-up and measured part of a load. work publishes until the limit
-// and returns when everything has been delivered.
+// measure runs the warm-up and the measurement. work must publish for the given duration and at least the
+// given number of records, and return once they are delivered.
 func (s *session) measure(ctx context.Context, work func(context.Context, time.Duration, uint64) error) (m measured, err error) {
 	if err := sleep(ctx, settle); err != nil {
 		return m, err
@@ -61,7 +60,7 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 	return m, err
 }
 
-// saturate is the work of a fan-out.
+// saturate publishes as fast as the windows allow and waits for the deliveries.
 func (s *session) saturate(ctx context.Context, d time.Duration, records uint64) error {
 	l := limit{records: records}
 	if d > 0 {
@@ -74,7 +73,7 @@ func (s *session) saturate(ctx context.Context, d time.Duration, records uint64)
 	return s.drain(ctx)
 }
 
-// pace is the work of an open loop: all publishers together keep the rate.
+// pace runs an open loop in which the publishers together send --rate records per second.
 func (s *session) pace(ctx context.Context, d time.Duration, _ uint64) error {
 	start := s.clock.now()
 	step := time.Second / time.Duration(s.p.Rate)

@@ -11,10 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pacer waits for short times exactly. The runtime's own timers wake an idle
-// process up to a millisecond late, which would be most of what an open loop
-// measures; a timer of the kernel is on time, and is waited for as a socket is. It
-// belongs to one goroutine.
+// pacer performs precise short waits. Go timers can wake an idle process up to a millisecond late, which would
+// dominate open-loop latencies, so it reads a timerfd through the network poller instead. It is not safe for
+// concurrent use.
 type pacer struct {
 	f  *os.File
 	fd int

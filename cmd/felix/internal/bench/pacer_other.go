@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// pacer waits for short times, as exactly as the runtime can.
+// pacer performs short waits with the precision of Go's timers.
 type pacer struct{}
 
 func newPacer() (*pacer, error) { return &pacer{}, nil }

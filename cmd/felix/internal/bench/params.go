@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Scenarios.
+// Scenario names.
 const (
 	scenarioPublish = "publish"
 	scenarioFanout  = "fanout"
@@ -25,7 +25,7 @@ const (
 	scenarioFailover    = "failover"
 )
 
-// Names that flags accept.
+// Values of the enumerated flags.
 const (
 	durabilityMemory  = "memory"
 	durabilityDurable = "durable"
@@ -47,7 +47,7 @@ var restartDurability = map[string]string{
 	scenarioReplay: durabilityDurable, scenarioReconnect: durabilityDurable, scenarioFailover: durabilityQuorum,
 }
 
-// seconds is a duration that JSON shows as a number of seconds.
+// seconds is a duration that is encoded in JSON as a number of seconds.
 type seconds time.Duration
 
 // MarshalJSON implements json.Marshaler.
@@ -55,11 +55,11 @@ func (s seconds) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "%g", time.Duration(s).Seconds()), nil
 }
 
-// params is what a run can be told. It is part of the report as it is.
+// params contains the parameters of a run. The report includes them unchanged.
 type params struct {
 	Scenario   string  `json:"scenario"`
 	Size       int     `json:"size"`
-	Batch      int     `json:"batch"` // records of a publish frame; 0: the client library decides
+	Batch      int     `json:"batch"` // records per publish frame; 0 uses the client's default
 	Fanout     int     `json:"fanout"`
 	Conns      int     `json:"conns"`
 	Streams    int     `json:"streams"`
@@ -69,34 +69,34 @@ type params struct {
 	Acked      bool    `json:"acked"`
 	Durability string  `json:"durability"`
 	Fsync      string  `json:"fsync"`
-	Brokers    int     `json:"brokers,omitempty"` // of the cluster of a quorum stream
-	Through    string  `json:"through,omitempty"` // the one that clients connect to
+	Brokers    int     `json:"brokers,omitempty"` // cluster size for a quorum stream
+	Through    string  `json:"through,omitempty"` // whether clients connect to the leader or a follower
 	OnFull     string  `json:"on_full"`
 	Compress   bool    `json:"compress,omitempty"`
-	Queue      int     `json:"queue_entries"` // 0: the broker's default, or what the window needs
+	Queue      int     `json:"queue_entries"` // 0 uses the broker's default, raised to fit the window
 	Duration   seconds `json:"duration_s"`
 	Warmup     seconds `json:"warmup_s"`
-	Volume     int64   `json:"volume"` // publish at least so many bytes, whatever the duration
+	Volume     int64   `json:"volume"` // minimum number of bytes to publish, regardless of the duration
 	Window     int     `json:"window"`
 	Stalled    int     `json:"stalled"`
 	Baseline   bool    `json:"baseline"`
-	Procs      int     `json:"procs"` // GOMAXPROCS of the broker; 0: default
+	Procs      int     `json:"procs"` // GOMAXPROCS of the broker; 0 uses the default
 	Kills      int     `json:"kills,omitempty"`
 	Seed       uint64  `json:"seed"`
 
 	Transport client.Transport `json:"transport,omitempty"` // empty means QUIC
 }
 
-// Defaults of the broker and the client library that a run has to know.
+// Limits of a run, and the broker defaults on which they depend.
 const (
 	defaultQueueEntries = 4096
 	minWindowRecords    = 16
-	maxWindowRecords    = 1 << 19 // the broker takes queues of twice as many entries
+	maxWindowRecords    = 1 << 19 // half of the broker's largest queue size
 	maxSize             = 8 << 20
 	maxBrokers          = 9
 )
 
-// UsageError is a command line that makes no sense. Trying again does not help.
+// UsageError reports an invalid command line.
 type UsageError struct{ err error }
 
 func (e *UsageError) Error() string { return e.err.Error() }
@@ -104,10 +104,10 @@ func (e *UsageError) Error() string { return e.err.Error() }
 // Unwrap returns the cause.
 func (e *UsageError) Unwrap() error { return e.err }
 
-// subscriptions is how many there are, stalled ones included.
+// subscriptions returns the total number of subscriptions, including stalled ones.
 func (p *params) subscriptions() int { return p.Fanout * p.Streams }
 
-// leastFanout is 0 where nobody needs to read.
+// minFanout returns the lowest valid --fanout, which is 0 for scenarios without subscribers.
 func (p *params) leastFanout() int {
 	if p.Scenario == scenarioIdleCluster || p.Scenario == scenarioStreams {
 		return 0
@@ -115,13 +115,12 @@ func (p *params) leastFanout() int {
 	return 1
 }
 
-// windowRecords is the window in records.
+// windowRecords returns the window size in records.
 func (p *params) windowRecords() int { return max(minWindowRecords, p.Window/p.Size) }
 
-// queueEntries is the bound of a subscriber's queue that the broker is asked for; 0
-// leaves it at its default. A healthy subscriber's lag never passes the window, and
-// each record may be an entry; a stalled one must not get more than it would
-// without the bench, unless that is less.
+// queueEntries returns the subscriber queue limit to configure, or 0 for the broker's default. A healthy
+// subscriber can lag by a whole window, with one entry per record. The limit is raised only if that requires
+// it, so that stalled subscribers otherwise get the default.
 func (p *params) queueEntries() int {
 	if p.Queue == 0 && p.windowRecords() > defaultQueueEntries*3/4 {
 		return p.windowRecords() * 4 / 3
@@ -129,7 +128,7 @@ func (p *params) queueEntries() int {
 	return p.Queue
 }
 
-// Validate reports everything that is wrong at once.
+// Validate reports all invalid parameters.
 func (p *params) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

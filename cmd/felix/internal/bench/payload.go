@@ -8,48 +8,47 @@ import (
 	"time"
 )
 
-// A record is a header and a body. The body is a piece of a pattern that both
-// sides make from the run's seed; which piece follows from the header. So a reader
-// sees damage in any byte by comparing memory, which is cheaper than a checksum.
+// A record consists of a header and a body. The body is a slice of a pattern derived from the run's seed, at a
+// position that the header determines. A subscriber detects corruption by comparing memory, which is cheaper
+// than a checksum.
 //
-//	0   u64  sequence, from 0 for each publisher
-//	8   u64  time at which it was due, in ns of the run's clock; 0: not stamped
-//	16  u32  how much later than that it was sent, in ns (the largest value: that or more)
-//	20  u16  run, so that records of another run are told apart
-//	22  u16  publisher, counted over all streams
+//	0   u64  sequence number, from 0 for each publisher
+//	8   u64  scheduled send time in ns on the run's clock, or 0 if not timestamped
+//	16  u32  delay of the actual send in ns, capped at the maximum value
+//	20  u16  run ID, which identifies records of other runs
+//	22  u16  publisher ID, unique across streams
 const headerLen = 24
 
-// maxPublishers is what the header can tell apart.
+// maxPublishers is the number of publisher IDs that the header can represent.
 const maxPublishers = math.MaxUint16 + 1
 
-// patternSpan is how many different bodies there are.
+// patternSpan is the number of distinct bodies.
 const patternSpan = 1024
 
-// stamp is when a record was due and how late it was sent. Its zero value means
-// that nobody looked at the clock.
+// stamp is a record's scheduled send time and the delay of its actual send. It is zero if the record is not timed.
 type stamp struct {
 	due  time.Duration
 	late time.Duration
 }
 
-// record is a header, read or to be written.
+// record is a decoded header.
 type record struct {
 	seq       uint64
 	publisher uint16
 	stamp     stamp
 }
 
-// pattern writes and checks the records of one run. It is immutable.
+// pattern encodes and verifies the records of one run. It is immutable.
 type pattern struct {
 	run   uint16
 	size  int
-	bytes []byte // the body of any record is a piece of it
+	bytes []byte // every record body is a slice of it
 	// Bodies start within the first span bytes, and consecutive ones are stride bytes apart.
 	span, stride uint64
 }
 
 func newPattern(seed uint64, size int) *pattern {
-	rng := rand.New(rand.NewPCG(seed, uint64(size))) //nolint:gosec // a pattern, no secret
+	rng := rand.New(rand.NewPCG(seed, uint64(size))) //nolint:gosec // test data
 	b := make([]byte, size-headerLen+patternSpan)
 	for i := range b {
 		b[i] = byte(rng.Uint32())
@@ -57,13 +56,13 @@ func newPattern(seed uint64, size int) *pattern {
 	return &pattern{run: uint16(rng.Uint32()), size: size, bytes: b, span: patternSpan, stride: 37}
 }
 
-// body is what follows the header of a record.
+// body returns the expected body of a record.
 func (p *pattern) body(seq uint64, publisher uint16) []byte {
 	at := (seq + uint64(publisher)*101) * p.stride % p.span
 	return p.bytes[at : at+uint64(p.size-headerLen)]
 }
 
-// write makes the record in dst, which has the size of a record.
+// write encodes r into dst, whose length is the record size.
 func (p *pattern) write(dst []byte, r record) {
 	binary.BigEndian.PutUint64(dst, r.seq)
 	binary.BigEndian.PutUint64(dst[8:], uint64(r.stamp.due))
@@ -73,13 +72,13 @@ func (p *pattern) write(dst []byte, r record) {
 	copy(dst[headerLen:], p.body(r.seq, r.publisher))
 }
 
-// verdict is what a reader thinks of a payload.
+// verdict is the result of verifying a payload.
 type verdict uint8
 
 const (
 	good    verdict = iota
-	foreign         // of another run or another program
-	damaged         // ours, with other bytes than were written
+	foreign         // from another run or program
+	damaged         // from this run, but with different contents
 )
 
 func (p *pattern) read(payload []byte) (record, verdict) {

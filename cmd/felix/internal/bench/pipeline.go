@@ -34,7 +34,7 @@ func (l *pipeline) during(ctx context.Context, f func(context.Context) error) er
 	defer fail(nil)
 	command := func(args ...string) *exec.Cmd {
 		args = append(args, failoverStream, "--quiet", "--context", l.contextFile, "--transport", string(l.p.Transport))
-		cmd := exec.CommandContext(ctx, exe, args...) //nolint:gosec // it is this program
+		cmd := exec.CommandContext(ctx, exe, args...) //nolint:gosec // runs this executable
 		// These variables would override the context file and could name another cluster.
 		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "FELIX_") })
 		cmd.Stderr = os.Stderr

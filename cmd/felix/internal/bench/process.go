@@ -14,10 +14,10 @@ import (
 	"felix.dev/felix/client"
 )
 
-// closeLimit is how long a broker process may take to shut down.
+// closeTimeout limits the shutdown of a broker process.
 const closeLimit = 15 * time.Second
 
-// process is a broker in a process of its own. It is not safe for concurrent use.
+// process is a broker in a child process. It is not safe for concurrent use.
 type process struct {
 	cmd *exec.Cmd
 	in  io.WriteCloser
@@ -25,7 +25,7 @@ type process struct {
 	access
 }
 
-// reach is how to get at a broker. A broker process prints it as its first line.
+// connectInfo contains a broker's addresses and credentials. A broker process prints it as its first line.
 type reach struct {
 	Addr   string `json:"addr"`
 	Admin  string `json:"admin"`
@@ -34,10 +34,10 @@ type reach struct {
 	CAFile string `json:"ca_file"`
 }
 
-// startProcess runs a command that speaks as serveCommands does. When ctx ends the
-// process is told to, and killed only if it does not.
+// startProcess starts a command that implements the protocol of serveCommands. When ctx ends, the process is
+// asked to exit, and is killed after closeTimeout.
 func startProcess(ctx context.Context, command, env []string) (*process, error) {
-	cmd := exec.CommandContext(ctx, command[0], command[1:]...) //nolint:gosec // it is this program
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...) //nolint:gosec // runs this executable
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Stderr = os.Stderr
 	cmd.WaitDelay = closeLimit
@@ -45,7 +45,7 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 	if err != nil {
 		return nil, fmt.Errorf("bench: broker process: %w", err)
 	}
-	cmd.Cancel = in.Close // a process that is killed leaves its data behind
+	cmd.Cancel = in.Close // a killed process would not remove its data directory
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, fmt.Errorf("bench: broker process: %w", err)
@@ -63,7 +63,7 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 	return p, nil
 }
 
-// answer reads one line from the process.
+// readResponse decodes one line of the process's output.
 func (p *process) answer(into any) error {
 	line, err := p.out.ReadBytes('\n')
 	if err != nil {
@@ -92,8 +92,7 @@ func (p *process) usage(_ context.Context, m moment) (*usage, error) {
 	return u, nil
 }
 
-// Close ends the process: the end of its input tells it to shut down. Its streams
-// go with it.
+// Close shuts the process down by closing its input. The process deletes its own data.
 func (p *process) Close() error {
 	p.closeIdle()
 	_ = p.in.Close()
@@ -105,8 +104,8 @@ func (p *process) Close() error {
 	return nil
 }
 
-// serveCommands is the other side: it prints where the broker is and answers until
-// the input ends.
+// serveCommands implements the broker process's side of the protocol. It prints r, and then responds to each
+// command with the process's usage until the input ends.
 func serveCommands(r *reach, in io.Reader, out io.Writer, look func(moment) (usage, error)) error {
 	enc := json.NewEncoder(out)
 	if err := enc.Encode(r); err != nil {

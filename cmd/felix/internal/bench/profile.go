@@ -9,11 +9,10 @@ import (
 	"runtime/pprof"
 )
 
-// observer answers a bench's questions about this process, and takes its profiles
-// over the measured part. It belongs to one goroutine.
+// observer reports this process's usage and profiles it during the measurement. It is not safe for concurrent use.
 type observer struct {
 	cpuProfile, memProfile string
-	file                   *os.File // of the running CPU profile
+	file                   *os.File // output of the CPU profile in progress
 }
 
 func (o *observer) look(m moment) (usage, error) {
@@ -52,13 +51,13 @@ func (o *observer) begin() error {
 	return nil
 }
 
-// end stops what begin has started. It does no harm to call it twice.
+// end stops the CPU profile and writes the heap profile. It is idempotent.
 func (o *observer) end() error {
 	var errs []error
 	if o.file != nil {
 		pprof.StopCPUProfile()
 		errs = append(errs, o.file.Close())
-		o.file, o.cpuProfile = nil, "" // one profile, of the first measured part
+		o.file, o.cpuProfile = nil, "" // only the first measurement is profiled
 	}
 	if o.memProfile != "" {
 		errs = append(errs, writeHeapProfile(o.memProfile))

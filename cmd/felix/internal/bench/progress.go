@@ -12,18 +12,18 @@ import (
 
 const (
 	progressEvery = 500 * time.Millisecond
-	// progressAfter is how long a phase has to be for a line about it.
+	// progressAfter is the minimum duration of a phase that gets a progress line.
 	progressAfter = 2 * time.Second
 )
 
-// progress keeps a line on a terminal up to date. A nil progress says nothing.
+// progress updates a progress line on a terminal. A nil progress prints nothing.
 type progress struct {
 	out  io.Writer
 	stop chan struct{}
 	wg   sync.WaitGroup
 }
 
-// newProgress is nil unless f is a terminal.
+// newProgress returns nil unless f is a terminal.
 func newProgress(f *os.File) *progress {
 	if !term.IsTerminal(f) {
 		return nil
@@ -31,7 +31,7 @@ func newProgress(f *os.File) *progress {
 	return &progress{out: f}
 }
 
-// phase begins a phase; count is what has been done so far, in all.
+// phase starts the progress line of a phase. count returns the cumulative number of completed records.
 func (p *progress) phase(name string, d time.Duration, count func() int64) {
 	p.done()
 	if p == nil || d < progressAfter {
@@ -70,7 +70,7 @@ func (p *progress) done() {
 	p.stop = nil
 }
 
-// short writes a number with three digits and a unit.
+// formatSI formats a number with three significant digits and an SI prefix.
 func short(v float64) string {
 	for _, unit := range []string{"", "k", "M", "G"} {
 		if v < 1000 {

@@ -12,8 +12,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// publish measures acknowledged publishes, with nobody reading, and then reads the
-// streams back.
+// publish measures acknowledged publishes without subscribers, and then reads the streams back to verify them.
 func (b *bench) publish(ctx context.Context) (*report, error) {
 	return b.with(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.say)
@@ -52,7 +51,7 @@ func (s *session) publishAcked(ctx context.Context) (*report, error) {
 	if m.elapsed == 0 {
 		return nil, err
 	}
-	m.delivered = m.published // an answer is what a publisher is delivered
+	m.delivered = m.published // in this scenario, acknowledgements count as deliveries
 	r := newReport(s, m)
 	r.Refused = refused.Load()
 	if err != nil {
@@ -67,7 +66,7 @@ func (s *session) publishAcked(ctx context.Context) (*report, error) {
 	return r, errors.Join(err, sum.err())
 }
 
-// ends finds where each stream ends now: the first offset of the run's records.
+// endOffsets returns the current end of each stream, which is where the run's records start.
 func (s *session) ends(ctx context.Context) ([]uint64, error) {
 	c, err := s.dial(ctx)
 	if err != nil {

@@ -9,36 +9,34 @@ import (
 	"felix.dev/felix/client"
 )
 
-// sink is what a publisher publishes to: a *client.Publisher.
+// sink is the part of *client.Publisher that a publisher uses.
 type sink interface {
 	Publish(ctx context.Context, m client.Message) (*client.Pending, error)
 	Flush(ctx context.Context) error
 }
 
-// publisher makes the records of one sequence. It belongs to one goroutine at a
-// time.
+// publisher generates one sequence of records. It is not safe for concurrent use.
 type publisher struct {
 	id      uint16
 	pub     sink
 	window  *window
 	pattern *pattern
 	clock   *recorder
-	every   uint64 // stamp one of so many records; 0: none
+	every   uint64 // one in this many records is timestamped; 0 means none
 	buf     []byte
-	// perStream is how many publishers share the stream.
+	// perStream is the number of publishers on the stream.
 	perStream int
-	// seq is the next record's place: how many there are.
+	// seq is the next sequence number, which equals the number of records published.
 	seq uint64
 }
 
-// limit says when a phase is over: not before the time, not before the volume.
+// limit ends a phase once both the time and the record count are reached.
 type limit struct {
-	until   time.Time // zero: only the records count
-	records uint64    // of this publisher, in this phase
+	until   time.Time // if zero, only records applies
+	records uint64    // per publisher and phase
 }
 
-// lookEvery is how many bytes a publisher may hand over between two looks at the
-// clock.
+// clockCheckBytes is the number of bytes that a publisher sends between two reads of the clock.
 const lookEvery = 64 << 10
 
 // saturate publishes as fast as the window allows.
@@ -64,8 +62,8 @@ func (p *publisher) saturate(ctx context.Context, l limit) error {
 	return p.flush(ctx)
 }
 
-// pace publishes one record each period, from start on, and never waits for a
-// reader. A record that is late says so: its latency counts from when it was due.
+// pace publishes one record per period from start until the given time, without waiting for subscribers. The
+// latency of a late record is measured from its scheduled time.
 func (p *publisher) pace(ctx context.Context, start time.Duration, period time.Duration, until time.Duration) error {
 	pacer, err := newPacer()
 	if err != nil {
@@ -85,7 +83,7 @@ func (p *publisher) pace(ctx context.Context, start time.Duration, period time.D
 	return p.flush(ctx)
 }
 
-// send hands a record to the client library.
+// send passes a record to the client.
 func (p *publisher) send(ctx context.Context, r record) error {
 	p.pattern.write(p.buf, r)
 	if _, err := p.pub.Publish(ctx, client.Message{Payload: p.buf}); err != nil {
@@ -102,7 +100,7 @@ func (p *publisher) flush(ctx context.Context) error {
 	return nil
 }
 
-// retryAfter is the wait that the broker suggests.
+// retryAfter returns the delay that the broker suggested in err, or a default.
 func retryAfter(err error) time.Duration {
 	var e *client.Error
 	if errors.As(err, &e) && e.RetryAfter > 0 {

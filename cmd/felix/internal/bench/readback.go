@@ -9,14 +9,12 @@ import (
 	"felix.dev/felix/client"
 )
 
-// readback compares a stream with what was acknowledged on it: each record is
-// there once. A memory stream keeps its newest records only; the others are
-// counted as expired.
+// readback verifies that a stream contains each acknowledged record exactly once. A memory stream retains only
+// its newest records, so the older ones are counted as expired.
 type readback struct {
 	pattern *pattern
-	first   uint16 // number of the stream's first publisher
-	// ordered says that each publisher's records must be in order: not if some were
-	// refused and sent again.
+	first   uint16 // ID of the stream's first publisher
+	// ordered requires each publisher's records to be in order. It is false if any record was republished.
 	ordered bool
 	seen    []bitset // one for each publisher
 	next    []uint64
@@ -34,11 +32,10 @@ func newReadback(p *pattern, first uint16, counts []uint64, ordered bool) *readb
 	return b
 }
 
-// readbackTimeout is how long a read may take that should find something.
+// readbackTimeout limits each read while records are still expected.
 const readbackTimeout = 20 * time.Second
 
-// read reads the stream from start, the first offset of the run, until it has seen
-// everything, or nothing comes any more.
+// read reads the stream from start, the run's first offset, until it has all records or a read times out.
 func (b *readback) read(ctx context.Context, c *client.Client, stream client.Stream, start uint64) error {
 	if b.account.Expected == 0 {
 		return nil
@@ -60,7 +57,7 @@ func (b *readback) read(ctx context.Context, c *client.Client, stream client.Str
 		cancel()
 		if err != nil {
 			if ctx.Err() == nil && rctx.Err() != nil {
-				return nil // the account will not balance, and says by how much
+				return nil // the totals report the missing records
 			}
 			return fmt.Errorf("bench: read back: %w", err)
 		}
@@ -91,7 +88,7 @@ func (b *readback) take(payload []byte) {
 	}
 }
 
-// close balances the account.
+// close returns the final totals.
 func (b *readback) close() account {
 	a := b.account
 	a.Unaccounted = a.Expected - b.expired - a.Delivered
@@ -106,10 +103,10 @@ type bitset struct {
 
 func newBitset(n uint64) bitset { return bitset{n, make([]uint64, (n+63)/64)} }
 
-// has says whether i can be in the set.
+// inRange reports whether the set can contain i.
 func (b *bitset) has(i uint64) bool { return i < b.n }
 
-// set adds i, and says whether it is new.
+// set adds i and reports whether it was absent.
 func (b *bitset) set(i uint64) bool {
 	word, bit := &b.words[i/64], uint64(1)<<(i%64)
 	if *word&bit != 0 {

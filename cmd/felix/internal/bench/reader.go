@@ -7,28 +7,28 @@ import (
 	"felix.dev/felix/client"
 )
 
-// batches is what a reader reads: a *client.Subscription.
+// batchSource is the part of *client.Subscription that a subscriber uses.
 type batches interface {
 	NextBatch(ctx context.Context) ([]client.Event, error)
 	Close() error
 }
 
-// reader is a subscription and its account.
+// subscriber is a subscription and its delivery counts.
 type reader struct {
 	tally   *tally
 	window  *window
 	sub     batches
-	stalled bool // it is not read during the measured part
+	stalled bool // not read during the measurement
 	started bool
 }
 
-// run reads until the subscription ends. Being closed is no error.
+// run reads until the subscription ends. It returns nil if the subscription was closed.
 func (r *reader) run(ctx context.Context) error {
 	for {
 		events, err := r.sub.NextBatch(ctx)
 		if err != nil {
 			if errors.Is(err, client.ErrClosed) || ctx.Err() != nil {
-				return nil //nolint:nilerr // the session has closed it
+				return nil //nolint:nilerr // the session closed the subscription
 			}
 			return r.tally.end(err)
 		}

@@ -9,27 +9,28 @@ import (
 	"time"
 )
 
-// report is what a run prints as JSON. Rates and CPU are of the measured part;
-// what is counted in records is of the whole run, warm-up included.
+// report is the JSON result of a run. Rates and CPU usage cover the measurement. Record counts cover the whole
+// run, including the warm-up.
 type report struct {
 	Scenario  string    `json:"scenario"`
 	Version   string    `json:"version"`
 	StartedAt time.Time `json:"started_at"`
 	ElapsedS  float64   `json:"elapsed_s"`
 
-	// MsgsPerS counts deliveries to healthy subscribers; in scenario publish,
-	// acknowledged publishes. Published counts records handed over.
+	// MsgsPerS is the rate of deliveries to healthy subscribers or, in the publish scenario, of
+	// acknowledgements. PublishedPer is the rate of records passed to the client.
 	MsgsPerS     float64 `json:"msgs_per_s"`
 	MBPerS       float64 `json:"mb_per_s"`
 	PublishedPer float64 `json:"published_per_s"`
 
-	// Latency from when a record was due; in scenario publish, until its answer.
+	// Latency runs from a record's scheduled send time to its delivery or, in the publish scenario,
+	// acknowledgement.
 	P50    float64 `json:"p50_us"`
 	P99    float64 `json:"p99_us"`
 	P999   float64 `json:"p999_us"`
 	Max    float64 `json:"max_us"`
 	Timed  int64   `json:"timed"`
-	Sent50 float64 `json:"p50_from_send_us"` // the same from when it was really sent
+	Sent50 float64 `json:"p50_from_send_us"` // latency from the actual send time
 	Sent99 float64 `json:"p99_from_send_us"`
 
 	Published   int64 `json:"published"`
@@ -43,23 +44,23 @@ type report struct {
 	Disordered  int64 `json:"disordered"`
 	Damaged     int64 `json:"damaged"`
 	Foreign     int64 `json:"foreign"`
-	Refused     int64 `json:"refused"` // publishes that were told to come again
-	Expired     int64 `json:"expired"` // acknowledged and, on a memory stream, no longer kept when read back
+	Refused     int64 `json:"refused"` // publishes that were rejected and retried
+	Expired     int64 `json:"expired"` // acknowledged records that a memory stream evicted before verification
 
 	ClientCPU     float64  `json:"client_cpu_s"`
 	ClientCPUPerM float64  `json:"client_cpu_s_per_mdeliveries,omitempty"`
 	Compression   float64  `json:"compression_ratio,omitempty"`
 	BrokerCPU     *float64 `json:"broker_cpu_s,omitempty"`
 	BrokerCPUPerM *float64 `json:"broker_cpu_s_per_mdeliveries,omitempty"`
-	// BrokerRSS is at the end of the measured part; idle is before the load, with
-	// all subscriptions open.
+	// BrokerRSS is sampled at the end of the measurement. BrokerRSSIdle is sampled before the load, with all
+	// subscriptions open.
 	BrokerRSS     *int64 `json:"broker_rss_bytes,omitempty"`
 	BrokerRSSIdle *int64 `json:"broker_rss_idle_bytes,omitempty"`
 	BrokerRSSPeak *int64 `json:"broker_rss_peak_bytes,omitempty"`
 	GSO           *bool  `json:"gso,omitempty"`
 	GRO           *bool  `json:"gro,omitempty"`
 
-	// Broker is the broker process in the measured part.
+	// Broker describes the broker process during the measurement.
 	Broker *brokerReport `json:"broker,omitempty"`
 
 	Slow    *slowReport `json:"slow,omitempty"`
@@ -77,7 +78,7 @@ type report struct {
 	p50Series, p99Series []float64
 }
 
-// brokerReport is what a broker process has used per delivery, and what it held.
+// brokerReport is a broker process's memory usage and its cost per delivery.
 type brokerReport struct {
 	Goroutines int     `json:"goroutines"`
 	PeakRSS    int64   `json:"-"`
@@ -88,12 +89,12 @@ type brokerReport struct {
 	GCs        uint32  `json:"gcs"`
 }
 
-// machine is where a report is from.
+// hostInfo describes the host that produced a report.
 type machine struct {
 	OS    string `json:"os"`
 	Arch  string `json:"arch"`
 	CPUs  int    `json:"cpus"`
-	Procs int    `json:"procs"` // GOMAXPROCS of the load
+	Procs int    `json:"procs"` // GOMAXPROCS of the load generator
 	Go    string `json:"go"`
 }
 
@@ -101,7 +102,7 @@ func thisMachine() machine {
 	return machine{runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.GOMAXPROCS(0), runtime.Version()}
 }
 
-// newReport works out what was measured. The session has been closed, or is idle.
+// newReport computes the report of a measurement. The session must be closed or idle.
 func newReport(s *session, m measured) *report {
 	sec := m.elapsed.Seconds()
 	r := &report{
@@ -143,7 +144,7 @@ func (r *report) count(a account) {
 	r.Damaged, r.Foreign = a.Damaged, a.Foreign
 }
 
-// writeJSON writes the report as one line, to a file or with "-" to out.
+// writeJSON writes the report as one line to the named file, or to out if name is "-".
 func (r *report) writeJSON(name string, out io.Writer) error {
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -153,7 +154,7 @@ func (r *report) writeJSON(name string, out io.Writer) error {
 	if name == "-" {
 		_, err = out.Write(b)
 	} else {
-		err = os.WriteFile(name, b, 0o644) //nolint:gosec // a report is for everybody
+		err = os.WriteFile(name, b, 0o644) //nolint:gosec // the report contains no secrets
 	}
 	if err != nil {
 		return fmt.Errorf("bench: report: %w", err)

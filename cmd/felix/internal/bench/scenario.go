@@ -10,18 +10,16 @@ import (
 // bench runs scenarios.
 type bench struct {
 	p params
-	// start makes a broker to measure. Each part of a scenario that is compared with
-	// another one gets its own.
+	// start provides the broker to measure. Runs that are compared with each other each get a new one.
 	start func(context.Context) (target, error)
 	say   *progress
 	plot  bool
 	dir   string // parent of temporary directories
-	// version of the program, for the report.
+	// version is the program version to put in the report.
 	version string
 }
 
-// run runs the scenario. The report is there also when the run has failed, if
-// there was anything to measure.
+// run runs the scenario. If a run fails after something was measured, it returns both the report and the error.
 func (b *bench) run(ctx context.Context) (*report, error) {
 	if err := b.p.Validate(); err != nil {
 		return nil, err
@@ -61,7 +59,7 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 	return r, err
 }
 
-// with runs f on a broker of its own.
+// withTarget starts a target, runs f on it, adds the target's metrics to the report and closes the target.
 func (b *bench) with(ctx context.Context, f func(target) (*report, error)) (*report, error) {
 	t, err := b.start(ctx)
 	if err != nil {
@@ -80,9 +78,8 @@ func (b *bench) with(ctx context.Context, f func(target) (*report, error)) (*rep
 	return r, errors.Join(err, t.Close())
 }
 
-// deliver is fanout and latency: everything published is delivered to every
-// subscription that is read. The stalled ones are read when the measured part is
-// over.
+// deliver runs the fanout and latency scenarios, in which every subscription receives every record. Stalled
+// subscriptions are read only after the measurement.
 func (b *bench) deliver(ctx context.Context, stalled int) (*report, error) {
 	return b.with(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.say)
@@ -115,8 +112,8 @@ func (b *bench) deliver(ctx context.Context, stalled int) (*report, error) {
 			r.Stalled = &late
 		}
 		if b.p.Scenario != scenarioLatency || b.p.Rate == 0 {
-			// The publisher waits for the slowest healthy reader, so that none can be too
-			// slow. One that keeps a rate does not.
+			// The publisher waits for the slowest healthy subscriber, so none may lose records. An open-loop
+			// publisher does not wait.
 			err = errors.Join(err, s.kept(healthy))
 		}
 		return r, errors.Join(err, healthy.err(), late.err())
@@ -134,5 +131,5 @@ func (b *bench) measureDelivery(ctx context.Context, s *session, stalled int, wa
 	return s.measure(ctx, work)
 }
 
-// fanoutSample is how many records of a fan-out there are for one that is timed.
+// fanoutSample is the sampling interval of a fan-out: one in this many records is timed.
 const fanoutSample = 64

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// scrape reads metrics without labels from a broker's admin side.
+// scrape reads the named unlabelled metrics from a broker's admin API.
 func scrape(ctx context.Context, c *admin.Client, names ...string) (map[string]float64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.BaseURL+"/metrics", http.NoBody)
 	if err != nil {
@@ -29,7 +29,7 @@ func scrape(ctx context.Context, c *admin.Client, names ...string) (map[string]f
 	return parseMetrics(resp.Body, names...)
 }
 
-// parseMetrics finds the values of metrics without labels in the text format.
+// parseMetrics extracts the named unlabelled metrics from the Prometheus text format.
 func parseMetrics(r io.Reader, names ...string) (map[string]float64, error) {
 	found := map[string]float64{}
 	s := bufio.NewScanner(r)

@@ -17,26 +17,24 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// shutdownLimit is how long the broker of a bench may take to finish: its readers
-// are gone by then.
+// shutdownTimeout limits the broker's shutdown. It is short because the subscribers have already disconnected.
 const shutdownLimit = 5 * time.Second
 
 // maxStreams allows the largest --streams and the stream of development mode.
 const maxStreams = maxPublishers + 1
 
-// brokerOptions are the flags of the hidden command, which the other commands pass
-// on.
+// brokerOptions contains the flags that scenario commands pass to the hidden `bench broker` command.
 type brokerOptions struct {
-	dir    string // where the data directory is made
+	dir    string // parent of the data directory
 	config string
-	// member is the configuration of a broker of a cluster, which is used as it is.
+	// member is the configuration file of a cluster member, which is used unchanged.
 	member                 string
 	cpuProfile, memProfile string
 	// listen and adminListen are set for a restart.
 	listen, adminListen string
 }
 
-// args are the flags as the hidden command takes them.
+// args returns the arguments of the hidden command.
 func (o *brokerOptions) args() []string {
 	args := []string{"broker"}
 	for flag, v := range map[string]string{
@@ -49,7 +47,7 @@ func (o *brokerOptions) args() []string {
 	return args
 }
 
-// brokerCommand is the broker of a bench, in a process of its own.
+// brokerCommand returns the hidden command that runs a benchmark's broker in a child process.
 func brokerCommand() *cobra.Command {
 	o := &brokerOptions{}
 	cmd := &cobra.Command{
@@ -58,8 +56,7 @@ func brokerCommand() *cobra.Command {
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// An interrupt of the terminal reaches this process as well; it is the bench
-			// that decides when the broker ends.
+			// Ctrl-C also reaches this process, but only the parent decides when the broker stops.
 			ctx := context.WithoutCancel(cmd.Context())
 			return o.serve(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
@@ -118,12 +115,12 @@ func shutDown(ctx context.Context, b *broker.Broker) error {
 	defer cancel()
 	err := b.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = nil // a reader did not go in time, and what it has missed does not matter any more
+		err = nil // a subscriber was still connected, and its remaining records no longer matter
 	}
 	return err
 }
 
-// start starts a broker in development mode on ports of its own.
+// start starts a broker in development mode on free ports, or on the previous ports after a restart.
 func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*broker.Broker, *reach, error) {
 	var cfg broker.Config
 	if o.config != "" {
@@ -147,7 +144,7 @@ func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*
 	return b, &reach{Addr: c.Addr, Admin: c.Admin, Tenant: c.Tenant, Token: c.Token, CAFile: c.CAFile}, nil
 }
 
-// startMember starts a broker of a cluster. Whoever wrote its configuration knows where it is.
+// startMember starts a cluster member. It returns no addresses, because the parent wrote the configuration.
 func (o *brokerOptions) startMember(ctx context.Context, log io.Writer) (*broker.Broker, *reach, error) {
 	cfg, err := broker.ReadConfig(o.member)
 	if err != nil {

@@ -13,29 +13,29 @@ import (
 	"felix.dev/felix/client"
 )
 
-// session is the load of one run: its connections, publishers and subscriptions,
-// on one broker. Its methods are for one goroutine.
+// session is the load of one run: the connections, publishers and subscriptions to one target. It is not safe
+// for concurrent use.
 type session struct {
 	p       *params
 	target  target
 	streams []client.Stream
 	pattern *pattern
-	// clock is what records are stamped with; it has the latencies.
+	// clock timestamps records and collects their latencies.
 	clock *recorder
-	// every stamps one of so many records; 0: none.
+	// One in sampleEvery records is timestamped. Zero means none.
 	every uint64
 	say   *progress
-	// count is what a line of progress counts.
+	// count returns the counter shown in the progress line.
 	count func() int64
 
 	subscription client.SubscribeConfig
 
 	clients []*client.Client
 	readers []*reader
-	// windows and publishers have the order of streams.
+	// windows and publishers are ordered like streams.
 	windows    []*window
 	publishers []*publisher
-	// running are the readers' goroutines.
+	// running tracks the subscribers' goroutines.
 	running *errgroup.Group
 	stop    context.CancelFunc
 }
@@ -95,8 +95,8 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 	return cs, nil
 }
 
-// subscribe opens fanout subscriptions on each stream, the first stalled of which
-// are never read, and a window for each stream over the others.
+// subscribe opens fanout subscriptions on each stream and marks the first stalled of them as stalled. It
+// creates a window for each stream that tracks the remaining ones.
 func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bool) error {
 	clients, err := s.dialMany(ctx, s.p.Conns)
 	if err != nil {
@@ -104,7 +104,7 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 	}
 	s.readers = make([]*reader, fanout*len(s.streams))
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(32) // more subscribes at a time only wait for one another
+	g.SetLimit(32) // more concurrent subscribes would only queue
 	for i := range s.readers {
 		at := i / fanout
 		r := &reader{
@@ -146,7 +146,7 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 	return nil
 }
 
-// read starts a goroutine for each reader of the kind.
+// startSubscribers starts a goroutine for each healthy subscriber, or each stalled one if stalled is set.
 func (s *session) read(ctx context.Context, stalled bool) {
 	if s.running == nil {
 		var cancel context.CancelFunc
@@ -162,7 +162,7 @@ func (s *session) read(ctx context.Context, stalled bool) {
 	}
 }
 
-// publishOn opens the publishers of all streams.
+// openPublishers opens the publishers of all streams, distributed over conns clients.
 func (s *session) publishOn(ctx context.Context, conns int) error {
 	clients, err := s.dialMany(ctx, conns)
 	if err != nil {
@@ -197,7 +197,7 @@ func (s *session) publishOn(ctx context.Context, conns int) error {
 	return nil
 }
 
-// each runs f for all publishers at once and waits for them.
+// eachPublisher runs f concurrently for all publishers and waits for them.
 func (s *session) each(ctx context.Context, f func(context.Context, *publisher) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, p := range s.publishers {
@@ -206,7 +206,7 @@ func (s *session) each(ctx context.Context, f func(context.Context, *publisher) 
 	return g.Wait()
 }
 
-// drain waits until everything published has reached every healthy reader.
+// drain waits until every healthy subscriber has received all published records.
 func (s *session) drain(ctx context.Context) error {
 	for _, w := range s.windows {
 		if err := w.drain(ctx); err != nil {
@@ -216,7 +216,7 @@ func (s *session) drain(ctx context.Context) error {
 	return nil
 }
 
-// delivered counts what healthy readers have received until now.
+// delivered returns the number of records that healthy subscribers have received.
 func (s *session) delivered() int64 {
 	var n int64
 	for _, r := range s.readers {
@@ -227,7 +227,7 @@ func (s *session) delivered() int64 {
 	return n
 }
 
-// published counts what was published until now; only between phases.
+// published returns the number of published records. It may be called only between phases.
 func (s *session) published() int64 {
 	var n int64
 	for _, p := range s.publishers {
@@ -236,8 +236,8 @@ func (s *session) published() int64 {
 	return n
 }
 
-// close ends the subscriptions and waits for their readers, and returns what went
-// wrong with one of them. The accounts may be read after that.
+// close closes the subscriptions and clients, waits for the subscribers and returns any error. The totals may
+// be read afterwards.
 func (s *session) close() error {
 	for _, r := range s.readers {
 		if r.sub != nil {
@@ -264,7 +264,7 @@ func (s *session) close() error {
 	return errors.Join(err, closing.Wait())
 }
 
-// kept says why healthy readers were dropped, if they were.
+// checkNoDrops returns an error if healthy subscribers lost records, even if the loss was reported.
 func (s *session) kept(healthy account) error {
 	err := healthy.dropped()
 	if err == nil {
@@ -278,7 +278,7 @@ func (s *session) kept(healthy account) error {
 	return err
 }
 
-// accounts sums up the healthy and the stalled readers.
+// totals returns the delivery totals of the healthy and of the stalled subscribers.
 func (s *session) accounts() (healthy, stalled account) {
 	for i, r := range s.readers {
 		at := i / (len(s.readers) / len(s.streams))

@@ -6,8 +6,7 @@ import (
 	"fmt"
 )
 
-// wakeStalled lets the readers read that have not read until now, and waits until
-// each has received everything or was told what it has missed.
+// resumeStalled starts the stalled subscribers and waits until each has received all records or was disconnected.
 func (s *session) wakeStalled(ctx context.Context) error {
 	s.say.phase("stalled subscribers", progressAfter, func() int64 {
 		var n int64
@@ -37,21 +36,21 @@ func (s *session) wakeStalled(ctx context.Context) error {
 	return nil
 }
 
-// slowReport compares the healthy readers of two runs.
+// slowReport compares the healthy subscribers of runs with and without stalled subscribers.
 type slowReport struct {
-	// Baseline is the run in which nobody stalls; nil if it was not wanted.
+	// Baseline is the run without stalled subscribers, or nil if it was not requested.
 	Baseline *report `json:"baseline,omitempty"`
 	Healthy  int     `json:"healthy"`
 	Stalled  int     `json:"stalled"`
-	// PerReader is what a healthy reader gets in a second.
+	// PerReader is the delivery rate of one healthy subscriber.
 	PerReader float64 `json:"msgs_per_s_per_reader"`
-	// Kept is the healthy readers' rate as a share of that without stalled ones.
+	// Kept is the healthy subscribers' rate as a fraction of the baseline rate.
 	Kept *float64 `json:"healthy_rate_kept,omitempty"`
-	// RSSDifference is how much larger the broker was, at its peak.
+	// RSSDifference is the broker's peak RSS minus that of the baseline.
 	RSSDifference *int64 `json:"broker_rss_difference_bytes,omitempty"`
 }
 
-// slow measures the healthy readers alone, and then with stalled ones beside them.
+// slow measures the healthy subscribers, first alone and then together with stalled ones.
 func (b *bench) slow(ctx context.Context) (*report, error) {
 	if b.p.Stalled == 0 {
 		return nil, errors.New("bench: the slow scenario requires --stalled of at least 1")

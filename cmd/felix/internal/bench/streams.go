@@ -48,7 +48,7 @@ func (s *session) measureStreams(ctx context.Context, before *usage, took time.D
 	if err != nil {
 		return nil, err
 	}
-	// The first streams stay empty until alive verifies them.
+	// The first streams stay empty until verifyStreams uses them.
 	if err := s.publishToEach(ctx, s.streams[min(len(s.streams), aliveStreams):]); err != nil {
 		return nil, err
 	}

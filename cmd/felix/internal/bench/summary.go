@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// writeSummary prints a report for a person.
+// writeSummary prints the report as human-readable text.
 func (r *report) writeSummary(w io.Writer) {
 	p := &r.Params
 	line := func(name, format string, args ...any) {
@@ -72,7 +72,7 @@ func (r *report) summarizeCPU(line func(name, format string, args ...any)) {
 	line("load", "%.2f cores", r.ClientCPU/r.ElapsedS)
 }
 
-// describe says in short what was run.
+// describe returns a one-line description of the run's parameters.
 func (p *params) describe() string {
 	s := fmt.Sprintf("%d B, %s", p.Size, p.Durability)
 	if p.Durability == durabilityDurable {

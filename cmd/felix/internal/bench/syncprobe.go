@@ -12,14 +12,14 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// A probe writes blocks over zeros, as a write-ahead log does, and syncs after each.
+// The probe overwrites zeroed blocks and syncs after each, as the write-ahead log does.
 const (
 	probeBlock = 4 << 10
 	probeTimes = 200
 )
 
-// probeSync measures the median time that this disk takes, now, to write a block and to sync it. Nothing that is kept
-// by more than one disk can be acknowledged sooner.
+// probeSync returns the median time to write and sync one block in dir. This is a lower bound on the latency
+// of a replicated write.
 func probeSync(dir string) (_ time.Duration, err error) {
 	name := filepath.Join(dir, "sync-probe")
 	f, err := vfs.OS.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)

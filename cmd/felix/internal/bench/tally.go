@@ -9,39 +9,35 @@ import (
 	"felix.dev/felix/client"
 )
 
-// tally is the account of one subscription. All but the counters belongs to the
-// goroutine that reads the subscription, until that has ended.
+// tally counts the deliveries of one subscription. Until the subscriber's goroutine ends, other goroutines may
+// access only the atomic fields.
 type tally struct {
-	// delivered counts records that came for the first time and in order; the
-	// publisher's window watches it while the reader runs.
+	// delivered counts the records that arrived once and in order. The publisher's window polls it.
 	delivered atomic.Int64
-	// gone is set when the subscription has ended before its time. Nothing is
-	// delivered any more, and the window does not wait for it.
+	// ended is set if the subscription ends early. The window then no longer waits for it.
 	gone atomic.Bool
-	_    [48]byte // the next tally's counters are on another cache line
+	_    [48]byte // padding that prevents false sharing
 
 	pattern *pattern
-	// first is the number of the stream's first publisher; next is the sequence
-	// that is expected of each.
+	// first is the ID of the stream's first publisher. next is the expected sequence number of each publisher.
 	first uint16
 	next  []uint64
-	// latency gets the stamps, unless it is nil; shard is this reader's part of it.
+	// latency, if set, records the latencies in the given shard.
 	latency *recorder
 	shard   int
-	// start is the offset of the first record that is owed, if startKnown.
+	// start is the offset of the first expected record, if startKnown is set.
 	start      uint64
 	startKnown bool
 
-	// received is delivered and what the next four count.
+	// These count the received records that are not included in delivered.
 	repeated, disordered, damaged, foreign int64
-	// gaps is what the broker or the client said is missing in the middle; hidden
-	// counts the offsets that hold no event.
+	// gaps counts the records that the broker or client reported as missed. skipped counts offsets without an event.
 	gaps, hidden int64
-	// lagged counts the lag notices; resumeFrom is the offset of the last one.
+	// lagged counts the lag notices, and resumeFrom is the offset in the last one.
 	lagged     int64
 	resumeFrom uint64
-	// lost is set when the subscription ended in another way; position is then the
-	// first offset that was not delivered, if the stream has offsets.
+	// lost is set if the subscription ended without a lag notice. If it is resumable, position is the first
+	// undelivered offset.
 	lost      error
 	position  uint64
 	resumable bool
@@ -51,9 +47,9 @@ func newTally(p *pattern, first uint16, publishers int) *tally {
 	return &tally{pattern: p, first: first, next: make([]uint64, publishers)}
 }
 
-// take accounts for a batch. It is the hot path of every reader.
+// observe verifies and counts a batch. It is the hot path of every subscriber.
 func (t *tally) take(events []client.Event) {
-	var now time.Duration // read once, and only if somebody wants to know
+	var now time.Duration // read at most once, and only for a timestamped record
 	var fresh int64
 	for i := range events {
 		e := &events[i]
@@ -66,11 +62,11 @@ func (t *tally) take(events []client.Event) {
 		}
 		p := int(r.publisher) - int(t.first)
 		if p < 0 || p >= len(t.next) {
-			t.foreign++ // another stream's: it has no business here
+			t.foreign++ // published to another stream
 			continue
 		}
 		if r.seq < t.next[p] {
-			// Seen before, or passed over and counted as missing.
+			// The record is a duplicate, or arrived after a later one.
 			if r.seq+1 == t.next[p] {
 				t.repeated++
 			} else {
@@ -98,8 +94,7 @@ func (t *tally) reject(v verdict) {
 	}
 }
 
-// end accounts for why the subscription has ended. It returns the errors that are
-// the bench's own fault or nobody's report.
+// end records why the subscription ended. It returns an error unless the cause is lag or a lost connection.
 func (t *tally) end(err error) error {
 	defer t.gone.Store(true)
 	var lagged *client.LaggedError
@@ -116,13 +111,13 @@ func (t *tally) end(err error) error {
 	return fmt.Errorf("bench: subscription: %w", err)
 }
 
-// account is the sum of many tallies, or one.
+// totals contains the delivery counts of one or more subscriptions.
 type account struct {
 	Expected    int64 `json:"expected"`
 	Delivered   int64 `json:"delivered"`
-	Dropped     int64 `json:"dropped"` // the broker has said so
-	Lagged      int64 `json:"lagged"`  // subscriptions that ended with a notice
-	Lost        int64 `json:"lost"`    // subscriptions that ended without one
+	Dropped     int64 `json:"dropped"` // records reported as dropped
+	Lagged      int64 `json:"lagged"`  // subscriptions that ended with a lag notice
+	Lost        int64 `json:"lost"`    // subscriptions that ended without a lag notice
 	Unaccounted int64 `json:"unaccounted"`
 	Repeated    int64 `json:"repeated"`
 	Disordered  int64 `json:"disordered"`
@@ -130,8 +125,7 @@ type account struct {
 	Foreign     int64 `json:"foreign"`
 }
 
-// close compares the tally with what was published on its stream: counts has the
-// number of records of each publisher.
+// close compares the tally with counts, the number of records from each publisher of the stream.
 func (t *tally) close(counts []uint64) account {
 	a := account{
 		Delivered:  t.delivered.Load(),
@@ -158,11 +152,9 @@ func (t *tally) close(counts []uint64) account {
 	return a
 }
 
-// reached is how many records lie before the offset at which a subscription ended,
-// delivered or in a gap.
-// A notice may name an offset that was delivered (the reader then gets it twice),
-// and that is no loss; one that names an offset too far ahead leaves a record that
-// nobody accounts for.
+// recordsBefore returns the number of records, delivered or in a gap, before the offset at which the
+// subscription ended. A resume offset that was already delivered causes only a duplicate and is not a loss.
+// One that is too high leaves records unaccounted for.
 func (t *tally) reached(end uint64) int64 {
 	return max(int64(end-t.start)-t.hidden, t.delivered.Load()+t.gaps)
 }
@@ -180,7 +172,7 @@ func (a *account) add(b account) {
 	a.Foreign += b.Foreign
 }
 
-// err says why the account does not balance.
+// err returns an error if any record was unaccounted for, duplicated, reordered, corrupt or foreign.
 func (a *account) err() error {
 	return a.complaints(
 		complaint{a.Unaccounted, "are unaccounted for"},
@@ -191,7 +183,7 @@ func (a *account) err() error {
 	)
 }
 
-// dropped says what was lost though it was reported.
+// dropped returns an error if any record was reported as dropped.
 func (a *account) dropped() error {
 	return a.complaints(complaint{a.Dropped, "were reported as dropped"})
 }

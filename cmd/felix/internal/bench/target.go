@@ -17,37 +17,36 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// moment is what a broker process is told, and answers with its usage.
+// samplePoint is a command to a broker process, which responds with its usage.
 type moment string
 
 const (
-	momentLook    moment = "look"    // just look
+	momentLook    moment = "look"    // only sample the usage
 	momentCollect moment = "collect" // collect garbage first
-	momentTrim    moment = "trim"    // and give free memory back to the system
-	momentBegin   moment = "begin"   // the measured part begins: peak and profile start here
+	momentTrim    moment = "trim"    // also return free memory to the operating system
+	momentBegin   moment = "begin"   // start the measurement: reset the peak RSS and start the profile
 	momentRestart moment = "restart" // restart with the same ports and data, then begin
-	momentEnd     moment = "end"     // the measured part is over
+	momentEnd     moment = "end"     // end the measurement
 )
 
 // target is a broker under load.
 type target interface {
-	// client is how to connect to it.
+	// client returns the configuration for connecting to the broker.
 	client() client.Config
-	// streams makes the streams of a run. They go when the target is closed.
+	// streams creates the streams of a run. Close deletes them.
 	streams(ctx context.Context, p *params) ([]client.Stream, error)
-	// trains says whether the broker's socket sends and receives datagrams in
-	// trains; nil: not known.
+	// udpOffload reports whether the broker's socket uses GSO and GRO. A result is nil if it is unknown.
 	trains(ctx context.Context) (gso, gro *bool)
-	// usage is nil when it cannot be known.
+	// usage returns the broker's resource usage, or nil if it is unavailable.
 	usage(ctx context.Context, m moment) (*usage, error)
 	Close() error
 }
 
-// access is a broker's client and admin side.
+// access contains the client configuration and admin client of a broker.
 type access struct {
 	cfg   client.Config
-	admin *admin.Client // nil: not known
-	// made are the streams to remove at the end.
+	admin *admin.Client // nil if there is no admin address
+	// created lists the streams to delete after the run.
 	made []admin.Name
 }
 
@@ -77,7 +76,7 @@ func (a *access) streams(ctx context.Context, p *params) ([]client.Stream, error
 	return out, nil
 }
 
-// spec is what the admin is asked for.
+// spec returns the specification of a stream for this run.
 func (p *params) spec(name admin.Name) admin.StreamSpec {
 	s := admin.StreamSpec{Name: name, Durability: string(catalog.Memory), Queue: admin.Queue{Entries: p.queueEntries()}}
 	s.Queue.OnFull = map[string]string{
@@ -98,7 +97,7 @@ func (p *params) spec(name admin.Name) admin.StreamSpec {
 	return s
 }
 
-// The gauges that say whether trains are on.
+// These gauges report whether UDP segmentation offload is enabled.
 const (
 	gaugeGSO = "felix_udp_gso_enabled"
 	gaugeGRO = "felix_udp_gro_enabled"
@@ -110,7 +109,7 @@ func (a *access) trains(ctx context.Context) (gso, gro *bool) {
 	}
 	values, err := scrape(ctx, a.admin, gaugeGSO, gaugeGRO)
 	if err != nil {
-		return nil, nil // not known
+		return nil, nil
 	}
 	on := func(name string) *bool {
 		v, ok := values[name]
@@ -122,7 +121,7 @@ func (a *access) trains(ctx context.Context) (gso, gro *bool) {
 	return on(gaugeGSO), on(gaugeGRO)
 }
 
-// remove deletes the streams that were made, and closes the admin's connections.
+// remove deletes the streams that the run created.
 func (a *access) remove(ctx context.Context) error {
 	var errs []error
 	for _, n := range a.made {
@@ -146,14 +145,14 @@ func (a *access) closeIdle() {
 	}
 }
 
-// external is a broker that somebody else has started.
+// external is a running broker that the benchmark did not start.
 type external struct {
 	access
-	stream string // exists already; with several, what comes before -0, -1, ...
-	pid    int    // 0: not known
+	stream string // an existing stream, or the prefix of several that end in -0, -1, ...
+	pid    int    // 0 if unknown
 }
 
-// externalFlags are the flags that say where a broker is.
+// externalFlags contains the flags that select a running broker.
 type externalFlags struct {
 	settings.Flags
 	stream string
@@ -200,7 +199,7 @@ func (e *external) streams(ctx context.Context, p *params) ([]client.Stream, err
 
 func (e *external) usage(context.Context, moment) (*usage, error) {
 	if e.pid == 0 {
-		return nil, nil //nolint:nilnil // nothing is known, and that is no error
+		return nil, nil //nolint:nilnil // unknown usage is not an error
 	}
 	u, err := otherUsage(e.pid)
 	if err != nil {
@@ -216,7 +215,7 @@ func (e *external) Close() error {
 	return e.remove(ctx)
 }
 
-// newAdmin makes a client of an admin on this machine.
+// newAdmin returns a plain HTTP client for a local admin API.
 func newAdmin(addr, token string) *admin.Client {
 	return &admin.Client{BaseURL: "http://" + addr, Token: token, HTTP: &http.Client{Transport: &http.Transport{}}}
 }

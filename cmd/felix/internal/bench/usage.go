@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// usage is what a process has used and what it holds.
+// usage is a process's cumulative CPU usage and current memory usage.
 type usage struct {
 	// RestartedAt is when the broker was ready again, in Unix microseconds. Only momentRestart sets it.
 	RestartedAt int64 `json:"restarted_at,omitempty"`
 
 	CPU         float64 `json:"cpu_s"`
-	Switches    int64   `json:"switches"` // context switches, of both kinds
+	Switches    int64   `json:"switches"` // voluntary and involuntary context switches
 	RSS         int64   `json:"rss_bytes"`
 	PeakRSS     int64   `json:"rss_peak_bytes"`
 	Heap        uint64  `json:"heap_bytes"`
@@ -27,7 +27,7 @@ type usage struct {
 	Descriptors int     `json:"descriptors"`
 }
 
-// ownUsage looks at this process. It stops the world for a moment.
+// ownUsage returns the usage of this process. It briefly stops the world.
 func ownUsage() usage {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -46,8 +46,7 @@ func descriptors(pid string) int {
 	return len(open)
 }
 
-// memory reads a process's resident set from /proc, now and at its peak. Where
-// there is no /proc they are 0.
+// readRSS returns a process's current and peak resident set size, or zeros without /proc.
 func memory(pid string) (rss, peak int64) {
 	b, err := os.ReadFile("/proc/" + pid + "/status")
 	if err != nil {
@@ -70,16 +69,15 @@ func parseStatus(b []byte) (rss, peak int64) {
 	return rss, peak
 }
 
-// resetPeak makes the peak count from now. Kernels that refuse it leave the peak
-// as it was, which is then too high and never too low.
+// resetPeak resets this process's peak RSS. If the kernel rejects that, the reported peak can only be too high.
 func resetPeak() {
 	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)
 }
 
-// ticks is the unit of CPU times in /proc: the kernel's interface fixes it.
+// ticksPerSecond is the unit of CPU times in /proc (USER_HZ), which the kernel's ABI fixes.
 const ticks = 100
 
-// otherUsage looks at another process.
+// otherUsage returns the usage of another process.
 func otherUsage(pid int) (usage, error) {
 	name := strconv.Itoa(pid)
 	b, err := os.ReadFile("/proc/" + name + "/stat")
@@ -95,8 +93,8 @@ func otherUsage(pid int) (usage, error) {
 	return u, nil
 }
 
-// parseStat reads user and system time of a process. Its name, in parentheses, may
-// hold anything.
+// parseStat returns the user plus system CPU seconds from /proc/PID/stat. The process name, in parentheses,
+// can contain any character.
 func parseStat(b []byte) (cpu float64, err error) {
 	i := bytes.LastIndexByte(b, ')')
 	fields := strings.Fields(string(b[i+1:]))

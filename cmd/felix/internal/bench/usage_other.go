@@ -2,5 +2,5 @@
 
 package bench
 
-// ownCPU is not known here.
+// ownCPU returns zeros on this platform.
 func ownCPU() (cpu float64, switches int64) { return 0, 0 }

@@ -4,7 +4,7 @@ package bench
 
 import "golang.org/x/sys/unix"
 
-// ownCPU is the CPU time of this process in seconds, and its context switches.
+// ownCPU returns this process's CPU time in seconds and its number of context switches.
 func ownCPU() (cpu float64, switches int64) {
 	var ru unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &ru); err != nil {

@@ -12,32 +12,31 @@ import (
 var errStalled = errors.New("timed out waiting for delivery to a healthy subscriber")
 
 const (
-	// defaultStallTimeout is longer than what a broker may rightly take, under any
-	// policy, before it gives a reader up.
+	// defaultStallTimeout exceeds the time that a broker may wait, under any overflow policy, before it
+	// disconnects a slow subscriber.
 	defaultStallTimeout = 40 * time.Second
-	// pollEvery is how often a publisher without room looks again. It is not woken:
-	// that would cost every reader something for every batch.
+	// pollInterval is how often a blocked publisher checks the window. Waking it instead would add work to
+	// every subscriber for every batch.
 	pollEvery = 200 * time.Microsecond
 )
 
-// window bounds what is published and not yet delivered to the slowest healthy
-// subscriber of a stream. Its publishers share it.
+// window limits the records that are published but not yet delivered to a stream's slowest healthy subscriber.
+// The stream's publishers share it.
 type window struct {
-	size    int64 // records
+	size    int64 // in records
 	tallies []*tally
-	// stallTimeout is how long nothing may be delivered while something is owed.
+	// stallTimeout limits the time without progress while deliveries are outstanding.
 	stallTimeout time.Duration
 	sent         atomic.Int64
-	low          atomic.Int64 // no tally that is not gone has received fewer
+	low          atomic.Int64 // lower bound on the delivered count of every active subscriber
 
-	// wake, if it is not nil, is poked by readers (see delivered), so that a closed
-	// loop of a few records is not paced by pollEvery.
+	// wake, if not nil, is signalled by subscribers, so that pollInterval does not limit a small closed loop.
 	wake    chan struct{}
 	waiting atomic.Bool
 
 	mu sync.Mutex
-	// slowest is the index of the tally that was last found too far behind; it is
-	// looked at first, so that a look that finds no room costs one counter.
+	// slowest is the index of the tally that last blocked the window. It is checked first, so an unsuccessful
+	// poll usually reads one counter.
 	slowest int
 }
 
@@ -49,7 +48,7 @@ func newWindow(size int, tallies []*tally, wakeups bool) *window {
 	return w
 }
 
-// acquire waits for room for one more record.
+// acquire blocks until the window has capacity for one more record.
 func (w *window) acquire(ctx context.Context) error {
 	if w.sent.Add(1)-w.low.Load() <= w.size {
 		return nil
@@ -64,8 +63,7 @@ func (w *window) acquire(ctx context.Context) error {
 func (w *window) wait(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Go on when there is room for some more, not for one: a publisher that is let
-	// go for every record makes batches of one.
+	// Wait for capacity for several records. A publisher that is released for each record sends batches of one.
 	slack := w.size / 16
 	if w.wake != nil {
 		slack = 0
@@ -90,8 +88,8 @@ func (w *window) wait(ctx context.Context) error {
 	}
 }
 
-// pause waits until it may be worth to look again. Even with wake-ups it is not
-// for long: a tally that has gone wakes nobody.
+// pause waits until the next check is due. It has a timeout even with wake-ups, because a subscription that
+// has ended sends none.
 func (w *window) pause(ctx context.Context) error {
 	d := pollEvery
 	if w.wake != nil {
@@ -109,7 +107,7 @@ func (w *window) pause(ctx context.Context) error {
 	}
 }
 
-// delivered is called by a reader after each batch.
+// delivered wakes a blocked publisher. Subscribers call it after each batch.
 func (w *window) delivered() {
 	if w.wake != nil && w.waiting.Load() {
 		select {
@@ -119,8 +117,8 @@ func (w *window) delivered() {
 	}
 }
 
-// reached says whether all that are not gone have received need records, and the
-// least that one of them has; if it is false, the count is of the one in the way.
+// reached reports whether every active subscriber has received need records. low is then their lowest count,
+// and otherwise the count of the first subscriber found to be behind.
 func (w *window) reached(need int64) (low int64, ok bool) {
 	low, found := int64(0), false
 	n := len(w.tallies)
@@ -139,14 +137,13 @@ func (w *window) reached(need int64) (low int64, ok bool) {
 			low, found = got, true
 		}
 	}
-	if !found { // nobody is left to wait for
+	if !found { // all subscriptions have ended
 		return w.sent.Load(), true
 	}
 	return low, true
 }
 
-// drain waits until everything that was sent has been delivered to all that are
-// not gone.
+// drain waits until every active subscriber has received all sent records.
 func (w *window) drain(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,31 +13,32 @@ import (
 	"felix.dev/felix/cmd/felix/internal/devcluster"
 )
 
-// FailoverConfig shapes Failover. Zero values are the defaults in brackets.
+// FailoverConfig configures Failover. A zero field selects its default.
 type FailoverConfig struct {
-	// Brokers is how many there are (3), Kills how often the leader is killed (1).
+	// Brokers is the cluster size, 3 by default. Kills is the number of leader kills, 1 by default.
 	Brokers, Kills int
-	// For is how long is published (20 s). The kills are spread over it.
+	// For is the publishing time, over which the kills are spread. It defaults to 10 s per kill, and at least 20 s.
 	For time.Duration
-	// Size is the bytes of a record (256).
+	// Size is the record size in bytes. It defaults to 256.
 	Size int
-	// Binary is felix (this one).
+	// Binary is the path of the felix executable. It defaults to the running one.
 	Binary string
-	// Keep leaves the brokers' files in this folder, where a cluster may have been before (a temporary one, removed).
+	// Keep is a directory, possibly of an earlier cluster, in which the brokers' files are left. By default
+	// they are temporary.
 	Keep string
-	// Say is told what is going on (nobody).
+	// Say, if set, receives progress messages.
 	Say func(format string, args ...any)
-	// Log gets the clients' log (none).
+	// Log, if set, receives the clients' logs.
 	Log *slog.Logger
 }
 
-// Bounds of the demonstration.
+// Time limits of the failover demo.
 const (
-	// perKill is the least time for a kill: to let acks come, to miss the broker, and to have it back.
+	// perKill is the minimum time per kill, which covers normal operation, the outage and the restart.
 	perKill = 8 * time.Second
-	// ackAgain is how long it may take at most until publishes are acknowledged again. The design's aim is two seconds.
+	// maxOutage is the time within which acknowledgements must resume. The design target is two seconds.
 	ackAgain = 10 * time.Second
-	// settleWithin bounds the wait for what is left when no more is published.
+	// settleTimeout limits each wait for the cluster, such as for outstanding records after publishing stops.
 	settleWithin = 60 * time.Second
 )
 
@@ -62,7 +63,7 @@ func (c *FailoverConfig) setDefaults() {
 	}
 }
 
-// Validate reports everything that is wrong.
+// Validate reports all problems in the configuration.
 func (c FailoverConfig) Validate() error {
 	c.setDefaults()
 	var errs []error
@@ -78,9 +79,8 @@ func (c FailoverConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Failover starts a cluster of broker processes with a stream that a majority keeps, publishes and reads through different
-// brokers, and kills the one that leads while doing so. The error is about what kept it from running; claims that did not
-// hold are in the result.
+// Failover starts a cluster with a Quorum stream and kills its leader while clients publish and subscribe through
+// different brokers. It returns an error only if the demo could not run. Failed checks are in the result.
 func Failover(ctx context.Context, cfg FailoverConfig) (r FailoverResult, err error) {
 	if err := cfg.Validate(); err != nil {
 		return r, err
@@ -114,7 +114,7 @@ func Failover(ctx context.Context, cfg FailoverConfig) (r FailoverResult, err er
 	return f.result(), nil
 }
 
-// failover is one run.
+// failover is the state of one run of Failover.
 type failover struct {
 	cfg     FailoverConfig
 	cluster *devcluster.Cluster
@@ -122,7 +122,7 @@ type failover struct {
 
 	publishers []*numberer
 	readers    []*counter
-	// after reads the whole log once more at the end, through each broker.
+	// rereaders read the whole stream again at the end, one through each broker.
 	after   []*counter
 	kills   []Kill
 	clients []*client.Client
@@ -168,11 +168,11 @@ func (f *failover) run(ctx context.Context) error {
 	return nil
 }
 
-// connect makes a client for each broker, which comes in there and learns of the others, and what uses them.
+// connect creates one client per broker, which bootstraps from that broker, and the publishers and subscribers.
 func (f *failover) connect(ctx context.Context) error {
 	addrs := f.cluster.Addrs()
 	for i := range addrs {
-		// The broker itself first, and then the others, as anybody would configure it.
+		// List this broker first and the others as fallbacks, like a typical configuration.
 		c, err := client.Dial(ctx, client.Config{
 			Addrs: append(append([]string{}, addrs[i:]...), addrs[:i]...), Tenant: devcluster.Tenant, Token: f.cluster.Token,
 			CAFile: f.cluster.CAFile, Log: f.cfg.Log,
@@ -204,11 +204,11 @@ func (f *failover) close() {
 		r.close()
 	}
 	for _, c := range f.clients {
-		_ = c.Close() // everything has been counted
+		_ = c.Close() // all results are already counted
 	}
 }
 
-// disturb kills leaders, in equal parts of the time, and has each back in between.
+// killLeaders kills the leader at equal intervals and restarts it before the next kill.
 func (f *failover) disturb(ctx context.Context) error {
 	part := f.cfg.For / time.Duration(f.cfg.Kills)
 	for n := range f.cfg.Kills {

@@ -11,17 +11,17 @@ import (
 	"felix.dev/felix/client"
 )
 
-// window is how many publishes a publisher has in flight at most. It publishes as many at once, every so often: a
-// machine that is kept busy by its publishers would show how busy it is.
+// A publisher has at most window publishes in flight, and sends that many every burstInterval. Publishing at
+// full speed would measure the host's load instead of the failover.
 const (
 	window = 64
 	every  = 50 * time.Millisecond
 )
 
-// errEnough ends the load.
+// errLoadFinished is the cancellation cause when the load ends normally.
 var errEnough = errors.New("enough")
 
-// numberer publishes numbers from 1, each once, as an idempotent producer.
+// seqPublisher is an idempotent publisher of consecutive numbers, starting at 1.
 type numberer struct {
 	name   string
 	source uint32
@@ -29,12 +29,12 @@ type numberer struct {
 	pub    *client.Publisher
 
 	mu sync.Mutex
-	// All guarded by mu.
+	// mu guards the remaining fields.
 	published, acked uint64
 	failed           uint64
-	// first is when the first record that was published after since was acknowledged.
+	// first is the time of the first acknowledgement of a record published after since.
 	since, first time.Time
-	// last is when a record was acknowledged last, longest the longest time between two.
+	// last is the time of the latest acknowledgement, and longest is the longest interval between two.
 	last    time.Time
 	longest time.Duration
 }
@@ -44,13 +44,13 @@ func (p *numberer) open(c *client.Client, stream client.Stream) (err error) {
 	return err
 }
 
-// sentNumber is a record on its way.
+// inflightRecord is a published record that awaits its acknowledgement.
 type sentNumber struct {
 	at      time.Time
 	pending *client.Pending
 }
 
-// run publishes until stop is closed, and waits for all answers.
+// run publishes until stop is closed, and then waits for all acknowledgements.
 func (p *numberer) run(ctx context.Context, stop <-chan struct{}) error {
 	under := make(chan sentNumber, 2*window)
 	var answers sync.WaitGroup
@@ -86,7 +86,7 @@ func (p *numberer) run(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-// take counts answers.
+// countAcks waits for the result of each publish and counts it.
 func (p *numberer) take(ctx context.Context, under <-chan sentNumber) {
 	for s := range under {
 		_, err := s.pending.Wait(ctx)
@@ -108,7 +108,8 @@ func (p *numberer) take(ctx context.Context, under <-chan sentNumber) {
 	}
 }
 
-// ackedSince is how long after at a record that was published later was acknowledged first; 0: none was yet.
+// ackedSince returns the time from at to the first acknowledgement of a record published after it, or 0 if
+// there is none yet.
 func (p *numberer) ackedSince(at time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,15 +134,15 @@ func (p *numberer) counts() (published, acked, failed uint64, longest time.Durat
 	return p.published, p.acked, p.failed, p.longest
 }
 
-// counter reads what the publishers publish and counts what comes twice, out of order or not at all.
+// seqChecker subscribes to the stream and counts duplicated, reordered and missing records.
 type counter struct {
 	name       string
 	publishers []*numberer
 	sub        *client.Subscription
 
 	mu sync.Mutex
-	// All guarded by mu.
-	next                        map[uint32]uint64 // by source: the number that is due, if it is not 1
+	// mu guards the remaining fields.
+	next                        map[uint32]uint64 // next expected number of each source; absent means 1
 	received, repeated, missing uint64
 	moves                       int
 }
@@ -159,9 +160,9 @@ func (c *counter) subscribe(ctx context.Context, from *client.Client, stream cli
 	return err
 }
 
-func (c *counter) close() { _ = c.sub.Close() } // it never fails
+func (c *counter) close() { _ = c.sub.Close() } // Close never fails
 
-// readTo reads until everything is there that was acknowledged, or ctx ends.
+// readTo reads until it has received every acknowledged record or ctx ends.
 func (c *counter) readTo(ctx context.Context, publishers []*numberer) error {
 	for !c.has(publishers) {
 		events, err := c.sub.NextBatch(ctx)
@@ -177,7 +178,7 @@ func (c *counter) readTo(ctx context.Context, publishers []*numberer) error {
 	return nil
 }
 
-// take counts one record; mu is held.
+// observe counts one record. The caller holds mu.
 func (c *counter) take(payload []byte) {
 	if len(payload) < 2*minSize {
 		return
@@ -193,7 +194,7 @@ func (c *counter) take(payload []byte) {
 	c.next[source] = n + 1
 }
 
-// has says that the last record that was acknowledged of each publisher has come.
+// caughtUp reports whether the last completed record of every publisher has arrived.
 func (c *counter) has(publishers []*numberer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,7 +207,7 @@ func (c *counter) has(publishers []*numberer) bool {
 	return true
 }
 
-// lost counts the acknowledged records that have not come, up to the end.
+// lost returns the number of acknowledged records that have not arrived.
 func (c *counter) lost() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

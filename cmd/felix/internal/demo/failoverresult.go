@@ -9,13 +9,13 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// FailoverResult is what happened.
+// FailoverResult is the result of Failover.
 type FailoverResult struct {
 	Brokers      int             `json:"brokers"`
 	Published    uint64          `json:"published"`
 	Acknowledged uint64          `json:"acknowledged"`
-	Failed       uint64          `json:"failed"` // the publisher gave up
-	Lost         uint64          `json:"lost"`   // the worst of all readers
+	Failed       uint64          `json:"failed"` // publishes that failed despite retries
+	Lost         uint64          `json:"lost"`   // maximum over all subscribers
 	Repeated     uint64          `json:"repeated"`
 	Readers      []CounterResult `json:"readers"`
 	Kills        []Kill          `json:"kills"`
@@ -23,24 +23,24 @@ type FailoverResult struct {
 	Claims       []Claim         `json:"claims"`
 }
 
-// CounterResult is one reader's account.
+// CounterResult contains the counts of one subscriber.
 type CounterResult struct {
 	Name      string `json:"name"`
 	Delivered uint64 `json:"delivered"`
 	Lost      uint64 `json:"lost"`
 	Repeated  uint64 `json:"repeated"`
-	Moves     int    `json:"moves"` // how often it went on elsewhere
+	Moves     int    `json:"moves"` // number of times that the subscription resumed
 }
 
-// Kill is one death of a leader.
+// Kill describes one leader kill.
 type Kill struct {
 	Node     string `json:"node"`
-	Leader   string `json:"leader"` // afterwards
+	Leader   string `json:"leader"` // the new leader
 	InFlight int    `json:"in_flight"`
-	NextAck  Millis `json:"next_ack_ms"` // from the kill to the first acknowledgement of something published after it
+	NextAck  Millis `json:"next_ack_ms"` // from the kill to the first acknowledgement of a later publish
 }
 
-// result counts it all.
+// result collects the counts and evaluates the checks.
 func (f *failover) result() FailoverResult {
 	r := FailoverResult{Brokers: f.cfg.Brokers, Kills: f.kills}
 	for _, p := range f.publishers {
@@ -62,7 +62,7 @@ func (f *failover) result() FailoverResult {
 	return r
 }
 
-// Broken are the claims that did not hold.
+// Broken returns the descriptions of the failed checks.
 func (r *FailoverResult) Broken() []string {
 	return (&Result{Claims: r.Claims}).Broken()
 }
@@ -83,13 +83,13 @@ func (r *FailoverResult) check() {
 	}
 }
 
-// WriteFailover prints what happened.
+// WriteFailover prints r as a table.
 func WriteFailover(w io.Writer, r FailoverResult, paint Paint) error {
 	_, err := io.WriteString(w, failoverTable(r, paint))
 	return err
 }
 
-// failoverTable is what happened, for people.
+// failoverTable formats r as human-readable text.
 func failoverTable(r FailoverResult, paint Paint) string {
 	count := func(n uint64) string {
 		if n == 0 {

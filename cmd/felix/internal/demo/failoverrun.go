@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// running is publishers and readers at work.
+// failoverLoad tracks the running publishers and subscribers.
 type running struct {
 	stop       chan struct{}
 	cancel     context.CancelCauseFunc
@@ -16,7 +16,7 @@ type running struct {
 	publishers []*numberer
 }
 
-// startLoad starts them. Whatever goes wrong with one of them ends all, with the reason as the cause of ctx's end.
+// startLoad starts the publishers and subscribers. If one fails, its error cancels ctx and so stops the others.
 func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers []*numberer, readers []*counter) *running {
 	l := &running{stop: make(chan struct{}), cancel: cancel, readers: readers, publishers: publishers}
 	for _, p := range publishers {
@@ -29,18 +29,18 @@ func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers [
 	for _, r := range readers {
 		l.reading.Go(func() {
 			for ctx.Err() == nil {
-				// It has all that there is for the moment.
+				// readTo returns whenever the subscriber has caught up.
 				if err := r.readTo(ctx, publishers); err != nil && ctx.Err() == nil {
 					cancel(err)
 				}
-				_ = pause(ctx, time.Millisecond) // the loop sees the end
+				_ = pause(ctx, time.Millisecond) // the loop condition checks ctx
 			}
 		})
 	}
 	return l
 }
 
-// finish lets the publishers have their answers and the readers come to the end, for a time, and ends all.
+// finish stops publishing, waits up to within for outstanding acknowledgements and deliveries, and stops the load.
 func (l *running) finish(ctx context.Context, within time.Duration) {
 	limit := time.AfterFunc(within, func() { l.cancel(errEnough) })
 	defer limit.Stop()

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/devcluster"
 )
 
-// leader finds the broker that leads the stream, asking until somebody knows.
+// leader polls until it finds a running broker that leads the stream.
 func (f *failover) leader(ctx context.Context) (*devcluster.Broker, error) {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
@@ -25,7 +25,7 @@ func (f *failover) leader(ctx context.Context) (*devcluster.Broker, error) {
 	}
 }
 
-// owner asks the brokers in turn.
+// owner asks each running broker in turn for the stream's leader.
 func (f *failover) owner(ctx context.Context) (client.ShardOwner, error) {
 	var errs []error
 	for i, c := range f.clients {
@@ -43,7 +43,7 @@ func (f *failover) owner(ctx context.Context) (client.ShardOwner, error) {
 	return client.ShardOwner{}, errors.Join(errs...)
 }
 
-// newLeader is the name of the broker that leads instead of another one, for the report.
+// newLeader returns the name of the leader that replaced old, or "?" after a timeout.
 func (f *failover) newLeader(ctx context.Context, old string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -57,8 +57,8 @@ func (f *failover) newLeader(ctx context.Context, old string) string {
 	}
 }
 
-// nextAck waits for an acknowledgement of a record that was published after at, by each publisher, and returns how long the
-// first of them took: that is how long the stream was away. The others may have had to find another broker.
+// nextAck waits until every publisher has an acknowledgement for a record published after at. It returns the shortest
+// such delay, which is the stream's outage. The longer ones can include reconnecting to another broker.
 func (f *failover) nextAck(ctx context.Context, at time.Time) (time.Duration, error) {
 	limit := time.NewTimer(settleWithin)
 	defer limit.Stop()
@@ -88,7 +88,8 @@ func (f *failover) nextAck(ctx context.Context, at time.Time) (time.Duration, er
 	}
 }
 
-// manyInFlight waits, for a moment, until a window of publishes is in flight, so that something is at stake.
+// awaitFullWindow waits briefly for a full window of publishes in flight, so that the kill interrupts them. It
+// returns their number.
 func (f *failover) manyInFlight(ctx context.Context) int {
 	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) && f.inFlight() < window; {
 		if pause(ctx, 100*time.Microsecond) != nil {
@@ -98,7 +99,7 @@ func (f *failover) manyInFlight(ctx context.Context) int {
 	return f.inFlight()
 }
 
-// inFlight counts publishes without an answer.
+// inFlight returns the number of unacknowledged publishes.
 func (f *failover) inFlight() int {
 	n := 0
 	for _, p := range f.publishers {

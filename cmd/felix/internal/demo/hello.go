@@ -17,34 +17,34 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// helloStream is the stream of a broker in development mode.
+// helloStream is the stream that a development broker creates.
 const helloStream = "demo"
 
-// shownRecords is how many records are shown before the commands to try, so that these stay in sight.
+// shownRecords is the number of records printed. Later ones are hidden so that the suggested commands stay visible.
 const shownRecords = 6
 
-// HelloConfig shapes Hello. Zero values are the defaults in brackets.
+// HelloConfig configures Hello. A zero field selects its default.
 type HelloConfig struct {
-	// DataDir is where the broker keeps everything, and finds it again next time. Required.
+	// DataDir is the broker's data directory, which is reused across runs. It is required.
 	DataDir string
-	// Listen and Admin are the addresses to listen on (127.0.0.1:5000 and 127.0.0.1:5001, or others if these are
-	// taken).
+	// Listen and Admin are the listen addresses. They default to 127.0.0.1:5000 and 127.0.0.1:5001, or to free
+	// ports if those are in use.
 	Listen, Admin string
-	// For is how long it all lasts (until ctx ends).
+	// For is the duration of the demo. By default it runs until ctx ends.
 	For time.Duration
-	// Every is the time between two records (0.5 s).
+	// Every is the interval between records. It defaults to 0.5 s.
 	Every time.Duration
-	// Out is what it is shown on. Required.
+	// Out receives the demo's output. It is required.
 	Out   io.Writer
 	Style term.Style
-	// Suggest prints commands to try, given the context file (nothing).
+	// Suggest, if set, prints commands to try with the given context file.
 	Suggest func(contextFile string)
-	// Log gets the broker's log (none).
+	// Log, if set, receives the broker's logs.
 	Log *slog.Logger
 }
 
-// Hello starts a broker, has a publisher and two readers exchange records, shows them, and serves on until For is
-// over or ctx ends. It fails if a reader did not get every record once.
+// Hello starts a broker, one publisher and two subscribers, and prints their first records. It runs until
+// cfg.For has elapsed or ctx ends, and fails if a subscriber missed a record.
 func Hello(ctx context.Context, cfg HelloConfig) (err error) {
 	if cfg.DataDir == "" || cfg.Out == nil {
 		return errors.New("demo: DataDir and Out are required")
@@ -61,19 +61,19 @@ func Hello(ctx context.Context, cfg HelloConfig) (err error) {
 	return h.run(ctx, l)
 }
 
-// hello is one run.
+// hello is the state of one run of Hello.
 type hello struct {
 	cfg HelloConfig
 
-	mu        sync.Mutex        // guards Out, and what follows
-	shown     map[uint64]string // records by offset, as long as they are shown
+	mu        sync.Mutex        // guards cfg.Out and the remaining fields
+	shown     map[uint64]string // payloads of the printed records, by offset
 	published int
-	end       uint64 // offset after the last one published
+	end       uint64 // offset after the last published record
 	received  [2]int
 	quiet     bool
 }
 
-// startSomewhere starts the broker, at other ports if the usual ones are taken and none were asked for.
+// startBroker starts the broker. It falls back to free ports if the default ports are in use and no address was set.
 func (h *hello) startSomewhere(ctx context.Context) (*local, error) {
 	cfg := broker.Config{DataDir: h.cfg.DataDir, Listen: h.cfg.Listen, Admin: broker.Admin{Listen: h.cfg.Admin}, Log: h.cfg.Log}
 	l, err := startLocal(ctx, cfg)
@@ -91,7 +91,7 @@ func (h *hello) line(format string, args ...any) {
 	h.show(format, args...)
 }
 
-// show prints a line; mu is held.
+// printLocked prints a line. The caller holds mu.
 func (h *hello) show(format string, args ...any) { fmt.Fprintf(h.cfg.Out, format+"\n", args...) }
 
 func (h *hello) run(ctx context.Context, l *local) error {
@@ -103,7 +103,7 @@ func (h *hello) run(ctx context.Context, l *local) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // the readers have ended
+	defer func() { _ = c.Close() }() // the subscribers have stopped
 	stream := client.Stream{Namespace: namespace, Name: helloStream}
 	admin := "none"
 	if addr := l.AdminAddr(); addr != nil {
@@ -117,10 +117,10 @@ func (h *hello) run(ctx context.Context, l *local) error {
 		if subs[i], err = c.Subscribe(ctx, stream, client.SubscribeConfig{Start: from}); err != nil {
 			return err
 		}
-		defer func() { _ = subs[i].Close() }() // its reader has ended
+		defer func() { _ = subs[i].Close() }() // its subscriber has stopped
 	}
 	h.shown = map[uint64]string{}
-	if h.cfg.For > 0 { // from here: how long it takes to connect is the machine's affair
+	if h.cfg.For > 0 { // starts after connecting, which can be slow on a busy host
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, h.cfg.For)
 		defer cancel()
@@ -146,11 +146,11 @@ func (h *hello) run(ctx context.Context, l *local) error {
 
 var readerNames = [2]string{"subscriber (earliest)", "subscriber (latest)"}
 
-// read shows what a reader gets, until ctx ends.
+// read prints and verifies the records of subscriber i until ctx ends.
 func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error {
 	history := uint64(0)
 	for {
-		events, err := sub.NextBatch(ctx) // the last ones count, too, if ctx ends with them
+		events, err := sub.NextBatch(ctx) // a batch that arrives as ctx ends is still counted
 		if err != nil && ctx.Err() != nil {
 			break
 		}
@@ -176,21 +176,21 @@ func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error
 		}
 		h.mu.Unlock()
 	}
-	return nil //nolint:nilerr // the end of ctx is what was waited for
+	return nil //nolint:nilerr // cancellation is the normal end
 }
 
 func (h *hello) label(i int) string {
 	return h.cfg.Style.Voice(i, fmt.Sprintf("%-21s", readerNames[i]))
 }
 
-// publish sends a record now and then, until ctx ends.
+// publish publishes a record every cfg.Every until ctx ends.
 func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Stream, l *local) error {
 	tick := time.NewTicker(h.cfg.Every)
 	defer tick.Stop()
 	for n := 1; ; n++ {
 		text := fmt.Sprintf("hello %d at %s", n, time.Now().Format("15:04:05.000"))
 		begin := time.Now()
-		// What was begun is finished: the readers are to have something to compare.
+		// Complete the publish despite cancellation, so that the published and received counts match.
 		receipt, err := c.Publish(context.WithoutCancel(ctx), stream, client.Message{Payload: []byte(text)})
 		if err != nil {
 			return fmt.Errorf("publisher: %w", err)
@@ -216,7 +216,7 @@ func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Str
 	}
 }
 
-// pauseShow prints what to try next and shows no more records, so that it stays in sight.
+// printSuggestions prints the commands to try, and stops printing records so that they stay visible.
 func (h *hello) pauseShow(ctx context.Context, l *local) {
 	h.awaitLines(ctx)
 	h.mu.Lock()
@@ -233,7 +233,8 @@ func (h *hello) pauseShow(ctx context.Context, l *local) {
 	h.show("%s", h.cfg.Style.Dim("the broker, publisher and subscribers keep running "+until))
 }
 
-// awaitLines waits until the readers have shown what was published so far. That one does not come to it is found out in the end.
+// awaitLines waits until the subscribers have printed all published records. It ignores a timeout, because
+// verify reports missing records.
 func (h *hello) awaitLines(ctx context.Context) {
 	_ = soon(ctx, func() bool {
 		h.mu.Lock()
@@ -242,7 +243,7 @@ func (h *hello) awaitLines(ctx context.Context) {
 	})
 }
 
-// settle waits until both readers have read up to the end.
+// awaitDelivery waits until both subscribers have received the last record.
 func (h *hello) settle(ctx context.Context, subs [2]*client.Subscription) error {
 	h.mu.Lock()
 	end := h.end
@@ -254,12 +255,12 @@ func (h *hello) settle(ctx context.Context, subs [2]*client.Subscription) error 
 	return err
 }
 
-// deliveryTimeout is how long a reader may take to get what there is.
+// deliveryTimeout limits the wait for a subscriber to catch up.
 const deliveryTimeout = 10 * time.Second
 
 var errNotSoon = errors.New("timed out")
 
-// soon waits until something is so.
+// waitFor polls cond until it is true, deliveryTimeout elapses or ctx ends.
 func soon(ctx context.Context, is func() bool) error {
 	limit := time.NewTimer(deliveryTimeout)
 	defer limit.Stop()
@@ -277,7 +278,7 @@ func soon(ctx context.Context, is func() bool) error {
 	return nil
 }
 
-// verify says what came of it.
+// verify prints the totals and returns an error if a subscriber missed records.
 func (h *hello) verify() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

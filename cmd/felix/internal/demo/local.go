@@ -12,16 +12,16 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// tenant is the one of a broker in development mode.
+// tenant is the tenant of a development broker.
 const tenant = "dev"
 
-// namespace is the one of all streams here.
+// namespace is the namespace of all demo streams.
 const namespace = "default"
 
-// stopWithin bounds the shutdown of a broker.
+// stopTimeout limits the shutdown of a broker.
 const stopWithin = 15 * time.Second
 
-// local is a broker in this process.
+// localBroker is a broker that runs in this process.
 type local struct {
 	*broker.Broker
 
@@ -38,7 +38,7 @@ func startLocal(ctx context.Context, cfg broker.Config) (*local, error) {
 	return &local{Broker: b, contextFile: broker.DevContext(cfg.DataDir)}, nil
 }
 
-// clientConfig is how anyone would connect to it: by its context file and nothing else.
+// clientConfig builds a client configuration from the broker's context file alone, as a user's command would.
 func (l *local) clientConfig(log *slog.Logger) (client.Config, error) {
 	none := settings.Sources{Getenv: func(string) string { return "" }}
 	s, err := settings.Resolve(settings.Flags{Context: l.contextFile}, none)
@@ -48,7 +48,7 @@ func (l *local) clientConfig(log *slog.Logger) (client.Config, error) {
 	return s.Client(log)
 }
 
-// stop shuts the broker down, also when ctx is over.
+// stop shuts the broker down, even if ctx is cancelled.
 func (l *local) stop(ctx context.Context) error {
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWithin)
 	defer cancel()

@@ -21,36 +21,36 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// PostgresPoll is how often the stream is read without a hint, unless another time is given.
+// PostgresPoll is the default interval at which the demo's broker polls the database.
 const PostgresPoll = 2 * time.Second
 
-// postgresWait bounds each step.
+// postgresTimeout limits each step of the demo.
 const postgresWait = time.Minute
 
-// PostgresConfig shapes Postgres.
+// PostgresConfig configures Postgres.
 type PostgresConfig struct {
-	// DSNFile names a database to use. Empty: a PostgreSQL is started.
+	// DSNFile contains the connection string of the database. If it is empty, the demo starts its own server.
 	DSNFile string
-	// Poll is how often the stream is read without a hint.
+	// Poll is the interval at which the broker polls the database, regardless of notifications.
 	Poll time.Duration
-	// Out is what it is shown on. Required.
+	// Out receives the demo's output. It is required.
 	Out   io.Writer
 	Style term.Style
-	Log   *slog.Logger // nil: none
+	Log   *slog.Logger // if nil, nothing is logged
 }
 
-// postgresDemo is one run.
+// postgresDemo is the state of one run of Postgres.
 type postgresDemo struct {
 	PostgresConfig
 
 	db      *pgx.Conn
-	name    string // of the stream, here and in the database
+	name    string // name of the stream in both the broker and the database
 	readers []*client.Subscription
-	server  *pgserver.Server // nil: the database is somebody's
-	next    uint64           // offset that readers get next
+	server  *pgserver.Server // nil if the user provided the database
+	next    uint64           // next offset that the subscribers should receive
 }
 
-// Postgres shows a stream that is kept in PostgreSQL. It fails if anything is not as promised.
+// Postgres demonstrates a stream that is stored in PostgreSQL. It returns an error if a check fails.
 func Postgres(ctx context.Context, cfg PostgresConfig) (err error) {
 	dir, err := os.MkdirTemp("", "felix-demo")
 	if err != nil {
@@ -99,7 +99,7 @@ func (d *postgresDemo) quiet(format string, args ...any) {
 	d.say("%s", d.Style.Dim(fmt.Sprintf(format, args...)))
 }
 
-// startServer starts a PostgreSQL and leaves its DSN in a file.
+// startServer starts a PostgreSQL server and writes its DSN to a file.
 func (d *postgresDemo) startServer(ctx context.Context, dir string) (*pgserver.Server, error) {
 	home := filepath.Join(dir, "postgres")
 	if err := errors.Join(os.Chmod(dir, 0o755), os.Mkdir(home, 0o700)); err != nil { //nolint:gosec // the database may run as another user
@@ -137,7 +137,7 @@ func (d *postgresDemo) run(ctx context.Context, l *local) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // the readers have ended
+	defer func() { _ = c.Close() }() // the subscriptions are closed first
 	for range 3 {
 		sub, err := c.Subscribe(ctx, client.Stream{Namespace: namespace, Name: d.name}, client.SubscribeConfig{Start: client.Earliest()})
 		if err != nil {
@@ -160,7 +160,7 @@ func (d *postgresDemo) run(ctx context.Context, l *local) error {
 	return nil
 }
 
-// listener counts the connections that listen in the database, or ends them.
+// These queries count and terminate the broker's LISTEN connections.
 const (
 	listenersSQL = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN felix'"
 	cutSQL       = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN felix'"
@@ -191,7 +191,7 @@ func (d *postgresDemo) order(ctx context.Context, id int, what, how string, sett
 	if err != nil {
 		return time.Time{}, fmt.Errorf("demo: %w", err)
 	}
-	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }() // nothing is left to undo after a commit
+	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }() // has no effect after a commit
 	for _, set := range settings {
 		if _, err := tx.Exec(ctx, set); err != nil {
 			return time.Time{}, fmt.Errorf("demo: %w", err)
@@ -215,7 +215,7 @@ func (d *postgresDemo) order(ctx context.Context, id int, what, how string, sett
 	return begin, tx.Commit(ctx)
 }
 
-// expect has all readers get the next record.
+// expect verifies that every subscriber receives the next record, and prints it.
 func (d *postgresDemo) expect(ctx context.Context, since time.Time, how string) error {
 	ctx, cancel := context.WithTimeout(ctx, postgresWait)
 	defer cancel()
@@ -259,8 +259,8 @@ func (d *postgresDemo) rollsBack(ctx context.Context) error {
 	return d.expect(ctx, since, "via NOTIFY")
 }
 
-// blockConnections lets no new connections into the database, so that the listener stays away, and
-// gives what opens it again. A database of somebody's stays open.
+// blockConnections makes the database reject new connections, so that the listener cannot reconnect. It
+// returns a function that undoes this. A database that the user provided is not changed.
 func (d *postgresDemo) blockConnections(ctx context.Context) (how string, open func() error, err error) {
 	if d.server == nil {
 		return "via polling or after the listener reconnected", func() error { return nil }, nil
@@ -286,7 +286,7 @@ func (d *postgresDemo) listenerIsCut(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = open() }() // it is open, or the demonstration has failed
+	defer func() { _ = open() }() // needed only if the demo fails before the call below
 	var cut int
 	if err := d.db.QueryRow(ctx, cutSQL).Scan(&cut); err != nil {
 		return fmt.Errorf("demo: %w", err)

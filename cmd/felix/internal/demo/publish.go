@@ -9,30 +9,30 @@ import (
 	"felix.dev/felix/client"
 )
 
-// minSize is the smallest record that holds its number.
+// minSize is the size of a record's sequence number, and so the smallest record size.
 const minSize = 8
 
-// publisher publishes numbered records in batches, one at a time, and each again that was refused for now.
+// publisher publishes numbered records one batch at a time, and retries those with a retryable error.
 type publisher struct {
 	records, size int
 	say           func(format string, args ...any)
 
 	took    time.Duration
-	longest time.Duration     // wait for an answer
-	refused map[string]uint64 // batches, by reason
+	longest time.Duration     // longest wait for a batch's acknowledgement
+	refused map[string]uint64 // number of rejected batches, by reason
 }
 
 func (p *publisher) run(ctx context.Context, c *client.Client, stream client.Stream) error {
 	p.refused = map[string]uint64{}
 	batch := batchRecords(p.size)
 	pub, err := c.NewPublisher(stream, client.PublisherConfig{
-		// A batch goes out when it is full, so that each is one publish; only the last one lingers.
+		// Each full batch is sent immediately as one publish. Only the last one lingers.
 		MaxBatchRecords: batch, MaxBatchBytes: 2*batchBytes + 16*batch, Linger: 50 * time.Millisecond,
 	})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = pub.Close(context.WithoutCancel(ctx)) }() // each record has had its own answer
+	defer func() { _ = pub.Close(context.WithoutCancel(ctx)) }() // every record's result was already checked
 	begin := time.Now()
 	for first := 0; first < p.records; first += batch {
 		numbers := make([]int, 0, batch)
@@ -49,8 +49,8 @@ func (p *publisher) run(ctx context.Context, c *client.Client, stream client.Str
 	return nil
 }
 
-// batch publishes records and returns those that are to be published again, after the pause that the broker asked
-// for.
+// batch publishes the numbered records and returns those to retry, after waiting for the delay that the broker
+// requested.
 func (p *publisher) batch(ctx context.Context, pub *client.Publisher, numbers []int) (again []int, err error) {
 	begin := time.Now()
 	payload := make([]byte, p.size)

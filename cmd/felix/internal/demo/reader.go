@@ -9,31 +9,31 @@ import (
 	"felix.dev/felix/client"
 )
 
-// reader takes every record of a stream and keeps accounts. Its fields are its goroutine's own until run has
-// returned; only stalled and release are for others.
+// subscriber reads a whole stream and counts the records. Until run returns, other goroutines may use only
+// stalled and release.
 type reader struct {
 	name   string
 	client *client.Client
 	stream client.Stream
 	want   uint64
 
-	// With stallAfter it stops asking for records once it has that many, says so by closing stalled, and goes on
-	// when release is closed.
+	// If stallAfter is positive, the subscriber stops reading after that many records, closes stalled, and
+	// resumes when release is closed.
 	stallAfter uint64
 	stalled    chan struct{}
 	release    chan struct{}
 
 	sub      *client.Subscription
-	next     uint64 // offset that comes next if nothing is missing
-	seen     []bool // by number of the record
+	next     uint64 // next expected offset
+	seen     []bool // indexed by record number
 	received uint64
-	gaps     uint64 // offsets that did not come
+	gaps     uint64 // number of missed offsets
 	repeats  uint64
 	lagged   []Lag
 }
 
 func (r *reader) subscribe(ctx context.Context, from client.Start) error {
-	// NoReconnect: the demonstration shows what the client otherwise does by itself.
+	// NoReconnect exposes the disconnection that the client would otherwise recover from automatically.
 	sub, err := r.client.Subscribe(ctx, r.stream, client.SubscribeConfig{Start: from, NoReconnect: true})
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (r *reader) subscribe(ctx context.Context, from client.Start) error {
 	return nil
 }
 
-func (r *reader) close() { _ = r.sub.Close() } // nothing can be wrong with an end
+func (r *reader) close() { _ = r.sub.Close() } // Close never fails
 
 func (r *reader) run(ctx context.Context) error {
 	for r.received < r.want {

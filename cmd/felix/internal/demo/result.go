@@ -9,57 +9,57 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Millis is a duration that is a number of milliseconds in JSON.
+// Millis is a duration that is encoded in JSON as a number of milliseconds.
 type Millis time.Duration
 
-// MarshalJSON writes milliseconds.
+// MarshalJSON implements json.Marshaler.
 func (m Millis) MarshalJSON() ([]byte, error) {
 	return strconv.AppendFloat(nil, float64(m)/float64(time.Millisecond), 'f', 3, 64), nil
 }
 
-// Result is what happened under one policy.
+// Result is the result of SlowConsumer for one overflow policy.
 type Result struct {
 	Policy    string          `json:"policy"`
 	Publisher PublisherResult `json:"publisher"`
-	Readers   []ReaderResult  `json:"readers"` // the stalled one comes last
+	Readers   []ReaderResult  `json:"readers"` // the stalled subscriber is last
 	Seen      Seen            `json:"seen"`
 	Claims    []Claim         `json:"claims"`
 }
 
-// PublisherResult is the publisher's side.
+// PublisherResult contains the publisher's counts and timings.
 type PublisherResult struct {
 	Records     uint64   `json:"records"`
 	Bytes       uint64   `json:"bytes"`
 	Took        Millis   `json:"took_ms"`
-	LongestWait Millis   `json:"longest_wait_ms"` // for the answer to one batch
-	Refused     uint64   `json:"refused"`         // batches, each published again
+	LongestWait Millis   `json:"longest_wait_ms"` // for the acknowledgement of one batch
+	Refused     uint64   `json:"refused"`         // batches that were rejected and retried
 	Reasons     []string `json:"reasons,omitempty"`
 }
 
-// ReaderResult is one reader's account.
+// ReaderResult contains the counts of one subscriber.
 type ReaderResult struct {
 	Name     string `json:"name"`
-	Received uint64 `json:"received"` // different records
+	Received uint64 `json:"received"` // distinct records
 	Expected uint64 `json:"expected"`
-	Gaps     uint64 `json:"gaps"`    // offsets that did not come
-	Repeats  uint64 `json:"repeats"` // offsets or records that came again
+	Gaps     uint64 `json:"gaps"`    // missed offsets
+	Repeats  uint64 `json:"repeats"` // duplicated offsets or records
 	Lagged   []Lag  `json:"lagged,omitempty"`
 }
 
-// Lag is an end for being too slow.
+// Lag describes the disconnection of a slow subscriber.
 type Lag struct {
-	ResumeFrom   uint64 `json:"resume_from"`   // as the broker said
-	FirstMissing uint64 `json:"first_missing"` // what the reader had not got
+	ResumeFrom   uint64 `json:"resume_from"`   // offset in the broker's lag notice
+	FirstMissing uint64 `json:"first_missing"` // first offset that the subscriber had not received
 	ReadBefore   uint64 `json:"read_before"`
 }
 
-// Seen is how the broker described the slowest reader while it stalled.
+// Seen is the broker's view of the slowest subscriber during the stall.
 type Seen struct {
 	State      string `json:"state"`
 	LagRecords uint64 `json:"lag_records"`
 }
 
-// Claim is something that is promised, and whether it was so.
+// Claim is a guarantee that a demo checks, and the result of the check.
 type Claim struct {
 	Text string `json:"text"`
 	Held bool   `json:"held"`
@@ -69,7 +69,7 @@ func (r *ReaderResult) complete() bool {
 	return r.Received == r.Expected && r.Gaps == 0 && r.Repeats == 0
 }
 
-// Broken are the claims that did not hold.
+// Broken returns the descriptions of the failed checks.
 func (r *Result) Broken() []string {
 	var broken []string
 	for _, c := range r.Claims {
@@ -80,7 +80,7 @@ func (r *Result) Broken() []string {
 	return broken
 }
 
-// check judges the claims of the policy.
+// check evaluates the guarantees of the policy.
 func (r *Result) check() {
 	claim := func(held bool, format string, args ...any) {
 		r.Claims = append(r.Claims, Claim{Text: fmt.Sprintf(format, args...), Held: held})

@@ -18,42 +18,42 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Bounds of the demonstration: small, so that a modest volume exceeds every window and buffer on the way.
+// The limits are small, so that a modest volume fills every window and buffer between broker and subscriber.
 const (
-	stalledWindow = 64 << 10 // receive window of the reader that stalls
-	healthyWindow = 16 << 20 // of the others: they are not to lag when it is the machine that pauses
-	queueBatches  = 32       // how far behind a reader may be
+	stalledWindow = 64 << 10 // receive window of the stalled subscriber
+	healthyWindow = 16 << 20 // large, so that a pause of the host does not disconnect a healthy subscriber
+	queueBatches  = 32       // subscriber lag limit
 	queueBytes    = 2 << 20
-	tailBytes     = 512 << 10 // less than the queue: a reader that catches up must read from disk
+	tailBytes     = 512 << 10 // below queueBytes, so that catching up must read from disk
 	batchBytes    = 64 << 10
-	// slack is for what lies in sockets and in buffers of the two processes' ends.
+	// bufferSlack allows for the data in socket, broker and client buffers.
 	slack = 1 << 20
 
-	// blockTimeout is how long a reader may hold a publisher up, and publishWait how long one publish waits before it
-	// is told. The broker's own defaults are longer.
+	// blockTimeout is how long a subscriber may block the publisher. publishWait is how long one publish waits
+	// before it is rejected. Both are shorter than the broker's defaults.
 	blockTimeout = 3 * time.Second
 	publishWait  = 400 * time.Millisecond
 
-	// beforeStall is how many records the stalling reader takes first, to show that it was as good as the others.
+	// beforeStall is the number of records that the stalled subscriber reads first, to show that it was healthy.
 	beforeStall = 32
 )
 
-// Policies are the overflow policies in the order they are shown in.
+// Policies returns the overflow policies in display order.
 func Policies() []string {
 	return []string{string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block)}
 }
 
-// SlowConfig shapes SlowConsumer. Zero values are the defaults in brackets.
+// SlowConfig configures SlowConsumer. A zero field selects its default.
 type SlowConfig struct {
-	// Policies to run, in this order (all).
+	// Policies lists the policies to run, in order. It defaults to all.
 	Policies []string
-	// Records published for each policy (4096), and the bytes of each (4096).
+	// Records is the number of records per policy, and Size their size in bytes. Both default to 4096.
 	Records, Size int
-	// Within bounds the run of one policy (3 min).
+	// Within limits the run of one policy. It defaults to 3 minutes.
 	Within time.Duration
-	// Say is told what is going on (nobody).
+	// Say, if set, receives progress messages.
 	Say func(format string, args ...any)
-	// Log gets the broker's log (none).
+	// Log, if set, receives the broker's logs.
 	Log *slog.Logger
 }
 
@@ -75,7 +75,7 @@ func (c *SlowConfig) setDefaults() {
 	}
 }
 
-// Validate reports everything that is wrong.
+// Validate reports all problems in the configuration.
 func (c SlowConfig) Validate() error {
 	c.setDefaults()
 	var errs []error
@@ -95,18 +95,18 @@ func (c SlowConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// minRecords is how many records it takes to exceed twice what may be under way to a reader.
+// minRecords returns the number of records that equals twice the data that can be in flight to a subscriber.
 func minRecords(size int) int {
 	batch := batchRecords(size)
 	underWay := max(queueBytes, queueBatches*batch*size) + stalledWindow + slack
 	return (2*underWay + size - 1) / size
 }
 
-// batchRecords is how many records make a batch.
+// batchRecords returns the number of records per batch.
 func batchRecords(size int) int { return min(max(batchBytes/size, 1), 1024) }
 
-// SlowConsumer runs the demonstration. The error is about what kept it from running; claims that did not hold are in
-// the results.
+// SlowConsumer stalls one of three subscribers under each overflow policy. It returns an error only if the
+// demo could not run. Failed checks are in the results.
 func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err er
 	l, err := startLocal(ctx, broker.Config{
 		DataDir: dir, Listen: "127.0.0.1:0", Admin: broker.Admin{Disabled: true}, Log: cfg.Log,
 		Streams: broker.StreamDefaults{BlockTimeout: broker.Duration(blockTimeout), PublishWait: broker.Duration(publishWait)},
-		// The stalled reader is to meet the bound on its lag, not the one on time.
+		// The stalled subscriber must reach the lag limit before this timeout.
 		Egress: broker.Egress{SlowConsumerTimeout: broker.Duration(10 * time.Minute)},
 	})
 	if err != nil {
@@ -137,7 +137,7 @@ func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err er
 	return results, nil
 }
 
-// slowRun is one policy.
+// runPolicy runs the demo for one policy.
 func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.Within)
 	defer cancel()
@@ -151,17 +151,17 @@ func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Re
 	}
 	defer func() { err = errors.Join(err, l.Admin().DeleteStream(context.WithoutCancel(ctx), name)) }()
 
-	// The stalled reader has a connection of its own only because its window is smaller than theirs.
+	// The stalled subscriber uses a separate connection only because it needs a smaller receive window.
 	fast, err := dial(ctx, l, healthyWindow)
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = fast.Close() }() // everything has been counted
+	defer func() { _ = fast.Close() }() // all results are already counted
 	slow, err := dial(ctx, l, stalledWindow)
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = slow.Close() }() // as above
+	defer func() { _ = slow.Close() }() // all results are already counted
 
 	stream := client.Stream{Namespace: name.Namespace, Name: name.Stream}
 	readers := []*reader{
@@ -222,7 +222,7 @@ func dial(ctx context.Context, l *local, window uint64) (*client.Client, error) 
 	return client.Dial(ctx, cfg)
 }
 
-// worstReader is what the broker says of the reader that is furthest behind.
+// slowestSubscriber returns the broker's view of the subscriber with the highest lag.
 func worstReader(ctx context.Context, l *local, name admin.Name) (Seen, error) {
 	readers, err := l.Admin().Subscriptions(ctx, name)
 	if err != nil {

@@ -8,14 +8,14 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// Paint colours what is as promised and what is not.
+// Paint colours passed checks, failed checks and secondary text.
 type Paint interface {
 	Good(string) string
 	Bad(string) string
 	Dim(string) string
 }
 
-// resultTable puts the policies side by side, and what was claimed below.
+// resultTable formats the results with one column per policy, followed by any failed checks.
 func resultTable(results []Result, paint Paint) string {
 	columns := []string{"POLICY"}
 	for _, r := range results {

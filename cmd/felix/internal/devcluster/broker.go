@@ -16,12 +16,12 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Broker is one broker of a cluster: a process, or none.
+// Broker is one member of a cluster. Its process may or may not be running.
 type Broker struct {
 	Name string
-	// Dir is all that is its own.
+	// Dir contains the broker's configuration, log, peer certificate and data.
 	Dir string
-	// Addr is for clients, Admin for the admin, Peer for the other brokers.
+	// Addr, Admin and Peer are the addresses of the client, admin and peer listeners.
 	Addr, Admin, Peer string
 	// HTTP is the listener of the HTTP data API, or nil if it is disabled.
 	HTTP *broker.HTTP
@@ -29,24 +29,24 @@ type Broker struct {
 	binary string
 
 	mu sync.Mutex
-	// run is the process, nil if none was started. Guarded by mu.
+	// proc is the most recent process, or nil if none was started. It is guarded by mu.
 	run *run
 }
 
-// run is one process from its beginning to its end.
+// process is one execution of a broker.
 type run struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
-	err    error // why it ended; set before exited is closed
+	err    error // the exit error; set before exited is closed
 }
 
-// ErrRunning says that a broker's process is there already.
+// ErrRunning reports that an operation requires a stopped broker.
 var ErrRunning = errors.New("process is running")
 
-// ConfigFile is what the process reads.
+// ConfigFile returns the path of the broker's configuration file.
 func (b *Broker) ConfigFile() string { return filepath.Join(b.Dir, "broker.yaml") }
 
-// DataDir is what the broker keeps.
+// DataDir returns the broker's data directory.
 func (b *Broker) DataDir() string { return filepath.Join(b.Dir, "data") }
 
 // HTTPURL returns the base URL of the HTTP data API, which must be enabled.
@@ -57,10 +57,10 @@ func (b *Broker) HTTPURL() string {
 	return "https://" + b.HTTP.Listen
 }
 
-// LogFile is what the broker says.
+// LogFile returns the path of the file that receives the broker's output.
 func (b *Broker) LogFile() string { return filepath.Join(b.Dir, "broker.log") }
 
-// Start starts the process. It does not wait until the broker serves.
+// Start starts the process without waiting for it to become ready.
 func (b *Broker) Start() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -71,7 +71,7 @@ func (b *Broker) Start() error {
 	if err != nil {
 		return fmt.Errorf("broker %s: %w", b.Name, err)
 	}
-	cmd := exec.Command(b.binary, "serve", "--config", b.ConfigFile(), "--log-format", "text") //nolint:gosec,noctx // of the program that was asked for, and ended by Kill and Terminate
+	cmd := exec.Command(b.binary, "serve", "--config", b.ConfigFile(), "--log-format", "text") //nolint:gosec,noctx // the caller chooses the binary; Kill and Terminate end the process
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = ownGroup()
 	if err := cmd.Start(); err != nil {
@@ -101,10 +101,10 @@ func (b *Broker) current() *run {
 	return b.run
 }
 
-// never is the end of a process that there is not.
+// closedChan is the result of Exited for a broker that was never started.
 var never = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// Exited is closed when there is no process.
+// Exited returns a channel that is closed when the current process has exited, or immediately if there is none.
 func (b *Broker) Exited() <-chan struct{} {
 	if r := b.current(); r != nil {
 		return r.exited
@@ -112,13 +112,13 @@ func (b *Broker) Exited() <-chan struct{} {
 	return never
 }
 
-// Running says that there is a process.
+// Running reports whether the broker's process is running.
 func (b *Broker) Running() bool {
 	r := b.current()
 	return r != nil && !r.over()
 }
 
-// Pid is the process's id, 0 if there is none.
+// Pid returns the process ID, or 0 if the broker is not running.
 func (b *Broker) Pid() int {
 	if r := b.current(); r != nil && !r.over() {
 		return r.cmd.Process.Pid
@@ -126,7 +126,7 @@ func (b *Broker) Pid() int {
 	return 0
 }
 
-// Why is why the last process has ended, nil if that was in order.
+// ExitErr returns the error with which the last process exited. It is nil after a clean exit or while running.
 func (b *Broker) Why() error {
 	if r := b.current(); r != nil && r.over() {
 		return r.err
@@ -134,7 +134,7 @@ func (b *Broker) Why() error {
 	return nil
 }
 
-// Ready waits until the broker is ready to serve. It returns an error when the process ends instead.
+// Ready waits until the broker reports that it is ready. It returns an error if the process exits first.
 func (b *Broker) Ready(ctx context.Context) error {
 	c := &admin.Client{BaseURL: "http://" + b.Admin, HTTP: oneRequest}
 	exited := b.Exited()
@@ -161,7 +161,7 @@ func (b *Broker) Ready(ctx context.Context) error {
 	}
 }
 
-// Signal sends a signal, such as SIGSTOP and SIGCONT.
+// Signal sends a signal, such as SIGSTOP or SIGCONT, to the process.
 func (b *Broker) Signal(s syscall.Signal) error {
 	r := b.current()
 	if r == nil || r.over() {
@@ -170,16 +170,16 @@ func (b *Broker) Signal(s syscall.Signal) error {
 	return r.cmd.Process.Signal(s)
 }
 
-// Kill is kill -9, and waits until the process is gone. Nothing happens if there is none.
+// Kill sends SIGKILL and waits for the process to exit. It does nothing if the broker is not running.
 func (b *Broker) Kill() {
 	if r := b.current(); r != nil {
-		_ = r.cmd.Process.Kill() // it may be over
+		_ = r.cmd.Process.Kill() // fails if the process has already exited
 		<-r.exited
 	}
 }
 
-// Terminate asks the broker to end and waits for it. If ctx ends first it is killed. The error is that of an end that was
-// not in order.
+// Terminate sends SIGTERM and waits for the process to exit, killing it if ctx ends first. It returns an error
+// unless the exit was clean.
 func (b *Broker) Terminate(ctx context.Context) error {
 	r := b.current()
 	if r == nil || r.over() {
@@ -200,7 +200,7 @@ func (b *Broker) Terminate(ctx context.Context) error {
 	return nil
 }
 
-// Wipe removes all that a broker without a process has kept, as a new volume would.
+// Wipe deletes the data of a stopped broker, which simulates a replaced volume.
 func (b *Broker) Wipe() error {
 	if b.Running() {
 		return fmt.Errorf("wipe broker %s: %w", b.Name, ErrRunning)
@@ -208,7 +208,7 @@ func (b *Broker) Wipe() error {
 	return os.RemoveAll(b.DataDir())
 }
 
-// LastWords are the last n bytes of the log, in whole lines.
+// LogTail returns the complete lines within the last n bytes of the log.
 func (b *Broker) LastWords(n int) string {
 	text, err := os.ReadFile(b.LogFile())
 	if err != nil {

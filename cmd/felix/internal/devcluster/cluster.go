@@ -16,41 +16,41 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Tenant is the one that the token of a cluster may do everything in.
+// Tenant is the tenant in which the cluster's token has all permissions.
 const Tenant = "dev"
 
 const (
 	defaultBrokers = 3
 	maxBrokers     = 9
 	defaultPort    = 5000
-	// readyWithin bounds the wait for a cluster that starts, and stopWithin for one that stops.
+	// readyTimeout and stopTimeout limit the waits for a cluster to start and to stop.
 	readyWithin = 60 * time.Second
 	stopWithin  = 20 * time.Second
 )
 
-// Config shapes a cluster. Zero values are the defaults in brackets.
+// Config configures a cluster. A zero field selects its default.
 type Config struct {
-	// Dir is where everything is kept, and found again next time. Required.
+	// Dir contains all of the cluster's files and is reused across runs. It is required.
 	Dir string
-	// Brokers is how many there are (3).
+	// Brokers is the number of brokers. It defaults to 3.
 	Brokers int
-	// Port is the first broker's for clients; its admin has the next one, and other brokers use the one after. The other
-	// brokers are ten further each (5000, or any that are free if one of these is not).
+	// Port is the first broker's client port. Its admin and peer ports follow, and each further broker adds
+	// 10. It defaults to 5000, or to arbitrary free ports if any of those is in use.
 	Port int
-	// FreePorts takes any ports that are free (false).
+	// FreePorts selects arbitrary free ports instead.
 	FreePorts bool
 	// HTTP enables the HTTP data API. Listen is the first broker's address and each further broker adds 10, unless the
 	// port is 0. As in development mode, the host defaults to loopback, and loopback uses plain HTTP.
 	HTTP *broker.HTTP
 	// SharedKey is the file of a second signing key that the brokers trust. It is created if it is missing.
 	SharedKey string
-	// Binary is felix (this one).
+	// Binary is the path of the felix executable. It defaults to the running one.
 	Binary string
-	// Change changes a broker's configuration before it is written (nothing).
+	// Change, if set, modifies each broker's configuration before it is written.
 	Change func(node string, cfg *broker.Config)
 }
 
-// Validate reports everything that is wrong.
+// Validate reports all problems in the configuration.
 func (c Config) Validate() error {
 	var errs []error
 	if c.Dir == "" {
@@ -73,15 +73,15 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Cluster is the brokers, running or not.
+// Cluster is a set of local brokers, which may or may not be running.
 type Cluster struct {
 	Dir     string
 	Brokers []*Broker
-	// Token is for the tenant Tenant, CAFile what clients trust, and ContextFile has both for the command line.
+	// Token authenticates to Tenant, and CAFile verifies the brokers. ContextFile provides both to the CLI.
 	Token, CAFile, ContextFile string
 }
 
-// Prepare makes all files of a cluster. Nothing runs yet.
+// Prepare creates the files of a cluster without starting it.
 func Prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func Prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 			return nil, fmt.Errorf("cluster: %w", err)
 		}
 	}
-	// Configuration files hold absolute paths, as brokers need not run where this process does.
+	// Configuration files use absolute paths, because brokers may run in another working directory.
 	if cfg.Dir, err = filepath.Abs(cfg.Dir); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
@@ -130,7 +130,7 @@ func DataDirs(dir string) (dirs []string) {
 	return dirs
 }
 
-// Start starts all brokers and waits until each is ready to serve. If that fails those that were started are killed.
+// Start starts all brokers and waits until they are ready. On failure it kills those that it started.
 func (c *Cluster) Start(ctx context.Context) error {
 	for _, b := range c.Brokers {
 		if err := b.Start(); err != nil {
@@ -151,8 +151,8 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
-// Settled waits until every group of the cluster has its replicas and all are up to date. A new cluster begins with one broker, the
-// others are taken in one after the other: until then one that ends may be the only one that has something.
+// Settled waits until every group has all its replicas and they are up to date. A new cluster starts with one
+// broker and adds the others one at a time, so until then a single broker may have the only copy of some data.
 func (c *Cluster) Settled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
@@ -177,7 +177,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 	}
 }
 
-// unsettled says what is not as it should be.
+// checkSettled returns an error that describes why the cluster has not settled, or nil if it has.
 func (c *Cluster) unsettled(st *admin.ClusterStatus) error {
 	if st.Problem != "" || len(st.Brokers) < len(c.Brokers) || len(st.Groups) == 0 {
 		return fmt.Errorf("status lists %d brokers and %d groups (%s)", len(st.Brokers), len(st.Groups), st.Problem)
@@ -196,7 +196,7 @@ func (c *Cluster) unsettled(st *admin.ClusterStatus) error {
 	return nil
 }
 
-// Stop asks all brokers to end and waits for them. Those that have not ended in time, or when ctx ends, are killed.
+// Stop terminates all brokers and waits for them. It kills those still running after stopTimeout or when ctx ends.
 func (c *Cluster) Stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stopWithin)
 	defer cancel()
@@ -214,7 +214,7 @@ func (c *Cluster) Kill() {
 	}
 }
 
-// Addrs are the addresses for clients.
+// Addrs returns the brokers' client addresses.
 func (c *Cluster) Addrs() []string {
 	addrs := make([]string, len(c.Brokers))
 	for i, b := range c.Brokers {
@@ -223,7 +223,7 @@ func (c *Cluster) Addrs() []string {
 	return addrs
 }
 
-// Broker finds a broker by its name, nil if there is none.
+// Broker returns the broker with the given name, or nil if there is none.
 func (c *Cluster) Broker(name string) *Broker {
 	for _, b := range c.Brokers {
 		if b.Name == name {
@@ -233,10 +233,10 @@ func (c *Cluster) Broker(name string) *Broker {
 	return nil
 }
 
-// HTTP is a client of one broker's admin.
+// HTTP returns a client for one broker's admin API.
 func (c *Cluster) HTTP(b *Broker) *admin.Client {
 	return &admin.Client{BaseURL: "http://" + b.Admin, Token: c.Token, HTTP: oneRequest}
 }
 
-// oneRequest keeps no connection: brokers come and go.
+// noKeepAliveClient does not reuse connections, because brokers are stopped and restarted.
 var oneRequest = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}

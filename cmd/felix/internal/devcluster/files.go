@@ -19,14 +19,14 @@ import (
 
 const tokenFor = 30 * 24 * time.Hour
 
-// write makes keys and certificates that are missing, and all configuration files.
+// write creates any missing keys and certificates, and rewrites all configuration files.
 func (c *Cluster) write(cfg *Config, now time.Time) error {
 	jwks, err := c.writeKeys(cfg.SharedKey, now)
 	if err != nil {
 		return err
 	}
-	// Clients check the broker at an address as localhost, and trust another CA than brokers do: whoever may speak for a
-	// broker to clients cannot join the cluster.
+	// Clients verify a broker's IP address as localhost. They trust a separate CA, so that a client-facing
+	// certificate cannot be used to join the cluster.
 	serving, err := issued(filepath.Join(c.Dir, "tls", "ca"), filepath.Join(c.Dir, "tls"), "localhost", now)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (c *Cluster) write(cfg *Config, now time.Time) error {
 	return c.writeContext()
 }
 
-// issued makes a certificate, and a CA to sign it, as far as they are not there.
+// ensureCertificate issues a certificate in dir, and creates its CA, unless they already exist.
 func issued(ca, dir, name string, now time.Time) (pki.Paths, error) {
 	files := pki.In(dir)
 	if _, err := os.Stat(files.Cert); err == nil || !errors.Is(err, fs.ErrNotExist) {
@@ -129,7 +129,7 @@ func (c *Cluster) writeKeys(sharedKey string, now time.Time) (jwks string, err e
 	return jwks, err
 }
 
-// writeContext leaves what the command line needs.
+// writeContext writes the context file for the CLI.
 func (c *Cluster) writeContext() error {
 	admins := make([]string, len(c.Brokers))
 	for i, b := range c.Brokers {
@@ -151,7 +151,7 @@ func (c *Cluster) writeContext() error {
 // DirOf returns the directory of the cluster that a context describes, if it describes one.
 func DirOf(context settings.ContextFile) string { return filepath.Dir(filepath.Dir(context.CAFile)) }
 
-// LeaveContext copies the context file to path and writes the token next to it, as a development broker does.
+// CopyContext copies the context file to path and writes the token next to it, as a development broker does.
 func (c *Cluster) LeaveContext(path string) error {
 	at, err := filepath.Abs(path)
 	if err != nil || at == c.ContextFile {
@@ -161,7 +161,7 @@ func (c *Cluster) LeaveContext(path string) error {
 	if err != nil {
 		return err
 	}
-	text, err := yaml.Marshal(context) // the path of the certificates is absolute now
+	text, err := yaml.Marshal(context) // ReadContextFile made the CA path absolute
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ const host = "127.0.0.1"
 
 var listen net.ListenConfig
 
-// choosePorts gives every broker its addresses.
+// choosePorts assigns the client, admin and peer addresses of every broker.
 func choosePorts(ctx context.Context, cfg *Config, brokers []*Broker) error {
 	if !cfg.FreePorts {
 		first := cmp.Or(cfg.Port, defaultPort)
@@ -40,7 +40,7 @@ func choosePorts(ctx context.Context, cfg *Config, brokers []*Broker) error {
 	return nil
 }
 
-// chooseHTTP gives every broker an HTTP listener, based on the first broker's.
+// chooseHTTP assigns an HTTP listener to every broker, based on the first broker's.
 func chooseHTTP(first *broker.HTTP, brokers []*Broker) error {
 	if first == nil {
 		return nil
@@ -76,20 +76,20 @@ func splitHTTP(addr string) (string, int, error) {
 	return cmp.Or(name, host), port, nil
 }
 
-// allFree says which address is taken.
+// checkPortsFree returns an error if any of the brokers' addresses is in use.
 func allFree(ctx context.Context, brokers []*Broker) error {
 	for _, b := range brokers {
 		c, err := listen.ListenPacket(ctx, "udp", b.Addr)
 		if err != nil {
 			return fmt.Errorf("broker %s: %w", b.Name, err)
 		}
-		_ = c.Close() // nothing was sent
+		_ = c.Close()
 		for _, addr := range []string{b.Admin, b.Peer} {
 			l, err := listen.Listen(ctx, "tcp", addr)
 			if err != nil {
 				return fmt.Errorf("broker %s: %w", b.Name, err)
 			}
-			_ = l.Close() // nobody was accepted
+			_ = l.Close()
 		}
 	}
 	return nil

@@ -2,8 +2,8 @@ package devcluster
 
 import "syscall"
 
-// ownGroup keeps a terminal's Ctrl-C from the brokers, which are asked to end in their turn, and has the system ask them
-// when this process is gone without having done so.
+// ownGroup starts a broker in its own process group, so that Ctrl-C reaches only the parent, which then stops
+// the brokers. If the parent dies first, the kernel sends SIGTERM.
 func ownGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }

@@ -4,5 +4,6 @@ package devcluster
 
 import "syscall"
 
-// ownGroup keeps a terminal's Ctrl-C from the brokers, which are asked to end in their turn.
+// ownGroup starts a broker in its own process group, so that Ctrl-C reaches only the parent, which then stops
+// the brokers.
 func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// adminURLs reads one or more admin addresses, separated by commas.
+// adminURLs parses a comma-separated list of admin addresses.
 func adminURLs(value string) ([]string, error) {
 	var urls []string
 	for addr := range strings.SplitSeq(value, ",") {
@@ -37,22 +37,21 @@ func adminURLs(value string) ([]string, error) {
 	return urls, nil
 }
 
-// attemptTimeout is how long a broker may take to answer a question that another one can answer, too. A broker puts together what
-// the others say within a second or two.
+// attemptTimeout limits the wait for one broker's response to a GET request if other brokers remain to be
+// tried. A broker needs up to two seconds to collect the status of its peers.
 const attemptTimeout = 4 * time.Second
 
-// errSilent says that a broker took a connection and did not answer: its process is stopped, or hangs.
+// errNoResponse reports that a broker did not respond within attemptTimeout, as when its process is stopped or hangs.
 var errSilent = errors.New("no response")
 
-// anyBroker sends requests to the first of a cluster's brokers that can be reached: what is asked of one is answered by the
-// cluster. A request that was sent is not sent again, unless all that it does is ask. A readiness request selects the first
-// broker that is ready.
+// failoverTransport sends each request to the first reachable broker, since any broker can serve the cluster's admin
+// API. Once sent, only GET requests are retried. A readiness request selects the first broker that is ready.
 type anyBroker struct {
 	*http.Transport
 
 	brokers        []*url.URL
 	attemptTimeout time.Duration
-	// good is the index of the one that was reached last.
+	// preferred is the index of the broker that responded last, which is tried first.
 	good atomic.Int64
 }
 
@@ -102,7 +101,7 @@ func (a *anyBroker) RoundTrip(r *http.Request) (*http.Response, error) {
 	if notReady != nil {
 		return notReady, nil
 	}
-	slices.Reverse(errs) // the one that was asked last decides what it is
+	slices.Reverse(errs) // the last error is the most relevant, so errors.As must find it first
 	return nil, errors.Join(errs...)
 }
 
@@ -114,7 +113,7 @@ func buffer(r *http.Response) error {
 	return err
 }
 
-// try asks one broker. If there are others to ask it need not be waited for until the context ends.
+// attempt sends r to one broker. If other brokers remain, a GET request is limited to attemptTimeout.
 func (a *anyBroker) try(r *http.Request, others bool) (*http.Response, error) {
 	if r.Method != http.MethodGet || !others {
 		return a.Transport.RoundTrip(r)
@@ -133,7 +132,7 @@ func (a *anyBroker) try(r *http.Request, others bool) (*http.Response, error) {
 	return answer, nil
 }
 
-// endingBody is the body of an answer, with the context that has to live as long.
+// cancelOnCloseBody is a response body that cancels its request's context when it is closed.
 type endingBody struct {
 	io.ReadCloser
 
@@ -145,7 +144,7 @@ func (b *endingBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// unreached says that nothing was sent.
+// isDialError reports whether err occurred while connecting, so that the request was not sent.
 func unreached(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial"

@@ -16,10 +16,10 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// Client makes the configuration of a client. It fails with a *MissingError if something needed is not set.
+// Client returns a client configuration, or a *MissingError if a required setting is missing.
 //
-// A token from a context file is read anew when the broker refuses it: a development broker that has started with
-// another key has written another one. One from a file of its own is reloaded: Kubernetes renews it.
+// A token from a context file is reread when the broker rejects it, because a development broker that restarts
+// with a new key rewrites that file. A token file is reloaded, because Kubernetes rotates it.
 func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 	if err := s.missing("broker address", "tenant", "token"); err != nil {
 		return client.Config{}, err
@@ -57,8 +57,8 @@ func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 	return cfg, nil
 }
 
-// Admin makes a client of the admin: with several addresses, of the first broker that can be reached. It fails with a *MissingError if something needed is not set. Close its idle
-// connections with HTTP.CloseIdleConnections.
+// Admin returns an admin API client that uses the first reachable address, or a *MissingError if a required
+// setting is missing. The caller should release its connections with HTTP.CloseIdleConnections.
 func (s *Settings) Admin() (*admin.Client, error) {
 	need := []string{"admin address"}
 	if !s.adminUsesCertificate() {
@@ -81,7 +81,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 			return nil, err
 		}
 		transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conf, err := s.adminTLS() // the file may be another one by now
+			conf, err := s.adminTLS() // reloads certificates that have been rotated
 			if err != nil {
 				return nil, err
 			}

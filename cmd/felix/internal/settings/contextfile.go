@@ -12,16 +12,16 @@ import (
 	"felix.dev/felix/internal/yamlfile"
 )
 
-// ContextFile is a file that says how to reach a broker. Every field may be missing.
+// ContextFile is the contents of a file with connection settings. All fields are optional.
 type ContextFile struct {
-	// Addr is the address of the client port, "host:port"; of a cluster's brokers several, separated by commas.
+	// Addr is a comma-separated list of client addresses, each "host:port".
 	Addr string `json:"addr,omitempty"`
-	// Admin is the address of the HTTP admin, "host:port" or a URL; several as with Addr.
+	// Admin is a comma-separated list of admin API addresses, each "host:port" or a URL.
 	Admin string `json:"admin,omitempty"`
-	// Tenant and Token say who asks. "@FILE" is a token in a file, with a path like CAFile's.
+	// Tenant and Token are the credentials. A Token of "@FILE" names a file, with a path like CAFile's.
 	Tenant string `json:"tenant,omitempty"`
 	Token  string `json:"token,omitempty"`
-	// CAFile holds the certificates to trust. A relative path starts at the context file's folder.
+	// CAFile contains the trusted CA certificates. A relative path is resolved against the context file's directory.
 	CAFile string `json:"ca_file,omitempty"`
 	// CertFile and KeyFile are a client certificate and its key, with paths like CAFile's.
 	CertFile string `json:"cert_file,omitempty"`
@@ -30,8 +30,8 @@ type ContextFile struct {
 	Transport string `json:"transport,omitempty"`
 }
 
-// ReadContextFile reads a context file strictly: a field that is not known is an error, because a mistyped one
-// would otherwise be a setting that silently does nothing.
+// ReadContextFile reads a context file. An unknown field is an error, so that a misspelled setting is not
+// silently ignored.
 func ReadContextFile(path string) (ContextFile, error) {
 	data, err := usertext.ReadFile(path)
 	if err != nil {
@@ -63,8 +63,8 @@ func expandPaths(field, text string) (string, error) {
 	return text, nil
 }
 
-// findContextFile returns the first candidate that exists, or "" if none does. What exists and cannot be looked at
-// is returned as well: reading it then gives an error, which is better than going on without it.
+// findContextFile returns the first candidate that exists, or "" if none does. It also returns an inaccessible
+// candidate, so that reading it reports an error instead of silently skipping the file.
 func findContextFile(candidates []string) string {
 	for _, path := range candidates {
 		if _, err := os.Stat(path); err == nil || !errors.Is(err, os.ErrNotExist) {

@@ -23,10 +23,10 @@ const (
 	EnvContext   = "FELIX_CONTEXT"
 )
 
-// DevContext is where a development broker that was started in this folder leaves its context file.
+// DevContext is the path, relative to its working directory, at which a development broker writes its context file.
 var DevContext = filepath.Join("data", "dev", "context.yaml")
 
-// Flags are the flags that every command has which talks to a broker.
+// Flags contains the connection flags of every command that contacts a broker.
 type Flags struct {
 	Addr       []string
 	Admin      string
@@ -41,7 +41,7 @@ type Flags struct {
 	Context    string
 }
 
-// Annotation marks the flags that say which broker, so that a command's help can show them apart from its own.
+// Annotation marks the connection flags, so that help can list them separately from a command's own flags.
 const Annotation = "felix_connection"
 
 // Register adds the flags to a command's set.
@@ -62,23 +62,23 @@ func (f *Flags) Register(set *pflag.FlagSet) {
 	}
 }
 
-// Sources is the surroundings that settings are looked for in.
+// Sources specifies the environment and directories in which Resolve looks for settings.
 type Sources struct {
-	// Getenv looks a variable up. Required.
+	// Getenv returns an environment variable. It is required.
 	Getenv func(string) string
-	// Dir is the folder that the default context file is relative to. "": the working directory.
+	// Dir is the base directory of DevContext. It defaults to the working directory.
 	Dir string
-	// UserConfig is the user's configuration folder. "": there is none.
+	// UserConfig is the user's configuration directory, or "" if there is none.
 	UserConfig string
 	// Network replaces the operating system's sockets in simulations. Leave it nil.
 	Network network.Host
 }
 
-// SystemSources are the process's own.
+// SystemSources returns the environment and configuration directory of this process.
 func SystemSources() Sources {
 	user, err := os.UserConfigDir()
 	if err != nil {
-		user = "" // no home: then there is no file of the user's
+		user = "" // without a home directory there is no user context file
 	}
 	return Sources{Getenv: os.Getenv, UserConfig: user}
 }

@@ -19,33 +19,33 @@ var ErrTwoTokens = errors.New("--token and --token-file are mutually exclusive")
 // ErrInvalid reports a setting with an unsupported value.
 var ErrInvalid = errors.New("invalid value")
 
-// Value is a setting and where it came from: "--addr", "FELIX_ADDR", the path of the context file, or "" if it is
-// not set.
+// Value is a setting and its source: a flag, an environment variable or the path of the context file. From is
+// empty if the setting is unset.
 type Value struct {
 	Value string
 	From  string
 }
 
-// Settings is how to reach a broker. Addr holds one or more addresses, separated by commas.
+// Settings contains the resolved connection settings. Addr is a comma-separated list of addresses.
 type Settings struct {
 	Addr, AdminAddr, Tenant, Token, CAFile Value
 	CertFile, KeyFile                      Value
 	Transport                              Value
 	ServerName                             string
-	// TokenFile is the file that the token was read from and is renewed in, "" if it is from none.
+	// TokenFile is the file from which the token is read and reloaded, or "" if there is none.
 	TokenFile string
-	// Context is the context file that was read, "" if none was.
+	// Context is the path of the context file, or "" if none was read.
 	Context string
 
-	looked  []string // the context files that were looked for in vain
+	looked  []string // default context files that were not found
 	network network.Host
 }
 
-// MissingError says that something needed is set nowhere. Trying again does not help.
+// MissingError reports that a required setting is not set in any source.
 type MissingError struct {
-	// What is missing, and the flag and the variable that would set it.
+	// What names the setting. Flag and Env are the flag and environment variable that set it.
 	What, Flag, Env string
-	// Looked are the context files that do not exist either.
+	// Looked lists the default context files that were not found.
 	Looked []string
 }
 
@@ -57,7 +57,7 @@ func (e *MissingError) Error() string {
 	return s
 }
 
-// Resolve looks for every setting. That some are not set is no error here: not every command needs all.
+// Resolve looks up every setting. A missing setting is not an error, because commands require different ones.
 func Resolve(f Flags, src Sources) (*Settings, error) {
 	getenv := func(name string) string { return strings.TrimSpace(src.Getenv(name)) } // an env file may have CRLF
 	path := f.Context
@@ -134,7 +134,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	return s, nil
 }
 
-// missing reports the first of the given settings that is not set.
+// require returns a *MissingError for the first of the named settings that is not set.
 func (s *Settings) missing(need ...string) error {
 	for _, what := range need {
 		var v Value

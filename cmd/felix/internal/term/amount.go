@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Bytes writes an amount of bytes the way people read it: "512 B", "1.5 KiB", "64 MiB".
+// Bytes formats a size in binary units, such as "512 B", "1.5 KiB" or "64 MiB".
 func Bytes(n uint64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%d B", n)
@@ -22,7 +22,7 @@ func Bytes(n uint64) string {
 	return text + " " + "KMGTPE"[unit:unit+1] + "iB"
 }
 
-// Duration writes a duration with about three digits.
+// Duration formats a duration with about three significant digits.
 func Duration(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -39,7 +39,7 @@ func Duration(d time.Duration) string {
 	return fmt.Sprintf("%dd", d/(24*time.Hour))
 }
 
-// Plural writes a count with its noun: "1 record", "2 records".
+// Plural formats a count with its noun, such as "1 record" or "2 records".
 func Plural[N ~int | ~int64 | ~uint64](n N, noun string) string {
 	if n == 1 {
 		return fmt.Sprintf("1 %s", noun)

@@ -9,20 +9,19 @@ import (
 	"github.com/schollz/progressbar/v3"
 )
 
-// quietFor is how long something may take before a progress line is worth anybody's attention.
+// progressDelay is how long an operation runs before its progress line appears.
 const quietFor = time.Second
 
-// Progress is a line on a terminal that says how far something has come. It appears only once that has taken a
-// while, and it is removed when it is done.
+// Progress is a progress line on a terminal. It appears after progressDelay and is removed by Done.
 type Progress struct {
 	mu  sync.Mutex
-	bar *progressbar.ProgressBar // nil after Done, and if there is no terminal
+	bar *progressbar.ProgressBar // nil after Done or without a terminal
 	out *lateWriter
 	log func(n int) // replaces the bar if there is no terminal; may be nil
 }
 
-// lateWriter lets nothing through until a moment has come: the line is kept from the start, so that its rate is
-// right, and only shown later.
+// lateWriter discards writes before a given time. The bar can then run from the start, which keeps its rate
+// accurate, and become visible later.
 type lateWriter struct {
 	w       io.Writer
 	from    time.Time
@@ -38,8 +37,8 @@ func (l *lateWriter) Write(p []byte) (int, error) {
 	return l.w.Write(p)
 }
 
-// NewProgress makes a progress line on w for total records; total -1 means that nobody knows. If w is no terminal
-// it never shows anything.
+// NewProgress returns a progress line for total records, where -1 means an unknown total. It prints nothing
+// unless w is a terminal.
 func NewProgress(w io.Writer, label string, total int64) *Progress {
 	if !IsTerminal(w) {
 		return &Progress{}
@@ -68,7 +67,7 @@ func newProgress(out *lateWriter, label string, total int64) *Progress {
 		progressbar.OptionSetWidth(20), progressbar.OptionUseANSICodes(true), progressbar.OptionSetElapsedTime(false))}
 }
 
-// Add says that n more are done.
+// Add records that n more records are complete.
 func (p *Progress) Add(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,16 +75,16 @@ func (p *Progress) Add(n int) {
 		p.log(n)
 	}
 	if p.bar != nil {
-		_ = p.bar.Add(n) // it only fails beyond the total, which then was a guess
+		_ = p.bar.Add(n) // fails only beyond the total, which may be an estimate
 	}
 }
 
-// Done removes the line. Nothing is shown after it.
+// Done removes the line and stops further output.
 func (p *Progress) Done() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.bar != nil && p.out.written {
-		_ = p.bar.Clear() // a terminal that does not take this takes nothing else either
+		_ = p.bar.Clear() // a write error on the terminal cannot be reported
 	}
 	p.bar, p.log = nil, nil
 }

@@ -6,15 +6,15 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 )
 
-// Style colours text for one writer. The zero value leaves text as it is.
+// Style colours text for one writer. The zero value leaves text unchanged.
 type Style struct{ on bool }
 
-// NewStyle makes the style for a writer: colours on a terminal, unless NO_COLOR is set or the terminal is dumb.
+// NewStyle returns the style for w. It uses colours on a terminal, unless NO_COLOR is set or TERM is "dumb".
 func NewStyle(w io.Writer, getenv func(string) string) Style {
 	return Style{on: IsTerminal(w) && getenv("NO_COLOR") == "" && getenv("TERM") != "dumb"}
 }
 
-// Colours tells whether this style uses any.
+// Colours reports whether the style uses colours.
 func (s Style) Colours() bool { return s.on }
 
 func (s Style) paint(c text.Color, t string) string {
@@ -24,22 +24,22 @@ func (s Style) paint(c text.Color, t string) string {
 	return c.EscapeSeq() + t + text.Reset.EscapeSeq()
 }
 
-// Bold is for what matters most in a line.
+// Bold emphasizes the most important text in a line.
 func (s Style) Bold(t string) string { return s.paint(text.Bold, t) }
 
-// Dim is for what may be overlooked.
+// Dim greys out secondary text.
 func (s Style) Dim(t string) string { return s.paint(text.FgHiBlack, t) }
 
-// Good is for what is as it should be.
+// Good colours text green to indicate success.
 func (s Style) Good(t string) string { return s.paint(text.FgGreen, t) }
 
-// Warn is for what somebody may want to look at.
+// Warn colours text yellow to indicate a warning.
 func (s Style) Warn(t string) string { return s.paint(text.FgYellow, t) }
 
-// Bad is for what is wrong.
+// Bad colours text red to indicate a failure.
 func (s Style) Bad(t string) string { return s.paint(text.FgRed, t) }
 
-// Voice is one of a few colours that tell speakers apart: 0, 1, 2 and so on.
+// Series colours text with the i-th colour of a small palette, to distinguish interleaved sources.
 func (s Style) Voice(i int, t string) string {
 	voices := [...]text.Color{text.FgCyan, text.FgMagenta, text.FgBlue, text.FgHiYellow}
 	return s.paint(voices[i%len(voices)], t)

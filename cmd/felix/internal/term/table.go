@@ -11,18 +11,18 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// Table is rows of text under a header, in columns without lines around them.
+// Table formats rows of text in borderless columns under a header.
 type Table struct {
 	header table.Row
 	rows   []table.Row
 	config []table.ColumnConfig
-	rare   []int // columns that are left out when they are empty
+	rare   []int // columns that are hidden when empty
 	width  int
 }
 
-// NewTable makes a table with the given column names. A name that begins with ">" is aligned to the right, as
-// numbers are; one that begins with "?" is left out if no row has anything in it. Names are escaped, so they cannot be
-// coloured. Without names, the table has no header.
+// NewTable returns a table with the given column names. The prefix ">" aligns a column to the right, and "?"
+// hides it if it is empty in every row. Names are escaped, so they cannot be coloured. Without names, the
+// table has no header.
 func NewTable(columns ...string) *Table {
 	t := &Table{}
 	for i, c := range columns {
@@ -39,7 +39,7 @@ func NewTable(columns ...string) *Table {
 	return t
 }
 
-// empty tells whether no row has anything in a column.
+// empty reports whether a column is empty in every row.
 func (t *Table) empty(column int) bool {
 	return !slices.ContainsFunc(t.rows, func(r table.Row) bool { return column < len(r) && r[column] != "" })
 }
@@ -61,19 +61,19 @@ func (t *Table) Row(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
-// Len is the number of rows.
+// Len returns the number of rows.
 func (t *Table) Len() int { return len(t.rows) }
 
-// Fit cuts rows to a width; 0 leaves them as they are.
+// Fit truncates rows to width columns. Zero disables truncation.
 func (t *Table) Fit(width int) *Table {
 	t.width = width
 	return t
 }
 
-// FitTo cuts rows to the width of the terminal behind w, if there is one.
+// FitTo truncates rows to the width of w if it is a terminal.
 func (t *Table) FitTo(w io.Writer) *Table { return t.Fit(Width(w)) }
 
-// String draws the table, with a line break after the last row.
+// String renders the table with a trailing newline.
 func (t *Table) String() string {
 	w := table.NewWriter()
 	w.SetStyle(table.Style{
@@ -98,7 +98,7 @@ func (t *Table) String() string {
 	return w.Render() + "\n"
 }
 
-// Write draws the table on w.
+// Write renders the table to w.
 func (t *Table) Write(w io.Writer) error {
 	_, err := io.WriteString(w, t.String())
 	return err

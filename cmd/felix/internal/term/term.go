@@ -6,13 +6,13 @@ import (
 	"golang.org/x/term"
 )
 
-// IsTerminal tells whether a reader or writer is a terminal.
+// IsTerminal reports whether a reader or writer is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Width is how many columns the terminal behind a writer has, or 0 if it is none.
+// Width returns the number of columns of a terminal, or 0 if stream is not a terminal.
 func Width(stream any) int {
 	f, ok := stream.(*os.File)
 	if !ok {
