@@ -48,8 +48,8 @@ type cacheLoad struct {
 }
 
 func (b *bench) cache(ctx context.Context) (*report, error) {
-	return b.with(ctx, func(t target) (*report, error) {
-		s, err := newSession(ctx, &b.p, t, b.say)
+	return b.withTarget(ctx, func(t target) (*report, error) {
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}

@@ -10,13 +10,13 @@ import (
 )
 
 // ackCounts counts the responses that a closed-loop publisher has received.
-type acks struct {
+type ackCounts struct {
 	acked   int64
 	refused int64 // retryable rejections; the records were published again
 }
 
 // inflightRecord is a published record that awaits its acknowledgement.
-type flight struct {
+type inflightRecord struct {
 	pending *client.Pending
 	sent    time.Duration
 	seq     uint64
@@ -24,38 +24,38 @@ type flight struct {
 
 // closedLoop publishes with at most inflight unacknowledged records, and records the latency of each
 // acknowledgement.
-func (p *publisher) closedLoop(ctx context.Context, inflight int, l limit) (acks, error) {
-	var a acks
-	ring := make([]flight, inflight)
-	first, landed := p.seq, p.seq // ring contains the sequence numbers [completed, p.seq)
-	land := func() error {
-		err := p.land(ctx, &ring[landed%uint64(inflight)], &a)
-		landed++
+func (p *publisher) closedLoop(ctx context.Context, inflight int, l limit) (ackCounts, error) {
+	var a ackCounts
+	ring := make([]inflightRecord, inflight)
+	first, completed := p.seq, p.seq // ring contains the sequence numbers [completed, p.seq)
+	awaitOldest := func() error {
+		err := p.awaitAck(ctx, &ring[completed%uint64(inflight)], &a)
+		completed++
 		return err
 	}
 	for p.seq-first < l.records || time.Now().Before(l.until) {
-		if p.seq-landed == uint64(inflight) {
-			if err := land(); err != nil {
+		if p.seq-completed == uint64(inflight) {
+			if err := awaitOldest(); err != nil {
 				return a, err
 			}
 		}
-		f := flight{seq: p.seq, sent: p.clock.now()}
+		f := inflightRecord{seq: p.seq, sent: p.clock.now()}
 		var err error
-		if f.pending, err = p.launch(ctx, f.seq); err != nil {
+		if f.pending, err = p.publishAsync(ctx, f.seq); err != nil {
 			return a, err
 		}
 		ring[p.seq%uint64(inflight)] = f
 		p.seq++
 	}
-	for landed < p.seq {
-		if err := land(); err != nil {
+	for completed < p.seq {
+		if err := awaitOldest(); err != nil {
 			return a, err
 		}
 	}
 	return a, nil
 }
 
-func (p *publisher) launch(ctx context.Context, seq uint64) (*client.Pending, error) {
+func (p *publisher) publishAsync(ctx context.Context, seq uint64) (*client.Pending, error) {
 	p.pattern.write(p.buf, record{seq: seq, publisher: p.id})
 	pending, err := p.pub.Publish(ctx, client.Message{Payload: p.buf})
 	if err != nil {
@@ -66,7 +66,7 @@ func (p *publisher) launch(ctx context.Context, seq uint64) (*client.Pending, er
 
 // awaitAck waits for a record's acknowledgement. It republishes the record after a retryable rejection, which
 // can reorder it in the stream.
-func (p *publisher) land(ctx context.Context, f *flight, a *acks) error {
+func (p *publisher) awaitAck(ctx context.Context, f *inflightRecord, a *ackCounts) error {
 	for {
 		_, err := f.pending.Wait(ctx)
 		if err == nil {
@@ -81,7 +81,7 @@ func (p *publisher) land(ctx context.Context, f *flight, a *acks) error {
 		if err := sleep(ctx, retryAfter(err)); err != nil {
 			return err
 		}
-		if f.pending, err = p.launch(ctx, f.seq); err != nil {
+		if f.pending, err = p.publishAsync(ctx, f.seq); err != nil {
 			return err
 		}
 	}

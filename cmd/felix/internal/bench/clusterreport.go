@@ -31,23 +31,23 @@ type memberReport struct {
 
 // report builds the cluster's report. It must be called after the run and before Close.
 func (c *cluster) report(ctx context.Context, r *report) *clusterReport {
-	out := &clusterReport{Leader: c.leader, SyncTime: float64(c.sync.Nanoseconds()) / 1e3}
-	out.Brokers, out.Syncs = c.used()
+	out := &clusterReport{Leader: c.leader, SyncTime: float64(c.syncTime.Nanoseconds()) / 1e3}
+	out.Brokers, out.Syncs = c.memberUsage()
 	if out.SyncTime > 0 {
 		out.P50PerSync = r.P50 / out.SyncTime
 	}
-	out.Moved = c.leader != "" && c.leads(ctx) != c.leader
+	out.Moved = c.leader != "" && c.currentLeader(ctx) != c.leader
 	return out
 }
 
 // currentLeader returns the node ID of the stream's leader, or "" if it is unknown.
-func (c *cluster) leads(ctx context.Context) string {
+func (c *cluster) currentLeader(ctx context.Context) string {
 	all, err := client.Dial(ctx, c.cfg)
 	if err != nil {
 		return ""
 	}
 	defer func() { _ = all.Close() }() // the client published nothing
-	name := c.made[0]
+	name := c.created[0]
 	owners, err := all.ShardOwners(ctx, client.Stream{Namespace: name.Namespace, Name: name.Stream})
 	if err != nil || len(owners) != 1 {
 		return ""
@@ -56,7 +56,7 @@ func (c *cluster) leads(ctx context.Context) string {
 }
 
 // memberUsage returns each broker's usage during the measurement, and the total number of syncs.
-func (c *cluster) used() (brokers []memberReport, syncs float64) {
+func (c *cluster) memberUsage() (brokers []memberReport, syncs float64) {
 	for _, m := range c.members {
 		one := memberReport{
 			Node: m.node, CPU: m.end.usage.CPU - m.begin.usage.CPU, RSS: m.end.usage.RSS, Syncs: m.end.syncs - m.begin.syncs,

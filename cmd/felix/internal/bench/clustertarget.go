@@ -22,7 +22,7 @@ type cluster struct {
 	dir     string
 	members []*member
 	// syncTime is the disk's median sync time, measured before the load starts.
-	sync time.Duration
+	syncTime time.Duration
 	// leader is the node ID of the stream's leader, or "" if the run has several streams.
 	leader string
 }
@@ -32,18 +32,18 @@ type member struct {
 	*process
 	node string
 	// begin and end are sampled at the start and end of the measurement.
-	begin, end seen
+	begin, end memberSample
 }
 
 // memberSample is a broker's cumulative usage at one point in time.
-type seen struct {
+type memberSample struct {
 	usage usage
 	syncs float64 // cumulative number of syncs
 }
 
 // balanceTimeout limits the wait for leaders to be spread evenly over the brokers. After it expires, the
 // cluster is measured although it is unbalanced.
-const balanceWithin = 30 * time.Second
+const balanceTimeout = 30 * time.Second
 
 // startCluster starts a cluster with the default configuration of `felix dev-cluster`, in a temporary
 // directory under dir. args returns the command line of one broker process.
@@ -57,7 +57,7 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 			err = errors.Join(err, c.Close())
 		}
 	}()
-	if c.sync, err = probeSync(dir); err != nil {
+	if c.syncTime, err = probeSync(dir); err != nil {
 		return nil, fmt.Errorf("bench: cluster: %w", err)
 	}
 	if c.files, err = devcluster.Prepare(ctx, devcluster.Config{Dir: dir, Brokers: p.Brokers, FreePorts: true}); err != nil {
@@ -88,7 +88,7 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 	if err := c.files.Settled(ctx); err != nil {
 		return nil, err
 	}
-	if err := c.balanced(ctx); err != nil {
+	if err := c.balanceLeaders(ctx); err != nil {
 		return nil, err
 	}
 	c.cfg = client.Config{Addrs: c.files.Addrs(), Tenant: devcluster.Tenant, Token: c.files.Token, CAFile: c.files.CAFile}
@@ -102,7 +102,7 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 
 // balanceLeaders spreads the leaders evenly and waits for the result, because a leader change would distort
 // the run. It requests all transfers at once, which is faster than the cluster's own balancing.
-func (c *cluster) balanced(ctx context.Context) error {
+func (c *cluster) balanceLeaders(ctx context.Context) error {
 	admin := c.files.HTTP(c.files.Brokers[0])
 	if st, err := admin.ClusterStatus(ctx); err == nil {
 		for _, g := range st.Groups {
@@ -112,7 +112,7 @@ func (c *cluster) balanced(ctx context.Context) error {
 			}
 		}
 	}
-	for deadline := time.Now().Add(balanceWithin); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(balanceTimeout); time.Now().Before(deadline); {
 		st, err := c.files.HTTP(c.files.Brokers[0]).ClusterStatus(ctx)
 		if err == nil {
 			leads := map[string]int{}
@@ -153,7 +153,7 @@ func (c *cluster) streams(ctx context.Context, p *params) ([]client.Stream, erro
 	if err != nil || len(streams) != 1 {
 		return streams, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, balanceWithin)
+	ctx, cancel := context.WithTimeout(ctx, balanceTimeout)
 	defer cancel()
 	all, err := client.Dial(ctx, c.cfg)
 	if err != nil {
@@ -164,7 +164,7 @@ func (c *cluster) streams(ctx context.Context, p *params) ([]client.Stream, erro
 		owners, err := all.ShardOwners(ctx, streams[0])
 		if err == nil && len(owners) == 1 && owners[0].Addr != "" {
 			c.leader = owners[0].NodeID
-			c.cfg.Addrs = c.route(owners[0].Addr)
+			c.cfg.Addrs = c.entryAddrs(owners[0].Addr)
 			return streams, nil
 		}
 		if err := sleep(ctx, 50*time.Millisecond); err != nil {
@@ -174,14 +174,14 @@ func (c *cluster) streams(ctx context.Context, p *params) ([]client.Stream, erro
 }
 
 // entryAddrs returns the address of the leader or of one follower, as --through selects.
-func (c *cluster) route(leader string) []string {
+func (c *cluster) entryAddrs(leader string) []string {
 	addrs := c.files.Addrs()
 	at := slices.IndexFunc(addrs, func(a string) bool { return (a == leader) == (c.through == throughLeader) })
 	return addrs[at : at+1]
 }
 
 // usage returns the total usage of all brokers.
-func (c *cluster) usage(ctx context.Context, m moment) (*usage, error) {
+func (c *cluster) usage(ctx context.Context, m samplePoint) (*usage, error) {
 	var sum usage
 	for _, b := range c.members {
 		u, err := b.usage(ctx, m)
@@ -189,13 +189,13 @@ func (c *cluster) usage(ctx context.Context, m moment) (*usage, error) {
 			return nil, fmt.Errorf("broker %s: %w", b.node, err)
 		}
 		sum.add(u)
-		if m == momentBegin || m == momentEnd {
+		if m == sampleBegin || m == sampleEnd {
 			syncs, err := b.syncs(ctx)
 			if err != nil {
 				return nil, err
 			}
-			b.end = seen{*u, syncs}
-			if m == momentBegin {
+			b.end = memberSample{*u, syncs}
+			if m == sampleBegin {
 				b.begin = b.end
 			}
 		}
@@ -218,17 +218,17 @@ func (u *usage) add(o *usage) {
 
 // These metrics count the syncs of the write-ahead log and of segments.
 const (
-	countCommits  = "felix_wal_commits_total"
-	countLogSyncs = "felix_log_sync_seconds_count"
+	metricWALCommits = "felix_wal_commits_total"
+	metricLogSyncs   = "felix_log_sync_seconds_count"
 )
 
 // syncs returns the number of syncs that the broker has performed.
 func (m *member) syncs(ctx context.Context) (float64, error) {
-	values, err := scrape(ctx, m.admin, countCommits, countLogSyncs)
+	values, err := scrape(ctx, m.admin, metricWALCommits, metricLogSyncs)
 	if err != nil {
 		return 0, err
 	}
-	return values[countCommits] + values[countLogSyncs], nil
+	return values[metricWALCommits] + values[metricLogSyncs], nil
 }
 
 // Close kills the processes and removes their data. A graceful shutdown would wait for leadership transfers that

@@ -83,7 +83,7 @@ func scenarioCommand(name, short string, def params) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   name,
 		Short: short,
-		Args:  o.takeFile,
+		Args:  o.parseJSONArg,
 	}
 	o.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -98,7 +98,7 @@ func scenarioCommand(name, short string, def params) *cobra.Command {
 
 // parseJSONArg accepts `--json FILE` as `--json=FILE`. The flag's value is optional, so pflag treats FILE as a
 // positional argument.
-func (o *options) takeFile(cmd *cobra.Command, args []string) error {
+func (o *options) parseJSONArg(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
 		return nil
@@ -160,7 +160,7 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 	if o.Seed == 0 {
 		o.Seed = rand.Uint64() >> 11 //nolint:gosec // seeds test data; limited to the 53 bits that JSON numbers preserve
 	}
-	b := &bench{p: o.params, version: version(cmd), plot: o.plot, dir: o.broker.dir, say: newProgress(os.Stderr)}
+	b := &bench{p: o.params, version: version(cmd), plot: o.plot, dir: o.broker.dir, progress: newProgress(os.Stderr)}
 	// Only an explicit flag selects a running broker. An environment variable or default context file must not
 	// direct load at one by accident.
 	if f := cmd.Flags(); f.Changed("addr") || f.Changed("context") {

@@ -73,7 +73,7 @@ func TestJSONFlagTakesAFile(t *testing.T) {
 		{[]string{"--json", "--size", "99"}, "-"},
 	} {
 		o := &options{}
-		cmd := &cobra.Command{Use: "x", Args: o.takeFile, RunE: func(*cobra.Command, []string) error { return nil }}
+		cmd := &cobra.Command{Use: "x", Args: o.parseJSONArg, RunE: func(*cobra.Command, []string) error { return nil }}
 		o.addFlags(cmd.Flags())
 		cmd.SetArgs(append([]string{}, c.args...))
 		if err := cmd.Execute(); err != nil || o.json != c.want {
@@ -107,8 +107,8 @@ func sample() *report {
 		BrokerCPU: &cpu, BrokerCPUPerM: &perM, BrokerRSS: &rss, BrokerRSSIdle: &rss, BrokerRSSPeak: &rss, GSO: &on,
 		Broker:  &brokerReport{Mallocs: 3.7, Switches: 1.2},
 		Slow:    &slowReport{Healthy: 7, Stalled: 3, PerReader: 5571, Kept: &kept, RSSDifference: &diff},
-		Stalled: &account{Expected: 23400, Delivered: 400, Dropped: 23000, Lagged: 3},
-		Refused: 2, Params: p, Machine: thisMachine(),
+		Stalled: &totals{Expected: 23400, Delivered: 400, Dropped: 23000, Lagged: 3},
+		Refused: 2, Params: p, Machine: currentHost(),
 	}
 }
 

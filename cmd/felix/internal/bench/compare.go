@@ -15,18 +15,18 @@ import (
 )
 
 // direction specifies whether higher or lower values of a metric are better.
-type better int8
+type direction int8
 
 const (
-	neither better = iota
+	neither direction = iota
 	higher
 	lower
 )
 
 // comparedMetrics lists the rows of a comparison in order. A metric that neither side reports is omitted.
-var compared = []struct {
+var comparedMetrics = []struct {
 	key  string
-	good better
+	good direction
 }{
 	{"msgs_per_s", higher},
 	{"mb_per_s", higher},
@@ -152,7 +152,7 @@ func compare(w io.Writer, nameA, nameB string) error {
 		fmt.Fprintln(w, "parameters differ: "+strings.Join(d, "; "))
 	}
 	t := term.NewTable(fmt.Sprint(a[0]["scenario"]), ">A", ">B", ">B/A", "B IS")
-	for _, m := range compared {
+	for _, m := range comparedMetrics {
 		va, okA := medianOf(a, m.key)
 		vb, okB := medianOf(b, m.key)
 		if okA || okB {
@@ -162,13 +162,13 @@ func compare(w io.Writer, nameA, nameB string) error {
 	return t.Write(w)
 }
 
-func comparison(key string, good better, a, b float64, okA, okB bool) []any {
+func comparison(key string, good direction, a, b float64, okA, okB bool) []any {
 	row := []any{key, "-", "-", "", ""}
 	if okA {
-		row[1] = number(a)
+		row[1] = formatNumber(a)
 	}
 	if okB {
-		row[2] = number(b)
+		row[2] = formatNumber(b)
 	}
 	if !okA || !okB {
 		return row
@@ -187,7 +187,7 @@ func comparison(key string, good better, a, b float64, okA, okB bool) []any {
 }
 
 // formatNumber formats v with four significant digits, or in full if it is large or an integer.
-func number(v float64) string {
+func formatNumber(v float64) string {
 	if v == float64(int64(v)) || v >= 1e4 {
 		return fmt.Sprintf("%.0f", v)
 	}

@@ -75,7 +75,7 @@ func TestCompareRefuses(t *testing.T) {
 
 func TestNumber(t *testing.T) {
 	for v, want := range map[float64]string{0: "0", 123456: "123456", 0.123456: "0.1235", 12345.6: "12346", -2: "-2"} {
-		if got := number(v); got != want {
+		if got := formatNumber(v); got != want {
 			t.Errorf("number(%v) = %q, want %q", v, got, want)
 		}
 	}

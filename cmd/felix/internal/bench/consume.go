@@ -20,8 +20,8 @@ func (b *bench) consume(ctx context.Context) (*report, error) {
 		return nil, &UsageError{errors.New("consume requires one durable or quorum stream and --fanout 1")}
 	}
 	b.p.Acked = true
-	return b.with(ctx, func(t target) (_ *report, err error) {
-		s, err := newSession(ctx, &b.p, t, b.say)
+	return b.withTarget(ctx, func(t target) (_ *report, err error) {
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
@@ -41,11 +41,11 @@ func (b *bench) consume(ctx context.Context) (*report, error) {
 }
 
 func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, err error) {
-	var m measured
-	if m.begin, err = s.target.usage(ctx, momentBegin); err != nil {
+	var m measurement
+	if m.begin, err = s.target.usage(ctx, sampleBegin); err != nil {
 		return nil, err
 	}
-	sum, seen := account{Expected: s.published()}, make([][]bool, len(s.publishers))
+	sum, seen := totals{Expected: s.published()}, make([][]bool, len(s.publishers))
 	for i, p := range s.publishers {
 		seen[i] = make([]bool, p.seq)
 	}
@@ -58,7 +58,7 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 		defer stop()
 		ended <- c.Consume(consuming, s.streams[0], consumeGroup, client.ConsumeConfig{}, func(_ context.Context, d client.Delivery) error {
 			switch r, v := s.pattern.read(d.Payload); {
-			case v != good || int(r.publisher) >= len(seen) || r.seq >= uint64(len(seen[r.publisher])):
+			case v != verdictValid || int(r.publisher) >= len(seen) || r.seq >= uint64(len(seen[r.publisher])):
 				sum.Damaged++
 			case seen[r.publisher][r.seq]:
 				sum.Repeated++
@@ -81,13 +81,13 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 	after, _ := ownCPU()
 	m.idle, m.elapsed, m.clientCPU, m.delivered = m.begin, time.Since(start), after-before, sum.Expected
 	if err == nil {
-		m.end, err = s.target.usage(ctx, momentEnd)
+		m.end, err = s.target.usage(ctx, sampleEnd)
 	}
 	stop()
 	if err := errors.Join(<-ended, err); err != nil {
 		return nil, err
 	}
 	r := newReport(s, m)
-	r.count(sum)
+	r.setTotals(sum)
 	return r, sum.err()
 }

@@ -16,8 +16,8 @@ import (
 
 const (
 	failoverStream = "failover"
-	// killLimit limits one kill, including the recovery from the previous one.
-	killLimit = time.Minute
+	// killTimeout limits one kill, including the recovery from the previous one.
+	killTimeout = time.Minute
 )
 
 // failoverReport has the times from a leader's kill until `felix sub` printed a record that `felix pub` read after it.
@@ -69,7 +69,7 @@ func (b *bench) failover(ctx context.Context) (_ *report, err error) {
 
 // killLeader restores the full cluster, kills the stream's leader and returns the length of the outage.
 func (b *bench) killLeader(ctx context.Context, c *devcluster.Cluster, pipe *pipeline) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, killLimit)
+	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	for _, broker := range c.Brokers {
 		if !broker.Running() {

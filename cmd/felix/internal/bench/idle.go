@@ -23,16 +23,16 @@ type idleReport struct {
 // idle compares the broker's memory before and after opening the subscriptions. It collects garbage but does
 // not force the release of free memory. It then publishes one record per stream to verify the subscriptions.
 func (b *bench) idle(ctx context.Context) (*report, error) {
-	return b.with(ctx, func(t target) (*report, error) {
-		s, err := newSession(ctx, &b.p, t, b.say)
+	return b.withTarget(ctx, func(t target) (*report, error) {
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
 		idle, err := s.idle(ctx)
-		var m measured
+		var m measurement
 		if err == nil {
-			if err = s.publishOn(ctx, 1); err == nil {
-				s.read(ctx, false)
+			if err = s.openPublishers(ctx, 1); err == nil {
+				s.startSubscribers(ctx, false)
 				start := time.Now()
 				err = s.saturate(ctx, 0, 1)
 				m.elapsed = time.Since(start)
@@ -45,14 +45,14 @@ func (b *bench) idle(ctx context.Context) (*report, error) {
 		}
 		r := newReport(s, m)
 		r.Idle = idle
-		all, _ := s.accounts()
-		r.count(all)
-		return r, errors.Join(err, s.kept(all), all.err())
+		all, _ := s.totals()
+		r.setTotals(all)
+		return r, errors.Join(err, s.checkNoDrops(all), all.err())
 	})
 }
 
 func (s *session) idle(ctx context.Context) (*idleReport, error) {
-	before, err := s.target.usage(ctx, momentTrim)
+	before, err := s.target.usage(ctx, sampleAfterTrim)
 	if err != nil {
 		return nil, err
 	}
@@ -66,15 +66,15 @@ func (s *session) idle(ctx context.Context) (*idleReport, error) {
 	if err := sleep(ctx, time.Second); err != nil {
 		return nil, err
 	}
-	after, err := s.target.usage(ctx, momentCollect)
+	after, err := s.target.usage(ctx, sampleAfterGC)
 	if err != nil {
 		return nil, err
 	}
-	trimmed, err := s.target.usage(ctx, momentTrim)
+	trimmed, err := s.target.usage(ctx, sampleAfterTrim)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.target.usage(ctx, momentEnd); err != nil { // writes the heap profile, if requested
+	if _, err := s.target.usage(ctx, sampleEnd); err != nil { // writes the heap profile, if requested
 		return nil, err
 	}
 	n := float64(s.p.subscriptions())

@@ -24,23 +24,23 @@ type idleClusterReport struct {
 }
 
 // verifiedStreams is the number of streams that are published to after the idle period, to verify that they work.
-const aliveStreams = 64
+const verifiedStreams = 64
 
 // idleCluster creates the streams, waits for the warm-up, and measures the idle cluster's usage for the
 // duration. It then verifies some of the streams.
 func (b *bench) idleCluster(ctx context.Context) (*report, error) {
-	return b.with(ctx, func(t target) (*report, error) {
+	return b.withTarget(ctx, func(t target) (*report, error) {
 		begun := time.Now()
-		s, err := newSession(ctx, &b.p, t, b.say)
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
 		created := time.Since(begun)
-		idle, err := s.rest(ctx)
+		idle, err := s.measureIdle(ctx)
 		var r *report
 		if err == nil {
 			idle.Create = created.Seconds()
-			r, err = s.alive(ctx)
+			r, err = s.verifyStreams(ctx)
 		}
 		if r != nil {
 			r.IdleCluster = idle
@@ -50,12 +50,12 @@ func (b *bench) idleCluster(ctx context.Context) (*report, error) {
 }
 
 // measureIdle waits for the warm-up and measures the target's usage without load.
-func (s *session) rest(ctx context.Context) (*idleClusterReport, error) {
-	s.say.phase("settling", time.Duration(s.p.Warmup), s.count)
+func (s *session) measureIdle(ctx context.Context) (*idleClusterReport, error) {
+	s.progress.phase("settling", time.Duration(s.p.Warmup), s.count)
 	if err := sleep(ctx, time.Duration(s.p.Warmup)); err != nil {
 		return nil, err
 	}
-	begin, err := s.target.usage(ctx, momentBegin)
+	begin, err := s.target.usage(ctx, sampleBegin)
 	if err != nil {
 		return nil, err
 	}
@@ -63,30 +63,30 @@ func (s *session) rest(ctx context.Context) (*idleClusterReport, error) {
 		return nil, errors.New("bench: idle-cluster: cannot measure a running cluster; omit --addr and --context")
 	}
 	start := time.Now()
-	s.say.phase("idle", time.Duration(s.p.Duration), s.count)
+	s.progress.phase("idle", time.Duration(s.p.Duration), s.count)
 	if err := sleep(ctx, time.Duration(s.p.Duration)); err != nil {
 		return nil, err
 	}
-	end, err := s.target.usage(ctx, momentEnd)
+	end, err := s.target.usage(ctx, sampleEnd)
 	if err != nil {
 		return nil, err
 	}
-	s.say.done()
+	s.progress.done()
 	seconds := time.Since(start).Seconds()
 	out := &idleClusterReport{
 		Streams: len(s.streams), CPU: (end.CPU - begin.CPU) / seconds * 100, Seconds: seconds, Descriptors: end.Descriptors,
 		RSS: end.RSS, Heap: end.Heap, Goroutines: end.Goroutines, Switches: float64(end.Switches-begin.Switches) / seconds,
 	}
 	if c, ok := s.target.(*cluster); ok {
-		out.Brokers, out.Syncs = c.used()
+		out.Brokers, out.Syncs = c.memberUsage()
 	}
 	return out, nil
 }
 
 // verifyStreams publishes one record to each of the first verifiedStreams streams and reads them back.
-func (s *session) alive(ctx context.Context) (*report, error) {
+func (s *session) verifyStreams(ctx context.Context) (*report, error) {
 	p := *s.p
-	p.Streams, p.Acked, p.Duration, p.Warmup, p.Volume = min(len(s.streams), aliveStreams), true, 1, 0, 1
+	p.Streams, p.Acked, p.Duration, p.Warmup, p.Volume = min(len(s.streams), verifiedStreams), true, 1, 0, 1
 	s.p, s.streams = &p, s.streams[:p.Streams]
 	return s.publishAcked(ctx)
 }

@@ -34,8 +34,8 @@ func startInProcess(t *testing.T) *inProcess {
 	}}
 }
 
-func (p *inProcess) usage(_ context.Context, m moment) (*usage, error) {
-	u, err := p.obs.look(m)
+func (p *inProcess) usage(_ context.Context, m samplePoint) (*usage, error) {
+	u, err := p.obs.sample(m)
 	return &u, err
 }
 

@@ -7,10 +7,10 @@ import (
 
 // settleDelay is the time between the last subscribe and the first record, in which connections finish their
 // handshakes and path MTU discovery. The benchmarks that Felix is compared with use the same delay.
-const settle = 200 * time.Millisecond
+const settleDelay = 200 * time.Millisecond
 
 // measurement contains the raw results of a run, excluding the warm-up.
-type measured struct {
+type measurement struct {
 	elapsed   time.Duration
 	published int64
 	delivered int64 // to healthy subscribers
@@ -22,27 +22,27 @@ type measured struct {
 
 // measure runs the warm-up and the measurement. work must publish for the given duration and at least the
 // given number of records, and return once they are delivered.
-func (s *session) measure(ctx context.Context, work func(context.Context, time.Duration, uint64) error) (m measured, err error) {
-	if err := sleep(ctx, settle); err != nil {
+func (s *session) measure(ctx context.Context, work func(context.Context, time.Duration, uint64) error) (m measurement, err error) {
+	if err := sleep(ctx, settleDelay); err != nil {
 		return m, err
 	}
-	if m.idle, err = s.target.usage(ctx, momentLook); err != nil {
+	if m.idle, err = s.target.usage(ctx, sampleNow); err != nil {
 		return m, err
 	}
-	s.say.phase("warm-up", time.Duration(s.p.Warmup), s.count)
+	s.progress.phase("warm-up", time.Duration(s.p.Warmup), s.count)
 	if s.p.Warmup > 0 {
 		if err := work(ctx, time.Duration(s.p.Warmup), 0); err != nil {
 			return m, err
 		}
 	}
-	if m.begin, err = s.target.usage(ctx, momentBegin); err != nil {
+	if m.begin, err = s.target.usage(ctx, sampleBegin); err != nil {
 		return m, err
 	}
 	perPublisher := uint64(0)
 	if s.p.Volume > 0 {
 		perPublisher = uint64(s.p.Volume/int64(s.p.Size)/int64(s.p.Publishers)) + 1
 	}
-	s.say.phase(s.p.Scenario, time.Duration(s.p.Duration), s.count)
+	s.progress.phase(s.p.Scenario, time.Duration(s.p.Duration), s.count)
 	published, delivered := s.published(), s.delivered()
 	cpu, _ := ownCPU()
 	s.clock.begin()
@@ -52,11 +52,11 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 	after, _ := ownCPU()
 	m.clientCPU = after - cpu
 	m.published, m.delivered = s.published()-published, s.delivered()-delivered
-	s.say.done()
+	s.progress.done()
 	if werr != nil {
 		return m, werr
 	}
-	m.end, err = s.target.usage(ctx, momentEnd)
+	m.end, err = s.target.usage(ctx, sampleEnd)
 	return m, err
 }
 
@@ -66,7 +66,7 @@ func (s *session) saturate(ctx context.Context, d time.Duration, records uint64)
 	if d > 0 {
 		l.until = time.Now().Add(d)
 	}
-	err := s.each(ctx, func(ctx context.Context, p *publisher) error { return p.saturate(ctx, l) })
+	err := s.eachPublisher(ctx, func(ctx context.Context, p *publisher) error { return p.saturate(ctx, l) })
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *session) pace(ctx context.Context, d time.Duration, _ uint64) error {
 	start := s.clock.now()
 	step := time.Second / time.Duration(s.p.Rate)
 	period := step * time.Duration(len(s.publishers))
-	err := s.each(ctx, func(ctx context.Context, p *publisher) error {
+	err := s.eachPublisher(ctx, func(ctx context.Context, p *publisher) error {
 		return p.pace(ctx, start+step*time.Duration(p.id), period, start+d)
 	})
 	if err != nil {

@@ -108,7 +108,7 @@ func (e *UsageError) Unwrap() error { return e.err }
 func (p *params) subscriptions() int { return p.Fanout * p.Streams }
 
 // minFanout returns the lowest valid --fanout, which is 0 for scenarios without subscribers.
-func (p *params) leastFanout() int {
+func (p *params) minFanout() int {
 	if p.Scenario == scenarioIdleCluster || p.Scenario == scenarioStreams {
 		return 0
 	}
@@ -146,7 +146,7 @@ func (p *params) Validate() error {
 		n, least int
 	}{
 		{"--batch", p.Batch, 0},
-		{"--fanout", p.Fanout, p.leastFanout()},
+		{"--fanout", p.Fanout, p.minFanout()},
 		{"--conns", p.Conns, 0},
 		{"--streams", p.Streams, 1},
 		{"--publishers", p.Publishers, 1},

@@ -76,14 +76,14 @@ func (p *pattern) write(dst []byte, r record) {
 type verdict uint8
 
 const (
-	good    verdict = iota
-	foreign         // from another run or program
-	damaged         // from this run, but with different contents
+	verdictValid   verdict = iota
+	verdictForeign         // from another run or program
+	verdictCorrupt         // from this run, but with different contents
 )
 
 func (p *pattern) read(payload []byte) (record, verdict) {
 	if len(payload) < headerLen || binary.BigEndian.Uint16(payload[20:]) != p.run {
-		return record{}, foreign
+		return record{}, verdictForeign
 	}
 	r := record{
 		seq:       binary.BigEndian.Uint64(payload),
@@ -94,7 +94,7 @@ func (p *pattern) read(payload []byte) (record, verdict) {
 		},
 	}
 	if len(payload) != p.size || !bytes.Equal(payload[headerLen:], p.body(r.seq, r.publisher)) {
-		return r, damaged
+		return r, verdictCorrupt
 	}
-	return r, good
+	return r, verdictValid
 }

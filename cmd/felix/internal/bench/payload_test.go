@@ -15,7 +15,7 @@ func TestPatternReadsWhatItWrote(t *testing.T) {
 			want := record{seq: seq, publisher: uint16(seq % 3), stamp: stamp{due: time.Duration(seq + 1), late: time.Duration(seq)}}
 			p.write(b, want)
 			got, v := p.read(b)
-			if v != good {
+			if v != verdictValid {
 				t.Fatalf("size %d, record %d: verdict %d", size, seq, v)
 			}
 			if diff := cmp.Diff(got, want, cmp.AllowUnexported(record{}, stamp{})); diff != "" {
@@ -31,25 +31,25 @@ func TestPatternSeesDamage(t *testing.T) {
 	p.write(b, record{seq: 5, publisher: 1})
 	for i := headerLen; i < len(b); i++ {
 		b[i] ^= 1
-		if _, v := p.read(b); v != damaged {
+		if _, v := p.read(b); v != verdictCorrupt {
 			t.Errorf("byte %d flipped: verdict %d, want damaged", i, v)
 		}
 		b[i] ^= 1
 	}
 	b[7]++ // the sequence says 6, the body is that of 5
-	if _, v := p.read(b); v != damaged {
+	if _, v := p.read(b); v != verdictCorrupt {
 		t.Errorf("another sequence: verdict %d, want damaged", v)
 	}
 	b[7]--
-	if _, v := p.read(b[:63]); v != damaged {
+	if _, v := p.read(b[:63]); v != verdictCorrupt {
 		t.Errorf("short: verdict %d, want damaged", v)
 	}
 	for name, payload := range map[string][]byte{"empty": {}, "text": []byte("hello, this is another program's record")} {
-		if _, v := p.read(payload); v != foreign {
+		if _, v := p.read(payload); v != verdictForeign {
 			t.Errorf("%s: verdict %d, want foreign", name, v)
 		}
 	}
-	if _, v := newPattern(8, 64).read(b); v != foreign {
+	if _, v := newPattern(8, 64).read(b); v != verdictForeign {
 		t.Errorf("another run's record: verdict %d, want foreign", v)
 	}
 }

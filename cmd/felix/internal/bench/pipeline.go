@@ -40,7 +40,7 @@ func (l *pipeline) during(ctx context.Context, f func(context.Context) error) er
 		cmd.Stderr = os.Stderr
 		return cmd
 	}
-	feeding, stopFeeding := context.WithTimeout(ctx, time.Duration(l.p.Kills)*killLimit)
+	feeding, stopFeeding := context.WithTimeout(ctx, time.Duration(l.p.Kills)*killTimeout)
 	defer stopFeeding()
 	var feeder sync.WaitGroup
 	running.Go(func() { fail(l.verify(command("sub", "--from", "earliest"))) })
@@ -99,7 +99,7 @@ func (l *pipeline) verify(sub *exec.Cmd) error {
 func (l *pipeline) awaitNext(ctx context.Context) error { return l.await(ctx, l.sent.Load()+1) }
 
 func (l *pipeline) await(ctx context.Context, n int64) error {
-	ctx, cancel := context.WithTimeout(ctx, killLimit)
+	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	for l.received.Load() < n {
 		if err := sleep(ctx, time.Millisecond); err != nil {

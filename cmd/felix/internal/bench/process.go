@@ -15,7 +15,7 @@ import (
 )
 
 // closeTimeout limits the shutdown of a broker process.
-const closeLimit = 15 * time.Second
+const closeTimeout = 15 * time.Second
 
 // process is a broker in a child process. It is not safe for concurrent use.
 type process struct {
@@ -26,7 +26,7 @@ type process struct {
 }
 
 // connectInfo contains a broker's addresses and credentials. A broker process prints it as its first line.
-type reach struct {
+type connectInfo struct {
 	Addr   string `json:"addr"`
 	Admin  string `json:"admin"`
 	Tenant string `json:"tenant"`
@@ -40,7 +40,7 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...) //nolint:gosec // runs this executable
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Stderr = os.Stderr
-	cmd.WaitDelay = closeLimit
+	cmd.WaitDelay = closeTimeout
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, fmt.Errorf("bench: broker process: %w", err)
@@ -54,8 +54,8 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 		return nil, fmt.Errorf("bench: broker process: %w", err)
 	}
 	p := &process{cmd: cmd, in: in, out: bufio.NewReader(out)}
-	var r reach
-	if err := p.answer(&r); err != nil {
+	var r connectInfo
+	if err := p.readResponse(&r); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	p.cfg = client.Config{Addrs: []string{r.Addr}, Tenant: r.Tenant, Token: r.Token, CAFile: r.CAFile}
@@ -64,7 +64,7 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 }
 
 // readResponse decodes one line of the process's output.
-func (p *process) answer(into any) error {
+func (p *process) readResponse(into any) error {
 	line, err := p.out.ReadBytes('\n')
 	if err != nil {
 		return fmt.Errorf("bench: the broker process exited: %w", err)
@@ -81,12 +81,12 @@ func (p *process) answer(into any) error {
 	return json.Unmarshal(line, into)
 }
 
-func (p *process) usage(_ context.Context, m moment) (*usage, error) {
+func (p *process) usage(_ context.Context, m samplePoint) (*usage, error) {
 	if _, err := fmt.Fprintln(p.in, string(m)); err != nil {
 		return nil, fmt.Errorf("bench: write to the broker process: %w", err)
 	}
 	u := new(usage)
-	if err := p.answer(u); err != nil {
+	if err := p.readResponse(u); err != nil {
 		return nil, err
 	}
 	return u, nil
@@ -96,7 +96,7 @@ func (p *process) usage(_ context.Context, m moment) (*usage, error) {
 func (p *process) Close() error {
 	p.closeIdle()
 	_ = p.in.Close()
-	t := time.AfterFunc(closeLimit, func() { _ = p.cmd.Process.Kill() })
+	t := time.AfterFunc(closeTimeout, func() { _ = p.cmd.Process.Kill() })
 	defer t.Stop()
 	if err := p.cmd.Wait(); err != nil {
 		return fmt.Errorf("bench: broker process: %w", err)
@@ -106,13 +106,13 @@ func (p *process) Close() error {
 
 // serveCommands implements the broker process's side of the protocol. It prints r, and then responds to each
 // command with the process's usage until the input ends.
-func serveCommands(r *reach, in io.Reader, out io.Writer, look func(moment) (usage, error)) error {
+func serveCommands(r *connectInfo, in io.Reader, out io.Writer, sample func(samplePoint) (usage, error)) error {
 	enc := json.NewEncoder(out)
 	if err := enc.Encode(r); err != nil {
 		return err
 	}
 	for s := bufio.NewScanner(in); s.Scan(); {
-		u, err := look(moment(s.Text()))
+		u, err := sample(samplePoint(s.Text()))
 		if err != nil {
 			err = enc.Encode(map[string]string{"error": err.Error()})
 		} else {

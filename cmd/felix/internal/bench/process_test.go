@@ -42,12 +42,12 @@ func TestProcess(t *testing.T) {
 	if diff := cmp.Diff([]string{got.Addrs[0], got.Tenant, got.Token, got.CAFile}, []string{"127.0.0.1:9", "dev", "t", "c"}); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)
 	}
-	u, err := p.usage(t.Context(), momentLook)
+	u, err := p.usage(t.Context(), sampleNow)
 	if err != nil || u.CPU != 1.5 || u.RSS != 7 {
 		t.Errorf("usage %+v, %v", u, err)
 	}
 	for _, want := range []string{"no disk", "nonsense", "exited"} {
-		if _, err := p.usage(t.Context(), momentEnd); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := p.usage(t.Context(), sampleEnd); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
 		}
 	}
@@ -70,8 +70,8 @@ func TestProcessThatCannotStart(t *testing.T) {
 
 func TestServeCommands(t *testing.T) {
 	var out bytes.Buffer
-	var asked []moment
-	err := serveCommands(&reach{Addr: "a"}, strings.NewReader("look\nboom\nend\n"), &out, func(m moment) (usage, error) {
+	var asked []samplePoint
+	err := serveCommands(&connectInfo{Addr: "a"}, strings.NewReader("look\nboom\nend\n"), &out, func(m samplePoint) (usage, error) {
 		asked = append(asked, m)
 		if m == "boom" {
 			return usage{}, errors.New("boom")
@@ -81,7 +81,7 @@ func TestServeCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(asked, []moment{"look", "boom", "end"}); diff != "" {
+	if diff := cmp.Diff(asked, []samplePoint{"look", "boom", "end"}); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)
 	}
 	var lines []map[string]any
@@ -102,8 +102,8 @@ func TestServeCommands(t *testing.T) {
 func TestObserver(t *testing.T) {
 	dir := t.TempDir()
 	o := &observer{cpuProfile: dir + "/cpu", memProfile: dir + "/mem"}
-	for _, m := range []moment{momentCollect, momentTrim, momentBegin, momentLook, momentEnd, momentBegin, momentEnd} {
-		if u, err := o.look(m); err != nil || u.Goroutines == 0 {
+	for _, m := range []samplePoint{sampleAfterGC, sampleAfterTrim, sampleBegin, sampleNow, sampleEnd, sampleBegin, sampleEnd} {
+		if u, err := o.sample(m); err != nil || u.Goroutines == 0 {
 			t.Errorf("%s: %+v, %v", m, u, err)
 		}
 	}
@@ -112,10 +112,10 @@ func TestObserver(t *testing.T) {
 			t.Errorf("%s profile: %v", name, err)
 		}
 	}
-	if _, err := o.look("nonsense"); err == nil {
+	if _, err := o.sample("nonsense"); err == nil {
 		t.Error("nonsense was taken")
 	}
-	if _, err := (&observer{cpuProfile: dir + "/no/dir"}).look(momentBegin); err == nil {
+	if _, err := (&observer{cpuProfile: dir + "/no/dir"}).sample(sampleBegin); err == nil {
 		t.Error("a profile went nowhere")
 	}
 }

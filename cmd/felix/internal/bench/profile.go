@@ -15,18 +15,18 @@ type observer struct {
 	file                   *os.File // output of the CPU profile in progress
 }
 
-func (o *observer) look(m moment) (usage, error) {
+func (o *observer) sample(m samplePoint) (usage, error) {
 	switch m {
-	case momentLook:
-	case momentCollect:
+	case sampleNow:
+	case sampleAfterGC:
 		runtime.GC()
-	case momentTrim:
+	case sampleAfterTrim:
 		debug.FreeOSMemory()
-	case momentBegin:
+	case sampleBegin:
 		if err := o.begin(); err != nil {
 			return usage{}, err
 		}
-	case momentEnd:
+	case sampleEnd:
 		u := ownUsage() // before the profile is written
 		return u, o.end()
 	default:

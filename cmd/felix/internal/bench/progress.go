@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	progressEvery = 500 * time.Millisecond
+	progressInterval = 500 * time.Millisecond
 	// progressAfter is the minimum duration of a phase that gets a progress line.
 	progressAfter = 2 * time.Second
 )
@@ -43,7 +43,7 @@ func (p *progress) phase(name string, d time.Duration, count func() int64) {
 }
 
 func (p *progress) run(name string, d time.Duration, start time.Time, last int64, count func() int64, stop <-chan struct{}) {
-	tick := time.NewTicker(progressEvery)
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	at := start
 	for {
@@ -55,7 +55,7 @@ func (p *progress) run(name string, d time.Duration, start time.Time, last int64
 			n := count()
 			rate := float64(n-last) / now.Sub(at).Seconds()
 			last, at = n, now
-			fmt.Fprintf(p.out, "\r\033[K%s  %4.1f of %v  %s/s", name, now.Sub(start).Seconds(), d, short(rate))
+			fmt.Fprintf(p.out, "\r\033[K%s  %4.1f of %v  %s/s", name, now.Sub(start).Seconds(), d, formatSI(rate))
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (p *progress) done() {
 }
 
 // formatSI formats a number with three significant digits and an SI prefix.
-func short(v float64) string {
+func formatSI(v float64) string {
 	for _, unit := range []string{"", "k", "M", "G"} {
 		if v < 1000 {
 			return fmt.Sprintf("%.3g%s", v, unit)

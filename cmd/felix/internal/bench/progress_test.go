@@ -17,7 +17,7 @@ func TestProgress(t *testing.T) {
 		p := &progress{out: &out}
 		p.phase("fanout", 10*time.Second, n.Load)
 		n.Store(1500)
-		time.Sleep(progressEvery + time.Millisecond)
+		time.Sleep(progressInterval + time.Millisecond)
 		p.done()
 		for _, want := range []string{"fanout", "0.5 of 10s", "3k/s"} {
 			if !strings.Contains(out.String(), want) {
@@ -53,7 +53,7 @@ func TestProgressOnlyOnTerminals(t *testing.T) {
 
 func TestShort(t *testing.T) {
 	for v, want := range map[float64]string{0: "0", 999: "999", 1500: "1.5k", 2.5e6: "2.5M", 3e12: "3T"} {
-		if got := short(v); got != want {
+		if got := formatSI(v); got != want {
 			t.Errorf("short(%v) = %q, want %q", v, got, want)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 // publish measures acknowledged publishes without subscribers, and then reads the streams back to verify them.
 func (b *bench) publish(ctx context.Context) (*report, error) {
-	return b.with(ctx, func(t target) (*report, error) {
-		s, err := newSession(ctx, &b.p, t, b.say)
+	return b.withTarget(ctx, func(t target) (*report, error) {
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
@@ -29,17 +29,17 @@ func (b *bench) publish(ctx context.Context) (*report, error) {
 }
 
 func (s *session) publishAcked(ctx context.Context) (*report, error) {
-	starts, err := s.ends(ctx)
+	starts, err := s.endOffsets(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.publishOn(ctx, s.p.Conns); err != nil {
+	if err := s.openPublishers(ctx, s.p.Conns); err != nil {
 		return nil, err
 	}
 	var acked, refused atomic.Int64
 	work := func(ctx context.Context, d time.Duration, records uint64) error {
 		l := limit{until: time.Now().Add(d), records: records}
-		return s.each(ctx, func(ctx context.Context, p *publisher) error {
+		return s.eachPublisher(ctx, func(ctx context.Context, p *publisher) error {
 			a, err := p.closedLoop(ctx, s.p.Inflight, l)
 			acked.Add(a.acked)
 			refused.Add(a.refused)
@@ -58,7 +58,7 @@ func (s *session) publishAcked(ctx context.Context) (*report, error) {
 		return r, err
 	}
 	sum, expired, err := s.readBack(ctx, starts, refused.Load() == 0)
-	r.count(sum)
+	r.setTotals(sum)
 	r.Expired = expired
 	if missing := s.published() - acked.Load(); missing != 0 {
 		err = errors.Join(err, fmt.Errorf("bench: %d of %d publishes were not acknowledged", missing, s.published()))
@@ -67,7 +67,7 @@ func (s *session) publishAcked(ctx context.Context) (*report, error) {
 }
 
 // endOffsets returns the current end of each stream, which is where the run's records start.
-func (s *session) ends(ctx context.Context) ([]uint64, error) {
+func (s *session) endOffsets(ctx context.Context) ([]uint64, error) {
 	c, err := s.dial(ctx)
 	if err != nil {
 		return nil, err
@@ -86,12 +86,12 @@ func (s *session) ends(ctx context.Context) ([]uint64, error) {
 	return ends, nil
 }
 
-func (s *session) readBack(ctx context.Context, starts []uint64, ordered bool) (sum account, expired int64, err error) {
+func (s *session) readBack(ctx context.Context, starts []uint64, ordered bool) (sum totals, expired int64, err error) {
 	c, err := s.dial(ctx)
 	if err != nil {
 		return sum, 0, err
 	}
-	books := make([]*readback, len(s.streams))
+	readbacks := make([]*readback, len(s.streams))
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(8)
 	for at, stream := range s.streams {
@@ -99,11 +99,11 @@ func (s *session) readBack(ctx context.Context, starts []uint64, ordered bool) (
 		for k := range counts {
 			counts[k] = s.publishers[at*s.p.Publishers+k].seq
 		}
-		books[at] = newReadback(s.pattern, uint16(at*s.p.Publishers), counts, ordered)
-		g.Go(func() error { return books[at].read(gctx, c, stream, starts[at]) })
+		readbacks[at] = newReadback(s.pattern, uint16(at*s.p.Publishers), counts, ordered)
+		g.Go(func() error { return readbacks[at].read(gctx, c, stream, starts[at]) })
 	}
 	err = g.Wait()
-	for _, b := range books {
+	for _, b := range readbacks {
 		sum.add(b.close())
 		expired += b.expired
 	}

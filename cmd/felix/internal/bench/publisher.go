@@ -17,13 +17,13 @@ type sink interface {
 
 // publisher generates one sequence of records. It is not safe for concurrent use.
 type publisher struct {
-	id      uint16
-	pub     sink
-	window  *window
-	pattern *pattern
-	clock   *recorder
-	every   uint64 // one in this many records is timestamped; 0 means none
-	buf     []byte
+	id          uint16
+	pub         sink
+	window      *window
+	pattern     *pattern
+	clock       *recorder
+	sampleEvery uint64 // one in this many records is timestamped; 0 means none
+	buf         []byte
 	// perStream is the number of publishers on the stream.
 	perStream int
 	// seq is the next sequence number, which equals the number of records published.
@@ -37,12 +37,12 @@ type limit struct {
 }
 
 // clockCheckBytes is the number of bytes that a publisher sends between two reads of the clock.
-const lookEvery = 64 << 10
+const clockCheckBytes = 64 << 10
 
 // saturate publishes as fast as the window allows.
 func (p *publisher) saturate(ctx context.Context, l limit) error {
 	first := p.seq
-	stride := uint64(max(1, lookEvery/len(p.buf)))
+	stride := uint64(max(1, clockCheckBytes/len(p.buf)))
 	for {
 		n := p.seq - first
 		if n >= l.records && (l.until.IsZero() || n%stride == 0 && !time.Now().Before(l.until)) {
@@ -52,7 +52,7 @@ func (p *publisher) saturate(ctx context.Context, l limit) error {
 			return err
 		}
 		r := record{seq: p.seq, publisher: p.id}
-		if p.every != 0 && p.seq%p.every == 0 {
+		if p.sampleEvery != 0 && p.seq%p.sampleEvery == 0 {
 			r.stamp.due = p.clock.now()
 		}
 		if err := p.send(ctx, r); err != nil {

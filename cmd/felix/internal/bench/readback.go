@@ -19,7 +19,7 @@ type readback struct {
 	seen    []bitset // one for each publisher
 	next    []uint64
 
-	account account
+	totals  totals
 	expired int64
 }
 
@@ -27,7 +27,7 @@ func newReadback(p *pattern, first uint16, counts []uint64, ordered bool) *readb
 	b := &readback{pattern: p, first: first, ordered: ordered, seen: make([]bitset, len(counts)), next: make([]uint64, len(counts))}
 	for i, n := range counts {
 		b.seen[i] = newBitset(n)
-		b.account.Expected += int64(n)
+		b.totals.Expected += int64(n)
 	}
 	return b
 }
@@ -37,7 +37,7 @@ const readbackTimeout = 20 * time.Second
 
 // read reads the stream from start, the run's first offset, until it has all records or a read times out.
 func (b *readback) read(ctx context.Context, c *client.Client, stream client.Stream, start uint64) error {
-	if b.account.Expected == 0 {
+	if b.totals.Expected == 0 {
 		return nil
 	}
 	cfg := client.SubscribeConfig{Start: client.At(start), NoReconnect: true}
@@ -51,7 +51,7 @@ func (b *readback) read(ctx context.Context, c *client.Client, stream client.Str
 		return fmt.Errorf("bench: read back: %w", err)
 	}
 	defer func() { _ = sub.Close() }()
-	for got := int64(0); got < b.account.Expected-b.expired; {
+	for got := int64(0); got < b.totals.Expected-b.expired; {
 		rctx, cancel := context.WithTimeout(ctx, readbackTimeout)
 		events, err := sub.NextBatch(rctx)
 		cancel()
@@ -63,34 +63,34 @@ func (b *readback) read(ctx context.Context, c *client.Client, stream client.Str
 		}
 		got += int64(len(events))
 		for i := range events {
-			b.take(events[i].Payload)
+			b.observe(events[i].Payload)
 		}
 	}
 	return nil
 }
 
-func (b *readback) take(payload []byte) {
+func (b *readback) observe(payload []byte) {
 	r, v := b.pattern.read(payload)
 	p := int(r.publisher) - int(b.first)
 	switch {
-	case v == damaged:
-		b.account.Damaged++
-	case v == foreign || p < 0 || p >= len(b.seen) || !b.seen[p].has(r.seq):
-		b.account.Foreign++
+	case v == verdictCorrupt:
+		b.totals.Damaged++
+	case v == verdictForeign || p < 0 || p >= len(b.seen) || !b.seen[p].inRange(r.seq):
+		b.totals.Foreign++
 	case !b.seen[p].set(r.seq):
-		b.account.Repeated++
+		b.totals.Repeated++
 	default:
-		b.account.Delivered++
+		b.totals.Delivered++
 		if b.ordered && r.seq < b.next[p] {
-			b.account.Disordered++
+			b.totals.Disordered++
 		}
 		b.next[p] = max(b.next[p], r.seq+1)
 	}
 }
 
 // close returns the final totals.
-func (b *readback) close() account {
-	a := b.account
+func (b *readback) close() totals {
+	a := b.totals
 	a.Unaccounted = a.Expected - b.expired - a.Delivered
 	return a
 }
@@ -104,7 +104,7 @@ type bitset struct {
 func newBitset(n uint64) bitset { return bitset{n, make([]uint64, (n+63)/64)} }
 
 // inRange reports whether the set can contain i.
-func (b *bitset) has(i uint64) bool { return i < b.n }
+func (b *bitset) inRange(i uint64) bool { return i < b.n }
 
 // set adds i and reports whether it was absent.
 func (b *bitset) set(i uint64) bool {

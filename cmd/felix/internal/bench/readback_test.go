@@ -13,43 +13,43 @@ func TestReadback(t *testing.T) {
 		ids     [][2]uint64
 		ordered bool
 		expired int64
-		want    account
+		want    totals
 	}{
-		{name: "all", ids: append(sequence(2, 0, 3), sequence(3, 0, 2)...), ordered: true, want: account{Expected: 5, Delivered: 5}},
+		{name: "all", ids: append(sequence(2, 0, 3), sequence(3, 0, 2)...), ordered: true, want: totals{Expected: 5, Delivered: 5}},
 		{
 			name: "one is missing", ids: append(sequence(2, 1, 3), sequence(3, 0, 2)...), ordered: true,
-			want: account{Expected: 5, Delivered: 4, Unaccounted: 1},
+			want: totals{Expected: 5, Delivered: 4, Unaccounted: 1},
 		},
 		{
 			name: "one is expired", ids: append(sequence(2, 1, 3), sequence(3, 0, 2)...), ordered: true, expired: 1,
-			want: account{Expected: 5, Delivered: 4},
+			want: totals{Expected: 5, Delivered: 4},
 		},
 		{
 			name: "twice", ids: append(sequence(2, 0, 3), [2]uint64{2, 1}, [2]uint64{3, 0}), ordered: true,
-			want: account{Expected: 5, Delivered: 4, Repeated: 1, Unaccounted: 1},
+			want: totals{Expected: 5, Delivered: 4, Repeated: 1, Unaccounted: 1},
 		},
 		{
 			name: "never sent", ids: append(sequence(2, 0, 4), sequence(3, 0, 2)...), ordered: true,
-			want: account{Expected: 5, Delivered: 5, Foreign: 1},
+			want: totals{Expected: 5, Delivered: 5, Foreign: 1},
 		},
 		{
 			name: "another publisher", ids: append(sequence(2, 0, 3), [2]uint64{1, 0}, [2]uint64{4, 0}), ordered: true,
-			want: account{Expected: 5, Delivered: 3, Foreign: 2, Unaccounted: 2},
+			want: totals{Expected: 5, Delivered: 3, Foreign: 2, Unaccounted: 2},
 		},
 		{
 			name: "out of order", ids: [][2]uint64{{2, 0}, {2, 2}, {2, 1}, {3, 1}, {3, 0}}, ordered: true,
-			want: account{Expected: 5, Delivered: 5, Disordered: 2},
+			want: totals{Expected: 5, Delivered: 5, Disordered: 2},
 		},
 		{
 			name: "out of order after a refusal", ids: [][2]uint64{{2, 0}, {2, 2}, {2, 1}, {3, 1}, {3, 0}},
-			want: account{Expected: 5, Delivered: 5},
+			want: totals{Expected: 5, Delivered: 5},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := newReadback(p, 2, []uint64{3, 2}, c.ordered)
 			b.expired = c.expired
 			for _, e := range events(p, c.ids...) {
-				b.take(e.Payload)
+				b.observe(e.Payload)
 			}
 			if diff := cmp.Diff(b.close(), c.want); diff != "" {
 				t.Errorf("(-got +want)\n%s", diff)
@@ -63,9 +63,9 @@ func TestReadbackSeesDamage(t *testing.T) {
 	b := newReadback(p, 0, []uint64{1}, true)
 	payload := events(p, [2]uint64{0, 0})[0].Payload
 	payload[testSize-1]++
-	b.take(payload)
-	b.take([]byte("somebody else's"))
-	if diff := cmp.Diff(b.close(), account{Expected: 1, Unaccounted: 1, Damaged: 1, Foreign: 1}); diff != "" {
+	b.observe(payload)
+	b.observe([]byte("somebody else's"))
+	if diff := cmp.Diff(b.close(), totals{Expected: 1, Unaccounted: 1, Damaged: 1, Foreign: 1}); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)
 	}
 }
@@ -80,7 +80,7 @@ func TestBitset(t *testing.T) {
 				}
 			}
 		}
-		if b.has(n) {
+		if b.inRange(n) {
 			t.Errorf("%d is in a set of the numbers below it", n)
 		}
 	}

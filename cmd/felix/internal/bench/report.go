@@ -64,7 +64,7 @@ type report struct {
 	Broker *brokerReport `json:"broker,omitempty"`
 
 	Slow    *slowReport `json:"slow,omitempty"`
-	Stalled *account    `json:"stalled_readers,omitempty"`
+	Stalled *totals     `json:"stalled_readers,omitempty"`
 	Idle    *idleReport `json:"idle,omitempty"`
 
 	Failover    *failoverReport    `json:"failover,omitempty"`
@@ -72,8 +72,8 @@ type report struct {
 	IdleCluster *idleClusterReport `json:"idle_cluster,omitempty"`
 	Streams     *streamsReport     `json:"streams,omitempty"`
 
-	Params  params  `json:"params"`
-	Machine machine `json:"machine"`
+	Params  params   `json:"params"`
+	Machine hostInfo `json:"machine"`
 
 	p50Series, p99Series []float64
 }
@@ -90,7 +90,7 @@ type brokerReport struct {
 }
 
 // hostInfo describes the host that produced a report.
-type machine struct {
+type hostInfo struct {
 	OS    string `json:"os"`
 	Arch  string `json:"arch"`
 	CPUs  int    `json:"cpus"`
@@ -98,12 +98,12 @@ type machine struct {
 	Go    string `json:"go"`
 }
 
-func thisMachine() machine {
-	return machine{runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.GOMAXPROCS(0), runtime.Version()}
+func currentHost() hostInfo {
+	return hostInfo{runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.GOMAXPROCS(0), runtime.Version()}
 }
 
 // newReport computes the report of a measurement. The session must be closed or idle.
-func newReport(s *session, m measured) *report {
+func newReport(s *session, m measurement) *report {
 	sec := m.elapsed.Seconds()
 	r := &report{
 		Scenario:     s.p.Scenario,
@@ -138,7 +138,7 @@ func newReport(s *session, m measured) *report {
 	return r
 }
 
-func (r *report) count(a account) {
+func (r *report) setTotals(a totals) {
 	r.Expected, r.Delivered, r.Dropped, r.Lagged, r.Lost = a.Expected, a.Delivered, a.Dropped, a.Lagged, a.Lost
 	r.Unaccounted, r.Repeated, r.Disordered = a.Unaccounted, a.Repeated, a.Disordered
 	r.Damaged, r.Foreign = a.Damaged, a.Foreign

@@ -8,9 +8,9 @@ import (
 	"felix.dev/felix/client"
 )
 
-// reconnectLimit replaces the client's timeouts in the reconnect scenario. Thousands of clients share the load
+// reconnectTimeout replaces the client's timeouts in the reconnect scenario. Thousands of clients share the load
 // generator's CPU, so the defaults would expire because of the generator alone.
-const reconnectLimit = 2 * time.Minute
+const reconnectTimeout = 2 * time.Minute
 
 // reconnectKeepAlive stops connected clients from starving the others. At the default, 10,000 clients would send 7,700
 // keep-alives a second.
@@ -29,14 +29,14 @@ func (b *bench) replay(ctx context.Context) (*report, error) {
 		for _, w := range s.windows {
 			w.sent.Store(s.published() / int64(len(s.streams)))
 		}
-		s.read(ctx, false)
+		s.startSubscribers(ctx, false)
 		return s.drain(ctx)
 	})
 }
 
 // fill publishes the volume without subscribers.
 func (s *session) fill(ctx context.Context) error {
-	if err := s.publishOn(ctx, 1); err != nil {
+	if err := s.openPublishers(ctx, 1); err != nil {
 		return err
 	}
 	for _, p := range s.publishers {
@@ -52,19 +52,19 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 		b.p.Conns = b.p.subscriptions()
 	}
 	return b.acrossRestart(ctx, func(s *session) error {
-		s.subscription = client.SubscribeConfig{ResumeTimeout: reconnectLimit}
+		s.subscription = client.SubscribeConfig{ResumeTimeout: reconnectTimeout}
 		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 			return err
 		}
 		for _, w := range s.windows {
-			w.stallTimeout = reconnectLimit
+			w.stallTimeout = reconnectTimeout
 		}
-		s.read(ctx, false)
+		s.startSubscribers(ctx, false)
 		return nil
 	}, func(s *session) error {
 		// The publisher competes with the subscribers for a handshake.
-		for deadline := time.Now().Add(reconnectLimit); ; {
-			err := s.publishOn(ctx, 1)
+		for deadline := time.Now().Add(reconnectTimeout); ; {
+			err := s.openPublishers(ctx, 1)
 			if err == nil {
 				return s.saturate(ctx, 0, 1)
 			}
@@ -77,12 +77,12 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 
 // acrossRestart runs prepare, restarts the broker, and measures work.
 func (b *bench) acrossRestart(ctx context.Context, prepare, work func(*session) error) (*report, error) {
-	return b.with(ctx, func(t target) (*report, error) {
-		s, err := newSession(ctx, &b.p, t, b.say)
+	return b.withTarget(ctx, func(t target) (*report, error) {
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
-		var m measured
+		var m measurement
 		if err = prepare(s); err == nil {
 			m, err = s.measureAfterRestart(ctx, work)
 		}
@@ -90,14 +90,14 @@ func (b *bench) acrossRestart(ctx context.Context, prepare, work func(*session) 
 			return nil, err
 		}
 		r := newReport(s, m)
-		all, _ := s.accounts()
-		r.count(all)
-		return r, errors.Join(s.kept(all), all.err())
+		all, _ := s.totals()
+		r.setTotals(all)
+		return r, errors.Join(s.checkNoDrops(all), all.err())
 	})
 }
 
-func (s *session) measureAfterRestart(ctx context.Context, work func(*session) error) (m measured, err error) {
-	if m.begin, err = s.target.usage(ctx, momentRestart); err != nil {
+func (s *session) measureAfterRestart(ctx context.Context, work func(*session) error) (m measurement, err error) {
+	if m.begin, err = s.target.usage(ctx, sampleRestart); err != nil {
 		return m, err
 	}
 	before, _ := ownCPU()
@@ -107,6 +107,6 @@ func (s *session) measureAfterRestart(ctx context.Context, work func(*session) e
 	}
 	after, _ := ownCPU()
 	m.idle, m.elapsed, m.clientCPU, m.delivered = m.begin, time.Since(start), after-before, s.delivered()
-	m.end, err = s.target.usage(ctx, momentEnd)
+	m.end, err = s.target.usage(ctx, sampleEnd)
 	return m, err
 }

@@ -11,10 +11,10 @@ import (
 type bench struct {
 	p params
 	// start provides the broker to measure. Runs that are compared with each other each get a new one.
-	start func(context.Context) (target, error)
-	say   *progress
-	plot  bool
-	dir   string // parent of temporary directories
+	start    func(context.Context) (target, error)
+	progress *progress
+	plot     bool
+	dir      string // parent of temporary directories
 	// version is the program version to put in the report.
 	version string
 }
@@ -54,20 +54,20 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 		return nil, fmt.Errorf("bench: unknown scenario %q", b.p.Scenario)
 	}
 	if r != nil {
-		r.StartedAt, r.Version, r.Params, r.Machine = started.UTC(), b.version, b.p, thisMachine()
+		r.StartedAt, r.Version, r.Params, r.Machine = started.UTC(), b.version, b.p, currentHost()
 	}
 	return r, err
 }
 
 // withTarget starts a target, runs f on it, adds the target's metrics to the report and closes the target.
-func (b *bench) with(ctx context.Context, f func(target) (*report, error)) (*report, error) {
+func (b *bench) withTarget(ctx context.Context, f func(target) (*report, error)) (*report, error) {
 	t, err := b.start(ctx)
 	if err != nil {
 		return nil, err
 	}
 	r, err := f(t)
 	if r != nil {
-		r.GSO, r.GRO = t.trains(ctx)
+		r.GSO, r.GRO = t.udpOffload(ctx)
 		if m, ok := t.(compressionMeter); ok && b.p.Compress {
 			r.Compression = m.compressionRatio(ctx, b.p.Size)
 		}
@@ -81,15 +81,15 @@ func (b *bench) with(ctx context.Context, f func(target) (*report, error)) (*rep
 // deliver runs the fanout and latency scenarios, in which every subscription receives every record. Stalled
 // subscriptions are read only after the measurement.
 func (b *bench) deliver(ctx context.Context, stalled int) (*report, error) {
-	return b.with(ctx, func(t target) (*report, error) {
-		s, err := newSession(ctx, &b.p, t, b.say)
+	return b.withTarget(ctx, func(t target) (*report, error) {
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
 		work, wakeups := s.saturate, false
-		s.every = fanoutSample
+		s.sampleEvery = fanoutSample
 		if b.p.Scenario == scenarioLatency {
-			s.every, wakeups = 1, true
+			s.sampleEvery, wakeups = 1, true
 			if b.p.Rate > 0 {
 				work = s.pace
 			}
@@ -99,35 +99,35 @@ func (b *bench) deliver(ctx context.Context, stalled int) (*report, error) {
 		}
 		m, err := b.measureDelivery(ctx, s, stalled, wakeups, work)
 		if err == nil && stalled > 0 {
-			err = s.wakeStalled(ctx)
+			err = s.resumeStalled(ctx)
 		}
 		err = errors.Join(err, s.close())
 		if m.elapsed == 0 {
 			return nil, err
 		}
 		r := newReport(s, m)
-		healthy, late := s.accounts()
-		r.count(healthy)
+		healthy, late := s.totals()
+		r.setTotals(healthy)
 		if stalled > 0 {
 			r.Stalled = &late
 		}
 		if b.p.Scenario != scenarioLatency || b.p.Rate == 0 {
 			// The publisher waits for the slowest healthy subscriber, so none may lose records. An open-loop
 			// publisher does not wait.
-			err = errors.Join(err, s.kept(healthy))
+			err = errors.Join(err, s.checkNoDrops(healthy))
 		}
 		return r, errors.Join(err, healthy.err(), late.err())
 	})
 }
 
-func (b *bench) measureDelivery(ctx context.Context, s *session, stalled int, wakeups bool, work func(context.Context, time.Duration, uint64) error) (measured, error) {
+func (b *bench) measureDelivery(ctx context.Context, s *session, stalled int, wakeups bool, work func(context.Context, time.Duration, uint64) error) (measurement, error) {
 	if err := s.subscribe(ctx, b.p.Fanout, stalled, wakeups); err != nil {
-		return measured{}, err
+		return measurement{}, err
 	}
-	if err := s.publishOn(ctx, 1); err != nil {
-		return measured{}, err
+	if err := s.openPublishers(ctx, 1); err != nil {
+		return measurement{}, err
 	}
-	s.read(ctx, false)
+	s.startSubscribers(ctx, false)
 	return s.measure(ctx, work)
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 // shutdownTimeout limits the broker's shutdown. It is short because the subscribers have already disconnected.
-const shutdownLimit = 5 * time.Second
+const shutdownTimeout = 5 * time.Second
 
 // maxStreams allows the largest --streams and the stream of development mode.
 const maxStreams = maxPublishers + 1
@@ -74,7 +74,7 @@ func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Wri
 	stopTuning := gctune.Start() // as felix serve does
 	defer stopTuning()
 	var b *broker.Broker
-	var r *reach
+	var r *connectInfo
 	var dir string
 	if o.member != "" {
 		b, r, err = o.startMember(ctx, log)
@@ -89,15 +89,15 @@ func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Wri
 		return err
 	}
 	obs := &observer{cpuProfile: o.cpuProfile, memProfile: o.memProfile}
-	err = serveCommands(r, in, out, func(m moment) (usage, error) {
-		if m != momentRestart {
-			return obs.look(m)
+	err = serveCommands(r, in, out, func(m samplePoint) (usage, error) {
+		if m != sampleRestart {
+			return obs.sample(m)
 		}
 		o.listen, o.adminListen = r.Addr, r.Admin
 		if err := shutDown(ctx, b); err != nil {
 			return usage{}, err
 		}
-		u, err := obs.look(momentBegin)
+		u, err := obs.sample(sampleBegin)
 		if err != nil {
 			return u, err
 		}
@@ -111,7 +111,7 @@ func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Wri
 }
 
 func shutDown(ctx context.Context, b *broker.Broker) error {
-	ctx, cancel := context.WithTimeout(ctx, shutdownLimit)
+	ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
 	defer cancel()
 	err := b.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -121,7 +121,7 @@ func shutDown(ctx context.Context, b *broker.Broker) error {
 }
 
 // start starts a broker in development mode on free ports, or on the previous ports after a restart.
-func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*broker.Broker, *reach, error) {
+func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*broker.Broker, *connectInfo, error) {
 	var cfg broker.Config
 	if o.config != "" {
 		var err error
@@ -141,11 +141,11 @@ func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*
 	if err != nil {
 		return nil, nil, errors.Join(err, b.Shutdown(ctx))
 	}
-	return b, &reach{Addr: c.Addr, Admin: c.Admin, Tenant: c.Tenant, Token: c.Token, CAFile: c.CAFile}, nil
+	return b, &connectInfo{Addr: c.Addr, Admin: c.Admin, Tenant: c.Tenant, Token: c.Token, CAFile: c.CAFile}, nil
 }
 
 // startMember starts a cluster member. It returns no addresses, because the parent wrote the configuration.
-func (o *brokerOptions) startMember(ctx context.Context, log io.Writer) (*broker.Broker, *reach, error) {
+func (o *brokerOptions) startMember(ctx context.Context, log io.Writer) (*broker.Broker, *connectInfo, error) {
 	cfg, err := broker.ReadConfig(o.member)
 	if err != nil {
 		return nil, nil, err
@@ -153,7 +153,7 @@ func (o *brokerOptions) startMember(ctx context.Context, log io.Writer) (*broker
 	cfg.Limits.MaxStreams = cmp.Or(cfg.Limits.MaxStreams, maxStreams)
 	cfg.Log = onlyErrors(log)
 	b, err := broker.Start(ctx, cfg)
-	return b, &reach{}, err
+	return b, &connectInfo{}, err
 }
 
 func onlyErrors(log io.Writer) *slog.Logger {

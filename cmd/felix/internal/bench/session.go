@@ -23,15 +23,15 @@ type session struct {
 	// clock timestamps records and collects their latencies.
 	clock *recorder
 	// One in sampleEvery records is timestamped. Zero means none.
-	every uint64
-	say   *progress
+	sampleEvery uint64
+	progress    *progress
 	// count returns the counter shown in the progress line.
 	count func() int64
 
 	subscription client.SubscribeConfig
 
-	clients []*client.Client
-	readers []*reader
+	clients     []*client.Client
+	subscribers []*subscriber
 	// windows and publishers are ordered like streams.
 	windows    []*window
 	publishers []*publisher
@@ -40,14 +40,14 @@ type session struct {
 	stop    context.CancelFunc
 }
 
-func newSession(ctx context.Context, p *params, t target, say *progress) (*session, error) {
+func newSession(ctx context.Context, p *params, t target, prog *progress) (*session, error) {
 	streams, err := t.streams(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	s := &session{
 		p: p, target: t, streams: streams,
-		pattern: p.newPattern(), clock: newRecorder(time.Now(), 0), say: say,
+		pattern: p.newPattern(), clock: newRecorder(time.Now(), 0), progress: prog,
 		subscription: client.SubscribeConfig{NoReconnect: true},
 	}
 	s.count = s.delivered
@@ -75,7 +75,7 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 	cfg := s.target.client()
 	cfg.Transport = s.p.Transport
 	if s.p.Scenario == scenarioReconnect || s.p.Conns >= manyQUICConns && s.p.Transport != client.TransportTCP {
-		cfg.DialTimeout, cfg.RequestTimeout, cfg.IdleTimeout = reconnectLimit, reconnectLimit, reconnectLimit
+		cfg.DialTimeout, cfg.RequestTimeout, cfg.IdleTimeout = reconnectTimeout, reconnectTimeout, reconnectTimeout
 		cfg.KeepAlive = reconnectKeepAlive
 	}
 	cs := make([]*client.Client, max(n, 1))
@@ -102,22 +102,22 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 	if err != nil {
 		return err
 	}
-	s.readers = make([]*reader, fanout*len(s.streams))
+	s.subscribers = make([]*subscriber, fanout*len(s.streams))
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(32) // more concurrent subscribes would only queue
-	for i := range s.readers {
+	for i := range s.subscribers {
 		at := i / fanout
-		r := &reader{
+		r := &subscriber{
 			tally:   newTally(s.pattern, uint16(at*s.p.Publishers), s.p.Publishers),
 			stalled: i%fanout < stalled,
 		}
 		r.tally.latency, r.tally.shard = s.clock, i
-		s.readers[i] = r
+		s.subscribers[i] = r
 		c := clients[i%len(clients)]
 		g.Go(func() error {
 			sub, err := c.Subscribe(gctx, s.streams[at], s.subscription)
 			if err != nil {
-				return fmt.Errorf("bench: subscription %d of %d: %w", i+1, len(s.readers), err)
+				return fmt.Errorf("bench: subscription %d of %d: %w", i+1, len(s.subscribers), err)
 			}
 			r.sub = sub
 			r.tally.start, r.tally.startKnown = sub.StartOffset(), sub.HasOffsets()
@@ -129,7 +129,7 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 	}
 	for at := range s.streams {
 		var healthy []*tally
-		for _, r := range s.readers[at*fanout : (at+1)*fanout] {
+		for _, r := range s.subscribers[at*fanout : (at+1)*fanout] {
 			if !r.stalled {
 				healthy = append(healthy, r.tally)
 			}
@@ -139,7 +139,7 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 			w.size = int64(s.p.Inflight)
 		}
 		s.windows = append(s.windows, w)
-		for _, r := range s.readers[at*fanout : (at+1)*fanout] {
+		for _, r := range s.subscribers[at*fanout : (at+1)*fanout] {
 			r.window = w
 		}
 	}
@@ -147,14 +147,14 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 }
 
 // startSubscribers starts a goroutine for each healthy subscriber, or each stalled one if stalled is set.
-func (s *session) read(ctx context.Context, stalled bool) {
+func (s *session) startSubscribers(ctx context.Context, stalled bool) {
 	if s.running == nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		s.stop = cancel
 		s.running = &errgroup.Group{}
 	}
-	for _, r := range s.readers {
+	for _, r := range s.subscribers {
 		if r.stalled == stalled && !r.started {
 			r.started = true
 			s.running.Go(func() error { return r.run(ctx) })
@@ -163,7 +163,7 @@ func (s *session) read(ctx context.Context, stalled bool) {
 }
 
 // openPublishers opens the publishers of all streams, distributed over conns clients.
-func (s *session) publishOn(ctx context.Context, conns int) error {
+func (s *session) openPublishers(ctx context.Context, conns int) error {
 	clients, err := s.dialMany(ctx, conns)
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func (s *session) publishOn(ctx context.Context, conns int) error {
 				shared[c][stream] = pub
 			}
 			p := &publisher{
-				id: uint16(n), pub: pub, pattern: s.pattern, clock: s.clock, every: s.every,
+				id: uint16(n), pub: pub, pattern: s.pattern, clock: s.clock, sampleEvery: s.sampleEvery,
 				buf: make([]byte, s.p.Size), perStream: s.p.Publishers,
 			}
 			if len(s.windows) > 0 {
@@ -198,7 +198,7 @@ func (s *session) publishOn(ctx context.Context, conns int) error {
 }
 
 // eachPublisher runs f concurrently for all publishers and waits for them.
-func (s *session) each(ctx context.Context, f func(context.Context, *publisher) error) error {
+func (s *session) eachPublisher(ctx context.Context, f func(context.Context, *publisher) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, p := range s.publishers {
 		g.Go(func() error { return f(ctx, p) })
@@ -219,7 +219,7 @@ func (s *session) drain(ctx context.Context) error {
 // delivered returns the number of records that healthy subscribers have received.
 func (s *session) delivered() int64 {
 	var n int64
-	for _, r := range s.readers {
+	for _, r := range s.subscribers {
 		if !r.stalled {
 			n += r.tally.delivered.Load()
 		}
@@ -239,7 +239,7 @@ func (s *session) published() int64 {
 // close closes the subscriptions and clients, waits for the subscribers and returns any error. The totals may
 // be read afterwards.
 func (s *session) close() error {
-	for _, r := range s.readers {
+	for _, r := range s.subscribers {
 		if r.sub != nil {
 			_ = r.sub.Close()
 		}
@@ -265,12 +265,12 @@ func (s *session) close() error {
 }
 
 // checkNoDrops returns an error if healthy subscribers lost records, even if the loss was reported.
-func (s *session) kept(healthy account) error {
+func (s *session) checkNoDrops(healthy totals) error {
 	err := healthy.dropped()
 	if err == nil {
 		return nil
 	}
-	for _, r := range s.readers {
+	for _, r := range s.subscribers {
 		if !r.stalled && r.tally.lost != nil {
 			return fmt.Errorf("%w: %d subscriptions were lost, first error: %w", err, healthy.Lost, r.tally.lost)
 		}
@@ -279,9 +279,9 @@ func (s *session) kept(healthy account) error {
 }
 
 // totals returns the delivery totals of the healthy and of the stalled subscribers.
-func (s *session) accounts() (healthy, stalled account) {
-	for i, r := range s.readers {
-		at := i / (len(s.readers) / len(s.streams))
+func (s *session) totals() (healthy, stalled totals) {
+	for i, r := range s.subscribers {
+		at := i / (len(s.subscribers) / len(s.streams))
 		counts := make([]uint64, s.p.Publishers)
 		for k := range counts {
 			counts[k] = s.publishers[at*s.p.Publishers+k].seq

@@ -7,22 +7,22 @@ import (
 )
 
 // resumeStalled starts the stalled subscribers and waits until each has received all records or was disconnected.
-func (s *session) wakeStalled(ctx context.Context) error {
-	s.say.phase("stalled subscribers", progressAfter, func() int64 {
+func (s *session) resumeStalled(ctx context.Context) error {
+	s.progress.phase("stalled subscribers", progressAfter, func() int64 {
 		var n int64
-		for _, r := range s.readers {
+		for _, r := range s.subscribers {
 			if r.stalled {
 				n += r.tally.delivered.Load()
 			}
 		}
 		return n
 	})
-	defer s.say.done()
-	s.read(ctx, true)
-	fanout := len(s.readers) / len(s.streams)
+	defer s.progress.done()
+	s.startSubscribers(ctx, true)
+	fanout := len(s.subscribers) / len(s.streams)
 	for at, w := range s.windows {
 		var late []*tally
-		for _, r := range s.readers[at*fanout : (at+1)*fanout] {
+		for _, r := range s.subscribers[at*fanout : (at+1)*fanout] {
 			if r.stalled {
 				late = append(late, r.tally)
 			}

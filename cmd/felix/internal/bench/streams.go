@@ -25,8 +25,8 @@ type streamsReport struct {
 // manyStreams creates the streams sequentially, publishes one record to each and leaves them
 // idle. Profiles cover the creations.
 func (b *bench) manyStreams(ctx context.Context) (*report, error) {
-	return b.with(ctx, func(t target) (*report, error) {
-		before, err := t.usage(ctx, momentBegin)
+	return b.withTarget(ctx, func(t target) (*report, error) {
+		before, err := t.usage(ctx, sampleBegin)
 		if err != nil {
 			return nil, err
 		}
@@ -34,7 +34,7 @@ func (b *bench) manyStreams(ctx context.Context) (*report, error) {
 			return nil, errors.New("bench: streams: measuring a running broker requires --broker-pid")
 		}
 		began := time.Now()
-		s, err := newSession(ctx, &b.p, t, b.say)
+		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
@@ -44,19 +44,19 @@ func (b *bench) manyStreams(ctx context.Context) (*report, error) {
 }
 
 func (s *session) measureStreams(ctx context.Context, before *usage, took time.Duration) (*report, error) {
-	created, err := s.target.usage(ctx, momentEnd)
+	created, err := s.target.usage(ctx, sampleEnd)
 	if err != nil {
 		return nil, err
 	}
 	// The first streams stay empty until verifyStreams uses them.
-	if err := s.publishToEach(ctx, s.streams[min(len(s.streams), aliveStreams):]); err != nil {
+	if err := s.publishToEach(ctx, s.streams[min(len(s.streams), verifiedStreams):]); err != nil {
 		return nil, err
 	}
-	idle, err := s.rest(ctx)
+	idle, err := s.measureIdle(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.alive(ctx)
+	r, err := s.verifyStreams(ctx)
 	if r != nil {
 		r.Streams = &streamsReport{
 			Count: idle.Streams, Create: took.Seconds(), CreateCPU: created.CPU - before.CPU,

@@ -25,14 +25,14 @@ func (r *report) writeSummary(w io.Writer) {
 		line("", "%.1f KiB after releasing free memory; %.1f KiB of heap and %.1f KiB of stacks in use",
 			i.Trimmed/1024, i.Heap/1024, i.Stacks/1024)
 	} else {
-		what := "deliveries"
+		unit := "deliveries"
 		if p.usesCache() && r.Scenario != scenarioCacheWatch {
-			what = "requests"
+			unit = "requests"
 		}
 		if r.Scenario == scenarioPublish {
-			what = "acknowledged"
+			unit = "acknowledged"
 		}
-		line("rate", "%s %s/s, %.1f MB/s; %s published/s; in %.2f s", short(r.MsgsPerS), what, r.MBPerS, short(r.PublishedPer), r.ElapsedS)
+		line("rate", "%s %s/s, %.1f MB/s; %s published/s; in %.2f s", formatSI(r.MsgsPerS), unit, r.MBPerS, formatSI(r.PublishedPer), r.ElapsedS)
 		if r.Timed > 0 {
 			line("latency", "p50 %s  p99 %s  p99.9 %s  max %s  (%d samples)", micros(r.P50), micros(r.P99), micros(r.P999), micros(r.Max), r.Timed)
 		}
@@ -42,7 +42,7 @@ func (r *report) writeSummary(w io.Writer) {
 		c.summarize(line, r)
 	}
 	if s := r.Slow; s != nil {
-		line("healthy", "%d subscribers (plus %d stalled): %s msgs/s each", s.Healthy, s.Stalled, short(s.PerReader))
+		line("healthy", "%d subscribers (plus %d stalled): %s msgs/s each", s.Healthy, s.Stalled, formatSI(s.PerReader))
 		if s.Kept != nil {
 			line("", "%.1f %% of the baseline rate", *s.Kept*100)
 		}

@@ -15,8 +15,8 @@ type tally struct {
 	// delivered counts the records that arrived once and in order. The publisher's window polls it.
 	delivered atomic.Int64
 	// ended is set if the subscription ends early. The window then no longer waits for it.
-	gone atomic.Bool
-	_    [48]byte // padding that prevents false sharing
+	ended atomic.Bool
+	_     [48]byte // padding that prevents false sharing
 
 	pattern *pattern
 	// first is the ID of the stream's first publisher. next is the expected sequence number of each publisher.
@@ -32,7 +32,7 @@ type tally struct {
 	// These count the received records that are not included in delivered.
 	repeated, disordered, damaged, foreign int64
 	// gaps counts the records that the broker or client reported as missed. skipped counts offsets without an event.
-	gaps, hidden int64
+	gaps, skipped int64
 	// lagged counts the lag notices, and resumeFrom is the offset in the last one.
 	lagged     int64
 	resumeFrom uint64
@@ -48,15 +48,15 @@ func newTally(p *pattern, first uint16, publishers int) *tally {
 }
 
 // observe verifies and counts a batch. It is the hot path of every subscriber.
-func (t *tally) take(events []client.Event) {
+func (t *tally) observe(events []client.Event) {
 	var now time.Duration // read at most once, and only for a timestamped record
 	var fresh int64
 	for i := range events {
 		e := &events[i]
 		t.gaps += int64(e.Gap)
-		t.hidden += int64(e.Skipped)
+		t.skipped += int64(e.Skipped)
 		r, v := t.pattern.read(e.Payload)
-		if v != good {
+		if v != verdictValid {
 			t.reject(v)
 			continue
 		}
@@ -87,7 +87,7 @@ func (t *tally) take(events []client.Event) {
 }
 
 func (t *tally) reject(v verdict) {
-	if v == foreign {
+	if v == verdictForeign {
 		t.foreign++
 	} else {
 		t.damaged++
@@ -96,7 +96,7 @@ func (t *tally) reject(v verdict) {
 
 // end records why the subscription ended. It returns an error unless the cause is lag or a lost connection.
 func (t *tally) end(err error) error {
-	defer t.gone.Store(true)
+	defer t.ended.Store(true)
 	var lagged *client.LaggedError
 	var lost *client.LostError
 	switch {
@@ -112,7 +112,7 @@ func (t *tally) end(err error) error {
 }
 
 // totals contains the delivery counts of one or more subscriptions.
-type account struct {
+type totals struct {
 	Expected    int64 `json:"expected"`
 	Delivered   int64 `json:"delivered"`
 	Dropped     int64 `json:"dropped"` // records reported as dropped
@@ -126,8 +126,8 @@ type account struct {
 }
 
 // close compares the tally with counts, the number of records from each publisher of the stream.
-func (t *tally) close(counts []uint64) account {
-	a := account{
+func (t *tally) close(counts []uint64) totals {
+	a := totals{
 		Delivered:  t.delivered.Load(),
 		Lagged:     t.lagged,
 		Repeated:   t.repeated,
@@ -141,11 +141,11 @@ func (t *tally) close(counts []uint64) account {
 	a.Dropped = t.gaps
 	switch {
 	case t.lagged > 0 && t.startKnown:
-		a.Dropped += a.Expected - t.reached(t.resumeFrom)
+		a.Dropped += a.Expected - t.recordsBefore(t.resumeFrom)
 	case t.lost != nil:
 		a.Lost = 1
 		if t.resumable && t.startKnown {
-			a.Dropped += a.Expected - t.reached(t.position)
+			a.Dropped += a.Expected - t.recordsBefore(t.position)
 		}
 	}
 	a.Unaccounted = a.Expected - a.Delivered - a.Dropped
@@ -155,11 +155,11 @@ func (t *tally) close(counts []uint64) account {
 // recordsBefore returns the number of records, delivered or in a gap, before the offset at which the
 // subscription ended. A resume offset that was already delivered causes only a duplicate and is not a loss.
 // One that is too high leaves records unaccounted for.
-func (t *tally) reached(end uint64) int64 {
-	return max(int64(end-t.start)-t.hidden, t.delivered.Load()+t.gaps)
+func (t *tally) recordsBefore(end uint64) int64 {
+	return max(int64(end-t.start)-t.skipped, t.delivered.Load()+t.gaps)
 }
 
-func (a *account) add(b account) {
+func (a *totals) add(b totals) {
 	a.Expected += b.Expected
 	a.Delivered += b.Delivered
 	a.Dropped += b.Dropped
@@ -173,31 +173,31 @@ func (a *account) add(b account) {
 }
 
 // err returns an error if any record was unaccounted for, duplicated, reordered, corrupt or foreign.
-func (a *account) err() error {
-	return a.complaints(
-		complaint{a.Unaccounted, "are unaccounted for"},
-		complaint{a.Repeated, "were duplicated"},
-		complaint{a.Disordered, "arrived out of order"},
-		complaint{a.Damaged, "were corrupt"},
-		complaint{a.Foreign, "did not belong to this run"},
+func (a *totals) err() error {
+	return a.errorFor(
+		violation{a.Unaccounted, "are unaccounted for"},
+		violation{a.Repeated, "were duplicated"},
+		violation{a.Disordered, "arrived out of order"},
+		violation{a.Damaged, "were corrupt"},
+		violation{a.Foreign, "did not belong to this run"},
 	)
 }
 
 // dropped returns an error if any record was reported as dropped.
-func (a *account) dropped() error {
-	return a.complaints(complaint{a.Dropped, "were reported as dropped"})
+func (a *totals) dropped() error {
+	return a.errorFor(violation{a.Dropped, "were reported as dropped"})
 }
 
-type complaint struct {
-	n    int64
-	what string
+type violation struct {
+	n           int64
+	description string
 }
 
-func (a *account) complaints(all ...complaint) error {
+func (a *totals) errorFor(all ...violation) error {
 	var errs []error
 	for _, c := range all {
 		if c.n != 0 {
-			errs = append(errs, fmt.Errorf("bench: %d of %d expected records %s", c.n, a.Expected, c.what))
+			errs = append(errs, fmt.Errorf("bench: %d of %d expected records %s", c.n, a.Expected, c.description))
 		}
 	}
 	return errors.Join(errs...)

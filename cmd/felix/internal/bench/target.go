@@ -18,15 +18,15 @@ import (
 )
 
 // samplePoint is a command to a broker process, which responds with its usage.
-type moment string
+type samplePoint string
 
 const (
-	momentLook    moment = "look"    // only sample the usage
-	momentCollect moment = "collect" // collect garbage first
-	momentTrim    moment = "trim"    // also return free memory to the operating system
-	momentBegin   moment = "begin"   // start the measurement: reset the peak RSS and start the profile
-	momentRestart moment = "restart" // restart with the same ports and data, then begin
-	momentEnd     moment = "end"     // end the measurement
+	sampleNow       samplePoint = "look"    // only sample the usage
+	sampleAfterGC   samplePoint = "collect" // collect garbage first
+	sampleAfterTrim samplePoint = "trim"    // also return free memory to the operating system
+	sampleBegin     samplePoint = "begin"   // start the measurement: reset the peak RSS and start the profile
+	sampleRestart   samplePoint = "restart" // restart with the same ports and data, then begin
+	sampleEnd       samplePoint = "end"     // end the measurement
 )
 
 // target is a broker under load.
@@ -36,9 +36,9 @@ type target interface {
 	// streams creates the streams of a run. Close deletes them.
 	streams(ctx context.Context, p *params) ([]client.Stream, error)
 	// udpOffload reports whether the broker's socket uses GSO and GRO. A result is nil if it is unknown.
-	trains(ctx context.Context) (gso, gro *bool)
+	udpOffload(ctx context.Context) (gso, gro *bool)
 	// usage returns the broker's resource usage, or nil if it is unavailable.
-	usage(ctx context.Context, m moment) (*usage, error)
+	usage(ctx context.Context, m samplePoint) (*usage, error)
 	Close() error
 }
 
@@ -47,7 +47,7 @@ type access struct {
 	cfg   client.Config
 	admin *admin.Client // nil if there is no admin address
 	// created lists the streams to delete after the run.
-	made []admin.Name
+	created []admin.Name
 }
 
 func (a *access) client() client.Config { return a.cfg }
@@ -70,7 +70,7 @@ func (a *access) streams(ctx context.Context, p *params) ([]client.Stream, error
 		if err != nil {
 			return nil, fmt.Errorf("bench: create stream %v: %w", s, err)
 		}
-		a.made = append(a.made, spec.Name)
+		a.created = append(a.created, spec.Name)
 		out = append(out, s)
 	}
 	return out, nil
@@ -103,7 +103,7 @@ const (
 	gaugeGRO = "felix_udp_gro_enabled"
 )
 
-func (a *access) trains(ctx context.Context) (gso, gro *bool) {
+func (a *access) udpOffload(ctx context.Context) (gso, gro *bool) {
 	if a.admin == nil {
 		return nil, nil
 	}
@@ -124,7 +124,7 @@ func (a *access) trains(ctx context.Context) (gso, gro *bool) {
 // remove deletes the streams that the run created.
 func (a *access) remove(ctx context.Context) error {
 	var errs []error
-	for _, n := range a.made {
+	for _, n := range a.created {
 		var err error
 		if n.IsCache() {
 			err = a.admin.DeleteCache(ctx, n.CacheName(), admin.StreamCondition{})
@@ -135,7 +135,7 @@ func (a *access) remove(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("bench: remove stream %v: %w", n, err))
 		}
 	}
-	a.made = nil
+	a.created = nil
 	return errors.Join(errs...)
 }
 
@@ -197,7 +197,7 @@ func (e *external) streams(ctx context.Context, p *params) ([]client.Stream, err
 	return out, nil
 }
 
-func (e *external) usage(context.Context, moment) (*usage, error) {
+func (e *external) usage(context.Context, samplePoint) (*usage, error) {
 	if e.pid == 0 {
 		return nil, nil //nolint:nilnil // unknown usage is not an error
 	}

@@ -72,7 +72,7 @@ func TestStreamsComeAndGo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if gso, gro := e.trains(t.Context()); gso == nil || !*gso || gro == nil || *gro {
+	if gso, gro := e.udpOffload(t.Context()); gso == nil || !*gso || gro == nil || *gro {
 		t.Errorf("trains: %v, %v", gso, gro)
 	}
 	if err := e.Close(); err != nil {
@@ -108,14 +108,14 @@ func TestStreamsComeAndGo(t *testing.T) {
 
 func TestUsageOfAStranger(t *testing.T) {
 	e := &external{}
-	if u, err := e.usage(t.Context(), momentLook); u != nil || err != nil {
+	if u, err := e.usage(t.Context(), sampleNow); u != nil || err != nil {
 		t.Errorf("usage %v, %v", u, err)
 	}
 	e.pid = -5
-	if _, err := e.usage(t.Context(), momentLook); err == nil {
+	if _, err := e.usage(t.Context(), sampleNow); err == nil {
 		t.Error("a process that cannot be has a usage")
 	}
-	if gso, gro := e.trains(t.Context()); gso != nil || gro != nil {
+	if gso, gro := e.udpOffload(t.Context()); gso != nil || gro != nil {
 		t.Error("trains are known of a broker without an admin side")
 	}
 }

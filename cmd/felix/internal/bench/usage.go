@@ -36,7 +36,7 @@ func ownUsage() usage {
 		Goroutines: runtime.NumGoroutine(), Descriptors: descriptors("self"),
 	}
 	u.CPU, u.Switches = ownCPU()
-	u.RSS, u.PeakRSS = memory("self")
+	u.RSS, u.PeakRSS = readRSS("self")
 	return u
 }
 
@@ -47,7 +47,7 @@ func descriptors(pid string) int {
 }
 
 // readRSS returns a process's current and peak resident set size, or zeros without /proc.
-func memory(pid string) (rss, peak int64) {
+func readRSS(pid string) (rss, peak int64) {
 	b, err := os.ReadFile("/proc/" + pid + "/status")
 	if err != nil {
 		return 0, 0
@@ -75,7 +75,7 @@ func resetPeak() {
 }
 
 // ticksPerSecond is the unit of CPU times in /proc (USER_HZ), which the kernel's ABI fixes.
-const ticks = 100
+const ticksPerSecond = 100
 
 // otherUsage returns the usage of another process.
 func otherUsage(pid int) (usage, error) {
@@ -88,7 +88,7 @@ func otherUsage(pid int) (usage, error) {
 	if u.CPU, err = parseStat(b); err != nil {
 		return usage{}, fmt.Errorf("bench: read the resource usage of process %d: %w", pid, err)
 	}
-	u.RSS, u.PeakRSS = memory(name)
+	u.RSS, u.PeakRSS = readRSS(name)
 	u.Descriptors = descriptors(name)
 	return u, nil
 }
@@ -107,7 +107,7 @@ func parseStat(b []byte) (cpu float64, err error) {
 		if err != nil {
 			return 0, fmt.Errorf("unexpected stat line: %w", err)
 		}
-		cpu += float64(n) / ticks
+		cpu += float64(n) / ticksPerSecond
 	}
 	return cpu, nil
 }

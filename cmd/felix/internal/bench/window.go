@@ -17,7 +17,7 @@ const (
 	defaultStallTimeout = 40 * time.Second
 	// pollInterval is how often a blocked publisher checks the window. Waking it instead would add work to
 	// every subscriber for every batch.
-	pollEvery = 200 * time.Microsecond
+	pollInterval = 200 * time.Microsecond
 )
 
 // window limits the records that are published but not yet delivered to a stream's slowest healthy subscriber.
@@ -91,7 +91,7 @@ func (w *window) wait(ctx context.Context) error {
 // pause waits until the next check is due. It has a timeout even with wake-ups, because a subscription that
 // has ended sends none.
 func (w *window) pause(ctx context.Context) error {
-	d := pollEvery
+	d := pollInterval
 	if w.wake != nil {
 		d = 100 * time.Millisecond
 	}
@@ -125,7 +125,7 @@ func (w *window) reached(need int64) (low int64, ok bool) {
 	for k := range n {
 		i := (w.slowest + k) % n
 		t := w.tallies[i]
-		if t.gone.Load() {
+		if t.ended.Load() {
 			continue
 		}
 		got := t.delivered.Load()
@@ -159,7 +159,7 @@ func (w *window) drain(ctx context.Context) error {
 		} else if time.Since(since) > w.stallTimeout {
 			return errStalled
 		}
-		t := time.NewTimer(pollEvery)
+		t := time.NewTimer(pollInterval)
 		select {
 		case <-t.C:
 		case <-ctx.Done():

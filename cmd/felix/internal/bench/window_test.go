@@ -48,7 +48,7 @@ func TestWindowHoldsThePublisher(t *testing.T) {
 			readers[2].delivered.Store(2)
 			w.delivered()
 			step(6)
-			readers[2].gone.Store(true) // nobody waits for it any more
+			readers[2].ended.Store(true) // nobody waits for it any more
 			step(8)
 			readers[0].delivered.Store(10)
 			readers[1].delivered.Store(10)

@@ -99,7 +99,7 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 	if !asDefault {
 		selector = " --context " + relative(c.ContextFile)
 		fmt.Fprintln(a.env.Stderr, a.style().Warn(settings.DevContext+" belongs to a running broker; select this cluster with"+selector))
-	} else if err := c.LeaveContext(settings.DevContext); err != nil {
+	} else if err := c.CopyContext(settings.DevContext); err != nil {
 		return err
 	}
 	a.introduceCluster(c, style, selector)
@@ -118,7 +118,7 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 		case b := <-ended:
 			left--
 			why := "clean shutdown"
-			if err := b.Why(); err != nil {
+			if err := b.ExitErr(); err != nil {
 				why = oneLine(err)
 			}
 			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("broker %s exited (%s), %d still running; see %s", b.Name, why, left, b.LogFile())))

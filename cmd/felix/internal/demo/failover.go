@@ -37,9 +37,9 @@ const (
 	// perKill is the minimum time per kill, which covers normal operation, the outage and the restart.
 	perKill = 8 * time.Second
 	// maxOutage is the time within which acknowledgements must resume. The design target is two seconds.
-	ackAgain = 10 * time.Second
+	maxOutage = 10 * time.Second
 	// settleTimeout limits each wait for the cluster, such as for outstanding records after publishing stops.
-	settleWithin = 60 * time.Second
+	settleTimeout = 60 * time.Second
 )
 
 func (c *FailoverConfig) setDefaults() {
@@ -120,12 +120,12 @@ type failover struct {
 	cluster *devcluster.Cluster
 	stream  client.Stream
 
-	publishers []*numberer
-	readers    []*counter
+	publishers  []*seqPublisher
+	subscribers []*seqChecker
 	// rereaders read the whole stream again at the end, one through each broker.
-	after   []*counter
-	kills   []Kill
-	clients []*client.Client
+	rereaders []*seqChecker
+	kills     []Kill
+	clients   []*client.Client
 }
 
 func (f *failover) run(ctx context.Context) error {
@@ -139,12 +139,12 @@ func (f *failover) run(ctx context.Context) error {
 	}
 	work, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	load := startLoad(work, cancel, f.publishers, f.readers)
+	load := startLoad(work, cancel, f.publishers, f.subscribers)
 	f.cfg.Say("publishing to %s through %s and %s, subscribing through %s and %s", f.stream,
 		f.cluster.Brokers[0].Name, f.cluster.Brokers[1].Name, f.cluster.Brokers[1].Name, f.cluster.Brokers[2].Name)
-	err = f.disturb(work)
-	load.finish(work, settleWithin)
-	if cause := context.Cause(work); ctx.Err() == nil && cause != nil && !errors.Is(cause, errEnough) {
+	err = f.killLeaders(work)
+	load.finish(work, settleTimeout)
+	if cause := context.Cause(work); ctx.Err() == nil && cause != nil && !errors.Is(cause, errLoadFinished) {
 		return cause
 	}
 	if err != nil {
@@ -152,12 +152,12 @@ func (f *failover) run(ctx context.Context) error {
 	}
 	f.cfg.Say("reading the whole stream through each broker")
 	for i, b := range f.cluster.Brokers {
-		again := &counter{name: "through " + b.Name, publishers: f.publishers}
-		f.after = append(f.after, again)
+		again := &seqChecker{name: "through " + b.Name, publishers: f.publishers}
+		f.rereaders = append(f.rereaders, again)
 		if err := again.subscribe(ctx, f.clients[i], f.stream); err != nil {
 			return fmt.Errorf("read through broker %s: %w", b.Name, err)
 		}
-		reading, stop := context.WithTimeout(ctx, settleWithin)
+		reading, stop := context.WithTimeout(ctx, settleTimeout)
 		err := again.readTo(reading, f.publishers)
 		stop()
 		again.close()
@@ -183,24 +183,24 @@ func (f *failover) connect(ctx context.Context) error {
 		f.clients = append(f.clients, c)
 	}
 	for i := range 2 {
-		p := &numberer{source: uint32(i + 1), size: f.cfg.Size, name: "publisher through " + f.cluster.Brokers[i].Name}
+		p := &seqPublisher{source: uint32(i + 1), size: f.cfg.Size, name: "publisher through " + f.cluster.Brokers[i].Name}
 		if err := p.open(f.clients[i], f.stream); err != nil {
 			return err
 		}
 		f.publishers = append(f.publishers, p)
 	}
 	for i := range 2 {
-		r := &counter{name: "subscriber through " + f.cluster.Brokers[i+1].Name, publishers: f.publishers}
+		r := &seqChecker{name: "subscriber through " + f.cluster.Brokers[i+1].Name, publishers: f.publishers}
 		if err := r.subscribe(ctx, f.clients[i+1], f.stream); err != nil {
 			return err
 		}
-		f.readers = append(f.readers, r)
+		f.subscribers = append(f.subscribers, r)
 	}
 	return nil
 }
 
 func (f *failover) close() {
-	for _, r := range f.readers {
+	for _, r := range f.subscribers {
 		r.close()
 	}
 	for _, c := range f.clients {
@@ -209,7 +209,7 @@ func (f *failover) close() {
 }
 
 // killLeaders kills the leader at equal intervals and restarts it before the next kill.
-func (f *failover) disturb(ctx context.Context) error {
+func (f *failover) killLeaders(ctx context.Context) error {
 	part := f.cfg.For / time.Duration(f.cfg.Kills)
 	for n := range f.cfg.Kills {
 		begin := time.Now()
@@ -220,7 +220,7 @@ func (f *failover) disturb(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		k := Kill{Node: leader.Name, InFlight: f.manyInFlight(ctx)}
+		k := Kill{Node: leader.Name, InFlight: f.awaitFullWindow(ctx)}
 		f.cfg.Say("killing the leader, broker %s, with %d publishes in flight", leader.Name, k.InFlight)
 		at := time.Now()
 		leader.Kill()
@@ -236,7 +236,7 @@ func (f *failover) disturb(ctx context.Context) error {
 			return err
 		}
 		f.cfg.Say("restarting broker %s", leader.Name)
-		back, cancel := context.WithTimeout(ctx, settleWithin)
+		back, cancel := context.WithTimeout(ctx, settleTimeout)
 		err = errors.Join(leader.Start(), leader.Ready(back))
 		cancel()
 		if err != nil {

@@ -26,7 +26,7 @@ func numbered(source, n uint64) []byte {
 
 // A counter finds what is lost and what is repeated, of each publisher.
 func TestCounter(t *testing.T) {
-	publishers := []*numberer{{source: 1, published: 4, acked: 4}, {source: 2, published: 3, acked: 2}}
+	publishers := []*seqPublisher{{source: 1, published: 4, acked: 4}, {source: 2, published: 3, acked: 2}}
 	tests := []struct {
 		name           string
 		records        [][]byte
@@ -42,12 +42,12 @@ func TestCounter(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			c := &counter{next: map[uint32]uint64{}, publishers: publishers}
+			c := &seqChecker{next: map[uint32]uint64{}, publishers: publishers}
 			for _, r := range tt.records {
-				c.take(r)
+				c.observe(r)
 			}
-			if c.lost() != tt.lost || c.repeated != tt.repeated || c.has(publishers) != tt.complete {
-				t.Errorf("lost %d, repeated %d, complete %v; want %d, %d, %v", c.lost(), c.repeated, c.has(publishers), tt.lost, tt.repeated, tt.complete)
+			if c.lost() != tt.lost || c.repeated != tt.repeated || c.caughtUp(publishers) != tt.complete {
+				t.Errorf("lost %d, repeated %d, complete %v; want %d, %d, %v", c.lost(), c.repeated, c.caughtUp(publishers), tt.lost, tt.repeated, tt.complete)
 			}
 		})
 	}

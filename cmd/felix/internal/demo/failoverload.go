@@ -14,15 +14,15 @@ import (
 // A publisher has at most window publishes in flight, and sends that many every burstInterval. Publishing at
 // full speed would measure the host's load instead of the failover.
 const (
-	window = 64
-	every  = 50 * time.Millisecond
+	window        = 64
+	burstInterval = 50 * time.Millisecond
 )
 
 // errLoadFinished is the cancellation cause when the load ends normally.
-var errEnough = errors.New("enough")
+var errLoadFinished = errors.New("enough")
 
 // seqPublisher is an idempotent publisher of consecutive numbers, starting at 1.
-type numberer struct {
+type seqPublisher struct {
 	name   string
 	source uint32
 	size   int
@@ -39,25 +39,25 @@ type numberer struct {
 	longest time.Duration
 }
 
-func (p *numberer) open(c *client.Client, stream client.Stream) (err error) {
+func (p *seqPublisher) open(c *client.Client, stream client.Stream) (err error) {
 	p.pub, err = c.NewPublisher(stream, client.PublisherConfig{Idempotent: true, MaxBatchRecords: 1, MaxInflight: window})
 	return err
 }
 
 // inflightRecord is a published record that awaits its acknowledgement.
-type sentNumber struct {
+type inflightRecord struct {
 	at      time.Time
 	pending *client.Pending
 }
 
 // run publishes until stop is closed, and then waits for all acknowledgements.
-func (p *numberer) run(ctx context.Context, stop <-chan struct{}) error {
-	under := make(chan sentNumber, 2*window)
-	var answers sync.WaitGroup
-	answers.Go(func() { p.take(ctx, under) })
-	defer answers.Wait()
-	defer close(under)
-	tick := time.NewTicker(every)
+func (p *seqPublisher) run(ctx context.Context, stop <-chan struct{}) error {
+	inflight := make(chan inflightRecord, 2*window)
+	var acks sync.WaitGroup
+	acks.Go(func() { p.countAcks(ctx, inflight) })
+	defer acks.Wait()
+	defer close(inflight)
+	tick := time.NewTicker(burstInterval)
 	defer tick.Stop()
 	payload := make([]byte, p.size)
 	for n := uint64(1); ; n++ {
@@ -82,13 +82,13 @@ func (p *numberer) run(ctx context.Context, stop <-chan struct{}) error {
 		p.mu.Lock()
 		p.published = n
 		p.mu.Unlock()
-		under <- sentNumber{time.Now(), pending}
+		inflight <- inflightRecord{time.Now(), pending}
 	}
 }
 
 // countAcks waits for the result of each publish and counts it.
-func (p *numberer) take(ctx context.Context, under <-chan sentNumber) {
-	for s := range under {
+func (p *seqPublisher) countAcks(ctx context.Context, inflight <-chan inflightRecord) {
+	for s := range inflight {
 		_, err := s.pending.Wait(ctx)
 		now := time.Now()
 		p.mu.Lock()
@@ -110,7 +110,7 @@ func (p *numberer) take(ctx context.Context, under <-chan sentNumber) {
 
 // ackedSince returns the time from at to the first acknowledgement of a record published after it, or 0 if
 // there is none yet.
-func (p *numberer) ackedSince(at time.Time) time.Duration {
+func (p *seqPublisher) ackedSince(at time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.since.Equal(at) {
@@ -122,56 +122,56 @@ func (p *numberer) ackedSince(at time.Time) time.Duration {
 	return p.first.Sub(at)
 }
 
-func (p *numberer) outstanding() int {
+func (p *seqPublisher) outstanding() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return int(p.published - p.acked - p.failed)
 }
 
-func (p *numberer) counts() (published, acked, failed uint64, longest time.Duration) {
+func (p *seqPublisher) counts() (published, acked, failed uint64, longest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.published, p.acked, p.failed, p.longest
 }
 
 // seqChecker subscribes to the stream and counts duplicated, reordered and missing records.
-type counter struct {
+type seqChecker struct {
 	name       string
-	publishers []*numberer
+	publishers []*seqPublisher
 	sub        *client.Subscription
 
 	mu sync.Mutex
 	// mu guards the remaining fields.
 	next                        map[uint32]uint64 // next expected number of each source; absent means 1
 	received, repeated, missing uint64
-	moves                       int
+	resumes                     int
 }
 
-func (c *counter) subscribe(ctx context.Context, from *client.Client, stream client.Stream) (err error) {
+func (c *seqChecker) subscribe(ctx context.Context, from *client.Client, stream client.Stream) (err error) {
 	c.next = map[uint32]uint64{}
 	c.sub, err = from.Subscribe(ctx, stream, client.SubscribeConfig{
 		Start: client.Earliest(),
 		OnResumed: func(client.Resumed) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.moves++
+			c.resumes++
 		},
 	})
 	return err
 }
 
-func (c *counter) close() { _ = c.sub.Close() } // Close never fails
+func (c *seqChecker) close() { _ = c.sub.Close() } // Close never fails
 
 // readTo reads until it has received every acknowledged record or ctx ends.
-func (c *counter) readTo(ctx context.Context, publishers []*numberer) error {
-	for !c.has(publishers) {
+func (c *seqChecker) readTo(ctx context.Context, publishers []*seqPublisher) error {
+	for !c.caughtUp(publishers) {
 		events, err := c.sub.NextBatch(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 		c.mu.Lock()
 		for _, e := range events {
-			c.take(e.Payload)
+			c.observe(e.Payload)
 		}
 		c.mu.Unlock()
 	}
@@ -179,7 +179,7 @@ func (c *counter) readTo(ctx context.Context, publishers []*numberer) error {
 }
 
 // observe counts one record. The caller holds mu.
-func (c *counter) take(payload []byte) {
+func (c *seqChecker) observe(payload []byte) {
 	if len(payload) < 2*minSize {
 		return
 	}
@@ -195,7 +195,7 @@ func (c *counter) take(payload []byte) {
 }
 
 // caughtUp reports whether the last completed record of every publisher has arrived.
-func (c *counter) has(publishers []*numberer) bool {
+func (c *seqChecker) caughtUp(publishers []*seqPublisher) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range publishers {
@@ -208,7 +208,7 @@ func (c *counter) has(publishers []*numberer) bool {
 }
 
 // lost returns the number of acknowledged records that have not arrived.
-func (c *counter) lost() uint64 {
+func (c *seqChecker) lost() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := c.missing

@@ -50,10 +50,10 @@ func (f *failover) result() FailoverResult {
 		r.Failed += failed
 		r.LongestPause = max(r.LongestPause, Millis(longest))
 	}
-	for _, c := range append(append([]*counter{}, f.readers...), f.after...) {
+	for _, c := range append(append([]*seqChecker{}, f.subscribers...), f.rereaders...) {
 		one := CounterResult{Name: c.name, Lost: c.lost()}
 		c.mu.Lock()
-		one.Delivered, one.Repeated, one.Moves = c.received, c.repeated, c.moves
+		one.Delivered, one.Repeated, one.Moves = c.received, c.repeated, c.resumes
 		c.mu.Unlock()
 		r.Readers = append(r.Readers, one)
 		r.Lost, r.Repeated = max(r.Lost, one.Lost), max(r.Repeated, one.Repeated)
@@ -79,7 +79,7 @@ func (r *FailoverResult) check() {
 		claim(c.Lost == 0 && c.Repeated == 0 && c.Delivered >= r.Acknowledged, "the subscriber %s received every record once, in order", strings.TrimPrefix(c.Name, "subscriber "))
 	}
 	for _, k := range r.Kills {
-		claim(time.Duration(k.NextAck) <= ackAgain, "acknowledgements resumed within %v of killing broker %s", ackAgain, k.Node)
+		claim(time.Duration(k.NextAck) <= maxOutage, "acknowledgements resumed within %v of killing broker %s", maxOutage, k.Node)
 	}
 }
 

@@ -7,18 +7,18 @@ import (
 )
 
 // failoverLoad tracks the running publishers and subscribers.
-type running struct {
-	stop       chan struct{}
-	cancel     context.CancelCauseFunc
-	publishing sync.WaitGroup
-	reading    sync.WaitGroup
-	readers    []*counter
-	publishers []*numberer
+type failoverLoad struct {
+	stop        chan struct{}
+	cancel      context.CancelCauseFunc
+	publishing  sync.WaitGroup
+	reading     sync.WaitGroup
+	subscribers []*seqChecker
+	publishers  []*seqPublisher
 }
 
 // startLoad starts the publishers and subscribers. If one fails, its error cancels ctx and so stops the others.
-func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers []*numberer, readers []*counter) *running {
-	l := &running{stop: make(chan struct{}), cancel: cancel, readers: readers, publishers: publishers}
+func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers []*seqPublisher, readers []*seqChecker) *failoverLoad {
+	l := &failoverLoad{stop: make(chan struct{}), cancel: cancel, subscribers: readers, publishers: publishers}
 	for _, p := range publishers {
 		l.publishing.Go(func() {
 			if err := p.run(ctx, l.stop); err != nil {
@@ -41,17 +41,17 @@ func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers [
 }
 
 // finish stops publishing, waits up to within for outstanding acknowledgements and deliveries, and stops the load.
-func (l *running) finish(ctx context.Context, within time.Duration) {
-	limit := time.AfterFunc(within, func() { l.cancel(errEnough) })
+func (l *failoverLoad) finish(ctx context.Context, within time.Duration) {
+	limit := time.AfterFunc(within, func() { l.cancel(errLoadFinished) })
 	defer limit.Stop()
 	close(l.stop)
 	l.publishing.Wait()
 	deadline := time.Now().Add(within)
-	for _, r := range l.readers {
-		for !r.has(l.publishers) && time.Now().Before(deadline) && pause(ctx, 5*time.Millisecond) == nil {
+	for _, r := range l.subscribers {
+		for !r.caughtUp(l.publishers) && time.Now().Before(deadline) && pause(ctx, 5*time.Millisecond) == nil {
 			continue
 		}
 	}
-	l.cancel(errEnough)
+	l.cancel(errLoadFinished)
 	l.reading.Wait()
 }

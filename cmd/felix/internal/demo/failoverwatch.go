@@ -12,7 +12,7 @@ import (
 
 // leader polls until it finds a running broker that leads the stream.
 func (f *failover) leader(ctx context.Context) (*devcluster.Broker, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for {
 		owner, err := f.owner(ctx)
@@ -60,7 +60,7 @@ func (f *failover) newLeader(ctx context.Context, old string) string {
 // nextAck waits until every publisher has an acknowledgement for a record published after at. It returns the shortest
 // such delay, which is the stream's outage. The longer ones can include reconnecting to another broker.
 func (f *failover) nextAck(ctx context.Context, at time.Time) (time.Duration, error) {
-	limit := time.NewTimer(settleWithin)
+	limit := time.NewTimer(settleTimeout)
 	defer limit.Stop()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -81,7 +81,7 @@ func (f *failover) nextAck(ctx context.Context, at time.Time) (time.Duration, er
 		select {
 		case <-tick.C:
 		case <-limit.C:
-			return 0, fmt.Errorf("nothing was acknowledged within %v of the kill", settleWithin)
+			return 0, fmt.Errorf("nothing was acknowledged within %v of the kill", settleTimeout)
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}
@@ -90,7 +90,7 @@ func (f *failover) nextAck(ctx context.Context, at time.Time) (time.Duration, er
 
 // awaitFullWindow waits briefly for a full window of publishes in flight, so that the kill interrupts them. It
 // returns their number.
-func (f *failover) manyInFlight(ctx context.Context) int {
+func (f *failover) awaitFullWindow(ctx context.Context) int {
 	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) && f.inFlight() < window; {
 		if pause(ctx, 100*time.Microsecond) != nil {
 			break

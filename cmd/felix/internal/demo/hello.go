@@ -53,7 +53,7 @@ func Hello(ctx context.Context, cfg HelloConfig) (err error) {
 		cfg.Every = 500 * time.Millisecond
 	}
 	h := &hello{cfg: cfg}
-	l, err := h.startSomewhere(ctx)
+	l, err := h.startBroker(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,27 +74,27 @@ type hello struct {
 }
 
 // startBroker starts the broker. It falls back to free ports if the default ports are in use and no address was set.
-func (h *hello) startSomewhere(ctx context.Context) (*local, error) {
+func (h *hello) startBroker(ctx context.Context) (*localBroker, error) {
 	cfg := broker.Config{DataDir: h.cfg.DataDir, Listen: h.cfg.Listen, Admin: broker.Admin{Listen: h.cfg.Admin}, Log: h.cfg.Log}
 	l, err := startLocal(ctx, cfg)
 	if !errors.Is(err, syscall.EADDRINUSE) || cfg.Listen != "" || cfg.Admin.Listen != "" {
 		return l, err
 	}
-	h.line("%s", h.cfg.Style.Dim("port 5000 or 5001 is in use; using free ports instead"))
+	h.printLine("%s", h.cfg.Style.Dim("port 5000 or 5001 is in use; using free ports instead"))
 	cfg.Listen, cfg.Admin.Listen = "127.0.0.1:0", "127.0.0.1:0"
 	return startLocal(ctx, cfg)
 }
 
-func (h *hello) line(format string, args ...any) {
+func (h *hello) printLine(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.show(format, args...)
+	h.printLocked(format, args...)
 }
 
 // printLocked prints a line. The caller holds mu.
-func (h *hello) show(format string, args ...any) { fmt.Fprintf(h.cfg.Out, format+"\n", args...) }
+func (h *hello) printLocked(format string, args ...any) { fmt.Fprintf(h.cfg.Out, format+"\n", args...) }
 
-func (h *hello) run(ctx context.Context, l *local) error {
+func (h *hello) run(ctx context.Context, l *localBroker) error {
 	cfg, err := l.clientConfig(nil)
 	if err != nil {
 		return err
@@ -109,8 +109,8 @@ func (h *hello) run(ctx context.Context, l *local) error {
 	if addr := l.AdminAddr(); addr != nil {
 		admin = "http://" + addr.String()
 	}
-	h.line("The broker listens on %s. Admin API: %s. Data directory: %s.", h.cfg.Style.Bold(l.Addr().String()), admin, h.cfg.DataDir)
-	h.line("Publishing to stream %s. One subscriber starts at the earliest offset and one at the latest.\n", h.cfg.Style.Bold(helloStream))
+	h.printLine("The broker listens on %s. Admin API: %s. Data directory: %s.", h.cfg.Style.Bold(l.Addr().String()), admin, h.cfg.DataDir)
+	h.printLine("Publishing to stream %s. One subscriber starts at the earliest offset and one at the latest.\n", h.cfg.Style.Bold(helloStream))
 
 	var subs [2]*client.Subscription
 	for i, from := range []client.Start{client.Earliest(), client.Latest()} {
@@ -136,7 +136,7 @@ func (h *hello) run(ctx context.Context, l *local) error {
 		if err := h.publish(groupCtx, c, stream, l); err != nil {
 			return err
 		}
-		return h.settle(stopReading, subs)
+		return h.awaitDelivery(stopReading, subs)
 	})
 	if err := group.Wait(); err != nil {
 		return err
@@ -144,7 +144,7 @@ func (h *hello) run(ctx context.Context, l *local) error {
 	return h.verify()
 }
 
-var readerNames = [2]string{"subscriber (earliest)", "subscriber (latest)"}
+var subscriberNames = [2]string{"subscriber (earliest)", "subscriber (latest)"}
 
 // read prints and verifies the records of subscriber i until ctx ends.
 func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error {
@@ -155,23 +155,23 @@ func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", readerNames[i], err)
+			return fmt.Errorf("%s: %w", subscriberNames[i], err)
 		}
 		h.mu.Lock()
 		for _, e := range events {
 			if e.Offset < sub.LiveOffset() {
 				if history++; e.Offset+1 == sub.LiveOffset() {
-					h.show("%s  %s, offsets %d to %d", h.label(i), term.Plural(history, "earlier record"), sub.StartOffset(), e.Offset)
+					h.printLocked("%s  %s, offsets %d to %d", h.label(i), term.Plural(history, "earlier record"), sub.StartOffset(), e.Offset)
 				}
 				continue
 			}
 			h.received[i]++
 			if !h.quiet {
-				h.show("%s  %s  %s", h.label(i), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", e.Offset)), e.Payload)
+				h.printLocked("%s  %s  %s", h.label(i), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", e.Offset)), e.Payload)
 			}
 			if want, known := h.shown[e.Offset]; known && want != string(e.Payload) {
 				h.mu.Unlock()
-				return fmt.Errorf("%s: offset %d contains %q, expected %q", readerNames[i], e.Offset, e.Payload, want)
+				return fmt.Errorf("%s: offset %d contains %q, expected %q", subscriberNames[i], e.Offset, e.Payload, want)
 			}
 		}
 		h.mu.Unlock()
@@ -180,11 +180,11 @@ func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error
 }
 
 func (h *hello) label(i int) string {
-	return h.cfg.Style.Voice(i, fmt.Sprintf("%-21s", readerNames[i]))
+	return h.cfg.Style.Series(i, fmt.Sprintf("%-21s", subscriberNames[i]))
 }
 
 // publish publishes a record every cfg.Every until ctx ends.
-func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Stream, l *local) error {
+func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Stream, l *localBroker) error {
 	tick := time.NewTicker(h.cfg.Every)
 	defer tick.Stop()
 	for n := 1; ; n++ {
@@ -201,12 +201,12 @@ func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Str
 		h.end = receipt.Offset + 1
 		if !h.quiet {
 			h.shown[receipt.Offset] = text
-			h.show("%s  %s  %s  %s", h.cfg.Style.Bold(fmt.Sprintf("%-21s", "publisher")), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", receipt.Offset)),
+			h.printLocked("%s  %s  %s  %s", h.cfg.Style.Bold(fmt.Sprintf("%-21s", "publisher")), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", receipt.Offset)),
 				text, h.cfg.Style.Dim("on disk after "+term.Duration(took)))
 		}
 		h.mu.Unlock()
 		if n == shownRecords {
-			h.pauseShow(ctx, l)
+			h.printSuggestions(ctx, l)
 		}
 		select {
 		case <-tick.C:
@@ -217,12 +217,12 @@ func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Str
 }
 
 // printSuggestions prints the commands to try, and stops printing records so that they stay visible.
-func (h *hello) pauseShow(ctx context.Context, l *local) {
+func (h *hello) printSuggestions(ctx context.Context, l *localBroker) {
 	h.awaitLines(ctx)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.quiet = true
-	h.show("")
+	h.printLocked("")
 	if h.cfg.Suggest != nil {
 		h.cfg.Suggest(l.contextFile)
 	}
@@ -230,13 +230,13 @@ func (h *hello) pauseShow(ctx context.Context, l *local) {
 	if h.cfg.For > 0 {
 		until = "for " + h.cfg.For.String()
 	}
-	h.show("%s", h.cfg.Style.Dim("the broker, publisher and subscribers keep running "+until))
+	h.printLocked("%s", h.cfg.Style.Dim("the broker, publisher and subscribers keep running "+until))
 }
 
 // awaitLines waits until the subscribers have printed all published records. It ignores a timeout, because
 // verify reports missing records.
 func (h *hello) awaitLines(ctx context.Context) {
-	_ = soon(ctx, func() bool {
+	_ = waitFor(ctx, func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return min(h.received[0], h.received[1]) >= h.published
@@ -244,12 +244,12 @@ func (h *hello) awaitLines(ctx context.Context) {
 }
 
 // awaitDelivery waits until both subscribers have received the last record.
-func (h *hello) settle(ctx context.Context, subs [2]*client.Subscription) error {
+func (h *hello) awaitDelivery(ctx context.Context, subs [2]*client.Subscription) error {
 	h.mu.Lock()
 	end := h.end
 	h.mu.Unlock()
-	err := soon(ctx, func() bool { return subs[0].Position() >= end && subs[1].Position() >= end })
-	if errors.Is(err, errNotSoon) {
+	err := waitFor(ctx, func() bool { return subs[0].Position() >= end && subs[1].Position() >= end })
+	if errors.Is(err, errWaitTimeout) {
 		return fmt.Errorf("a subscriber did not receive the last record (offset %d) within %.0f s", end-1, deliveryTimeout.Seconds())
 	}
 	return err
@@ -258,19 +258,19 @@ func (h *hello) settle(ctx context.Context, subs [2]*client.Subscription) error 
 // deliveryTimeout limits the wait for a subscriber to catch up.
 const deliveryTimeout = 10 * time.Second
 
-var errNotSoon = errors.New("timed out")
+var errWaitTimeout = errors.New("timed out")
 
 // waitFor polls cond until it is true, deliveryTimeout elapses or ctx ends.
-func soon(ctx context.Context, is func() bool) error {
+func waitFor(ctx context.Context, cond func() bool) error {
 	limit := time.NewTimer(deliveryTimeout)
 	defer limit.Stop()
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
-	for !is() {
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for !cond() {
 		select {
-		case <-look.C:
+		case <-tick.C:
 		case <-limit.C:
-			return errNotSoon
+			return errWaitTimeout
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -282,10 +282,10 @@ func soon(ctx context.Context, is func() bool) error {
 func (h *hello) verify() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.show("\npublished %s; the subscribers received %d and %d", term.Plural(h.published, "record"), h.received[0], h.received[1])
+	h.printLocked("\npublished %s; the subscribers received %d and %d", term.Plural(h.published, "record"), h.received[0], h.received[1])
 	for i, n := range h.received {
 		if n < h.published {
-			return fmt.Errorf("%s: got %d of %s", readerNames[i], n, term.Plural(h.published, "record"))
+			return fmt.Errorf("%s: got %d of %s", subscriberNames[i], n, term.Plural(h.published, "record"))
 		}
 	}
 	return nil

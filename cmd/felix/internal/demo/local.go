@@ -19,27 +19,27 @@ const tenant = "dev"
 const namespace = "default"
 
 // stopTimeout limits the shutdown of a broker.
-const stopWithin = 15 * time.Second
+const stopTimeout = 15 * time.Second
 
 // localBroker is a broker that runs in this process.
-type local struct {
+type localBroker struct {
 	*broker.Broker
 
 	contextFile string
 }
 
 // startLocal starts a broker in development mode.
-func startLocal(ctx context.Context, cfg broker.Config) (*local, error) {
+func startLocal(ctx context.Context, cfg broker.Config) (*localBroker, error) {
 	cfg.Dev = true
 	b, err := broker.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &local{Broker: b, contextFile: broker.DevContext(cfg.DataDir)}, nil
+	return &localBroker{Broker: b, contextFile: broker.DevContext(cfg.DataDir)}, nil
 }
 
 // clientConfig builds a client configuration from the broker's context file alone, as a user's command would.
-func (l *local) clientConfig(log *slog.Logger) (client.Config, error) {
+func (l *localBroker) clientConfig(log *slog.Logger) (client.Config, error) {
 	none := settings.Sources{Getenv: func(string) string { return "" }}
 	s, err := settings.Resolve(settings.Flags{Context: l.contextFile}, none)
 	if err != nil {
@@ -49,8 +49,8 @@ func (l *local) clientConfig(log *slog.Logger) (client.Config, error) {
 }
 
 // stop shuts the broker down, even if ctx is cancelled.
-func (l *local) stop(ctx context.Context) error {
-	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWithin)
+func (l *localBroker) stop(ctx context.Context) error {
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	if err := l.Shutdown(stopping); err != nil && !errors.Is(err, context.Canceled) {
 		return fmt.Errorf("stop the broker: %w", err)

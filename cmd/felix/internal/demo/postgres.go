@@ -25,7 +25,7 @@ import (
 const PostgresPoll = 2 * time.Second
 
 // postgresTimeout limits each step of the demo.
-const postgresWait = time.Minute
+const postgresTimeout = time.Minute
 
 // PostgresConfig configures Postgres.
 type PostgresConfig struct {
@@ -43,11 +43,11 @@ type PostgresConfig struct {
 type postgresDemo struct {
 	PostgresConfig
 
-	db      *pgx.Conn
-	name    string // name of the stream in both the broker and the database
-	readers []*client.Subscription
-	server  *pgserver.Server // nil if the user provided the database
-	next    uint64           // next offset that the subscribers should receive
+	db          *pgx.Conn
+	name        string // name of the stream in both the broker and the database
+	subscribers []*client.Subscription
+	server      *pgserver.Server // nil if the user provided the database
+	next        uint64           // next offset that the subscribers should receive
 }
 
 // Postgres demonstrates a stream that is stored in PostgreSQL. It returns an error if a check fails.
@@ -93,10 +93,12 @@ func Postgres(ctx context.Context, cfg PostgresConfig) (err error) {
 	return d.run(ctx, l)
 }
 
-func (d *postgresDemo) say(format string, args ...any) { fmt.Fprintf(d.Out, format+"\n", args...) }
+func (d *postgresDemo) printLine(format string, args ...any) {
+	fmt.Fprintf(d.Out, format+"\n", args...)
+}
 
-func (d *postgresDemo) quiet(format string, args ...any) {
-	d.say("%s", d.Style.Dim(fmt.Sprintf(format, args...)))
+func (d *postgresDemo) printDim(format string, args ...any) {
+	d.printLine("%s", d.Style.Dim(fmt.Sprintf(format, args...)))
 }
 
 // startServer starts a PostgreSQL server and writes its DSN to a file.
@@ -110,11 +112,11 @@ func (d *postgresDemo) startServer(ctx context.Context, dir string) (*pgserver.S
 		return nil, err
 	}
 	d.DSNFile = filepath.Join(dir, "dsn")
-	d.quiet("started a temporary PostgreSQL server on loopback, with its data in %s", home)
+	d.printDim("started a temporary PostgreSQL server on loopback, with its data in %s", home)
 	return s, os.WriteFile(d.DSNFile, []byte(s.DSN()), 0o600)
 }
 
-func (d *postgresDemo) run(ctx context.Context, l *local) error {
+func (d *postgresDemo) run(ctx context.Context, l *localBroker) error {
 	if _, err := d.db.Exec(ctx, "CREATE TEMPORARY TABLE orders (id integer PRIMARY KEY, what text)"); err != nil {
 		return fmt.Errorf("demo: %w", err)
 	}
@@ -144,30 +146,30 @@ func (d *postgresDemo) run(ctx context.Context, l *local) error {
 			return err
 		}
 		defer func() { _ = sub.Close() }()
-		d.readers = append(d.readers, sub)
+		d.subscribers = append(d.subscribers, sub)
 		d.next = sub.StartOffset()
 	}
-	d.quiet("the broker serves stream %s at %s to three subscribers and polls the database every %v", d.name, l.Addr(), d.Poll)
+	d.printDim("the broker serves stream %s at %s to three subscribers and polls the database every %v", d.name, l.Addr(), d.Poll)
 	if err := d.awaitListener(ctx); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{d.commits, d.rollsBack, d.listenerIsCut} {
+	for _, step := range []func(context.Context) error{d.showCommit, d.showRollback, d.showListenerLoss} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	d.say("\nall checks passed: every subscriber received the committed records once and in order, and no rolled-back record")
+	d.printLine("\nall checks passed: every subscriber received the committed records once and in order, and no rolled-back record")
 	return nil
 }
 
 // These queries count and terminate the broker's LISTEN connections.
 const (
-	listenersSQL = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN felix'"
-	cutSQL       = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN felix'"
+	listenersSQL          = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN felix'"
+	terminateListenersSQL = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN felix'"
 )
 
 func (d *postgresDemo) awaitListener(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, postgresWait)
+	ctx, cancel := context.WithTimeout(ctx, postgresTimeout)
 	defer cancel()
 	for {
 		var n int
@@ -186,7 +188,7 @@ func (d *postgresDemo) awaitListener(ctx context.Context) error {
 }
 
 // order inserts an order and appends its event in one transaction.
-func (d *postgresDemo) order(ctx context.Context, id int, what, how string, settings ...string) (committed time.Time, err error) {
+func (d *postgresDemo) order(ctx context.Context, id int, item, endStatement string, settings ...string) (committed time.Time, err error) {
 	tx, err := d.db.Begin(ctx)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("demo: %w", err)
@@ -197,29 +199,29 @@ func (d *postgresDemo) order(ctx context.Context, id int, what, how string, sett
 			return time.Time{}, fmt.Errorf("demo: %w", err)
 		}
 	}
-	if _, err := tx.Exec(ctx, "INSERT INTO orders VALUES ($1, $2)", id, what); err != nil {
+	if _, err := tx.Exec(ctx, "INSERT INTO orders VALUES ($1, $2)", id, item); err != nil {
 		return time.Time{}, fmt.Errorf("demo: %w", err)
 	}
 	var offset int64
-	if err := tx.QueryRow(ctx, "SELECT felix.append($1, $2)", d.name, fmt.Appendf(nil, `{"order": %d, "what": %q}`, id, what)).Scan(&offset); err != nil {
+	if err := tx.QueryRow(ctx, "SELECT felix.append($1, $2)", d.name, fmt.Appendf(nil, `{"order": %d, "what": %q}`, id, item)).Scan(&offset); err != nil {
 		return time.Time{}, fmt.Errorf("demo: %w", err)
 	}
-	d.say("\n%s", d.Style.Bold("BEGIN;"))
-	d.say("  INSERT INTO orders VALUES (%d, '%s');", id, what)
-	d.say("  SELECT felix.append('%s', ...);   %s", d.name, d.Style.Dim(fmt.Sprintf("-- offset %d", offset)))
-	d.say("%s", d.Style.Bold(how+";"))
+	d.printLine("\n%s", d.Style.Bold("BEGIN;"))
+	d.printLine("  INSERT INTO orders VALUES (%d, '%s');", id, item)
+	d.printLine("  SELECT felix.append('%s', ...);   %s", d.name, d.Style.Dim(fmt.Sprintf("-- offset %d", offset)))
+	d.printLine("%s", d.Style.Bold(endStatement+";"))
 	begin := time.Now()
-	if how == "ROLLBACK" {
+	if endStatement == "ROLLBACK" {
 		return begin, tx.Rollback(ctx)
 	}
 	return begin, tx.Commit(ctx)
 }
 
 // expect verifies that every subscriber receives the next record, and prints it.
-func (d *postgresDemo) expect(ctx context.Context, since time.Time, how string) error {
-	ctx, cancel := context.WithTimeout(ctx, postgresWait)
+func (d *postgresDemo) expect(ctx context.Context, since time.Time, via string) error {
+	ctx, cancel := context.WithTimeout(ctx, postgresTimeout)
 	defer cancel()
-	for i, sub := range d.readers {
+	for i, sub := range d.subscribers {
 		e, err := sub.Next(ctx)
 		if err != nil {
 			return fmt.Errorf("demo: subscriber %d: %w", i+1, err)
@@ -227,14 +229,14 @@ func (d *postgresDemo) expect(ctx context.Context, since time.Time, how string) 
 		if e.Offset != d.next {
 			return fmt.Errorf("demo: subscriber %d received offset %d, expected %d", i+1, e.Offset, d.next)
 		}
-		d.say("%s  %s  %s  %s", d.Style.Voice(i, fmt.Sprintf("subscriber %d", i+1)), d.Style.Dim(fmt.Sprintf("offset %d", e.Offset)), e.Payload,
-			d.Style.Dim(fmt.Sprintf("%s after COMMIT, %s", term.Duration(time.Since(since)), how)))
+		d.printLine("%s  %s  %s  %s", d.Style.Series(i, fmt.Sprintf("subscriber %d", i+1)), d.Style.Dim(fmt.Sprintf("offset %d", e.Offset)), e.Payload,
+			d.Style.Dim(fmt.Sprintf("%s after COMMIT, %s", term.Duration(time.Since(since)), via)))
 	}
 	d.next++
 	return nil
 }
 
-func (d *postgresDemo) commits(ctx context.Context) error {
+func (d *postgresDemo) showCommit(ctx context.Context) error {
 	since, err := d.order(ctx, 1, "a lamp", "COMMIT")
 	if err != nil {
 		return err
@@ -242,16 +244,16 @@ func (d *postgresDemo) commits(ctx context.Context) error {
 	return d.expect(ctx, since, "via NOTIFY")
 }
 
-func (d *postgresDemo) rollsBack(ctx context.Context) error {
+func (d *postgresDemo) showRollback(ctx context.Context) error {
 	if _, err := d.order(ctx, 2, "a mistake", "ROLLBACK"); err != nil {
 		return err
 	}
 	wait, cancel := context.WithTimeout(ctx, d.Poll+d.Poll/2)
 	defer cancel()
-	if e, err := d.readers[0].Next(wait); err == nil {
+	if e, err := d.subscribers[0].Next(wait); err == nil {
 		return fmt.Errorf("demo: received offset %d from a rolled-back transaction", e.Offset)
 	}
-	d.quiet("nothing is delivered, even after a poll; the next transaction reuses the offset")
+	d.printDim("nothing is delivered, even after a poll; the next transaction reuses the offset")
 	since, err := d.order(ctx, 2, "a table", "COMMIT")
 	if err != nil {
 		return err
@@ -261,7 +263,7 @@ func (d *postgresDemo) rollsBack(ctx context.Context) error {
 
 // blockConnections makes the database reject new connections, so that the listener cannot reconnect. It
 // returns a function that undoes this. A database that the user provided is not changed.
-func (d *postgresDemo) blockConnections(ctx context.Context) (how string, open func() error, err error) {
+func (d *postgresDemo) blockConnections(ctx context.Context) (via string, open func() error, err error) {
 	if d.server == nil {
 		return "via polling or after the listener reconnected", func() error { return nil }, nil
 	}
@@ -281,22 +283,22 @@ func (d *postgresDemo) blockConnections(ctx context.Context) (how string, open f
 	}, nil
 }
 
-func (d *postgresDemo) listenerIsCut(ctx context.Context) error {
-	how, open, err := d.blockConnections(ctx)
+func (d *postgresDemo) showListenerLoss(ctx context.Context) error {
+	via, open, err := d.blockConnections(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = open() }() // needed only if the demo fails before the call below
 	var cut int
-	if err := d.db.QueryRow(ctx, cutSQL).Scan(&cut); err != nil {
+	if err := d.db.QueryRow(ctx, terminateListenersSQL).Scan(&cut); err != nil {
 		return fmt.Errorf("demo: %w", err)
 	}
-	d.say("\n%s", d.Style.Bold("terminated the broker's LISTEN connection; the next commit sends no notification"))
+	d.printLine("\n%s", d.Style.Bold("terminated the broker's LISTEN connection; the next commit sends no notification"))
 	since, err := d.order(ctx, 3, "a chair", "COMMIT", "SET LOCAL felix.notify = off")
 	if err != nil {
 		return err
 	}
-	if err := d.expect(ctx, since, how); err != nil {
+	if err := d.expect(ctx, since, via); err != nil {
 		return err
 	}
 	if err := open(); err != nil {

@@ -15,7 +15,7 @@ const minSize = 8
 // publisher publishes numbered records one batch at a time, and retries those with a retryable error.
 type publisher struct {
 	records, size int
-	say           func(format string, args ...any)
+	logf          func(format string, args ...any)
 
 	took    time.Duration
 	longest time.Duration     // longest wait for a batch's acknowledgement
@@ -70,7 +70,7 @@ func (p *publisher) batch(ctx context.Context, pub *client.Publisher, numbers []
 		case errors.As(err, &refused) && errors.Is(err, client.ErrRetryable):
 			if len(again) == 0 {
 				p.refused[refused.Reason]++
-				p.say("publish rejected, retrying: %s", refused.Reason)
+				p.logf("publish rejected, retrying: %s", refused.Reason)
 			}
 			again = append(again, numbers[i])
 			pause = max(pause, refused.RetryAfter)

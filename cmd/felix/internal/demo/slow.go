@@ -27,7 +27,7 @@ const (
 	tailBytes     = 512 << 10 // below queueBytes, so that catching up must read from disk
 	batchBytes    = 64 << 10
 	// bufferSlack allows for the data in socket, broker and client buffers.
-	slack = 1 << 20
+	bufferSlack = 1 << 20
 
 	// blockTimeout is how long a subscriber may block the publisher. publishWait is how long one publish waits
 	// before it is rejected. Both are shorter than the broker's defaults.
@@ -98,8 +98,8 @@ func (c SlowConfig) Validate() error {
 // minRecords returns the number of records that equals twice the data that can be in flight to a subscriber.
 func minRecords(size int) int {
 	batch := batchRecords(size)
-	underWay := max(queueBytes, queueBatches*batch*size) + stalledWindow + slack
-	return (2*underWay + size - 1) / size
+	inFlight := max(queueBytes, queueBatches*batch*size) + stalledWindow + bufferSlack
+	return (2*inFlight + size - 1) / size
 }
 
 // batchRecords returns the number of records per batch.
@@ -128,7 +128,7 @@ func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err er
 	}
 	defer func() { err = errors.Join(err, l.stop(ctx)) }()
 	for _, policy := range cfg.Policies {
-		r, err := slowRun(ctx, l, cfg, policy)
+		r, err := runPolicy(ctx, l, cfg, policy)
 		if err != nil {
 			return results, fmt.Errorf("demo with policy %s: %w", policy, err)
 		}
@@ -138,7 +138,7 @@ func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err er
 }
 
 // runPolicy runs the demo for one policy.
-func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Result, err error) {
+func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy string) (r Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.Within)
 	defer cancel()
 	name := admin.Name{Tenant: tenant, Namespace: namespace, Stream: "slow-" + policy}
@@ -164,7 +164,7 @@ func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Re
 	defer func() { _ = slow.Close() }() // all results are already counted
 
 	stream := client.Stream{Namespace: name.Namespace, Name: name.Stream}
-	readers := []*reader{
+	readers := []*subscriber{
 		{name: "healthy subscriber 1", client: fast},
 		{name: "healthy subscriber 2", client: fast},
 		{name: "stalled subscriber", client: slow, stallAfter: beforeStall, stalled: make(chan struct{}), release: make(chan struct{})},
@@ -188,12 +188,12 @@ func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Re
 			return nil
 		})
 	}
-	p := publisher{records: cfg.Records, size: cfg.Size, say: cfg.Say}
+	p := publisher{records: cfg.Records, size: cfg.Size, logf: cfg.Say}
 	group.Go(func() error {
 		if err := p.run(ctx, fast, stream); err != nil {
 			return fmt.Errorf("publisher: %w", err)
 		}
-		seen, err := worstReader(ctx, l, name)
+		seen, err := slowestSubscriber(ctx, l, name)
 		if err != nil {
 			return err
 		}
@@ -213,7 +213,7 @@ func slowRun(ctx context.Context, l *local, cfg SlowConfig, policy string) (r Re
 	return r, nil
 }
 
-func dial(ctx context.Context, l *local, window uint64) (*client.Client, error) {
+func dial(ctx context.Context, l *localBroker, window uint64) (*client.Client, error) {
 	cfg, err := l.clientConfig(nil)
 	if err != nil {
 		return nil, err
@@ -223,7 +223,7 @@ func dial(ctx context.Context, l *local, window uint64) (*client.Client, error) 
 }
 
 // slowestSubscriber returns the broker's view of the subscriber with the highest lag.
-func worstReader(ctx context.Context, l *local, name admin.Name) (Seen, error) {
+func slowestSubscriber(ctx context.Context, l *localBroker, name admin.Name) (Seen, error) {
 	readers, err := l.Admin().Subscriptions(ctx, name)
 	if err != nil {
 		return Seen{}, err

@@ -49,7 +49,7 @@ func resultTable(results []Result, paint Paint) string {
 			return paint.Bad(text)
 		})
 		row("  gaps, duplicates", func(r *Result) string { return fmt.Sprintf("%d, %d", r.Readers[i].Gaps, r.Readers[i].Repeats) })
-		row("  disconnected", func(r *Result) string { return ending(&r.Readers[i]) })
+		row("  disconnected", func(r *Result) string { return disconnectSummary(&r.Readers[i]) })
 	}
 	row("  resume offset", func(r *Result) string { return lastLag(r, func(l Lag) uint64 { return l.ResumeFrom }) })
 	row("  first missed offset", func(r *Result) string { return lastLag(r, func(l Lag) uint64 { return l.FirstMissing }) })
@@ -79,7 +79,7 @@ func resultTable(results []Result, paint Paint) string {
 	return b.String()
 }
 
-func ending(r *ReaderResult) string {
+func disconnectSummary(r *ReaderResult) string {
 	if len(r.Lagged) == 0 {
 		return "no"
 	}

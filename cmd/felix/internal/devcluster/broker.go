@@ -30,11 +30,11 @@ type Broker struct {
 
 	mu sync.Mutex
 	// proc is the most recent process, or nil if none was started. It is guarded by mu.
-	run *run
+	proc *process
 }
 
 // process is one execution of a broker.
-type run struct {
+type process struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
 	err    error // the exit error; set before exited is closed
@@ -64,7 +64,7 @@ func (b *Broker) LogFile() string { return filepath.Join(b.Dir, "broker.log") }
 func (b *Broker) Start() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.run != nil && !b.run.over() {
+	if b.proc != nil && !b.proc.hasExited() {
 		return fmt.Errorf("broker %s: %w", b.Name, ErrRunning)
 	}
 	log, err := os.OpenFile(b.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -77,8 +77,8 @@ func (b *Broker) Start() error {
 	if err := cmd.Start(); err != nil {
 		return errors.Join(fmt.Errorf("broker %s: %w", b.Name, err), log.Close())
 	}
-	r := &run{cmd: cmd, exited: make(chan struct{})}
-	b.run = r
+	r := &process{cmd: cmd, exited: make(chan struct{})}
+	b.proc = r
 	go func() {
 		r.err = errors.Join(cmd.Wait(), log.Close())
 		close(r.exited)
@@ -86,7 +86,7 @@ func (b *Broker) Start() error {
 	return nil
 }
 
-func (r *run) over() bool {
+func (r *process) hasExited() bool {
 	select {
 	case <-r.exited:
 		return true
@@ -95,40 +95,40 @@ func (r *run) over() bool {
 	}
 }
 
-func (b *Broker) current() *run {
+func (b *Broker) current() *process {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.run
+	return b.proc
 }
 
 // closedChan is the result of Exited for a broker that was never started.
-var never = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
+var closedChan = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
 // Exited returns a channel that is closed when the current process has exited, or immediately if there is none.
 func (b *Broker) Exited() <-chan struct{} {
 	if r := b.current(); r != nil {
 		return r.exited
 	}
-	return never
+	return closedChan
 }
 
 // Running reports whether the broker's process is running.
 func (b *Broker) Running() bool {
 	r := b.current()
-	return r != nil && !r.over()
+	return r != nil && !r.hasExited()
 }
 
 // Pid returns the process ID, or 0 if the broker is not running.
 func (b *Broker) Pid() int {
-	if r := b.current(); r != nil && !r.over() {
+	if r := b.current(); r != nil && !r.hasExited() {
 		return r.cmd.Process.Pid
 	}
 	return 0
 }
 
 // ExitErr returns the error with which the last process exited. It is nil after a clean exit or while running.
-func (b *Broker) Why() error {
-	if r := b.current(); r != nil && r.over() {
+func (b *Broker) ExitErr() error {
+	if r := b.current(); r != nil && r.hasExited() {
 		return r.err
 	}
 	return nil
@@ -136,7 +136,7 @@ func (b *Broker) Why() error {
 
 // Ready waits until the broker reports that it is ready. It returns an error if the process exits first.
 func (b *Broker) Ready(ctx context.Context) error {
-	c := &admin.Client{BaseURL: "http://" + b.Admin, HTTP: oneRequest}
+	c := &admin.Client{BaseURL: "http://" + b.Admin, HTTP: noKeepAliveClient}
 	exited := b.Exited()
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
@@ -154,7 +154,7 @@ func (b *Broker) Ready(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-exited:
-			return fmt.Errorf("broker %s exited before becoming ready: %w\n%s", b.Name, b.Why(), b.LastWords(2<<10))
+			return fmt.Errorf("broker %s exited before becoming ready: %w\n%s", b.Name, b.ExitErr(), b.LogTail(2<<10))
 		case <-ctx.Done():
 			return fmt.Errorf("waiting for broker %s: %w; %w", b.Name, last, ctx.Err())
 		}
@@ -164,7 +164,7 @@ func (b *Broker) Ready(ctx context.Context) error {
 // Signal sends a signal, such as SIGSTOP or SIGCONT, to the process.
 func (b *Broker) Signal(s syscall.Signal) error {
 	r := b.current()
-	if r == nil || r.over() {
+	if r == nil || r.hasExited() {
 		return fmt.Errorf("broker %s: %w", b.Name, os.ErrProcessDone)
 	}
 	return r.cmd.Process.Signal(s)
@@ -182,7 +182,7 @@ func (b *Broker) Kill() {
 // unless the exit was clean.
 func (b *Broker) Terminate(ctx context.Context) error {
 	r := b.current()
-	if r == nil || r.over() {
+	if r == nil || r.hasExited() {
 		return nil
 	}
 	if err := r.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -195,7 +195,7 @@ func (b *Broker) Terminate(ctx context.Context) error {
 		return fmt.Errorf("broker %s did not shut down in time and was killed: %w", b.Name, ctx.Err())
 	}
 	if r.err != nil {
-		return fmt.Errorf("broker %s exited: %w\n%s", b.Name, r.err, b.LastWords(2<<10))
+		return fmt.Errorf("broker %s exited: %w\n%s", b.Name, r.err, b.LogTail(2<<10))
 	}
 	return nil
 }
@@ -209,7 +209,7 @@ func (b *Broker) Wipe() error {
 }
 
 // LogTail returns the complete lines within the last n bytes of the log.
-func (b *Broker) LastWords(n int) string {
+func (b *Broker) LogTail(n int) string {
 	text, err := os.ReadFile(b.LogFile())
 	if err != nil {
 		return err.Error()

@@ -33,9 +33,9 @@ func one(t *testing.T, text string) *Broker {
 // saysWithin waits for a line in the log.
 func saysWithin(t *testing.T, b *Broker, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(b.LastWords(1<<10), want); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(b.LogTail(1<<10), want); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("it does not say %q, but %q", want, b.LastWords(1<<10))
+			t.Fatalf("it does not say %q, but %q", want, b.LogTail(1<<10))
 		}
 	}
 }
@@ -63,16 +63,16 @@ func TestProcess(t *testing.T) {
 	if err := b.Signal(syscall.SIGCONT); err != nil {
 		t.Error(err)
 	}
-	if err := b.Terminate(t.Context()); err != nil || b.Running() || b.Why() != nil {
-		t.Errorf("terminate: %v, running %v, %v", err, b.Running(), b.Why())
+	if err := b.Terminate(t.Context()); err != nil || b.Running() || b.ExitErr() != nil {
+		t.Errorf("terminate: %v, running %v, %v", err, b.Running(), b.ExitErr())
 	}
 	saysWithin(t, b, "over")
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}
 	b.Kill()
-	if b.Running() || b.Why() == nil {
-		t.Errorf("killed: running %v, %v", b.Running(), b.Why())
+	if b.Running() || b.ExitErr() == nil {
+		t.Errorf("killed: running %v, %v", b.Running(), b.ExitErr())
 	}
 	if err := b.Signal(syscall.SIGSTOP); !errors.Is(err, os.ErrProcessDone) {
 		t.Errorf("signal to nobody: %v", err)

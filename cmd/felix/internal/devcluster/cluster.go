@@ -24,8 +24,8 @@ const (
 	maxBrokers     = 9
 	defaultPort    = 5000
 	// readyTimeout and stopTimeout limit the waits for a cluster to start and to stop.
-	readyWithin = 60 * time.Second
-	stopWithin  = 20 * time.Second
+	readyTimeout = 60 * time.Second
+	stopTimeout  = 20 * time.Second
 )
 
 // Config configures a cluster. A zero field selects its default.
@@ -138,7 +138,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
 	for _, b := range c.Brokers {
@@ -154,7 +154,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 // Settled waits until every group has all its replicas and they are up to date. A new cluster starts with one
 // broker and adds the others one at a time, so until then a single broker may have the only copy of some data.
 func (c *Cluster) Settled(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -162,7 +162,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 	for {
 		st, err := c.HTTP(c.Brokers[0]).ClusterStatus(ctx)
 		if err == nil {
-			if err = c.unsettled(&st); err == nil {
+			if err = c.checkSettled(&st); err == nil {
 				return nil
 			}
 		}
@@ -178,7 +178,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 }
 
 // checkSettled returns an error that describes why the cluster has not settled, or nil if it has.
-func (c *Cluster) unsettled(st *admin.ClusterStatus) error {
+func (c *Cluster) checkSettled(st *admin.ClusterStatus) error {
 	if st.Problem != "" || len(st.Brokers) < len(c.Brokers) || len(st.Groups) == 0 {
 		return fmt.Errorf("status lists %d brokers and %d groups (%s)", len(st.Brokers), len(st.Groups), st.Problem)
 	}
@@ -198,7 +198,7 @@ func (c *Cluster) unsettled(st *admin.ClusterStatus) error {
 
 // Stop terminates all brokers and waits for them. It kills those still running after stopTimeout or when ctx ends.
 func (c *Cluster) Stop(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, stopWithin)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	var group errgroup.Group
 	for _, b := range c.Brokers {
@@ -235,8 +235,8 @@ func (c *Cluster) Broker(name string) *Broker {
 
 // HTTP returns a client for one broker's admin API.
 func (c *Cluster) HTTP(b *Broker) *admin.Client {
-	return &admin.Client{BaseURL: "http://" + b.Admin, Token: c.Token, HTTP: oneRequest}
+	return &admin.Client{BaseURL: "http://" + b.Admin, Token: c.Token, HTTP: noKeepAliveClient}
 }
 
 // noKeepAliveClient does not reuse connections, because brokers are stopped and restarted.
-var oneRequest = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
+var noKeepAliveClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}

@@ -99,7 +99,7 @@ func TestPrepareAgain(t *testing.T) {
 	// A context where the command line looks names the same certificates.
 	left := filepath.Join(t.TempDir(), "dev", "context.yaml")
 	for range 2 {
-		if err := again.LeaveContext(left); err != nil {
+		if err := again.CopyContext(left); err != nil {
 			t.Fatal(err)
 		}
 	}

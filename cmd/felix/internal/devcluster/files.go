@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-const tokenFor = 30 * 24 * time.Hour
+const tokenLifetime = 30 * 24 * time.Hour
 
 // write creates any missing keys and certificates, and rewrites all configuration files.
 func (c *Cluster) write(cfg *Config, now time.Time) error {
@@ -27,7 +27,7 @@ func (c *Cluster) write(cfg *Config, now time.Time) error {
 	}
 	// Clients verify a broker's IP address as localhost. They trust a separate CA, so that a client-facing
 	// certificate cannot be used to join the cluster.
-	serving, err := issued(filepath.Join(c.Dir, "tls", "ca"), filepath.Join(c.Dir, "tls"), "localhost", now)
+	serving, err := ensureCertificate(filepath.Join(c.Dir, "tls", "ca"), filepath.Join(c.Dir, "tls"), "localhost", now)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (c *Cluster) write(cfg *Config, now time.Time) error {
 		peers[i] = b.Peer
 	}
 	for i, b := range c.Brokers {
-		files, err := issued(filepath.Join(c.Dir, "ca"), filepath.Join(b.Dir, "peer"), b.Name, now)
+		files, err := ensureCertificate(filepath.Join(c.Dir, "ca"), filepath.Join(b.Dir, "peer"), b.Name, now)
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (c *Cluster) write(cfg *Config, now time.Time) error {
 			Admin: broker.Admin{Listen: b.Admin},
 			Auth:  broker.Auth{Keys: map[string]string{Tenant: jwks}, SystemTenant: Tenant},
 			Cluster: &broker.Cluster{
-				Listen: b.Peer, Advertise: b.Peer, Join: others(peers, i), Found: i == 0,
+				Listen: b.Peer, Advertise: b.Peer, Join: without(peers, i), Found: i == 0,
 				CAFile: files.CA, CertFile: files.Cert, KeyFile: files.Key,
 			},
 		}
@@ -66,7 +66,7 @@ func (c *Cluster) write(cfg *Config, now time.Time) error {
 }
 
 // ensureCertificate issues a certificate in dir, and creates its CA, unless they already exist.
-func issued(ca, dir, name string, now time.Time) (pki.Paths, error) {
+func ensureCertificate(ca, dir, name string, now time.Time) (pki.Paths, error) {
 	files := pki.In(dir)
 	if _, err := os.Stat(files.Cert); err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return files, err
@@ -77,7 +77,7 @@ func issued(ca, dir, name string, now time.Time) (pki.Paths, error) {
 	return files, pki.Issue(ca, dir, name, now)
 }
 
-func others(all []string, i int) []string {
+func without(all []string, i int) []string {
 	return append(append([]string{}, all[:i]...), all[i+1:]...)
 }
 
@@ -120,7 +120,7 @@ func (c *Cluster) writeKeys(sharedKey string, now time.Time) (jwks string, err e
 	}
 	const streams, caches = ":stream:" + Tenant + "/*", ":cache:" + Tenant + "/*"
 	c.Token, err = auth.Mint(key, auth.Claims{
-		Subject: "developer", Tenant: Tenant, IssuedAt: now, Expires: now.Add(tokenFor),
+		Subject: "developer", Tenant: Tenant, IssuedAt: now, Expires: now.Add(tokenLifetime),
 		Permissions: []string{
 			"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams, "tenant.manage:cluster",
 			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*",
@@ -152,7 +152,7 @@ func (c *Cluster) writeContext() error {
 func DirOf(context settings.ContextFile) string { return filepath.Dir(filepath.Dir(context.CAFile)) }
 
 // CopyContext copies the context file to path and writes the token next to it, as a development broker does.
-func (c *Cluster) LeaveContext(path string) error {
+func (c *Cluster) CopyContext(path string) error {
 	at, err := filepath.Abs(path)
 	if err != nil || at == c.ContextFile {
 		return err

@@ -23,7 +23,7 @@ func choosePorts(ctx context.Context, cfg *Config, brokers []*Broker) error {
 			at := func(n int) string { return net.JoinHostPort(host, strconv.Itoa(first+10*i+n)) }
 			b.Addr, b.Admin, b.Peer = at(0), at(1), at(2)
 		}
-		err := allFree(ctx, brokers)
+		err := checkPortsFree(ctx, brokers)
 		if err == nil || cfg.Port != 0 {
 			return err
 		}
@@ -77,7 +77,7 @@ func splitHTTP(addr string) (string, int, error) {
 }
 
 // checkPortsFree returns an error if any of the brokers' addresses is in use.
-func allFree(ctx context.Context, brokers []*Broker) error {
+func checkPortsFree(ctx context.Context, brokers []*Broker) error {
 	for _, b := range brokers {
 		c, err := listen.ListenPacket(ctx, "udp", b.Addr)
 		if err != nil {

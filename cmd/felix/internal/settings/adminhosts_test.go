@@ -85,7 +85,7 @@ func TestAdminOfABrokerThatHangs(t *testing.T) {
 		_, _ = io.WriteString(w, "answer")
 	}))
 	defer srv.Close()
-	a, err := newAnyBroker(&http.Transport{}, []string{"http://" + hangs.Addr().String(), srv.URL})
+	a, err := newFailoverTransport(&http.Transport{}, []string{"http://" + hangs.Addr().String(), srv.URL})
 	if err != nil {
 		t.Fatal(err)
 	}

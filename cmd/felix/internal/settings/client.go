@@ -21,7 +21,7 @@ import (
 // A token from a context file is reread when the broker rejects it, because a development broker that restarts
 // with a new key rewrites that file. A token file is reloaded, because Kubernetes rotates it.
 func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
-	if err := s.missing("broker address", "tenant", "token"); err != nil {
+	if err := s.require("broker address", "tenant", "token"); err != nil {
 		return client.Config{}, err
 	}
 	var addrs []string
@@ -64,7 +64,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 	if !s.adminUsesCertificate() {
 		need = append(need, "token")
 	}
-	if err := s.missing(need...); err != nil {
+	if err := s.require(need...); err != nil {
 		return nil, err
 	}
 	urls, err := adminURLs(s.AdminAddr.Value)
@@ -93,7 +93,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 		client.TokenSource = func() (string, error) { return usertext.ReadValue(s.TokenFile) }
 	}
 	if len(urls) > 1 {
-		if client.HTTP.Transport, err = newAnyBroker(transport, urls); err != nil {
+		if client.HTTP.Transport, err = newFailoverTransport(transport, urls); err != nil {
 			return nil, fmt.Errorf("admin address %q from %s: %w", s.AdminAddr.Value, s.AdminAddr.From, err)
 		}
 	}

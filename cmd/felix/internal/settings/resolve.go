@@ -37,8 +37,8 @@ type Settings struct {
 	// Context is the path of the context file, or "" if none was read.
 	Context string
 
-	looked  []string // default context files that were not found
-	network network.Host
+	searched []string // default context files that were not found
+	network  network.Host
 }
 
 // MissingError reports that a required setting is not set in any source.
@@ -64,10 +64,10 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	if path == "" {
 		path = getenv(EnvContext)
 	}
-	var looked []string
+	var searched []string
 	if path == "" {
-		looked = src.candidates()
-		path = findContextFile(looked)
+		searched = src.candidates()
+		path = findContextFile(searched)
 		// A container under an arbitrary UID may be unable to search /data. That does not imply a context file.
 		addressed := len(f.Addr) > 0 || cmp.Or(f.Admin, getenv(EnvAddr), getenv(EnvAdmin)) != ""
 		if _, err := os.Stat(path); addressed && errors.Is(err, fs.ErrPermission) {
@@ -76,7 +76,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	}
 	var file ContextFile
 	if path != "" {
-		looked = nil
+		searched = nil
 		var err error
 		if file, err = ReadContextFile(path); err != nil {
 			return nil, err
@@ -111,7 +111,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		Transport:  pick("--transport", f.Transport, EnvTransport, file.Transport),
 		ServerName: f.ServerName,
 		Context:    path,
-		looked:     looked,
+		searched:   searched,
 		network:    src.Network,
 	}
 	if (s.CertFile.Value == "") != (s.KeyFile.Value == "") {
@@ -135,11 +135,11 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 }
 
 // require returns a *MissingError for the first of the named settings that is not set.
-func (s *Settings) missing(need ...string) error {
-	for _, what := range need {
+func (s *Settings) require(need ...string) error {
+	for _, name := range need {
 		var v Value
-		e := &MissingError{What: what, Looked: s.looked}
-		switch what {
+		e := &MissingError{What: name, Looked: s.searched}
+		switch name {
 		case "broker address":
 			v, e.Flag, e.Env = s.Addr, "--addr", EnvAddr
 		case "admin address":

@@ -10,7 +10,7 @@ import (
 )
 
 // progressDelay is how long an operation runs before its progress line appears.
-const quietFor = time.Second
+const progressDelay = time.Second
 
 // Progress is a progress line on a terminal. It appears after progressDelay and is removed by Done.
 type Progress struct {
@@ -43,7 +43,7 @@ func NewProgress(w io.Writer, label string, total int64) *Progress {
 	if !IsTerminal(w) {
 		return &Progress{}
 	}
-	return newProgress(&lateWriter{w: w, from: time.Now().Add(quietFor), now: time.Now}, label, total)
+	return newProgress(&lateWriter{w: w, from: time.Now().Add(progressDelay), now: time.Now}, label, total)
 }
 
 // NewLoggedProgress is NewProgress for unattended commands. Without a terminal, it prints a line every 10 s.

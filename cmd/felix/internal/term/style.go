@@ -40,7 +40,7 @@ func (s Style) Warn(t string) string { return s.paint(text.FgYellow, t) }
 func (s Style) Bad(t string) string { return s.paint(text.FgRed, t) }
 
 // Series colours text with the i-th colour of a small palette, to distinguish interleaved sources.
-func (s Style) Voice(i int, t string) string {
-	voices := [...]text.Color{text.FgCyan, text.FgMagenta, text.FgBlue, text.FgHiYellow}
-	return s.paint(voices[i%len(voices)], t)
+func (s Style) Series(i int, t string) string {
+	palette := [...]text.Color{text.FgCyan, text.FgMagenta, text.FgBlue, text.FgHiYellow}
+	return s.paint(palette[i%len(palette)], t)
 }

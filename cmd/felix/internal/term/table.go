@@ -13,11 +13,11 @@ import (
 
 // Table formats rows of text in borderless columns under a header.
 type Table struct {
-	header table.Row
-	rows   []table.Row
-	config []table.ColumnConfig
-	rare   []int // columns that are hidden when empty
-	width  int
+	header   table.Row
+	rows     []table.Row
+	config   []table.ColumnConfig
+	optional []int // columns that are hidden when empty
+	width    int
 }
 
 // NewTable returns a table with the given column names. The prefix ">" aligns a column to the right, and "?"
@@ -32,7 +32,7 @@ func NewTable(columns ...string) *Table {
 			t.config = append(t.config, table.ColumnConfig{Number: i + 1, Align: text.AlignRight, AlignHeader: text.AlignRight})
 		case '?':
 			c = c[1:]
-			t.rare = append(t.rare, i)
+			t.optional = append(t.optional, i)
 		}
 		t.header = append(t.header, usertext.Escape(c))
 	}
@@ -84,7 +84,7 @@ func (t *Table) String() string {
 		Size:    table.SizeOptions{WidthMax: t.width},
 	})
 	config := slices.Clone(t.config)
-	for _, column := range t.rare {
+	for _, column := range t.optional {
 		if t.empty(column) {
 			config = append(config, table.ColumnConfig{Number: column + 1, Hidden: true})
 		}

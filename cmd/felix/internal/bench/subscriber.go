@@ -8,22 +8,22 @@ import (
 )
 
 // batchSource is the part of *client.Subscription that a subscriber uses.
-type batches interface {
+type batchSource interface {
 	NextBatch(ctx context.Context) ([]client.Event, error)
 	Close() error
 }
 
 // subscriber is a subscription and its delivery counts.
-type reader struct {
+type subscriber struct {
 	tally   *tally
 	window  *window
-	sub     batches
+	sub     batchSource
 	stalled bool // not read during the measurement
 	started bool
 }
 
 // run reads until the subscription ends. It returns nil if the subscription was closed.
-func (r *reader) run(ctx context.Context) error {
+func (r *subscriber) run(ctx context.Context) error {
 	for {
 		events, err := r.sub.NextBatch(ctx)
 		if err != nil {
@@ -32,7 +32,7 @@ func (r *reader) run(ctx context.Context) error {
 			}
 			return r.tally.end(err)
 		}
-		r.tally.take(events)
+		r.tally.observe(events)
 		r.window.delivered()
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // subscriber reads a whole stream and counts the records. Until run returns, other goroutines may use only
 // stalled and release.
-type reader struct {
+type subscriber struct {
 	name   string
 	client *client.Client
 	stream client.Stream
@@ -32,7 +32,7 @@ type reader struct {
 	lagged   []Lag
 }
 
-func (r *reader) subscribe(ctx context.Context, from client.Start) error {
+func (r *subscriber) subscribe(ctx context.Context, from client.Start) error {
 	// NoReconnect exposes the disconnection that the client would otherwise recover from automatically.
 	sub, err := r.client.Subscribe(ctx, r.stream, client.SubscribeConfig{Start: from, NoReconnect: true})
 	if err != nil {
@@ -45,9 +45,9 @@ func (r *reader) subscribe(ctx context.Context, from client.Start) error {
 	return nil
 }
 
-func (r *reader) close() { _ = r.sub.Close() } // Close never fails
+func (r *subscriber) close() { _ = r.sub.Close() } // Close never fails
 
-func (r *reader) run(ctx context.Context) error {
+func (r *subscriber) run(ctx context.Context) error {
 	for r.received < r.want {
 		if r.stallAfter > 0 && r.received == r.stallAfter && len(r.lagged) == 0 {
 			close(r.stalled)
@@ -78,7 +78,7 @@ func (r *reader) run(ctx context.Context) error {
 	return nil
 }
 
-func (r *reader) count(e client.Event) error {
+func (r *subscriber) count(e client.Event) error {
 	switch {
 	case !e.HasOffset:
 		return errors.New("received a record without an offset")
@@ -101,6 +101,6 @@ func (r *reader) count(e client.Event) error {
 	return nil
 }
 
-func (r *reader) result() ReaderResult {
+func (r *subscriber) result() ReaderResult {
 	return ReaderResult{Name: r.name, Received: r.received, Expected: r.want, Gaps: r.gaps, Repeats: r.repeats, Lagged: r.lagged}
 }
