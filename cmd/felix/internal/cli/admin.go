@@ -8,10 +8,10 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// askWithin bounds one question to the admin.
+// adminTimeout limits one admin API request.
 const askWithin = 15 * time.Second
 
-// asking is a client of the admin and whose streams it asks for.
+// adminClient is an admin API client together with the configured tenant.
 type asking struct {
 	*admin.Client
 
@@ -19,7 +19,7 @@ type asking struct {
 	settings *settings.Settings
 }
 
-// ask runs f with a client of the admin that the settings name.
+// withAdmin runs f with a client for the configured admin API.
 func (a *app) ask(ctx context.Context, f func(context.Context, asking) error) error {
 	s, err := a.resolve()
 	if err != nil {
@@ -36,7 +36,7 @@ func (a *app) ask(ctx context.Context, f func(context.Context, asking) error) er
 	return explainRefusal(s, f(ctx, asking{Client: c, tenant: s.Tenant.Value, settings: s}))
 }
 
-// name is the full name of a stream that somebody wrote as NAME or NAMESPACE/NAME.
+// name parses NAME or NAMESPACE/NAME as a stream of the configured tenant.
 func (q asking) name(text string) (admin.Name, error) {
 	s, err := parseStream(text)
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package cli
 
-// brokerIn cannot know: brokers take no lock on these systems.
+// brokerIn finds no broker, because brokers do not lock their data directory on this platform.
 func brokerIn(string) (folder, process string) { return "", "" }

@@ -13,9 +13,9 @@ import (
 	"felix.dev/felix/cmd/felix/internal/offline"
 )
 
-// brokerIn finds the data folder that dir is or belongs to, if a broker is at work in it, and what is known of its
-// process. It asks for a shared lock for a moment, which a broker that starts in that very moment would take for
-// another broker.
+// brokerIn returns the data directory that contains dir if a running broker has locked it, and a description
+// of that process. The check briefly takes a shared lock, which would make a broker that starts at that
+// instant fail as if another were running.
 func brokerIn(dir string) (folder, process string) {
 	at, err := filepath.Abs(dir)
 	if err != nil {
@@ -42,6 +42,6 @@ func locked(path string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = f.Close() }() // gives the lock up
+	defer func() { _ = f.Close() }() // releases the lock
 	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
 }

@@ -61,7 +61,7 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 	return cmd
 }
 
-// askAnyTenant is ask for commands that span tenants and need one only to complete a stream name.
+// withAdminAnyTenant is withAdmin for commands that span tenants and need one only to complete a stream name.
 func (a *app) askAnyTenant(f func(asking) error) error {
 	s, err := a.resolve()
 	if err != nil {

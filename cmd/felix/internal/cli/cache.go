@@ -29,7 +29,7 @@ func (a *app) cacheCommand() *cobra.Command {
 	return cmd
 }
 
-// askCache runs an admin request about the cache that arg names.
+// withCacheAdmin runs an admin request for the cache that arg names.
 func (a *app) askCache(cmd *cobra.Command, arg string, f func(context.Context, asking, admin.CacheName) error) error {
 	name, err := parseName("cache", arg)
 	if err != nil {

@@ -29,10 +29,10 @@ on the resource "cluster". Changes and verify require tenant.manage. They are id
 	return cmd
 }
 
-// pollEvery is how often a command that waits asks how far things have come.
+// pollInterval is how often a waiting command checks the progress of its operation.
 const pollEvery = time.Second
 
-// clusterWait are the flags of commands that start something that takes its time.
+// clusterWait contains the flags of commands that start a long-running operation.
 type clusterWait struct {
 	noWait bool
 	within time.Duration
@@ -45,7 +45,7 @@ func newClusterWait(cmd *cobra.Command) *clusterWait {
 	return w
 }
 
-// change asks for a change of the cluster. The same request id serves all attempts.
+// changeCluster sends a cluster change with a timeout. All attempts use the same request ID.
 func (a *app) change(ctx context.Context, what string, do func(ctx context.Context, requestID string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
@@ -55,10 +55,10 @@ func (a *app) change(ctx context.Context, what string, do func(ctx context.Conte
 	return nil
 }
 
-// progressOf says in one line how far something has come, and whether that was it.
+// progressFunc returns a one-line description of an operation's progress and whether it is complete.
 type progressOf func(admin.ClusterStatus) (line string, done bool)
 
-// followCluster shows on standard error how far something has come, a line whenever there is news, until it is done.
+// followCluster polls until an operation is complete, and prints its progress to standard error whenever it changes.
 func (a *app) followCluster(ctx context.Context, q asking, w *clusterWait, what string, progress progressOf) (admin.ClusterStatus, error) {
 	if w.within > 0 {
 		var cancel context.CancelFunc
@@ -75,7 +75,7 @@ func (a *app) followCluster(ctx context.Context, q asking, w *clusterWait, what 
 			return st, fmt.Errorf("%s: %w", what, err)
 		case done:
 			return st, nil
-		case line != said && ctx.Err() == nil: // that there was no more time for an answer is no news
+		case line != said && ctx.Err() == nil: // a request cut short by --timeout is not progress
 			said = line
 			fmt.Fprintln(a.env.Stderr, line)
 		}
@@ -87,7 +87,8 @@ func (a *app) followCluster(ctx context.Context, q asking, w *clusterWait, what 
 	}
 }
 
-// askProgress asks once. That the broker cannot answer now is news like any other: what was begun goes on without it.
+// pollProgress fetches the progress once. It reports a retryable error as a progress line, because the
+// operation continues without this broker.
 func (a *app) askProgress(ctx context.Context, q asking, progress progressOf) (st admin.ClusterStatus, line string, done bool, err error) {
 	ask, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
@@ -103,7 +104,7 @@ func (a *app) askProgress(ctx context.Context, q asking, progress progressOf) (s
 	return st, "cannot get the cluster status: " + oneLine(err), false, nil
 }
 
-// stillGoing says that nobody waits any more, which changes nothing for the cluster.
+// stillInProgress returns the error for a wait that timed out or was interrupted. The operation itself continues.
 func stillGoing(ctx context.Context, what, said string) error {
 	text := what + " is still in progress and continues in the background"
 	if said != "" {
@@ -115,7 +116,7 @@ func stillGoing(ctx context.Context, what, said string) error {
 	return &interruptedError{text}
 }
 
-// completesBrokers makes the shell complete a command's first argument with the names of brokers.
+// completeBrokers registers broker names as the shell completions of a command's first argument.
 func (a *app) completesBrokers(cmd *cobra.Command) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
@@ -125,10 +126,10 @@ func (a *app) completesBrokers(cmd *cobra.Command) {
 	}
 }
 
-// brokerNames are the brokers of the cluster; none, which is no error, if it cannot be asked.
+// brokerNames returns the names of the cluster's brokers, or nil if the request fails.
 func (a *app) brokerNames(cmd *cobra.Command) []string {
 	var names []string
-	_ = a.ask(cmd.Context(), func(ctx context.Context, q asking) error { // see above
+	_ = a.ask(cmd.Context(), func(ctx context.Context, q asking) error { // completion ignores errors
 		ctx, cancel := context.WithTimeout(ctx, completeWithin)
 		defer cancel()
 		st, err := q.ClusterStatus(ctx)
@@ -140,7 +141,7 @@ func (a *app) brokerNames(cmd *cobra.Command) []string {
 	return names
 }
 
-// brokerOf finds a broker in a status; nil: there is none of this name.
+// brokerOf returns the broker with the given node ID, or nil if there is none.
 func brokerOf(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
 	for i := range st.Brokers {
 		if st.Brokers[i].Node == node {
@@ -150,7 +151,7 @@ func brokerOf(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
 	return nil
 }
 
-// groupIn finds a group in a status; nil: there is none with this number.
+// groupIn returns the Raft group with the given ID, or nil if there is none.
 func groupIn(st *admin.ClusterStatus, id uint32) *admin.ClusterGroup {
 	for i := range st.Groups {
 		if st.Groups[i].Group == id {

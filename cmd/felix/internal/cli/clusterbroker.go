@@ -51,12 +51,12 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 	return cmd
 }
 
-// drainProgress says what a broker still holds.
+// drainProgress reports the replicas, leaderships and shards that remain on a broker.
 func drainProgress(node string) progressOf {
 	return func(st admin.ClusterStatus) (string, bool) {
 		b := brokerOf(&st, node)
 		if b == nil {
-			return "", true // removed meanwhile
+			return "", true // the broker was removed during the drain
 		}
 		if !b.Holds() {
 			return "", true

@@ -20,7 +20,7 @@ const (
 	maxCertDays     = 10 * 365
 )
 
-// nodeName is what a member of a cluster may be called.
+// nodeName matches a valid node ID.
 var nodeName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (a *app) clusterCerts() *cobra.Command {

@@ -57,7 +57,7 @@ group's replica in the opposite direction.`,
 	return cmd
 }
 
-// moveProgress says how far a replica has come.
+// moveProgress reports the progress of a replica move.
 func moveProgress(id uint32, from, to string) progressOf {
 	return func(st admin.ClusterStatus) (string, bool) {
 		g := groupIn(&st, id)
@@ -154,7 +154,7 @@ leaders automatically, at a slower pace.`,
 	return cmd
 }
 
-// balanceProgress counts the groups that another broker should and could lead.
+// balanceProgress counts the groups that are not led by their preferred available broker.
 func balanceProgress(st admin.ClusterStatus) (string, bool) {
 	n := 0
 	for i := range st.Groups {
@@ -165,7 +165,7 @@ func balanceProgress(st admin.ClusterStatus) (string, bool) {
 	return fmt.Sprintf("%s waiting for a leadership transfer", term.Plural(n, "group")), n == 0
 }
 
-// shouldLead is the first of a group's brokers that could lead it now, or who leads it if none could.
+// preferredLeader returns the first of a group's target brokers that can lead it now, or else its current leader.
 func shouldLead(st *admin.ClusterStatus, g *admin.ClusterGroup) string {
 	for _, node := range g.Target {
 		b := brokerOf(st, node)

@@ -52,7 +52,7 @@ During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP 
 	return cmd
 }
 
-// showCluster draws a status for people.
+// showCluster prints a cluster status as tables.
 func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	leader := st.Leader
 	if leader == "" {

@@ -7,18 +7,18 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completeWithin bounds how long somebody who pressed the tab key waits.
+// completionTimeout limits the admin request of a shell completion.
 const completeWithin = 2 * time.Second
 
-// completes makes the shell complete a command's first arguments, up to most, with the names of streams. Without a
-// broker there are none to offer, which is no error.
+// completeStreams registers stream names as the shell completions of a command's first maxArgs arguments.
+// Without a reachable broker, it offers none.
 func (a *app) completes(cmd *cobra.Command, most int) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= most {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
 		var names []string
-		_ = a.ask(cmd.Context(), func(ctx context.Context, q asking) error { // see above
+		_ = a.ask(cmd.Context(), func(ctx context.Context, q asking) error { // completion ignores errors
 			ctx, cancel := context.WithTimeout(ctx, completeWithin)
 			defer cancel()
 			streams, err := q.Streams(ctx, q.tenant, "")

@@ -10,14 +10,14 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// connects adds to a command the flags of those that talk to a broker.
+// addConnectionFlags adds the flags of commands that contact a broker.
 func (a *app) connects(cmd *cobra.Command) {
 	a.conn.Register(cmd.Flags())
 	cmd.Flags().BoolVar(&a.verbose, "verbose", false, "log connection events")
 	_ = cmd.Flags().SetAnnotation("verbose", settings.Annotation, []string{"true"}) // fails only for a flag that does not exist
 }
 
-// dial connects to the broker that the settings name.
+// dial connects to the configured broker.
 func (a *app) dial(ctx context.Context) (*client.Client, error) {
 	if a.connected != nil {
 		return a.connected, nil
@@ -38,5 +38,5 @@ func (a *app) dial(ctx context.Context) (*client.Client, error) {
 	return c, explainRefusal(s, err)
 }
 
-// resolve finds the settings of this command line.
+// resolve resolves the connection settings of this invocation.
 func (a *app) resolve() (*settings.Settings, error) { return settings.Resolve(a.conn, a.env.Sources) }

@@ -94,7 +94,7 @@ The demo verifies each guarantee and exits with status 1 if a check fails.`,
 	return cmd
 }
 
-// demoSay tells, beside the results, what a demonstration does.
+// demoProgress returns a function that prints a demo's progress messages to standard error.
 func (a *app) demoSay() func(format string, args ...any) {
 	style := a.style()
 	return func(format string, args ...any) {
@@ -102,7 +102,7 @@ func (a *app) demoSay() func(format string, args ...any) {
 	}
 }
 
-// demoLog is where a demonstration's brokers and clients log; nil: nowhere.
+// demoLog returns the logger for a demo's brokers and clients, or nil unless verbose is set.
 func (a *app) demoLog(verbose bool) *slog.Logger {
 	if !verbose {
 		return nil
@@ -110,7 +110,7 @@ func (a *app) demoLog(verbose bool) *slog.Logger {
 	return slog.New(slog.NewTextHandler(a.env.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// notAsPromised is the error of claims that did not hold; nil if all did.
+// slowDemoError returns an error that lists the failed checks of all policies, or nil if there are none.
 func notAsPromised(results []demo.Result) error {
 	var broken []string
 	for _, r := range results {
@@ -121,7 +121,7 @@ func notAsPromised(results []demo.Result) error {
 	return brokenPromises(broken)
 }
 
-// brokenPromises is the error of claims that did not hold; nil if there are none.
+// failedChecksError returns an error that lists the failed checks, or nil if there are none.
 func brokenPromises(broken []string) error {
 	if len(broken) == 0 {
 		return nil

@@ -87,7 +87,7 @@ With --prepare, the command only writes the files and prints the commands that s
 	return cmd
 }
 
-// runCluster runs the brokers until ctx ends, or the last of them. With asDefault, it replaces the default context.
+// runCluster runs the brokers until ctx ends or all have exited. With asDefault, it replaces the default context.
 func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault bool) (err error) {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
 	fmt.Fprintln(a.env.Stderr, a.style().Dim(fmt.Sprintf("# starting %s", term.Plural(len(c.Brokers), "broker"))))
@@ -106,7 +106,7 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 	ended := make(chan *devcluster.Broker, len(c.Brokers))
 	for _, b := range c.Brokers {
 		go func() {
-			<-b.Exited() // Stop sees to it
+			<-b.Exited() // the deferred Stop ensures that this returns
 			ended <- b
 		}()
 	}
@@ -158,7 +158,7 @@ func (a *app) introduceCluster(c *devcluster.Cluster, style term.Style, selector
 	fmt.Fprintf(a.env.Stdout, "%s\n%s\n", try, style.Dim("the brokers run until Ctrl-C"))
 }
 
-// relative is a path as short as it can be said from here.
+// relative returns path relative to the working directory if that is shorter.
 func relative(path string) string {
 	here, err := filepath.Abs(".")
 	if err != nil {

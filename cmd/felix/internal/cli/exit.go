@@ -33,7 +33,7 @@ const (
 	exitRefused    = 4
 )
 
-// usageError is a command line that makes no sense. Trying again does not help.
+// usageError reports an invalid command line.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -41,12 +41,12 @@ func (e *usageError) Unwrap() error { return e.err }
 
 func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
-// statusError ends the process with a status of its own. What there is to say has been said.
+// statusError sets the exit status of a command that has already printed its result.
 type statusError struct{ status int }
 
 func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.status) }
 
-// report says what went wrong, in one line, and returns the exit status.
+// report prints err as one line and returns the exit status.
 func report(w io.Writer, cmd *cobra.Command, err error) int {
 	var status *statusError
 	var usage *usageError
@@ -68,14 +68,14 @@ func report(w io.Writer, cmd *cobra.Command, err error) int {
 	return exitFailure
 }
 
-// interruptedError is what somebody stopped before it was done, and what there is to know about that.
+// interruptedError reports that a signal interrupted a command, and describes the resulting state.
 type interruptedError struct{ text string }
 
 func (e *interruptedError) Error() string        { return e.text }
 func (e *interruptedError) Is(target error) bool { return target == context.Canceled }
 
-// interrupted makes one of an error that is there because ctx was cancelled: what gave up first, and how it says so,
-// is of no use to whoever pressed Ctrl-C.
+// interrupted replaces an error caused by the cancellation of ctx with an interruptedError. A user who pressed
+// Ctrl-C does not need to know which operation noticed first.
 func interrupted(ctx context.Context, err error) error {
 	if ctx.Err() == nil || err == nil {
 		return err
@@ -100,8 +100,7 @@ func describe(err error) string {
 	return text
 }
 
-// oneLine joins the lines of an error (errors.Join makes several) and takes out of it what only says how the program
-// is made.
+// oneLine joins the lines of an error, such as one from errors.Join, and removes its package prefixes.
 func oneLine(err error) string {
 	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
 	for i, line := range lines {
@@ -115,9 +114,9 @@ func oneLine(err error) string {
 }
 
 var (
-	// packages stand before the messages of their errors.
+	// packagePrefix matches the package names that start error messages.
 	packages = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench|yaml): `)
-	// doubled is an address of a list of one that is a list of one.
+	// repeatedUnreachable matches the nested message that results from a list with one address.
 	doubled = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
 )
 

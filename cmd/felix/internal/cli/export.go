@@ -20,7 +20,7 @@ import (
 
 type exportOptions struct {
 	data        string
-	name        admin.Name // any tenant if that is empty
+	name        admin.Name // an empty tenant matches any
 	incarnation string
 	shard       int
 	from        uint64

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// size is a flag with a number of bytes.
+// size is a flag value in bytes.
 type size struct{ bytes int64 }
 
 // String implements pflag.Value.

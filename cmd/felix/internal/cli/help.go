@@ -13,15 +13,15 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// Help is as wide as the terminal, within these bounds, and helpWidth without one.
+// Help text has the terminal's width within these limits, or helpWidth without a terminal.
 const (
 	minHelpWidth = 60
 	helpWidth    = 80
 	maxHelpWidth = 100
 )
 
-// setHelp makes a command and all below it show their help as people can read it: within the width of the terminal,
-// and with what a command is about before the flags that every command has which talks to a broker.
+// setHelp installs the help format for a command tree. It wraps text to the terminal's width and lists a
+// command's own flags before the connection flags.
 func (a *app) setHelp(root *cobra.Command) {
 	width := helpWidth
 	if w := term.Width(a.env.Stdout); w > 0 {
@@ -68,7 +68,7 @@ func (a *app) helpCommand(root *cobra.Command) *cobra.Command {
 	}
 }
 
-// usageText is everything of a command's help but what it is about.
+// usageText returns a command's help without the description.
 func usageText(cmd *cobra.Command, width int) string {
 	var b strings.Builder
 	section := func(title, text string) {
@@ -152,7 +152,7 @@ func flagsText(flags []flagHelp, width int) string {
 	return b.String()
 }
 
-// reflow breaks the paragraphs of a text anew. Lines that are indented are a list, each item on a line of its own.
+// reflow rewraps the paragraphs of text. Each indented line is a list item and starts a new line.
 func reflow(text string, width int) string {
 	var b strings.Builder
 	for i, paragraph := range strings.Split(strings.TrimSpace(text), "\n\n") {
@@ -175,10 +175,10 @@ func reflow(text string, width int) string {
 	return b.String()
 }
 
-// item is what a line of a list begins with: what it is about, and the gap before the text.
+// listItemPrefix matches the term of a list item and the spaces before its description.
 var item = regexp.MustCompile(`^ +\S+(?: \S+)*  +`)
 
-// hanging breaks a line; what goes on stands below where the text began.
+// hanging wraps a line with a hanging indent at the start of its description.
 func hanging(line string, width int) string {
 	return wrapAt(line, len(item.FindString(line)), width)
 }

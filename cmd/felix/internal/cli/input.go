@@ -16,17 +16,17 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// input is where the records of a publish come from: arguments, files, or standard input.
+// input provides the records to publish from arguments, files or standard input.
 type input struct {
 	args      []string
 	files     []string // "-" is standard input
 	stdin     io.Reader
-	whole     bool   // a file is one record, not one a line
+	whole     bool   // each file is one record, instead of each line
 	exact     bool   // keep a byte order mark, carriage returns and trailing empty lines
-	key       []byte // of all records, if keyed
+	key       []byte // key of all records, if keyed is set
 	keyed     bool
 	headers   []client.Header
-	separator string // a record's own key stands before the first one; "": no
+	separator string // if set, splits each record into key and payload at its first occurrence
 }
 
 // inputRecord is a record and its position in the input, for error messages.
@@ -36,7 +36,7 @@ type inputRecord struct {
 	where string
 }
 
-// each gives every record to take, which may keep it, until there are no more or take refuses.
+// each passes every record to yield, which may retain it, until the input ends or yield returns an error.
 func (in *input) each(take func(inputRecord) error) error {
 	for i, arg := range in.args {
 		if err := in.give([]byte(arg), fmt.Sprintf("record argument %d", i+1), take); err != nil {
@@ -63,7 +63,7 @@ func (in *input) file(name string, take func(inputRecord) error) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // opened read-only
 	return in.read(f, name, take)
 }
 
@@ -174,7 +174,7 @@ func isStdinDash(cmd *cobra.Command, args []string, index int) bool {
 	return len(args) == index+1 && args[index] == "-" && (literalFrom < 0 || literalFrom > index)
 }
 
-// scanLines cuts at line feeds only: a carriage return is part of the record.
+// scanLines splits only at line feeds, so a carriage return stays part of the record.
 func scanLines(data []byte, atEOF bool) (advance int, token []byte, err error) {
 	if i := bytes.IndexByte(data, '\n'); i >= 0 {
 		return i + 1, data[:i], nil

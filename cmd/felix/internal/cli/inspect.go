@@ -109,13 +109,13 @@ func (a *app) inspectTree(root string) (logs []inspected, err error) {
 	return logs, nil
 }
 
-// isSegment knows a segment by its name: twenty digits and an ending.
+// isSegment reports whether name is that of a segment file: twenty digits and ".log".
 func isSegment(name string) bool {
 	digits, ok := strings.CutSuffix(name, ".log")
 	return ok && len(digits) == 20 && strings.Trim(digits, "0123456789") == ""
 }
 
-// inspected is a log as `felix inspect -o json` prints it.
+// inspected is the JSON form of a log in `felix inspect`.
 type inspected struct {
 	Dir          string             `json:"dir"`
 	Verdict      string             `json:"verdict"`
@@ -168,7 +168,7 @@ func problemText(p *seglog.Problem) string {
 
 func (a *app) printInspected(logs []inspected, segments bool) error {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
-	// The folders stand last: they are long, and the numbers before them then fit a narrow terminal.
+	// The long directory name comes last, so that the other columns fit a narrow terminal.
 	t := term.NewTable("VERDICT", ">OLDEST", ">NEXT", ">BATCHES", ">SIZE", ">SEGMENTS", "LOG")
 	for _, l := range logs {
 		t.Row(term.Painted(paintVerdict(style, l.Verdict)), l.OldestOffset, l.NextOffset, l.Batches, term.Bytes(uint64(l.Bytes)), len(l.Segments), l.Dir)

@@ -15,7 +15,7 @@ import (
 // verdictIncomplete is the verdict of a log whose files were removed.
 const verdictIncomplete = "incomplete"
 
-// inspectDataDir checks what a broker would open in a data directory.
+// inspectDataDir checks the logs that a broker would open in a data directory.
 func (a *app) inspectDataDir(root string) ([]inspected, error) {
 	dir, err := offline.Open(root)
 	if err != nil {
@@ -58,7 +58,7 @@ func (a *app) inspectDataDir(root string) ([]inspected, error) {
 	return logs, nil
 }
 
-// addState adds the result of reading a shard's state. It returns the errors that are not about the data.
+// addState adds the result of reading a shard's state. It returns err unless that indicates lost or corrupt data.
 func (log *inspected) addState(state *shardstate.State, err error) error {
 	if err != nil && !statelog.Lost(err) {
 		return err

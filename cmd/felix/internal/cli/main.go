@@ -10,19 +10,18 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// Env is what a command may use of the process that it runs in.
+// Env contains the standard streams and environment through which a command accesses its process.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Sources        settings.Sources
 	Version        string
-	Program        string // as it was called, for commands to try next; "": felix
+	Program        string // the name used to invoke the program, for suggested commands; defaults to "felix"
 }
 
 // Main runs the command line of this process and returns its exit status.
 //
-// The first SIGINT or SIGTERM asks the command to stop, which a broker does in good order; the second one ends the
-// process at once.
+// The first SIGINT or SIGTERM starts a graceful shutdown. The second terminates the process immediately.
 func Main(version string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

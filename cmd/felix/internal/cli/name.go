@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// parseStream reads a stream's name as people write it: "orders" in the default namespace, or "shop/orders".
+// parseStream parses a stream name, such as "shop/orders", or "orders" in the default namespace.
 func parseStream(s string) (client.Stream, error) { return parseName("stream", s) }
 
 func parseName(kind, s string) (client.Stream, error) {
@@ -21,7 +21,7 @@ func parseName(kind, s string) (client.Stream, error) {
 	return client.Stream{Namespace: namespace, Name: name}, nil
 }
 
-// showStream writes a stream's name the way parseStream reads it.
+// showStream formats a stream name in the form that parseStream accepts.
 func showStream(namespace, name string) string {
 	if namespace == catalog.DefaultNamespace {
 		return name

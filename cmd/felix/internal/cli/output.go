@@ -21,10 +21,10 @@ type choice struct {
 
 func newChoice(allowed ...string) choice { return choice{value: allowed[0], allowed: allowed} }
 
-// String is the value; the flag library shows it as the default.
+// String implements pflag.Value.
 func (c *choice) String() string { return c.value }
 
-// Type is what stands for the value in a usage text.
+// Type implements pflag.Value. Help shows the result as the flag's argument.
 func (c *choice) Type() string { return strings.Join(c.allowed, "|") }
 
 // Set implements pflag.Value.
@@ -46,7 +46,7 @@ func outputFlag(cmd *cobra.Command) *choice {
 	return &c
 }
 
-// printAs writes a value in the format that was asked for; table draws it for people.
+// printAs writes value as JSON or YAML, or writes the result of table for any other format.
 func printAs(w io.Writer, format string, value any, table func() *term.Table) error {
 	switch format {
 	case "json":

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// pacer lets things happen at an even rate. When it has fallen behind it catches up, but by no more than a tenth
-// of a second or one thing, so that a pause is not followed by a flood.
+// pacer limits records to an even rate. After a pause it catches up by at most 100 ms or one record, which
+// avoids a burst.
 type pacer struct {
-	every time.Duration // 0: it never waits
+	every time.Duration // 0 disables pacing
 	next  time.Time
 }
 
@@ -19,7 +19,7 @@ func newPacer(perSecond float64) *pacer {
 	return &pacer{every: time.Duration(float64(time.Second) / perSecond)}
 }
 
-// wait returns when the next thing is due.
+// wait blocks until the next record is due.
 func (p *pacer) wait(ctx context.Context) error {
 	if p.every == 0 {
 		return nil

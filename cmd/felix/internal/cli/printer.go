@@ -39,7 +39,7 @@ func (rawPrinter) print(w *bufio.Writer, _ uint32, e client.Event) error {
 	return err
 }
 
-// jsonRecord is a line of `felix sub -o json`. Exactly one of the payloads is there.
+// jsonRecord is a line of `felix sub -o json`. At most one of the payload fields is set.
 type jsonRecord struct {
 	Offset  *uint64 `json:"offset,omitempty"`
 	Shard   uint32  `json:"shard"`

@@ -98,7 +98,7 @@ func (o *pubOptions) validate() error {
 	return nil
 }
 
-// closeWithin is how long a publisher that was told to stop waits for the answers that it is owed.
+// closeTimeout limits the wait for outstanding acknowledgements when a publisher closes.
 const closeWithin = 30 * time.Second
 
 func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) error {
@@ -106,7 +106,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // everything that matters has been answered
+	defer func() { _ = c.Close() }() // the publishers are closed first
 	var probe *client.Publisher
 	if !o.publisher.Idempotent {
 		if probe, err = c.NewPublisher(stream, client.PublisherConfig{}); err != nil {
@@ -147,7 +147,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	case t.failed > 0:
 		return fmt.Errorf("publish to %s: %w", stream, t.failure())
 	case errors.Is(err, context.Canceled) && typed:
-		return nil // Ctrl-C is how many people end what they type
+		return nil // Ctrl-C is a normal way to end interactive input
 	case errors.Is(err, context.Canceled):
 		return &interruptedError{"interrupted before the end of the input"}
 	case err != nil:

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// Ways for reading to end that are no failure.
+// These errors end a subscription normally.
 var (
 	errEnough = errors.New("record count reached")
 	errIdle   = errors.New("timed out waiting for a record")
@@ -33,20 +33,20 @@ func (e *shortError) Error() string {
 	return fmt.Sprintf("read %d of %s: %s", e.got, term.Plural(e.want, "record"), e.why)
 }
 
-// reading is one run of `felix sub`: a goroutine for each shard, and what they share.
+// subRun is the state that the per-shard goroutines of one `felix sub` share.
 type reading struct {
 	stream client.Stream
 	opts   *subOptions
 	style  term.Style
 	app    *app
 	begin  time.Time
-	ended  string // why, if by itself
+	ended  string // the reason that reading ended, for error messages
 
-	mu       sync.Mutex // guards what follows, and the order of lines on both outputs
+	mu       sync.Mutex // guards the remaining fields and orders writes to both outputs
 	out      *bufio.Writer
 	printer  printer
 	progress *term.Progress
-	history  uint64 // records below the live offsets that were not read yet
+	history  uint64 // number of unread records below the live offsets
 	got      uint64
 	bytes    uint64
 	gaps     uint64
@@ -61,7 +61,7 @@ func newReading(a *app, stream client.Stream, o *subOptions) *reading {
 	}
 }
 
-// notice tells the person something on standard error.
+// notice prints a message to standard error unless --quiet is set.
 func (r *reading) notice(format string, args ...any) {
 	if !r.opts.quiet {
 		fmt.Fprintf(r.app.env.Stderr, "%s\n", r.style.Dim(fmt.Sprintf("# "+format, args...)))
@@ -78,7 +78,7 @@ func (r *reading) run(ctx context.Context, c *client.Client, shards []uint32) er
 	subs := make([]*client.Subscription, 0, len(shards))
 	defer func() {
 		for _, s := range subs {
-			_ = s.Close() // it is over in any case
+			_ = s.Close() // Close never fails
 		}
 	}()
 	for _, shard := range shards {
@@ -123,9 +123,9 @@ func (r *reading) follow(ctx context.Context, c *client.Client, group *errgroup.
 	return nil
 }
 
-// outcome tells an end that was asked for from a failure.
+// outcome records why reading ended, and returns an error only if that was a failure.
 func (r *reading) outcome(ctx context.Context, err error) error {
-	asked := ctx.Err() != nil && errors.Is(err, context.Canceled) // Ctrl-C is how one ends a reader
+	asked := ctx.Err() != nil && errors.Is(err, context.Canceled) // Ctrl-C is the normal way to stop
 	switch cause := context.Cause(ctx); {
 	case err == nil:
 		r.ended = "reached the end of the stream"
@@ -171,8 +171,8 @@ func (r *reading) subscribeConfig(shard uint32) client.SubscribeConfig {
 	}
 }
 
-// expect sets up the progress line for a long history. On a terminal that shows the records themselves it would be
-// in their way.
+// startProgress sets up the progress line for reading history. It is disabled if the records themselves go to
+// a terminal.
 func (r *reading) expect(subs []*client.Subscription) {
 	exact := true
 	for _, s := range subs {
@@ -208,7 +208,7 @@ func (r *reading) shard(ctx context.Context, s *client.Subscription, shard uint3
 	return nil
 }
 
-// below cuts off the events at or past an offset.
+// below returns the events before the offset end.
 func below(events []client.Event, end uint64) []client.Event {
 	for i, e := range events {
 		if e.HasOffset && e.Offset >= end {
@@ -218,7 +218,7 @@ func below(events []client.Event, end uint64) []client.Event {
 	return events
 }
 
-// take prints a batch and hands it to the system at once: whoever reads the pipe is not to wait for more.
+// printBatch prints a batch and flushes standard output, so that a downstream process receives it immediately.
 func (r *reading) take(s *client.Subscription, shard uint32, events []client.Event) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/flagparse"
 )
 
-// app is what the commands of one command line share.
+// app is the state that the commands of one invocation share.
 type app struct {
 	env     Env
 	conn    settings.Flags
@@ -21,7 +21,7 @@ type app struct {
 	connected *client.Client
 }
 
-// style is for what goes to standard error.
+// style returns the style for standard error.
 func (a *app) style() term.Style { return term.NewStyle(a.env.Stderr, a.env.Sources.Getenv) }
 
 func newRoot(env Env) *cobra.Command {
@@ -80,12 +80,12 @@ the offset to resume from.`,
 	return root
 }
 
-// group makes a command that only holds others.
+// group returns a command that only contains subcommands.
 func group(use, short, long, example string) *cobra.Command {
 	return holding(&cobra.Command{Use: use, Short: short, Long: long, Example: example})
 }
 
-// holding makes a command without arguments show its help, and with an unknown one say what is near.
+// asParent makes cmd show its help when it has no arguments, and suggest similar names for an unknown subcommand.
 func holding(cmd *cobra.Command) *cobra.Command {
 	cmd.SuggestionsMinimumDistance = 2
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -102,7 +102,7 @@ func holding(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// args makes a cobra argument check end in a usage error that shows what is wanted.
+// args wraps a cobra argument check so that it returns a usage error with the expected arguments.
 func args(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {

@@ -111,18 +111,18 @@ func serveFlags(cmd *cobra.Command) *serveOptions {
 	return o
 }
 
-// brokerConfig is the configuration file with what the command line says over it.
+// brokerConfig reads the configuration file and applies the flags and environment variables to it.
 func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broker.Config, error) {
 	cfg := broker.Config{DataDir: o.data}
 	if o.config != "" {
 		var err error
 		if cfg, err = broker.ReadConfig(o.config); err != nil {
 			if _, unread := errors.AsType[*fs.PathError](err); !unread {
-				err = &usageError{err} // whoever restarts brokers can tell that it would not help
+				err = &usageError{err} // the exit status shows a supervisor that a restart cannot help
 			}
 			return cfg, err
 		}
-		// A file that does not say where is no wish to keep nothing: that is --data "".
+		// A file without data_dir uses the default directory. Only --data "" disables disk storage.
 		if given("data") || cfg.DataDir == "" {
 			cfg.DataDir = o.data
 		}
@@ -181,10 +181,10 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 	return cfg, nil
 }
 
-// logger logs on standard error, for people on a terminal and for machines otherwise.
+// logger returns a logger for standard error. By default it writes text to a terminal and JSON otherwise.
 func (a *app) logger(o *serveOptions) *slog.Logger {
 	var level slog.Level
-	_ = level.UnmarshalText([]byte(o.logLevel.value)) // one of the allowed values
+	_ = level.UnmarshalText([]byte(o.logLevel.value)) // the flag accepts only valid levels
 	options := &slog.HandlerOptions{Level: level}
 	if o.logFormat.value == "text" || o.logFormat.value == "auto" && term.IsTerminal(a.env.Stderr) {
 		return slog.New(slog.NewTextHandler(a.env.Stderr, options))
@@ -201,7 +201,7 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 		a.introduce(b, cfg)
 	}
 	over := make(chan error, 1)
-	go func() { over <- b.Wait() }() // ends with Shutdown, at the latest
+	go func() { over <- b.Wait() }() // returns no later than Shutdown
 	select {
 	case <-ctx.Done():
 		cfg.Log.Info("broker is shutting down")

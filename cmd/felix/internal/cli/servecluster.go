@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker"
 )
 
-// clusterOptions are the flags of serve that make a broker one of several.
+// clusterOptions contains the cluster flags of `felix serve`.
 type clusterOptions struct {
 	member bool
 	join   []string
@@ -32,7 +32,7 @@ func (o *clusterOptions) register(cmd *cobra.Command) {
 	f.StringVar(&o.key, "peer-key", "", "PEM file with the private key for --peer-cert")
 }
 
-// apply puts what was given over the configuration.
+// apply overrides cfg with the flags that were set.
 func (o *clusterOptions) apply(cfg *broker.Config) error {
 	cfg.NodeID = cmp.Or(o.node, cfg.NodeID)
 	if cfg.Cluster == nil && !o.member && len(o.join) == 0 {

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// relayOptions are the flags of serve that make a broker a relay.
+// relayOptions contains the relay flags of `felix serve`.
 type relayOptions struct {
 	relay      bool
 	upstream   []string
@@ -34,7 +34,7 @@ func (o *relayOptions) register(cmd *cobra.Command) {
 	f.StringSliceVar(&o.pool, "pool", nil, "HOST:PORT of a relay with the same upstream that clients can fail over to; may be repeated")
 }
 
-// apply puts what was given over the configuration. dataGiven says that --data was.
+// apply overrides cfg with the flags that were set. dataGiven reports whether --data was set.
 func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
 	if cfg.Relay == nil && !o.relay && len(o.upstream) == 0 {
 		if o.ca+o.server+o.token+o.transport != "" || len(o.tokens)+len(o.pool) > 0 {
@@ -66,7 +66,7 @@ func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
 		u.Tokens[tenant] = path
 	}
 	if !dataGiven && cfg.TLS.CertFile != "" {
-		cfg.DataDir = "" // there is only the certificate to keep
+		cfg.DataDir = "" // a relay needs the directory only for a self-signed certificate
 	}
 	cfg.Relay = &r
 	return nil

@@ -166,7 +166,7 @@ increase. The name, durability and routing are immutable.`,
 	return cmd
 }
 
-// askStream asks about the one stream that arg names; errors say which and what for.
+// withStream fetches the stream that arg names and calls then. It prefixes errors with the command and stream.
 func (a *app) askStream(cmd *cobra.Command, arg string, then func(context.Context, asking, admin.Stream) error) error {
 	return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
 		name, err := q.name(arg)

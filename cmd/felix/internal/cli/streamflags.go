@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// streamFlags are the settings of a stream as flags, for create and update.
+// streamFlags contains the stream settings flags of `felix stream create` and `felix stream update`.
 type streamFlags struct {
 	set        *pflag.FlagSet
 	shards     uint32
@@ -31,7 +31,7 @@ type streamFlags struct {
 	codec      choice
 }
 
-// Names of the flags.
+// Flag names.
 const (
 	flagShards     = "shards"
 	flagMaxBytes   = "retain-bytes"
@@ -90,12 +90,12 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 
 func (s *streamFlags) given(name string) bool { return s.set.Changed(name) }
 
-// changed tells whether any setting was given.
+// changed reports whether any updatable setting was given.
 func (s *streamFlags) changed() bool {
 	return slices.ContainsFunc(settableFlags, s.given)
 }
 
-// orDefault leaves a setting that was not given to the broker.
+// orDefault returns the flag's value, or "" if it was not given, which selects the broker's default.
 func (s *streamFlags) orDefault(name string, c *choice) string {
 	if s.given(name) {
 		return c.value
@@ -103,7 +103,8 @@ func (s *streamFlags) orDefault(name string, c *choice) string {
 	return ""
 }
 
-// retentionOnFull is as brokers say it, so that a change to what is so already is none.
+// retentionOnFull returns the policy as brokers report it, with "" for the default, so that setting the
+// current value is not a change.
 func (s *streamFlags) retentionOnFull() string {
 	if s.whenFull.value == admin.DropOldest {
 		return ""
@@ -119,7 +120,7 @@ func (s *streamFlags) compression() string {
 	return s.codec.value
 }
 
-// spec is the stream that create asks for.
+// spec returns the specification for a create request.
 func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	return admin.StreamSpec{
 		Name: name, Shards: s.shards, Durability: s.durability.value, Routing: s.routing.value, Compression: s.compression(),
@@ -131,8 +132,8 @@ func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	}
 }
 
-// change is what update asks for, given what is there: settings travel in groups, and what was not given of a group
-// stays as it is.
+// change returns the update request. The API replaces whole groups of settings, so the omitted settings of a
+// changed group are copied from before.
 func (s *streamFlags) change(before admin.StreamSpec) admin.StreamChange {
 	var c admin.StreamChange
 	if s.given(flagShards) {
@@ -160,7 +161,7 @@ func (s *streamFlags) change(before admin.StreamSpec) admin.StreamChange {
 	if s.given(flagFsync) {
 		fsync.Mode = s.fsync.value
 		if fsync.Mode != string(catalog.FsyncInterval) {
-			fsync.Every = 0 // it would be refused, and means nothing any more
+			fsync.Every = 0 // the broker rejects an interval in any other mode
 		}
 	}
 	if s.given(flagFsyncEvery) {

@@ -35,7 +35,7 @@ func streamTable(streams []admin.Stream) *term.Table {
 	return t
 }
 
-// describeStream prints everything there is to say about a stream.
+// describeStream prints a stream's settings and shards.
 func describeStream(w io.Writer, s admin.Stream) error {
 	about := term.NewTable("STREAM", s.Spec.String())
 	about.Row("durability", s.Spec.Durability)
@@ -68,7 +68,7 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	return shards.Write(w)
 }
 
-// groupOf is the quorum group that carries a shard, if one does.
+// groupOf returns the number of a shard's quorum group, or "" if it has none.
 func groupOf(s *admin.Shard) string {
 	if s.Group == 0 {
 		return ""
@@ -76,7 +76,7 @@ func groupOf(s *admin.Shard) string {
 	return strconv.FormatUint(uint64(s.Group), 10)
 }
 
-// ownerOf is the only broker that has a shard, and where the shard is going.
+// ownerOf returns the owner of an unreplicated shard, with the destination if the shard is being moved.
 func ownerOf(s *admin.Shard) string {
 	if s.Moving == "" {
 		return s.Owner
@@ -84,7 +84,7 @@ func ownerOf(s *admin.Shard) string {
 	return fmt.Sprintf("%s, moving to %s", s.Owner, s.Moving)
 }
 
-// problemOf is what is wrong with a shard, what to do, and what the broker met.
+// problemOf returns a shard's error with its underlying cause, or its note if it has no error.
 func problemOf(s *admin.Shard) string {
 	switch {
 	case s.Error == "":
@@ -142,7 +142,7 @@ func sizeOrDefault(n int64) string {
 	return term.Bytes(uint64(n))
 }
 
-// age is how long ago something was, roughly.
+// age formats the approximate time since an event.
 func age(since time.Time) string {
 	if since.IsZero() {
 		return "-"

@@ -17,7 +17,7 @@ type subOptions struct {
 	group    string
 	from     client.Start
 	since    *time.Time // replaces from
-	shard    int        // -1: all
+	shard    int        // -1 selects all shards
 	output   string
 	count    uint64
 	timeout  time.Duration
@@ -126,7 +126,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // nothing is under way
+	defer func() { _ = c.Close() }() // no request is in flight
 	shards, err := shardsToRead(ctx, c, stream, o)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	return &shortError{got: r.got, want: o.count, why: r.ended}
 }
 
-// shardsToRead asks for the number of shards, unless one was named.
+// shardsToRead returns the shard that --shard selects, or else all of the stream's shards.
 func shardsToRead(ctx context.Context, c *client.Client, stream client.Stream, o *subOptions) ([]uint32, error) {
 	if o.shard >= 0 {
 		return []uint32{uint32(o.shard)}, nil
@@ -155,7 +155,7 @@ func shardsToRead(ctx context.Context, c *client.Client, stream client.Stream, o
 	all, err := c.Shards(ctx, stream)
 	var unsupported *client.UnsupportedError
 	switch {
-	case errors.As(err, &unsupported): // an older broker: it knows of one shard only
+	case errors.As(err, &unsupported): // an older broker, whose streams have one shard
 		all.Count = 1
 	case err != nil:
 		return nil, err

@@ -121,7 +121,7 @@ func subscriptionID(node string, id uint64) string {
 	return path.Join(node, strconv.FormatUint(id, 10))
 }
 
-// missingBrokers returns a line of warning if the list is incomplete.
+// missingBrokers returns a warning line if the list is incomplete.
 func missingBrokers(list admin.SubscriptionList) string {
 	if len(list.MissingBrokers) == 0 {
 		return ""
@@ -148,7 +148,7 @@ func (a *app) printReaders(o *subsOptions, list admin.SubscriptionList) error {
 	return nil
 }
 
-// readerTable has first what says who is slow: a narrow terminal cuts the rest.
+// subscriberTable puts the lag columns first, because a narrow terminal truncates the rest.
 func readerTable(list admin.SubscriptionList, style term.Style) *term.Table {
 	t := term.NewTable("STREAM", ">SHARD", ">ID", "STATE", ">LAG", ">DROPPED", "PRINCIPAL", "REMOTE", ">BATCHES", ">BYTES", ">NEXT", ">DELIVERED", "ON-FULL", "AGE")
 	for _, s := range list.Subscriptions {
@@ -177,7 +177,7 @@ func paintState(style term.Style, state string) string {
 	return style.Good(state)
 }
 
-// readersText is one picture of `subs --watch`.
+// subscribersText renders one frame of `felix subs --watch`.
 func readersText(list admin.SubscriptionList, err error, at time.Time, width int, style term.Style) string {
 	var b strings.Builder
 	states := map[string]int{}

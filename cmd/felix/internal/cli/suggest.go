@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// suggest prints commands to try next, as they work in this folder.
+// suggest prints commands to try in the current directory.
 func (a *app) suggest(w io.Writer, style term.Style, contextFile string) {
 	context := ""
 	if filepath.Clean(contextFile) != settings.DevContext {
@@ -45,7 +45,7 @@ func printConsoleLink(w io.Writer, contextFile string) {
 	fmt.Fprintf(w, "Web console:\n\n%s/ui/#token=%s\n\n", base, file.Token)
 }
 
-// program is the name that this command line was called by.
+// program returns the name with which the program was invoked.
 func (a *app) program() string {
 	if a.env.Program == "" {
 		return "felix"

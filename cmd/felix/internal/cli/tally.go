@@ -10,24 +10,24 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// tally hands records to a publisher and counts what becomes of them. One goroutine of its own waits for the
-// answers, in the order of the records; wait waits for it.
+// pubRun passes the input of `felix pub` to a publisher and counts the results. Its collect goroutine awaits
+// the acknowledgements in record order.
 type tally struct {
 	progress *term.Progress
 	begin    time.Time
 	pending  chan sent
-	refused  chan struct{} // closed with the first failure
+	refused  chan struct{} // closed at the first failure
 	done     chan struct{}
 	largest  int // payload size; used only by feed
 	// probe, if set, is a plain publisher for the first record. With --unacked, it reports a missing stream or
 	// permission. Otherwise it spares a single record the request for a producer ID. Used only by feed.
 	probe *client.Publisher
 
-	// Written by the goroutine, read after wait.
+	// The collect goroutine writes these fields. Read them only after wait.
 	acked      int
-	bytes      uint64 // of those
+	bytes      uint64 // payload bytes of the acknowledged records
 	failed     int
-	first      error // of the failures
+	first      error // the first failure
 	firstAt    string
 	ackedLater int // acknowledged records that follow the first failure
 	offsets    bool
@@ -35,7 +35,7 @@ type tally struct {
 	lastAnswer time.Time
 }
 
-// sent is a record that has no answer yet.
+// inflightRecord is a published record that awaits its acknowledgement.
 type sent struct {
 	*client.Pending
 
@@ -52,11 +52,11 @@ func newTally(progress *term.Progress) *tally {
 	return t
 }
 
-// feed publishes the input. It returns when the input ends, when a record was refused (nil: collect knows the
-// reason), or when ctx does.
+// feed publishes the input until it ends, a record fails or ctx ends. After a failed record it returns nil,
+// because collect has recorded the error.
 //
-// The goroutine that reads the input is not waited for: a read from a terminal or a pipe cannot be interrupted. It
-// ends with its next line, or with the process.
+// It does not wait for the goroutine that reads the input, because a read from a terminal or pipe cannot be
+// interrupted. That goroutine ends at its next line or with the process.
 func (t *tally) feed(ctx context.Context, p *client.Publisher, o *pubOptions) error {
 	defer close(t.pending)
 	ctx, cancel := context.WithCancel(ctx)
@@ -123,7 +123,7 @@ func (t *tally) publish(ctx context.Context, p *client.Publisher, m inputRecord)
 func (t *tally) collect() {
 	defer close(t.done)
 	for p := range t.pending {
-		// The publisher answers for every record within its own bound, so this needs no other.
+		// The publisher has its own timeout for every record.
 		receipt, err := p.Wait(context.Background())
 		t.lastAnswer = time.Now()
 		if err != nil {
@@ -149,7 +149,7 @@ func (t *tally) collect() {
 	}
 }
 
-// wait returns when every record has its answer.
+// wait blocks until every record is acknowledged or has failed.
 func (t *tally) wait() { <-t.done }
 
 // failure describes the records that were not acknowledged.
@@ -170,7 +170,7 @@ func (t *tally) summary(stream client.Stream, o *pubOptions) string {
 	}
 	fmt.Fprintf(&b, "%s %s (%s) to %s in %s", verb, term.Plural(t.acked, "record"), term.Bytes(t.bytes), showStream(stream.Namespace, stream.Name), term.Duration(took))
 	switch keyed := o.keyed || o.separator != ""; {
-	case !t.offsets || o.publisher.Unacked || keyed: // keys spread over shards, each with offsets of its own
+	case !t.offsets || o.publisher.Unacked || keyed: // keyed records span shards with independent offsets
 	case t.low == t.high:
 		fmt.Fprintf(&b, ", offset %d", t.low)
 	default:

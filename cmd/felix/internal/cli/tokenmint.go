@@ -86,8 +86,8 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 	return cmd
 }
 
-// permission allows an action on the streams that match a pattern. A pattern without a namespace is in the default
-// one.
+// permission returns the permission for an action on the streams that match pattern. A pattern without a
+// namespace uses the default namespace.
 func permission(action auth.Action, tenant, pattern string) string {
 	namespace, name, found := strings.Cut(pattern, "/")
 	if !found {

@@ -25,11 +25,11 @@ type shownToken struct {
 	IssuedAt    time.Time `json:"issued_at,omitzero"`
 	Expires     time.Time `json:"expires,omitzero"`
 	Permissions []string  `json:"permissions"`
-	// Signature is "not checked", "good", or why it is not.
+	// Signature is "not checked", "good" or the verification error.
 	Signature string `json:"signature"`
 }
 
-// tokenClaims are the claims of a token as they stand in it.
+// tokenClaims contains the JWT claims of a Felix token.
 type tokenClaims struct {
 	jwt.RegisteredClaims
 
@@ -114,7 +114,7 @@ func readToken(token string) (shownToken, error) {
 		Issuer: claims.Issuer, Subject: claims.Subject, Tenant: claims.Tenant, Audience: claims.Audience,
 		Permissions: claims.Permissions, Algorithm: parsed.Method.Alg(), Signature: "not checked",
 	}
-	// A header of another type is as good as none.
+	// A kid that is not a string is treated as absent.
 	s.KeyID, _ = parsed.Header["kid"].(string)
 	if claims.IssuedAt != nil {
 		s.IssuedAt = claims.IssuedAt.Time
@@ -125,7 +125,7 @@ func readToken(token string) (shownToken, error) {
 	return s, nil
 }
 
-// checkToken asks the same code that a broker asks.
+// checkToken verifies a token with the verifier that brokers use.
 func checkToken(cmd *cobra.Command, tenant, token, file string) error {
 	text, err := usertext.ReadFile(file)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// explainRefusal adds to an error what can be seen of a token that was refused without being the broker. Brokers do
-// not tell strangers why; their log does.
+// explainAuthError adds a local diagnosis of the token to an authentication error. Brokers log the cause but
+// do not reveal it to unauthenticated clients.
 func explainRefusal(s *settings.Settings, err error) error {
 	refused, ok := errors.AsType[*client.Error](err)
 	unknown := ok && refused.Code == wire.CodeUnauthenticated || errors.Is(err, &admin.Error{Code: admin.CodeUnauthenticated})
@@ -30,7 +30,7 @@ func explainRefusal(s *settings.Settings, err error) error {
 	return fmt.Errorf("%w: %s", err, why)
 }
 
-// tokenTrouble is what is wrong with the token of the settings as far as its own text tells, "" if nothing is.
+// diagnoseToken describes a problem that the configured token's claims reveal, or returns "" if there is none.
 func tokenTrouble(s *settings.Settings, now time.Time) string {
 	token, err := readToken(s.Token.Value)
 	switch {

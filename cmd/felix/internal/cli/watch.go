@@ -13,12 +13,12 @@ import (
 
 type fetchReaders func(context.Context) (admin.SubscriptionList, error)
 
-// watchReaders shows the readers again and again: on a terminal in place, otherwise one after the other.
+// watchSubscribers lists the subscribers periodically. It redraws a terminal in place and otherwise appends each list.
 func (a *app) watchReaders(ctx context.Context, o *subsOptions, fetch fetchReaders) error {
 	if !term.IsTerminal(a.env.Stdout) || o.output.value != "table" {
 		return a.repeatReaders(ctx, o, fetch)
 	}
-	list, err := fetch(ctx) // what is wrong with the settings is told as by any other command
+	list, err := fetch(ctx) // reports configuration errors before taking over the screen
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (a *app) watchReaders(ctx context.Context, o *subsOptions, fetch fetchReade
 		},
 	}
 	_, err = tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(a.env.Stdin), tea.WithOutput(a.env.Stdout), tea.WithoutSignalHandler()).Run()
-	if err != nil && ctx.Err() == nil { // otherwise it was Ctrl-C
+	if err != nil && ctx.Err() == nil { // otherwise the user pressed Ctrl-C
 		return err
 	}
 	return nil
@@ -44,7 +44,7 @@ func (a *app) repeatReaders(ctx context.Context, o *subsOptions, fetch fetchRead
 		list, err := fetch(ctx)
 		switch {
 		case ctx.Err() != nil:
-			return nil // Ctrl-C is how one ends it
+			return nil // Ctrl-C is the normal way to stop
 		case err != nil:
 			return err
 		case o.output.value != "table":
@@ -63,14 +63,14 @@ func (a *app) repeatReaders(ctx context.Context, o *subsOptions, fetch fetchRead
 	}
 }
 
-// readersMsg is what a question to the broker came to.
+// subscribersMsg is the result of one request for the subscription list.
 type readersMsg struct {
 	list admin.SubscriptionList
 	err  error
 	at   time.Time
 }
 
-// watchModel is the live view: the last answer, and the error since it if there is one.
+// watchModel is the Bubble Tea model of the live view. It has the last successful list and any later error.
 type watchModel struct {
 	style    term.Style
 	width    int
@@ -84,14 +84,14 @@ type watchModel struct {
 
 type askAgain struct{}
 
-// Init starts the clock.
+// Init schedules the first refresh.
 func (m *watchModel) Init() tea.Cmd { return m.later() }
 
 func (m *watchModel) later() tea.Cmd {
 	return tea.Tick(m.interval, func(time.Time) tea.Msg { return askAgain{} })
 }
 
-// Update takes an answer, a key or a new size of the window.
+// Update handles a refresh, a response, a key press or a window resize.
 func (m *watchModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case askAgain:
@@ -113,7 +113,7 @@ func (m *watchModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return m, nil
 }
 
-// View draws the last answer. It takes the whole screen, so that the shell's lines are back afterwards.
+// View renders the list on the alternate screen, which restores the shell's output on exit.
 func (m *watchModel) View() tea.View {
 	v := tea.NewView(readersText(m.list, m.err, m.at, m.width, m.style))
 	v.AltScreen = true
