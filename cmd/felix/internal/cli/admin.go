@@ -9,10 +9,10 @@ import (
 )
 
 // adminTimeout limits one admin API request.
-const askWithin = 15 * time.Second
+const adminTimeout = 15 * time.Second
 
 // adminClient is an admin API client together with the configured tenant.
-type asking struct {
+type adminClient struct {
 	*admin.Client
 
 	tenant   string
@@ -20,7 +20,7 @@ type asking struct {
 }
 
 // withAdmin runs f with a client for the configured admin API.
-func (a *app) ask(ctx context.Context, f func(context.Context, asking) error) error {
+func (a *app) withAdmin(ctx context.Context, f func(context.Context, adminClient) error) error {
 	s, err := a.resolve()
 	if err != nil {
 		return err
@@ -33,11 +33,11 @@ func (a *app) ask(ctx context.Context, f func(context.Context, asking) error) er
 		return err
 	}
 	defer c.HTTP.CloseIdleConnections()
-	return explainRefusal(s, f(ctx, asking{Client: c, tenant: s.Tenant.Value, settings: s}))
+	return explainAuthError(s, f(ctx, adminClient{Client: c, tenant: s.Tenant.Value, settings: s}))
 }
 
 // name parses NAME or NAMESPACE/NAME as a stream of the configured tenant.
-func (q asking) name(text string) (admin.Name, error) {
+func (q adminClient) name(text string) (admin.Name, error) {
 	s, err := parseStream(text)
 	if err != nil {
 		return admin.Name{}, err

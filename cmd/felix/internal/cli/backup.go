@@ -62,7 +62,7 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 }
 
 // withAdminAnyTenant is withAdmin for commands that span tenants and need one only to complete a stream name.
-func (a *app) askAnyTenant(f func(asking) error) error {
+func (a *app) withAdminAnyTenant(f func(adminClient) error) error {
 	s, err := a.resolve()
 	if err != nil {
 		return err
@@ -72,11 +72,11 @@ func (a *app) askAnyTenant(f func(asking) error) error {
 		return err
 	}
 	defer c.HTTP.CloseIdleConnections()
-	return explainRefusal(s, f(asking{Client: c, tenant: s.Tenant.Value, settings: s}))
+	return explainAuthError(s, f(adminClient{Client: c, tenant: s.Tenant.Value, settings: s}))
 }
 
 // qualifiedNames parses names of the form [[TENANT/]NAMESPACE/]NAME.
-func (q asking) qualifiedNames(texts ...string) ([]admin.Name, error) {
+func (q adminClient) qualifiedNames(texts ...string) ([]admin.Name, error) {
 	names := make([]admin.Name, len(texts))
 	for i, text := range texts {
 		var err error
@@ -94,7 +94,7 @@ func parseQualified(text, tenant string) (admin.Name, error) {
 	if strings.Count(text, "/") == 2 {
 		tenant, text, _ = strings.Cut(text, "/")
 	}
-	return asking{tenant: tenant}.name(text)
+	return adminClient{tenant: tenant}.name(text)
 }
 
 func (a *app) backupCreateCommand() *cobra.Command {
@@ -107,12 +107,12 @@ streams and the committed records of Durable and Quorum streams. It requires per
 Only records that TARGET does not have yet are copied. An interrupted backup is not listed.`,
 		Example: "  felix backup create ./backups\n  felix backup create s3://acme/felix --exclude scratch -o json",
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	var o backup.CreateOptions
 	exclude := cmd.Flags().StringArray("exclude", nil, "stream to omit, as [[TENANT/]NAMESPACE/]NAME (repeatable)")
 	cmd.Flags().BoolVar(&o.Full, "full", false, "copy every record again instead of reusing stored data")
 	return withTarget(a, cmd, func(ctx context.Context, r *backup.Repository) (result backup.Created, err error) {
-		err = a.askAnyTenant(func(q asking) (err error) {
+		err = a.withAdminAnyTenant(func(q adminClient) (err error) {
 			if o.Exclude, err = q.qualifiedNames(*exclude...); err == nil {
 				result, err = r.Create(ctx, q.Client, o)
 			}

@@ -26,7 +26,7 @@ time are combined, so that a later trim or deletion is undone. Warnings report t
 		Example: `  felix backup restore ./backups
   felix backup restore s3://acme/felix --stream orders --as orders-copy --until 2026-03-01T12:00:00Z`,
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	var o backup.RestoreOptions
 	f := cmd.Flags()
 	f.StringVar(&o.Backup, "backup", "", "id of the backup to restore")
@@ -48,7 +48,7 @@ time are combined, so that a later trim or deletion is undone. Warnings report t
 		return nil
 	}
 	return withTarget(a, cmd, func(ctx context.Context, r *backup.Repository) (result backup.Restored, err error) {
-		err = a.askAnyTenant(func(q asking) (err error) {
+		err = a.withAdminAnyTenant(func(q adminClient) (err error) {
 			if o.Streams, err = q.qualifiedNames(*streams...); err != nil {
 				return err
 			}

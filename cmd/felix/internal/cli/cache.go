@@ -23,20 +23,20 @@ func (a *app) cacheCommand() *cobra.Command {
 	for _, sub := range []*cobra.Command{
 		a.cacheCreate(), a.cacheList(), a.cacheGet(), a.cachePut(), a.cacheDelete(), a.cacheWatch(), a.cacheCounter(), a.cacheUpdate(), a.cacheDrop(),
 	} {
-		a.connects(sub)
+		a.addConnectionFlags(sub)
 		cmd.AddCommand(sub)
 	}
 	return cmd
 }
 
 // withCacheAdmin runs an admin request for the cache that arg names.
-func (a *app) askCache(cmd *cobra.Command, arg string, f func(context.Context, asking, admin.CacheName) error) error {
+func (a *app) withCacheAdmin(cmd *cobra.Command, arg string, f func(context.Context, adminClient, admin.CacheName) error) error {
 	name, err := parseName("cache", arg)
 	if err != nil {
 		return err
 	}
-	return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-		ctx, cancel := context.WithTimeout(ctx, askWithin)
+	return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+		ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 		defer cancel()
 		return f(ctx, q, admin.CacheName{Tenant: q.tenant, Namespace: name.Namespace, Cache: name.Name})
 	})
@@ -75,7 +75,7 @@ the durability cannot be changed later.`,
 		if *shards == 0 {
 			return usagef("--shards must be at least 1")
 		}
-		return a.askCache(cmd, args[0], func(ctx context.Context, q asking, name admin.CacheName) error {
+		return a.withCacheAdmin(cmd, args[0], func(ctx context.Context, q adminClient, name admin.CacheName) error {
 			spec := admin.CacheSpec{CacheName: name, Shards: *shards, Durability: durability.value, Limits: limits(admin.CacheLimits{})}
 			cache, created, err := q.CreateCache(ctx, spec, rand.Text())
 			if err != nil {
@@ -107,7 +107,7 @@ func (a *app) cacheUpdate() *cobra.Command {
 		if !cmd.Flags().Changed("max-bytes") && !cmd.Flags().Changed("history-bytes") {
 			return usagef("specify --max-bytes or --history-bytes")
 		}
-		return a.askCache(cmd, args[0], func(ctx context.Context, q asking, name admin.CacheName) error {
+		return a.withCacheAdmin(cmd, args[0], func(ctx context.Context, q adminClient, name admin.CacheName) error {
 			cache, err := q.Cache(ctx, name)
 			if err == nil {
 				cache, err = q.UpdateCache(ctx, name, admin.CacheChange{Limits: new(limits(cache.Spec.Limits))})
@@ -129,7 +129,7 @@ func (a *app) cacheDrop() *cobra.Command {
 	}
 	ifExists := cmd.Flags().Bool("if-exists", false, "succeed if the cache does not exist")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.askCache(cmd, args[0], func(ctx context.Context, q asking, name admin.CacheName) error {
+		return a.withCacheAdmin(cmd, args[0], func(ctx context.Context, q adminClient, name admin.CacheName) error {
 			err := q.DeleteCache(ctx, name, admin.StreamCondition{})
 			if *ifExists && errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 				return nil
@@ -158,8 +158,8 @@ func (a *app) cacheList() *cobra.Command {
 		if *prefix != "" {
 			return usagef("--prefix requires a cache")
 		}
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			ctx, cancel := context.WithTimeout(ctx, askWithin)
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 			defer cancel()
 			caches, err := q.Caches(ctx, q.tenant, "")
 			if err != nil {

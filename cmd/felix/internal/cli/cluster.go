@@ -30,69 +30,69 @@ on the resource "cluster". Changes and verify require tenant.manage. They are id
 }
 
 // pollInterval is how often a waiting command checks the progress of its operation.
-const pollEvery = time.Second
+const pollInterval = time.Second
 
 // clusterWait contains the flags of commands that start a long-running operation.
 type clusterWait struct {
-	noWait bool
-	within time.Duration
+	noWait  bool
+	timeout time.Duration
 }
 
 func newClusterWait(cmd *cobra.Command) *clusterWait {
 	w := &clusterWait{}
 	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "return without waiting for the operation to complete")
-	cmd.Flags().DurationVar(&w.within, "timeout", 0, "maximum time to wait; the operation continues after a timeout (default no limit)")
+	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "maximum time to wait; the operation continues after a timeout (default no limit)")
 	return w
 }
 
 // changeCluster sends a cluster change with a timeout. All attempts use the same request ID.
-func (a *app) change(ctx context.Context, what string, do func(ctx context.Context, requestID string) error) error {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+func (a *app) changeCluster(ctx context.Context, operation string, do func(ctx context.Context, requestID string) error) error {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	if err := do(ctx, rand.Text()); err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+		return fmt.Errorf("%s: %w", operation, err)
 	}
 	return nil
 }
 
 // progressFunc returns a one-line description of an operation's progress and whether it is complete.
-type progressOf func(admin.ClusterStatus) (line string, done bool)
+type progressFunc func(admin.ClusterStatus) (line string, done bool)
 
 // followCluster polls until an operation is complete, and prints its progress to standard error whenever it changes.
-func (a *app) followCluster(ctx context.Context, q asking, w *clusterWait, what string, progress progressOf) (admin.ClusterStatus, error) {
-	if w.within > 0 {
+func (a *app) followCluster(ctx context.Context, q adminClient, w *clusterWait, operation string, progress progressFunc) (admin.ClusterStatus, error) {
+	if w.timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, w.within)
+		ctx, cancel = context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 	}
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	said := ""
+	lastLine := ""
 	for {
-		st, line, done, err := a.askProgress(ctx, q, progress)
+		st, line, done, err := a.pollProgress(ctx, q, progress)
 		switch {
 		case err != nil:
-			return st, fmt.Errorf("%s: %w", what, err)
+			return st, fmt.Errorf("%s: %w", operation, err)
 		case done:
 			return st, nil
-		case line != said && ctx.Err() == nil: // a request cut short by --timeout is not progress
-			said = line
+		case line != lastLine && ctx.Err() == nil: // a request cut short by --timeout is not progress
+			lastLine = line
 			fmt.Fprintln(a.env.Stderr, line)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return st, stillGoing(ctx, what, said)
+			return st, stillInProgress(ctx, operation, lastLine)
 		}
 	}
 }
 
 // pollProgress fetches the progress once. It reports a retryable error as a progress line, because the
 // operation continues without this broker.
-func (a *app) askProgress(ctx context.Context, q asking, progress progressOf) (st admin.ClusterStatus, line string, done bool, err error) {
-	ask, cancel := context.WithTimeout(ctx, askWithin)
+func (a *app) pollProgress(ctx context.Context, q adminClient, progress progressFunc) (st admin.ClusterStatus, line string, done bool, err error) {
+	request, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	st, err = q.ClusterStatus(ask)
+	st, err = q.ClusterStatus(request)
 	if err == nil {
 		line, done = progress(st)
 		return st, line, done, nil
@@ -105,10 +105,10 @@ func (a *app) askProgress(ctx context.Context, q asking, progress progressOf) (s
 }
 
 // stillInProgress returns the error for a wait that timed out or was interrupted. The operation itself continues.
-func stillGoing(ctx context.Context, what, said string) error {
-	text := what + " is still in progress and continues in the background"
-	if said != "" {
-		text += " (" + said + ")"
+func stillInProgress(ctx context.Context, operation, lastLine string) error {
+	text := operation + " is still in progress and continues in the background"
+	if lastLine != "" {
+		text += " (" + lastLine + ")"
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("%s: %w", text, context.DeadlineExceeded)
@@ -117,7 +117,7 @@ func stillGoing(ctx context.Context, what, said string) error {
 }
 
 // completeBrokers registers broker names as the shell completions of a command's first argument.
-func (a *app) completesBrokers(cmd *cobra.Command) {
+func (a *app) completeBrokers(cmd *cobra.Command) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -129,8 +129,8 @@ func (a *app) completesBrokers(cmd *cobra.Command) {
 // brokerNames returns the names of the cluster's brokers, or nil if the request fails.
 func (a *app) brokerNames(cmd *cobra.Command) []string {
 	var names []string
-	_ = a.ask(cmd.Context(), func(ctx context.Context, q asking) error { // completion ignores errors
-		ctx, cancel := context.WithTimeout(ctx, completeWithin)
+	_ = a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error { // completion ignores errors
+		ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 		defer cancel()
 		st, err := q.ClusterStatus(ctx)
 		for _, b := range st.Brokers {

@@ -21,13 +21,13 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 		Example: "  felix cluster drain felix-3\n  felix cluster drain felix-3 --timeout 10m -o json",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completesBrokers(cmd)
+	a.addConnectionFlags(cmd)
+	a.completeBrokers(cmd)
 	wait, output := newClusterWait(cmd), outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			if err := a.change(ctx, "drain "+node, func(ctx context.Context, id string) error { return q.DrainBroker(ctx, node, id) }); err != nil {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			if err := a.changeCluster(ctx, "drain "+node, func(ctx context.Context, id string) error { return q.DrainBroker(ctx, node, id) }); err != nil {
 				return err
 			}
 			if wait.noWait && output.value != "table" {
@@ -52,7 +52,7 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 }
 
 // drainProgress reports the replicas, leaderships and shards that remain on a broker.
-func drainProgress(node string) progressOf {
+func drainProgress(node string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
 		b := brokerOf(&st, node)
 		if b == nil {
@@ -61,10 +61,10 @@ func drainProgress(node string) progressOf {
 		if !b.Holds() {
 			return "", true
 		}
-		line := fmt.Sprintf("%s still has %s", node, holdsText(b))
+		line := fmt.Sprintf("%s still has %s", node, assignmentsText(b))
 		var waits []string
 		for i := range st.Groups {
-			if g := &st.Groups[i]; g.Next != "" && involves(g, node) {
+			if g := &st.Groups[i]; g.Next != "" && hasMember(g, node) {
 				waits = append(waits, fmt.Sprintf("group %d: %s", g.Group, g.Next))
 			}
 		}
@@ -73,9 +73,9 @@ func drainProgress(node string) progressOf {
 				waits = append(waits, fmt.Sprintf("shard %d of %s: %s", m.Shard, m.Name, m.Problem))
 			}
 		}
-		const most = 3
-		if len(waits) > most {
-			waits = append(waits[:most], fmt.Sprintf("and %d more", len(waits)-most))
+		const maxShown = 3
+		if len(waits) > maxShown {
+			waits = append(waits[:maxShown], fmt.Sprintf("and %d more", len(waits)-maxShown))
 		}
 		if len(waits) > 0 {
 			line += "; " + strings.Join(waits, "; ")
@@ -84,7 +84,7 @@ func drainProgress(node string) progressOf {
 	}
 }
 
-func involves(g *admin.ClusterGroup, node string) bool {
+func hasMember(g *admin.ClusterGroup, node string) bool {
 	for _, m := range g.Members {
 		if m.Node == node {
 			return true
@@ -93,20 +93,20 @@ func involves(g *admin.ClusterGroup, node string) bool {
 	return false
 }
 
-func holdsText(b *admin.ClusterBroker) string {
-	var what []string
+func assignmentsText(b *admin.ClusterBroker) string {
+	var parts []string
 	for _, c := range []struct {
 		n    int
 		what string
 	}{{b.Replicas, "replica"}, {b.Leads, "leadership"}, {b.Shards, "shard"}} {
 		if c.n > 0 {
-			what = append(what, term.Plural(c.n, c.what))
+			parts = append(parts, term.Plural(c.n, c.what))
 		}
 	}
 	if b.Voter {
-		what = append(what, "a vote in the metadata group")
+		parts = append(parts, "a vote in the metadata group")
 	}
-	return strings.Join(what, ", ")
+	return strings.Join(parts, ", ")
 }
 
 func (a *app) clusterUndrain() *cobra.Command {
@@ -115,12 +115,12 @@ func (a *app) clusterUndrain() *cobra.Command {
 		Example: "  felix cluster undrain felix-3",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completesBrokers(cmd)
+	a.addConnectionFlags(cmd)
+	a.completeBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			if err := a.change(ctx, "undrain "+node, func(ctx context.Context, id string) error { return q.UndrainBroker(ctx, node, id) }); err != nil {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			if err := a.changeCluster(ctx, "undrain "+node, func(ctx context.Context, id string) error { return q.UndrainBroker(ctx, node, id) }); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(a.env.Stdout, "undrained %s\n", node)
@@ -142,13 +142,13 @@ use --force to discard their records.`,
 		Example: "  felix cluster remove felix-3\n  felix cluster remove felix-3 --force          # its disk is lost",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completesBrokers(cmd)
+	a.addConnectionFlags(cmd)
+	a.completeBrokers(cmd)
 	force := cmd.Flags().Bool("force", false, "discard the records in the broker's unreplicated shards")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			if err := a.change(ctx, "remove "+node, func(ctx context.Context, id string) error { return q.RemoveBroker(ctx, node, *force, id) }); err != nil {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			if err := a.changeCluster(ctx, "remove "+node, func(ctx context.Context, id string) error { return q.RemoveBroker(ctx, node, *force, id) }); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(a.env.Stdout, "removed %s\n", node)

@@ -23,13 +23,13 @@ All brokers must be reachable and support the same format version.`,
 		Example: "  felix cluster finalize --dry-run   # show the finalized and supported versions\n  felix cluster finalize",
 		Args:    args(cobra.NoArgs),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	output := outputFlag(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "show the format versions without changing them")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			var v admin.FormatVersions
-			err := a.change(ctx, "finalize", func(ctx context.Context, id string) (err error) {
+			err := a.changeCluster(ctx, "finalize", func(ctx context.Context, id string) (err error) {
 				if *dryRun {
 					v, err = q.FormatVersions(ctx)
 				} else {

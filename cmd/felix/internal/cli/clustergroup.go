@@ -20,7 +20,7 @@ group's replica in the opposite direction.`,
 		Example: "  felix cluster move 4 --from felix-2 --to felix-5",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	from := cmd.Flags().String("from", "", "source broker (required)")
 	to := cmd.Flags().String("to", "", "destination broker (required)")
 	for _, flag := range []string{"from", "to"} {
@@ -37,9 +37,9 @@ group's replica in the opposite direction.`,
 		case *from == "" || *to == "" || *from == *to:
 			return usagef("--from and --to are required and must name different brokers")
 		}
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			what := fmt.Sprintf("move group %d from %s to %s", id, *from, *to)
-			err := a.change(ctx, what, func(ctx context.Context, request string) error { return q.MoveReplica(ctx, id, *from, *to, request) })
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			operation := fmt.Sprintf("move group %d from %s to %s", id, *from, *to)
+			err := a.changeCluster(ctx, operation, func(ctx context.Context, request string) error { return q.MoveReplica(ctx, id, *from, *to, request) })
 			if err != nil {
 				return err
 			}
@@ -47,7 +47,7 @@ group's replica in the opposite direction.`,
 				_, err = fmt.Fprintf(a.env.Stdout, "moving group %d to %s\n", id, *to)
 				return err
 			}
-			if _, err = a.followCluster(ctx, q, wait, what, moveProgress(id, *from, *to)); err != nil {
+			if _, err = a.followCluster(ctx, q, wait, operation, moveProgress(id, *from, *to)); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(a.env.Stdout, "moved group %d from %s to %s\n", id, *from, *to)
@@ -58,19 +58,19 @@ group's replica in the opposite direction.`,
 }
 
 // moveProgress reports the progress of a replica move.
-func moveProgress(id uint32, from, to string) progressOf {
+func moveProgress(id uint32, from, to string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
 		g := groupIn(&st, id)
 		if g == nil {
 			return fmt.Sprintf("group %d not found", id), false
 		}
 		line := fmt.Sprintf("group %d: waiting for %s to join", id, to)
-		there := false
+		promoted := false
 		for _, m := range g.Members {
 			if m.Node != to {
 				continue
 			}
-			if there = m.Voter; there {
+			if promoted = m.Voter; promoted {
 				line = fmt.Sprintf("group %d: %s is a voter, waiting for %s to leave", id, to, from)
 			} else {
 				line = fmt.Sprintf("group %d: %s is catching up, %d entries behind", id, to, m.Lag)
@@ -80,7 +80,7 @@ func moveProgress(id uint32, from, to string) progressOf {
 		if g.Next != "" && !strings.Contains(g.Next, "catches up") && !strings.Contains(g.Next, "catching up") {
 			line += "; " + g.Next
 		}
-		return line, there && !involves(g, from)
+		return line, promoted && !hasMember(g, from)
 	}
 }
 
@@ -92,7 +92,7 @@ preferred leader.`,
 		Example: "  felix cluster transfer 4 felix-1\n  felix cluster transfer 4",
 		Args:    args(cobra.RangeArgs(1, 2)),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) != 1 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -104,16 +104,16 @@ preferred leader.`,
 		if err != nil {
 			return err
 		}
-		to, whom := "", "its preferred leader"
+		to, target := "", "its preferred leader"
 		if len(args) > 1 {
-			to, whom = args[1], args[1]
+			to, target = args[1], args[1]
 		}
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			what := fmt.Sprintf("transfer group %d to %s", id, whom)
-			if err := a.change(ctx, what, func(ctx context.Context, request string) error { return q.TransferLeader(ctx, id, to, request) }); err != nil {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			operation := fmt.Sprintf("transfer group %d to %s", id, target)
+			if err := a.changeCluster(ctx, operation, func(ctx context.Context, request string) error { return q.TransferLeader(ctx, id, to, request) }); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.env.Stdout, "group %d is led by %s\n", id, whom)
+			_, err := fmt.Fprintf(a.env.Stdout, "group %d is led by %s\n", id, target)
 			return err
 		})
 	}
@@ -128,11 +128,11 @@ leaders automatically, at a slower pace.`,
 		Example: "  felix cluster balance",
 		Args:    args(cobra.NoArgs),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	wait := newClusterWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			if err := a.change(ctx, "balance", q.BalanceLeaders); err != nil {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			if err := a.changeCluster(ctx, "balance", q.BalanceLeaders); err != nil {
 				return err
 			}
 			if wait.noWait {
@@ -158,7 +158,7 @@ leaders automatically, at a slower pace.`,
 func balanceProgress(st admin.ClusterStatus) (string, bool) {
 	n := 0
 	for i := range st.Groups {
-		if g := &st.Groups[i]; g.Leader != shouldLead(&st, g) {
+		if g := &st.Groups[i]; g.Leader != preferredLeader(&st, g) {
 			n++
 		}
 	}
@@ -166,7 +166,7 @@ func balanceProgress(st admin.ClusterStatus) (string, bool) {
 }
 
 // preferredLeader returns the first of a group's target brokers that can lead it now, or else its current leader.
-func shouldLead(st *admin.ClusterStatus, g *admin.ClusterGroup) string {
+func preferredLeader(st *admin.ClusterStatus, g *admin.ClusterGroup) string {
 	for _, node := range g.Target {
 		b := brokerOf(st, node)
 		if b == nil || b.Draining {

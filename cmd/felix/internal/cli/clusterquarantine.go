@@ -20,15 +20,15 @@ after a removal. This frees the space and clears the alerts. The data may be the
 		Example: "  felix cluster delete-quarantine felix-2 --yes",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completesBrokers(cmd)
+	a.addConnectionFlags(cmd)
+	a.completeBrokers(cmd)
 	yes := cmd.Flags().Bool("yes", false, "confirm the deletion")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !*yes {
 			return usagef("quarantined data may be the only copy of some records; pass --yes to delete it")
 		}
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			err := a.change(ctx, "delete quarantine", func(ctx context.Context, id string) error { return q.DeleteQuarantined(ctx, args[0], id) })
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			err := a.changeCluster(ctx, "delete quarantine", func(ctx context.Context, id string) error { return q.DeleteQuarantined(ctx, args[0], id) })
 			if err == nil {
 				_, err = fmt.Fprintf(a.env.Stdout, "deleted the quarantined replicas of %s\n", args[0])
 			}

@@ -121,8 +121,8 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 // checkSurvivor reads a broker's data. It returns an error if the recovery could not finish, and
 // otherwise the Durable shards that are corrupt.
 func (a *app) checkSurvivor(cfg *broker.Config, node string) (corrupt []string, _ error) {
-	if folder, process := brokerIn(cfg.DataDir); folder != "" {
-		fmt.Fprintf(a.env.Stderr, "the data was not checked, because a broker%s is using %s\n", process, folder)
+	if dataDir, process := brokerIn(cfg.DataDir); dataDir != "" {
+		fmt.Fprintf(a.env.Stderr, "the data was not checked, because a broker%s is using %s\n", process, dataDir)
 		return nil, nil
 	}
 	if err := broker.CheckSurvivor(*cfg); err != nil {

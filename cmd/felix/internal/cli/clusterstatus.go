@@ -28,11 +28,11 @@ During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP 
 		Example: "  felix cluster status\n  felix cluster status -o json",
 		Args:    args(cobra.NoArgs),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			ctx, cancel := context.WithTimeout(ctx, askWithin)
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 			defer cancel()
 			st, err := q.ClusterStatus(ctx)
 			if errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
@@ -91,16 +91,16 @@ func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 	t := term.NewTable("BROKER", "STATE", "?ZONE", ">LEADS", ">REPLICAS", ">SHARDS", "VOTER", "IN-SYNC", "CAN-STOP", "CLIENT", "PEER", "?VERSION", "?REASON")
 	for i := range st.Brokers {
 		b := &st.Brokers[i]
-		why := b.Trouble
-		if why == "" {
-			why = strings.Join(b.Because, "; ")
+		reason := b.Trouble
+		if reason == "" {
+			reason = strings.Join(b.Because, "; ")
 		}
 		if b.ClockProblem != "" {
-			why = strings.TrimSuffix(b.ClockProblem+"; "+why, "; ")
+			reason = strings.TrimSuffix(b.ClockProblem+"; "+reason, "; ")
 		}
 		t.Row(b.Node, term.Painted(brokerState(b, style)), b.Zone, b.Leads, b.Replicas, b.Shards, yesNo(b.Voter),
-			term.Painted(goodYes(style, b.InSync)), term.Painted(goodYes(style, b.CanStop)),
-			b.Client, b.Peer, b.Version, why)
+			term.Painted(colouredYesNo(style, b.InSync)), term.Painted(colouredYesNo(style, b.CanStop)),
+			b.Client, b.Peer, b.Version, reason)
 	}
 	return t
 }
@@ -126,7 +126,7 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-func goodYes(style term.Style, b bool) string {
+func colouredYesNo(style term.Style, b bool) string {
 	if b {
 		return style.Good("yes")
 	}

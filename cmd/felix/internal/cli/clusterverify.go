@@ -23,7 +23,7 @@ The exit status is 0 if the replicas match, 4 if any differ, and 1 if a replica 
 		Example: "  felix cluster verify\n  felix cluster verify 3 -o json",
 		Args:    args(cobra.ArbitraryArgs),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var groups []uint32
@@ -34,7 +34,7 @@ The exit status is 0 if the replicas match, 4 if any differ, and 1 if a replica 
 			}
 			groups = append(groups, group)
 		}
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			results, err := a.verifyGroups(ctx, q, groups)
 			if err != nil {
 				return fmt.Errorf("verify: %w", err)
@@ -58,9 +58,9 @@ The exit status is 0 if the replicas match, 4 if any differ, and 1 if a replica 
 	return cmd
 }
 
-func (a *app) verifyGroups(ctx context.Context, q asking, groups []uint32) ([]admin.Verification, error) {
+func (a *app) verifyGroups(ctx context.Context, q adminClient, groups []uint32) ([]admin.Verification, error) {
 	if len(groups) == 0 {
-		request, cancel := context.WithTimeout(ctx, askWithin)
+		request, cancel := context.WithTimeout(ctx, adminTimeout)
 		defer cancel()
 		st, err := q.ClusterStatus(request)
 		if err != nil {
@@ -84,11 +84,11 @@ func (a *app) verifyGroups(ctx context.Context, q asking, groups []uint32) ([]ad
 }
 
 // verifyGroup follows the cursor to the end of a group and sums the responses.
-func (a *app) verifyGroup(ctx context.Context, q asking, group uint32) (admin.Verification, error) {
+func (a *app) verifyGroup(ctx context.Context, q adminClient, group uint32) (admin.Verification, error) {
 	total := admin.Verification{Group: group}
 	union := func(x, y []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(x, y)))) }
 	for {
-		request, cancel := context.WithTimeout(ctx, askWithin)
+		request, cancel := context.WithTimeout(ctx, adminTimeout)
 		page, err := q.VerifyGroup(request, group, total.Cursor)
 		cancel()
 		if err != nil {

@@ -8,18 +8,18 @@ import (
 )
 
 // completionTimeout limits the admin request of a shell completion.
-const completeWithin = 2 * time.Second
+const completionTimeout = 2 * time.Second
 
 // completeStreams registers stream names as the shell completions of a command's first maxArgs arguments.
 // Without a reachable broker, it offers none.
-func (a *app) completes(cmd *cobra.Command, most int) {
+func (a *app) completeStreams(cmd *cobra.Command, maxArgs int) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) >= most {
+		if len(args) >= maxArgs {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
 		var names []string
-		_ = a.ask(cmd.Context(), func(ctx context.Context, q asking) error { // completion ignores errors
-			ctx, cancel := context.WithTimeout(ctx, completeWithin)
+		_ = a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error { // completion ignores errors
+			ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 			defer cancel()
 			streams, err := q.Streams(ctx, q.tenant, "")
 			for _, s := range streams {

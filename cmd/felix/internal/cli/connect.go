@@ -11,7 +11,7 @@ import (
 )
 
 // addConnectionFlags adds the flags of commands that contact a broker.
-func (a *app) connects(cmd *cobra.Command) {
+func (a *app) addConnectionFlags(cmd *cobra.Command) {
 	a.conn.Register(cmd.Flags())
 	cmd.Flags().BoolVar(&a.verbose, "verbose", false, "log connection events")
 	_ = cmd.Flags().SetAnnotation("verbose", settings.Annotation, []string{"true"}) // fails only for a flag that does not exist
@@ -35,7 +35,7 @@ func (a *app) dial(ctx context.Context) (*client.Client, error) {
 		return nil, err
 	}
 	c, err := client.Dial(ctx, cfg)
-	return c, explainRefusal(s, err)
+	return c, explainAuthError(s, err)
 }
 
 // resolve resolves the connection settings of this invocation.

@@ -76,7 +76,7 @@ The demo verifies each guarantee and exits with status 1 if a check fails.`,
 		if policy.value != "all" {
 			cfg.Policies = []string{policy.value}
 		}
-		cfg.Say, cfg.Log = a.demoSay(), a.demoLog(*verbose)
+		cfg.Say, cfg.Log = a.demoProgress(), a.demoLog(*verbose)
 		if err := cfg.Validate(); err != nil {
 			return &usageError{err}
 		}
@@ -89,13 +89,13 @@ The demo verifies each guarantee and exits with status 1 if a check fails.`,
 		} else {
 			err = demo.WriteResults(a.env.Stdout, results, term.NewStyle(a.env.Stdout, a.env.Sources.Getenv))
 		}
-		return errors.Join(err, notAsPromised(results))
+		return errors.Join(err, slowDemoError(results))
 	}
 	return cmd
 }
 
 // demoProgress returns a function that prints a demo's progress messages to standard error.
-func (a *app) demoSay() func(format string, args ...any) {
+func (a *app) demoProgress() func(format string, args ...any) {
 	style := a.style()
 	return func(format string, args ...any) {
 		fmt.Fprintln(a.env.Stderr, style.Dim("# "+fmt.Sprintf(format, args...)))
@@ -111,18 +111,18 @@ func (a *app) demoLog(verbose bool) *slog.Logger {
 }
 
 // slowDemoError returns an error that lists the failed checks of all policies, or nil if there are none.
-func notAsPromised(results []demo.Result) error {
+func slowDemoError(results []demo.Result) error {
 	var broken []string
 	for _, r := range results {
 		for _, claim := range r.Broken() {
 			broken = append(broken, r.Policy+": "+claim)
 		}
 	}
-	return brokenPromises(broken)
+	return failedChecksError(broken)
 }
 
 // failedChecksError returns an error that lists the failed checks, or nil if there are none.
-func brokenPromises(broken []string) error {
+func failedChecksError(broken []string) error {
 	if len(broken) == 0 {
 		return nil
 	}

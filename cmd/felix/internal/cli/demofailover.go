@@ -33,7 +33,7 @@ status is 1 if a check fails.`,
 	f.StringVar(&cfg.Keep, "keep", "", "directory in which to keep the brokers' data and logs (default a temporary directory, deleted on exit)")
 	verbose := f.Bool("verbose", false, "print the clients' log")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cfg.Say, cfg.Log = a.demoSay(), a.demoLog(*verbose)
+		cfg.Say, cfg.Log = a.demoProgress(), a.demoLog(*verbose)
 		if err := cfg.Validate(); err != nil {
 			return &usageError{err}
 		}
@@ -46,7 +46,7 @@ status is 1 if a check fails.`,
 		} else {
 			err = demo.WriteFailover(a.env.Stdout, result, term.NewStyle(a.env.Stdout, a.env.Sources.Getenv))
 		}
-		return errors.Join(err, brokenPromises(result.Broken()))
+		return errors.Join(err, failedChecksError(result.Broken()))
 	}
 	return cmd
 }

@@ -102,7 +102,7 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 	} else if err := c.CopyContext(settings.DevContext); err != nil {
 		return err
 	}
-	a.introduceCluster(c, style, selector)
+	a.printClusterInfo(c, style, selector)
 	ended := make(chan *devcluster.Broker, len(c.Brokers))
 	for _, b := range c.Brokers {
 		go func() {
@@ -117,18 +117,18 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 			return nil
 		case b := <-ended:
 			left--
-			why := "clean shutdown"
+			reason := "clean shutdown"
 			if err := b.ExitErr(); err != nil {
-				why = oneLine(err)
+				reason = oneLine(err)
 			}
-			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("broker %s exited (%s), %d still running; see %s", b.Name, why, left, b.LogFile())))
+			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("broker %s exited (%s), %d still running; see %s", b.Name, reason, left, b.LogFile())))
 		}
 	}
 	return errors.New("all brokers have exited")
 }
 
-// introduceCluster prints the brokers and commands to try. selector is appended to the commands that use the cluster.
-func (a *app) introduceCluster(c *devcluster.Cluster, style term.Style, selector string) {
+// printClusterInfo prints the brokers and commands to try. selector is appended to the commands that use the cluster.
+func (a *app) printClusterInfo(c *devcluster.Cluster, style term.Style, selector string) {
 	t := term.NewTable("BROKER", "CLIENT", "ADMIN", "PEER", "PID", "LOG")
 	var urls []string
 	for _, b := range c.Brokers {

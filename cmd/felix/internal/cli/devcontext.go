@@ -27,7 +27,7 @@ func devKeyFor(contextFile string) string {
 // clusterRunsIn reports whether a broker of the development cluster in dir is running.
 func clusterRunsIn(dir string) bool {
 	for _, data := range devcluster.DataDirs(dir) {
-		if folder, _ := brokerIn(data); folder == data {
+		if dataDir, _ := brokerIn(data); dataDir == data {
 			return true
 		}
 	}
@@ -40,6 +40,6 @@ func devContextInUse() bool {
 	if err != nil {
 		return false
 	}
-	folder, _ := brokerIn(filepath.Dir(settings.DevContext))
-	return folder != "" || clusterRunsIn(devcluster.DirOf(context))
+	dataDir, _ := brokerIn(filepath.Dir(settings.DevContext))
+	return dataDir != "" || clusterRunsIn(devcluster.DirOf(context))
 }

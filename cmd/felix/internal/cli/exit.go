@@ -80,10 +80,10 @@ func interrupted(ctx context.Context, err error) error {
 	if ctx.Err() == nil || err == nil {
 		return err
 	}
-	var said *interruptedError
+	var already *interruptedError
 	var status *statusError
 	switch {
-	case errors.As(err, &said), errors.As(err, &status):
+	case errors.As(err, &already), errors.As(err, &status):
 		return err
 	case errors.Is(err, context.Canceled), errors.Is(err, context.Cause(ctx)):
 		return &interruptedError{"interrupted"}
@@ -105,19 +105,19 @@ func oneLine(err error) string {
 	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
 	for i, line := range lines {
 		line = strings.TrimSpace(line)
-		for again := packages.ReplaceAllString(line, "$1"); again != line; again = packages.ReplaceAllString(line, "$1") {
+		for again := packagePrefix.ReplaceAllString(line, "$1"); again != line; again = packagePrefix.ReplaceAllString(line, "$1") {
 			line = again
 		}
-		lines[i] = doubled.ReplaceAllString(line, "$1")
+		lines[i] = repeatedUnreachable.ReplaceAllString(line, "$1")
 	}
 	return usertext.Escape(strings.Join(lines, "; "))
 }
 
 var (
 	// packagePrefix matches the package names that start error messages.
-	packages = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench|yaml): `)
+	packagePrefix = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench|yaml): `)
 	// repeatedUnreachable matches the nested message that results from a list with one address.
-	doubled = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
+	repeatedUnreachable = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
 )
 
 // remedy returns what the user can do about err, or "" if there is nothing to add to its message.
@@ -130,7 +130,7 @@ func remedy(err error) string {
 		certificate x509.UnknownAuthorityError
 		hostname    x509.HostnameError
 		network     net.Error
-		asked       *admin.Error
+		adminErr    *admin.Error
 		refused     *client.Error
 		classified  interface{ Retryable() bool }
 		lookup      *net.DNSError
@@ -175,10 +175,10 @@ func remedy(err error) string {
 			return retry
 		}
 		return ""
-	case errors.As(err, &asked) && strings.Contains(asked.Message, "HTTP request to an HTTPS server"):
+	case errors.As(err, &adminErr) && strings.Contains(adminErr.Message, "HTTP request to an HTTPS server"):
 		return "use --admin https://HOST:PORT"
-	case errors.As(err, &asked):
-		switch asked.Retry {
+	case errors.As(err, &adminErr):
+		switch adminErr.Retry {
 		case admin.RetryNow, admin.RetryAfter:
 			return retry
 		case admin.RetryOutcomeUnknown:

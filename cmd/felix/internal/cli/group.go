@@ -36,8 +36,8 @@ type selectedGroup struct {
 
 // onGroup completes a command whose arguments start with STREAM GROUP.
 func (a *app) onGroup(cmd *cobra.Command, run func(context.Context, selectedGroup) error) *cobra.Command {
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	shard := cmd.Flags().Int("shard", -1, "shard to use, or -1 for all shards")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stream, err := parseStream(args[0])
@@ -101,12 +101,12 @@ func (a *app) groupList() *cobra.Command {
 		Long:    "List the consumer groups of one stream or of all streams, across the cluster. LAG counts unfinished records.",
 		Example: "  felix group list\n  felix group list orders -o json", Args: args(cobra.MaximumNArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			ctx, cancel := context.WithTimeout(ctx, askWithin)
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 			defer cancel()
 			query := admin.ConsumerGroupQuery{Tenant: q.tenant}
 			if len(args) > 0 {

@@ -176,11 +176,11 @@ func reflow(text string, width int) string {
 }
 
 // listItemPrefix matches the term of a list item and the spaces before its description.
-var item = regexp.MustCompile(`^ +\S+(?: \S+)*  +`)
+var listItemPrefix = regexp.MustCompile(`^ +\S+(?: \S+)*  +`)
 
 // hanging wraps a line with a hanging indent at the start of its description.
 func hanging(line string, width int) string {
-	return wrapAt(line, len(item.FindString(line)), width)
+	return wrapAt(line, len(listItemPrefix.FindString(line)), width)
 }
 
 // wrapAt wraps the text after the first indent bytes of line, and aligns continuation lines with it.

@@ -33,13 +33,13 @@ type input struct {
 type inputRecord struct {
 	client.Message
 
-	where string
+	location string
 }
 
 // each passes every record to yield, which may retain it, until the input ends or yield returns an error.
-func (in *input) each(take func(inputRecord) error) error {
+func (in *input) each(yield func(inputRecord) error) error {
 	for i, arg := range in.args {
-		if err := in.give([]byte(arg), fmt.Sprintf("record argument %d", i+1), take); err != nil {
+		if err := in.emit([]byte(arg), fmt.Sprintf("record argument %d", i+1), yield); err != nil {
 			return err
 		}
 	}
@@ -48,37 +48,37 @@ func (in *input) each(take func(inputRecord) error) error {
 		files = []string{"-"}
 	}
 	for _, name := range files {
-		if err := in.file(name, take); err != nil {
+		if err := in.file(name, yield); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (in *input) file(name string, take func(inputRecord) error) error {
+func (in *input) file(name string, yield func(inputRecord) error) error {
 	if name == "-" {
-		return in.read(in.stdin, "standard input", take)
+		return in.read(in.stdin, "standard input", yield)
 	}
 	f, err := os.Open(name)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Close() }() // opened read-only
-	return in.read(f, name, take)
+	return in.read(f, name, yield)
 }
 
-func (in *input) read(r io.Reader, name string, take func(inputRecord) error) error {
+func (in *input) read(r io.Reader, name string, yield func(inputRecord) error) error {
 	if in.whole {
 		data, err := io.ReadAll(io.LimitReader(r, wire.MaxRecord+1))
 		if err != nil {
 			return fmt.Errorf("read %s: %w", name, err)
 		}
-		return in.give(data, name, take)
+		return in.emit(data, name, yield)
 	}
-	return in.readLines(r, name, take)
+	return in.readLines(r, name, yield)
 }
 
-func (in *input) readLines(r io.Reader, name string, take func(inputRecord) error) error {
+func (in *input) readLines(r io.Reader, name string, yield func(inputRecord) error) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 64<<10), wire.MaxRecord+len(usertext.BOM+"\r\n"))
 	if in.exact {
@@ -103,7 +103,7 @@ func (in *input) readLines(r io.Reader, name string, take func(inputRecord) erro
 			if taken++; taken == n {
 				payload = bytes.Clone(line)
 			}
-			if err := in.give(payload, fmt.Sprintf("%s, line %d", name, taken), take); err != nil {
+			if err := in.emit(payload, fmt.Sprintf("%s, line %d", name, taken), yield); err != nil {
 				return err
 			}
 		}
@@ -117,19 +117,19 @@ func (in *input) readLines(r io.Reader, name string, take func(inputRecord) erro
 	return nil
 }
 
-func (in *input) give(payload []byte, where string, take func(inputRecord) error) error {
+func (in *input) emit(payload []byte, location string, yield func(inputRecord) error) error {
 	m := client.Message{Key: in.key, Keyed: in.keyed, Payload: payload, Headers: in.headers}
 	if in.separator != "" {
 		key, rest, found := bytes.Cut(payload, []byte(in.separator))
 		if !found {
-			return fmt.Errorf("%s: key separator %q not found", where, in.separator)
+			return fmt.Errorf("%s: key separator %q not found", location, in.separator)
 		}
 		m.Key, m.Keyed, m.Payload = key, true, rest
 	}
 	if len(m.Payload) > wire.MaxRecord {
-		return fmt.Errorf("%s: record exceeds the limit of %d bytes", where, wire.MaxRecord)
+		return fmt.Errorf("%s: record exceeds the limit of %d bytes", location, wire.MaxRecord)
 	}
-	return take(inputRecord{m, where})
+	return yield(inputRecord{m, location})
 }
 
 var errCRLines = errors.New(`the lines end in CR instead of LF; convert them with tr '\r' '\n', or pass --whole to publish one record`)

@@ -199,7 +199,7 @@ func (a *app) printInspected(logs []inspected, segments bool) error {
 			if !s.Newest.IsZero() {
 				newest = s.Newest.Format(time.RFC3339)
 			}
-			t.Row(s.BaseOffset, s.NextOffset, s.Batches, term.Bytes(uint64(s.Bytes)), term.Bytes(uint64(s.FileBytes)), newest, yes(s.IndexOK), yes(s.StateOK), s.Problem)
+			t.Row(s.BaseOffset, s.NextOffset, s.Batches, term.Bytes(uint64(s.Bytes)), term.Bytes(uint64(s.FileBytes)), newest, okOrDash(s.IndexOK), okOrDash(s.StateOK), s.Problem)
 		}
 		if _, err := fmt.Fprintf(a.env.Stdout, "\n%s\n", l.Dir); err != nil {
 			return err
@@ -221,7 +221,7 @@ func paintVerdict(style term.Style, verdict string) string {
 	return style.Bad(verdict)
 }
 
-func yes(ok bool) string {
+func okOrDash(ok bool) string {
 	if ok {
 		return "ok"
 	}

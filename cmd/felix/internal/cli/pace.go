@@ -8,30 +8,30 @@ import (
 // pacer limits records to an even rate. After a pause it catches up by at most 100 ms or one record, which
 // avoids a burst.
 type pacer struct {
-	every time.Duration // 0 disables pacing
-	next  time.Time
+	interval time.Duration // 0 disables pacing
+	next     time.Time
 }
 
 func newPacer(perSecond float64) *pacer {
 	if perSecond <= 0 {
 		return &pacer{}
 	}
-	return &pacer{every: time.Duration(float64(time.Second) / perSecond)}
+	return &pacer{interval: time.Duration(float64(time.Second) / perSecond)}
 }
 
 // wait blocks until the next record is due.
 func (p *pacer) wait(ctx context.Context) error {
-	if p.every == 0 {
+	if p.interval == 0 {
 		return nil
 	}
 	now := time.Now()
-	if oldest := now.Add(-max(100*time.Millisecond, p.every)); p.next.IsZero() {
+	if oldest := now.Add(-max(100*time.Millisecond, p.interval)); p.next.IsZero() {
 		p.next = now
 	} else if p.next.Before(oldest) {
 		p.next = oldest
 	}
 	due := p.next
-	p.next = p.next.Add(p.every)
+	p.next = p.next.Add(p.interval)
 	if !due.After(now) {
 		return nil
 	}

@@ -59,14 +59,14 @@ review the SQL or apply it yourself, use --print.`,
 		if *file == "" {
 			return usagef("either --dsn-file or --print is required")
 		}
-		did, err := options.MigrateFile(cmd.Context(), *file)
+		result, err := options.MigrateFile(cmd.Context(), *file)
 		if err != nil {
 			return err
 		}
-		if did.From == did.To {
-			_, err = fmt.Fprintf(a.env.Stdout, "the schema is already at version %d\n", did.To)
+		if result.From == result.To {
+			_, err = fmt.Fprintf(a.env.Stdout, "the schema is already at version %d\n", result.To)
 		} else {
-			_, err = fmt.Fprintf(a.env.Stdout, "migrated the schema from version %d to %d\n", did.From, did.To)
+			_, err = fmt.Fprintf(a.env.Stdout, "migrated the schema from version %d to %d\n", result.From, result.To)
 		}
 		return err
 	}

@@ -44,8 +44,8 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
   seq 1000000 | felix pub orders --rate 1000`,
 		Args: args(cobra.MinimumNArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	f := cmd.Flags()
 	f.StringArrayVarP(&o.files, "file", "f", nil, "file to read records from, or - for standard input; may be repeated")
 	f.BoolVar(&o.whole, "whole", false, "publish each file as a single record")
@@ -99,7 +99,7 @@ func (o *pubOptions) validate() error {
 }
 
 // closeTimeout limits the wait for outstanding acknowledgements when a publisher closes.
-const closeWithin = 30 * time.Second
+const closeTimeout = 30 * time.Second
 
 func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) error {
 	c, err := a.dial(ctx)
@@ -129,10 +129,10 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 		progress.Done()
 	}
 
-	t := newTally(progress)
+	t := newPubRun(progress)
 	t.probe = probe
 	err = t.feed(ctx, p, o)
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWithin)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	closeErr := p.Close(closing)
 	if probe != nil {

@@ -92,7 +92,7 @@ func writeCommand(b *strings.Builder, cmd *cobra.Command) {
 func writeDescription(b *strings.Builder, text string) {
 	b.WriteString("\n")
 	for line := range strings.SplitSeq(text, "\n") {
-		if name := item.FindString(line); name != "" {
+		if name := listItemPrefix.FindString(line); name != "" {
 			line = fmt.Sprintf("- `%s`: %s", strings.TrimSpace(name), line[len(name):])
 		}
 		fmt.Fprintln(b, line)

@@ -65,14 +65,14 @@ the offset to resume from.`,
 	in("records", a.pubCommand(), a.subCommand(), a.consumerGroupCommand(), a.cacheCommand())
 	in("look", a.subsCommand(), a.inspectCommand(), a.exportCommand(), a.contextCommand())
 	in("broker", a.serveCommand(), a.clusterCommand(), a.streamCommand(), a.backupCommand(), a.postgresCommand(), a.tokenCommand())
-	in("try", a.devClusterCommand(), a.demoCommand(), holding(bench.NewCommand()))
+	in("try", a.devClusterCommand(), a.demoCommand(), asParent(bench.NewCommand()))
 	in("program", a.versionCommand())
 	root.SetHelpCommandGroupID("program")
 	root.SetCompletionCommandGroupID("program")
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {
 		if c.Name() == "completion" {
-			holding(c)
+			asParent(c)
 			c.Short = "Generate a shell completion script"
 		}
 	}
@@ -82,11 +82,11 @@ the offset to resume from.`,
 
 // group returns a command that only contains subcommands.
 func group(use, short, long, example string) *cobra.Command {
-	return holding(&cobra.Command{Use: use, Short: short, Long: long, Example: example})
+	return asParent(&cobra.Command{Use: use, Short: short, Long: long, Example: example})
 }
 
 // asParent makes cmd show its help when it has no arguments, and suggest similar names for an unknown subcommand.
-func holding(cmd *cobra.Command) *cobra.Command {
+func asParent(cmd *cobra.Command) *cobra.Command {
 	cmd.SuggestionsMinimumDistance = 2
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {

@@ -198,18 +198,18 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 		return err
 	}
 	if cfg.Dev {
-		a.introduce(b, cfg)
+		a.printDevInfo(b, cfg)
 	}
-	over := make(chan error, 1)
-	go func() { over <- b.Wait() }() // returns no later than Shutdown
+	exited := make(chan error, 1)
+	go func() { exited <- b.Wait() }() // returns no later than Shutdown
 	select {
 	case <-ctx.Done():
 		cfg.Log.Info("broker is shutting down")
-	case err = <-over:
+	case err = <-exited:
 		cfg.Log.Error("broker failed", slog.Any("error", err))
 	}
-	within := cmp.Or(time.Duration(cfg.ShutdownTimeout), 15*time.Second)
-	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
+	timeout := cmp.Or(time.Duration(cfg.ShutdownTimeout), 15*time.Second)
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	if err := errors.Join(err, b.Shutdown(stopping)); err != nil {
 		return err
@@ -218,8 +218,8 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	return nil
 }
 
-// introduce prints how to use a broker in development mode.
-func (a *app) introduce(b *broker.Broker, cfg broker.Config) {
+// printDevInfo prints how to use a broker in development mode.
+func (a *app) printDevInfo(b *broker.Broker, cfg broker.Config) {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
 	transports := " (QUIC)"
 	if b.Network().TCP {

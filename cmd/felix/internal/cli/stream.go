@@ -43,19 +43,19 @@ with --durability:
   felix stream create events --durability Postgres --dsn-file /etc/felix/postgres/shop`,
 		Args: args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	s := newStreamFlags(cmd, true)
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if s.shards == 0 {
 			return usagef("--shards must be at least 1")
 		}
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			name, err := q.name(args[0])
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(ctx, askWithin)
+			ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 			defer cancel()
 			st, created, err := q.CreateStream(ctx, s.spec(name), rand.Text())
 			if err != nil {
@@ -85,12 +85,12 @@ func (a *app) streamList() *cobra.Command {
 		Example: "  felix stream list\n  felix stream list --namespace shop -o json",
 		Args:    args(cobra.NoArgs),
 	}
-	a.connects(cmd)
+	a.addConnectionFlags(cmd)
 	namespace := cmd.Flags().String("namespace", "", "list only streams in this namespace")
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
-			ctx, cancel := context.WithTimeout(ctx, askWithin)
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 			defer cancel()
 			streams, err := q.Streams(ctx, q.tenant, *namespace)
 			if err != nil {
@@ -101,8 +101,8 @@ func (a *app) streamList() *cobra.Command {
 			}
 			if len(streams) == 0 && output.value == "table" {
 				hint := "create one with 'felix stream create NAME'"
-				if why := tokenTrouble(q.settings, time.Now()); why != "" {
-					hint = why
+				if reason := diagnoseToken(q.settings, time.Now()); reason != "" {
+					hint = reason
 				}
 				fmt.Fprintln(a.env.Stderr, "no streams are visible to this token; "+hint)
 				return nil
@@ -119,11 +119,11 @@ func (a *app) streamDescribe() *cobra.Command {
 		Example: "  felix stream describe orders\n  felix stream describe shop/orders -o yaml",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.askStream(cmd, args[0], func(_ context.Context, _ asking, st admin.Stream) error {
+		return a.withStream(cmd, args[0], func(_ context.Context, _ adminClient, st admin.Stream) error {
 			if output.value != "table" {
 				return printAs(a.env.Stdout, output.value, st, nil)
 			}
@@ -141,15 +141,15 @@ increase. The name, durability and routing are immutable.`,
 		Example: "  felix stream update orders --retain-bytes 50GiB --on-full CatchUp\n  felix stream update orders --shards 8",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	s := newStreamFlags(cmd, false)
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !s.changed() {
 			return usagef("specify at least one setting to update")
 		}
-		return a.askStream(cmd, args[0], func(ctx context.Context, q asking, before admin.Stream) error {
+		return a.withStream(cmd, args[0], func(ctx context.Context, q adminClient, before admin.Stream) error {
 			after, err := q.UpdateStream(ctx, before.Spec.Name, s.change(before.Spec))
 			if err != nil {
 				return err
@@ -167,13 +167,13 @@ increase. The name, durability and routing are immutable.`,
 }
 
 // withStream fetches the stream that arg names and calls then. It prefixes errors with the command and stream.
-func (a *app) askStream(cmd *cobra.Command, arg string, then func(context.Context, asking, admin.Stream) error) error {
-	return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
+func (a *app) withStream(cmd *cobra.Command, arg string, then func(context.Context, adminClient, admin.Stream) error) error {
+	return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 		name, err := q.name(arg)
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(ctx, askWithin)
+		ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 		defer cancel()
 		st, err := q.Stream(ctx, name)
 		if err == nil {
@@ -194,11 +194,11 @@ stream created later with the same name is a new stream and rejects the old offs
 		Example: "  felix stream delete orders\n  felix stream delete shop/a shop/b --if-exists",
 		Args:    args(cobra.MinimumNArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 100)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 100)
 	ifExists := cmd.Flags().Bool("if-exists", false, "ignore streams that do not exist")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			names := make([]admin.Name, 0, len(args))
 			for _, arg := range args {
 				name, err := q.name(arg)
@@ -208,7 +208,7 @@ stream created later with the same name is a new stream and rejects the old offs
 				names = append(names, name)
 			}
 			for _, name := range names {
-				ctx, cancel := context.WithTimeout(ctx, askWithin)
+				ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 				err := q.DeleteStream(ctx, name)
 				cancel()
 				shown := showStream(name.Namespace, name.Stream)

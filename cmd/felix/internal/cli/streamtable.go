@@ -40,14 +40,14 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	about := term.NewTable("STREAM", s.Spec.String())
 	about.Row("durability", s.Spec.Durability)
 	about.Row("routing", s.Spec.Routing)
-	about.Row("retention", retention(s.Spec.Retention))
-	about.Row("subscriber queue", queue(s.Spec.Queue))
+	about.Row("retention", describeRetention(s.Spec.Retention))
+	about.Row("subscriber queue", describeQueue(s.Spec.Queue))
 	about.Row("tail in memory", sizeOrDefault(s.Spec.TailBytes))
 	if s.Spec.Compression != "" {
 		about.Row("compression", s.Spec.Compression)
 	}
 	if s.Spec.Durability == string(catalog.Durable) {
-		about.Row("fsync", fsync(s.Spec.Fsync))
+		about.Row("fsync", describeFsync(s.Spec.Fsync))
 	}
 	if s.Spec.Durability == string(catalog.Postgres) {
 		about.Row("database", fmt.Sprintf("stream %s, connection string in %s", s.Spec.Database.Stream, s.Spec.Database.DSNFile))
@@ -97,7 +97,7 @@ func problemOf(s *admin.Shard) string {
 
 const brokersDefault = "the broker's default"
 
-func retention(r admin.Retention) string {
+func describeRetention(r admin.Retention) string {
 	bytes, age := "any size", "any age"
 	if r.MaxBytes > 0 {
 		bytes = "up to " + term.Bytes(uint64(r.MaxBytes))
@@ -111,7 +111,7 @@ func retention(r admin.Retention) string {
 	return bytes + ", " + age
 }
 
-func queue(q admin.Queue) string {
+func describeQueue(q admin.Queue) string {
 	entries, bytes, onFull := "default batch limit", "default byte limit", "default"
 	if q.Entries > 0 {
 		entries = fmt.Sprintf("%d batches", q.Entries)
@@ -125,7 +125,7 @@ func queue(q admin.Queue) string {
 	return fmt.Sprintf("%s, %s; when full: %s", entries, bytes, onFull)
 }
 
-func fsync(f admin.Fsync) string {
+func describeFsync(f admin.Fsync) string {
 	switch {
 	case f.Mode == "":
 		return brokersDefault

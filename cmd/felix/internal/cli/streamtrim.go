@@ -20,8 +20,8 @@ The command uses the client port and requires permission stream.trim or stream.m
 		Example: "  felix stream trim orders --before 1000\n  felix stream trim shop/orders --shard 2 --before 1000 --expected-offset 1500",
 		Args:    args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	var trim client.Trim
 	f := cmd.Flags()
 	f.Uint64Var(&trim.Before, "before", 0, "first offset to retain (required)")

@@ -52,8 +52,8 @@ Output formats:
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
 		Args: args(cobra.ExactArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
@@ -131,20 +131,20 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	if err != nil {
 		return err
 	}
-	r := newReading(a, stream, o)
+	r := newSubRun(a, stream, o)
 	if o.group != "" {
 		err = r.consume(ctx, c)
 	} else {
 		err = r.run(ctx, c, shards)
 	}
 	r.finish()
-	if err == nil || r.got > 0 {
+	if err == nil || r.received > 0 {
 		r.notice("%s", r.summary())
 	}
-	if err != nil || o.count == 0 || r.got >= o.count || ctx.Err() != nil {
+	if err != nil || o.count == 0 || r.received >= o.count || ctx.Err() != nil {
 		return err
 	}
-	return &shortError{got: r.got, want: o.count, why: r.ended}
+	return &shortError{got: r.received, want: o.count, reason: r.ended}
 }
 
 // shardsToRead returns the shard that --shard selects, or else all of the stream's shards.

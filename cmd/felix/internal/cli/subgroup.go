@@ -31,7 +31,7 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 }
 
 // consume prints a group's records, and acknowledges each after it has reached standard output.
-func (r *reading) consume(ctx context.Context, c *client.Client) error {
+func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	if r.opts.timeout > 0 {
@@ -46,10 +46,10 @@ func (r *reading) consume(ctx context.Context, c *client.Client) error {
 	var stopped error
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
 		event := client.Event{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}
-		if stopped = r.take(nil, d.Shard, []client.Event{event}); stopped != nil {
+		if stopped = r.printBatch(nil, d.Shard, []client.Event{event}); stopped != nil {
 			end(stopped)
 		}
-		if errors.Is(stopped, errEnough) {
+		if errors.Is(stopped, errCountReached) {
 			return nil
 		}
 		return stopped

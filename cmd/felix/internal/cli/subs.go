@@ -48,8 +48,8 @@ To end b/42, pass --broker b --end 42.`,
   felix subs --end 42   # end a subscription but keep its connection open`,
 		Args: args(cobra.MaximumNArgs(1)),
 	}
-	a.connects(cmd)
-	a.completes(cmd, 1)
+	a.addConnectionFlags(cmd)
+	a.completeStreams(cmd, 1)
 	f := cmd.Flags()
 	o.output = outputFlag(cmd)
 	o.sort.register(cmd, "sort", "", "sort order")
@@ -66,7 +66,7 @@ To end b/42, pass --broker b --end 42.`,
 		if o.broker != "" && !cmd.Flags().Changed("end") {
 			return usagef("--broker requires --end")
 		}
-		return a.ask(cmd.Context(), func(ctx context.Context, q asking) error {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			if cmd.Flags().Changed("end") {
 				return a.endSubscription(ctx, q, o.broker, o.end)
 			}
@@ -79,7 +79,7 @@ To end b/42, pass --broker b --end 42.`,
 				query.Stream = name
 			}
 			fetch := func(ctx context.Context) (admin.SubscriptionList, error) {
-				ctx, cancel := context.WithTimeout(ctx, askWithin)
+				ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 				defer cancel()
 				list, err := q.Subscriptions(ctx, query)
 				if err != nil {
@@ -88,21 +88,21 @@ To end b/42, pass --broker b --end 42.`,
 				return list, nil
 			}
 			if o.watch {
-				return a.watchReaders(ctx, o, fetch)
+				return a.watchSubscribers(ctx, o, fetch)
 			}
 			list, err := fetch(ctx)
 			if err != nil {
 				return err
 			}
-			return a.printReaders(o, list)
+			return a.printSubscribers(o, list)
 		})
 	}
 	return cmd
 }
 
 // endSubscription ends a subscription on node, or on the queried broker if node is empty.
-func (a *app) endSubscription(ctx context.Context, q asking, node string, id uint64) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+func (a *app) endSubscription(ctx context.Context, q adminClient, node string, id uint64) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	if node == "" {
 		err = q.EndSubscription(ctx, id)
@@ -129,7 +129,7 @@ func missingBrokers(list admin.SubscriptionList) string {
 	return "warning: the list omits brokers that are unreachable or run an older release: " + strings.Join(list.MissingBrokers, ", ") + "\n"
 }
 
-func (a *app) printReaders(o *subsOptions, list admin.SubscriptionList) error {
+func (a *app) printSubscribers(o *subsOptions, list admin.SubscriptionList) error {
 	if o.output.value != "table" {
 		return printAs(a.env.Stdout, o.output.value, list, nil)
 	}
@@ -139,7 +139,7 @@ func (a *app) printReaders(o *subsOptions, list admin.SubscriptionList) error {
 		return nil
 	}
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
-	if err := readerTable(list, style).FitTo(a.env.Stdout).Write(a.env.Stdout); err != nil {
+	if err := subscriberTable(list, style).FitTo(a.env.Stdout).Write(a.env.Stdout); err != nil {
 		return err
 	}
 	if hidden := list.Total - len(list.Subscriptions); hidden > 0 {
@@ -149,7 +149,7 @@ func (a *app) printReaders(o *subsOptions, list admin.SubscriptionList) error {
 }
 
 // subscriberTable puts the lag columns first, because a narrow terminal truncates the rest.
-func readerTable(list admin.SubscriptionList, style term.Style) *term.Table {
+func subscriberTable(list admin.SubscriptionList, style term.Style) *term.Table {
 	t := term.NewTable("STREAM", ">SHARD", ">ID", "STATE", ">LAG", ">DROPPED", "PRINCIPAL", "REMOTE", ">BATCHES", ">BYTES", ">NEXT", ">DELIVERED", "ON-FULL", "AGE")
 	for _, s := range list.Subscriptions {
 		dropped := fmt.Sprint(s.Dropped)
@@ -178,7 +178,7 @@ func paintState(style term.Style, state string) string {
 }
 
 // subscribersText renders one frame of `felix subs --watch`.
-func readersText(list admin.SubscriptionList, err error, at time.Time, width int, style term.Style) string {
+func subscribersText(list admin.SubscriptionList, err error, at time.Time, width int, style term.Style) string {
 	var b strings.Builder
 	states := map[string]int{}
 	for _, s := range list.Subscriptions {
@@ -195,7 +195,7 @@ func readersText(list admin.SubscriptionList, err error, at time.Time, width int
 		b.WriteString(style.Bad(describe(err)) + "\n\n")
 	}
 	if len(list.Subscriptions) > 0 {
-		b.WriteString(readerTable(list, style).Fit(width).String())
+		b.WriteString(subscriberTable(list, style).Fit(width).String())
 	}
 	return b.String()
 }

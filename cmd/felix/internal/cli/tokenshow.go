@@ -149,8 +149,8 @@ func tokenTable(s shownToken) *term.Table {
 	t.Row("issuer", s.Issuer)
 	t.Row("audience", strings.Join(s.Audience, ", "))
 	t.Row("key", fmt.Sprintf("%s %s", s.Algorithm, s.KeyID))
-	t.Row("issued", moment(s.IssuedAt))
-	t.Row("expires", moment(s.Expires))
+	t.Row("issued", formatTimestamp(s.IssuedAt))
+	t.Row("expires", formatTimestamp(s.Expires))
 	for i, p := range s.Permissions {
 		name := ""
 		if i == 0 {
@@ -162,7 +162,7 @@ func tokenTable(s shownToken) *term.Table {
 	return t
 }
 
-func moment(at time.Time) string {
+func formatTimestamp(at time.Time) string {
 	if at.IsZero() {
 		return "-"
 	}

@@ -66,7 +66,7 @@ func TestUnackedPubReportsMissingStream(t *testing.T) {
 }
 
 func TestIncompleteToEndFails(t *testing.T) {
-	r := &reading{opts: &subOptions{toEnd: true, quiet: true}}
+	r := &subRun{opts: &subOptions{toEnd: true, quiet: true}}
 	for cause, err := range map[error]error{errIdle: context.Canceled, context.Canceled: context.Canceled, io.EOF: io.EOF} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(cause)

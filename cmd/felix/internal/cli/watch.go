@@ -11,12 +11,12 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-type fetchReaders func(context.Context) (admin.SubscriptionList, error)
+type fetchSubscribers func(context.Context) (admin.SubscriptionList, error)
 
 // watchSubscribers lists the subscribers periodically. It redraws a terminal in place and otherwise appends each list.
-func (a *app) watchReaders(ctx context.Context, o *subsOptions, fetch fetchReaders) error {
+func (a *app) watchSubscribers(ctx context.Context, o *subsOptions, fetch fetchSubscribers) error {
 	if !term.IsTerminal(a.env.Stdout) || o.output.value != "table" {
-		return a.repeatReaders(ctx, o, fetch)
+		return a.repeatSubscribers(ctx, o, fetch)
 	}
 	list, err := fetch(ctx) // reports configuration errors before taking over the screen
 	if err != nil {
@@ -27,7 +27,7 @@ func (a *app) watchReaders(ctx context.Context, o *subsOptions, fetch fetchReade
 		list: list, at: time.Now(),
 		fetch: func() tea.Msg {
 			list, err := fetch(ctx)
-			return readersMsg{list, err, time.Now()}
+			return subscribersMsg{list, err, time.Now()}
 		},
 	}
 	_, err = tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(a.env.Stdin), tea.WithOutput(a.env.Stdout), tea.WithoutSignalHandler()).Run()
@@ -37,7 +37,7 @@ func (a *app) watchReaders(ctx context.Context, o *subsOptions, fetch fetchReade
 	return nil
 }
 
-func (a *app) repeatReaders(ctx context.Context, o *subsOptions, fetch fetchReaders) error {
+func (a *app) repeatSubscribers(ctx context.Context, o *subsOptions, fetch fetchSubscribers) error {
 	tick := time.NewTicker(o.interval)
 	defer tick.Stop()
 	for {
@@ -50,7 +50,7 @@ func (a *app) repeatReaders(ctx context.Context, o *subsOptions, fetch fetchRead
 		case o.output.value != "table":
 			err = printAs(a.env.Stdout, o.output.value, list, nil)
 		default:
-			_, err = fmt.Fprintln(a.env.Stdout, readersText(list, nil, time.Now(), 0, term.Style{}))
+			_, err = fmt.Fprintln(a.env.Stdout, subscribersText(list, nil, time.Now(), 0, term.Style{}))
 		}
 		if err != nil {
 			return err
@@ -64,7 +64,7 @@ func (a *app) repeatReaders(ctx context.Context, o *subsOptions, fetch fetchRead
 }
 
 // subscribersMsg is the result of one request for the subscription list.
-type readersMsg struct {
+type subscribersMsg struct {
 	list admin.SubscriptionList
 	err  error
 	at   time.Time
@@ -82,26 +82,26 @@ type watchModel struct {
 	at   time.Time
 }
 
-type askAgain struct{}
+type refreshMsg struct{}
 
 // Init schedules the first refresh.
-func (m *watchModel) Init() tea.Cmd { return m.later() }
+func (m *watchModel) Init() tea.Cmd { return m.scheduleRefresh() }
 
-func (m *watchModel) later() tea.Cmd {
-	return tea.Tick(m.interval, func(time.Time) tea.Msg { return askAgain{} })
+func (m *watchModel) scheduleRefresh() tea.Cmd {
+	return tea.Tick(m.interval, func(time.Time) tea.Msg { return refreshMsg{} })
 }
 
 // Update handles a refresh, a response, a key press or a window resize.
 func (m *watchModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
-	case askAgain:
+	case refreshMsg:
 		return m, m.fetch
-	case readersMsg:
+	case subscribersMsg:
 		if m.err = msg.err; msg.err == nil {
 			m.list = msg.list
 		}
 		m.at = msg.at
-		return m, m.later()
+		return m, m.scheduleRefresh()
 	case tea.WindowSizeMsg:
 		m.width = msg.Width
 	case tea.KeyPressMsg:
@@ -115,7 +115,7 @@ func (m *watchModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 
 // View renders the list on the alternate screen, which restores the shell's output on exit.
 func (m *watchModel) View() tea.View {
-	v := tea.NewView(readersText(m.list, m.err, m.at, m.width, m.style))
+	v := tea.NewView(subscribersText(m.list, m.err, m.at, m.width, m.style))
 	v.AltScreen = true
 	return v
 }

@@ -28,11 +28,11 @@ func readers(n int) admin.SubscriptionList {
 }
 
 func TestWatchModel(t *testing.T) {
-	m := &watchModel{interval: time.Hour, list: readers(2), at: time.Now(), fetch: func() tea.Msg { return readersMsg{list: readers(3)} }}
+	m := &watchModel{interval: time.Hour, list: readers(2), at: time.Now(), fetch: func() tea.Msg { return subscribersMsg{list: readers(3)} }}
 	if got := m.View().Content; !strings.Contains(got, "2 subscribers, 1 live, 1 blocked") || strings.Count(got, "orders") != 2 {
 		t.Errorf("it shows\n%s", got)
 	}
-	_, ask := m.Update(askAgain{})
+	_, ask := m.Update(refreshMsg{})
 	if ask == nil {
 		t.Fatal("the clock asks for nothing")
 	}
@@ -44,7 +44,7 @@ func TestWatchModel(t *testing.T) {
 	}
 
 	// An error is shown beside the last answer.
-	m.Update(readersMsg{err: errors.New("gone")})
+	m.Update(subscribersMsg{err: errors.New("gone")})
 	if got := m.View().Content; !strings.Contains(got, "gone") || !strings.Contains(got, "3 subscribers") {
 		t.Errorf("after an error it shows\n%s", got)
 	}
@@ -71,7 +71,7 @@ func TestWatchWithoutTerminal(t *testing.T) {
 	output := newChoice("table", "json", "yaml")
 	ctx, cancel := context.WithCancel(t.Context())
 	asked := 0
-	err := a.watchReaders(ctx, &subsOptions{output: &output, interval: time.Millisecond}, func(context.Context) (admin.SubscriptionList, error) {
+	err := a.watchSubscribers(ctx, &subsOptions{output: &output, interval: time.Millisecond}, func(context.Context) (admin.SubscriptionList, error) {
 		if asked++; asked == 3 {
 			cancel()
 		}

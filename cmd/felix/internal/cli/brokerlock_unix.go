@@ -16,7 +16,7 @@ import (
 // brokerIn returns the data directory that contains dir if a running broker has locked it, and a description
 // of that process. The check briefly takes a shared lock, which would make a broker that starts at that
 // instant fail as if another were running.
-func brokerIn(dir string) (folder, process string) {
+func brokerIn(dir string) (dataDir, process string) {
 	at, err := filepath.Abs(dir)
 	if err != nil {
 		return "", ""

@@ -35,7 +35,7 @@ func TestTokenTrouble(t *testing.T) {
 		"no issuer":         {token(map[string]any{}), "has issuer (none)"},
 	} {
 		s := &settings.Settings{Token: settings.Value{Value: tc.token, From: "--token"}, Tenant: settings.Value{Value: "shop", From: "--tenant"}}
-		if got := tokenTrouble(s, now); tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
+		if got := diagnoseToken(s, now); tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}

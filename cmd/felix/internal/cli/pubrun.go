@@ -12,13 +12,13 @@ import (
 
 // pubRun passes the input of `felix pub` to a publisher and counts the results. Its collect goroutine awaits
 // the acknowledgements in record order.
-type tally struct {
-	progress *term.Progress
-	begin    time.Time
-	pending  chan sent
-	refused  chan struct{} // closed at the first failure
-	done     chan struct{}
-	largest  int // payload size; used only by feed
+type pubRun struct {
+	progress     *term.Progress
+	begin        time.Time
+	pending      chan inflightRecord
+	firstFailure chan struct{} // closed at the first failure
+	done         chan struct{}
+	largest      int // payload size; used only by feed
 	// probe, if set, is a plain publisher for the first record. With --unacked, it reports a missing stream or
 	// permission. Otherwise it spares a single record the request for a producer ID. Used only by feed.
 	probe *client.Publisher
@@ -32,21 +32,21 @@ type tally struct {
 	ackedLater int // acknowledged records that follow the first failure
 	offsets    bool
 	low, high  uint64
-	lastAnswer time.Time
+	lastResult time.Time
 }
 
 // inflightRecord is a published record that awaits its acknowledgement.
-type sent struct {
+type inflightRecord struct {
 	*client.Pending
 
-	bytes int
-	where string
+	bytes    int
+	location string
 }
 
-func newTally(progress *term.Progress) *tally {
-	t := &tally{
-		progress: progress, begin: time.Now(), pending: make(chan sent, 1<<16),
-		refused: make(chan struct{}), done: make(chan struct{}),
+func newPubRun(progress *term.Progress) *pubRun {
+	t := &pubRun{
+		progress: progress, begin: time.Now(), pending: make(chan inflightRecord, 1<<16),
+		firstFailure: make(chan struct{}), done: make(chan struct{}),
 	}
 	go t.collect()
 	return t
@@ -57,7 +57,7 @@ func newTally(progress *term.Progress) *tally {
 //
 // It does not wait for the goroutine that reads the input, because a read from a terminal or pipe cannot be
 // interrupted. That goroutine ends at its next line or with the process.
-func (t *tally) feed(ctx context.Context, p *client.Publisher, o *pubOptions) error {
+func (t *pubRun) feed(ctx context.Context, p *client.Publisher, o *pubOptions) error {
 	defer close(t.pending)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -88,7 +88,7 @@ func (t *tally) feed(ctx context.Context, p *client.Publisher, o *pubOptions) er
 			if err := t.publish(ctx, p, m); err != nil {
 				return err
 			}
-		case <-t.refused:
+		case <-t.firstFailure:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -98,7 +98,7 @@ func (t *tally) feed(ctx context.Context, p *client.Publisher, o *pubOptions) er
 
 // publish sends one record. The broker's record size limit is unknown here, so a record larger than all before it is
 // sent alone and awaited. A rejection then affects no earlier record, and no later record has been sent.
-func (t *tally) publish(ctx context.Context, p *client.Publisher, m inputRecord) error {
+func (t *pubRun) publish(ctx context.Context, p *client.Publisher, m inputRecord) error {
 	alone := len(m.Payload) > t.largest
 	if t.probe != nil {
 		p, t.probe, alone = t.probe, nil, true
@@ -111,25 +111,25 @@ func (t *tally) publish(ctx context.Context, p *client.Publisher, m inputRecord)
 	}
 	pending, err := p.Publish(ctx, m.Message)
 	if err != nil {
-		return fmt.Errorf("%s: %w", m.where, err)
+		return fmt.Errorf("%s: %w", m.location, err)
 	}
-	t.pending <- sent{pending, len(m.Payload), m.where}
+	t.pending <- inflightRecord{pending, len(m.Payload), m.location}
 	if alone {
 		return p.Flush(ctx)
 	}
 	return nil
 }
 
-func (t *tally) collect() {
+func (t *pubRun) collect() {
 	defer close(t.done)
 	for p := range t.pending {
 		// The publisher has its own timeout for every record.
 		receipt, err := p.Wait(context.Background())
-		t.lastAnswer = time.Now()
+		t.lastResult = time.Now()
 		if err != nil {
 			if t.failed++; t.failed == 1 {
-				t.first, t.firstAt = err, p.where
-				close(t.refused)
+				t.first, t.firstAt = err, p.location
+				close(t.firstFailure)
 			}
 			continue
 		}
@@ -150,10 +150,10 @@ func (t *tally) collect() {
 }
 
 // wait blocks until every record is acknowledged or has failed.
-func (t *tally) wait() { <-t.done }
+func (t *pubRun) wait() { <-t.done }
 
 // failure describes the records that were not acknowledged.
-func (t *tally) failure() error {
+func (t *pubRun) failure() error {
 	later := ""
 	if t.ackedLater > 0 {
 		later = fmt.Sprintf(" (%s stored)", term.Plural(t.ackedLater, "later record"))
@@ -161,8 +161,8 @@ func (t *tally) failure() error {
 	return fmt.Errorf("%s not acknowledged, starting at %s%s: %w", term.Plural(t.failed, "record"), t.firstAt, later, t.first)
 }
 
-func (t *tally) summary(stream client.Stream, o *pubOptions) string {
-	took := max(t.lastAnswer.Sub(t.begin), 0)
+func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {
+	took := max(t.lastResult.Sub(t.begin), 0)
 	var b strings.Builder
 	verb := "published"
 	if o.publisher.Unacked {

@@ -17,21 +17,21 @@ import (
 
 // explainAuthError adds a local diagnosis of the token to an authentication error. Brokers log the cause but
 // do not reveal it to unauthenticated clients.
-func explainRefusal(s *settings.Settings, err error) error {
+func explainAuthError(s *settings.Settings, err error) error {
 	refused, ok := errors.AsType[*client.Error](err)
 	unknown := ok && refused.Code == wire.CodeUnauthenticated || errors.Is(err, &admin.Error{Code: admin.CodeUnauthenticated})
 	if !unknown {
 		return err
 	}
-	why := tokenTrouble(s, time.Now())
-	if why == "" {
-		why = fmt.Sprintf("the token (%s) is well formed and not expired; see the broker's log for the cause", s.Token.From)
+	reason := diagnoseToken(s, time.Now())
+	if reason == "" {
+		reason = fmt.Sprintf("the token (%s) is well formed and not expired; see the broker's log for the cause", s.Token.From)
 	}
-	return fmt.Errorf("%w: %s", err, why)
+	return fmt.Errorf("%w: %s", err, reason)
 }
 
 // diagnoseToken describes a problem that the configured token's claims reveal, or returns "" if there is none.
-func tokenTrouble(s *settings.Settings, now time.Time) string {
+func diagnoseToken(s *settings.Settings, now time.Time) string {
 	token, err := readToken(s.Token.Value)
 	switch {
 	case err != nil:

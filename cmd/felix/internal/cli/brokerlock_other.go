@@ -3,4 +3,4 @@
 package cli
 
 // brokerIn finds no broker, because brokers do not lock their data directory on this platform.
-func brokerIn(string) (folder, process string) { return "", "" }
+func brokerIn(string) (dataDir, process string) { return "", "" }

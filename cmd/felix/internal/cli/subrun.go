@@ -19,22 +19,22 @@ import (
 
 // These errors end a subscription normally.
 var (
-	errEnough = errors.New("record count reached")
-	errIdle   = errors.New("timed out waiting for a record")
+	errCountReached = errors.New("record count reached")
+	errIdle         = errors.New("timed out waiting for a record")
 )
 
 // shortError reports that the subscription ended before --count records arrived.
 type shortError struct {
 	got, want uint64
-	why       string
+	reason    string
 }
 
 func (e *shortError) Error() string {
-	return fmt.Sprintf("read %d of %s: %s", e.got, term.Plural(e.want, "record"), e.why)
+	return fmt.Sprintf("read %d of %s: %s", e.got, term.Plural(e.want, "record"), e.reason)
 }
 
 // subRun is the state that the per-shard goroutines of one `felix sub` share.
-type reading struct {
+type subRun struct {
 	stream client.Stream
 	opts   *subOptions
 	style  term.Style
@@ -47,28 +47,28 @@ type reading struct {
 	printer  printer
 	progress *term.Progress
 	history  uint64 // number of unread records below the live offsets
-	got      uint64
+	received uint64
 	bytes    uint64
 	gaps     uint64
 	next     map[uint32]uint64
 	idle     *time.Timer // nil without a timeout
 }
 
-func newReading(a *app, stream client.Stream, o *subOptions) *reading {
-	return &reading{
+func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
+	return &subRun{
 		stream: stream, opts: o, style: a.style(), app: a, begin: time.Now(), next: map[uint32]uint64{},
 		out: bufio.NewWriterSize(a.env.Stdout, 64<<10), printer: newPrinter(o.output),
 	}
 }
 
 // notice prints a message to standard error unless --quiet is set.
-func (r *reading) notice(format string, args ...any) {
+func (r *subRun) notice(format string, args ...any) {
 	if !r.opts.quiet {
 		fmt.Fprintf(r.app.env.Stderr, "%s\n", r.style.Dim(fmt.Sprintf("# "+format, args...)))
 	}
 }
 
-func (r *reading) run(ctx context.Context, c *client.Client, shards []uint32) error {
+func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	if r.opts.timeout > 0 {
@@ -88,10 +88,10 @@ func (r *reading) run(ctx context.Context, c *client.Client, shards []uint32) er
 		}
 		subs = append(subs, s)
 	}
-	r.expect(subs)
+	r.startProgress(subs)
 	group, groupCtx := errgroup.WithContext(ctx)
 	for i, s := range subs {
-		group.Go(func() error { return r.shard(groupCtx, s, shards[i]) })
+		group.Go(func() error { return r.readShard(groupCtx, s, shards[i]) })
 	}
 	if r.opts.shard < 0 && !r.opts.toEnd {
 		group.Go(func() error { return r.follow(groupCtx, c, group, uint32(len(shards))) })
@@ -100,7 +100,7 @@ func (r *reading) run(ctx context.Context, c *client.Client, shards []uint32) er
 }
 
 // follow starts a goroutine in group for each shard that is added to the stream.
-func (r *reading) follow(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
+func (r *subRun) follow(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
 	for s, err := range c.FollowShards(ctx, r.stream, known, r.subscribeConfig) {
 		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
 			return nil // the broker has no sharded streams
@@ -117,43 +117,43 @@ func (r *reading) follow(ctx context.Context, c *client.Client, group *errgroup.
 		r.notice("shard %d was added; reading from offset %d", s.Shard(), s.StartOffset())
 		group.Go(func() error {
 			defer func() { _ = s.Close() }() // Close never fails
-			return r.shard(ctx, s, s.Shard())
+			return r.readShard(ctx, s, s.Shard())
 		})
 	}
 	return nil
 }
 
 // outcome records why reading ended, and returns an error only if that was a failure.
-func (r *reading) outcome(ctx context.Context, err error) error {
-	asked := ctx.Err() != nil && errors.Is(err, context.Canceled) // Ctrl-C is the normal way to stop
+func (r *subRun) outcome(ctx context.Context, err error) error {
+	cancelled := ctx.Err() != nil && errors.Is(err, context.Canceled) // Ctrl-C is the normal way to stop
 	switch cause := context.Cause(ctx); {
 	case err == nil:
 		r.ended = "reached the end of the stream"
-	case errors.Is(err, errEnough):
+	case errors.Is(err, errCountReached):
 	case errors.Is(err, io.EOF):
 		r.ended = "the stream was deleted"
 		r.notice("%s", r.ended)
 	case errors.Is(cause, errIdle):
 		r.ended = fmt.Sprintf("no record received for %s", term.Duration(r.opts.timeout))
-	case asked:
+	case cancelled:
 		r.ended = "interrupted"
 	default:
 		return err
 	}
-	if r.opts.toEnd && err != nil && !errors.Is(err, errEnough) {
+	if r.opts.toEnd && err != nil && !errors.Is(err, errCountReached) {
 		return fmt.Errorf("did not reach the end of the stream: %s", r.ended)
 	}
 	return nil
 }
 
-func (r *reading) subscribe(ctx context.Context, c *client.Client, shard uint32) (*client.Subscription, error) {
+func (r *subRun) subscribe(ctx context.Context, c *client.Client, shard uint32) (*client.Subscription, error) {
 	if r.opts.since != nil {
 		return c.SubscribeSince(ctx, r.stream, *r.opts.since, r.subscribeConfig(shard))
 	}
 	return c.Subscribe(ctx, r.stream, r.subscribeConfig(shard))
 }
 
-func (r *reading) subscribeConfig(shard uint32) client.SubscribeConfig {
+func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 	of := ""
 	if shard > 0 {
 		of = fmt.Sprintf(" on shard %d", shard)
@@ -173,7 +173,7 @@ func (r *reading) subscribeConfig(shard uint32) client.SubscribeConfig {
 
 // startProgress sets up the progress line for reading history. It is disabled if the records themselves go to
 // a terminal.
-func (r *reading) expect(subs []*client.Subscription) {
+func (r *subRun) startProgress(subs []*client.Subscription) {
 	exact := true
 	for _, s := range subs {
 		if s.HasOffsets() && s.LiveOffset() > s.StartOffset() {
@@ -191,7 +191,7 @@ func (r *reading) expect(subs []*client.Subscription) {
 	}
 }
 
-func (r *reading) shard(ctx context.Context, s *client.Subscription, shard uint32) error {
+func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard uint32) error {
 	live := s.LiveOffset()
 	for !r.opts.toEnd || s.HasOffsets() && s.Position() < live {
 		events, err := s.NextBatch(ctx)
@@ -201,7 +201,7 @@ func (r *reading) shard(ctx context.Context, s *client.Subscription, shard uint3
 		if r.opts.toEnd {
 			events = below(events, live)
 		}
-		if err := r.take(s, shard, events); err != nil {
+		if err := r.printBatch(s, shard, events); err != nil {
 			return err
 		}
 	}
@@ -219,7 +219,7 @@ func below(events []client.Event, end uint64) []client.Event {
 }
 
 // printBatch prints a batch and flushes standard output, so that a downstream process receives it immediately.
-func (r *reading) take(s *client.Subscription, shard uint32, events []client.Event) error {
+func (r *subRun) printBatch(s *client.Subscription, shard uint32, events []client.Event) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.idle != nil {
@@ -228,14 +228,14 @@ func (r *reading) take(s *client.Subscription, shard uint32, events []client.Eve
 	}
 	printed, skipped := 0, uint64(0)
 	for _, e := range events {
-		if r.opts.count > 0 && r.got == r.opts.count {
+		if r.opts.count > 0 && r.received == r.opts.count {
 			break
 		}
 		if err := r.printer.print(r.out, shard, e); err != nil {
 			return fmt.Errorf("standard output: %w", err)
 		}
 		printed++
-		r.got++
+		r.received++
 		r.bytes += uint64(len(e.Payload))
 		r.gaps += e.Gap
 		skipped += e.Skipped
@@ -253,13 +253,13 @@ func (r *reading) take(s *client.Subscription, shard uint32, events []client.Eve
 			r.progress.Done()
 		}
 	}
-	if r.opts.count > 0 && r.got == r.opts.count {
-		return errEnough
+	if r.opts.count > 0 && r.received == r.opts.count {
+		return errCountReached
 	}
 	return nil
 }
 
-func (r *reading) finish() {
+func (r *subRun) finish() {
 	if r.progress != nil {
 		r.progress.Done()
 	}
@@ -272,10 +272,10 @@ func nextOffset(shard uint32, next uint64) string {
 	return fmt.Sprintf(", next offset %d", next)
 }
 
-func (r *reading) summary() string {
+func (r *subRun) summary() string {
 	took := time.Since(r.begin)
 	var b strings.Builder
-	fmt.Fprintf(&b, "read %s (%s) from %s in %s", term.Plural(r.got, "record"), term.Bytes(r.bytes),
+	fmt.Fprintf(&b, "read %s (%s) from %s in %s", term.Plural(r.received, "record"), term.Bytes(r.bytes),
 		showStream(r.stream.Namespace, r.stream.Name), term.Duration(took))
 	if len(r.next) == 1 {
 		for shard, next := range r.next {
