@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/backoff"
 )
 
 // answer is what a broker says about a batch.
@@ -109,7 +110,7 @@ func (q *publishQueue) settle(a answer) error {
 
 // leave sends nothing more on this stream if another broker may do better. The lock is held.
 func (q *publishQueue) leave(failed *Error) {
-	if movesOver(failed) && !q.p.client.pool.alone(q.stream.addr) {
+	if movesOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
 		q.leaving = failed
 		q.rouse()
 	}
@@ -126,7 +127,7 @@ func (q *publishQueue) answered() {
 // lock is held.
 func (q *publishQueue) again(b *batch, failed *Error) error {
 	q.requeue(b)
-	q.hold = laterOf(q.hold, time.Now().Add(max(failed.RetryAfter, firstRetry)))
+	q.hold = laterOf(q.hold, time.Now().Add(max(failed.RetryAfter, backoff.Initial)))
 	q.rouse()
 	return nil
 }
@@ -144,7 +145,7 @@ func (q *publishQueue) readAnswers(st *publishStream) error {
 		if err := q.settleRead(st); err != nil {
 			return err
 		}
-		err := st.frames.fill()
+		err := st.frames.Fill()
 		if err == nil {
 			continue
 		}
@@ -163,7 +164,7 @@ func (q *publishQueue) settleRead(st *publishStream) error {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	for {
-		h, payload, ok, err := st.frames.peek()
+		h, payload, ok, err := st.frames.Peek()
 		if err != nil {
 			return &ProtocolError{Where: wherePublish, Err: err}
 		}
@@ -174,7 +175,7 @@ func (q *publishQueue) settleRead(st *publishStream) error {
 		if err != nil {
 			return err
 		}
-		st.frames.consume(h)
+		st.frames.Consume(h)
 		if err := q.settle(a); err != nil {
 			return err
 		}

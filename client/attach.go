@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/eventstream"
 )
 
 // maxHops bounds how often one request follows not_leader.
@@ -27,7 +28,7 @@ type target struct {
 
 // attachment is one event stream of a subscription: a subscription that resumes has several, one after another.
 type attachment struct {
-	*eventStream
+	*eventstream.Stream
 	conn       *conn
 	id         uint64
 	hasOffsets bool
@@ -45,8 +46,8 @@ func (a *attachment) leave() {
 	if a.left != nil {
 		close(a.left)
 	}
-	a.drop()
-	a.conn.client.pool.release(a.conn)
+	a.Cancel()
+	a.conn.client.pool.Release(&a.conn.Conn)
 }
 
 // attach subscribes once, following redirects. addr is the broker to ask first, "" for any; asked is the one that was asked
@@ -58,7 +59,7 @@ func (c *Client) attach(ctx context.Context, t target, start Start, addr string)
 		switch {
 		case moved.Addr == "":
 			return nil, asked, redirectError("redirect has no leader address", moved)
-		case seen[moved.NodeID] && (moved.Addr != asked || !c.pool.canProxy()):
+		case seen[moved.NodeID] && (moved.Addr != asked || !c.pool.CanProxy()):
 			return nil, asked, redirectError("redirect loop", moved)
 		case hops == maxHops:
 			return nil, asked, redirectError("too many redirects", moved)
@@ -79,15 +80,15 @@ func redirectError(what string, moved *wire.NotLeader) error {
 
 // attachAt subscribes at one broker. moved is set if another one leads the shard.
 func (c *Client) attachAt(ctx context.Context, t target, start Start, addr string) (_ *attachment, asked string, moved *wire.NotLeader, _ error) {
-	cn, err := c.pool.get(ctx, addr, true)
+	cn, err := c.pool.Get(ctx, addr, true)
 	if err != nil {
 		return nil, addr, nil, err
 	}
 	a, moved, err := cn.subscribe(ctx, t, start)
 	if a == nil {
-		c.pool.release(cn)
+		c.pool.Release(&cn.Conn)
 	}
-	return a, cn.addr, moved, err
+	return a, cn.Addr, moved, err
 }
 
 // subscribe asks for a subscription and waits for its event stream.
@@ -112,7 +113,7 @@ func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachme
 				a.live = *m.LiveOffset
 			}
 		}
-		a.eventStream, err = cn.awaitStream(ctx, m.SubscriptionID)
+		a.Stream, err = cn.awaitStream(ctx, m.SubscriptionID)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -126,13 +127,13 @@ func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachme
 }
 
 // awaitStream waits for the event stream of a subscription, as long as its connection lives.
-func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventStream, error) {
+func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventstream.Stream, error) {
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
 	waiting, stopWaiting := context.WithCancelCause(ctx)
 	defer stopWaiting(nil)
-	defer context.AfterFunc(cn.link.Context(), func() { stopWaiting(errNoAnswer) })()
-	e, err := cn.events.await(waiting, id)
+	defer context.AfterFunc(cn.Link.Context(), func() { stopWaiting(errNoAnswer) })()
+	e, err := cn.events.Await(waiting, id)
 	if err != nil {
 		return nil, cn.requestError(ctx, err)
 	}

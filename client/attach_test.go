@@ -159,12 +159,8 @@ func TestSubscribeGivenUp(t *testing.T) {
 		given <- err
 	}()
 	testkit.Eventually(t, "the subscribe to wait for its event stream", func() bool {
-		c.pool.mu.Lock()
-		events := c.pool.conns[0].events
-		c.pool.mu.Unlock()
-		events.mu.Lock()
-		defer events.mu.Unlock()
-		return len(events.meetings) == 1
+		cn, ok := c.pool.Established("")
+		return ok && cn.events.Len() == 1
 	})
 	giveUp()
 	is(t, <-given, context.Canceled)

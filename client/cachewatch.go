@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/backoff"
 )
 
 // WatchConfig configures Cache.Watch. The zero value watches future changes of all keys.
@@ -142,13 +143,13 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 		err = w.follow(ctx, shard, Latest())
 	}
 	var deadline time.Time
-	for r := newRetry(); ; err = w.restart(ctx, shard) {
+	for r := backoff.New(); ; err = w.restart(ctx, shard) {
 		if isA[*CursorError](err) {
 			deadline = time.Now().Add(w.cfg.ResumeTimeout)
 		} else if time.Now().After(deadline) || !resendable(err) {
 			return err
 		}
-		if err := r.wait(ctx, askedWait(err)); err != nil {
+		if err := r.Wait(ctx, askedWait(err)); err != nil {
 			return err
 		}
 		if err := w.deliver(CacheEvent{Kind: CacheReset, Shard: shard}); err != nil {

@@ -93,12 +93,12 @@ type shardRequest struct {
 
 // connect returns a connection to addr, or to any broker if addr is "".
 func (r *shardRequest) connect(ctx context.Context, addr string) (*conn, error) {
-	if cn := r.client.pool.established(addr); cn != nil && ctx.Err() == nil && time.Until(r.deadline) > 0 {
+	if cn, ok := r.client.pool.Established(addr); ok && ctx.Err() == nil && time.Until(r.deadline) > 0 {
 		return cn, nil
 	}
 	ctx, cancel := context.WithDeadlineCause(ctx, r.deadline, errRequestTimeout)
 	defer cancel()
-	return r.client.pool.get(ctx, addr, false)
+	return r.client.pool.Get(ctx, addr, false)
 }
 
 // attempt sends the request and follows redirects.
@@ -107,21 +107,21 @@ func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 	for range maxHops + 1 {
 		r.asked = ""
 		cn, err := r.connect(ctx, r.route.addr)
-		if isA[*ConnectError](err) && c.pool.unreachable(r.route.addr) {
+		if isA[*ConnectError](err) && c.pool.Unreachable(r.route.addr) {
 			r.route.proxy = true
 			cn, err = r.connect(ctx, "")
 		}
 		if err != nil {
 			return nil, err
 		}
-		r.asked, r.frame.Proxy = cn.addr, r.route.proxy
+		r.asked, r.frame.Proxy = cn.Addr, r.route.proxy
 		response, err := cn.roundTrip(ctx, r.frame, &r.target, r.deadline)
 		moved, ok := response.(*wire.ShardRedirect)
 		if !ok {
 			return response, err
 		}
 		// A broker that redirects to its own address shares that address with the leader.
-		r.route = requestRoute{addr: moved.Addr, proxy: moved.Addr == cn.addr}
+		r.route = requestRoute{addr: moved.Addr, proxy: moved.Addr == cn.Addr}
 		c.requestRoutes.set(&r.target, Shards{Count: moved.Shards, Routing: moved.Routing}, r.route)
 	}
 	return nil, &Error{Code: wire.CodeNotLeader, Retry: wire.RetryRedirect, Message: r.frame.Message.MessageType() + ": too many redirects"}
@@ -132,8 +132,8 @@ func (r *shardRequest) failOver(err error) {
 	r.client.requestRoutes.forget(&r.target)
 	r.route = requestRoute{}
 	if isDraining(err) {
-		r.client.pool.leave(r.asked)
+		r.client.pool.MarkDraining(r.asked)
 	} else if r.asked != "" {
-		r.route.addr = r.client.pool.elsewhere(r.asked)
+		r.route.addr = r.client.pool.FailOver(r.asked)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/internal/multiplex"
 )
 
@@ -115,7 +116,7 @@ func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) 
 		return rs.err
 	}
 	if len(rs.unsent) >= maxUnsentRequests {
-		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Message: "too many requests are waiting for broker " + rs.conn.addr}
+		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Message: "too many requests are waiting for broker " + rs.conn.Addr}
 	}
 	if w.done != nil {
 		rs.lastID++
@@ -205,7 +206,7 @@ func (rs *requestStream) run() {
 		unknown = !isA[*Error](err)
 		err = rs.conn.requestError(c.life, err)
 	}
-	if ended := credentialsEnded(err); ended != nil && c.tokens.mayRecover(ended.Reason) {
+	if ended := credentialsEnded(err); ended != nil && c.tokens.MayRecover(ended.Reason) {
 		ended.Retry = wire.RetryNow
 	}
 	if c.life.Err() != nil {
@@ -241,7 +242,7 @@ func (rs *requestStream) write(ctx context.Context, st *control) {
 			_ = st.s.SetReadDeadline(time.Now().Add(lastWords)) // the broker may have sent its reason
 			return
 		}
-		if cap(out) > keepFrameBuf {
+		if cap(out) > framebuf.RetainedSize {
 			out = nil
 		}
 	}
@@ -251,12 +252,12 @@ func (rs *requestStream) write(ctx context.Context, st *control) {
 func (rs *requestStream) read(st *control) error {
 	var decoder multiplex.Decoder
 	for {
-		h, payload, ok, err := st.frames.peek()
+		h, payload, ok, err := st.frames.Peek()
 		if err != nil {
 			return &ProtocolError{Where: whereControl, Err: err}
 		}
 		if !ok {
-			if err := st.frames.fill(); err != nil {
+			if err := st.frames.Fill(); err != nil {
 				return fmt.Errorf("request stream: %w", err)
 			}
 			continue
@@ -271,12 +272,12 @@ func (rs *requestStream) read(st *control) error {
 		if err != nil {
 			return &ProtocolError{Where: whereControl, Err: err}
 		}
-		st.frames.consume(h)
+		st.frames.Consume(h)
 		rs.complete(f.ID, requestResult{response: f.Message})
 	}
 }
 
-func readFinalError(frames *frameBuf) error {
+func readFinalError(frames *framebuf.Buffer) error {
 	m, err := readMessage(frames)
 	if err != nil {
 		return err

@@ -7,6 +7,9 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/dialer"
+	"felix.dev/felix/client/internal/pool"
+	"felix.dev/felix/client/internal/tokencache"
 )
 
 // Client is a connection to a broker or to a cluster of them. All methods are safe for concurrent use.
@@ -14,10 +17,10 @@ type Client struct {
 	cfg    Config // with defaults
 	log    *slog.Logger
 	trust  *trust
-	tokens *tokens
+	tokens *tokencache.Cache
 
-	dialer *dialer
-	pool   *pool
+	dialer *dialer.Dialer
+	pool   *pool.Pool[*conn]
 	// life is the client's own lifetime: it ends with Close. It is no caller's context.
 	life    context.Context
 	die     context.CancelFunc
@@ -47,21 +50,21 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer, err := newDialer(ctx, &cfg)
+	d, err := dialer.New(ctx, cfg.dialerConfig())
 	if err != nil {
 		return nil, err
 	}
 	c := &Client{
-		cfg: cfg, log: cfg.Log, trust: trust, dialer: dialer, tokens: newTokens(&cfg),
+		cfg: cfg, log: cfg.Log, trust: trust, dialer: d, tokens: tokencache.New(cfg.TokenSource, cfg.TokenFile, cfg.Token),
 		routes: newRoutes(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
 	}
 	c.life, c.die = context.WithCancel(context.Background())
-	c.pool = newPool(c)
+	c.pool = c.newPool()
 	c.shared = newSharedPublishers(c)
-	if _, err := c.pool.get(ctx, "", false); err != nil {
+	if _, err := c.pool.Get(ctx, "", false); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	if c.tokens.source != nil {
+	if cfg.TokenSource != nil || cfg.TokenFile != "" {
 		c.background(c.renewTokens)
 	}
 	return c, nil
@@ -88,9 +91,9 @@ func (c *Client) Close() error {
 		p.abort()
 	}
 	c.die()
-	c.pool.close()
+	c.pool.Close()
 	c.running.Wait()
-	return errors.Join(append(errs, c.dialer.close())...)
+	return errors.Join(append(errs, c.dialer.Close())...)
 }
 
 // adopt and forget keep the list of what Close has to end. adopt returns false if it is too late.
@@ -143,16 +146,13 @@ type Info struct {
 
 // Connections returns the open connections.
 func (c *Client) Connections() []Info {
-	p := c.pool
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	infos := make([]Info, 0, len(p.conns))
-	for _, cn := range p.conns {
+	infos := []Info{}
+	c.pool.Each(func(cn *conn, subscriptions int) {
 		infos = append(infos, Info{
-			Addr: cn.addr, Flags: cn.flags, Features: cn.features, GSO: cn.link.State().GSO, Subscriptions: cn.subs,
-			Transport: transportOf(cn.link),
+			Addr: cn.Addr, Flags: cn.flags, Features: cn.features, GSO: cn.Link.State().GSO, Subscriptions: subscriptions,
+			Transport: transportOf(cn.Link),
 		})
-	}
+	})
 	return infos
 }
 

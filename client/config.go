@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"strconv"
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/dialer"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/network"
+	"felix.dev/felix/internal/transport/tcpmux"
 )
 
 // Default values for Config.
@@ -110,7 +110,7 @@ func (c *Config) Validate() error {
 		errs = append(errs, errors.New("no broker address is set"))
 	}
 	for _, a := range c.Addrs {
-		if err := validAddr(a); err != nil {
+		if err := dialer.ValidateAddr(a); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -177,26 +177,19 @@ func (c *Config) withDefaults() Config {
 	return f
 }
 
+func (c *Config) dialerConfig() *dialer.Config {
+	return &dialer.Config{
+		Transport: string(c.Transport), StreamWindow: c.StreamWindow, MaxSubscriptionsPerConn: c.MaxSubscriptionsPerConn,
+		DialTimeout: c.DialTimeout, KeepAlive: c.KeepAlive, IdleTimeout: c.IdleTimeout, SilenceTimeout: c.SilenceTimeout,
+		Peers: c.Peers, Network: c.Network, Log: c.Log,
+	}
+}
+
 func setDefault[T comparable](v *T, d T) {
 	var zero T
 	if *v == zero {
 		*v = d
 	}
-}
-
-// validAddr checks the form of host:port; whether the name resolves is found out when it is dialled.
-func validAddr(a string) error {
-	host, port, err := net.SplitHostPort(a)
-	if err != nil {
-		return fmt.Errorf("address %q is not host:port: %w", a, err)
-	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return fmt.Errorf("address %q has no port between 1 and 65535", a)
-	}
-	if host == "" {
-		return fmt.Errorf("address %q has no host", a)
-	}
-	return nil
 }
 
 // What this client offers in every auth: the flag bits it can read, and the messages. Bits of requests are for the
@@ -209,3 +202,32 @@ const (
 	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
 		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim | wire.FeatureHiGroupBatch
 )
+
+// Transport selects the network protocol of a client's connections. Delivery guarantees do not depend on it.
+type Transport string
+
+const (
+	// TransportQUIC uses QUIC over UDP. It is the default.
+	TransportQUIC Transport = "quic"
+	// TransportTCP uses TLS 1.3 over TCP, on the same port number.
+	TransportTCP Transport = "tcp"
+	// TransportAuto dials QUIC, and also TCP if QUIC fails or has not connected after 250ms. Each connection uses the
+	// first handshake that completes.
+	TransportAuto Transport = "auto"
+)
+
+// Validate returns an error unless t is empty or one of the Transport constants.
+func (t Transport) Validate() error {
+	switch t {
+	case "", TransportQUIC, TransportTCP, TransportAuto:
+		return nil
+	}
+	return fmt.Errorf("unknown transport %q: use auto, quic or tcp", string(t))
+}
+
+func transportOf(link transport.Conn) Transport {
+	if _, ok := link.(*tcpmux.Conn); ok {
+		return TransportTCP
+	}
+	return TransportQUIC
+}

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"felix.dev/felix/client/internal/dialer"
 )
 
 func TestConfigValidate(t *testing.T) {
@@ -47,7 +49,7 @@ func TestConfigValidate(t *testing.T) {
 // of one, and each side's timeout then begins with the last it heard), and a caller is to be told within 10 s.
 func TestKeepAliveIsBelowHalfOfTheIdleTimeout(t *testing.T) {
 	cfg := (&Config{}).withDefaults()
-	q := newQUIC(&cfg)
+	q := dialer.QUICConfig(cfg.dialerConfig())
 	if q.KeepAlivePeriod > q.MaxIdleTimeout/2 || q.MaxIdleTimeout*5/2 > 10*time.Second {
 		t.Errorf("keep-alive %v, idle timeout %v", q.KeepAlivePeriod, q.MaxIdleTimeout)
 	}
@@ -77,5 +79,26 @@ func TestPublisherConfigValidate(t *testing.T) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})
+	}
+}
+
+func TestServerName(t *testing.T) {
+	tests := []struct {
+		configured, addr string
+		learned          bool
+		want             string
+	}{
+		{"", "10.0.0.1:5000", false, "localhost"},
+		{"", "broker.felix.svc:5000", false, "broker.felix.svc"},
+		{"felix", "10.0.0.1:5000", false, "felix"},
+		{"felix", "broker.felix.svc:5000", false, "felix"},
+		{"felix", "10.0.0.1:5000", true, "felix"},
+		{"felix", "broker-1.felix.svc:5000", true, "broker-1.felix.svc"},
+		{"", "10.0.0.1:5000", true, "localhost"},
+	}
+	for _, tt := range tests {
+		if got := serverName(tt.configured, tt.addr, tt.learned); got != tt.want {
+			t.Errorf("server name of %+v: got %q", tt, got)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/backoff"
 )
 
 const (
@@ -230,7 +231,7 @@ func (s *shardConsumer) settle(ctx context.Context, ranges []wire.GroupRange) (m
 // retry repeats a request until it succeeds, fails permanently or ctx ends.
 func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 	var unknownSince time.Time
-	for r := newRetry(); ; {
+	for r := backoff.New(); ; {
 		err := request()
 		if err == nil {
 			return nil
@@ -250,7 +251,7 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 		default:
 			s.report(err)
 		}
-		if r.wait(ctx, askedWait(err)) != nil {
+		if r.Wait(ctx, askedWait(err)) != nil {
 			return err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/framebuf"
+	"felix.dev/felix/client/internal/tokencache"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -22,7 +24,7 @@ const (
 // control is a stream that this client opened: for one request, or for the publishes of one publisher.
 type control struct {
 	s      transport.Stream
-	frames *frameBuf
+	frames *framebuf.Buffer
 }
 
 // past is a deadline that has passed.
@@ -45,11 +47,11 @@ func (st *control) drop() {
 // authenticated opens a stream and authenticates it. ok is nil if the broker does not negotiate.
 func (cn *conn) authenticated(ctx context.Context) (st *control, ok *wire.AuthOK, err error) {
 	err = cn.withToken(ctx, func(auth []byte) error {
-		s, err := cn.link.OpenStream(ctx)
+		s, err := cn.Link.OpenStream(ctx)
 		if err != nil {
 			return err
 		}
-		st = &control{s: s, frames: newFrameBuf(s)}
+		st = &control{s: s, frames: framebuf.New(s)}
 		stop := st.interruptWith(ctx)
 		_, writeErr := s.Write(auth)
 		ok, err = st.readAuth(writeErr)
@@ -72,7 +74,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 	c := cn.client
 	flags := offeredFlags
 	for again := true; ; again = false {
-		token, err := c.tokens.token(ctx)
+		token, err := c.tokens.Get(ctx)
 		if err != nil {
 			return err
 		}
@@ -83,7 +85,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 			cn.token.Store(&token)
 		}
 		refused, ok := errors.AsType[*Error](err)
-		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.refuse(token) || !again {
+		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.Reject(token) || !again {
 			return err
 		}
 	}
@@ -148,11 +150,11 @@ func (cn *conn) ask(ctx context.Context, request wire.Message) (answer wire.Mess
 		}
 	}
 	err = cn.withToken(ctx, func(auth []byte) error {
-		s, err := cn.link.OpenStream(ctx)
+		s, err := cn.Link.OpenStream(ctx)
 		if err != nil {
 			return err
 		}
-		st := &control{s: s, frames: newFrameBuf(s)}
+		st := &control{s: s, frames: framebuf.New(s)}
 		answer, err = st.exchange(ctx, wire.AppendMessage(auth, request), true)
 		return err
 	})
@@ -193,7 +195,7 @@ func (st *control) exchange(ctx context.Context, out []byte, withAuth bool) (wir
 func (cn *conn) requestContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	d := cn.client.cfg.RequestTimeout
 	return context.WithTimeoutCause(ctx, d, &Error{
-		Retry: wire.RetryNow, Message: fmt.Sprintf("no response from broker %s within %v", cn.addr, d), Err: errNoAnswer,
+		Retry: wire.RetryNow, Message: fmt.Sprintf("no response from broker %s within %v", cn.Addr, d), Err: errNoAnswer,
 	})
 }
 
@@ -207,26 +209,26 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 		return context.Cause(ctx)
 	case isAnswer(err):
 		if isDraining(err) {
-			cn.client.pool.retire(cn)
+			cn.client.pool.Retire(&cn.Conn)
 		}
 		return err
 	}
 	if errors.Is(err, net.ErrClosed) {
 		// A connection's streams fail just before it reports its end. Wait, so that a retry does not pick it again.
 		select {
-		case <-cn.link.Context().Done():
+		case <-cn.Link.Context().Done():
 		case <-ctx.Done():
 		}
 	}
-	if !cn.alive() {
-		err = cn.why()
+	if !cn.Alive() {
+		err = cn.Err()
 	}
-	return &Error{Retry: wire.RetryNow, Message: "lost the connection to broker " + cn.addr, Err: err}
+	return &Error{Retry: wire.RetryNow, Message: "lost the connection to broker " + cn.Addr, Err: err}
 }
 
 // isAnswer says that a broker, or the application's own token source, has decided. Everything else is a loss.
 func isAnswer(err error) bool {
-	return isA[*Error](err) || isA[*UnsupportedError](err) || isA[*ProtocolError](err) || isA[*tokenError](err)
+	return isA[*Error](err) || isA[*UnsupportedError](err) || isA[*ProtocolError](err) || isA[*tokencache.SourceError](err)
 }
 
 func isA[T error](err error) bool {
@@ -238,9 +240,9 @@ func isA[T error](err error) bool {
 var errNoAnswer = errors.New("no response")
 
 // readMessage reads one JSON message.
-func readMessage(f *frameBuf) (wire.Message, error) {
+func readMessage(f *framebuf.Buffer) (wire.Message, error) {
 	for {
-		h, payload, ok, err := f.peek()
+		h, payload, ok, err := f.Peek()
 		if err != nil {
 			return nil, &ProtocolError{Where: whereControl, Err: err}
 		}
@@ -252,10 +254,10 @@ func readMessage(f *frameBuf) (wire.Message, error) {
 			if err != nil {
 				return nil, &ProtocolError{Where: whereControl, Err: err}
 			}
-			f.consume(h)
+			f.Consume(h)
 			return m, nil
 		}
-		if err := f.fill(); err != nil {
+		if err := f.Fill(); err != nil {
 			if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 				return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/internal/framezip"
 )
 
@@ -41,13 +42,13 @@ type ending struct {
 // decode appends events to dst until there are limit of them, no whole frame is left, or the stream's last frame
 // comes; that one is left in the buffer while there are events in front of it. gap is called for each range of
 // offsets that is missing.
-func (d *decoder) decode(dst []Event, f *frameBuf, limit int, gap func(from, to uint64)) ([]Event, *ending, error) {
+func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(from, to uint64)) ([]Event, *ending, error) {
 	for {
 		dst = d.cut(dst, limit)
 		if len(dst) >= limit {
 			return dst, nil, nil
 		}
-		h, payload, ok, err := f.peek()
+		h, payload, ok, err := f.Peek()
 		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
 			return dst, nil, eventError(err)
 		}
@@ -57,7 +58,7 @@ func (d *decoder) decode(dst []Event, f *frameBuf, limit int, gap func(from, to 
 				return dst, nil, nil
 			}
 			if end != nil {
-				f.consume(h)
+				f.Consume(h)
 				return dst, end, nil
 			}
 		} else {
@@ -66,7 +67,7 @@ func (d *decoder) decode(dst []Event, f *frameBuf, limit int, gap func(from, to 
 		if err != nil {
 			return dst, nil, eventError(err)
 		}
-		f.consume(h)
+		f.Consume(h)
 	}
 }
 
@@ -112,7 +113,7 @@ func (d *decoder) frame(flags wire.Flags, payload []byte, gap func(from, to uint
 		if flags, payload, err = framezip.Expand(d.expanded, payload); err != nil {
 			return err
 		}
-		if cap(payload) <= 2*keepFrameBuf {
+		if cap(payload) <= 2*framebuf.RetainedSize {
 			d.expanded = payload
 		}
 	}

@@ -3,12 +3,14 @@ package client
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/framebuf"
 )
 
 // script is a stream of frames.
@@ -37,10 +39,21 @@ func (s *script) message(m wire.Message) *script {
 	return s
 }
 
+// buffered returns a buffer that contains the whole script.
+func (s *script) buffered(t testing.TB) *framebuf.Buffer {
+	f := framebuf.New(bytes.NewReader(s.b))
+	var err error
+	for err == nil {
+		err = f.Fill()
+	}
+	is(t, err, io.ErrUnexpectedEOF) // the frames have not been consumed
+	return f
+}
+
 // run decodes everything and describes what came out, one line for each event, gap, end and error.
 func (s *script) run(d *decoder, limit int) []string {
 	var out []string
-	f := newFrameBuf(bytes.NewReader(s.b))
+	f := framebuf.New(bytes.NewReader(s.b))
 	gap := func(from, to uint64) { out = append(out, fmt.Sprintf("gap %d-%d", from, to)) }
 	for {
 		events, end, err := d.decode(nil, f, limit, gap)
@@ -67,7 +80,7 @@ func (s *script) run(d *decoder, limit int) []string {
 		case end != nil:
 			return append(out, fmt.Sprintf("end %+v", *end))
 		}
-		if f.fill() != nil {
+		if f.Fill() != nil {
 			return out
 		}
 	}
@@ -172,11 +185,11 @@ func TestDecodeAllocates(t *testing.T) {
 	for i := range frames {
 		s.at(uint64(2*i), "0123456789", "0123456789")
 	}
-	f := &frameBuf{buf: s.b}
+	filled, f := s.buffered(t), new(framebuf.Buffer)
 	events := make([]Event, 0, maxBatchEvents)
 	gap := func(uint64, uint64) {}
 	allocs := testing.AllocsPerRun(20, func() {
-		f.start, f.end = 0, len(s.b)
+		*f = *filled
 		d := decoder{known: true}
 		var err error
 		if events, _, err = d.decode(events[:0], f, maxBatchEvents, gap); err != nil || len(events) != 2*frames {
@@ -194,12 +207,12 @@ func BenchmarkDecode(b *testing.B) {
 	for i := range frames {
 		s.at(uint64(i), string(make([]byte, 256)))
 	}
-	f := &frameBuf{buf: s.b}
+	filled, f := s.buffered(b), new(framebuf.Buffer)
 	events := make([]Event, 0, maxBatchEvents)
 	b.ReportAllocs()
 	b.SetBytes(int64(len(s.b)))
 	for b.Loop() {
-		f.start, f.end = 0, len(s.b)
+		*f = *filled
 		d := decoder{known: true}
 		events, _, _ = d.decode(events[:0], f, maxBatchEvents, nil)
 	}

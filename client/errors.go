@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/tokencache"
 )
 
 var (
@@ -240,4 +241,18 @@ func movesOver(err error) bool {
 	return slices.Contains([]wire.Code{
 		wire.CodeShardUnavailable, wire.CodeNotLeader, wire.CodeDraining, wire.CodeQuorumTimeout, wire.CodeLeadershipLost,
 	}, e.Code)
+}
+
+// askedWait is what a broker suggested.
+func askedWait(err error) time.Duration {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.RetryAfter
+	}
+	return 0
+}
+
+// finalDialError says that other addresses would answer the same.
+func finalDialError(err error) bool {
+	refused, ok := errors.AsType[*Error](err)
+	return ok && refused.Retry == wire.RetryFatal || errors.Is(err, ErrClosed) || isA[*tokencache.SourceError](err)
 }

@@ -88,3 +88,16 @@ func TestErrorFromTheWire(t *testing.T) {
 		t.Errorf("an ack without a code: got %+v", got)
 	}
 }
+
+func TestFinalDialErrors(t *testing.T) {
+	for err, want := range map[error]bool{
+		&Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal}: true,
+		&Error{Code: wire.CodeDraining, Retry: wire.RetryNow}:          false,
+		ErrClosed:                        true,
+		errors.New("connection refused"): false,
+	} {
+		if got := finalDialError(err); got != want {
+			t.Errorf("%v: got %t, want %t", err, got, want)
+		}
+	}
+}

@@ -36,7 +36,7 @@ func dialFirst(t *testing.T, cfg Config) *Client {
 	cfg.Addrs = cfg.Addrs[:1]
 	c := dial(t, cfg)
 	for _, addr := range others {
-		c.pool.learn([]Broker{{Addr: addr}})
+		c.pool.Learn(addr)
 	}
 	return c
 }

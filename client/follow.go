@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/backoff"
 )
 
 // followInterval is how often FollowShards looks up the shard count.
@@ -54,7 +55,7 @@ func (c *Client) FollowShards(ctx context.Context, s Stream, known uint32, confi
 func (c *Client) subscribeAdded(ctx context.Context, s Stream, shard uint32, cfg SubscribeConfig) (*Subscription, error) {
 	cfg.Shard, cfg.Start = shard, Earliest()
 	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
-	r, began := newRetry(), time.Now()
+	r, began := backoff.New(), time.Now()
 	for {
 		sub, err := c.Subscribe(ctx, s, cfg)
 		if err == nil {
@@ -66,7 +67,7 @@ func (c *Client) subscribeAdded(ctx context.Context, s Stream, shard uint32, cfg
 		if !transient || time.Since(began) > cfg.ResumeTimeout {
 			return nil, fmt.Errorf("subscribe to added shard %d: %w", shard, err)
 		}
-		if err := r.wait(ctx, askedWait(err)); err != nil {
+		if err := r.Wait(ctx, askedWait(err)); err != nil {
 			return nil, err
 		}
 	}

@@ -233,12 +233,12 @@ func (f *Forwarder) settle(a answer, from string) error {
 	case a.refused != nil:
 		err = &RefusedError{Reason: string(a.refused.Reason.Kind), Expected: a.refused.Reason.Expected, Message: a.refused.Message}
 	case a.failed != nil && a.failed.Code == wire.CodeDraining:
-		f.client.pool.leave(from)
+		f.client.pool.MarkDraining(from)
 		f.hold(b, a.failed, "") // whoever is connected
 	case a.failed != nil:
 		err = a.failed
-		if movesOver(a.failed) && f.leaving == nil && !f.client.pool.alone(from) {
-			f.leaving, f.addr = a.failed, f.client.pool.elsewhere(from)
+		if movesOver(a.failed) && f.leaving == nil && !f.client.pool.OnlyBroker(from) {
+			f.leaving, f.addr = a.failed, f.client.pool.FailOver(from)
 		}
 	}
 	held, leaving := b.held, f.leaving != nil

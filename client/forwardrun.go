@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"felix.dev/felix/client/internal/backoff"
 )
 
 // tryBackground is background for who must know whether f runs.
@@ -21,18 +23,18 @@ func (c *Client) tryBackground(f func()) bool {
 // run is a forwarder's goroutine, as long as there is work.
 func (f *Forwarder) run() {
 	ctx := f.client.life
-	r := newRetry()
+	r := backoff.New()
 	for f.works(ctx) {
 		st, err := f.connect(ctx)
 		if err == nil {
 			if err = f.serve(ctx, st); f.streamOver(err) {
-				r.reset()
+				r.Reset()
 			}
 		} else {
 			f.connectFailed(ctx, err)
 		}
 		if err != nil {
-			_ = r.wait(ctx, askedWait(err)) // works looks at the context
+			_ = r.Wait(ctx, askedWait(err)) // works looks at the context
 		}
 	}
 }
@@ -59,9 +61,9 @@ func (f *Forwarder) connect(ctx context.Context) (*publishStream, error) {
 	addr := f.addr
 	f.addr, f.leaving = "", nil
 	f.mu.Unlock()
-	cn, err := f.client.pool.get(ctx, addr, false)
+	cn, err := f.client.pool.Get(ctx, addr, false)
 	if err != nil && addr != "" && ctx.Err() == nil {
-		cn, err = f.client.pool.get(ctx, "", false)
+		cn, err = f.client.pool.Get(ctx, "", false)
 	}
 	if err != nil {
 		return nil, err
@@ -170,12 +172,12 @@ func (f *Forwarder) oldest() (time.Time, bool) {
 // readAnswers is the reader's loop.
 func (f *Forwarder) readAnswers(st *publishStream) error {
 	for {
-		h, payload, ok, err := st.frames.peek()
+		h, payload, ok, err := st.frames.Peek()
 		if err != nil {
 			return &ProtocolError{Where: wherePublish, Err: err}
 		}
 		if !ok {
-			if err := st.frames.fill(); err != nil {
+			if err := st.frames.Fill(); err != nil {
 				return fmt.Errorf("publish stream from broker %s: %w", st.addr, err)
 			}
 			continue
@@ -184,7 +186,7 @@ func (f *Forwarder) readAnswers(st *publishStream) error {
 		if err != nil {
 			return err
 		}
-		st.frames.consume(h)
+		st.frames.Consume(h)
 		if err := f.settle(a, st.addr); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/internal/framezip"
 )
 
@@ -46,10 +47,10 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 		}
 		var end *ending
 		var err error
-		s.frames, end, err = s.dec.frames(s.frames, s.in.frames, s.gap)
+		s.frames, end, err = s.dec.frames(s.frames, s.in.Frames, s.gap)
 		switch {
 		case len(s.frames) > 0:
-			s.retry.reset()
+			s.retry.Reset()
 			s.position.Store(s.frames[len(s.frames)-1].Next())
 			return s.frames, nil
 		case err != nil:
@@ -65,9 +66,9 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 }
 
 // frames is decode without cutting frames into events.
-func (d *decoder) frames(dst []Frame, f *frameBuf, gap func(from, to uint64)) ([]Frame, *ending, error) {
+func (d *decoder) frames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint64)) ([]Frame, *ending, error) {
 	for len(dst) < maxFrames {
-		h, payload, ok, err := f.peek()
+		h, payload, ok, err := f.Peek()
 		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
 			return dst, nil, eventError(err)
 		}
@@ -82,7 +83,7 @@ func (d *decoder) frames(dst []Frame, f *frameBuf, gap func(from, to uint64)) ([
 		if err != nil {
 			return dst, nil, eventError(err)
 		}
-		f.consume(h)
+		f.Consume(h)
 		if end != nil {
 			return dst, end, nil
 		}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"felix.dev/felix/client/internal/dialer"
 )
 
 // A publisher starts at any broker, which forwards its batches. It looks up the shards' leaders and connects to them in
@@ -55,14 +57,14 @@ func (p *Publisher) reachableLeaders(keyed bool) ([]string, error) {
 	}
 	addrs, led := make([]string, len(owners)), map[string][]int{}
 	for i, o := range owners {
-		if int(o.Shard) == i && (keyed || i == 0) && validAddr(o.Addr) == nil {
+		if int(o.Shard) == i && (keyed || i == 0) && dialer.ValidateAddr(o.Addr) == nil {
 			led[o.Addr] = append(led[o.Addr], i)
 		}
 	}
 	var dials sync.WaitGroup
 	for addr, shards := range led {
 		dials.Go(func() {
-			if cn, err := p.client.pool.get(p.life, addr, false); err == nil && cn.allowsDirectPublish() {
+			if cn, err := p.client.pool.Get(p.life, addr, false); err == nil && cn.allowsDirectPublish() {
 				for _, shard := range shards {
 					addrs[shard] = addr
 				}

@@ -189,7 +189,7 @@ func TestOvertakenBatchIsNotResent(t *testing.T) {
 	p.mu.Lock() // puts both batches in one write
 	for _, text := range []string{"first", "second"} {
 		m, a := &Message{Payload: []byte(text)}, &wire.Attributes{}
-		p.budget.take(recordSize(m, a))
+		p.budget.TryAcquire(recordSize(m, a))
 		pending = append(pending, p.enqueue(m, a))
 	}
 	p.mu.Unlock()

@@ -20,11 +20,11 @@ var errLeaderReachable = errors.New("switching from a proxying broker to the sha
 // followRedirect subscribes at the leader or, if that is unreachable, through the broker that sent the redirect. Its
 // results are those of attachAt.
 func (c *Client) followRedirect(ctx context.Context, t target, start Start, from string, to *wire.NotLeader) (*attachment, string, *wire.NotLeader, error) {
-	if to.Addr == from && !t.direct && c.pool.canProxy() { // several brokers advertise this address
+	if to.Addr == from && !t.direct && c.pool.CanProxy() { // several brokers advertise this address
 		return c.attachProxied(ctx, t, start, from, to.NodeID)
 	}
 	a, asked, moved, dialErr := c.attachAt(ctx, t, start, to.Addr)
-	if t.direct || !isA[*ConnectError](dialErr) || !c.pool.unreachable(to.Addr) {
+	if t.direct || !isA[*ConnectError](dialErr) || !c.pool.Unreachable(to.Addr) {
 		return a, asked, moved, dialErr
 	}
 	a, asked, moved, err := c.attachProxied(ctx, t, start, from, to.NodeID)
@@ -57,10 +57,10 @@ func (s *Subscription) seekLeader(a *attachment) {
 				return
 			case <-time.After(wait/2 + rand.N(wait/2)): //nolint:gosec // jitter
 			}
-			if probe, leader, err := s.client.attach(s.shut, t, Latest(), a.conn.addr); err == nil {
+			if probe, leader, err := s.client.attach(s.shut, t, Latest(), a.conn.Addr); err == nil {
 				probe.leave()
 				a.leader.Store(&leader)
-				a.stream.CancelRead(0)
+				a.Receiver.CancelRead(0)
 				return
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/budget"
 )
 
 // PublisherConfig configures a Publisher. With the zero value, batches are sent immediately, acknowledged and not
@@ -118,7 +119,7 @@ type Publisher struct {
 	queues  []*publishQueue
 	spans   map[uint32]*span // the newest of each shard
 	leaders leaders
-	budget  budget
+	budget  budget.Budget
 	routing *routing // nil until the first key
 	// refreshing says that the broker is being asked for the routing again.
 	refreshing bool
@@ -139,7 +140,7 @@ func (c *Client) NewPublisher(s Stream, cfg PublisherConfig) (*Publisher, error)
 	p := &Publisher{
 		client: c, cfg: cfg, stream: s, spans: map[uint32]*span{},
 		tenant: []byte(c.cfg.Tenant), namespace: []byte(s.Namespace), name: []byte(s.Name),
-		budget: budget{maxBytes: cfg.MaxInflightBytes, maxRecords: cfg.MaxInflight},
+		budget: budget.Budget{MaxBytes: cfg.MaxInflightBytes, MaxRecords: cfg.MaxInflight},
 	}
 	p.life, p.giveUp = context.WithCancel(context.Background())
 	if !c.adoptPublisher(p) {
@@ -173,13 +174,13 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 			return nil, err
 		}
 	}
-	if !p.budget.take(size) {
+	if !p.budget.TryAcquire(size) {
 		if err := p.waitForRoom(ctx, size); err != nil {
 			return nil, err
 		}
 	}
 	if p.stopped != nil { // checked last, because the waits above release the lock
-		p.budget.give(size, 1)
+		p.budget.Release(size, 1)
 		return nil, p.stopped
 	}
 	return p.enqueue(&m, &attributes), nil
@@ -206,14 +207,14 @@ func (p *Publisher) checkSize(m *Message) error {
 
 // waitForRoom waits until the record is let in. The lock is held, and released while it waits.
 func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
-	w := p.budget.wait(size)
+	w := p.budget.Enqueue(size)
 	for _, q := range p.queues {
 		q.rouse() // to linger on would only keep the room occupied
 	}
 	p.mu.Unlock()
 	var err error
 	select {
-	case <-w.granted:
+	case <-w.Granted:
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-p.life.Done():
@@ -224,7 +225,7 @@ func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
 		err = ErrClosed
 	}
 	if err != nil {
-		p.budget.giveUp(w)
+		p.budget.Cancel(w)
 	}
 	return err
 }

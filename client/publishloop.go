@@ -6,13 +6,15 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"felix.dev/felix/client/internal/backoff"
 )
 
 // run is the publish queue's goroutine: it gets a stream whenever there is something to send, and serves it.
 func (q *publishQueue) run() {
 	ctx := q.p.life
 	defer q.settleRest()
-	r := newRetry()
+	r := backoff.New()
 	for q.awaitWork(ctx) {
 		if q.backOff(ctx, r) != nil {
 			return
@@ -61,16 +63,16 @@ func (q *publishQueue) awaitWork(ctx context.Context) bool {
 }
 
 // backOff waits after failures.
-func (q *publishQueue) backOff(ctx context.Context, r *retry) error {
+func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	q.p.mu.Lock()
 	failures, pause := q.failures, q.pause
 	q.pause = 0
 	q.p.mu.Unlock()
 	if failures == 0 {
-		r.reset()
+		r.Reset()
 		return nil
 	}
-	return r.wait(ctx, pause)
+	return r.Wait(ctx, pause)
 }
 
 // connectFailed decides about what is waiting. Without sending again there is no use in keeping it: the caller is
@@ -196,10 +198,10 @@ func (q *publishQueue) settleStream(addr string, why error) int {
 	p.leaders.interval = firstProbe
 	switch {
 	case isDraining(why):
-		p.client.pool.leave(addr)
+		p.client.pool.MarkDraining(addr)
 		q.addr = "" // whoever is connected
 	case movesOver(why):
-		q.addr = p.client.pool.elsewhere(addr)
+		q.addr = p.client.pool.FailOver(addr)
 	case !isA[*redirect](why):
 		q.addr = "" // whichever broker is there
 	}

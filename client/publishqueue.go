@@ -183,7 +183,7 @@ func (q *publishQueue) wait(now time.Time) time.Duration {
 		return -1
 	case q.hold.After(now):
 		return q.hold.Sub(now)
-	case p.cfg.Linger == 0 || p.flushing > 0 || len(p.budget.waiting) > 0:
+	case p.cfg.Linger == 0 || p.flushing > 0 || p.budget.HasWaiters():
 		return 0
 	}
 	for _, b := range q.batches[q.next:] {
@@ -271,7 +271,7 @@ func (q *publishQueue) finish(b *batch, err error) {
 		q.stop(err)
 	}
 	p.recycle(b)
-	p.budget.give(b.size, int(b.count))
+	p.budget.Release(b.size, int(b.count))
 	close(b.done)
 	q.trim()
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/budget"
 )
 
 // dryPublisher has a publish queue without a goroutine: the test is its writer and its broker.
@@ -20,7 +22,7 @@ func dryPublisher(cfg PublisherConfig) (*Publisher, *publishQueue) {
 		tenant: []byte("t1"), namespace: []byte(demo.Namespace), name: []byte(demo.Name),
 	}
 	p.life, p.giveUp = context.WithCancel(context.Background())
-	p.budget = budget{maxBytes: p.cfg.MaxInflightBytes, maxRecords: p.cfg.MaxInflight}
+	p.budget = budget.Budget{MaxBytes: p.cfg.MaxInflightBytes, MaxRecords: p.cfg.MaxInflight}
 	q := newPublishQueue(p, 0)
 	p.queues, p.spans = []*publishQueue{q}, map[uint32]*span{0: {queue: q}}
 	return p, q
@@ -146,7 +148,8 @@ func TestPublishQueueAnswers(t *testing.T) {
 		t.Errorf("base %d, %d in the queue, %d in flight; want 2, 3, 1", q.base, len(q.batches), q.inflight)
 	}
 	settle(answer{id: 2})
-	if len(q.batches) != 0 || q.inflight != 0 || p.budget.bytes != 0 || p.budget.records != 0 {
+	unused := budget.Budget{MaxBytes: p.cfg.MaxInflightBytes, MaxRecords: p.cfg.MaxInflight}
+	if len(q.batches) != 0 || q.inflight != 0 || !reflect.DeepEqual(p.budget, unused) {
 		t.Errorf("left over: %d in the queue, %d in flight, budget %+v", len(q.batches), q.inflight, p.budget)
 	}
 }

@@ -32,7 +32,7 @@ type publishStream struct {
 
 func newPublishStream(cn *conn, st *control) *publishStream {
 	return &publishStream{
-		control: st, addr: cn.addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
+		control: st, addr: cn.Addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
 		canNameShard: cn.featuresHi.Has(wire.FeatureHiExplicitShard),
 		hasMetadata:  cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
 		direct:       cn.allowsDirectPublish(),
@@ -64,7 +64,7 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	q.p.mu.Unlock()
 	cn, st, err := q.openStream(ctx, addr)
 	// Nothing has been sent yet, so even a publisher that never resends may try another broker.
-	lost := cn != nil && !cn.alive() && !q.p.client.pool.alone(cn.addr)
+	lost := cn != nil && !cn.Alive() && !q.p.client.pool.OnlyBroker(cn.Addr)
 	if isDraining(err) || err != nil && (addr != "" || lost) && ctx.Err() == nil {
 		cn, st, err = q.openStream(ctx, "")
 	}
@@ -78,7 +78,7 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 			if credentialsEnded(err) != nil { // the spare stream has outlived its token
 				return q.connect(ctx)
 			}
-			q.use(q.p.client.instead(cn.addr, err))
+			q.use(q.p.client.instead(cn.Addr, err))
 			return nil, err
 		}
 	}
@@ -102,7 +102,7 @@ func (q *publishQueue) use(addr string) {
 
 // openStream opens a stream at a broker, "" for any.
 func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *control, error) {
-	cn, err := q.p.client.pool.get(ctx, addr, false)
+	cn, err := q.p.client.pool.Get(ctx, addr, false)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -71,7 +71,7 @@ func (c *Client) describe(ctx context.Context, ask *wire.StreamShards) (Descript
 	if err := s.validate(); err != nil {
 		return Description{}, err
 	}
-	cn, err := c.pool.get(ctx, "", false)
+	cn, err := c.pool.Get(ctx, "", false)
 	if err != nil {
 		return Description{}, err
 	}
@@ -98,7 +98,7 @@ func (c *Client) describe(ctx context.Context, ask *wire.StreamShards) (Descript
 
 // Topology returns the brokers of the cluster. For a standalone broker it returns an *UnsupportedError.
 func (c *Client) Topology(ctx context.Context) ([]Broker, error) {
-	cn, err := c.pool.get(ctx, "", false)
+	cn, err := c.pool.Get(ctx, "", false)
 	if err != nil {
 		return nil, err
 	}
@@ -131,16 +131,18 @@ const topologyAge = time.Minute
 // followTopology adds the brokers of the cluster behind a connection to those that are tried when it is lost, as long as it
 // lives.
 func (c *Client) followTopology(cn *conn) {
-	ctx := cn.link.Context()
+	ctx := cn.Link.Context()
 	for {
 		brokers, err := cn.topology(ctx)
 		switch {
 		case err == nil:
-			c.pool.learn(brokers)
-		case !cn.alive():
+			for _, b := range brokers {
+				c.pool.Learn(b.Addr)
+			}
+		case !cn.Alive():
 			return
 		default:
-			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.addr, "error", err)
+			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
 		}
 		again := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // so that clients do not ask all at once
 		select {
@@ -157,7 +159,7 @@ func (c *Client) ShardOwners(ctx context.Context, s Stream) ([]ShardOwner, error
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	cn, err := c.pool.get(ctx, "", false)
+	cn, err := c.pool.Get(ctx, "", false)
 	if err != nil {
 		return nil, err
 	}

@@ -51,9 +51,7 @@ func TestClusterRequests(t *testing.T) {
 	}
 	// What was learned is tried when the configured broker is lost.
 	testkit.Eventually(t, "the topology to be learned", func() bool {
-		c.pool.mu.Lock()
-		defer c.pool.mu.Unlock()
-		return cmp.Equal(c.pool.book.addrs(), []string{b.Addr(), "10.0.0.1:5000", "b2.felix:5000"})
+		return cmp.Equal(c.pool.Addrs(), []string{b.Addr(), "10.0.0.1:5000", "b2.felix:5000"})
 	})
 }
 

@@ -101,7 +101,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 			return s.finish(s.lostError())
 		}
 		s.client.log.Debug("failed to resume a subscription; retrying", "stream", s.target.stream.String(),
-			"shard", s.target.shard, "position", s.Position(), "attempts", s.retry.attempts, "error", err)
+			"shard", s.target.shard, "position", s.Position(), "attempts", s.retry.Attempts, "error", err)
 	}
 }
 
@@ -110,12 +110,12 @@ var errResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
 // tryResume waits as long as it should and then subscribes once.
 func (s *Subscription) tryResume(ctx context.Context) error {
-	if s.retry.attempts > 0 || !s.loss.orderly {
-		if err := s.retry.wait(ctx, askedWait(s.loss.last)); err != nil {
+	if s.retry.Attempts > 0 || !s.loss.orderly {
+		if err := s.retry.Wait(ctx, askedWait(s.loss.last)); err != nil {
 			return err
 		}
 	}
-	s.retry.attempts++
+	s.retry.Attempts++
 	addr := s.loss.addr
 	s.loss.addr = "" // it is asked first, not for ever
 	a, asked, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
@@ -129,10 +129,10 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	if err != nil {
 		s.loss.last, s.loss.addr = err, s.client.instead(asked, err)
 		if asked != "" && s.shardUnknown(err) {
-			s.loss.addr = s.client.pool.elsewhere(asked)
+			s.loss.addr = s.client.pool.FailOver(asked)
 		}
 		if asked != "" && (movesOver(err) || isA[*ConnectError](err)) && time.Since(s.loss.since) < electionTime {
-			s.retry.b.Reset()
+			s.retry.ResetDelay()
 		}
 		return err
 	}
@@ -159,13 +159,13 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 // instead is the broker to ask after one has failed, "" for any.
 func (c *Client) instead(asked string, err error) string {
 	if asked != "" && isDraining(err) {
-		c.pool.leave(asked)
+		c.pool.MarkDraining(asked)
 		return ""
 	}
 	if asked == "" || !movesOver(err) && !isA[*ConnectError](err) {
 		return ""
 	}
-	return c.pool.elsewhere(asked)
+	return c.pool.FailOver(asked)
 }
 
 // worthwhile says whether a failed attempt is followed by another one.
@@ -187,7 +187,7 @@ func (s *Subscription) resumed() {
 	l := s.loss
 	s.loss = nil
 	if s.cfg.OnResumed != nil {
-		s.cfg.OnResumed(Resumed{Position: s.Position(), Down: time.Since(l.since), Attempts: s.retry.attempts, Broker: s.in.conn.addr})
+		s.cfg.OnResumed(Resumed{Position: s.Position(), Down: time.Since(l.since), Attempts: s.retry.Attempts, Broker: s.in.conn.Addr})
 	}
 }
 

@@ -19,7 +19,7 @@ func enqueueAll(p *Publisher, n int) (pending []*Pending) {
 	defer p.mu.Unlock()
 	for _, payload := range payloads(n) {
 		m, a := &Message{Payload: payload}, &wire.Attributes{}
-		p.budget.take(recordSize(m, a))
+		p.budget.TryAcquire(recordSize(m, a))
 		pending = append(pending, p.enqueue(m, a))
 	}
 	return pending

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/backoff"
+	"felix.dev/felix/client/internal/tokencache"
 )
 
 // DefaultResumeTimeout is the default value of SubscribeConfig.ResumeTimeout.
@@ -71,7 +73,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	shut, shutDown := context.WithCancel(context.Background())
 	sub := &Subscription{
 		client: c, target: t, cfg: cfg, start: a.start, live: a.live, offs: a.hasOffsets,
-		attached: a, in: a, shut: shut, shutDown: shutDown, retry: newRetry(),
+		attached: a, in: a, shut: shut, shutDown: shutDown, retry: backoff.New(),
 		dec: decoder{id: a.id, want: a.start, known: a.hasOffsets, metadata: cfg.Metadata},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
@@ -89,7 +91,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 // attachPatiently is the first attach of a subscription. It follows the cluster through a change of leaders, within the time
 // of a request.
 func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeConfig) (*attachment, error) {
-	r := newRetry()
+	r := backoff.New()
 	begin := time.Now()
 	addr := ""
 	for {
@@ -109,7 +111,7 @@ func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeCon
 			return nil, err
 		}
 		addr = c.instead(asked, err)
-		if waitErr := r.wait(ctx, askedWait(err)); waitErr != nil {
+		if waitErr := r.Wait(ctx, askedWait(err)); waitErr != nil {
 			return nil, waitErr
 		}
 	}
@@ -120,7 +122,7 @@ func retryable(err error) bool {
 	if isA[*ConnectError](err) {
 		return true
 	}
-	if isA[*ProtocolError](err) || isA[*UnsupportedError](err) || isA[*CursorError](err) || isA[*tokenError](err) {
+	if isA[*ProtocolError](err) || isA[*UnsupportedError](err) || isA[*CursorError](err) || isA[*tokencache.SourceError](err) {
 		return false
 	}
 	if e, ok := errors.AsType[*Error](err); ok {

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+
+	"felix.dev/felix/client/internal/backoff"
 )
 
 // Subscription reads one shard of a stream in order. Next, NextBatch and NextFrames return an error if called
@@ -42,7 +44,7 @@ type Subscription struct {
 	events []Event // decoded and not returned, from cursor on
 	frames []Frame // what NextFrames has returned
 	cursor int
-	retry  *retry
+	retry  *backoff.Backoff
 	loss   *loss // why there is no event stream, nil while there is one
 	final  error // returned for ever
 }
@@ -111,11 +113,11 @@ func (s *Subscription) ready(ctx context.Context) error {
 		}
 		var end *ending
 		var err error
-		s.events, end, err = s.dec.decode(s.events, s.in.frames, maxBatchEvents, s.gap)
+		s.events, end, err = s.dec.decode(s.events, s.in.Frames, maxBatchEvents, s.gap)
 		switch {
 		case len(s.events) > 0:
 			// An error stands in the buffer still and comes up in the next call.
-			s.retry.reset()
+			s.retry.Reset()
 			return nil
 		case err != nil:
 			return s.finish(err)
@@ -143,13 +145,13 @@ func (s *Subscription) check(ctx context.Context) error {
 // fill reads from the event stream. It returns an error only if the call is over.
 func (s *Subscription) fill(ctx context.Context) error {
 	s.watchFor(ctx)
-	err := s.in.frames.fill()
+	err := s.in.Frames.Fill()
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		// Only a context sets the deadline: this one's, or an earlier one's at the last moment.
-		s.in.frames.forgetTimeout()
+		s.in.Frames.ClearError()
 		return nil
 	case s.isShut():
 		return ErrClosed
@@ -160,7 +162,7 @@ func (s *Subscription) fill(ctx context.Context) error {
 		s.lost(&loss{cause: errLeaderReachable, orderly: true, addr: *leader})
 		return nil
 	}
-	s.lost(&loss{cause: fmt.Errorf("event stream from broker %s: %w", s.in.conn.addr, err)})
+	s.lost(&loss{cause: fmt.Errorf("event stream from broker %s: %w", s.in.conn.Addr, err)})
 	return nil
 }
 

@@ -1,12 +1,10 @@
 package client
 
 import (
-	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
@@ -94,47 +92,5 @@ func TestTrustOutlivesABadFile(t *testing.T) {
 	got := trust.config("b")
 	if got.ServerName != "b" || got.RootCAs.Equal(good.RootCAs) || got.ClientSessionCache == good.ClientSessionCache {
 		t.Error("the new certificates are not in force, or sessions of the old ones are still resumed")
-	}
-}
-
-// A token from a file is read again for a connection, when it is refused, and as it grows old; one that cannot be read
-// again is used on.
-func TestTokensFromAFile(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "token")
-	tokens := newTokens(&Config{TokenFile: file, Token: "not this one"})
-	now := time.Now()
-	tokens.now = func() time.Time { return now }
-	want := func(want string) {
-		t.Helper()
-		got, err := tokens.token(context.Background())
-		if err != nil || got != want {
-			t.Fatalf("got %q, %v, want %q", got, err, want)
-		}
-	}
-	if _, err := tokens.token(context.Background()); err == nil {
-		t.Error("a file that is not there gave a token")
-	}
-	writeFile(t, file, []byte(" one\n"))
-	want("one")
-	writeFile(t, file, []byte("two"))
-	want("one")
-	now = now.Add(fileTokenAge)
-	want("two")
-	writeFile(t, file, []byte("three"))
-	tokens.renew()
-	want("three")
-	writeFile(t, file, []byte("four"))
-	if !tokens.refuse("three") {
-		t.Error("no other token may be had")
-	}
-	want("four")
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
-	tokens.renew()
-	want("four")
-	tokens.refuse("four")
-	if _, err := tokens.token(context.Background()); err == nil {
-		t.Error("a refused token was used on")
 	}
 }

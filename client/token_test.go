@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/client/internal/tokencache"
 )
 
 func TestTokens(t *testing.T) {
@@ -55,7 +56,7 @@ func TestTokens(t *testing.T) {
 	}
 	valid.Store("third")
 	_, err := c.Shards(ctx, demo)
-	wantA[*tokenError](t, err)
+	wantA[*tokencache.SourceError](t, err)
 	_, err = c.Subscribe(ctx, demo, SubscribeConfig{})
-	wantA[*tokenError](t, err)
+	wantA[*tokencache.SourceError](t, err)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/client/internal/dialer"
 	"felix.dev/felix/client/internal/fakebroker"
 	"felix.dev/felix/internal/testkit"
 )
@@ -23,7 +24,7 @@ func TestTransportSelection(t *testing.T) {
 				cfg := configFor(b)
 				cfg.Transport = configured
 				if !connects {
-					cfg.DialTimeout = 2 * fallbackDelay
+					cfg.DialTimeout = 2 * dialer.FallbackDelay
 					_, err := Dial(testContext(t), cfg)
 					wantA[*ConnectError](t, err)
 					return

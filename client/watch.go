@@ -58,6 +58,6 @@ func (s *Subscription) watchFor(ctx context.Context) {
 func (s *Subscription) setDeadline(t time.Time) {
 	if s.attached != nil {
 		// It only fails on a stream that is closed already.
-		_ = s.attached.stream.SetReadDeadline(t)
+		_ = s.attached.Receiver.SetReadDeadline(t)
 	}
 }

@@ -1,4 +1,4 @@
-package client
+package dialer
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 const (
 	// portCheckAfter is how long a broker may leave QUIC packets unanswered before its port is checked. The checks repeat
 	// at doubling intervals, because hosts limit the rate of ICMP errors.
-	portCheckAfter = silenceInterval
+	PortCheckAfter = 100 * time.Millisecond
 	// portCheckWait is how long a check waits for an ICMP error.
 	portCheckWait = 100 * time.Millisecond
 )
@@ -25,7 +25,7 @@ var errPortClosed = fmt.Errorf("no broker listens on the UDP port: %w", syscall.
 // portClosed reports whether a host rejects datagrams to addr, as it does once a broker's process has died. This gives QUIC
 // the equivalent of a TCP reset. The client's shared socket is not connected, so it does not receive ICMP errors itself.
 // They are not authenticated, so callers check only a broker that is already silent.
-func portClosed(ctx context.Context, from network.Host, addr string) bool {
+func PortClosed(ctx context.Context, from network.Host, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, portCheckWait)
 	defer cancel()
 	socket, err := network.Dial(ctx, from, &net.Dialer{}, "udp", addr)
@@ -33,7 +33,7 @@ func portClosed(ctx context.Context, from network.Host, addr string) bool {
 		return false
 	}
 	defer func() { _ = socket.Close() }() // it has no unsent data
-	defer context.AfterFunc(ctx, func() { _ = socket.SetDeadline(past) })()
+	defer context.AfterFunc(ctx, func() { _ = socket.SetDeadline(time.Unix(1, 0)) })()
 	probe := []byte{0} // too short for a QUIC packet, so a broker ignores it
 	if _, err = socket.Write(probe); err == nil {
 		_, err = socket.Read(probe)
@@ -46,13 +46,13 @@ func whilePortOpen(parent context.Context, from network.Host, addr string) (_ co
 	ctx, cancel := context.WithCancelCause(parent)
 	var checking sync.WaitGroup
 	checking.Go(func() {
-		for pause := portCheckAfter; ; pause *= 2 {
+		for pause := PortCheckAfter; ; pause *= 2 {
 			select {
 			case <-ctx.Done():
 				return
 			case <-time.After(pause):
 			}
-			if portClosed(ctx, from, addr) {
+			if PortClosed(ctx, from, addr) {
 				cancel(errPortClosed)
 			}
 		}

@@ -1,9 +1,12 @@
-package client
+package pool
 
 import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/client/internal/dialer"
+	"felix.dev/felix/internal/transport"
 )
 
 const (
@@ -36,7 +39,7 @@ type silenceWatch struct {
 // suspect reports whether to check the broker's port. Call it after dead.
 func (w *silenceWatch) suspect(s quic.ConnectionStats) bool {
 	// One packet may be a delayed acknowledgement, which needs no response. QUIC repeats a packet that does.
-	if s.PacketsSent < w.sent+2 || w.waited < max(portCheckAfter/2, 2*s.SmoothedRTT, 2*w.checked) { // ticks can be early
+	if s.PacketsSent < w.sent+2 || w.waited < max(dialer.PortCheckAfter/2, 2*s.SmoothedRTT, 2*w.checked) { // ticks can be early
 		return false
 	}
 	w.checked = w.waited
@@ -60,4 +63,33 @@ func (w *silenceWatch) dead(now time.Time, s quic.ConnectionStats, timeout time.
 	}
 	w.waited += step
 	return w.waited >= max(timeout, silenceTrips*s.SmoothedRTT) && s.PacketsSent >= w.sent+silenceProbes
+}
+
+// pauseWatch detects an unusually long pause in received packets. A subscriber sends only acknowledgements, so without
+// a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes. Durations
+// are counted in calls to unusual.
+type pauseWatch struct {
+	received uint64
+	length   int // of the current pause
+	usual    int // decaying maximum of earlier pauses
+}
+
+// unusual returns true at most once per pause.
+func (w *pauseWatch) unusual(received uint64) bool {
+	if received != w.received {
+		*w = pauseWatch{received: received, usual: max(w.length, w.usual*3/4)}
+		return false
+	}
+	w.length++
+	return w.length == 2*(w.usual+1)
+}
+
+// sendProbe sends a packet that the broker must acknowledge. quic-go cannot send a PING on request, so it is an empty stream.
+func sendProbe(link transport.QUIC) (sent bool) {
+	s, err := link.Conn.OpenStream()
+	if err != nil {
+		return false
+	}
+	s.CancelRead(0)
+	return s.Close() == nil
 }

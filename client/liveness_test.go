@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/client/internal/dialer"
 	"felix.dev/felix/client/internal/fakebroker"
 	"felix.dev/felix/internal/testkit"
 )
@@ -27,7 +28,7 @@ func TestOpenPortIsNotReportedClosed(t *testing.T) {
 	t.Parallel()
 	brokers, _ := cluster(t, fakebroker.Hooks{})
 	silenceBroker(t, brokers[0])
-	if portClosed(t.Context(), nil, brokers[0].Addr()) {
+	if dialer.PortClosed(t.Context(), nil, brokers[0].Addr()) {
 		t.Error("the port of a silent broker counts as closed")
 	}
 }
@@ -41,15 +42,15 @@ func TestSubscriberDetectsClosedPortBeforeAnyTimeout(t *testing.T) {
 	sub := subscribe(t, c, demo, SubscribeConfig{})
 	store.Append(demoKey, payloads(1)...)
 	next(t, sub, 1)
-	cn, err := c.pool.get(t.Context(), brokers[0].Addr(), false)
+	cn, err := c.pool.Get(t.Context(), brokers[0].Addr(), false)
 	testkit.Must(t, err)
 	brokers[0].Kill()
 	store.Append(demoKey, []byte("r1"))
 	if diff := cmp.Diff(listed(1, 2), next(t, sub, 1)); diff != "" {
 		t.Errorf("after the kill (-want +got):\n%s", diff)
 	}
-	if isA[*quic.IdleTimeoutError](cn.why()) {
-		t.Errorf("the connection ended with %v", cn.why())
+	if isA[*quic.IdleTimeoutError](cn.Err()) {
+		t.Errorf("the connection ended with %v", cn.Err())
 	}
 }
 
@@ -62,11 +63,26 @@ func TestDialFailsFastOnlyIfTheBrokerIsNotStarting(t *testing.T) {
 	cfg := configFor(brokers[:2]...)
 	cfg.DialTimeout, cfg.DialStagger = time.Hour, time.Hour
 	c := dial(t, cfg)
-	c.pool.learn([]Broker{{Addr: learned}})
-	if !c.pool.failsFast(connected) || c.pool.failsFast(configured) {
+	c.pool.Learn(learned)
+	if !c.pool.FailsFast(connected) || c.pool.FailsFast(configured) {
 		t.Error("only a configured broker that was never reached may still be starting")
 	}
-	if _, err := c.pool.get(t.Context(), learned, false); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, err := c.pool.Get(t.Context(), learned, false); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("dialing a dead broker: %v", err)
+	}
+}
+
+func TestSubscriberDetectsDeadBrokerWithoutKeepAlive(t *testing.T) {
+	t.Parallel()
+	brokers, store := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})
+	cfg := configFor(brokers...)
+	cfg.KeepAlive, cfg.IdleTimeout = time.Hour, 2*time.Hour
+	sub := subscribe(t, dialFirst(t, cfg), demo, SubscribeConfig{})
+	store.Append(demoKey, payloads(1)...)
+	next(t, sub, 1)
+	silenceBroker(t, brokers[0])
+	store.Append(demoKey, []byte("r1"))
+	if diff := cmp.Diff(listed(1, 2), next(t, sub, 1)); diff != "" {
+		t.Errorf("after the kill (-want +got):\n%s", diff)
 	}
 }

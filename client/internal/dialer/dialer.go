@@ -1,10 +1,10 @@
-package client
+package dialer
 
 import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
+	"log/slog"
 	"net"
 	"sync"
 	"time"
@@ -17,45 +17,34 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// Transport selects the network protocol of a client's connections. Delivery guarantees do not depend on it.
-type Transport string
-
 const (
-	// TransportQUIC uses QUIC over UDP. It is the default.
-	TransportQUIC Transport = "quic"
-	// TransportTCP uses TLS 1.3 over TCP, on the same port number.
-	TransportTCP Transport = "tcp"
-	// TransportAuto dials QUIC, and also TCP if QUIC fails or has not connected after 250ms. Each connection uses the
-	// first handshake that completes.
-	TransportAuto Transport = "auto"
-)
-
-const (
-	fallbackDelay = 250 * time.Millisecond
+	FallbackDelay = 250 * time.Millisecond
 	// uniMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
 	// not yet closed on both sides.
 	uniMargin = 64
 )
 
-// Validate returns an error unless t is empty or one of the Transport constants.
-func (t Transport) Validate() error {
-	switch t {
-	case "", TransportQUIC, TransportTCP, TransportAuto:
-		return nil
-	}
-	return fmt.Errorf("unknown transport %q: use auto, quic or tcp", string(t))
-}
+// The values of Config.Transport.
+const (
+	transportQUIC = "quic"
+	transportTCP  = "tcp"
+	transportAuto = "auto"
+)
 
-func transportOf(link transport.Conn) Transport {
-	if _, ok := link.(*tcpmux.Conn); ok {
-		return TransportTCP
-	}
-	return TransportQUIC
+// Config configures a Dialer. The fields are those of client.Config, with the defaults applied.
+type Config struct {
+	Transport                                           string
+	StreamWindow                                        uint64
+	MaxSubscriptionsPerConn                             int
+	DialTimeout, KeepAlive, IdleTimeout, SilenceTimeout time.Duration
+	Peers                                               *transport.PeerDialer
+	Network                                             network.Host
+	Log                                                 *slog.Logger
 }
 
 // dialer opens connections over the configured transport.
-type dialer struct {
-	transport Transport
+type Dialer struct {
+	transport string
 	quic      *quic.Config
 	tcp       *tcpmux.Config
 	endpoint  *quic.Transport // nil with TransportTCP
@@ -64,16 +53,17 @@ type dialer struct {
 	tcpConns  sync.WaitGroup
 }
 
-func newDialer(ctx context.Context, cfg *Config) (*dialer, error) {
-	d := &dialer{transport: cfg.Transport, quic: newQUIC(cfg), tcp: newTCP(cfg), peers: cfg.Peers, network: cfg.Network}
-	if d.transport == TransportTCP {
+// New returns a Dialer. Unless the transport is TCP, it opens the UDP socket that all QUIC connections share.
+func New(ctx context.Context, cfg *Config) (*Dialer, error) {
+	d := &Dialer{transport: cfg.Transport, quic: QUICConfig(cfg), tcp: tcpConfig(cfg), peers: cfg.Peers, network: cfg.Network}
+	if d.transport == transportTCP {
 		return d, nil
 	}
 	socket, err := listenUDP(ctx, cfg)
 	switch {
-	case err != nil && d.transport == TransportAuto:
+	case err != nil && d.transport == transportAuto:
 		cfg.Log.Warn("failed to open a UDP socket; using TCP", "error", err)
-		d.transport = TransportTCP
+		d.transport = transportTCP
 		return d, nil
 	case err != nil:
 		return nil, err
@@ -95,9 +85,9 @@ func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, error) {
 }
 
 // dial connects to a resolved address. With checkPort, a QUIC handshake ends early if the port is closed.
-func (d *dialer) dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
-	over := func(ctx context.Context, name string) (transport.Conn, error) {
-		if Transport(name) == TransportTCP {
+func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
+	dialTransport := func(ctx context.Context, name string) (transport.Conn, error) {
+		if name == transportTCP {
 			return d.dialTCP(ctx, addr, conf)
 		}
 		if checkPort {
@@ -107,19 +97,19 @@ func (d *dialer) dial(ctx context.Context, addr string, conf *tls.Config, checkP
 		}
 		return d.dialQUIC(ctx, addr, conf)
 	}
-	if d.transport != TransportAuto {
-		return over(ctx, string(d.transport))
+	if d.transport != transportAuto {
+		return dialTransport(ctx, d.transport)
 	}
-	link, err := raceDial(ctx, []string{string(TransportQUIC), string(TransportTCP)}, fallbackDelay, over,
-		isA[*tls.CertificateVerificationError],
+	link, err := Race(ctx, []string{transportQUIC, transportTCP}, FallbackDelay, dialTransport,
+		func(err error) bool { return errors.As(err, new(*tls.CertificateVerificationError)) },
 		func(late transport.Conn) { _ = late.CloseWithError(0, "another transport was faster") })
-	if both, ok := errors.AsType[*ConnectError](err); ok {
-		return nil, errors.Join(both.Errs...)
+	if failed, ok := errors.AsType[*AllFailedError](err); ok {
+		return nil, errors.Join(failed.Errs...)
 	}
 	return link, err
 }
 
-func (d *dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
+func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
 	to, err := udpAddr(addr)
 	if err != nil {
 		return nil, err
@@ -131,8 +121,8 @@ func (d *dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (t
 	return transport.QUIC{Conn: c}, nil
 }
 
-func (d *dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
-	if d.transport == TransportAuto {
+func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
+	if d.transport == transportAuto {
 		conf = conf.Clone()
 		conf.ClientSessionCache = nil // it holds one session per server name, which QUIC uses
 	}
@@ -144,7 +134,7 @@ func (d *dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (tr
 	return c, nil
 }
 
-func (d *dialer) multiplex(ctx context.Context, addr string, conf *tls.Config) (*tcpmux.Conn, error) {
+func (d *Dialer) multiplex(ctx context.Context, addr string, conf *tls.Config) (*tcpmux.Conn, error) {
 	if d.peers == nil {
 		return tcpmux.Dial(ctx, d.network, addr, conf, d.tcp)
 	}
@@ -156,7 +146,7 @@ func (d *dialer) multiplex(ctx context.Context, addr string, conf *tls.Config) (
 }
 
 // close releases the sockets. The caller has closed all connections.
-func (d *dialer) close() error {
+func (d *Dialer) Close() error {
 	d.tcpConns.Wait()
 	if d.endpoint == nil {
 		return nil
@@ -164,7 +154,7 @@ func (d *dialer) close() error {
 	return errors.Join(d.endpoint.Close(), d.endpoint.Conn.Close())
 }
 
-func newTCP(cfg *Config) *tcpmux.Config {
+func tcpConfig(cfg *Config) *tcpmux.Config {
 	return &tcpmux.Config{
 		StreamWindow:  int64(cfg.StreamWindow),
 		ConnWindow:    int64(connectionWindow(cfg)),
@@ -185,7 +175,7 @@ func connectionWindow(cfg *Config) uint64 {
 }
 
 // newQUIC fixes the receive windows: initial and maximum are the same.
-func newQUIC(cfg *Config) *quic.Config {
+func QUICConfig(cfg *Config) *quic.Config {
 	connWindow := connectionWindow(cfg)
 	return &quic.Config{
 		InitialPacketSize:              udp.InitialPacketSize,

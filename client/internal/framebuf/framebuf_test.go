@@ -1,4 +1,4 @@
-package client
+package framebuf
 
 import (
 	"bytes"
@@ -20,11 +20,11 @@ func messageFrame(n int) []byte {
 }
 
 // readFrames reads to the end and returns the payload lengths.
-func readFrames(t *testing.T, f *frameBuf) ([]int, error) {
+func readFrames(t *testing.T, f *Buffer) ([]int, error) {
 	t.Helper()
 	var lens []int
 	for {
-		h, p, ok, err := f.peek()
+		h, p, ok, err := f.Peek()
 		if err != nil {
 			return lens, err
 		}
@@ -33,17 +33,17 @@ func readFrames(t *testing.T, f *frameBuf) ([]int, error) {
 				t.Fatalf("frame %d of %d bytes is damaged", len(lens), len(p))
 			}
 			lens = append(lens, len(p))
-			f.consume(h)
+			f.Consume(h)
 			continue
 		}
-		if err := f.fill(); err != nil {
+		if err := f.Fill(); err != nil {
 			return lens, err
 		}
 	}
 }
 
 func TestFrameBuf(t *testing.T) {
-	sizes := []int{0, 1, 12, 100, minFrameBuf, 5, keepFrameBuf, 3, keepFrameBuf + 1, 7, 0, 64}
+	sizes := []int{0, 1, 12, 100, initialSize, 5, RetainedSize, 3, RetainedSize + 1, 7, 0, 64}
 	var stream []byte
 	for _, n := range sizes {
 		stream = append(stream, messageFrame(n)...)
@@ -55,7 +55,7 @@ func TestFrameBuf(t *testing.T) {
 		"single bytes":   iotest.OneByteReader(bytes.NewReader(stream)),
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFrameBuf(r)
+			f := New(r)
 			got, err := readFrames(t, f)
 			if !errors.Is(err, io.EOF) {
 				t.Errorf("end: got %v, want io.EOF", err)
@@ -85,7 +85,7 @@ func TestFrameBufEnds(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := readFrames(t, newFrameBuf(tt.r))
+			got, err := readFrames(t, New(tt.r))
 			if !errors.Is(err, tt.want) || errors.Is(err, io.EOF) != errors.Is(tt.want, io.EOF) {
 				t.Errorf("got %v, want %v", err, tt.want)
 			}
@@ -98,14 +98,14 @@ func TestFrameBufEnds(t *testing.T) {
 
 // A length that is only announced must not be allocated.
 func TestFrameBufAllocatesWhatArrived(t *testing.T) {
-	f := newFrameBuf(bytes.NewReader(append(wire.AppendHeader(nil, 0, wire.MaxPayload), 1, 2, 3)))
+	f := New(bytes.NewReader(append(wire.AppendHeader(nil, 0, wire.MaxPayload), 1, 2, 3)))
 	if _, err := readFrames(t, f); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v, want io.ErrUnexpectedEOF", err)
 	}
-	if len(f.buf) > minFrameBuf {
+	if len(f.buf) > initialSize {
 		t.Errorf("buffer has %d bytes after 15 arrived", len(f.buf))
 	}
-	f = newFrameBuf(bytes.NewReader(wire.AppendHeader(nil, 0, wire.MaxPayload+1)))
+	f = New(bytes.NewReader(wire.AppendHeader(nil, 0, wire.MaxPayload+1)))
 	var tooLarge *wire.TooLargeError
 	if _, err := readFrames(t, f); !errors.As(err, &tooLarge) {
 		t.Errorf("got %v, want a TooLargeError", err)
@@ -115,11 +115,11 @@ func TestFrameBufAllocatesWhatArrived(t *testing.T) {
 // One large frame must not cost its memory for ever.
 func TestFrameBufGivesBack(t *testing.T) {
 	large, small := messageFrame(1<<20), messageFrame(10)
-	f := newFrameBuf(iotest.HalfReader(bytes.NewReader(append(large, small...))))
+	f := New(iotest.HalfReader(bytes.NewReader(append(large, small...))))
 	if _, err := readFrames(t, f); !errors.Is(err, io.EOF) {
 		t.Fatalf("got %v, want io.EOF", err)
 	}
-	if len(f.buf) > keepFrameBuf {
-		t.Errorf("buffer keeps %d bytes, want at most %d", len(f.buf), keepFrameBuf)
+	if len(f.buf) > RetainedSize {
+		t.Errorf("buffer keeps %d bytes, want at most %d", len(f.buf), RetainedSize)
 	}
 }

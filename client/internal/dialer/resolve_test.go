@@ -1,4 +1,4 @@
-package client
+package dialer
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 )
 
 func TestDialsHostWithOneWorkingAddressFamily(t *testing.T) {
-	const fallback = DefaultDialStagger / 4
+	const fallback = testStagger / 4
 	errNotFound := errors.New("no such host")
 	for name, tt := range map[string]struct {
 		records   string
@@ -23,7 +23,7 @@ func TestDialsHostWithOneWorkingAddressFamily(t *testing.T) {
 		"IPv4 responds":         {records: "2001:db8::1 ::ffff:192.0.2.1", reachable: "192.0.2.1:5000"},
 		"IPv6 responds":         {records: "192.0.2.1 192.0.2.2 2001:db8::1", reachable: "[2001:db8::1]:5000", want: fallback},
 		"IPv6 records only":     {records: "2001:db8::1", reachable: "[2001:db8::1]:5000"},
-		"IPv4 records only":     {records: "192.0.2.1 192.0.2.2", reachable: "192.0.2.2:5000", want: DefaultDialStagger},
+		"IPv4 records only":     {records: "192.0.2.1 192.0.2.2", reachable: "192.0.2.2:5000", want: testStagger},
 		"AAAA query is dropped": {records: "192.0.2.1", aaaaDelay: time.Hour, reachable: "192.0.2.1:5000", want: fallback},
 		"AAAA query is slow":    {records: "2001:db8::1", aaaaDelay: time.Second, reachable: "[2001:db8::1]:5000", want: time.Second},
 		"no records":            {wantErr: errNotFound},
@@ -56,9 +56,9 @@ func TestDialsHostWithOneWorkingAddressFamily(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
 				var got string
-				addrs, stagger, err := resolve(t.Context(), lookup, "broker.test:5000", DefaultDialStagger)
+				addrs, stagger, err := Resolve(t.Context(), lookup, "broker.test:5000", testStagger)
 				if err == nil {
-					got, err = raceDial(t.Context(), addrs, stagger, dial, finalDialError, func(string) {})
+					got, err = Race(t.Context(), addrs, stagger, dial, isFinal, func(string) {})
 				}
 				if took := time.Since(start); !errors.Is(err, tt.wantErr) || got != tt.reachable || took != tt.want {
 					t.Errorf("got %q, %v after %v; want %q, %v after %v", got, err, took, tt.reachable, tt.wantErr, tt.want)

@@ -1,4 +1,4 @@
-package client
+package framebuf
 
 import (
 	"errors"
@@ -9,14 +9,14 @@ import (
 
 const (
 	// minFrameBuf is what a buffer begins with. A process may hold thousands of idle subscriptions.
-	minFrameBuf = 4 << 10
+	initialSize = 4 << 10
 	// keepFrameBuf is what a buffer grows to for the sake of larger reads; above it, it grows only for a frame that
 	// does not fit, and is given back afterwards.
-	keepFrameBuf = 256 << 10
+	RetainedSize = 256 << 10
 )
 
 // frameBuf cuts frames out of a stream of bytes in place. It belongs to one goroutine.
-type frameBuf struct {
+type Buffer struct {
 	r io.Reader
 	// buf[start:end] was read and not yet consumed.
 	buf        []byte
@@ -28,11 +28,11 @@ type frameBuf struct {
 	full bool
 }
 
-func newFrameBuf(r io.Reader) *frameBuf { return &frameBuf{r: r} }
+func New(r io.Reader) *Buffer { return &Buffer{r: r} }
 
 // peek returns the frame at the front if it is there as a whole. The payload is valid until the next fill. An error
 // means that no frame can ever be read from here.
-func (f *frameBuf) peek() (h wire.Header, payload []byte, ok bool, err error) {
+func (f *Buffer) Peek() (h wire.Header, payload []byte, ok bool, err error) {
 	b := f.buf[f.start:f.end]
 	if len(b) < wire.HeaderLen {
 		return wire.Header{}, nil, false, nil
@@ -52,27 +52,27 @@ func (f *frameBuf) peek() (h wire.Header, payload []byte, ok bool, err error) {
 }
 
 // consume drops the frame that peek returned.
-func (f *frameBuf) consume(h wire.Header) { f.start += wire.HeaderLen + int(h.Length) }
+func (f *Buffer) Consume(h wire.Header) { f.start += wire.HeaderLen + int(h.Length) }
 
 // fill reads once. It must only be called when peek has found no whole frame, and invalidates what peek returned. At
 // the end of the stream it returns io.EOF between two frames and io.ErrUnexpectedEOF within one.
-func (f *frameBuf) fill() error {
+func (f *Buffer) Fill() error {
 	if f.err != nil {
-		return f.ending()
+		return f.readError()
 	}
-	f.makeRoom()
+	f.prepareRead()
 	n, err := f.r.Read(f.buf[f.end:])
 	f.end += n
 	f.full = f.end == len(f.buf)
 	f.err = err
 	if n == 0 && err != nil {
-		return f.ending()
+		return f.readError()
 	}
 	return nil
 }
 
 // ending is f.err, told apart by whether a frame was cut short.
-func (f *frameBuf) ending() error {
+func (f *Buffer) readError() error {
 	if errors.Is(f.err, io.EOF) && f.end > f.start {
 		return io.ErrUnexpectedEOF
 	}
@@ -80,22 +80,22 @@ func (f *frameBuf) ending() error {
 }
 
 // forgetTimeout makes the buffer usable again after a Read that ran into a deadline.
-func (f *frameBuf) forgetTimeout() { f.err = nil }
+func (f *Buffer) ClearError() { f.err = nil }
 
 // makeRoom leaves free space behind end: it moves an incomplete frame to the front, and grows or shrinks the buffer.
 // It grows in steps as bytes arrive, never because of a length that was only announced.
-func (f *frameBuf) makeRoom() {
+func (f *Buffer) prepareRead() {
 	have := f.end - f.start
 	size := len(f.buf)
 	switch {
 	case size == 0:
-		size = minFrameBuf
+		size = initialSize
 	case have == size:
 		size *= 2
-	case f.full && size < keepFrameBuf:
+	case f.full && size < RetainedSize:
 		size *= 2
-	case size > keepFrameBuf && have <= keepFrameBuf/2:
-		size = keepFrameBuf
+	case size > RetainedSize && have <= RetainedSize/2:
+		size = RetainedSize
 	}
 	f.full = false
 	if size == len(f.buf) {

@@ -1,4 +1,4 @@
-package client
+package eventstream
 
 import (
 	"context"
@@ -37,9 +37,9 @@ func TestMatcher(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newMatcher()
-				e := &eventStream{stream: &noStream{}}
-				offered, got := make(chan bool, 1), make(chan *eventStream, 1)
+				m := NewMatcher()
+				e := &Stream{Receiver: &noStream{}}
+				offered, got := make(chan bool, 1), make(chan *Stream, 1)
 				go func() {
 					if tt.offerAt < 0 {
 						offered <- false
@@ -48,7 +48,7 @@ func TestMatcher(t *testing.T) {
 					time.Sleep(tt.offerAt)
 					ctx, cancel := context.WithTimeout(t.Context(), tt.offerFor)
 					defer cancel()
-					offered <- m.offer(ctx, 7, e)
+					offered <- m.Offer(ctx, 7, e)
 				}()
 				go func() {
 					if tt.awaitAt < 0 {
@@ -58,7 +58,7 @@ func TestMatcher(t *testing.T) {
 					time.Sleep(tt.awaitAt)
 					ctx, cancel := context.WithTimeoutCause(t.Context(), tt.awaitFor, gaveUp)
 					defer cancel()
-					s, err := m.await(ctx, 7)
+					s, err := m.Await(ctx, 7)
 					if s == nil && !errors.Is(err, gaveUp) {
 						t.Errorf("await: got error %v, want %v", err, gaveUp)
 					}
@@ -71,7 +71,7 @@ func TestMatcher(t *testing.T) {
 					t.Errorf("the request got its stream: got %v, want %v", s == e, tt.wantAwait)
 				}
 				bothCame := tt.offerAt >= 0 && tt.awaitAt >= 0
-				if n := len(m.meetings); bothCame && tt.name != "request too late" && n != 0 {
+				if n := len(m.pending); bothCame && tt.name != "request too late" && n != 0 {
 					t.Errorf("%d meetings are left over", n)
 				}
 			})
@@ -82,15 +82,15 @@ func TestMatcher(t *testing.T) {
 // A broker that opens two streams for one subscription must not confuse the client.
 func TestMatcherSecondStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMatcher()
-		first, second := &eventStream{stream: &noStream{}}, &eventStream{stream: &noStream{}}
+		m := NewMatcher()
+		first, second := &Stream{Receiver: &noStream{}}, &Stream{Receiver: &noStream{}}
 		done := make(chan bool)
-		go func() { done <- m.offer(t.Context(), 7, first) }()
+		go func() { done <- m.Offer(t.Context(), 7, first) }()
 		synctest.Wait()
-		if m.offer(t.Context(), 7, second) {
+		if m.Offer(t.Context(), 7, second) {
 			t.Error("a second stream was taken")
 		}
-		if e, err := m.await(t.Context(), 7); e != first {
+		if e, err := m.Await(t.Context(), 7); e != first {
 			t.Errorf("got %v, error %v; want the first stream", e, err)
 		}
 		if !<-done {

@@ -1,4 +1,4 @@
-package client
+package pool
 
 import (
 	"testing"
@@ -76,9 +76,9 @@ func TestPortIsCheckedOnlyAfterRetransmissions(t *testing.T) {
 }
 
 func TestSilenceDetectionStartsWithSecondBroker(t *testing.T) {
-	p := newPool(&Client{cfg: Config{Addrs: []string{"127.0.0.1:1"}}})
+	p := New(t.Context(), Config[*Conn]{Addrs: []string{"127.0.0.1:1"}})
 	for i, addr := range []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"} {
-		p.learn([]Broker{{Addr: addr}})
+		p.Learn(addr)
 		started := false
 		select {
 		case <-p.several:
@@ -87,6 +87,22 @@ func TestSilenceDetectionStartsWithSecondBroker(t *testing.T) {
 		}
 		if started != (i > 0) {
 			t.Errorf("with %d brokers, started is %t", i+1, started)
+		}
+	}
+}
+
+func TestPauseWatch(t *testing.T) {
+	// Each character is a tick: x received packets, and ! expects a probe.
+	for _, ticks := range []string{"xxxx.!......", "x.x.x.x.x...!", "x.!..x....x....x....x", "x.!.......xxxxxxxx.!"} {
+		var w pauseWatch
+		var received uint64
+		for i, c := range ticks {
+			if c == 'x' {
+				received++
+			}
+			if got := w.unusual(received); got != (c == '!') {
+				t.Errorf("%s: tick %d: got %v", ticks, i, got)
+			}
 		}
 	}
 }

@@ -1,22 +1,24 @@
-package client
+package dialer
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
+	"strconv"
 	"time"
 )
 
 // lookupFunc has the signature of net.Resolver.LookupNetIP.
-type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
+type LookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
 // resolve returns the IP addresses of host:port in dial order, and the delay between attempts.
 //
 // The address families alternate and the delay is a quarter of stagger if the host has both (RFC 8305), so an
 // unreachable family costs little. IPv4 comes first because a development broker listens on 127.0.0.1 only.
-func resolve(ctx context.Context, lookup lookupFunc, addr string, stagger time.Duration) ([]string, time.Duration, error) {
+func Resolve(ctx context.Context, lookup LookupFunc, addr string, stagger time.Duration) ([]string, time.Duration, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, 0, err
@@ -45,10 +47,10 @@ func resolve(ctx context.Context, lookup lookupFunc, addr string, stagger time.D
 
 // lookupHost looks up both address families. Some DNS servers never respond to AAAA queries, so a lookup of IPv4 alone
 // starts after the fallback delay, and the first result wins.
-func lookupHost(ctx context.Context, lookup lookupFunc, host string, fallback time.Duration) ([]netip.Addr, error) {
+func lookupHost(ctx context.Context, lookup LookupFunc, host string, fallback time.Duration) ([]netip.Addr, error) {
 	errFallback := errors.New("IPv4 lookup failed")
 	var cause error
-	ips, err := raceDial(ctx, []string{"ip", "ip4"}, fallback, func(ctx context.Context, network string) ([]netip.Addr, error) {
+	ips, err := Race(ctx, []string{"ip", "ip4"}, fallback, func(ctx context.Context, network string) ([]netip.Addr, error) {
 		ips, err := lookup(ctx, network, host)
 		if network == "ip" {
 			cause = err
@@ -70,4 +72,19 @@ func udpAddr(addr string) (*net.UDPAddr, error) {
 		return nil, err
 	}
 	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())), nil
+}
+
+// validAddr checks the form of host:port; whether the name resolves is found out when it is dialled.
+func ValidateAddr(a string) error {
+	host, port, err := net.SplitHostPort(a)
+	if err != nil {
+		return fmt.Errorf("address %q is not host:port: %w", a, err)
+	}
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+		return fmt.Errorf("address %q has no port between 1 and 65535", a)
+	}
+	if host == "" {
+		return fmt.Errorf("address %q has no host", a)
+	}
+	return nil
 }

@@ -1,0 +1,80 @@
+package dialer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// raceDial tries addresses in their order and returns the first result. Each one is tried alone for stagger; then, or
+// when it fails, the next one is tried beside it, so that a dead broker at the front of the list costs little. An
+// error for which final is true ends the attempt at once. It returns when all its goroutines have ended; results
+// that came too late are discarded.
+func Race[T any](ctx context.Context, addrs []string, stagger time.Duration,
+	dial func(context.Context, string) (T, error), final func(error) bool, discard func(T),
+) (T, error) {
+	type result struct {
+		i     int
+		value T
+		err   error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var none T
+	results := make(chan result, len(addrs))
+	errs := make([]error, len(addrs))
+	started, running := 0, 0
+	timer := time.NewTimer(stagger)
+	defer timer.Stop()
+	start := func() {
+		if started == len(addrs) {
+			return
+		}
+		i := started
+		started++
+		running++
+		timer.Reset(stagger)
+		go func() {
+			v, err := dial(ctx, addrs[i])
+			results <- result{i, v, err}
+		}()
+	}
+	// drain waits for what is still running.
+	drain := func() {
+		cancel()
+		for ; running > 0; running-- {
+			if r := <-results; r.err == nil {
+				discard(r.value)
+			}
+		}
+	}
+	start()
+	for running > 0 {
+		select {
+		case <-timer.C:
+			start()
+		case r := <-results:
+			running--
+			switch {
+			case r.err == nil:
+				drain()
+				return r.value, nil
+			case final(r.err) || ctx.Err() != nil:
+				drain()
+				return none, r.err
+			}
+			errs[r.i] = fmt.Errorf("%s: %w", addrs[r.i], r.err)
+			start()
+		}
+	}
+	return none, &AllFailedError{Errs: errs}
+}
+
+// AllFailedError reports that every attempt of a Race failed. Errs has one error per address, in the order tried.
+type AllFailedError struct{ Errs []error }
+
+func (e *AllFailedError) Error() string { return errors.Join(e.Errs...).Error() }
+
+// Unwrap returns the error for each address.
+func (e *AllFailedError) Unwrap() []error { return e.Errs }

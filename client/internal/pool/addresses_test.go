@@ -1,0 +1,31 @@
+package pool
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestAddrBook(t *testing.T) {
+	b := newAddrBook([]string{"a:1", "b:1", "a:1"})
+	b.learn("c:1")
+	b.learn("a:1")
+	b.learn("not an address")
+	b.demote("a:1")
+	if diff := cmp.Diff([]string{"b:1", "c:1", "a:1"}, b.addrs()); diff != "" {
+		t.Errorf("after a loss (-want +got):\n%s", diff)
+	}
+	if got := []bool{b.learned("a:1"), b.learned("c:1"), b.learned("x:1")}; !cmp.Equal(got, []bool{false, true, true}) {
+		t.Errorf("learned: got %v", got)
+	}
+	for i := range 2 * maxLearned {
+		b.learn(fmt.Sprintf("h%d:1", i))
+	}
+	if n := len(b.addrs()); n != 2+maxLearned {
+		t.Errorf("the book holds %d addresses, want %d", n, 2+maxLearned)
+	}
+	if b.find("a:1") < 0 || b.find("b:1") < 0 {
+		t.Error("a configured address was dropped")
+	}
+}

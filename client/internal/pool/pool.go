@@ -1,0 +1,388 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"felix.dev/felix/client/internal/dialer"
+	"felix.dev/felix/internal/transport/network"
+)
+
+// Config configures a Pool. Fields without a comment are those of client.Config, with the defaults applied.
+type Config[C Member] struct {
+	Addrs                                    []string
+	MaxSubscriptionsPerConn                  int
+	DialTimeout, DialStagger, SilenceTimeout time.Duration
+	Network                                  network.Host
+	Log                                      *slog.Logger
+	// NoResolve passes addresses to Open without a DNS lookup.
+	NoResolve bool
+
+	// Go starts the pool's goroutines. The owner waits for them after Close.
+	Go func(func())
+	// Open connects to ip, to which addr resolved, and authenticates. learned is false for a configured address.
+	Open func(ctx context.Context, addr, ip string, learned bool) (C, error)
+	// Serve runs for each pooled connection, and returns when the connection has closed.
+	Serve func(C)
+	// IsFinal reports whether an error from Open would recur at every other address.
+	IsFinal func(error) bool
+	// ConnectError combines the errors of the addresses that were tried.
+	ConnectError func([]error) error
+	// ErrClosed is returned after Close.
+	ErrClosed error
+}
+
+// pool holds the client's connections and opens them.
+type Pool[C Member] struct {
+	cfg  Config[C]
+	life context.Context // cancels dials when the client closes
+	// several is closed once more than one broker address is known.
+	several chan struct{}
+
+	mu sync.Mutex
+	// All guarded by mu.
+	conns  []C                 // the preferred first; a dead one leaves soon
+	dials  map[string]*dialing // by target, "" for any broker
+	book   *addrBook
+	reach  reachability
+	closed bool
+}
+
+// dialing is an attempt that any number of callers wait for.
+type dialing struct {
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// New returns an empty pool. Dials are cancelled when life ends.
+func New[C Member](life context.Context, cfg Config[C]) *Pool[C] {
+	p := &Pool[C]{cfg: cfg, life: life, several: make(chan struct{}), dials: map[string]*dialing{}, book: newAddrBook(cfg.Addrs)}
+	if len(p.book.entries) > 1 {
+		close(p.several)
+	}
+	return p
+}
+
+// get returns a connection to the target, or to any broker if it is empty. With slot, it also takes a place for a
+// subscription, which must be given back with release.
+//
+// Where another broker is known, it waits for a target no longer than for any address before the next one is tried: who
+// was sent to a broker that is gone by now asks another one. The attempt goes on, for those who are sent there later.
+func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) {
+	var none C
+	var tooLong <-chan time.Time
+	for {
+		if ctx.Err() != nil {
+			return none, context.Cause(ctx)
+		}
+		p.mu.Lock()
+		if p.closed {
+			p.mu.Unlock()
+			return none, p.cfg.ErrClosed
+		}
+		if cn, ok := p.pick(target, slot); ok {
+			if slot {
+				cn.base().subs++
+			}
+			p.mu.Unlock()
+			return cn, nil
+		}
+		d := p.dials[target]
+		if d == nil {
+			d = p.dial(target)
+		}
+		if p.book.learned(target) && p.reach.unreachable(target, time.Now()) {
+			err := cmp.Or(p.reach.byAddr[target].err, p.noResponse(target))
+			p.mu.Unlock()
+			return none, err
+		}
+		if tooLong == nil && target != "" && p.book.other(target) != "" {
+			t := time.NewTimer(p.cfg.DialStagger)
+			defer t.Stop()
+			tooLong = t.C
+		}
+		p.mu.Unlock()
+		select {
+		case <-d.done:
+			if d.err != nil {
+				return none, d.err
+			}
+		case <-tooLong:
+			p.mu.Lock()
+			if p.dials[target] == d {
+				p.recordDial([]string{target}, nil, p.noResponse(target))
+			}
+			p.mu.Unlock()
+			return none, p.noResponse(target)
+		case <-ctx.Done():
+		}
+	}
+}
+
+// established is get without dialing or waiting. It returns nil if no connection fits.
+func (p *Pool[C]) Established(target string) (cn C, ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return cn, false
+	}
+	return p.pick(target, false)
+}
+
+func (p *Pool[C]) noResponse(target string) error {
+	return p.cfg.ConnectError([]error{fmt.Errorf("%s: no response within %v", target, p.cfg.DialStagger)})
+}
+
+// pick finds a connection that fits. The lock is held.
+func (p *Pool[C]) pick(target string, slot bool) (none C, ok bool) {
+	for _, c := range p.conns {
+		if cn := c.base(); cn.Alive() && !cn.retiring && (target == "" || cn.Addr == target) &&
+			(!slot || cn.subs < p.cfg.MaxSubscriptionsPerConn) {
+			return c, true
+		}
+	}
+	return none, false
+}
+
+// retire begins nothing new on a connection: its broker is shutting down. The others are asked first from now on.
+func (p *Pool[C]) Retire(cn *Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !cn.retiring {
+		cn.retiring = true
+		p.book.demote(cn.Addr)
+	}
+}
+
+// leave is for a broker that says that it shuts down: nothing new is begun there as long as another one is known. Unlike
+// elsewhere it names none, as the best address may be another name of the same broker, like that of a Service in front of
+// it, and lead to nobody in a moment. Who asks for any broker gets one that is connected.
+func (p *Pool[C]) MarkDraining(addr string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.book.demote(addr)
+	if p.book.other(addr) == "" {
+		return
+	}
+	for _, c := range p.conns {
+		cn := c.base()
+		cn.retiring = cn.retiring || cn.Addr == addr
+	}
+}
+
+// elsewhere says which broker to ask instead of one that cannot serve for now, "" if no other one is known. Who asks for any
+// broker gets the one that could not last, from now on.
+func (p *Pool[C]) FailOver(addr string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.book.demote(addr)
+	slices.SortStableFunc(p.conns, func(a, b C) int {
+		return cmp.Compare(btoi(a.base().Addr == addr), btoi(b.base().Addr == addr))
+	})
+	other := p.book.other(addr)
+	if other == "" || !p.reach.bootstrapOnly() || !p.book.learned(other) {
+		return other
+	}
+	// The address is probably unreachable too, so it is tried in the background.
+	p.book.demote(other)
+	if !p.closed && p.dials[other] == nil {
+		p.dial(other)
+	}
+	return ""
+}
+
+// recordDial records the outcome of dialing addrs in order. cn is nil if all failed. The lock is held.
+func (p *Pool[C]) recordDial(addrs []string, cn *Conn, err error) {
+	for _, addr := range addrs {
+		if cn != nil && cn.Addr == addr {
+			p.reach.connected(addr, p.book.learned(addr), cn.CanProxy)
+			return
+		}
+		p.reach.failed(addr, p.book.learned(addr), err, time.Now())
+	}
+}
+
+// CanProxy reports whether the most recently connected broker can proxy requests to other brokers.
+func (p *Pool[C]) CanProxy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reach.canProxy
+}
+
+// unreachable reports whether the shards of the broker at addr should be proxied.
+func (p *Pool[C]) Unreachable(addr string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reach.unreachable(addr, time.Now())
+}
+
+func btoi(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// alone says that no other broker is known.
+func (p *Pool[C]) OnlyBroker(addr string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.book.other(addr) == ""
+}
+
+// failsFast reports whether a closed UDP port ends a dial to addr. Otherwise the handshake is retransmitted, because the
+// broker may be starting together with the client or be the only one.
+func (p *Pool[C]) FailsFast(addr string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.book.other(addr) != "" && (p.book.learned(addr) || p.reach.byAddr[addr].everConnected)
+}
+
+// release gives a subscription's place back.
+func (p *Pool[C]) Release(cn *Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	cn.subs--
+}
+
+// dial starts an attempt to reach a target. The lock is held. The attempt belongs to the client, not to the caller
+// that happened to come first, as others wait for it too.
+func (p *Pool[C]) dial(target string) *dialing {
+	d := &dialing{done: make(chan struct{})}
+	p.dials[target] = d
+	addrs := []string{target}
+	if target == "" {
+		addrs = p.book.addrs()
+	}
+	if p.reach.bootstrapOnly() {
+		slices.SortStableFunc(addrs, func(a, b string) int { return btoi(p.book.learned(a)) - btoi(p.book.learned(b)) })
+	}
+	p.cfg.Go(func() {
+		c, err := p.connect(addrs)
+		var cn *Conn
+		if err == nil {
+			cn = c.base()
+		}
+		p.mu.Lock()
+		delete(p.dials, target)
+		if !p.cfg.IsFinal(err) {
+			p.recordDial(addrs, cn, err)
+		}
+		switch {
+		case err != nil:
+			d.err = err
+			p.cfg.Log.Debug("failed to connect", "broker", target, "error", err)
+		case p.closed:
+			d.err = p.cfg.ErrClosed
+			cn.Close("client closed")
+		default:
+			p.conns = append(p.conns, c)
+			p.cfg.Go(func() { p.serve(c) })
+		}
+		p.mu.Unlock()
+		close(d.done)
+	})
+	return d
+}
+
+// connect races addrs and, for each of them, the IP addresses that it resolves to.
+func (p *Pool[C]) connect(addrs []string) (C, error) {
+	cn, err := p.race(p.life, addrs, p.cfg.DialStagger, func(ctx context.Context, addr string) (none C, _ error) {
+		p.mu.Lock()
+		learned := p.book.learned(addr)
+		p.mu.Unlock()
+		if p.cfg.NoResolve {
+			return p.cfg.Open(ctx, addr, addr, learned)
+		}
+		lookup, cancel := context.WithTimeout(ctx, p.cfg.DialTimeout)
+		defer cancel()
+		ips, stagger, err := dialer.Resolve(lookup, net.DefaultResolver.LookupNetIP, addr, p.cfg.DialStagger)
+		if err != nil {
+			return none, err
+		}
+		return p.race(ctx, ips, stagger, func(ctx context.Context, ip string) (C, error) { return p.cfg.Open(ctx, addr, ip, learned) })
+	})
+	if err != nil && p.life.Err() != nil {
+		err = p.cfg.ErrClosed
+	}
+	return cn, err
+}
+
+func (p *Pool[C]) race(ctx context.Context, addrs []string, stagger time.Duration, open func(context.Context, string) (C, error)) (C, error) {
+	cn, err := dialer.Race(ctx, addrs, stagger, open, p.cfg.IsFinal, func(late C) { late.base().Close("another broker was faster") })
+	if failed, ok := errors.AsType[*dialer.AllFailedError](err); ok {
+		err = p.cfg.ConnectError(failed.Errs)
+	}
+	return cn, err
+}
+
+// serve monitors a connection until it closes, and then removes it from the pool.
+func (p *Pool[C]) serve(c C) {
+	cn := c.base()
+	p.cfg.Go(func() { p.monitor(cn) })
+	p.cfg.Serve(c)
+	p.mu.Lock()
+	p.conns = slices.DeleteFunc(p.conns, func(other C) bool { return other == c })
+	closed := p.closed
+	if !closed {
+		p.book.demote(cn.Addr)
+	}
+	p.mu.Unlock()
+	if !closed {
+		p.cfg.Log.Warn("lost a connection", "broker", cn.Addr, "error", cn.Err())
+	}
+}
+
+// Each calls visit for each connection with its number of subscriptions. visit runs with the pool's lock held.
+func (p *Pool[C]) Each(visit func(c C, subscriptions int)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.conns {
+		visit(c, c.base().subs)
+	}
+}
+
+// Addrs returns the known broker addresses in order of preference.
+func (p *Pool[C]) Addrs() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.book.addrs()
+}
+
+// learn adds the brokers of a topology.
+func (p *Pool[C]) Learn(addrs ...string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := len(p.book.entries) // it never decreases
+	for _, addr := range addrs {
+		p.book.learn(addr)
+	}
+	if before <= 1 && len(p.book.entries) > 1 {
+		close(p.several)
+	}
+}
+
+// close ends all connections. Nothing can be opened afterwards.
+func (p *Pool[C]) Close() {
+	p.mu.Lock()
+	p.closed = true
+	conns := slices.Clone(p.conns)
+	p.mu.Unlock()
+	for _, c := range conns {
+		c.base().Close("client closed")
+	}
+}
+
+// canMoveSubscribers reports whether cn has subscriptions and another broker is known.
+func (p *Pool[C]) canMoveSubscribers(cn *Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cn.subs > 0 && p.book.other(cn.Addr) != ""
+}
