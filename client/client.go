@@ -164,3 +164,14 @@ func (c *Client) background(f func()) {
 		c.running.Go(f)
 	}
 }
+
+// tryBackground is background for who must know whether f runs.
+func (c *Client) tryBackground(f func()) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return false
+	}
+	c.running.Go(f)
+	return true
+}

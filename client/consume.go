@@ -148,10 +148,3 @@ func (k *consumer) report(err error) {
 		k.cfg.OnError(err)
 	}
 }
-
-func codeOf(err error) wire.Code {
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e.Code
-	}
-	return 0
-}

@@ -3,12 +3,10 @@ package client
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/client/internal/tokencache"
 )
 
 var (
@@ -89,10 +87,6 @@ func (e *Error) Is(target error) bool {
 // new records instead of deleting old ones.
 const ReasonStreamFull = "stream_full"
 
-// final says that a publisher does not send again what was refused so. A full stream may take it later, but that is up
-// to age or to people: who publishes is to know.
-func (e *Error) final() bool { return e.Retry == wire.RetryFatal || e.Reason == ReasonStreamFull }
-
 // CursorError reports that a subscription's start offset is out of range. The client does not retry it
 // automatically unless SubscribeConfig.SkipLost applies.
 type CursorError struct {
@@ -102,14 +96,6 @@ type CursorError struct {
 	Available uint64
 	// TrimHeaders holds the Headers of the shard's newest Trim, if Reason is "too_old".
 	TrimHeaders string
-}
-
-func cursorErrorOf(m *wire.SubscribeCursorError) *CursorError {
-	e := &CursorError{Reason: m.Reason, Requested: m.Requested, Available: m.Available}
-	if m.TrimHeaders != nil {
-		e.TrimHeaders = string(*m.TrimHeaders)
-	}
-	return e
 }
 
 func (e *CursorError) Error() string {
@@ -217,42 +203,3 @@ func (e *ConnectError) Unwrap() []error { return e.Errs }
 
 // Is matches ErrRetryable.
 func (e *ConnectError) Is(target error) bool { return target == ErrRetryable }
-
-// retryByText is the class of a refusal that came without a code: only what is forbidden is known to be final.
-func retryByText(message string) wire.Retry {
-	if strings.Contains(message, "forbidden") {
-		return wire.RetryFatal
-	}
-	return wire.RetryNow
-}
-
-// movesOver says of a broker's refusal that another broker may do better: this one may be cut off from those that could serve.
-func movesOver(err error) bool {
-	if refused, ok := errors.AsType[*RefusedError](err); ok {
-		return refused.Reason == string(wire.RefusedNotLeader)
-	}
-	e, ok := errors.AsType[*Error](err)
-	if !ok {
-		return false
-	}
-	if e.Code == 0 {
-		return e.Retry == wire.RetryNow && e.Err != nil // this client's own: no answer in time, or a lost connection
-	}
-	return slices.Contains([]wire.Code{
-		wire.CodeShardUnavailable, wire.CodeNotLeader, wire.CodeDraining, wire.CodeQuorumTimeout, wire.CodeLeadershipLost,
-	}, e.Code)
-}
-
-// askedWait is what a broker suggested.
-func askedWait(err error) time.Duration {
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e.RetryAfter
-	}
-	return 0
-}
-
-// finalDialError says that other addresses would answer the same.
-func finalDialError(err error) bool {
-	refused, ok := errors.AsType[*Error](err)
-	return ok && refused.Retry == wire.RetryFatal || errors.Is(err, ErrClosed) || isA[*tokencache.SourceError](err)
-}

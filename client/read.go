@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -53,30 +52,4 @@ func (c *Client) OffsetForTime(ctx context.Context, s Stream, shard uint32, t ti
 		return 0, false, err
 	}
 	return deref(m.Offset), m.Offset != nil, nil
-}
-
-// SubscribeSince is Subscribe from the first record appended at or after t, or from the end of the shard if there is
-// none yet. It ignores cfg.Start.
-func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg SubscribeConfig) (*Subscription, error) {
-	// Subscribing first covers the records that are appended after the lookup.
-	cfg.Start = Latest()
-	sub, err := c.Subscribe(ctx, s, cfg)
-	if err != nil {
-		return nil, err
-	}
-	offset, found, err := c.OffsetForTime(ctx, s, cfg.Shard, t)
-	if err == nil && !found {
-		return sub, nil
-	}
-	_ = sub.Close() // it never fails
-	if err != nil {
-		return nil, err
-	}
-	cfg.Start = At(offset)
-	sub, err = c.Subscribe(ctx, s, cfg)
-	if e, ok := errors.AsType[*CursorError](err); ok && e.Reason == wire.CursorTooOld { // retention removed it meanwhile
-		cfg.Start = Earliest()
-		return c.Subscribe(ctx, s, cfg)
-	}
-	return sub, err
 }

@@ -3,11 +3,13 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
+	"iter"
+	"strconv"
 	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
-	"felix.dev/felix/client/internal/tokencache"
 )
 
 // DefaultResumeTimeout is the default value of SubscribeConfig.ResumeTimeout.
@@ -88,46 +90,138 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	return sub, nil
 }
 
-// attachPatiently is the first attach of a subscription. It follows the cluster through a change of leaders, within the time
-// of a request.
-func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeConfig) (*attachment, error) {
-	r := backoff.New()
-	begin := time.Now()
-	addr := ""
-	for {
-		a, asked, err := c.attach(ctx, t, cfg.Start, addr)
-		if err == nil {
-			return a, nil
+// Start is the start position of a subscription. The zero value is Latest.
+type Start struct {
+	kind   startKind
+	offset uint64
+}
+
+type startKind uint8
+
+const (
+	startLatest startKind = iota
+	startEarliest
+	startAt
+)
+
+// Latest starts at the end of the shard, so that only new records are delivered.
+func Latest() Start { return Start{} }
+
+// Earliest starts at the oldest record that is still retained.
+func Earliest() Start { return Start{kind: startEarliest} }
+
+// At starts at offset, inclusive. Subscribe returns a *CursorError if the offset is no longer retained or is past
+// the end of the shard.
+func At(offset uint64) Start { return Start{kind: startAt, offset: offset} }
+
+// String returns "latest", "earliest" or the offset in decimal.
+func (s Start) String() string {
+	switch s.kind {
+	case startLatest:
+		return "latest"
+	case startEarliest:
+		return "earliest"
+	case startAt:
+		return strconv.FormatUint(s.offset, 10)
+	}
+	return "invalid"
+}
+
+func (s Start) wire() wire.Start {
+	switch s.kind {
+	case startEarliest:
+		return wire.Start{Kind: wire.StartEarliest}
+	case startAt:
+		return wire.StartAt(s.offset)
+	case startLatest:
+	}
+	return wire.Start{}
+}
+
+// SubscribeSince is Subscribe from the first record appended at or after t, or from the end of the shard if there is
+// none yet. It ignores cfg.Start.
+func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg SubscribeConfig) (*Subscription, error) {
+	// Subscribing first covers the records that are appended after the lookup.
+	cfg.Start = Latest()
+	sub, err := c.Subscribe(ctx, s, cfg)
+	if err != nil {
+		return nil, err
+	}
+	offset, found, err := c.OffsetForTime(ctx, s, cfg.Shard, t)
+	if err == nil && !found {
+		return sub, nil
+	}
+	_ = sub.Close() // it never fails
+	if err != nil {
+		return nil, err
+	}
+	cfg.Start = At(offset)
+	sub, err = c.Subscribe(ctx, s, cfg)
+	if e, ok := errors.AsType[*CursorError](err); ok && e.Reason == wire.CursorTooOld { // retention removed it meanwhile
+		cfg.Start = Earliest()
+		return c.Subscribe(ctx, s, cfg)
+	}
+	return sub, err
+}
+
+// followInterval is how often FollowShards looks up the shard count.
+const followInterval = time.Second
+
+// FollowShards yields a subscription to each shard that is added to a stream, within about a second. known is the
+// number of shards that the caller already reads. config returns the configuration for a shard, in which Shard and
+// Start are overridden: each subscription starts at its shard's oldest retained record. The caller must close the
+// subscriptions.
+//
+// Transient errors are retried. The sequence ends with an error when ctx ends or a request fails permanently. It does
+// not end when the stream is deleted, which the subscriptions report.
+func (c *Client) FollowShards(ctx context.Context, s Stream, known uint32, config func(shard uint32) SubscribeConfig) iter.Seq2[*Subscription, error] {
+	return func(yield func(*Subscription, error) bool) {
+		if err := s.validate(); err != nil {
+			yield(nil, err)
+			return
 		}
-		e, refused := errors.AsType[*Error](err)
-		switch {
-		case cfg.NoReconnect || !retryable(err) || ctx.Err() != nil || time.Since(begin) > c.cfg.RequestTimeout:
-			return nil, err
-		case isA[*ConnectError](err) && asked == "": // all addresses have been tried
-			return nil, err
-		case refused && e.Reason == "upstream_forbidden": // lasts until an administrator grants the relay access
-			return nil, err
-		case refused && e.Code == wire.CodeNotFound: // more likely a wrong name than a new one
-			return nil, err
-		}
-		addr = c.instead(asked, err)
-		if waitErr := r.Wait(ctx, askedWait(err)); waitErr != nil {
-			return nil, waitErr
+		tick := time.NewTicker(followInterval)
+		defer tick.Stop()
+		for next := known; ; {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				yield(nil, ctx.Err())
+				return
+			}
+			shards, err := c.Shards(ctx, s)
+			if err != nil && !retryable(err) {
+				yield(nil, err)
+				return
+			}
+			for ; next < shards.Count; next++ {
+				sub, err := c.subscribeAdded(ctx, s, next, config(next))
+				if !yield(sub, err) || err != nil {
+					return
+				}
+			}
 		}
 	}
 }
 
-// retryable says whether the same subscribe may succeed later.
-func retryable(err error) bool {
-	if isA[*ConnectError](err) {
-		return true
+// subscribeAdded subscribes to a new shard, and retries for up to cfg.ResumeTimeout.
+func (c *Client) subscribeAdded(ctx context.Context, s Stream, shard uint32, cfg SubscribeConfig) (*Subscription, error) {
+	cfg.Shard, cfg.Start = shard, Earliest()
+	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
+	r, began := backoff.New(), time.Now()
+	for {
+		sub, err := c.Subscribe(ctx, s, cfg)
+		if err == nil {
+			return sub, nil
+		}
+		// A broker that has not learned of the shard yet rejects its number.
+		e, ok := errors.AsType[*Error](err)
+		transient := retryable(err) || ok && e.Code == wire.CodeInvalidRequest
+		if !transient || time.Since(began) > cfg.ResumeTimeout {
+			return nil, fmt.Errorf("subscribe to added shard %d: %w", shard, err)
+		}
+		if err := r.Wait(ctx, askedWait(err)); err != nil {
+			return nil, err
+		}
 	}
-	if isA[*ProtocolError](err) || isA[*UnsupportedError](err) || isA[*CursorError](err) || isA[*tokencache.SourceError](err) {
-		return false
-	}
-	if e, ok := errors.AsType[*Error](err); ok {
-		// A subscribe changes nothing, so an unknown outcome is as good as none.
-		return e.Retry != wire.RetryFatal
-	}
-	return !errors.Is(err, ErrClosed)
 }

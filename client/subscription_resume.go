@@ -156,18 +156,6 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	return nil
 }
 
-// instead is the broker to ask after one has failed, "" for any.
-func (c *Client) instead(asked string, err error) string {
-	if asked != "" && isDraining(err) {
-		c.pool.MarkDraining(asked)
-		return ""
-	}
-	if asked == "" || !movesOver(err) && !isA[*ConnectError](err) {
-		return ""
-	}
-	return c.pool.FailOver(asked)
-}
-
 // worthwhile says whether a failed attempt is followed by another one.
 func (s *Subscription) worthwhile(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.loss.spent > notFoundPatience {

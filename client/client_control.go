@@ -10,7 +10,6 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/framebuf"
-	"felix.dev/felix/client/internal/tokencache"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -224,16 +223,6 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 		err = cn.Err()
 	}
 	return &Error{Retry: wire.RetryNow, Message: "lost the connection to broker " + cn.Addr, Err: err}
-}
-
-// isAnswer says that a broker, or the application's own token source, has decided. Everything else is a loss.
-func isAnswer(err error) bool {
-	return isA[*Error](err) || isA[*UnsupportedError](err) || isA[*ProtocolError](err) || isA[*tokencache.SourceError](err)
-}
-
-func isA[T error](err error) bool {
-	_, ok := errors.AsType[T](err)
-	return ok
 }
 
 // errNoAnswer is a stream that ended without one, or has none when it is due: it is read as a dead broker.

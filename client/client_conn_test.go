@@ -1,8 +1,10 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -10,8 +12,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/dialer"
 	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/client/internal/tokencache"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -85,4 +89,54 @@ func TestSubscriberDetectsDeadBrokerWithoutKeepAlive(t *testing.T) {
 	if diff := cmp.Diff(listed(1, 2), next(t, sub, 1)); diff != "" {
 		t.Errorf("after the kill (-want +got):\n%s", diff)
 	}
+}
+
+func TestTokens(t *testing.T) {
+	var valid atomic.Value
+	valid.Store("first")
+	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Auth: func(m *wire.Auth) wire.Message {
+		if m.TenantID != "t1" || *m.ClientFlags != 0x1FFF || !m.ClientFeatures.Has(wire.FeatureErrorCodes|wire.FeatureSubscriptionLagged) {
+			return &wire.ErrorMsg{Message: "wrong offer", Code: "invalid_request"}
+		}
+		if m.Token != valid.Load() {
+			return &wire.ErrorMsg{Message: "expired", Code: "unauthenticated", Retry: "fatal"}
+		}
+		return &wire.AuthOK{ServerFlags: wire.StandaloneFlags, ServerFeatures: wire.StandaloneFeatures}
+	}}})
+	var asked atomic.Int64
+	source := func(context.Context) (string, error) {
+		switch asked.Add(1) {
+		case 1:
+			return "first", nil
+		case 2:
+			return "second", nil
+		}
+		return "", errors.New("no more tokens")
+	}
+	cfg := configFor(b)
+	cfg.Token, cfg.TokenSource = "", source
+	c := dial(t, cfg)
+	ctx := testContext(t)
+	for range 3 {
+		if _, err := c.Shards(ctx, demo); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := asked.Load(); n != 1 {
+		t.Errorf("the source was asked %d times, want once", n)
+	}
+	// A refused token is replaced once and the request goes on.
+	valid.Store("second")
+	if _, err := c.Shards(ctx, demo); err != nil {
+		t.Errorf("with the second token: %v", err)
+	}
+	subscribe(t, c, demo, SubscribeConfig{})
+	if n := asked.Load(); n != 2 {
+		t.Errorf("the source was asked %d times, want twice", n)
+	}
+	valid.Store("third")
+	_, err := c.Shards(ctx, demo)
+	wantA[*tokencache.SourceError](t, err)
+	_, err = c.Subscribe(ctx, demo, SubscribeConfig{})
+	wantA[*tokencache.SourceError](t, err)
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -137,4 +138,87 @@ func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
 		return 0, &ProtocolError{Where: whereEvent, Err: fmt.Errorf("unexpected first message %q", m.MessageType())}
 	}
 	return hello.SubscriptionID, e.Receiver.SetReadDeadline(time.Time{})
+}
+
+// topologyAge is how old the list of a cluster's brokers becomes: brokers are added while clients are connected, and those
+// that were there before may go. Up to half of it is added at random.
+const topologyAge = time.Minute
+
+// followTopology adds the brokers of the cluster behind a connection to those that are tried when it is lost, as long as it
+// lives.
+func (c *Client) followTopology(cn *conn) {
+	ctx := cn.Link.Context()
+	for {
+		brokers, err := cn.topology(ctx)
+		switch {
+		case err == nil:
+			for _, b := range brokers {
+				c.pool.Learn(b.Addr)
+			}
+		case !cn.Alive():
+			return
+		default:
+			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
+		}
+		again := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // so that clients do not ask all at once
+		select {
+		case <-again.C:
+		case <-ctx.Done():
+			again.Stop()
+			return
+		}
+	}
+}
+
+// renewEvery is the interval at which the client reads its token file and presents a new token to its brokers.
+const renewEvery = time.Second
+
+// renewTokens replaces the token before it expires and authenticates each connection with the new one. The broker then
+// moves the connection's publishers and subscriptions to that token. It runs until the client is closed.
+func (c *Client) renewTokens() {
+	tick := time.NewTicker(renewEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-c.life.Done():
+			return
+		case <-tick.C:
+		}
+		ctx, cancel := context.WithTimeout(c.life, c.cfg.RequestTimeout)
+		token, err := c.tokens.Refresh(ctx)
+		cancel()
+		if err != nil && c.life.Err() == nil {
+			c.log.Warn("failed to renew the token; using the previous one", "error", err)
+		}
+		var presenting sync.WaitGroup
+		c.pool.Each(func(cn *conn, _ int) {
+			if last := cn.token.Load(); token != "" && (last == nil || *last != token) {
+				presenting.Go(cn.presentToken)
+			}
+		})
+		presenting.Wait()
+	}
+}
+
+func (cn *conn) presentToken() {
+	ctx, cancel := cn.requestContext(cn.client.life)
+	defer cancel()
+	st, _, err := cn.authenticated(ctx)
+	if err != nil {
+		cn.client.log.Debug("failed to present a renewed token", "broker", cn.Addr, "error", err)
+		return
+	}
+	st.drop()
+}
+
+// instead is the broker to ask after one has failed, "" for any.
+func (c *Client) instead(asked string, err error) string {
+	if asked != "" && isDraining(err) {
+		c.pool.MarkDraining(asked)
+		return ""
+	}
+	if asked == "" || !movesOver(err) && !isA[*ConnectError](err) {
+		return ""
+	}
+	return c.pool.FailOver(asked)
 }

@@ -2,68 +2,64 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"math/rand/v2"
-	"time"
 
 	"felix.dev/felix/broker/wire"
 )
 
-// errorOf makes an *Error of the parts of an error message. Without a class the code's own is taken; without a code
-// everything may be retried, except for what is forbidden, which is known by its text.
-func errorOf(message, code, retry string, detail *wire.ErrorDetail) *Error {
-	e := &Error{Message: message}
-	known := false
-	if code != "" {
-		if e.Code, known = wire.ParseCode(code); !known {
-			e.Message = message + " [" + code + "]"
+// Stream identifies a stream within the client's tenant.
+type Stream struct {
+	Namespace string
+	Name      string
+}
+
+// String returns "namespace/name".
+func (s Stream) String() string { return s.Namespace + "/" + s.Name }
+
+// validate checks what the wire can carry; whether the stream exists is the broker's to say.
+func (s Stream) validate() error {
+	var errs []error
+	for _, p := range []struct{ part, value string }{{"namespace", s.Namespace}, {"name", s.Name}} {
+		switch {
+		case p.value == "":
+			errs = append(errs, fmt.Errorf("felix: stream %s is empty", p.part))
+		case len(p.value) > maxNameLen:
+			errs = append(errs, fmt.Errorf("felix: stream %s is %d bytes long, the limit is %d", p.part, len(p.value), maxNameLen))
 		}
 	}
-	switch {
-	case retry != "":
-		e.Retry = wire.ParseRetry(retry)
-	case known:
-		e.Retry = e.Code.DefaultRetry()
-	default:
-		e.Retry = retryByText(message)
-	}
-	if detail != nil {
-		e.Reason = detail.Reason
-		e.RetryAfter = millis(detail.RetryAfterMS)
-	}
-	return e
+	return errors.Join(errs...)
 }
 
-// errorOfAck makes an *Error of a failed ack.
-func errorOfAck(a *wire.Ack) *Error {
-	e := &Error{Message: a.Message}
-	if a.HasCode {
-		e.Code, e.Retry = a.Code, a.Retry
-	} else {
-		e.Retry = retryByText(a.Message)
-	}
-	if a.HasDetail {
-		e.Reason = a.Reason
-		e.RetryAfter = millis(a.RetryAfterMS)
-	}
-	return e
+// maxNameLen is what the u16 length of a name on the wire can say.
+const maxNameLen = 1<<16 - 1
+
+// Shards holds a stream's shard count and the method that maps keys to shards.
+type Shards struct {
+	Count   uint32
+	Routing wire.Routing
 }
 
-// millis reads a wait from the wire. More than an hour is not a suggestion but a mistake.
-func millis(ms uint64) time.Duration {
-	return min(time.Duration(min(ms, uint64(time.Hour/time.Millisecond)))*time.Millisecond, time.Hour)
+// Broker is an entry in a cluster's topology.
+type Broker struct {
+	NodeID string
+	Addr   string
+}
+
+// ShardOwner identifies the leader of a shard.
+type ShardOwner struct {
+	Shard      uint32
+	NodeID     string // empty if there is no leader, or the broker is not in a cluster
+	Addr       string // empty if not known
+	Generation uint64
+	// Unavailable is the reason the shard has no leader. It is empty if there is a leader.
+	Unavailable string
 }
 
 // Shards returns a stream's shard count and key routing method.
 func (c *Client) Shards(ctx context.Context, s Stream) (Shards, error) {
 	d, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name})
 	return d.Shards, err
-}
-
-// Describe is like Shards, but also returns the stream settings that a relay needs. via lists the relays that the
-// request has passed through, including the caller.
-func (c *Client) Describe(ctx context.Context, s Stream, via []string) (Description, error) {
-	return c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via})
 }
 
 func (c *Client) describe(ctx context.Context, ask *wire.StreamShards) (Description, error) {
@@ -124,36 +120,6 @@ func (cn *conn) topology(ctx context.Context) ([]Broker, error) {
 	return brokers, nil
 }
 
-// topologyAge is how old the list of a cluster's brokers becomes: brokers are added while clients are connected, and those
-// that were there before may go. Up to half of it is added at random.
-const topologyAge = time.Minute
-
-// followTopology adds the brokers of the cluster behind a connection to those that are tried when it is lost, as long as it
-// lives.
-func (c *Client) followTopology(cn *conn) {
-	ctx := cn.Link.Context()
-	for {
-		brokers, err := cn.topology(ctx)
-		switch {
-		case err == nil:
-			for _, b := range brokers {
-				c.pool.Learn(b.Addr)
-			}
-		case !cn.Alive():
-			return
-		default:
-			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
-		}
-		again := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // so that clients do not ask all at once
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
-			return
-		}
-	}
-}
-
 // ShardOwners returns the leader of each shard of a stream.
 func (c *Client) ShardOwners(ctx context.Context, s Stream) ([]ShardOwner, error) {
 	if err := s.validate(); err != nil {
@@ -181,8 +147,4 @@ func (c *Client) ShardOwners(ctx context.Context, s Stream) ([]ShardOwner, error
 		owners[i] = ShardOwner{Shard: o.Shard, NodeID: o.NodeID, Addr: o.Addr, Generation: o.Generation, Unavailable: o.Unavailable}
 	}
 	return owners, nil
-}
-
-func unexpected(request string, m wire.Message) error {
-	return &ProtocolError{Where: whereControl, Err: fmt.Errorf("unexpected response to %s: %q", request, m.MessageType())}
 }

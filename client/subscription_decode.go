@@ -189,3 +189,38 @@ func deref(v *uint64) uint64 {
 	}
 	return *v
 }
+
+// frames is decode without cutting frames into events.
+func (d *decoder) frames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint64)) ([]Frame, *ending, error) {
+	for len(dst) < maxFrames {
+		h, payload, ok, err := f.Peek()
+		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
+			return dst, nil, eventError(err)
+		}
+		var end *ending
+		if h.Flags == 0 {
+			if end, err = d.message(payload, gap); end != nil && len(dst) > 0 {
+				return dst, nil, nil
+			}
+		} else {
+			err = d.frame(h.Flags, payload, gap)
+		}
+		if err != nil {
+			return dst, nil, eventError(err)
+		}
+		f.Consume(h)
+		if end != nil {
+			return dst, end, nil
+		}
+		if d.left > 0 {
+			if !d.next.HasOffset {
+				return dst, nil, errNoOffsets
+			}
+			dst = append(dst, Frame{
+				Base: d.next.Offset, Records: wire.Records{Count: d.left, Bytes: d.rest, Meta: d.meta}, Skipped: d.next.Skipped, Gap: d.next.Gap,
+			})
+			d.endFrame()
+		}
+	}
+	return dst, nil, nil
+}

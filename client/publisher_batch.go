@@ -1,7 +1,12 @@
 package client
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
 	"time"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // batch is a run of records that go out as one frame and get one answer. The publisher's lock guards it until done is
@@ -74,4 +79,58 @@ func (p *Publisher) recycle(b *batch) {
 		p.free = append(p.free, b.records)
 	}
 	b.records, b.meta = nil, batchMetadata{}
+}
+
+var errNoHeaders = &UnsupportedError{What: "record headers"}
+
+// attributes validates and encodes what is stored with m.
+func (p *Publisher) attributes(m *Message) (a wire.Attributes, err error) {
+	for _, h := range m.Headers {
+		a.Headers = a.Headers.Append(h.Name, h.Value)
+	}
+	const around = 64 // fixed fields and lengths
+	// The frame has the key twice: to route the batch, and to be stored.
+	limit := wire.MaxRecordsWithMetadata - around - len(p.tenant) - len(p.namespace) - len(p.name) - 2*len(m.Key) - len(a.Headers)
+	if len(m.Payload) <= limit {
+		a.Keyed, a.Key = m.keyed(), m.Key
+	}
+	if len(a.Headers) == 0 {
+		return a, nil
+	}
+	if err = a.Headers.Check(); err == nil && len(m.Payload) > limit {
+		err = fmt.Errorf("%w: the payload has %d bytes, the limit with these headers is %d", wire.ErrMetadataLimit, len(m.Payload), limit)
+	}
+	if err == nil {
+		return a, nil
+	}
+	code := wire.CodeInvalidRequest
+	if errors.Is(err, wire.ErrMetadataLimit) {
+		code = wire.CodeLimitExceeded
+	}
+	return a, &Error{Code: code, Retry: wire.RetryFatal, Reason: wire.ReasonRecordMetadata, Message: err.Error()}
+}
+
+// batchMetadata builds the metadata of a batch. Consecutive records with equal attributes share a run.
+type batchMetadata struct {
+	encoded  wire.Metadata
+	lastAt   int // position of the last run
+	lastSize uint32
+}
+
+// add describes the record with the given index in the batch.
+func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
+	if len(m.encoded) == 0 {
+		if !a.Keyed && len(a.Headers) == 0 {
+			return
+		}
+		if m.lastSize = index; index > 0 {
+			m.encoded = m.encoded.Append(index, wire.Attributes{})
+		}
+	}
+	reader := m.encoded[m.lastAt:].Reader(0)
+	if last := reader.Next(); last.Keyed != a.Keyed || !bytes.Equal(last.Key, a.Key) || !bytes.Equal(last.Headers, a.Headers) {
+		m.lastAt, m.lastSize = len(m.encoded), 0
+	}
+	m.lastSize++
+	m.encoded = m.encoded[:m.lastAt].Append(m.lastSize, *a)
 }

@@ -2,8 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
-	"math/rand/v2"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -36,48 +35,6 @@ func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequ
 		return response, &OffsetMismatchError{Next: refused.Reason.Expected}
 	}
 	return response, unexpected(request.MessageType(), m)
-}
-
-// Request sends a protocol message to the leader of its shard and returns the response. Relays use it to forward
-// requests, with origin describing their own client. Applications should use the typed methods.
-//
-// It retries for up to Config.RequestTimeout, but never resends a write that may have been applied. The error of such
-// a write matches ErrOutcomeUnknown.
-func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin *wire.Origin) (wire.Message, error) {
-	r := shardRequest{client: c, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
-	r.route = c.requestRoutes.get(&r.target)
-	r.deadline = time.Now().Add(c.cfg.RequestTimeout + min(max(r.target.Wait, 0), wire.MaxWait))
-	for delay := firstRequestRetry; ; delay = min(2*delay, lastRequestRetry) {
-		response, err := r.attempt(ctx)
-		if err == nil {
-			return response, nil
-		}
-		if ctx.Err() == nil && (movesOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
-			r.failOver(err)
-		}
-		if ctx.Err() != nil || !resendable(err) {
-			return nil, err
-		}
-		pause, left := max(delay/2+rand.N(delay/2), askedWait(err)), time.Until(r.deadline) //nolint:gosec // jitter
-		select {
-		case <-time.After(min(pause, left)):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		if pause >= left {
-			return nil, err
-		}
-	}
-}
-
-// resendable reports whether a request had no effect and may succeed without the application's help.
-func resendable(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	if !ok {
-		return isA[*ConnectError](err)
-	}
-	return e.Is(ErrRetryable) && (movesOver(e) && e.Retry != wire.RetryAfter || credentialsEnded(e) != nil ||
-		e.Code == wire.CodeOverloaded && !e.final())
 }
 
 // shardRequest is the state of one call of Client.Request.
@@ -136,4 +93,60 @@ func (r *shardRequest) failOver(err error) {
 	} else if r.asked != "" {
 		r.route.addr = r.client.pool.FailOver(r.asked)
 	}
+}
+
+// maxRequestRoutes limits the streams and caches whose leaders are remembered.
+const maxRequestRoutes = 4096
+
+// requestRoute is where a shard's requests go. The zero value is any broker.
+type requestRoute struct {
+	addr  string
+	proxy bool // the broker forwards instead of redirecting
+}
+
+// requestRoutes remembers what redirects have reported. The zero value is ready to use.
+type requestRoutes struct {
+	mu     sync.RWMutex
+	byName map[requestObject]objectRoutes
+}
+
+type requestObject struct {
+	namespace, name string
+	cache           bool
+}
+
+type objectRoutes struct {
+	Shards
+
+	byShard map[uint32]requestRoute
+}
+
+func objectOf(t *wire.Target) requestObject { return requestObject{t.Namespace, t.Name, t.Cache} }
+
+func (rs *requestRoutes) get(t *wire.Target) requestRoute {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	o := rs.byName[objectOf(t)]
+	return o.byShard[t.ShardOf(o.Count, o.Routing)]
+}
+
+func (rs *requestRoutes) set(t *wire.Target, shards Shards, route requestRoute) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	o, ok := rs.byName[objectOf(t)]
+	if !ok || o.Shards != shards {
+		if rs.byName == nil || len(rs.byName) >= maxRequestRoutes {
+			rs.byName = make(map[requestObject]objectRoutes)
+		}
+		o = objectRoutes{shards, make(map[uint32]requestRoute)}
+		rs.byName[objectOf(t)] = o
+	}
+	o.byShard[t.ShardOf(o.Count, o.Routing)] = route
+}
+
+func (rs *requestRoutes) forget(t *wire.Target) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	o := rs.byName[objectOf(t)]
+	delete(o.byShard, t.ShardOf(o.Count, o.Routing))
 }

@@ -9,17 +9,6 @@ import (
 	"felix.dev/felix/client/internal/backoff"
 )
 
-// tryBackground is background for who must know whether f runs.
-func (c *Client) tryBackground(f func()) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return false
-	}
-	c.running.Go(f)
-	return true
-}
-
 // run is a forwarder's goroutine, as long as there is work.
 func (f *Forwarder) run() {
 	ctx := f.client.life

@@ -1,0 +1,80 @@
+package client
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Message is one record to publish. The client copies its content before Publish returns, so it may be
+// reused at once.
+type Message struct {
+	// Key routes the record to a shard, and is stored with it.
+	Key []byte
+	// Keyed routes the message by Key even if Key is empty. A non-empty Key implies Keyed. Messages without a key are
+	// sent to shard 0.
+	Keyed   bool
+	Payload []byte
+	// Headers are stored with the record: up to 64, of 64 KiB in total. If the broker cannot store them, the batch fails.
+	Headers []Header
+}
+
+func (m *Message) keyed() bool { return m.Keyed || len(m.Key) > 0 }
+
+// Receipt is the broker's acknowledgement of a record.
+type Receipt struct {
+	// Offset is the record's offset in its shard. It is valid if HasOffset is true, which is never the case for an
+	// Unacked publisher.
+	Offset    uint64
+	HasOffset bool
+}
+
+// Event is one delivered record.
+type Event struct {
+	// Offset is the record's offset in its shard. It is valid if HasOffset is true.
+	Offset    uint64
+	HasOffset bool
+	// Payload is the record's content. Subscription.Next returns a copy. Subscription.NextBatch returns a slice that is
+	// valid only until the next read.
+	Payload []byte
+	// Skipped is the number of offsets immediately before Offset that brokers used for control records. It does not
+	// indicate data loss.
+	Skipped uint64
+	// Gap is the number of records missed immediately before this one, because the subscriber fell behind or retention
+	// removed them (see SubscribeConfig.SkipLost). It is normally 0.
+	Gap uint64
+	// Metadata is nil unless SubscribeConfig.Metadata is set or the event comes from Client.Read. The caller owns it.
+	Metadata *Metadata
+}
+
+// Header is a named value that is stored with a record. Headers keep their order, and names may repeat.
+type Header struct {
+	Name  string
+	Value []byte
+}
+
+// Metadata describes a delivered record.
+type Metadata struct {
+	// Time is when the record was appended. It never decreases within a shard. It is zero if the broker did not send it.
+	Time time.Time
+	// Publisher is the subject of the publisher's token, if the broker records publishers.
+	Publisher string
+	// Key is the record's key if Keyed is set. It may be empty.
+	Key     []byte
+	Keyed   bool
+	Headers []Header
+}
+
+// NewMetadata decodes the attributes of a record, such as those of a Frame. The result shares no memory with a.
+func NewMetadata(a wire.Attributes) *Metadata {
+	m := &Metadata{Publisher: string(a.Publisher), Key: bytes.Clone(a.Key), Keyed: a.Keyed}
+	if a.TimeMicros != 0 {
+		m.Time = time.UnixMicro(a.TimeMicros)
+	}
+	for name, value := range slices.Clone(a.Headers).All() {
+		m.Headers = append(m.Headers, Header{string(name), value})
+	}
+	return m
+}

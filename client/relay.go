@@ -1,0 +1,112 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/multiplex"
+)
+
+// Frame is one batch of records as the broker sent it.
+type Frame struct {
+	// Base is the offset of the first record. Offsets within a frame are consecutive.
+	Base    uint64
+	Records wire.Records
+	// Skipped and Gap count offsets before Base, as in Event.
+	Skipped, Gap uint64
+}
+
+// Next returns the offset that follows the frame's last record.
+func (f *Frame) Next() uint64 { return f.Base + uint64(f.Records.Count) }
+
+// maxFrames bounds what NextFrames returns at once.
+const maxFrames = 256
+
+// errNoOffsets ends a subscription that is read in frames.
+var errNoOffsets = errors.New("felix: NextFrames requires a stream with offsets")
+
+// NextFrames is like NextBatch, but returns one or more whole frames without splitting them into events. Relays use
+// it to forward records. The frames are valid until the next call. Do not mix NextFrames with Next or NextBatch on
+// one subscription.
+func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
+	if !s.busy.CompareAndSwap(false, true) {
+		return nil, errBusy
+	}
+	defer s.busy.Store(false)
+	s.frames = s.frames[:0]
+	for {
+		if err := s.check(ctx); err != nil {
+			return nil, err
+		}
+		if s.in == nil {
+			if err := s.resume(ctx); err != nil {
+				return nil, err
+			}
+		}
+		var end *ending
+		var err error
+		s.frames, end, err = s.dec.frames(s.frames, s.in.Frames, s.gap)
+		switch {
+		case len(s.frames) > 0:
+			s.retry.Reset()
+			s.position.Store(s.frames[len(s.frames)-1].Next())
+			return s.frames, nil
+		case err != nil:
+			return nil, s.finish(err)
+		case end != nil:
+			s.ended(end)
+		default:
+			if err := s.fill(ctx); err != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+// Description holds the stream metadata that a relay needs.
+type Description struct {
+	Shards
+	// Details holds the stream's settings. It is nil if the broker does not report them.
+	Details *wire.StreamDetails
+}
+
+// Describe is like Shards, but also returns the stream settings that a relay needs. via lists the relays that the
+// request has passed through, including the caller.
+func (c *Client) Describe(ctx context.Context, s Stream, via []string) (Description, error) {
+	return c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via})
+}
+
+// Request sends a protocol message to the leader of its shard and returns the response. Relays use it to forward
+// requests, with origin describing their own client. Applications should use the typed methods.
+//
+// It retries for up to Config.RequestTimeout, but never resends a write that may have been applied. The error of such
+// a write matches ErrOutcomeUnknown.
+func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin *wire.Origin) (wire.Message, error) {
+	r := shardRequest{client: c, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
+	r.route = c.requestRoutes.get(&r.target)
+	r.deadline = time.Now().Add(c.cfg.RequestTimeout + min(max(r.target.Wait, 0), wire.MaxWait))
+	for delay := firstRequestRetry; ; delay = min(2*delay, lastRequestRetry) {
+		response, err := r.attempt(ctx)
+		if err == nil {
+			return response, nil
+		}
+		if ctx.Err() == nil && (movesOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
+			r.failOver(err)
+		}
+		if ctx.Err() != nil || !resendable(err) {
+			return nil, err
+		}
+		pause, left := max(delay/2+rand.N(delay/2), askedWait(err)), time.Until(r.deadline) //nolint:gosec // jitter
+		select {
+		case <-time.After(min(pause, left)):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+		if pause >= left {
+			return nil, err
+		}
+	}
+}
