@@ -1,22 +1,28 @@
-// Package client publishes and subscribes to Felix streams over QUIC.
+// Package client is the Go client for Felix, a broker of ordered, sharded streams. It connects over QUIC or TCP.
 //
-// [Dial] returns a [Client]. [Client.Publish] sends one record and waits for its acknowledgement. A [Publisher]
-// batches records and sends them asynchronously. [Client.Subscribe] returns a [Subscription] to one shard. To
-// create or delete streams, use the admin API or a FelixStream resource.
+// # Connecting
+//
+// [Dial] takes a [Config] and returns a [Client], which discovers the rest of the cluster. Share one Client across
+// goroutines. To create or delete streams, use the admin API or a FelixStream resource.
 //
 // # Publishing
 //
+// [Client.Publish] sends one [Message] and waits for its acknowledgement. For throughput, [Client.NewPublisher] returns
+// a [Publisher], which batches records and sends them asynchronously.
+//
 //   - An acknowledged record is stored with the stream's configured durability.
-//   - After an error that matches [ErrOutcomeUnknown], or a context error while waiting for the acknowledgement,
-//     the record may or may not be stored. After any other error it is not stored.
 //   - Records in one batch share an outcome. A rejected batch does not close the publisher.
-//   - By default a publisher does not retry. An idempotent or at-least-once publisher retries for up to
-//     Config.PublishTimeout and fails over to other brokers. Brokers deduplicate the retries of an idempotent
-//     publisher.
+//   - By default a publisher does not retry. An idempotent or at-least-once publisher (see [PublisherConfig]) retries
+//     for up to Config.PublishTimeout and fails over to other brokers. Brokers deduplicate idempotent retries.
 //   - In a cluster, a publisher with acknowledgements moves to each shard's leader without reordering records. If it
 //     cannot reach a leader, another broker forwards.
 //
+// [Client.PublishIf] and [Client.Commit] append conditionally, for example to implement event sourcing.
+//
 // # Subscribing
+//
+// [Client.Subscribe] returns a [Subscription] to one shard. To read a whole stream, use [Client.Shards] and
+// [Client.FollowShards]. [Client.Read] returns a range of records without subscribing.
 //
 //   - A subscription delivers the records of its shard in offset order, without duplicates. The client never drops
 //     records. Event.Gap reports records that the broker dropped.
@@ -26,6 +32,23 @@
 //   - A stalled subscription does not block others on its connection. The connection's receive window covers
 //     Config.MaxSubscriptionsPerConn stalled subscriptions, and further subscriptions use another connection.
 //
+// # Consumer groups
+//
+// [Client.Consume] shares the records of a stream between workers, with at-least-once delivery. The broker stores the
+// group's progress. [Group] provides the individual operations and access to dead letters.
+//
+// # Caches
+//
+// [Client.Cache] returns a [Cache], a key-value store with expiry, conditional writes and counters. [Cache.Watch]
+// delivers its changes.
+//
+// # Errors
+//
+// After an error that matches [ErrOutcomeUnknown], or a context error while waiting for the acknowledgement, a write
+// may or may not be stored. After any other error it is not stored. [ErrRetryable] matches temporary failures, and
+// [Error] contains the broker's error code. A subscription reports an offset that is out of range with [CursorError],
+// and a failure to resume with [LostError].
+//
 // # Failure detection
 //
 // If the client knows another broker, it detects an unresponsive broker Config.SilenceTimeout after sending data, a
@@ -34,11 +57,18 @@
 //
 // # Concurrency
 //
-// Client, Publisher and Forwarder are safe for concurrent use. Only one goroutine at a time may read from a
-// Subscription; its other methods are safe for concurrent use. The callbacks in [SubscribeConfig] run in the
-// reading goroutine and must not read from the subscription. No lock is held during a callback or while waiting for
-// the network.
+// Client, Publisher, Group, Cache and Forwarder are safe for concurrent use. Only one goroutine at a time may read from
+// a Subscription; its other methods are safe for concurrent use. The callbacks in [SubscribeConfig] run in the reading
+// goroutine, with no lock held, and must not read from the subscription.
 //
-// A publisher runs two goroutines per leader, or two per shard if it is idempotent. A subscription runs none: Next reads the
-// QUIC stream directly, so backpressure reaches the broker. [Client.Close] waits for all goroutines to exit.
+// A publisher runs two goroutines per leader, or two per shard if it is idempotent. A subscription runs none: Next reads
+// the network stream directly, so backpressure reaches the broker. [Client.Close] waits for all goroutines to exit.
+//
+// # For brokers and relays only
+//
+// Applications do not need [Forwarder], [Forward], [Client.NewForwarder], [Client.Request], [Client.Describe],
+// [Description], Config.Peers or Config.Network. [Subscription.NextFrames], [Frame] and [NewMetadata] expose encoded
+// batches, for relays and bulk export.
+//
+// Contributors can find a map of the source files in docs/internals/client.md.
 package client

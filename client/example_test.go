@@ -121,5 +121,47 @@ func ExampleSubscription_NextBatch() {
 	}
 }
 
+// Share the records of a stream between workers. Each process that runs this code joins the group "billing".
+func ExampleClient_Consume() {
+	var c *client.Client // from Dial
+	orders := client.Stream{Namespace: "default", Name: "orders"}
+	err := c.Consume(context.Background(), orders, "billing", client.ConsumeConfig{Concurrency: 8},
+		func(_ context.Context, d client.Delivery) error {
+			fmt.Printf("attempt %d: %s\n", d.Attempts, d.Payload)
+			return nil // acknowledges the record; an error causes a redelivery
+		})
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// Acquire a lease that expires after a minute.
+func ExampleCache_PutIfAbsent() {
+	var c *client.Client // from Dial
+	leases := c.Cache("default", "leases")
+	version, err := leases.PutIfAbsent(context.Background(), "report", []byte("worker-1"), time.Minute)
+	if conflict, ok := errors.AsType[*client.CacheConflictError](err); ok {
+		fmt.Println("another worker has the lease, at version", conflict.Version)
+		return
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("acquired the lease at version", version)
+}
+
+// Print the current values under a prefix, and then each change.
+func ExampleCache_Watch() {
+	var c *client.Client // from Dial
+	cfg := client.WatchConfig{Prefix: "flags/", Snapshot: true}
+	err := c.Cache("default", "settings").Watch(context.Background(), cfg, func(e client.CacheEvent) error {
+		fmt.Printf("%s %s=%s\n", e.Kind, e.Key, e.Value)
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
 func loadPosition() uint64    { return 0 }
 func storeResult(int, uint64) {}
