@@ -98,8 +98,8 @@ type cacheWatcher struct {
 	cache  *Cache
 	cfg    WatchConfig
 	filter wire.CacheFilter
-	total  uint32 // shards of the cache
-	shards uint32 // that are watched
+	total  uint32 // the cache's shard count
+	shards uint32 // the number of watched shards
 	stop   context.CancelCauseFunc
 
 	mu     sync.Mutex // held while handle runs
@@ -108,7 +108,7 @@ type cacheWatcher struct {
 	ready  map[uint32]bool
 }
 
-// deliver passes an event on, but CacheReady only for the last shard to become ready.
+// deliver passes an event to the handler. It suppresses CacheReady until every watched shard is ready.
 func (w *cacheWatcher) deliver(e CacheEvent) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -191,7 +191,7 @@ func (w *cacheWatcher) follow(ctx context.Context, shard uint32, start Start) er
 	if err != nil {
 		return err
 	}
-	defer func() { _ = sub.Close() }() // it has no error
+	defer func() { _ = sub.Close() }() // it never fails
 	err = w.deliver(CacheEvent{Kind: CacheReady, Shard: shard})
 	for err == nil {
 		var frames []Frame

@@ -12,7 +12,8 @@ import (
 	"felix.dev/felix/client/internal/tokencache"
 )
 
-// Client is a connection to a broker or to a cluster of them. All methods are safe for concurrent use.
+// Client is a set of connections to a broker or a cluster. Create one with [Dial]. All methods are safe for concurrent
+// use.
 type Client struct {
 	cfg    Config // with defaults
 	log    *slog.Logger
@@ -21,16 +22,16 @@ type Client struct {
 
 	dialer *dialer.Dialer
 	pool   *pool.Pool[*conn]
-	// life is the client's own lifetime: it ends with Close. It is no caller's context.
+	// lifetime ends with Close. It is independent of any caller's context.
 	life    context.Context
 	die     context.CancelFunc
-	running sync.WaitGroup // everything that the client has started
+	running sync.WaitGroup // the client's background goroutines
 
 	routes *routes
 	shared *sharedPublishers
 
 	requestRoutes  requestRoutes
-	resultChannels sync.Pool // of empty channels for responseWaiter.done
+	resultChannels sync.Pool // reusable empty channels for responseWaiter.done
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -96,7 +97,7 @@ func (c *Client) Close() error {
 	return errors.Join(append(errs, c.dialer.Close())...)
 }
 
-// adopt and forget keep the list of what Close has to end. adopt returns false if it is too late.
+// trackSubscription registers s so that Close closes it. It returns false if the client is already closed.
 func (c *Client) adopt(s *Subscription) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +132,7 @@ func (c *Client) forgetPublisher(p *Publisher) {
 
 // Info describes one of the client's connections.
 type Info struct {
-	// Addr is the broker's address as it was dialled.
+	// Addr is the broker's address as it was dialed.
 	Addr string
 	// Flags and Features are the capabilities that the broker advertised.
 	Flags    wire.Flags
@@ -156,7 +157,7 @@ func (c *Client) Connections() []Info {
 	return infos
 }
 
-// background runs f as a part of the client, unless that is closed.
+// background runs f in a goroutine that Close waits for. It does nothing if the client is closed.
 func (c *Client) background(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,7 +166,7 @@ func (c *Client) background(f func()) {
 	}
 }
 
-// tryBackground is background for who must know whether f runs.
+// tryBackground is like background, but reports whether it started f.
 func (c *Client) tryBackground(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

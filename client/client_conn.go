@@ -19,8 +19,8 @@ import (
 type conn struct {
 	pool.Conn
 	client *Client
-	// flags and features are what the broker advertised on the connection's first stream. Every stream of the
-	// connection gets the same.
+	// flags and features are the capabilities that the broker advertised on the first stream. They apply to all streams
+	// of the connection.
 	flags      wire.Flags
 	features   wire.Features
 	featuresHi wire.FeaturesHi
@@ -31,7 +31,8 @@ type conn struct {
 	requests atomic.Pointer[requestStream]
 
 	mu sync.Mutex
-	// spare is the authenticated stream that the connection began with, until somebody needs a stream. Guarded by mu.
+	// initialStream is the stream that authenticated the connection. The first caller that needs a stream takes it, and
+	// it is nil afterwards. Guarded by mu.
 	spare *control
 }
 
@@ -55,7 +56,7 @@ func (c *Client) serveConn(cn *conn) {
 	cn.acceptEvents()
 }
 
-// newConn dials one resolved address and authenticates. addr is what it was resolved from.
+// newConn connects to ip, to which addr resolved, and authenticates.
 func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
 		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
@@ -83,7 +84,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	return cn, nil
 }
 
-// causeOf prefers the reason for which a context ended to the error that this led to.
+// causeOf returns the cause of ctx if it has ended, and otherwise err.
 func causeOf(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -91,8 +92,7 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-// acceptEvents hands out the event streams that the broker opens until the connection ends, and then waits for what
-// it has started.
+// acceptEvents accepts event streams until the connection closes, and then waits for its goroutines.
 func (cn *conn) acceptEvents() {
 	ctx := cn.Link.Context()
 	var admitting sync.WaitGroup
@@ -102,12 +102,13 @@ func (cn *conn) acceptEvents() {
 		if err != nil {
 			return
 		}
-		// Each stream by itself: one that does not begin must not hold up the others.
+		// A stream whose hello is late must not block the others.
 		admitting.Go(func() { cn.admit(ctx, s) })
 	}
 }
 
-// admit reads an event stream's hello and brings the stream to its subscription, all within the time of a request.
+// deliverEventStream reads an event stream's hello and passes the stream to its subscription, within
+// Config.RequestTimeout.
 func (cn *conn) admit(ctx context.Context, s transport.ReceiveStream) {
 	timeout := cn.client.cfg.RequestTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -140,12 +141,11 @@ func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
 	return hello.SubscriptionID, e.Receiver.SetReadDeadline(time.Time{})
 }
 
-// topologyAge is how old the list of a cluster's brokers becomes: brokers are added while clients are connected, and those
-// that were there before may go. Up to half of it is added at random.
+// topologyAge is the interval between topology refreshes, before up to 50% jitter. Brokers can be added and removed
+// while a client is connected.
 const topologyAge = time.Minute
 
-// followTopology adds the brokers of the cluster behind a connection to those that are tried when it is lost, as long as it
-// lives.
+// followTopology adds the cluster's brokers to the pool's address list, and repeats that until cn closes.
 func (c *Client) followTopology(cn *conn) {
 	ctx := cn.Link.Context()
 	for {
@@ -160,7 +160,7 @@ func (c *Client) followTopology(cn *conn) {
 		default:
 			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
 		}
-		again := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // so that clients do not ask all at once
+		again := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // jitter
 		select {
 		case <-again.C:
 		case <-ctx.Done():
@@ -211,7 +211,7 @@ func (cn *conn) presentToken() {
 	st.drop()
 }
 
-// instead is the broker to ask after one has failed, "" for any.
+// nextBroker returns the broker to try after the one at lastAddr failed with err, or "" for any broker.
 func (c *Client) instead(asked string, err error) string {
 	if asked != "" && isDraining(err) {
 		c.pool.MarkDraining(asked)

@@ -13,37 +13,37 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// Names of the kinds of streams, for ProtocolError.
+// The values of ProtocolError.Where.
 const (
 	whereControl = "control"
 	wherePublish = "publish"
 	whereEvent   = "event"
 )
 
-// control is a stream that this client opened: for one request, or for the publishes of one publisher.
+// controlStream is a bidirectional stream that the client opened, for requests or for publishes.
 type control struct {
 	s      transport.Stream
 	frames *framebuf.Buffer
 }
 
-// past is a deadline that has passed.
+// expiredDeadline interrupts blocked reads and writes when it is set as their deadline.
 var past = time.Unix(1, 0)
 
 // interruptWith makes reads and writes of the stream fail when ctx ends, until stop is called.
 func (st *control) interruptWith(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
-		// It only fails on a stream that is closed already.
+		// It fails only if the stream is already closed.
 		_ = st.s.SetDeadline(past)
 	})
 }
 
-// drop gives the stream up in both directions.
+// cancel resets both directions of the stream.
 func (st *control) drop() {
 	st.s.CancelRead(0)
 	st.s.CancelWrite(0)
 }
 
-// authenticated opens a stream and authenticates it. ok is nil if the broker does not negotiate.
+// openAuthenticated opens a stream and authenticates it. ok is nil if the broker does not negotiate capabilities.
 func (cn *conn) authenticated(ctx context.Context) (st *control, ok *wire.AuthOK, err error) {
 	err = cn.withToken(ctx, func(auth []byte) error {
 		s, err := cn.Link.OpenStream(ctx)
@@ -68,7 +68,7 @@ func (cn *conn) authenticated(ctx context.Context) (st *control, ok *wire.AuthOK
 	return st, ok, nil
 }
 
-// withToken calls use with an auth frame, and once more with a newer token if the broker refuses the first.
+// withToken calls use with an auth frame. If the broker rejects the token, it retries once with a new token.
 func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) error {
 	c := cn.client
 	flags := offeredFlags
@@ -90,8 +90,8 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 	}
 }
 
-// readAuth reads the answer to an auth. A broker that refuses may stop reading first: writeErr then only counts if
-// there is no answer.
+// readAuth reads the response to an auth. A broker that rejects the token may stop reading first, so writeErr is
+// returned only if there is no response.
 func (st *control) readAuth(writeErr error) (*wire.AuthOK, error) {
 	m, err := readMessage(st.frames)
 	if err != nil {
@@ -137,8 +137,8 @@ func (cn *conn) takeSpare() *control {
 	return st
 }
 
-// ask sends one request on a stream of its own and returns the one answer; an error message comes back as *Error. The
-// request follows the auth at once, as a stream is read in order.
+// request sends one request on a dedicated stream and returns the response. It converts an error message to an *Error.
+// The request is pipelined after the auth, because the broker reads a stream in order.
 func (cn *conn) ask(ctx context.Context, request wire.Message) (answer wire.Message, err error) {
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
@@ -160,7 +160,8 @@ func (cn *conn) ask(ctx context.Context, request wire.Message) (answer wire.Mess
 	return answer, cn.requestError(ctx, err)
 }
 
-// exchange writes, finishes the sending side, reads the answers and gives the stream up.
+// exchange writes out, closes the send side, reads the response and cancels the stream. If withAuth is set, out starts
+// with an auth frame.
 func (st *control) exchange(ctx context.Context, out []byte, withAuth bool) (wire.Message, error) {
 	defer st.drop()
 	stop := st.interruptWith(ctx)
@@ -190,7 +191,7 @@ func (st *control) exchange(ctx context.Context, out []byte, withAuth bool) (wir
 	return m, nil
 }
 
-// requestContext bounds a request. When its time is up the cause is an *Error that says so.
+// requestContext applies Config.RequestTimeout. After a timeout, the context's cause is a retryable *Error.
 func (cn *conn) requestContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	d := cn.client.cfg.RequestTimeout
 	return context.WithTimeoutCause(ctx, d, &Error{
@@ -198,8 +199,9 @@ func (cn *conn) requestContext(ctx context.Context) (context.Context, context.Ca
 	})
 }
 
-// requestError turns what went wrong with a request into what the caller should know: its own context's end as it
-// is, an answer as it is, and anything else as a lost connection. Nothing was applied, as requests change nothing.
+// requestError converts the error of a request for the caller. It returns the cause if ctx has ended, and a definitive
+// error unchanged. Any other error becomes a retryable lost connection, so a caller whose request has side effects must
+// report an unknown outcome itself.
 func (cn *conn) requestError(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
@@ -225,7 +227,7 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 	return &Error{Retry: wire.RetryNow, Message: "lost the connection to broker " + cn.Addr, Err: err}
 }
 
-// errNoAnswer is a stream that ended without one, or has none when it is due: it is read as a dead broker.
+// errNoResponse means that a stream ended or timed out without a response. The broker is presumed to be down.
 var errNoAnswer = errors.New("no response")
 
 // readMessage reads one JSON message.

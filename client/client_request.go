@@ -98,13 +98,13 @@ func (r *shardRequest) failOver(err error) {
 // maxRequestRoutes limits the streams and caches whose leaders are remembered.
 const maxRequestRoutes = 4096
 
-// requestRoute is where a shard's requests go. The zero value is any broker.
+// requestRoute is the destination of a shard's requests. The zero value is any broker.
 type requestRoute struct {
 	addr  string
 	proxy bool // the broker forwards instead of redirecting
 }
 
-// requestRoutes remembers what redirects have reported. The zero value is ready to use.
+// requestRoutes caches the leaders that redirects have reported. The zero value is ready to use.
 type requestRoutes struct {
 	mu     sync.RWMutex
 	byName map[requestObject]objectRoutes

@@ -28,7 +28,7 @@ type requestStream struct {
 	expires time.Time   // when expiry fires, or zero
 	lastID  uint64
 	sentID  uint64 // requests up to this ID may have reached the broker
-	err     error  // why the stream has ended, or nil
+	err     error  // the error that ended the stream, or nil
 }
 
 type requestResult struct {
@@ -136,7 +136,7 @@ func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) 
 	return nil
 }
 
-// expireBy makes expire run no later than deadline. The caller holds mu.
+// expireBy schedules expire to run no later than deadline. The caller holds mu.
 func (rs *requestStream) expireBy(deadline time.Time) {
 	switch {
 	case rs.expiry == nil:
@@ -248,7 +248,7 @@ func (rs *requestStream) write(ctx context.Context, st *control) {
 	}
 }
 
-// read delivers responses, and returns why the stream has ended.
+// read delivers responses, and returns the error that ended the stream.
 func (rs *requestStream) read(st *control) error {
 	var decoder multiplex.Decoder
 	for {

@@ -40,7 +40,7 @@ type Config struct {
 	// NoDirectPublish keeps publishers at the broker that the client is connected to, which forwards their records. By
 	// default, a publisher with acknowledgements connects to each shard's leader if it can.
 	NoDirectPublish bool
-	// Peers is for internal use by brokers, which connect to each other through their peer port. Leave it nil.
+	// Peers is for brokers only, which connect to each other through their peer port. Leave it nil.
 	Peers *transport.PeerDialer
 	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
 	Network network.Host
@@ -192,8 +192,8 @@ func setDefault[T comparable](v *T, d T) {
 	}
 }
 
-// What this client offers in every auth: the flag bits it can read, and the messages. Bits of requests are for the
-// broker to advertise and are left out.
+// The flags and features that the client offers in every auth: the frames and messages that it can read. The feature
+// bits of requests are omitted, because the broker advertises those.
 const (
 	offeredFlags    = wire.Flags(0x1FFF)
 	offeredFeatures = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |

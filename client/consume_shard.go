@@ -63,13 +63,13 @@ type shardConsumer struct {
 	mu         sync.Mutex
 	held       []*job // includes jobs that finished since the last poll
 	unfinished int
-	bytes      int // of unfinished jobs
+	bytes      int // total size of the unfinished jobs
 	outcomes   []wire.GroupRange
 	recent     [2]int // jobs finished in this prefetchPeriod and the previous one
 	periodEnd  time.Time
 }
 
-// pollLoop claims records until ctx ends. Polls use requests, which ends later.
+// pollLoop claims records until ctx ends. Polls use the requests context, which ends later.
 func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 	opts := PollOptions{Wait: consumeWait, Visibility: s.cfg.Visibility, MaxAttempts: s.cfg.MaxAttempts, Metadata: s.cfg.Metadata}
 	for ctx.Err() == nil {
@@ -91,7 +91,8 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 	}
 }
 
-// wanted returns the number of records to claim. Slow handlers prefetch nothing, which leaves the backlog to other consumers.
+// recordsToClaim returns the size of the next poll. Slow handlers prefetch nothing, which leaves the backlog to other
+// consumers.
 func (s *shardConsumer) wanted(now time.Time) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,7 +195,7 @@ func (s *shardConsumer) extendClaims(ctx context.Context) error {
 		})
 	}
 	stale, err := s.settle(ctx, ranges)
-	// A redelivered record can be held twice, and then the earlier job has the stale claim.
+	// A redelivered record can have two jobs, and then the earlier job has the stale claim.
 	for _, j := range jobs {
 		if stale[j.Offset] > 0 {
 			stale[j.Offset]--

@@ -165,7 +165,7 @@ const refusedGap = "sequence_gap"
 
 // ProtocolError reports a malformed or unexpected message from the broker. It is not retryable.
 type ProtocolError struct {
-	// Where is the type of QUIC stream: "control", "publish" or "event".
+	// Where is the type of network stream: "control", "publish" or "event".
 	Where string
 	Err   error
 }

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/client/internal/tokencache"
 )
 
-// errorOf makes an *Error of the parts of an error message. Without a class the code's own is taken; without a code
-// everything may be retried, except for what is forbidden, which is known by its text.
+// errorOf builds an *Error from the fields of an error message. Without a retry class, it uses the code's default.
+// Without a known code, it uses retryByText.
 func errorOf(message, code, retry string, detail *wire.ErrorDetail) *Error {
 	e := &Error{Message: message}
 	known := false
@@ -36,7 +36,7 @@ func errorOf(message, code, retry string, detail *wire.ErrorDetail) *Error {
 	return e
 }
 
-// errorOfAck makes an *Error of a failed ack.
+// errorOfAck builds an *Error from a failed ack.
 func errorOfAck(a *wire.Ack) *Error {
 	e := &Error{Message: a.Message}
 	if a.HasCode {
@@ -51,7 +51,7 @@ func errorOfAck(a *wire.Ack) *Error {
 	return e
 }
 
-// millis reads a wait from the wire. More than an hour is not a suggestion but a mistake.
+// millis converts a broker's retry delay, and caps it at one hour.
 func millis(ms uint64) time.Duration {
 	return min(time.Duration(min(ms, uint64(time.Hour/time.Millisecond)))*time.Millisecond, time.Hour)
 }
@@ -72,7 +72,7 @@ func refusedErrorOf(m *wire.PublishRefused) *RefusedError {
 	return &RefusedError{Reason: string(m.Reason.Kind), Expected: m.Reason.Expected, Message: m.Message}
 }
 
-// unknownOutcome is the error of a publish whose answer will not come.
+// unknownOutcome returns the error for records that were sent and will not be acknowledged.
 func unknownOutcome(cause error) error {
 	return &Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown,
@@ -80,7 +80,7 @@ func unknownOutcome(cause error) error {
 	}
 }
 
-// retryByText is the class of a refusal that came without a code: only what is forbidden is known to be final.
+// retryByText returns the retry class of an error without a code. Only a permission error is known to be permanent.
 func retryByText(message string) wire.Retry {
 	if strings.Contains(message, "forbidden") {
 		return wire.RetryFatal
@@ -88,11 +88,11 @@ func retryByText(message string) wire.Retry {
 	return wire.RetryNow
 }
 
-// final says that a publisher does not send again what was refused so. A full stream may take it later, but that is up
-// to age or to people: who publishes is to know.
+// permanent reports whether a publisher must not retry after e. A full stream may accept records later, but only after
+// retention or an administrator frees space, so the application must see the error.
 func (e *Error) final() bool { return e.Retry == wire.RetryFatal || e.Reason == ReasonStreamFull }
 
-// retryable says whether the same subscribe may succeed later.
+// retryable reports whether a request that is safe to repeat, such as a subscribe, may succeed later.
 func retryable(err error) bool {
 	if isA[*ConnectError](err) {
 		return true
@@ -101,7 +101,7 @@ func retryable(err error) bool {
 		return false
 	}
 	if e, ok := errors.AsType[*Error](err); ok {
-		// A subscribe changes nothing, so an unknown outcome is as good as none.
+		// The request is safe to repeat, so an unknown outcome is retryable too.
 		return e.Retry != wire.RetryFatal
 	}
 	return !errors.Is(err, ErrClosed)
@@ -117,7 +117,8 @@ func resendable(err error) bool {
 		e.Code == wire.CodeOverloaded && !e.final())
 }
 
-// movesOver says of a broker's refusal that another broker may do better: this one may be cut off from those that could serve.
+// shouldFailOver reports whether another broker may succeed where this one failed. This broker may be partitioned from
+// the shard's leader.
 func movesOver(err error) bool {
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return refused.Reason == string(wire.RefusedNotLeader)
@@ -127,20 +128,20 @@ func movesOver(err error) bool {
 		return false
 	}
 	if e.Code == 0 {
-		return e.Retry == wire.RetryNow && e.Err != nil // this client's own: no answer in time, or a lost connection
+		return e.Retry == wire.RetryNow && e.Err != nil // a client-side timeout or lost connection
 	}
 	return slices.Contains([]wire.Code{
 		wire.CodeShardUnavailable, wire.CodeNotLeader, wire.CodeDraining, wire.CodeQuorumTimeout, wire.CodeLeadershipLost,
 	}, e.Code)
 }
 
-// finalDialError says that other addresses would answer the same.
+// isFinalDialError reports whether dialing any other address would fail in the same way.
 func finalDialError(err error) bool {
 	refused, ok := errors.AsType[*Error](err)
 	return ok && refused.Retry == wire.RetryFatal || errors.Is(err, ErrClosed) || isA[*tokencache.SourceError](err)
 }
 
-// askedWait is what a broker suggested.
+// retryAfterOf returns the retry delay that a broker suggested in err, or 0.
 func askedWait(err error) time.Duration {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.RetryAfter
@@ -154,7 +155,7 @@ func isDraining(err error) bool {
 }
 
 // credentialsEnded returns the error with which a broker ended a stream whose token is no longer valid, or nil. The
-// stream's unanswered publishes were not stored.
+// stream's unacknowledged publishes were not stored.
 func credentialsEnded(err error) *Error {
 	e, ok := errors.AsType[*Error](err)
 	if ok && e.Code == wire.CodeUnauthenticated && (e.Reason == wire.ReasonTokenExpired || e.Reason == wire.ReasonKeyRemoved) {
@@ -163,7 +164,7 @@ func credentialsEnded(err error) *Error {
 	return nil
 }
 
-// isAnswer says that a broker, or the application's own token source, has decided. Everything else is a loss.
+// isDefinitive reports whether err comes from a broker or from the token source, rather than from a lost connection.
 func isAnswer(err error) bool {
 	return isA[*Error](err) || isA[*UnsupportedError](err) || isA[*ProtocolError](err) || isA[*tokencache.SourceError](err)
 }

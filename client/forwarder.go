@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Forward is a batch received from another publisher, to be forwarded unchanged.
+// Forward is for relays only. It is a batch received from another publisher, which a [Forwarder] sends unchanged.
 type Forward struct {
 	// Key selects the shard if Keyed is set.
 	Key   []byte
@@ -19,7 +19,7 @@ type Forward struct {
 	Shards Shards
 	// Shard, if set, selects the shard instead of Key. Records must then have no headers.
 	Shard *uint32
-	// Records holds the encoded records. Do not modify or reuse Key or Records until Done is called.
+	// Records contains the encoded records. Do not modify or reuse Key or Records until Done is called.
 	Records wire.Records
 	// Idempotent sends the batch with the original publisher's Producer ID and Sequence number.
 	Idempotent         bool
@@ -30,13 +30,13 @@ type Forward struct {
 
 	id    uint64
 	since time.Time
-	tried bool // it was written to a stream, and may be stored
-	held  bool // refused by a broker that serves no longer: nothing was stored
+	tried bool // the batch was written to a stream and may be stored
+	held  bool // the broker rejected the batch unstored, and another broker will receive it
 }
 
-// Forwarder forwards batches to one stream in the order of the Send calls. Relays use it to publish upstream. After
-// a lost connection, idempotent batches in flight are resent with their original sequence numbers, and other
-// batches in flight fail with ErrOutcomeUnknown. All methods are safe for concurrent use.
+// Forwarder is for relays only; applications use [Publisher]. It forwards batches to one stream in the order of the
+// Send calls. After a lost connection, idempotent batches in flight are resent with their original sequence numbers,
+// and other batches in flight fail with ErrOutcomeUnknown. All methods are safe for concurrent use.
 type Forwarder struct {
 	client                  *Client
 	stream                  Stream
@@ -44,19 +44,19 @@ type Forwarder struct {
 	wake                    chan struct{} // cap 1
 
 	mu sync.Mutex
-	// All that follows is guarded by mu.
+	// mu guards the remaining fields.
 	closed  bool
-	running bool // a goroutine looks after the queue
-	// queue holds what is not answered: queue[i] has the id base+i, nil if it was answered before those in front of
-	// it. queue[:next] was written to the present stream, and inflight of these may still be answered there.
+	running bool // the run goroutine is active
+	// queue contains the unfinished batches. queue[i] has the ID base+i, and is nil if it finished before an earlier
+	// batch. queue[:next] were written to the current stream, and inflight of those await a response.
 	queue    []*Forward
 	base     uint64
 	next     int
 	inflight int
-	// leaving says why nothing more is sent on this stream, and addr is the broker to use, "" for any.
+	// leaveReason is set when sending on this stream has stopped. addr is the next broker, or "" for any.
 	leaving error
 	addr    string
-	// answered says that the present stream was of use.
+	// gotResponse is set once the current stream has received a response.
 	answered        bool
 	pin             pinner
 	canNameShard    bool
@@ -64,13 +64,13 @@ type Forwarder struct {
 }
 
 const (
-	// maxForwards bounds what is written and not answered.
+	// maxForwards limits the batches in flight.
 	maxForwards = 1024
-	// forwarderIdle is how long a stream without work is kept.
+	// forwarderIdle is how long an idle stream stays open.
 	forwarderIdle = 30 * time.Second
 )
 
-// NewForwarder returns a Forwarder for a stream. It does not contact the broker.
+// NewForwarder is for relays only. It returns a [Forwarder] for a stream, without contacting a broker.
 func (c *Client) NewForwarder(s Stream) (*Forwarder, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func (f *Forwarder) rouse() {
 	}
 }
 
-// take encodes what may be sent behind out.
+// encodeQueued appends the frames of the batches that can be sent to out, and marks the batches as sent.
 func (f *Forwarder) take(out []byte, hasMetadata bool) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -172,7 +172,8 @@ func (f *Forwarder) take(out []byte, hasMetadata bool) []byte {
 	return out
 }
 
-// find returns what an answer is for, if that was written to the present stream. The lock is held.
+// find returns the unfinished batch with this ID if it was written to the current stream, and otherwise nil. The caller
+// holds mu.
 func (f *Forwarder) find(id uint64) *Forward {
 	if id < f.base || id-f.base >= uint64(f.next) {
 		return nil
@@ -180,7 +181,7 @@ func (f *Forwarder) find(id uint64) *Forward {
 	return f.queue[id-f.base]
 }
 
-// drop takes a batch out of the queue. The lock is held; the caller answers it without.
+// remove deletes a batch from the queue. The caller holds mu, and calls b.Done after releasing it.
 func (f *Forwarder) drop(b *Forward) {
 	i := int(b.id - f.base)
 	f.queue[i] = nil
@@ -196,8 +197,8 @@ func (f *Forwarder) drop(b *Forward) {
 	}
 }
 
-// hold keeps a batch that a broker refused because it serves no longer: it is sent again by another one. The lock is
-// held.
+// deferResend keeps a batch that a broker rejected because it no longer serves the shard. The next stream, to addr,
+// resends it. The caller holds mu.
 func (f *Forwarder) hold(b *Forward, why error, addr string) {
 	if !b.held {
 		b.held = true
@@ -207,7 +208,7 @@ func (f *Forwarder) hold(b *Forward, why error, addr string) {
 	f.addr = addr
 }
 
-// settle takes one answer.
+// handleResponse applies one response from the broker at the address from.
 func (f *Forwarder) settle(a answer, from string) error {
 	f.mu.Lock()
 	if a.changed != nil {
@@ -229,12 +230,12 @@ func (f *Forwarder) settle(a answer, from string) error {
 	case a.refused != nil && a.refused.Reason.Kind == wire.RefusedNotLeader:
 		f.hold(b, errors.New("another broker leads the shard"), a.refused.Reason.Addr)
 	case a.refused != nil && f.leaving != nil && a.refused.Reason.Kind == wire.RefusedGap:
-		f.hold(b, f.leaving, f.addr) // one in front of it is held
+		f.hold(b, f.leaving, f.addr) // an earlier batch awaits a resend
 	case a.refused != nil:
 		err = &RefusedError{Reason: string(a.refused.Reason.Kind), Expected: a.refused.Reason.Expected, Message: a.refused.Message}
 	case a.failed != nil && a.failed.Code == wire.CodeDraining:
 		f.client.pool.MarkDraining(from)
-		f.hold(b, a.failed, "") // whoever is connected
+		f.hold(b, a.failed, "") // prefer a broker that is already connected
 	case a.failed != nil:
 		err = a.failed
 		if movesOver(a.failed) && f.leaving == nil && !f.client.pool.OnlyBroker(from) {
@@ -255,12 +256,12 @@ func (f *Forwarder) settle(a answer, from string) error {
 	return nil
 }
 
-// finishAll answers everything that is left.
+// finishAll fails all queued batches.
 func (f *Forwarder) finishAll(cause error) {
 	f.finish(func(*Forward) bool { return true }, cause)
 }
 
-// finish answers those of which which says so.
+// finish fails the queued batches for which match returns true.
 func (f *Forwarder) finish(which func(*Forward) bool, cause error) {
 	f.mu.Lock()
 	var over []*Forward

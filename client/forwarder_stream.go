@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client/internal/backoff"
 )
 
-// run is a forwarder's goroutine, as long as there is work.
+// run is the Forwarder's goroutine. It exits when there is no work, and Send restarts it.
 func (f *Forwarder) run() {
 	ctx := f.client.life
 	r := backoff.New()
@@ -23,12 +23,12 @@ func (f *Forwarder) run() {
 			f.connectFailed(ctx, err)
 		}
 		if err != nil {
-			_ = r.Wait(ctx, askedWait(err)) // works looks at the context
+			_ = r.Wait(ctx, askedWait(err)) // hasWork checks the context
 		}
 	}
 }
 
-// works says whether there is something to do; if not, the goroutine is over.
+// hasWork reports whether run should continue. If the Forwarder or the client is closed, it fails the queued batches.
 func (f *Forwarder) works(ctx context.Context) bool {
 	f.mu.Lock()
 	over := f.closed || ctx.Err() != nil
@@ -64,7 +64,7 @@ func (f *Forwarder) connect(ctx context.Context) (*publishStream, error) {
 	return newPublishStream(cn, st), nil
 }
 
-// connectFailed answers those that cannot wait any longer: all of them, if waiting does not help.
+// connectFailed fails the batches that have waited for Config.RequestTimeout, or all batches if the error is permanent.
 func (f *Forwarder) connectFailed(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
@@ -74,7 +74,7 @@ func (f *Forwarder) connectFailed(ctx context.Context, err error) {
 	f.finish(func(b *Forward) bool { return final || b.since.Before(since) }, err)
 }
 
-// serve writes and reads until the stream is over; nil: it was not needed any more.
+// serve runs the writer and the reader until the stream ends. It returns nil if the stream was closed for being idle.
 func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.mu.Lock()
 	f.next, f.inflight = 0, 0
@@ -89,7 +89,7 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	err := f.write(st)
 	if err == nil {
 		st.finishing.Store(true)
-		_ = st.s.Close() // nobody waits for anything on it
+		_ = st.s.Close() // no batch is in flight
 	}
 	st.fail(err)
 	return err
@@ -150,7 +150,7 @@ func (f *Forwarder) write(st *publishStream) error {
 	}
 }
 
-// oldest is when the oldest of what is not answered came. The lock is held.
+// oldest returns when the oldest unfinished batch was queued, or false if there is none. The caller holds mu.
 func (f *Forwarder) oldest() (time.Time, bool) {
 	if len(f.queue) == 0 {
 		return time.Time{}, false
@@ -158,7 +158,7 @@ func (f *Forwarder) oldest() (time.Time, bool) {
 	return f.queue[0].since, true // the front is never nil
 }
 
-// readAnswers is the reader's loop.
+// readResponses is the reader's loop. It returns the error that ended the stream.
 func (f *Forwarder) readAnswers(st *publishStream) error {
 	for {
 		h, payload, ok, err := st.frames.Peek()
@@ -182,7 +182,8 @@ func (f *Forwarder) readAnswers(st *publishStream) error {
 	}
 }
 
-// streamOver decides about what was written and has no answer. It says whether the stream was of use.
+// handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether the stream received any
+// response.
 func (f *Forwarder) streamOver(why error) bool {
 	f.mu.Lock()
 	if credentialsEnded(why) != nil {

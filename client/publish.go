@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// maxShared bounds the publishers behind Client.Publish: each one has a QUIC stream and two goroutines.
+// maxShared limits the publishers that Client.Publish keeps. Each one has a stream and two goroutines.
 const maxShared = 64
 
-// sharedPublishers are those behind Client.Publish, one for each stream that was published to lately.
+// sharedPublishers caches a Publisher for each stream that Client.Publish has used recently.
 type sharedPublishers struct {
 	client *Client
 
@@ -27,8 +27,8 @@ func newSharedPublishers(c *Client) *sharedPublishers {
 	return &sharedPublishers{client: c, byName: map[Stream]*sharedPublisher{}}
 }
 
-// publisher returns the publisher of a stream. If there are too many, the one that was not used for the longest time is
-// closed: it still answers what it has taken.
+// publisher returns the Publisher for a stream. Beyond maxShared, it evicts the least recently used one, which still
+// completes its pending records.
 func (s *sharedPublishers) publisher(name Stream) (*Publisher, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,7 +59,7 @@ func (s *sharedPublishers) evict(keep Stream) {
 	}
 	delete(s.byName, oldest)
 	s.client.background(func() {
-		// The failures were told to those who published.
+		// Each Publish call has already received its own error.
 		_ = e.p.Close(s.client.life)
 	})
 }
@@ -74,7 +74,7 @@ func (c *Client) Publish(ctx context.Context, s Stream, m Message) (Receipt, err
 		}
 		pending, err := p.Publish(ctx, m)
 		if errors.Is(err, ErrClosed) && c.life.Err() == nil {
-			continue // it was closed to make place for another stream
+			continue // the publisher was evicted
 		}
 		if err != nil {
 			return Receipt{}, err

@@ -88,46 +88,45 @@ func (c *PublisherConfig) withDefaults() PublisherConfig {
 	return f
 }
 
-// resends says that a batch may be sent more than once.
+// resends reports whether a batch may be sent more than once.
 func (c *PublisherConfig) resends() bool { return c.Idempotent || c.AtLeastOnce }
 
-// numbers reports whether batches have a producer ID and a sequence number.
+// usesSequences reports whether batches have a producer ID and a sequence number.
 func (c *PublisherConfig) numbers() bool { return c.Idempotent || c.StopOnError }
 
 // Publisher sends records to one stream. Records for the same shard are sent in the order of the Publish calls. All
 // methods are safe for concurrent use.
 //
 // Each batch is sent to one shard as one frame. The client maps keys to shards, so records with different keys can
-// share a batch. If the broker does not support shard lookups,
-// each batch contains records with the same key.
+// share a batch. If the broker does not support shard lookups, each batch contains records with the same key.
 type Publisher struct {
 	client *Client
 	cfg    PublisherConfig // with defaults
 	stream Stream
-	// The names as they are on the wire.
+	// The names are converted once, for use in every frame.
 	tenant, namespace, name []byte
 
-	// life is the publisher's own lifetime: it ends when what is left is given up. It is no caller's context.
+	// lifetime ends when the publisher is aborted. It is independent of any caller's context.
 	life    context.Context
 	giveUp  context.CancelFunc
-	running sync.WaitGroup // the publish queues
+	running sync.WaitGroup // the goroutines of publish queues and routing lookups
 
 	mu sync.Mutex
-	// All that follows, and the state of the publish queues, is guarded by mu.
-	closed  bool  // nothing is taken any more
+	// mu guards the remaining fields and the state of the publish queues.
+	closed  bool  // Publish rejects new records
 	stopped error // the error for new records after a failure, with StopOnError
 	queues  []*publishQueue
-	spans   map[uint32]*span // the newest of each shard
+	spans   map[uint32]*span // the newest span of each shard
 	leaders leaders
 	budget  budget.Budget
 	routing *routing // nil until the first key
-	// refreshing says that the broker is being asked for the routing again.
+	// refreshing is set while a routing lookup is in progress.
 	refreshing bool
-	flushing   int         // Flush calls that wait: nothing lingers
-	firstErr   error       // since the last Flush
-	free       [][]byte    // buffers for records
+	flushing   int         // Flush calls in progress, which disable Linger
+	firstErr   error       // the first publish error since the last Flush
+	free       [][]byte    // reusable buffers for batch.records
 	expiry     *time.Timer // nil until the first batch
-	armed      bool        // expiry will fire
+	armed      bool        // the expiry timer is running
 }
 
 // NewPublisher returns a Publisher for a stream. It does not contact the broker, so the first publish reports
@@ -186,12 +185,12 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 	return p.enqueue(&m, &attributes), nil
 }
 
-// recordSize is what a record costs: its length, payload, key and headers.
+// recordSize returns the bytes that a record counts towards the batch and in-flight limits.
 func recordSize(m *Message, a *wire.Attributes) int {
 	return 4 + len(m.Payload) + len(a.Key) + len(a.Headers)
 }
 
-// checkSize refuses what cannot fit a frame.
+// checkSize rejects a record that cannot fit in a frame.
 func (p *Publisher) checkSize(m *Message) error {
 	const around = 64 // the fixed fields of the frame
 	limit := min(wire.MaxRecord, wire.MaxPayload-around-len(p.tenant)-len(p.namespace)-len(p.name)-len(m.Key))
@@ -205,11 +204,11 @@ func (p *Publisher) checkSize(m *Message) error {
 	return nil
 }
 
-// waitForRoom waits until the record is let in. The lock is held, and released while it waits.
+// waitForCapacity blocks until the budget admits a record. The caller holds mu, which is released during the wait.
 func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
 	w := p.budget.Enqueue(size)
 	for _, q := range p.queues {
-		q.rouse() // to linger on would only keep the room occupied
+		q.rouse() // lingering batches would only keep the budget occupied
 	}
 	p.mu.Unlock()
 	var err error
@@ -272,7 +271,7 @@ func (p *Publisher) Close(ctx context.Context) error {
 	p.mu.Unlock()
 	err := p.Flush(ctx)
 	if ctx.Err() == nil {
-		// Everything is answered, so the publish queues end by themselves; the context still bounds it.
+		// All batches have finished, so the publish queues exit on their own. ctx still limits the wait.
 		stop := context.AfterFunc(ctx, p.giveUp)
 		p.mu.Lock()
 		for _, q := range p.queues {
@@ -286,7 +285,7 @@ func (p *Publisher) Close(ctx context.Context) error {
 	return err
 }
 
-// abort ends the publisher at once. What is not answered fails.
+// abort stops the publisher immediately and fails its unacknowledged batches.
 func (p *Publisher) abort() {
 	p.mu.Lock()
 	p.closed = true

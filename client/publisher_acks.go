@@ -10,20 +10,20 @@ import (
 	"felix.dev/felix/client/internal/backoff"
 )
 
-// answer is what a broker says about a batch.
+// publishResponse is a broker's response to one batch, or a notice.
 type answer struct {
 	id        uint64
 	offset    uint64
 	hasOffset bool
 	forwarded bool
-	// One of these if it failed.
+	// At most one of these is set. Both are nil on success.
 	failed  *Error
 	refused *wire.PublishRefused
-	// changed is set if the frame is a shards_changed notice, which belongs to no batch.
+	// newShards is set if the frame is a shards_changed notice, which belongs to no batch.
 	changed *Shards
 }
 
-// readAnswer reads one frame of a publish stream. An error means that the stream cannot be trusted any more.
+// decodePublishResponse decodes one frame of a publish stream. After an error, the stream is unusable.
 func readAnswer(h wire.Header, payload []byte) (answer, error) {
 	if h.Flags != 0 {
 		a, err := wire.DecodeAck(h.Flags, payload)
@@ -49,14 +49,14 @@ func readAnswer(h wire.Header, payload []byte) (answer, error) {
 	case *wire.ShardsChanged:
 		return answer{changed: &Shards{Count: m.Shards, Routing: m.Routing}}, nil
 	case *wire.ErrorMsg:
-		// The broker ends the stream and says why.
+		// The broker sends this error before it ends the stream.
 		return answer{}, errorOf(m.Message, m.Code, m.Retry, m.Detail)
 	}
 	return answer{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("unexpected message %q", m.MessageType())}
 }
 
-// settle takes an answer. Answers come in any order. An error means that the stream must be given up; it does not fail
-// publishes by itself. The lock is held.
+// handleResponse applies a response. Responses arrive in any order. An error requires the caller to abandon the stream,
+// but does not itself fail any batch. The caller holds the publisher's lock.
 func (q *publishQueue) settle(a answer) error {
 	if a.changed != nil {
 		q.p.shardsChanged(*a.changed)
@@ -64,7 +64,7 @@ func (q *publishQueue) settle(a answer) error {
 	}
 	b := q.find(a.id)
 	if b == nil || b.returned != nil {
-		if q.late > 0 { // for a batch that was given up
+		if q.late > 0 { // the batch has already timed out
 			q.late--
 			return nil
 		}
@@ -83,7 +83,7 @@ func (q *publishQueue) settle(a answer) error {
 		case q.draining:
 			return q.drained()
 		case q.p.cfg.Idempotent:
-			q.rouse() // there is room for one more
+			q.rouse() // the in-flight window has a free slot
 		}
 		return nil
 	}
@@ -103,12 +103,13 @@ func (q *publishQueue) settle(a answer) error {
 	if q.takeBack(b, a.failed) {
 		return nil
 	}
-	// One that failed is no reason to fail any other.
+	// A rejected batch does not affect the others.
 	q.finish(b, a.failed)
 	return nil
 }
 
-// leave sends nothing more on this stream if another broker may do better. The lock is held.
+// failOverAfter stops sending on this stream if another broker may not return the same error. The caller holds the
+// publisher's lock.
 func (q *publishQueue) leave(failed *Error) {
 	if movesOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
 		q.leaving = failed
@@ -116,15 +117,16 @@ func (q *publishQueue) leave(failed *Error) {
 	}
 }
 
-// answered counts one batch less on its way. Behind the last one a writer that is to leave does. The lock is held.
+// decrementInflight records that a batch is no longer in flight. After the last one, it wakes a writer that is waiting
+// to switch brokers. The caller holds the publisher's lock.
 func (q *publishQueue) answered() {
 	if q.inflight--; q.inflight == 0 && q.leaving != nil {
 		q.rouse()
 	}
 }
 
-// again sends a batch again, at the end of the queue and after a wait, without disturbing what is on its way. The
-// lock is held.
+// retryLater moves a batch to the end of the queue and pauses sending. Batches in flight are unaffected. The caller
+// holds the publisher's lock.
 func (q *publishQueue) again(b *batch, failed *Error) error {
 	q.requeue(b)
 	q.hold = laterOf(q.hold, time.Now().Add(max(failed.RetryAfter, backoff.Initial)))
@@ -139,7 +141,7 @@ func laterOf(a, b time.Time) time.Time {
 	return b
 }
 
-// readAnswers is the reader's loop. It returns why the stream is over.
+// readResponses is the reader's loop. It returns the error that ended the stream.
 func (q *publishQueue) readAnswers(st *publishStream) error {
 	for {
 		if err := q.settleRead(st); err != nil {
@@ -159,7 +161,7 @@ func (q *publishQueue) readAnswers(st *publishStream) error {
 	}
 }
 
-// settleRead takes all answers that are in the buffer under one lock.
+// handleBuffered handles all buffered responses with one acquisition of the lock.
 func (q *publishQueue) settleRead(st *publishStream) error {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
@@ -182,21 +184,21 @@ func (q *publishQueue) settleRead(st *publishStream) error {
 	}
 }
 
-// When a leader stops, a forwarding broker holds the rejected batches for the next leader. A publisher that bypasses
-// that broker must do the same, even if it does not retry. The publisher's lock guards everything in this file.
+// When a leader stops, a forwarding broker retains the rejected batches for the next leader. A publisher that bypasses
+// that broker must do the same, even if it does not retry. The functions below require the publisher's lock.
 
-// canTakeBack reports whether sent batches keep their records for takeBack.
+// retainsRecords reports whether sent batches keep their records for markUnsent.
 func (q *publishQueue) canTakeBack() bool {
 	return !q.p.cfg.Unacked && q.stream != nil && q.stream.direct
 }
 
-// isReturned reports whether failed is the rejection of a stopping broker that the publisher is about to leave.
+// isDrainRejection reports whether failed comes from a stopping broker that the publisher is about to leave.
 func (q *publishQueue) isReturned(failed *Error) bool {
 	return q.canTakeBack() && failed.Code == wire.CodeDraining && failed.Retry == wire.RetryNow && isDraining(q.leaving)
 }
 
-// takeBack marks b as unsent if a stopping broker rejected it, and reports whether it did. The batch keeps its position,
-// and the broker rejects all later batches too, so the next stream sends them in order.
+// markUnsent marks b as unsent if a stopping broker rejected it, and reports whether it did. The batch keeps its
+// position, and the broker rejects all later batches too, so the next stream sends them in order.
 func (q *publishQueue) takeBack(b *batch, failed *Error) bool {
 	if !q.isReturned(failed) {
 		return false
@@ -206,7 +208,8 @@ func (q *publishQueue) takeBack(b *batch, failed *Error) bool {
 	return true
 }
 
-// settleReturned runs when the stream has ended. It fails the returned batches that a later batch has overtaken.
+// failOvertaken runs when the stream has ended. It fails each batch that markUnsent kept if a later batch was stored,
+// because a resend would reorder them.
 func (q *publishQueue) settleReturned() {
 	for _, b := range q.unfinished(q.next) {
 		failed := b.returned
@@ -217,7 +220,8 @@ func (q *publishQueue) settleReturned() {
 	}
 }
 
-// settleUnread settles the batches that the broker discarded when the stream's credentials ended. The lock is held.
+// handleDiscarded handles the batches that the broker discarded when the stream's credentials ended. They fail unless
+// the publisher retries.
 func (q *publishQueue) settleUnread(ended Error) {
 	if q.p.client.tokens.MayRecover(ended.Reason) {
 		ended.Retry = wire.RetryNow // the next stream fetches a new token

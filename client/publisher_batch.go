@@ -9,35 +9,35 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// batch is a run of records that go out as one frame and get one answer. The publisher's lock guards it until done is
-// closed; then it does not change any more.
+// batch is a group of records that is sent as one frame and receives one response. The publisher's lock guards it until
+// done is closed. After that it is immutable.
 type batch struct {
 	// id is the request id, and the batch's position in its publish queue.
 	id   uint64
 	span *span
-	// key is sent with the batch if keyed: that of its first record. All its records have keys of the same shard.
+	// key is the first record's key, and is sent if keyed is set. The keys of all records map to the same shard.
 	key   []byte
 	keyed bool
-	// shards is what the keys were mapped by. It is zero if the publisher has not looked up the shard count.
+	// shards is the count and routing by which the keys were mapped. It is zero if the publisher has not looked them up.
 	shards Shards
 
 	count uint32
-	size  int // of the records
-	// records are as on the wire. The buffer is given back as soon as it will not be needed any more.
+	size  int // sum of recordSize over the records
+	// records is in wire format. The buffer is recycled as soon as the batch can no longer be resent.
 	records []byte
 	meta    batchMetadata
 	created time.Time
-	// full says that nothing is added any more.
+	// sealed is set when the batch accepts no more records.
 	full bool
 
-	// sent counts how often the batch was written to a stream. What was sent may have been stored.
+	// sent counts the writes of the batch to a stream. If it is not 0, the batch may have been stored.
 	sent int
-	// sequence is what an idempotent producer numbered it as, if numbered.
+	// sequence is the batch's idempotent sequence number, if sequenced is set.
 	sequence uint64
 	numbered bool
-	// held says that the broker refused it only because of one in front of it: it is not stored.
+	// awaitsResend is set if the broker did not store the batch and it can be resent under a new producer ID.
 	held bool
-	// returned is the error of a stopping broker, while the batch waits to be sent to another one.
+	// drainErr is the error of a stopping broker, while the batch waits to be sent to another broker.
 	returned *Error
 
 	done      chan struct{}
@@ -45,7 +45,7 @@ type batch struct {
 	hasOffset bool
 	err       error
 
-	// pendings are handed out in chunks, so that a record does not cost an allocation; first is the first chunk.
+	// pendings is allocated in chunks, to avoid an allocation per record. first is the first chunk.
 	pendings []Pending
 	first    [1]Pending
 }
@@ -61,7 +61,7 @@ func (b *batch) pending() *Pending {
 	return &b.pendings[len(b.pendings)-1]
 }
 
-// buffer returns an empty buffer for records. The lock is held.
+// buffer returns an empty buffer for records, or nil if none is free. The caller holds mu.
 func (p *Publisher) buffer() []byte {
 	n := len(p.free)
 	if n == 0 {
@@ -73,7 +73,7 @@ func (p *Publisher) buffer() []byte {
 	return b[:0]
 }
 
-// recycle takes the buffer of a batch back. The lock is held.
+// recycle moves a batch's buffer to the free list. The caller holds mu.
 func (p *Publisher) recycle(b *batch) {
 	if b.records != nil && len(p.free) < maxFree && cap(b.records) <= keepRecords {
 		p.free = append(p.free, b.records)
@@ -83,7 +83,7 @@ func (p *Publisher) recycle(b *batch) {
 
 var errNoHeaders = &UnsupportedError{What: "record headers"}
 
-// attributes validates and encodes what is stored with m.
+// attributes validates and encodes the key and headers of m.
 func (p *Publisher) attributes(m *Message) (a wire.Attributes, err error) {
 	for _, h := range m.Headers {
 		a.Headers = a.Headers.Append(h.Name, h.Value)

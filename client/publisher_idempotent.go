@@ -9,26 +9,27 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// An idempotent publish queue numbers its batches, and a number never stands for other bytes: that is what all decisions here
-// keep. After any trouble the stream is given up and everything without an answer is sent again, in order and under
-// the same numbers, on a new one; what the broker has stored already is only answered again.
+// An idempotent publish queue gives each batch a sequence number. The invariant is that a producer ID and sequence
+// number never identify two different batches. After a transient error, the queue abandons the stream and resends all
+// unacknowledged batches on a new one, in order and with the same numbers. The broker acknowledges duplicates without
+// storing them again.
 //
-// A number that can never be filled (its batch has failed for good) would block all that follow. The publish queue then takes a
-// new producer id, under which counting begins at 0; what was sent under the old one can no longer be stored, as
-// the missing number is in front of it.
+// A batch that fails permanently leaves a missing sequence number, which would block all later batches. The queue then
+// requests a new producer ID and restarts at 0. The later batches that were sent under the old ID can never be stored,
+// because the missing number precedes them.
 
-// redirect gives a stream up for one to another broker.
+// redirect is the error that ends a stream so that the queue connects to another broker.
 type redirect struct{ addr string }
 
 func (e *redirect) Error() string { return "the shard is led by broker " + e.addr }
 
-// restart gives a stream up to send again after a wait.
+// restart is the error that ends a stream so that the queue resends after a backoff.
 type restart struct{ cause error }
 
 func (e *restart) Error() string { return "retrying: " + e.cause.Error() }
 func (e *restart) Unwrap() error { return e.cause }
 
-// initProducer gets a producer id on a new stream.
+// initProducer requests a producer ID on a new stream.
 func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *control) error {
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
@@ -46,7 +47,7 @@ func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *control) 
 	return nil
 }
 
-// askProducer uses a request id that no batch will have.
+// requestProducerID uses a request ID that cannot collide with that of a batch.
 func (st *control) askProducer() (uint64, error) {
 	if _, err := st.s.Write(wire.AppendMessage(nil, &wire.ProducerInit{RequestID: math.MaxInt64})); err != nil {
 		return 0, err
@@ -68,17 +69,17 @@ func (st *control) askProducer() (uint64, error) {
 	return 0, unexpected("producer_init", m)
 }
 
-// settleIdempotent takes an answer that is not a success. The lock is held.
+// handleIdempotentFailure handles a failure response to an idempotent publisher. The caller holds the publisher's lock.
 func (q *publishQueue) settleIdempotent(b *batch, a answer) error {
 	switch {
 	case a.refused != nil:
 		return q.settleRefused(b, a.refused)
 	case a.failed.final() && b.sent > 1:
-		// An earlier sending may have been stored, or be on its way yet, and then so may those behind it.
+		// An earlier attempt may have been stored or may still be in flight. The same applies to later batches.
 		return q.newEpoch(unknownOutcome(a.failed))
 	case a.failed.final():
-		// Neither it nor those behind it can be stored any more. They get answers of their own before they are
-		// numbered anew: what is fatal for one is likely to be fatal for all.
+		// Neither this batch nor a later one can be stored under this producer ID. Wait for their responses before
+		// renumbering them, because they are likely to fail with the same error.
 		q.drainFrom(b)
 		if a.failed.Reason == ReasonStreamFull {
 			q.full = a.failed
@@ -91,16 +92,16 @@ func (q *publishQueue) settleIdempotent(b *batch, a answer) error {
 		b.held = true
 		return q.drained()
 	}
-	// Not stored, or not known: the number tells the broker which, when it comes again.
+	// The batch may or may not be stored. The broker deduplicates the resend by its sequence number.
 	q.pause = max(q.pause, a.failed.RetryAfter)
 	return &restart{a.failed}
 }
 
-// settleRefused takes a refusal of a number. The lock is held.
+// handleRefusal handles a publish_refused response. The caller holds the publisher's lock.
 func (q *publishQueue) settleRefused(b *batch, m *wire.PublishRefused) error {
 	refused := refusedErrorOf(m)
 	if q.full != nil && b.sequence > q.broken && (m.Reason.Kind == wire.RefusedGap || m.Reason.Kind == wire.RefusedUnknown) {
-		q.finish(b, q.full) // what was in front of it had no room
+		q.finish(b, q.full) // an earlier batch was rejected because the stream is full
 		return q.drained()
 	}
 	switch m.Reason.Kind {
@@ -117,7 +118,7 @@ func (q *publishQueue) settleRefused(b *batch, m *wire.PublishRefused) error {
 			b.held = true
 			return q.drained()
 		}
-		// The broker waits for one that is still here: it was refused or lost, and comes again first.
+		// The broker expects an earlier batch that is still queued. The restart sends that batch first.
 		if front := q.batches[0]; front.numbered && front.sequence <= m.Reason.Expected && m.Reason.Expected < b.sequence {
 			return &restart{refused}
 		}
@@ -139,11 +140,12 @@ func (q *publishQueue) settleRefused(b *batch, m *wire.PublishRefused) error {
 		return q.drained()
 	case wire.RefusedExpired, wire.RefusedReused, wire.RefusedOffsetMismatch:
 	}
-	// What the broker has stored of this publish queue cannot be found out any more.
+	// It is no longer possible to determine which of the sent batches were stored.
 	return q.newEpoch(refused)
 }
 
-// drainFrom stops sending under this producer ID, because b's sequence number will never be stored. The lock is held.
+// drainFrom stops sending under this producer ID, because b's sequence number will never be stored. The caller holds
+// the publisher's lock.
 func (q *publishQueue) drainFrom(b *batch) {
 	if !q.draining || b.sequence < q.broken {
 		q.broken = b.sequence
@@ -151,7 +153,7 @@ func (q *publishQueue) drainFrom(b *batch) {
 	q.draining = true
 }
 
-// sentOnce says that everything without an answer was sent on this stream only. The lock is held.
+// sentOnce reports whether no unfinished batch on this stream is a resend. The caller holds the publisher's lock.
 func (q *publishQueue) sentOnce() bool {
 	for _, b := range q.unfinished(q.next) {
 		if b.sent > 1 {
@@ -161,8 +163,8 @@ func (q *publishQueue) sentOnce() bool {
 	return true
 }
 
-// drained goes on under a new producer id when everything that was sent under the old one is answered. The lock is
-// held.
+// finishDrain switches to a new producer ID if every batch sent under the old one has a response. It returns nil while
+// responses are outstanding. The caller holds the publisher's lock.
 func (q *publishQueue) drained() error {
 	q.dropStopped()
 	for _, b := range q.unfinished(q.next) {
@@ -179,8 +181,8 @@ func (q *publishQueue) drained() error {
 
 var errNewProducer = errors.New("a batch failed permanently, so a new producer ID is required")
 
-// drainedByLoss goes on under a new producer id after the stream was lost in the middle of draining. What was in front
-// of the broken number may have been stored, what was behind it cannot. The lock is held.
+// abortDrain switches to a new producer ID after the stream was lost during a drain. Batches before missingSequence may
+// have been stored, and later ones cannot have been. The caller holds the publisher's lock.
 func (q *publishQueue) drainedByLoss(cause error) {
 	for _, b := range q.unfinished(q.next) {
 		if !b.held && b.sequence < q.broken {
@@ -190,7 +192,8 @@ func (q *publishQueue) drainedByLoss(cause error) {
 	q.renumber()
 }
 
-// newEpoch fails everything that was sent, as it may be stored or not, and takes a new producer id. The lock is held.
+// abandonProducer fails all sent batches, whose outcome is unknown, and discards the producer ID. The caller holds the
+// publisher's lock.
 func (q *publishQueue) newEpoch(err error) error {
 	for _, b := range q.unfinished(len(q.batches)) {
 		if b.sent > 0 {
@@ -201,8 +204,8 @@ func (q *publishQueue) newEpoch(err error) error {
 	return &restart{err}
 }
 
-// renumber takes a new producer id for everything that is left: with the next stream, so this one must be given up.
-// The lock is held.
+// resetProducer discards the producer ID and marks all batches as unsent. The caller must abandon the stream, because
+// only a new stream requests an ID. The caller holds the publisher's lock.
 func (q *publishQueue) renumber() {
 	q.hasProducer, q.draining, q.full = false, false, nil
 	for _, b := range q.batches {
@@ -212,9 +215,9 @@ func (q *publishQueue) renumber() {
 	}
 }
 
-// A publisher with StopOnError numbers its batches even if it does not retry. The broker stores no batch behind a
-// missing number, so a failure also rejects the batches in flight, and the publisher need not wait between batches.
-// The publisher's lock guards everything in this file.
+// A publisher with StopOnError uses sequence numbers even if it does not retry. The broker stores no batch after a
+// missing number, so a failure also rejects the batches in flight, and the publisher need not wait between batches. The
+// functions below require the publisher's lock.
 
 // stop records the first failure of a publish queue. The queue's goroutine then calls dropStopped.
 func (q *publishQueue) stop(cause error) {
@@ -241,9 +244,9 @@ func (q *publishQueue) dropStopped() {
 	}
 }
 
-// settleNumbered handles a failure response to an idempotent batch that is not retried. As for a plain publisher, a batch
-// that only went to the wrong broker is sent again. That happens under a new producer ID, after all responses have
-// arrived, so the number of batches in flight is not limited by the broker's deduplication window.
+// handleStopOnErrorFailure handles a failure response if the publisher has StopOnError but is not idempotent. As for a
+// plain publisher, a batch that only reached the wrong broker is resent. That happens under a new producer ID, after
+// all responses have arrived, so the broker's deduplication window does not limit the batches in flight.
 func (q *publishQueue) settleNumbered(b *batch, a answer) error {
 	var failure error
 	if a.refused != nil {

@@ -15,7 +15,7 @@ import (
 
 // leaders is a publisher's view of its stream's leaders. The publisher's lock guards it.
 type leaders struct {
-	// addrs has each shard's leader, or "" if the client could not connect to it.
+	// addrs contains each shard's leader, or "" if the client could not connect to it.
 	addrs []string
 	// interval separates lookups. It doubles from firstProbe to lastProbe while they find no change.
 	interval time.Duration
@@ -32,7 +32,8 @@ func (l *leaders) of(shard uint32) string {
 
 var errToLeader = errors.New("switching to the shard's leader")
 
-// checkLeaders starts a lookup if one is due. It is called for a batch that may have been forwarded. The lock is held.
+// checkLeaders starts a lookup if one is due. It is called for a batch that may have been forwarded. The caller holds
+// mu.
 func (p *Publisher) checkLeaders() {
 	l := &p.leaders
 	if l.running || p.closed || time.Since(l.last) < l.interval {
@@ -76,7 +77,7 @@ func (p *Publisher) reachableLeaders(keyed bool) ([]string, error) {
 	return addrs, nil
 }
 
-// useLeaders points each publish queue at its leader. The lock is held.
+// useLeaders directs each publish queue to its leader. The caller holds mu.
 func (p *Publisher) useLeaders(addrs []string) {
 	if !slices.Equal(addrs, p.leaders.addrs) {
 		p.leaders.addrs, p.leaders.interval = addrs, firstProbe
@@ -90,8 +91,8 @@ func (p *Publisher) useLeaders(addrs []string) {
 	}
 }
 
-// moveTo switches to a broker once all batches in flight are acknowledged, which preserves their order and resends
-// nothing. If leader is empty, the queue stays where it is. The lock is held.
+// moveTo switches to a broker once all batches in flight are acknowledged, which preserves their order without a
+// resend. If leader is empty, the queue keeps its broker. The caller holds the publisher's lock.
 func (q *publishQueue) moveTo(leader string) {
 	q.leader = leader
 	switch {
@@ -105,7 +106,7 @@ func (q *publishQueue) moveTo(leader string) {
 }
 
 // An idempotent publisher has a publish queue per shard, because sequence numbers are per shard. Other publishers have
-// one per leader, so a shard changes queues with its leader. The publisher's lock guards everything in this file.
+// one per leader, so a shard changes queues with its leader. The functions below require the publisher's lock.
 
 // span is a shard's consecutive batches in one publish queue. They are sent only after all batches of the shard's
 // earlier spans have completed. A batch only ever waits for older ones, so queues cannot deadlock.
@@ -133,7 +134,7 @@ func (p *Publisher) enqueue(m *Message, attributes *wire.Attributes) *Pending {
 	return pending
 }
 
-// spanFor returns the span that takes a shard's new batches.
+// spanFor returns the span that receives a shard's new batches.
 func (p *Publisher) spanFor(shard uint32) *span {
 	last, leader := p.spans[shard], p.leaders.of(shard)
 	if last != nil && (leader == "" || last.queue.leader == leader) {

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// maxWrite is how much goes into one Write: enough that its cost does not show.
+	// maxWriteSize limits the bytes of one Write. It is large enough to amortize the cost of the call.
 	maxWrite = 256 << 10
-	// maxIdempotent bounds the batches of an idempotent publish queue that are sent and not answered. The broker recognises
-	// the last 64 batches of a producer, so every one of these would be.
+	// maxIdempotentInflight limits the unacknowledged batches of an idempotent queue. It must not exceed the broker's
+	// deduplication window, which is 64 batches per producer.
 	maxIdempotent = 32
-	// maxFree bounds the buffers that a publisher keeps, and keepRecords their size.
+	// These limit the number and size of the buffers in Publisher.free.
 	maxFree     = 32
 	keepRecords = 256 << 10
 )
 
-// publishQueue holds a publisher's pending batches and the QUIC stream they are sent on. Its state is guarded by
-// the publisher's lock, which every method in this file requires.
+// publishQueue contains a publisher's pending batches and the stream that they are sent on. The publisher's lock guards
+// its state, and every publishQueue method in this file requires that lock.
 type publishQueue struct {
 	p *Publisher
 	// shard is the one shard of an idempotent publish queue. Other queues ignore it.
@@ -29,58 +29,59 @@ type publishQueue struct {
 	// leader is the broker that leads the queue's shards, or "" if it is unknown or unreachable.
 	leader string
 
-	// batches holds the unfinished batches, in their order: batches[i] has the id base+i, nil if it finished
-	// before those in front of it. batches[:next] was sent on the present stream.
+	// batches contains the unfinished batches in order. batches[i] has the ID base+i, and is nil if it finished before an
+	// earlier batch. batches[:next] were sent on the current stream.
 	batches []*batch
 	base    uint64
 	next    int
-	// open holds, by shard, the batch that records may still be added to; it is in the queue at or behind next.
+	// open contains, for each shard, the batch that accepts new records. That batch is in batches[next:].
 	open []*batch
 
-	// parked says that the writer sleeps; wake (cap 1) wakes it up.
+	// parked is set while the writer waits on wake, which has capacity 1.
 	parked bool
 	wake   chan struct{}
-	// stream is what the publish queue writes to, nil while there is none.
+	// stream is the current stream, or nil if there is none.
 	stream *publishStream
 	pin    pinner
-	// writing is when the present Write began, zero if there is none.
+	// writeStart is when the Write in progress began, or zero if there is none.
 	writing time.Time
-	// loneAt is when the last write ended if it had a single record, and otherwise zero.
+	// singleWriteAt is when the last write ended if it had a single record, and otherwise zero.
 	loneAt time.Time
-	// declined is a direct write that the stream did not accept. The writer sends it next.
+	// deferredWrite is a direct write that the stream did not accept. The writer sends it next.
 	declined outgoing
-	// inflight counts batches of this stream without an answer.
+	// inflight counts the batches on this stream that await a response.
 	inflight int
-	// late counts answers that may still come for batches that were given up.
+	// lateResponses counts the responses that may still arrive for batches that timed out.
 	late int
 	// lastStored is the highest id of an acknowledged batch.
 	lastStored uint64
 
-	// The producer of an idempotent publish queue: sequences count from 0 for each producer id.
+	// These fields identify an idempotent queue's producer. Sequence numbers start at 0 for each producer ID.
 	producer     uint64
 	hasProducer  bool
 	nextSequence uint64
 
-	// draining says that the number broken can never be filled: nothing is sent any more until all that was sent under
-	// this producer id is answered.
+	// draining is set when missingSequence will never be stored. The queue sends nothing until every batch sent under
+	// this producer ID has a response.
 	draining bool
 	broken   uint64
-	// full says that it cannot be filled because the stream has no room: then there is none for what follows either.
+	// streamFull is set if missingSequence was rejected because the stream is full. Later batches fail with it too.
 	full *Error
-	// stopped is the error for the batches behind a failed one, if the publisher has StopOnError.
+	// stopped is the error for the batches after a failed one, if the publisher has StopOnError.
 	stopped error
 
-	// failures counts what went wrong since the last answer, trouble is the last of it, and pause the wait that a
-	// broker has asked for.
+	// failures counts the errors since the last acknowledgement, and lastErr is the most recent one. retryAfter is the
+	// delay that a broker requested.
 	failures int
 	trouble  error
 	pause    time.Duration
-	// hold keeps everything back until then: a batch that a broker has refused for now is to be sent again.
+	// notBefore delays all sending after a retryable rejection.
 	hold time.Time
-	// leaving says why nothing more is sent on this stream: the broker cannot serve or does not lead, and another one is asked as
-	// soon as all that was sent is answered.
+	// leaveReason is set when the broker cannot serve or does not lead the shard. The queue stops sending, and switches
+	// brokers once no batch is in flight.
 	leaving error
-	// addr is the broker to use, "" for any; hops counts the redirects since the last answer.
+	// addr is the broker for the next stream, or "" for any. redirects counts the redirects since the last
+	// acknowledgement.
 	addr string
 	hops int
 }
@@ -89,8 +90,8 @@ func newPublishQueue(p *Publisher, shard uint32) *publishQueue {
 	return &publishQueue{p: p, shard: shard, base: 1, wake: make(chan struct{}, 1)}
 }
 
-// add appends a record, for which room was taken, to the batch that it belongs to. It reports whether the batch has
-// become due for the writer.
+// add appends a record to its shard's open batch. The caller has acquired budget for the record. due reports whether
+// the batch is new or sealed, so that the writer must be woken.
 func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool) {
 	size := recordSize(m, a)
 	slot, keyed := q.slot(m)
@@ -128,7 +129,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	return b.pending(), fresh || b.full
 }
 
-// slot is the index in open for a message, and says whether its batch goes out with a key.
+// slot returns a message's index in open, and reports whether its batch is sent with a key.
 func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 	if m.keyed() {
 		r := q.p.routing
@@ -138,7 +139,7 @@ func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 		}
 	}
 	if q.p.cfg.numbers() {
-		slot = 0 // a publish queue of its own
+		slot = 0 // the queue has only one shard
 	}
 	for len(q.open) <= slot {
 		q.open = append(q.open, nil)
@@ -146,7 +147,7 @@ func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 	return slot, keyed
 }
 
-// accepts says whether a batch of the right slot can take one more record.
+// accepts reports whether m can be added to b, the open batch of its slot.
 func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool {
 	if b.size+size > q.p.cfg.MaxBatchBytes {
 		return false
@@ -157,18 +158,18 @@ func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool 
 	return true
 }
 
-// rouse wakes the writer if it sleeps.
+// wakeWriter wakes the writer if it is parked.
 func (q *publishQueue) rouse() {
 	if q.parked {
 		q.parked = false
 		select {
 		case q.wake <- struct{}{}:
-		default: // one is under way
+		default: // a wake-up is already pending
 		}
 	}
 }
 
-// wait is how long the batch at next lingers: 0 if it is due, and -1 if there is nothing to send.
+// sendDelay returns the time until batches[next] is due: 0 if it is due now, or -1 if nothing can be sent.
 func (q *publishQueue) wait(now time.Time) time.Duration {
 	for q.next < len(q.batches) && q.batches[q.next] == nil {
 		q.next++
@@ -194,7 +195,8 @@ func (q *publishQueue) wait(now time.Time) time.Duration {
 	return max(0, p.cfg.Linger-now.Sub(q.batches[q.next].created))
 }
 
-// take encodes batches that are due behind out and counts them as sent. The caller writes them at once.
+// encodeDue appends the frames of the due batches to out and marks the batches as sent. The caller must write them
+// next.
 func (q *publishQueue) take(out []byte, now time.Time) []byte {
 	p := q.p
 	for q.wait(now) == 0 {
@@ -235,7 +237,7 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 	return out
 }
 
-// detach ends the adding to a batch.
+// seal stops adding records to b.
 func (q *publishQueue) detach(b *batch) {
 	b.full = true
 	for i, o := range q.open {
@@ -245,7 +247,7 @@ func (q *publishQueue) detach(b *batch) {
 	}
 }
 
-// find returns the batch that an answer is for.
+// find returns the unfinished batch with this ID if it was sent on the current stream, and otherwise nil.
 func (q *publishQueue) find(id uint64) *batch {
 	if id < q.base || id-q.base >= uint64(q.next) {
 		return nil
@@ -253,7 +255,7 @@ func (q *publishQueue) find(id uint64) *batch {
 	return q.batches[id-q.base]
 }
 
-// finish settles a batch.
+// finish completes a batch with err, or successfully if err is nil, and releases its budget.
 func (q *publishQueue) finish(b *batch, err error) {
 	p := q.p
 	i := int(b.id - q.base)
@@ -287,25 +289,25 @@ func (q *publishQueue) trim() {
 	}
 }
 
-// requeue gives a batch a new place at the end, to be sent again.
+// requeue moves a batch to the end of the queue, under a new ID, to be resent.
 func (q *publishQueue) requeue(b *batch) {
 	i := int(b.id - q.base)
 	q.batches[i] = nil
-	b.leaveSpan() // it will follow newer batches, which must not wait for it
+	b.leaveSpan() // it now follows newer batches, which must not wait for it
 	q.answered()
 	q.trim()
 	b.id = q.base + uint64(len(q.batches))
 	q.batches = append(q.batches, b)
 }
 
-// finishAll settles what is left, sent or not.
+// finishAll fails all unfinished batches, whether or not they were sent.
 func (q *publishQueue) finishAll(cause error) {
 	for _, b := range q.unfinished(len(q.batches)) {
 		q.finish(b, q.givenUp(b, cause))
 	}
 }
 
-// unfinished lists what is left of the first n in the queue.
+// unfinished returns a copy of batches[:n] without the finished batches.
 func (q *publishQueue) unfinished(n int) []*batch {
 	var left []*batch
 	for _, b := range q.batches[:n] {
@@ -316,7 +318,8 @@ func (q *publishQueue) unfinished(n int) []*batch {
 	return left
 }
 
-// givenUp is what becomes of a batch because of cause. One that was never written is known not to be stored.
+// failureFor returns the error for a batch that is abandoned because of cause. Only a batch that was never written is
+// known not to be stored.
 func (q *publishQueue) givenUp(b *batch, cause error) error {
 	if b.sent > 0 {
 		return unknownOutcome(cause)
@@ -331,7 +334,7 @@ func (q *publishQueue) givenUp(b *batch, cause error) error {
 }
 
 // rejectHeaders fails a batch with headers that the broker cannot store, and reports whether the stream is still
-// usable. The lock is held.
+// usable.
 func (q *publishQueue) rejectHeaders(b *batch) bool {
 	switch {
 	case b.numbered: // later batches would wait for its sequence number
@@ -345,7 +348,7 @@ func (q *publishQueue) rejectHeaders(b *batch) bool {
 	return true
 }
 
-// arm makes sure that batches are looked at before the first one is overdue. The lock is held.
+// armExpiry starts the timer that enforces Config.PublishTimeout, unless it is running. The caller holds mu.
 func (p *Publisher) arm() {
 	if !p.armed {
 		p.armIn(p.client.cfg.PublishTimeout)
@@ -361,7 +364,7 @@ func (p *Publisher) armIn(d time.Duration) {
 	}
 }
 
-// expire settles what is overdue.
+// expire fails the batches that have timed out, and restarts the timer for the oldest remaining batch.
 func (p *Publisher) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -389,12 +392,12 @@ func (p *Publisher) expire() {
 	}
 }
 
-// expire settles the batches of a publish queue that were made before since. The lock is held.
+// expire fails the batches that were created before since.
 func (q *publishQueue) expire(since time.Time) {
 	p := q.p
 	err := fmt.Errorf("no response within %v", p.client.cfg.PublishTimeout)
 	if !q.writing.IsZero() && q.writing.Before(since) {
-		// The broker has not read for as long: a new stream may be better off.
+		// A write has been blocked for the whole timeout, so try a new stream.
 		q.stream.fail(err)
 	}
 	for _, b := range q.unfinished(len(q.batches)) {
@@ -405,7 +408,7 @@ func (q *publishQueue) expire(since time.Time) {
 		case b.sent == 0:
 			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.trouble)})
 		case p.cfg.Idempotent:
-			// It may be stored or not, and so may those behind it. Nothing can follow it under this producer.
+			// The outcome of this batch and of later ones is unknown, so the producer ID cannot be used again.
 			if e := q.newEpoch(unknownOutcome(q.withLastFailure(err))); q.stream != nil {
 				q.stream.fail(e)
 			}
@@ -426,7 +429,7 @@ func (q *publishQueue) withLastFailure(err error) error {
 	return fmt.Errorf("%w; last failure: %s", err, q.trouble.Error())
 }
 
-// queueIndex is where a batch is in the queue, -1 if it is finished. The lock is held.
+// queueIndex returns the index of b in batches, or -1 if b is finished.
 func (q *publishQueue) queueIndex(b *batch) int {
 	if b.id < q.base || b.id-q.base >= uint64(len(q.batches)) || q.batches[b.id-q.base] != b {
 		return -1

@@ -15,21 +15,21 @@ const (
 	initialRoutingAge = time.Second
 )
 
-// routing is how a publisher finds the shard of a key.
+// routing maps a publisher's keys to shards.
 type routing struct {
 	Shards
-	// known is false if the broker cannot be asked. Then one key at a time is sent under its own name, and the broker
-	// finds the shard.
+	// known is false if the broker does not support shard lookups. Each batch then has a single key, which the broker
+	// maps to a shard.
 	known bool
 	asked time.Time
 }
 
-// shard is where a message goes. It is only right if the routing is known, or the message has no key.
+// shard returns the shard of m. The result is valid only if the routing is known or m has no key.
 func (r *routing) shard(m *Message) uint32 {
 	return wire.ShardOf(m.Key, m.keyed(), r.Count, r.Routing)
 }
 
-// routes remembers the routing of streams for all publishers of a client.
+// routes caches the routing of streams for all publishers of a client.
 type routes struct {
 	mu     sync.Mutex
 	byName map[Stream]*routing // guarded by mu
@@ -43,8 +43,8 @@ func (rs *routes) store(s Stream, r *routing) {
 	rs.byName[s] = r
 }
 
-// routing returns what is known of a stream, and asks for it if that is too old. Callers that come at the same time may
-// ask twice, which does no harm.
+// routing returns a stream's cached routing, or looks it up if it is older than maxAge. Concurrent callers may send
+// duplicate lookups, which is harmless.
 func (c *Client) routing(ctx context.Context, s Stream, maxAge time.Duration) (*routing, error) {
 	c.routes.mu.Lock()
 	r := c.routes.byName[s]
@@ -65,7 +65,7 @@ func (c *Client) routing(ctx context.Context, s Stream, maxAge time.Duration) (*
 	return r, nil
 }
 
-// findRouting asks for the stream's shards. The lock is held, and released while the broker is asked.
+// findRouting looks up the stream's shards. The caller holds mu, which is released during the lookup.
 func (p *Publisher) findRouting(ctx context.Context) error {
 	p.mu.Unlock()
 	r, err := p.client.routing(ctx, p.stream, initialRoutingAge)
@@ -83,7 +83,7 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 	return nil
 }
 
-// useRouting changes the routing. What was begun under another one is not added to any more. The lock is held.
+// useRouting sets the routing. If the shards have changed, it seals the open batches. The caller holds mu.
 func (p *Publisher) useRouting(r *routing) {
 	if p.routing != nil && p.routing.Shards != r.Shards {
 		for _, q := range p.queues {
@@ -99,14 +99,14 @@ func (p *Publisher) useRouting(r *routing) {
 	p.routing = r
 }
 
-// refreshRouting looks whether the stream has more shards by now, in the background. The lock is held.
+// refreshRouting starts a background lookup if the routing is older than routingAge. The caller holds mu.
 func (p *Publisher) refreshRouting(now time.Time) {
 	if now.Sub(p.routing.asked) >= routingAge {
 		p.lookUpRouting(routingAge)
 	}
 }
 
-// lookUpRouting replaces the routing in the background with one no older than maxAge. The lock is held.
+// lookUpRouting replaces the routing in the background with one no older than maxAge. The caller holds mu.
 func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 	if p.refreshing || p.closed {
 		return
@@ -130,7 +130,7 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 		}
 		if r == nil {
 			again := *p.routing
-			again.asked = time.Now() // not at once
+			again.asked = time.Now() // postpones the next lookup
 			r = &again
 		}
 		if r.known || !p.cfg.numbers() {
@@ -143,7 +143,7 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 // count that it was built with. Pinning that count makes the broker select the same shard on every attempt, which is
 // also where an idempotent batch is deduplicated.
 
-// pinner tracks the shard count that is pinned on one QUIC stream.
+// pinner tracks the shard count that is pinned on one publish stream.
 type pinner struct {
 	supported bool
 	pinned    Shards
@@ -165,7 +165,7 @@ func (s Shards) extends(earlier Shards) bool {
 	return s.Routing == earlier.Routing && s.Count >= earlier.Count
 }
 
-// shardsChanged handles a broker's notice. The lock is held.
+// shardsChanged handles a shards_changed notice. The caller holds mu.
 func (p *Publisher) shardsChanged(to Shards) {
 	switch {
 	case p.routing == nil || p.routing.Shards == to:
@@ -178,8 +178,8 @@ func (p *Publisher) shardsChanged(to Shards) {
 	}
 }
 
-// checkMismatch makes an error final if the batch was built for a stream that has since been recreated with other
-// shards. The lock is held.
+// checkMismatch marks an error as fatal if the batch was built for a stream that has since been recreated with other
+// shards. The caller holds mu.
 func (p *Publisher) checkMismatch(b *batch, failed *Error) {
 	switch {
 	case failed == nil || failed.Reason != wire.ReasonShardsMismatch || p.routing == nil:

@@ -12,15 +12,15 @@ import (
 	"felix.dev/felix/client/internal/backoff"
 )
 
-// publishStream is the QUIC stream of a publish queue.
+// publishStream is the network stream of a publish queue or a Forwarder.
 type publishStream struct {
 	*control
-	addr string // of the broker
+	addr string // the broker's address
 	once sync.Once
 	dead chan struct{} // closed by fail
-	err  error         // why; set before dead is closed
-	// finishing says that the sending side was finished: the end of the other side is no loss then, and what is still
-	// on its way must not be taken back.
+	err  error         // the first failure; set before failed is closed
+	// finishing is set once the send side is being closed gracefully. The end of the receive side is then expected, and
+	// the send side must not be reset, because that could discard undelivered data.
 	finishing atomic.Bool
 	// canPin reports whether the broker accepts pin_shards.
 	canPin bool
@@ -47,7 +47,7 @@ func (cn *conn) allowsDirectPublish() bool {
 	return !cn.client.cfg.NoDirectPublish && cn.flags.Has(wire.FlagAckOwner) && cn.featuresHi.Has(wire.FeatureHiResharding)
 }
 
-// fail gives the stream up. The first reason counts.
+// fail cancels the stream. Only the first call has an effect.
 func (st *publishStream) fail(err error) {
 	st.once.Do(func() {
 		st.err = err
@@ -59,7 +59,7 @@ func (st *publishStream) fail(err error) {
 	})
 }
 
-// connect opens a stream and, for an idempotent publish queue, gets its producer id.
+// connect opens a stream and, if the queue needs one, requests a producer ID.
 func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	q.p.mu.Lock()
 	addr := q.addr
@@ -71,13 +71,13 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 		cn, st, err = q.openStream(ctx, "")
 	}
 	if err != nil {
-		q.use("") // ask any broker the next time
+		q.use("") // try any broker next time
 		return nil, err
 	}
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.drop()
-			if credentialsEnded(err) != nil { // the spare stream has outlived its token
+			if credentialsEnded(err) != nil { // the connection's initial stream has outlived its token
 				return q.connect(ctx)
 			}
 			q.use(q.p.client.instead(cn.Addr, err))
@@ -87,22 +87,22 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	return newPublishStream(cn, st), nil
 }
 
-// lacksProducer says that an idempotent publish queue has no producer id. It may lose the one that it has at any time: a publish that
-// takes too long gives it up.
+// lacksProducer reports whether the queue needs a producer ID and has none. A publish timeout can discard the ID at any
+// time.
 func (q *publishQueue) lacksProducer() bool {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	return q.p.cfg.numbers() && !q.hasProducer
 }
 
-// use chooses the broker for the next stream.
+// setAddr selects the broker for the next stream.
 func (q *publishQueue) use(addr string) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	q.addr = addr
 }
 
-// openStream opens a stream at a broker, "" for any.
+// openStream opens a stream to the broker at addr, or to any broker if addr is empty.
 func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *control, error) {
 	cn, err := q.p.client.pool.Get(ctx, addr, false)
 	if err != nil {
@@ -115,7 +115,7 @@ func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *con
 	return cn, st, err
 }
 
-// supported says whether the broker takes what this publisher sends.
+// checkSupport returns an *UnsupportedError if the broker lacks a feature that the publisher uses.
 func (q *publishQueue) supported(cn *conn) error {
 	cfg := &q.p.cfg
 	q.p.mu.Lock()
@@ -132,8 +132,8 @@ func (q *publishQueue) supported(cn *conn) error {
 	return nil
 }
 
-// finishStream ends the sending side and waits for the broker to end the other one, which tells that it has read
-// everything: without answers there is no other way to know.
+// finishStream closes the send side and waits for the broker to close the other side. For an Unacked publisher, that is
+// the only confirmation that the broker has read everything.
 func (q *publishQueue) finishStream(st *publishStream) {
 	st.finishing.Store(true)
 	if err := st.s.Close(); err != nil {
@@ -145,15 +145,15 @@ func (q *publishQueue) finishStream(st *publishStream) {
 	select {
 	case <-st.dead:
 	case <-timer.C:
-		// Only the reading: to reset the other side now could take back what is still on its way.
+		// Resetting the send side as well could discard undelivered data.
 		st.s.CancelRead(0)
 	}
 }
 
-// finishTimeout bounds the wait for a broker to end its side of a finished stream.
+// finishTimeout limits the wait for a broker to close its side of a finished stream.
 const finishTimeout = 2 * time.Second
 
-// run is the publish queue's goroutine: it gets a stream whenever there is something to send, and serves it.
+// run is the publish queue's goroutine. Whenever there are batches to send, it opens a stream and serves it.
 func (q *publishQueue) run() {
 	ctx := q.p.life
 	defer q.settleRest()
@@ -175,14 +175,15 @@ func (q *publishQueue) run() {
 	}
 }
 
-// settleRest settles what is left when the publisher is given up.
+// failRemaining fails the unfinished batches when the queue's goroutine exits.
 func (q *publishQueue) settleRest() {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	q.finishAll(ErrClosed)
 }
 
-// awaitWork waits until there is a batch. It returns false if there will be none.
+// awaitWork waits until the queue has a batch. It returns false if the publisher is aborted, or is closed and the queue
+// is empty.
 func (q *publishQueue) awaitWork(ctx context.Context) bool {
 	for {
 		q.p.mu.Lock()
@@ -205,7 +206,7 @@ func (q *publishQueue) awaitWork(ctx context.Context) bool {
 	}
 }
 
-// backOff waits after failures.
+// backOff sleeps if the previous attempt failed.
 func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	q.p.mu.Lock()
 	failures, pause := q.failures, q.pause
@@ -218,8 +219,8 @@ func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	return r.Wait(ctx, pause)
 }
 
-// connectFailed decides about what is waiting. Without sending again there is no use in keeping it: the caller is
-// told within one round over the brokers. Otherwise it waits for the next round, up to its time.
+// connectFailed handles a failure to open a stream. A publisher that retries keeps its batches, until they time out, if
+// the error is transient. Otherwise the batches fail immediately.
 func (q *publishQueue) connectFailed(err error) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
@@ -231,13 +232,13 @@ func (q *publishQueue) connectFailed(err error) {
 	q.finishAll(err)
 }
 
-// serve writes and reads until the stream is over.
+// serve runs the writer and the reader until the stream ends.
 func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.late, q.leaving = st, 0, 0, 0, nil
 	q.pin, q.loneAt, q.declined = pinner{supported: st.canPin}, time.Time{}, outgoing{}
 	q.p.mu.Unlock()
-	if q.lacksProducer() { // since the stream was opened: nothing could be sent on it
+	if q.lacksProducer() { // the ID was discarded after connect, so nothing can be sent
 		st.fail(&restart{errNewProducer})
 	}
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
@@ -245,7 +246,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	var reading sync.WaitGroup
 	reading.Go(func() { st.fail(q.readAnswers(st)) })
 	if err := q.write(st); err != nil {
-		// A broker that stops reading may have said why: the reader is left a moment to find out.
+		// A broker that stops reading may have sent an error, so give the reader time to receive it.
 		st.s.CancelWrite(0)
 		_ = st.s.SetReadDeadline(time.Now().Add(lastWords)) // fails only if the stream is closed
 		reading.Wait()
@@ -255,10 +256,10 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	reading.Wait()
 }
 
-// lastWords bounds the wait for the reason when a stream cannot be written to any more.
+// finalErrorTimeout limits the wait for the broker's error message after a write has failed.
 const lastWords = time.Second
 
-// write is the writer's loop. It returns nil when the publisher is closed and everything is answered.
+// write is the writer's loop. It returns nil when the publisher is closed and all batches have finished.
 func (q *publishQueue) write(st *publishStream) error {
 	p := q.p
 	var buf []byte
@@ -310,7 +311,7 @@ func (q *publishQueue) write(st *publishStream) error {
 		}
 		select {
 		case <-q.wake:
-			// Those who are about to publish in the same moment get into the same batch.
+			// Yield, so that concurrent Publish calls can join the same batch.
 			runtime.Gosched()
 		case <-linger:
 		case <-st.dead:
@@ -319,7 +320,7 @@ func (q *publishQueue) write(st *publishStream) error {
 	}
 }
 
-// streamOver decides about what was sent and has no answer.
+// handleStreamEnd resolves the batches of a stream that has ended, and logs a warning if any were unfinished.
 func (q *publishQueue) streamOver(st *publishStream) {
 	p := q.p
 	if left := q.settleStream(st.addr, st.err); left > 0 && p.life.Err() == nil {
@@ -328,7 +329,8 @@ func (q *publishQueue) streamOver(st *publishStream) {
 	}
 }
 
-// settleStream returns how many batches were not answered when the stream ended.
+// resolveInflight selects the next broker, and fails the sent batches that cannot be resent. It returns the number of
+// batches that were unfinished when the stream ended.
 func (q *publishQueue) settleStream(addr string, why error) int {
 	p := q.p
 	p.mu.Lock()
@@ -342,11 +344,11 @@ func (q *publishQueue) settleStream(addr string, why error) int {
 	switch {
 	case isDraining(why):
 		p.client.pool.MarkDraining(addr)
-		q.addr = "" // whoever is connected
+		q.addr = "" // prefer a broker that is already connected
 	case movesOver(why):
 		q.addr = p.client.pool.FailOver(addr)
 	case !isA[*redirect](why):
-		q.addr = "" // whichever broker is there
+		q.addr = "" // any broker
 	}
 	waiting := len(q.unfinished(len(q.batches)))
 	if waiting > 0 && !isA[*redirect](why) {
@@ -373,15 +375,15 @@ func (q *publishQueue) settleStream(addr string, why error) int {
 const (
 	// directBytes is the largest record that Publish writes itself. Its frame fits one packet.
 	directBytes = 1000
-	// directGap is the pause after a write that makes the next record a lone one. Closer records are batched.
+	// directGap is the minimum time between a write and a direct write. Records that arrive sooner are batched.
 	directGap = 200 * time.Microsecond
 )
 
-// outgoing is the content of one write. The publisher's lock guards everything in this file.
+// outgoing is the content of one write. The functions below require the publisher's lock.
 type outgoing struct {
 	frames   []byte
 	from, to uint64 // the batches have IDs in [from, to)
-	lone     bool   // it has a single record
+	lone     bool   // the write contains exactly one record
 }
 
 // takeOutgoing appends the batches that are due to buf, and counts them as sent.
@@ -395,7 +397,7 @@ func (q *publishQueue) takeOutgoing(buf []byte, now time.Time) outgoing {
 	return out
 }
 
-// wrote records a successful write, which completes the batches of an unacknowledged publisher.
+// recordWrite records a successful write, which completes the batches of an Unacked publisher.
 func (q *publishQueue) wrote(out outgoing) {
 	if q.loneAt = (time.Time{}); out.lone {
 		q.loneAt = time.Now()

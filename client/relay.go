@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/multiplex"
 )
 
-// Frame is one batch of records as the broker sent it.
+// Frame is one encoded batch of records, as returned by [Subscription.NextFrames].
 type Frame struct {
 	// Base is the offset of the first record. Offsets within a frame are consecutive.
 	Base    uint64
@@ -22,15 +22,14 @@ type Frame struct {
 // Next returns the offset that follows the frame's last record.
 func (f *Frame) Next() uint64 { return f.Base + uint64(f.Records.Count) }
 
-// maxFrames bounds what NextFrames returns at once.
+// maxFrames limits the frames that one call to NextFrames returns.
 const maxFrames = 256
 
-// errNoOffsets ends a subscription that is read in frames.
 var errNoOffsets = errors.New("felix: NextFrames requires a stream with offsets")
 
-// NextFrames is like NextBatch, but returns one or more whole frames without splitting them into events. Relays use
-// it to forward records. The frames are valid until the next call. Do not mix NextFrames with Next or NextBatch on
-// one subscription.
+// NextFrames is like NextBatch, but returns one or more whole frames without splitting them into events. It exists for
+// relays and bulk export. The frames are valid until the next call. Do not mix NextFrames with Next or NextBatch on one
+// subscription.
 func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return nil, errBusy
@@ -66,24 +65,24 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 	}
 }
 
-// Description holds the stream metadata that a relay needs.
+// Description is for relays only. It contains the stream metadata that [Client.Describe] returns.
 type Description struct {
 	Shards
-	// Details holds the stream's settings. It is nil if the broker does not report them.
+	// Details contains the stream's settings. It is nil if the broker does not report them.
 	Details *wire.StreamDetails
 }
 
-// Describe is like Shards, but also returns the stream settings that a relay needs. via lists the relays that the
-// request has passed through, including the caller.
+// Describe is for relays only. It is like [Client.Shards], but also returns the stream's settings. via lists the relays
+// that the request has passed through, including the caller.
 func (c *Client) Describe(ctx context.Context, s Stream, via []string) (Description, error) {
 	return c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via})
 }
 
-// Request sends a protocol message to the leader of its shard and returns the response. Relays use it to forward
-// requests, with origin describing their own client. Applications should use the typed methods.
+// Request is for brokers and relays only. It sends a protocol message to the leader of its shard and returns the
+// response. origin describes the client whose request is being forwarded. Applications should use the typed methods.
 //
-// It retries for up to Config.RequestTimeout, but never resends a write that may have been applied. The error of such
-// a write matches ErrOutcomeUnknown.
+// It retries for up to Config.RequestTimeout, but never resends a write that may have been applied. The error of such a
+// write matches ErrOutcomeUnknown.
 func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin *wire.Origin) (wire.Message, error) {
 	r := shardRequest{client: c, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
 	r.route = c.requestRoutes.get(&r.target)

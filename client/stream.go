@@ -17,7 +17,7 @@ type Stream struct {
 // String returns "namespace/name".
 func (s Stream) String() string { return s.Namespace + "/" + s.Name }
 
-// validate checks what the wire can carry; whether the stream exists is the broker's to say.
+// validate checks that the names can be encoded. It does not check that the stream exists.
 func (s Stream) validate() error {
 	var errs []error
 	for _, p := range []struct{ part, value string }{{"namespace", s.Namespace}, {"name", s.Name}} {
@@ -31,10 +31,10 @@ func (s Stream) validate() error {
 	return errors.Join(errs...)
 }
 
-// maxNameLen is what the u16 length of a name on the wire can say.
+// maxNameLen is the longest name or key that a 16-bit length prefix allows.
 const maxNameLen = 1<<16 - 1
 
-// Shards holds a stream's shard count and the method that maps keys to shards.
+// Shards contains a stream's shard count and the method that maps keys to shards.
 type Shards struct {
 	Count   uint32
 	Routing wire.Routing

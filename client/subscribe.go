@@ -79,7 +79,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		dec: decoder{id: a.id, want: a.start, known: a.hasOffsets, metadata: cfg.Metadata},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
-		// Offsets between what was asked for and what is delivered first are explained by the first batch, or lost.
+		// If delivery starts after the requested offset, the first batch shows whether the difference was skipped or lost.
 		sub.dec.want = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.want)

@@ -26,31 +26,31 @@ type Subscription struct {
 	live   uint64
 	offs   bool // the stream has offsets
 
-	// shut is the subscription's own lifetime: it ends with Close. It is no caller's context.
+	// lifetime ends with Close. It is independent of any caller's context.
 	shut     context.Context
 	shutDown context.CancelFunc
 	position atomic.Uint64
-	busy     atomic.Bool // a Next or NextBatch is running
+	busy     atomic.Bool // a read call is in progress
 
 	mu sync.Mutex
-	// attached is the event stream to interrupt or to leave, nil while there is none. Guarded by mu.
+	// attached is the current event stream, or nil if there is none. Guarded by mu.
 	attached *attachment
-	// watch is the interruption by the context that is waited with at present. Guarded by mu.
+	// watch interrupts a blocked read when the caller's context ends. Guarded by mu.
 	watch watch
 
-	// What follows belongs to the goroutine that calls Next or NextBatch.
+	// Only the reading goroutine uses the remaining fields.
 
-	in     *attachment // as attached, nil between event streams
+	in     *attachment // the reader's copy of attached; nil between event streams
 	dec    decoder
-	events []Event // decoded and not returned, from cursor on
-	frames []Frame // what NextFrames has returned
+	events []Event // events[cursor:] are decoded but not yet returned
+	frames []Frame // the last result of NextFrames
 	cursor int
 	retry  *backoff.Backoff
-	loss   *loss // why there is no event stream, nil while there is one
-	final  error // returned for ever
+	loss   *loss // nil while there is an event stream
+	final  error // once set, every read returns it
 }
 
-// maxBatchEvents bounds what NextBatch returns at once, and with it the memory of the slice.
+// maxBatchEvents limits the events that NextBatch returns, and thus the size of the events slice.
 const maxBatchEvents = 1024
 
 // Next blocks until an event is available and returns it. The caller owns the payload. Next returns io.EOF if the
@@ -90,14 +90,14 @@ func (s *Subscription) NextBatch(ctx context.Context) ([]Event, error) {
 
 var errBusy = errors.New("felix: Next or NextBatch is already running in another goroutine")
 
-// returned moves the position behind the last event handed out.
+// advancePosition sets the position to the offset after the last event returned.
 func (s *Subscription) returned(last *Event) {
 	if last.HasOffset {
 		s.position.Store(last.Offset + 1)
 	}
 }
 
-// ready makes sure that there is an event to return.
+// awaitEvents blocks until events[cursor] exists. It resumes the subscription if necessary.
 func (s *Subscription) ready(ctx context.Context) error {
 	if s.cursor < len(s.events) {
 		return s.check(ctx)
@@ -117,7 +117,7 @@ func (s *Subscription) ready(ctx context.Context) error {
 		s.events, end, err = s.dec.decode(s.events, s.in.Frames, maxBatchEvents, s.gap)
 		switch {
 		case len(s.events) > 0:
-			// An error stands in the buffer still and comes up in the next call.
+			// A malformed frame stays in the buffer, so the next call reports err.
 			s.retry.Reset()
 			return nil
 		case err != nil:
@@ -132,7 +132,7 @@ func (s *Subscription) ready(ctx context.Context) error {
 	}
 }
 
-// check is what ends a call before anything is read.
+// checkOpen returns an error if the subscription or ctx has ended.
 func (s *Subscription) check(ctx context.Context) error {
 	if s.isShut() {
 		return ErrClosed
@@ -143,7 +143,7 @@ func (s *Subscription) check(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// fill reads from the event stream. It returns an error only if the call is over.
+// fill reads from the event stream. If the stream is lost, it records the interruption and returns nil.
 func (s *Subscription) fill(ctx context.Context) error {
 	s.watchFor(ctx)
 	err := s.in.Frames.Fill()
@@ -151,7 +151,7 @@ func (s *Subscription) fill(ctx context.Context) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		// Only a context sets the deadline: this one's, or an earlier one's at the last moment.
+		// Only contextWatch sets a deadline, for this call's context or, in a race, for an earlier one.
 		s.in.Frames.ClearError()
 		return nil
 	case s.isShut():
@@ -169,14 +169,13 @@ func (s *Subscription) fill(ctx context.Context) error {
 
 func (s *Subscription) isShut() bool { return s.shut.Err() != nil }
 
-// gap reports lost offsets.
 func (s *Subscription) gap(from, to uint64) {
 	if s.cfg.OnGap != nil {
 		s.cfg.OnGap(from, to)
 	}
 }
 
-// finish ends the subscription from within, for ever.
+// finish ends the subscription permanently with err.
 func (s *Subscription) finish(err error) error {
 	s.final = err
 	s.end()
@@ -208,7 +207,7 @@ func (s *Subscription) Close() error {
 	return nil
 }
 
-// end gives up what the subscription holds. Next may still be reading: it is woken up.
+// release closes the event stream, which wakes a blocked read, and unregisters the subscription.
 func (s *Subscription) end() {
 	s.mu.Lock()
 	a := s.attached
@@ -221,19 +220,19 @@ func (s *Subscription) end() {
 	s.client.forget(s)
 }
 
-// watch lets a context interrupt the reads of a subscription. It stays in place from one call to the next while they
-// come with the same context, so that a reader that waits often does not pay for it each time.
+// contextWatch lets a context interrupt a subscription's reads. It stays registered while consecutive calls use the
+// same context, which avoids a context.AfterFunc for each read.
 type watch struct {
-	// done identifies the context; nil: none is watched.
+	// done identifies the watched context. It is nil if there is none.
 	done <-chan struct{}
 	off  func() bool
-	// turn tells an interruption that comes late that it is not wanted any more.
+	// generation increases at each stop, so that a late callback has no effect.
 	turn uint64
-	// fired says that the deadline of the event stream is in the past.
+	// fired is set while the event stream's read deadline is in the past.
 	fired bool
 }
 
-// stop ends the watch. The subscription's lock is held.
+// stop unregisters the watch. The caller holds Subscription.mu.
 func (w *watch) stop() {
 	if w.off != nil {
 		w.off()
@@ -242,7 +241,7 @@ func (w *watch) stop() {
 	w.turn++
 }
 
-// watchFor makes ctx interrupt the read that follows.
+// watchContext arranges for ctx to interrupt the next read.
 func (s *Subscription) watchFor(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -270,10 +269,10 @@ func (s *Subscription) watchFor(ctx context.Context) {
 	})
 }
 
-// setDeadline reaches the event stream there is, if any. The lock is held.
+// setDeadline sets the read deadline of the current event stream, if there is one. The caller holds mu.
 func (s *Subscription) setDeadline(t time.Time) {
 	if s.attached != nil {
-		// It only fails on a stream that is closed already.
+		// It fails only if the stream is already closed.
 		_ = s.attached.Receiver.SetReadDeadline(t)
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"felix.dev/felix/client/internal/eventstream"
 )
 
-// maxHops bounds how often one request follows not_leader.
+// maxRedirects limits the redirects that one request follows.
 const maxHops = 3
 
-// target is what a subscription reads.
+// subscribeTarget identifies the shard that a subscription reads, and how to read it.
 type target struct {
 	stream Stream
 	shard  uint32
@@ -30,7 +30,7 @@ type target struct {
 	metadata bool
 }
 
-// attachment is one event stream of a subscription: a subscription that resumes has several, one after another.
+// attachment is one event stream of a subscription. Each resume creates a new attachment.
 type attachment struct {
 	*eventstream.Stream
 	conn       *conn
@@ -39,13 +39,13 @@ type attachment struct {
 	start      uint64
 	live       uint64
 
-	// left is closed by leave. It is nil unless the subscription is proxied.
+	// closed is closed by close. It is nil unless the subscription is proxied.
 	left chan struct{}
 	// leader is set to the leader's address when the proxy is no longer needed.
 	leader atomic.Pointer[string]
 }
 
-// leave gives up the event stream and the place on its connection.
+// close cancels the event stream and releases its connection slot.
 func (a *attachment) leave() {
 	if a.left != nil {
 		close(a.left)
@@ -54,8 +54,8 @@ func (a *attachment) leave() {
 	a.conn.client.pool.Release(&a.conn.Conn)
 }
 
-// attach subscribes once, following redirects. addr is the broker to ask first, "" for any; asked is the one that was asked
-// last, "" if none could be.
+// attach makes one attempt to subscribe, and follows redirects. It starts at addr, or at any broker if addr is empty.
+// lastAddr is the last broker tried, or empty if no broker was reachable.
 func (c *Client) attach(ctx context.Context, t target, start Start, addr string) (a *attachment, asked string, err error) {
 	a, asked, moved, err := c.attachAt(ctx, t, start, addr)
 	seen := map[string]bool{}
@@ -74,7 +74,7 @@ func (c *Client) attach(ctx context.Context, t target, start Start, addr string)
 	return a, asked, err
 }
 
-// redirectError is retryable: the cluster is likely to be changing its leader.
+// redirectError returns a retryable error, because a leader change is probably in progress.
 func redirectError(what string, moved *wire.NotLeader) error {
 	return &Error{
 		Code: wire.CodeNotLeader, Retry: wire.RetryRedirect,
@@ -82,7 +82,7 @@ func redirectError(what string, moved *wire.NotLeader) error {
 	}
 }
 
-// attachAt subscribes at one broker. moved is set if another one leads the shard.
+// attachAt subscribes at one broker. moved is set if another broker leads the shard.
 func (c *Client) attachAt(ctx context.Context, t target, start Start, addr string) (_ *attachment, asked string, moved *wire.NotLeader, _ error) {
 	cn, err := c.pool.Get(ctx, addr, true)
 	if err != nil {
@@ -95,7 +95,7 @@ func (c *Client) attachAt(ctx context.Context, t target, start Start, addr strin
 	return a, cn.Addr, moved, err
 }
 
-// subscribe asks for a subscription and waits for its event stream.
+// subscribe sends a subscribe request and waits for its event stream.
 func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachment, *wire.NotLeader, error) {
 	if start.kind != startLatest && !cn.flags.Has(wire.FlagEventOffsets) {
 		return nil, nil, &UnsupportedError{What: "offsets, so a subscription can only start at the latest record"}
@@ -130,7 +130,7 @@ func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachme
 	return nil, nil, unexpected("subscribe", m)
 }
 
-// awaitStream waits for the event stream of a subscription, as long as its connection lives.
+// awaitStream waits for a subscription's event stream until the request times out or the connection closes.
 func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventstream.Stream, error) {
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
@@ -156,8 +156,8 @@ func subscribeRequest(tenant string, t target, start Start) *wire.Subscribe {
 	return m
 }
 
-// attachPatiently is the first attach of a subscription. It follows the cluster through a change of leaders, within the time
-// of a request.
+// attachWithRetry makes a subscription's first attachment. It retries for up to Config.RequestTimeout, which covers a
+// leader change.
 func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeConfig) (*attachment, error) {
 	r := backoff.New()
 	begin := time.Now()
@@ -175,7 +175,7 @@ func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeCon
 			return nil, err
 		case refused && e.Reason == "upstream_forbidden": // lasts until an administrator grants the relay access
 			return nil, err
-		case refused && e.Code == wire.CodeNotFound: // more likely a wrong name than a new one
+		case refused && e.Code == wire.CodeNotFound: // a wrong name is more likely than a newly created stream
 			return nil, err
 		}
 		addr = c.instead(asked, err)

@@ -10,38 +10,37 @@ import (
 	"felix.dev/felix/internal/framezip"
 )
 
-// decoder turns the frames of one event stream into events and checks that no offset comes twice or is missing
-// without a word. It has no goroutine and does no I/O.
+// decoder converts the frames of a subscription's event streams to events. It rejects duplicate offsets and reports
+// gaps. It does no I/O.
 type decoder struct {
-	id uint64 // of the subscription
-	// want is the offset that must come next, if known. It survives a resume: the next event stream goes on here.
+	id uint64 // the subscription ID of the current event stream
+	// expected is the next offset, if hasExpected is set. It is preserved when the subscription resumes.
 	want  uint64
 	known bool
 
-	// The rest of a frame of which a part was handed out. It lies in the frame buffer.
+	// rest contains the remaining records of a partly decoded frame. It aliases the frame buffer or expanded.
 	rest []byte
 	left uint32
-	// next is what the first event of rest gets, but for its payload.
+	// next is the first event of rest, without its payload.
 	next Event
 	// expanded is the payload of the last compressed frame.
 	expanded []byte
 
-	metadata   bool                 // events get Metadata
-	meta       wire.Metadata        // of the whole frame
-	attributes wire.AttributeReader // of rest
+	metadata   bool                 // populate Event.Metadata
+	meta       wire.Metadata        // the metadata of the current frame
+	attributes wire.AttributeReader // positioned at the first record of rest
 }
 
-// ending is the last frame of an event stream.
+// streamEnd describes the last frame of an event stream.
 type ending struct {
 	lagged     bool
 	resumeFrom uint64
-	// addr is where the shard has gone, "" if not said.
+	// addr is the shard's new leader, or empty if the broker did not report one.
 	addr string
 }
 
-// decode appends events to dst until there are limit of them, no whole frame is left, or the stream's last frame
-// comes; that one is left in the buffer while there are events in front of it. gap is called for each range of
-// offsets that is missing.
+// decode appends events to dst until it has limit events, no complete frame is buffered, or the stream's last frame is
+// next. It consumes the last frame only if dst is empty. It calls gap for each range of missed offsets.
 func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(from, to uint64)) ([]Event, *ending, error) {
 	for {
 		dst = d.cut(dst, limit)
@@ -78,7 +77,7 @@ func eventError(err error) error {
 	return &ProtocolError{Where: whereEvent, Err: err}
 }
 
-// cut moves events from the rest of the frame. Its records were checked when the frame was decoded.
+// appendEvents moves events from rest to dst. The records were validated when the frame was decoded.
 func (d *decoder) cut(dst []Event, limit int) []Event {
 	for d.left > 0 && len(dst) < limit {
 		n := 4 + int(binary.BigEndian.Uint32(d.rest))
@@ -106,7 +105,7 @@ func (d *decoder) endFrame() {
 	}
 }
 
-// frame begins a binary event batch.
+// decodeBinary decodes a binary event frame, which may be compressed.
 func (d *decoder) frame(flags wire.Flags, payload []byte, gap func(from, to uint64)) error {
 	if flags == framezip.Flags {
 		var err error
@@ -130,7 +129,7 @@ func (d *decoder) frame(flags wire.Flags, payload []byte, gap func(from, to uint
 	return d.begin(e.Records, e.Base, e.HasOffsets, e.Skipped, gap)
 }
 
-// begin checks where a batch lies and makes it the rest.
+// beginBatch validates a batch's offsets, reports any gap, and makes the batch the current one.
 func (d *decoder) begin(r wire.Records, base uint64, hasOffsets bool, skipped uint64, gap func(from, to uint64)) error {
 	next := Event{Offset: base, HasOffset: hasOffsets, Skipped: skipped}
 	switch {
@@ -141,8 +140,8 @@ func (d *decoder) begin(r wire.Records, base uint64, hasOffsets bool, skipped ui
 	case d.known && base < d.want:
 		return fmt.Errorf("duplicate offset %d, expected %d", base, d.want)
 	case d.known:
-		// The offsets in front of the batch are skipped or lost. A subscription that began inside a run of skipped
-		// ones is told all of them.
+		// The offsets before the batch were either skipped or lost. skipped can exceed their number if the subscription
+		// started inside a run of skipped offsets.
 		next.Gap = base - d.want - min(skipped, base-d.want)
 		if next.Gap > 0 {
 			gap(d.want, d.want+next.Gap)
@@ -158,7 +157,8 @@ func (d *decoder) begin(r wire.Records, base uint64, hasOffsets bool, skipped ui
 	return nil
 }
 
-// message reads a JSON frame: events in the form of old, or the stream's last frame, which changes nothing here.
+// decodeJSON decodes a JSON frame, which contains either legacy events or the end of the stream. The latter leaves the
+// decoder unchanged.
 func (d *decoder) message(payload []byte, gap func(from, to uint64)) (*ending, error) {
 	m, err := wire.DecodeMessage(payload)
 	if err != nil {
@@ -190,7 +190,7 @@ func deref(v *uint64) uint64 {
 	return *v
 }
 
-// frames is decode without cutting frames into events.
+// decodeFrames is like decode, but does not split frames into events.
 func (d *decoder) frames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint64)) ([]Frame, *ending, error) {
 	for len(dst) < maxFrames {
 		h, payload, ok, err := f.Peek()

@@ -9,31 +9,31 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// loss is the time between two event streams of a subscription.
+// interruption is the state of a subscription between two event streams.
 type loss struct {
-	// cause is why the last one ended.
+	// cause is the error that ended the previous event stream.
 	cause error
-	// last is why the last attempt to resume failed, nil if there was none.
+	// lastErr is the error of the last attempt to resume, or nil if there was none.
 	last error
-	// orderly says that the broker itself sent the subscription away: it is there, so the first attempt is made at once.
+	// graceful is set if the stream ended without a connection failure. The first attempt then has no backoff.
 	orderly bool
 	lagged  *LaggedError
-	// addr is the broker to ask first, "" for any.
+	// addr is the broker to try first, or "" for any.
 	addr  string
 	since time.Time
-	// spent is what the calls so far have waited for a new one.
+	// spent is the total time that read calls have spent resuming.
 	spent time.Duration
 }
 
-// notFoundPatience is how long a stream may be unknown before the subscription believes it: a broker that has just
-// started may not know all yet.
+// notFoundGrace is how long a resume retries not_found, because a broker that has just started may have an incomplete
+// catalog.
 const notFoundPatience = 5 * time.Second
 
-// electionTime is how long the backoff does not grow while brokers report no reachable leader. A doubled wait would
-// outlast the election by as much again.
+// electionTime is how long the backoff stays at its minimum while brokers report no reachable leader. A growing delay
+// could double the time to recover from an election.
 const electionTime = 1500 * time.Millisecond
 
-// ended takes the last frame of an event stream.
+// handleEnd handles the last frame of an event stream.
 func (s *Subscription) ended(end *ending) {
 	l := &loss{orderly: true, addr: end.addr}
 	if end.lagged {
@@ -45,7 +45,7 @@ func (s *Subscription) ended(end *ending) {
 	s.lost(l)
 }
 
-// lost leaves an event stream that has ended.
+// detach closes an event stream that has ended, records the interruption, and calls OnLagged or OnLost.
 func (s *Subscription) lost(l *loss) {
 	l.since = time.Now()
 	s.mu.Lock()
@@ -65,8 +65,7 @@ func (s *Subscription) lost(l *loss) {
 	}
 }
 
-// resume gets a new event stream that goes on at the position. What it returns ends the call; unless it is the
-// context's, it is final.
+// resume opens a new event stream at the current position. Any error except that of ctx ends the subscription.
 func (s *Subscription) resume(ctx context.Context) error {
 	switch {
 	case s.cfg.NoReconnect && s.loss.lagged != nil:
@@ -105,10 +104,10 @@ func (s *Subscription) resume(ctx context.Context) error {
 	}
 }
 
-// errResumeTimeout is the cause of the end of a context.
+// errResumeTimeout is the context cause when SubscribeConfig.ResumeTimeout expires.
 var errResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
-// tryResume waits as long as it should and then subscribes once.
+// tryResume waits for the backoff and then makes one attempt to subscribe.
 func (s *Subscription) tryResume(ctx context.Context) error {
 	if s.retry.Attempts > 0 || !s.loss.orderly {
 		if err := s.retry.Wait(ctx, askedWait(s.loss.last)); err != nil {
@@ -117,7 +116,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	}
 	s.retry.Attempts++
 	addr := s.loss.addr
-	s.loss.addr = "" // it is asked first, not for ever
+	s.loss.addr = "" // the address applies to one attempt only
 	a, asked, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
 		a, asked, err = s.client.attach(ctx, s.target, Earliest(), asked)
@@ -156,7 +155,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	return nil
 }
 
-// worthwhile says whether a failed attempt is followed by another one.
+// shouldRetry reports whether to make another attempt after err.
 func (s *Subscription) worthwhile(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.loss.spent > notFoundPatience {
 		return false
@@ -170,7 +169,7 @@ func (s *Subscription) shardUnknown(err error) bool {
 	return s.target.shard > 0 && codeOf(err) == wire.CodeInvalidRequest
 }
 
-// resumed closes the loss.
+// completeResume clears the interruption and calls OnResumed.
 func (s *Subscription) resumed() {
 	l := s.loss
 	s.loss = nil
@@ -179,7 +178,7 @@ func (s *Subscription) resumed() {
 	}
 }
 
-// lostError is the end of a subscription that does not come back.
+// lostError returns the error for a subscription that will not resume.
 func (s *Subscription) lostError() error {
 	err := s.loss.cause
 	if s.loss.last != nil {

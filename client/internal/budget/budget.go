@@ -1,27 +1,26 @@
 package budget
 
-// budget bounds what a publisher holds, in bytes and in records. It hands out room in the order of asking, so that a
-// large record is not passed by for ever. It is not safe for concurrent use: the publisher's lock guards it.
+// Budget is a FIFO semaphore for bytes and records. It is not safe for concurrent use; the publisher's lock guards it.
 type Budget struct {
 	MaxBytes, MaxRecords int
 	bytes, records       int // in use
 	waiting              []*Waiter
 }
 
-// roomWaiter waits for room for one record.
+// Waiter is a queued request for the capacity of one record.
 type Waiter struct {
 	bytes   int
-	Granted chan struct{} // cap 1, so that granting never blocks
-	// done says that it was granted or has given up.
+	Granted chan struct{} // receives one value when capacity is granted
+	// done is set once the request is granted or cancelled.
 	done bool
 }
 
-// fits says whether a record may be taken now. One is always let in, however large it is.
+// fits reports whether a record is within the limits. An unused budget admits a record of any size.
 func (b *Budget) fits(bytes int) bool {
 	return b.records == 0 || b.records < b.MaxRecords && b.bytes+bytes <= b.MaxBytes
 }
 
-// take takes room for a record if nobody waits and there is some.
+// TryAcquire acquires capacity for a record. It fails if the record does not fit or a waiter is queued.
 func (b *Budget) TryAcquire(bytes int) bool {
 	if len(b.waiting) > 0 || !b.fits(bytes) {
 		return false
@@ -31,14 +30,14 @@ func (b *Budget) TryAcquire(bytes int) bool {
 	return true
 }
 
-// wait queues for room.
+// Enqueue queues a request for capacity.
 func (b *Budget) Enqueue(bytes int) *Waiter {
 	w := &Waiter{bytes: bytes, Granted: make(chan struct{}, 1)}
 	b.waiting = append(b.waiting, w)
 	return w
 }
 
-// giveUp ends a wait. If the room was granted at the same moment, it is given back.
+// Cancel withdraws a request. If the request was already granted, it releases the capacity.
 func (b *Budget) Cancel(w *Waiter) {
 	if w.done {
 		b.Release(w.bytes, 1)
@@ -48,14 +47,14 @@ func (b *Budget) Cancel(w *Waiter) {
 	b.grant()
 }
 
-// give gives room back.
+// Release returns capacity and grants it to waiters.
 func (b *Budget) Release(bytes, records int) {
 	b.bytes -= bytes
 	b.records -= records
 	b.grant()
 }
 
-// grant lets waiters in, first come first served.
+// grant admits waiters in order, and stops at the first one that does not fit.
 func (b *Budget) grant() {
 	n := 0
 	for _, w := range b.waiting {

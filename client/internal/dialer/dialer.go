@@ -18,6 +18,7 @@ import (
 )
 
 const (
+	// FallbackDelay is how long the auto transport waits for QUIC before it also dials TCP.
 	FallbackDelay = 250 * time.Millisecond
 	// uniMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
 	// not yet closed on both sides.
@@ -42,12 +43,12 @@ type Config struct {
 	Log                                                 *slog.Logger
 }
 
-// dialer opens connections over the configured transport.
+// Dialer opens connections over the configured transport. It is safe for concurrent use.
 type Dialer struct {
 	transport string
 	quic      *quic.Config
 	tcp       *tcpmux.Config
-	endpoint  *quic.Transport // nil with TransportTCP
+	endpoint  *quic.Transport // nil if the transport is TCP
 	peers     *transport.PeerDialer
 	network   network.Host
 	tcpConns  sync.WaitGroup
@@ -84,7 +85,7 @@ func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, error) {
 	return socket, err
 }
 
-// dial connects to a resolved address. With checkPort, a QUIC handshake ends early if the port is closed.
+// Dial connects to a resolved address. With checkPort, a QUIC handshake ends early if the port is closed.
 func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
 	dialTransport := func(ctx context.Context, name string) (transport.Conn, error) {
 		if name == transportTCP {
@@ -124,7 +125,7 @@ func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (t
 func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
 	if d.transport == transportAuto {
 		conf = conf.Clone()
-		conf.ClientSessionCache = nil // it holds one session per server name, which QUIC uses
+		conf.ClientSessionCache = nil // the cache has one session per server name, which QUIC uses
 	}
 	c, err := d.multiplex(ctx, addr, conf)
 	if err != nil {
@@ -145,7 +146,7 @@ func (d *Dialer) multiplex(ctx context.Context, addr string, conf *tls.Config) (
 	return tcpmux.Client(ctx, secured, d.tcp)
 }
 
-// close releases the sockets. The caller has closed all connections.
+// Close releases the sockets. The caller must have closed all connections.
 func (d *Dialer) Close() error {
 	d.tcpConns.Wait()
 	if d.endpoint == nil {
@@ -165,16 +166,15 @@ func tcpConfig(cfg *Config) *tcpmux.Config {
 	}
 }
 
-// connectionWindow is the receive window with which no number of stalled readers can hold up another one. Bytes that
-// were received and not read count against the connection, so it must have room for all streams at once. And it must
-// keep a quarter beside that: quic-go grants new credit only when a quarter of the window was read, and without that
-// room the stalled streams could use up the window before the others have read so much.
+// connectionWindow returns a receive window large enough that stalled subscribers cannot block the others. Unread bytes
+// count against the connection, so the window must cover all streams at once. A further quarter must stay free, because
+// quic-go grants new credit only after a quarter of the window has been read.
 func connectionWindow(cfg *Config) uint64 {
 	streams := uint64(cfg.MaxSubscriptionsPerConn+1) * cfg.StreamWindow
 	return (streams*4 + 2) / 3
 }
 
-// newQUIC fixes the receive windows: initial and maximum are the same.
+// QUICConfig returns the QUIC settings. The receive windows are fixed, which disables auto-tuning.
 func QUICConfig(cfg *Config) *quic.Config {
 	connWindow := connectionWindow(cfg)
 	return &quic.Config{

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// portCheckAfter is how long a broker may leave QUIC packets unanswered before its port is checked. The checks repeat
-	// at doubling intervals, because hosts limit the rate of ICMP errors.
+	// PortCheckAfter is how long a broker may leave QUIC packets unacknowledged before its port is checked. The checks
+	// repeat at doubling intervals, because hosts limit the rate of ICMP errors.
 	PortCheckAfter = 100 * time.Millisecond
 	// portCheckWait is how long a check waits for an ICMP error.
 	portCheckWait = 100 * time.Millisecond
@@ -22,9 +22,9 @@ const (
 
 var errPortClosed = fmt.Errorf("no broker listens on the UDP port: %w", syscall.ECONNREFUSED)
 
-// portClosed reports whether a host rejects datagrams to addr, as it does once a broker's process has died. This gives QUIC
-// the equivalent of a TCP reset. The client's shared socket is not connected, so it does not receive ICMP errors itself.
-// They are not authenticated, so callers check only a broker that is already silent.
+// PortClosed reports whether a host rejects datagrams to addr, as it does once a broker's process has died. This gives
+// QUIC the equivalent of a TCP reset. The client's shared socket is not connected, so it does not receive ICMP errors
+// itself. They are not authenticated, so callers check only a broker that is already unresponsive.
 func PortClosed(ctx context.Context, from network.Host, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, portCheckWait)
 	defer cancel()

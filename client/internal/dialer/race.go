@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// raceDial tries addresses in their order and returns the first result. Each one is tried alone for stagger; then, or
-// when it fails, the next one is tried beside it, so that a dead broker at the front of the list costs little. An
-// error for which final is true ends the attempt at once. It returns when all its goroutines have ended; results
-// that came too late are discarded.
+// Race dials addrs in order and returns the first success. It starts the next attempt after stagger or after a failure,
+// so that a dead address at the front costs little. An error for which final returns true ends the race immediately. If
+// all attempts fail, the error is an *AllFailedError. Race waits for its goroutines and passes late successes to
+// discard.
 func Race[T any](ctx context.Context, addrs []string, stagger time.Duration,
 	dial func(context.Context, string) (T, error), final func(error) bool, discard func(T),
 ) (T, error) {
@@ -40,7 +40,7 @@ func Race[T any](ctx context.Context, addrs []string, stagger time.Duration,
 			results <- result{i, v, err}
 		}()
 	}
-	// drain waits for what is still running.
+	// drain cancels the remaining attempts and waits for them.
 	drain := func() {
 		cancel()
 		for ; running > 0; running-- {

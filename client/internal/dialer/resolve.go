@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// lookupFunc has the signature of net.Resolver.LookupNetIP.
+// LookupFunc has the signature of net.Resolver.LookupNetIP.
 type LookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// resolve returns the IP addresses of host:port in dial order, and the delay between attempts.
+// Resolve returns the IP addresses of host:port in dial order, and the delay between attempts.
 //
 // The address families alternate and the delay is a quarter of stagger if the host has both (RFC 8305), so an
 // unreachable family costs little. IPv4 comes first because a development broker listens on 127.0.0.1 only.
@@ -65,7 +65,7 @@ func lookupHost(ctx context.Context, lookup LookupFunc, host string, fallback ti
 	return ips, nil
 }
 
-// udpAddr parses an address that resolve returned.
+// udpAddr parses an address that Resolve returned.
 func udpAddr(addr string) (*net.UDPAddr, error) {
 	ap, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -74,7 +74,7 @@ func udpAddr(addr string) (*net.UDPAddr, error) {
 	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())), nil
 }
 
-// validAddr checks the form of host:port; whether the name resolves is found out when it is dialled.
+// ValidateAddr checks that a has the form host:port. It does not resolve the host.
 func ValidateAddr(a string) error {
 	host, port, err := net.SplitHostPort(a)
 	if err != nil {

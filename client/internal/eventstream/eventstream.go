@@ -11,38 +11,39 @@ import (
 	"felix.dev/felix/client/internal/framebuf"
 )
 
-// receiver is what is used of a QUIC stream that events come on.
+// Receiver is the receive side of a transport stream.
 type Receiver interface {
 	io.Reader
 	CancelRead(quic.StreamErrorCode)
 	SetReadDeadline(time.Time) error
 }
 
-// eventStream is an event stream whose hello has been read.
+// Stream is an event stream and its buffered frames.
 type Stream struct {
 	Receiver Receiver
 	Frames   *framebuf.Buffer
 }
 
-// drop tells the broker that nobody reads this stream: that is the unsubscribe.
+// Cancel stops reading, which the broker treats as an unsubscribe.
 func (e *Stream) Cancel() { e.Receiver.CancelRead(0) }
 
-// matcher brings event streams and subscribe requests of one connection together by subscription id. The stream and
-// the answer that names its id come in either order.
+// Matcher pairs the event streams and subscribe requests of one connection by subscription ID. It is safe for
+// concurrent use.
 type Matcher struct {
 	mu sync.Mutex
-	// meetings is guarded by mu. An entry lives until both sides have come or one has given up.
+	// pending is guarded by mu. An entry is removed when both sides have arrived or the stream's wait ends.
 	pending map[uint64]*rendezvous
 }
 
-// meeting is where one stream and one request find each other.
+// rendezvous passes one stream to one request.
 type rendezvous struct {
 	stream chan *Stream  // cap 1
-	taken  chan struct{} // closed when the request has the stream, or does not want it any more
-	// gone is guarded by matcher.mu: the request has given up, so the stream is dropped when it comes.
+	taken  chan struct{} // closed when the request has received the stream
+	// abandoned is set if the request stopped waiting, so that a late stream is rejected. Guarded by Matcher.mu.
 	abandoned bool
 }
 
+// NewMatcher returns an empty Matcher.
 func NewMatcher() *Matcher { return &Matcher{pending: map[uint64]*rendezvous{}} }
 
 func (m *Matcher) lookup(id uint64) *rendezvous {
@@ -54,8 +55,8 @@ func (m *Matcher) lookup(id uint64) *rendezvous {
 	return t
 }
 
-// offer brings a stream, and waits until it is wanted. It returns false if it is not, within the context's time; the
-// caller then drops it.
+// Offer waits until a request takes e. It returns false if ctx ends first, the request was abandoned, or the ID already
+// has a stream. The caller must then cancel e.
 func (m *Matcher) Offer(ctx context.Context, id uint64, e *Stream) bool {
 	m.mu.Lock()
 	t := m.lookup(id)
@@ -82,12 +83,12 @@ func (m *Matcher) Offer(ctx context.Context, id uint64, e *Stream) bool {
 	case <-t.stream:
 		delete(m.pending, id)
 		return false
-	default: // taken after all
+	default: // the request took it concurrently
 		return true
 	}
 }
 
-// await waits for the stream of a subscription.
+// Await waits for the event stream of a subscription, until ctx ends.
 func (m *Matcher) Await(ctx context.Context, id uint64) (*Stream, error) {
 	m.mu.Lock()
 	t := m.lookup(id)
@@ -101,7 +102,7 @@ func (m *Matcher) Await(ctx context.Context, id uint64) (*Stream, error) {
 	defer m.mu.Unlock()
 	if e == nil {
 		select {
-		case e = <-t.stream: // it came at the same moment
+		case e = <-t.stream: // the stream arrived as ctx ended
 		default:
 			t.abandoned = true
 			return nil, context.Cause(ctx)

@@ -20,51 +20,54 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// Token is the only one that is accepted, unless Hooks.Auth says otherwise.
+// Token is the only token that the broker accepts, unless Hooks.Auth overrides the response.
 const Token = "fake-token"
 
-// Hooks are a test's script. A nil hook leaves the default in place.
+// Hooks let a test override the broker's behaviour. A nil hook, or a hook that returns a nil message, selects the
+// default.
 type Hooks struct {
-	// Auth returns the answer to an auth; nil: the default.
+	// Auth returns the response to an auth.
 	Auth func(m *wire.Auth) wire.Message
-	// Request returns the answer to a request other than publish and subscribe; nil: the default.
+	// Request returns the response to a request other than a publish or subscribe.
 	Request func(m wire.Message) wire.Message
-	// Subscribe returns the answer to a subscribe instead of accepting it; nil: the default.
+	// Subscribe returns a response that replaces the acceptance of a subscribe.
 	Subscribe func(m *wire.Subscribe) wire.Message
-	// Publish takes a publish over. false: it is accepted and answered as usual.
+	// Publish intercepts a publish. If it returns false, the broker stores and acknowledges the batch.
 	Publish func(p *Publish) bool
-	// Events writes an event stream, from behind its hello to its end. false: the log is written as usual.
+	// Events writes the frames that follow an event stream's hello. If it returns false, the broker delivers the log.
 	Events func(s *Sub) bool
-	// Order may delay an event stream or its hello until the answer to the subscribe is out, or never send it.
+	// Order runs before an event stream is opened, and can block to delay it. If it returns false, the hello is never
+	// sent.
 	Order func(s *Sub) (hello bool)
 }
 
-// Config shapes a Broker.
+// Config configures a Broker.
 type Config struct {
-	// Addr to listen on; empty: a free port of 127.0.0.1.
+	// Addr is the listen address. Defaults to a free port on 127.0.0.1.
 	Addr string
 	// TCP serves TCP instead of QUIC.
 	TCP bool
-	// Shards of every stream; 0: 1. Routing of the keys.
+	// Shards and Routing apply to every stream. Shards defaults to 1.
 	Shards  uint32
 	Routing wire.Routing
-	// Flags and Features to advertise; 0: those of a stand-alone broker with idempotent producers.
+	// Flags and Features are advertised to clients. They default to those of a standalone broker with idempotent
+	// producers.
 	Flags    wire.Flags
 	Features wire.Features
 	Hooks    Hooks
-	// Identity to present; nil: a new one. A broker that is to be restarted keeps its own.
+	// Identity is the broker's certificate. Defaults to a new one. Reuse it to simulate a restart.
 	Identity *Identity
-	// Store holds the streams; nil: a new one. A broker that is to be restarted may keep it.
+	// Store contains the streams. Defaults to an empty one. Reuse it to simulate a restart.
 	Store *Store
 }
 
-// Identity is a certificate for localhost and 127.0.0.1 that signs itself.
+// Identity is a self-signed certificate for localhost and 127.0.0.1.
 type Identity struct {
 	cert  tls.Certificate
 	Roots *x509.CertPool
 }
 
-// NewIdentity makes an Identity.
+// NewIdentity generates an Identity.
 func NewIdentity() (*Identity, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -91,7 +94,7 @@ func NewIdentity() (*Identity, error) {
 	return &Identity{cert: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, Roots: roots}, nil
 }
 
-// PEM is the certificate in the form of a CA file.
+// PEM returns the certificate as the content of a CA file.
 func (i *Identity) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.cert.Certificate[0]})
 }
@@ -106,7 +109,7 @@ type Broker struct {
 	nextSub  atomic.Uint64
 
 	// Counters for tests.
-	Conns   atomic.Int64 // accepted
+	Conns   atomic.Int64 // accepted connections
 	Auths   atomic.Int64 // auth messages
 	Batches atomic.Int64 // publish frames
 
@@ -146,24 +149,24 @@ func Start(cfg Config) (*Broker, error) {
 	return b, nil
 }
 
-// Addr is where the broker listens.
+// Addr returns the listen address.
 func (b *Broker) Addr() string { return b.endpoint.Addr().String() }
 
-// Port is the port that the broker listens on.
+// Port returns the listen port.
 func (b *Broker) Port() int { return int(netip.MustParseAddrPort(b.Addr()).Port()) }
 
-// Identity is what the broker presents.
+// Identity returns the broker's certificate.
 func (b *Broker) Identity() *Identity { return b.cfg.Identity }
 
-// Store is where the streams are.
+// Store returns the broker's streams.
 func (b *Broker) Store() *Store { return b.cfg.Store }
 
-// Close stops the broker: clients are told.
+// Close stops the broker and notifies its clients.
 func (b *Broker) Close() error {
 	b.stop()
 	b.mu.Lock()
 	for c := range b.conns {
-		_ = c.CloseWithError(0, "shutting down") // it is closed either way
+		_ = c.CloseWithError(0, "shutting down") // it fails only if the connection is already closed
 	}
 	b.mu.Unlock()
 	err := errors.Join(b.endpoint.Close(), b.endpoint.release())
@@ -172,13 +175,13 @@ func (b *Broker) Close() error {
 	return err
 }
 
-// Kill stops the broker without a word to anybody, as a crash does.
+// Kill stops the broker without notifying its clients, as a crash does.
 func (b *Broker) Kill() {
-	b.endpoint.cut() // nothing can be sent from now on
+	b.endpoint.cut() // prevents Close from sending anything
 	_ = b.Close()
 }
 
-// Subs lists the subscriptions that are live.
+// Subs returns the active subscriptions.
 func (b *Broker) Subs() []*Sub {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -5,14 +5,14 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// Sub is a live subscription.
+// Sub is an active subscription.
 type Sub struct {
 	ID      uint64
 	Request *wire.Subscribe
 	Key     ShardKey
-	// Start is the first offset it delivers.
+	// Start is the first offset to deliver.
 	Start uint64
-	// Answered is closed when `subscribed` is out.
+	// Responded is closed after the subscribed response is written.
 	Answered chan struct{}
 
 	b      *Broker
@@ -67,7 +67,7 @@ func (s *Sub) serve(c transport.Conn) {
 	}
 	s.stream = stream
 	if !hello {
-		// A stream that says nothing: one byte makes it exist for the client.
+		// One byte opens the stream at the client without completing a hello.
 		if _, err := stream.Write([]byte{'F'}); err == nil {
 			<-stream.Context().Done()
 		}
@@ -88,16 +88,16 @@ func (s *Sub) serve(c transport.Conn) {
 	s.Deliver(s.Start)
 }
 
-// Write writes any bytes on the event stream, which must exist: in Hooks.Events.
+// Write writes raw bytes to the event stream and reports success. The stream is open once Hooks.Events runs.
 func (s *Sub) Write(b []byte) bool {
 	_, err := s.stream.Write(b)
 	return err == nil
 }
 
-// Deliver writes the log from an offset on until the client leaves.
+// Deliver writes the log, starting at from, until the client unsubscribes.
 func (s *Sub) Deliver(from uint64) { s.DeliverTo(from, 0) }
 
-// DeliverTo writes the log from an offset up to another, exclusive; 0: for ever.
+// DeliverTo writes the records at offsets [from, to). If to is 0, there is no upper limit.
 func (s *Sub) DeliverTo(from, to uint64) {
 	for to == 0 || from < to {
 		r, ok := s.b.cfg.Store.read(s.stream.Context(), s.Key, from)
@@ -121,16 +121,16 @@ func EventFrame(base, skipped uint64, records ...[]byte) []byte {
 	})
 }
 
-// Finish ends the event stream with a message, or without one.
+// Finish writes m, unless it is nil, and closes the event stream.
 func (s *Sub) Finish(m wire.Message) {
 	if m != nil {
 		s.Write(wire.AppendMessage(nil, m))
 	}
-	_ = s.stream.Close() // the client sees it or is gone
+	_ = s.stream.Close() // it fails only if the client has disconnected
 }
 
 // Reset resets the event stream.
 func (s *Sub) Reset() { s.stream.CancelWrite(1) }
 
-// Gone waits until the client has left the event stream.
+// Cancelled returns a channel that is closed when the client unsubscribes.
 func (s *Sub) Gone() <-chan struct{} { return s.stream.Context().Done() }

@@ -15,7 +15,7 @@ type session struct {
 	b       *Broker
 	conn    transport.Conn
 	s       transport.Stream
-	streams *sync.WaitGroup // of the connection
+	streams *sync.WaitGroup // the connection's goroutines
 
 	mu sync.Mutex // guards writing to s
 }
@@ -71,7 +71,7 @@ func (ss *session) serve() {
 func (ss *session) finish() {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	_ = ss.s.Close() // the client sees it or is gone
+	_ = ss.s.Close() // it fails only if the client has disconnected
 }
 
 func (ss *session) send(m wire.Message) { ss.write(wire.AppendMessage(nil, m)) }
@@ -79,7 +79,7 @@ func (ss *session) send(m wire.Message) { ss.write(wire.AppendMessage(nil, m)) }
 func (ss *session) write(frame []byte) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	_, _ = ss.s.Write(frame) // the client reads it or is gone
+	_, _ = ss.s.Write(frame) // it fails only if the client has disconnected
 }
 
 func (ss *session) auth(m wire.Message) bool {
@@ -126,7 +126,7 @@ func (ss *session) request(m wire.Message) {
 	}
 }
 
-// Publish is a publish frame that a hook has taken over. It may be kept and answered later.
+// Publish is a received publish frame. A hook may retain it and respond later.
 type Publish struct {
 	wire.Publish
 	Shard   uint32
@@ -150,12 +150,12 @@ func (ss *session) publish(p *wire.Publish) {
 	taken.Accept()
 }
 
-// ShardKey names the shard that the publish goes to.
+// ShardKey returns the shard that the publish addresses.
 func (p *Publish) ShardKey() ShardKey {
 	return ShardKey{Namespace: string(p.Namespace), Stream: string(p.Stream), Shard: p.Shard}
 }
 
-// Store stores the records without an answer. refused is for idempotent ones.
+// Store stores the records without responding. refused is set if an idempotent batch is rejected.
 func (p *Publish) Store() (offset uint64, refused *wire.RefusedReason) {
 	st := p.ss.b.cfg.Store
 	if p.Idempotent {
@@ -164,7 +164,7 @@ func (p *Publish) Store() (offset uint64, refused *wire.RefusedReason) {
 	return st.Append(p.ShardKey(), p.Records...), nil
 }
 
-// Accept stores and answers.
+// Accept stores the records and responds.
 func (p *Publish) Accept() {
 	offset, refused := p.Store()
 	switch {
@@ -177,7 +177,7 @@ func (p *Publish) Accept() {
 	}
 }
 
-// Fail answers with an error and stores nothing.
+// Fail responds with an error and stores nothing.
 func (p *Publish) Fail(code wire.Code, retry wire.Retry, reason string, retryAfterMS uint64) {
 	if p.Idempotent {
 		p.ss.send(&wire.PublishError{
@@ -195,5 +195,5 @@ func (p *Publish) Fail(code wire.Code, retry wire.Retry, reason string, retryAft
 // Send writes any message on the publish's stream.
 func (p *Publish) Send(m wire.Message) { p.ss.send(m) }
 
-// CloseConn closes the connection that the publish came on.
+// CloseConn closes the publisher's connection.
 func (p *Publish) CloseConn() { _ = p.ss.conn.CloseWithError(0, "closed by the test") }

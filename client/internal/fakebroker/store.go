@@ -9,11 +9,11 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Store keeps the records of streams. A stream comes into being when it is used.
+// Store contains the records of all streams. It creates a stream on first use.
 type Store struct {
 	mu     sync.Mutex
-	shards map[ShardKey]*shard // guarded by mu, as is everything below
-	moved  chan struct{}       // closed when anything changes
+	shards map[ShardKey]*shard // guarded by mu, including the shards' contents
+	moved  chan struct{}       // closed and replaced to wake readers
 }
 
 // ShardKey names a shard.
@@ -24,13 +24,13 @@ type ShardKey struct {
 
 type shard struct {
 	oldest    uint64
-	records   [][]byte // from oldest on; nil: an offset that holds no event
+	records   [][]byte // starts at offset oldest; nil marks a skipped offset
 	producers map[uint64]*producer
 }
 
 type producer struct {
 	next    uint64
-	batches []stored // the last 64
+	batches []stored // the deduplication window of 64 batches
 }
 
 type stored struct {
@@ -38,7 +38,7 @@ type stored struct {
 	digest           [32]byte
 }
 
-// NewStore makes an empty Store.
+// NewStore returns an empty Store.
 func NewStore() *Store { return &Store{shards: map[ShardKey]*shard{}, moved: make(chan struct{})} }
 
 func (st *Store) shard(k ShardKey) *shard {
@@ -78,7 +78,7 @@ func (st *Store) append(k ShardKey, records [][]byte) uint64 {
 	return first
 }
 
-// Hide adds an offset that holds no event.
+// SkipOffset appends an offset without a deliverable record, as a control record does.
 func (st *Store) Hide(k ShardKey) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -87,7 +87,7 @@ func (st *Store) Hide(k ShardKey) {
 	st.changed()
 }
 
-// Trim drops everything below an offset.
+// Trim removes the records before oldest.
 func (st *Store) Trim(k ShardKey, oldest uint64) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -96,7 +96,7 @@ func (st *Store) Trim(k ShardKey, oldest uint64) {
 	sh.oldest = oldest
 }
 
-// Records returns what a shard holds, from its oldest record on.
+// Records returns a shard's retained records.
 func (st *Store) Records(k ShardKey) []string {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -107,7 +107,7 @@ func (st *Store) Records(k ShardKey) []string {
 	return out
 }
 
-// ForgetProducers drops what is known of idempotent producers.
+// ForgetProducers discards the state of all idempotent producers.
 func (st *Store) ForgetProducers() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -123,7 +123,7 @@ func (st *Store) bounds(k ShardKey) (oldest, end uint64) {
 	return sh.oldest, sh.oldest + uint64(len(sh.records))
 }
 
-// appendIdempotent is what the leader of a shard does with a numbered batch.
+// appendIdempotent validates a batch's sequence number, and stores the batch unless it is a duplicate.
 func (st *Store) appendIdempotent(k ShardKey, id, sequence uint64, records [][]byte) (uint64, *wire.RefusedReason) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -160,14 +160,14 @@ func (st *Store) appendIdempotent(k ShardKey, id, sequence uint64, records [][]b
 	return offset, nil
 }
 
-// run is a piece of a shard without a hole.
+// run is a sequence of records with consecutive offsets.
 type run struct {
 	skipped uint64
 	base    uint64
 	records [][]byte
 }
 
-// read waits for records from an offset on. It returns false when ctx ends.
+// read waits for records at or after from. It returns false when ctx ends.
 func (st *Store) read(ctx context.Context, k ShardKey, from uint64) (run, bool) {
 	for {
 		st.mu.Lock()

@@ -8,30 +8,30 @@ import (
 )
 
 const (
-	// minFrameBuf is what a buffer begins with. A process may hold thousands of idle subscriptions.
+	// initialSize is small, because a process may have thousands of idle subscriptions.
 	initialSize = 4 << 10
-	// keepFrameBuf is what a buffer grows to for the sake of larger reads; above it, it grows only for a frame that
-	// does not fit, and is given back afterwards.
+	// RetainedSize is the size to which a buffer grows to allow larger reads. It grows further only for a frame that does
+	// not fit, and shrinks afterwards.
 	RetainedSize = 256 << 10
 )
 
-// frameBuf cuts frames out of a stream of bytes in place. It belongs to one goroutine.
+// Buffer reads frames from a byte stream without copying them. It is not safe for concurrent use.
 type Buffer struct {
 	r io.Reader
 	// buf[start:end] was read and not yet consumed.
 	buf        []byte
 	start, end int
-	// err is what the last Read returned beside or instead of bytes. It is reported when the whole frames before it
-	// are used up.
+	// err is the error of the last Read. Fill reports it after the complete frames before it are consumed.
 	err error
-	// full says that the last Read filled the buffer: more is waiting, so a larger buffer saves calls.
+	// full is set if the last Read filled the buffer, which suggests that a larger buffer would save calls.
 	full bool
 }
 
+// New returns a Buffer that reads from r. It allocates on the first Fill.
 func New(r io.Reader) *Buffer { return &Buffer{r: r} }
 
-// peek returns the frame at the front if it is there as a whole. The payload is valid until the next fill. An error
-// means that no frame can ever be read from here.
+// Peek returns the next frame if it is completely buffered. The payload is valid until the next Fill. After an error,
+// the stream is unusable.
 func (f *Buffer) Peek() (h wire.Header, payload []byte, ok bool, err error) {
 	b := f.buf[f.start:f.end]
 	if len(b) < wire.HeaderLen {
@@ -51,11 +51,11 @@ func (f *Buffer) Peek() (h wire.Header, payload []byte, ok bool, err error) {
 	return h, b[wire.HeaderLen:n:n], true, nil
 }
 
-// consume drops the frame that peek returned.
+// Consume discards the frame that Peek returned.
 func (f *Buffer) Consume(h wire.Header) { f.start += wire.HeaderLen + int(h.Length) }
 
-// fill reads once. It must only be called when peek has found no whole frame, and invalidates what peek returned. At
-// the end of the stream it returns io.EOF between two frames and io.ErrUnexpectedEOF within one.
+// Fill calls Read once and invalidates the payloads that Peek returned. Call it only when no complete frame is
+// buffered. At the end of the stream it returns io.EOF between frames and io.ErrUnexpectedEOF within a frame.
 func (f *Buffer) Fill() error {
 	if f.err != nil {
 		return f.readError()
@@ -71,7 +71,7 @@ func (f *Buffer) Fill() error {
 	return nil
 }
 
-// ending is f.err, told apart by whether a frame was cut short.
+// readError returns f.err, or io.ErrUnexpectedEOF if the stream ended within a frame.
 func (f *Buffer) readError() error {
 	if errors.Is(f.err, io.EOF) && f.end > f.start {
 		return io.ErrUnexpectedEOF
@@ -79,11 +79,11 @@ func (f *Buffer) readError() error {
 	return f.err
 }
 
-// forgetTimeout makes the buffer usable again after a Read that ran into a deadline.
+// ClearError allows reading to continue after a deadline was exceeded.
 func (f *Buffer) ClearError() { f.err = nil }
 
-// makeRoom leaves free space behind end: it moves an incomplete frame to the front, and grows or shrinks the buffer.
-// It grows in steps as bytes arrive, never because of a length that was only announced.
+// prepareRead frees space after end. It moves an incomplete frame to the front, and grows or shrinks the buffer. The
+// buffer grows only as bytes arrive, never because of a declared length.
 func (f *Buffer) prepareRead() {
 	have := f.end - f.start
 	size := len(f.buf)

@@ -2,7 +2,7 @@ package pool
 
 import "felix.dev/felix/client/internal/dialer"
 
-// addrBook is the list of brokers that may be dialled, best first. It is not safe for concurrent use.
+// addressBook lists the known brokers in order of preference. It is not safe for concurrent use.
 type addrBook struct {
 	entries []addrEntry
 }
@@ -12,7 +12,7 @@ type addrEntry struct {
 	learned bool
 }
 
-// maxLearned bounds what brokers can add to the list.
+// maxLearned limits the addresses that are learned from the topology.
 const maxLearned = 64
 
 func newAddrBook(configured []string) *addrBook {
@@ -34,8 +34,8 @@ func (b *addrBook) find(addr string) int {
 	return -1
 }
 
-// learn adds an address at the end. Configured ones are never removed; the oldest learned one is, when there are too
-// many.
+// learn appends a new address. At maxLearned, it evicts the first learned address. Configured addresses are never
+// evicted.
 func (b *addrBook) learn(addr string) {
 	if b.find(addr) >= 0 || dialer.ValidateAddr(addr) != nil {
 		return
@@ -55,7 +55,7 @@ func (b *addrBook) learn(addr string) {
 	b.entries = append(b.entries, addrEntry{addr: addr, learned: true})
 }
 
-// demote moves an address to the end: its connection was just lost, so the others are tried first.
+// demote moves an address to the end of the list, so that the others are tried first.
 func (b *addrBook) demote(addr string) {
 	i := b.find(addr)
 	if i < 0 {
@@ -65,7 +65,7 @@ func (b *addrBook) demote(addr string) {
 	b.entries = append(append(b.entries[:i], b.entries[i+1:]...), e)
 }
 
-// other is the best address but for one, "" if there is none.
+// other returns the most preferred address except addr, or "" if there is none.
 func (b *addrBook) other(addr string) string {
 	for _, e := range b.entries {
 		if e.addr != addr {
@@ -75,7 +75,7 @@ func (b *addrBook) other(addr string) string {
 	return ""
 }
 
-// learned says whether addr did not come from the configuration.
+// learned reports whether addr is absent from the configured addresses.
 func (b *addrBook) learned(addr string) bool {
 	i := b.find(addr)
 	return i < 0 || b.entries[i].learned

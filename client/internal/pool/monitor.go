@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// watch ends the connection when everything on it would wait for ever and a new one may do better: when its path no
-// longer carries what is sent though the broker is heard, and when the broker has fallen silent and another one is known.
+// monitor closes a connection on which requests would otherwise hang. That is the case if packets arrive from the
+// broker but the path no longer delivers the client's, or if the broker is unresponsive and another broker is known.
 func (p *Pool[C]) monitor(cn *Conn) {
 	var path udp.PathWatch
 	p.monitorPath(cn, &path)
@@ -54,7 +54,7 @@ func (p *Pool[C]) monitor(cn *Conn) {
 	}
 }
 
-// watchAlone checks only the path, until another broker is known or the connection ends. Detecting silence takes ten
+// monitorPath checks only the path, until another broker is known or the connection closes. Detecting silence takes ten
 // wake-ups a second, and is useless without a broker to fail over to.
 func (p *Pool[C]) monitorPath(cn *Conn, path *udp.PathWatch) {
 	if !p.OnlyBroker(cn.Addr) {

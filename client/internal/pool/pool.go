@@ -39,29 +39,29 @@ type Config[C Member] struct {
 	ErrClosed error
 }
 
-// pool holds the client's connections and opens them.
+// Pool opens and shares connections of type C. It is safe for concurrent use.
 type Pool[C Member] struct {
 	cfg  Config[C]
 	life context.Context // cancels dials when the client closes
-	// several is closed once more than one broker address is known.
+	// multipleBrokers is closed once more than one broker address is known.
 	several chan struct{}
 
 	mu sync.Mutex
 	// All guarded by mu.
-	conns  []C                 // the preferred first; a dead one leaves soon
-	dials  map[string]*dialing // by target, "" for any broker
+	conns  []C                 // in order of preference; may briefly include closed connections
+	dials  map[string]*dialing // by target address, with "" for any broker
 	book   *addrBook
 	reach  reachability
 	closed bool
 }
 
-// dialing is an attempt that any number of callers wait for.
+// dialAttempt is a dial in progress, which any number of callers can wait for.
 type dialing struct {
 	done chan struct{}
 	err  error // set before done is closed
 }
 
-// New returns an empty pool. Dials are cancelled when life ends.
+// New returns an empty pool. Dials are cancelled when lifetime ends.
 func New[C Member](life context.Context, cfg Config[C]) *Pool[C] {
 	p := &Pool[C]{cfg: cfg, life: life, several: make(chan struct{}), dials: map[string]*dialing{}, book: newAddrBook(cfg.Addrs)}
 	if len(p.book.entries) > 1 {
@@ -70,11 +70,11 @@ func New[C Member](life context.Context, cfg Config[C]) *Pool[C] {
 	return p
 }
 
-// get returns a connection to the target, or to any broker if it is empty. With slot, it also takes a place for a
-// subscription, which must be given back with release.
+// Get returns a connection to target, or to any broker if target is empty. If slot is set, it also reserves a
+// subscription slot, which the caller must return with Release.
 //
-// Where another broker is known, it waits for a target no longer than for any address before the next one is tried: who
-// was sent to a broker that is gone by now asks another one. The attempt goes on, for those who are sent there later.
+// If another broker is known, Get waits at most DialStagger for a specific target, so that a caller that was redirected
+// to a dead broker can try another. The dial continues for later callers.
 func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) {
 	var none C
 	var tooLong <-chan time.Time
@@ -126,7 +126,7 @@ func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) 
 	}
 }
 
-// established is get without dialing or waiting. It returns nil if no connection fits.
+// Established is like Get, but neither dials nor waits. ok is false if there is no suitable connection.
 func (p *Pool[C]) Established(target string) (cn C, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,7 +140,7 @@ func (p *Pool[C]) noResponse(target string) error {
 	return p.cfg.ConnectError([]error{fmt.Errorf("%s: no response within %v", target, p.cfg.DialStagger)})
 }
 
-// pick finds a connection that fits. The lock is held.
+// pick returns the first usable connection to target. The caller holds mu.
 func (p *Pool[C]) pick(target string, slot bool) (none C, ok bool) {
 	for _, c := range p.conns {
 		if cn := c.base(); cn.Alive() && !cn.retiring && (target == "" || cn.Addr == target) &&
@@ -151,7 +151,7 @@ func (p *Pool[C]) pick(target string, slot bool) (none C, ok bool) {
 	return none, false
 }
 
-// retire begins nothing new on a connection: its broker is shutting down. The others are asked first from now on.
+// Retire stops returning cn, because its broker is shutting down, and demotes the broker's address.
 func (p *Pool[C]) Retire(cn *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,9 +161,9 @@ func (p *Pool[C]) Retire(cn *Conn) {
 	}
 }
 
-// leave is for a broker that says that it shuts down: nothing new is begun there as long as another one is known. Unlike
-// elsewhere it names none, as the best address may be another name of the same broker, like that of a Service in front of
-// it, and lead to nobody in a moment. Who asks for any broker gets one that is connected.
+// MarkDraining retires the connections to a broker that is shutting down, if another broker is known. Unlike FailOver,
+// it suggests no address, because the next one may be an alias of the same broker, such as a Kubernetes Service.
+// Callers should request any broker, which prefers an established connection.
 func (p *Pool[C]) MarkDraining(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -177,8 +177,8 @@ func (p *Pool[C]) MarkDraining(addr string) {
 	}
 }
 
-// elsewhere says which broker to ask instead of one that cannot serve for now, "" if no other one is known. Who asks for any
-// broker gets the one that could not last, from now on.
+// FailOver demotes a broker that temporarily cannot serve, and its connections. It returns the address to try instead,
+// or "" if the caller should request any broker.
 func (p *Pool[C]) FailOver(addr string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -198,7 +198,7 @@ func (p *Pool[C]) FailOver(addr string) string {
 	return ""
 }
 
-// recordDial records the outcome of dialing addrs in order. cn is nil if all failed. The lock is held.
+// recordDial records the outcome of dialing addrs in order. cn is nil if all failed. The caller holds mu.
 func (p *Pool[C]) recordDial(addrs []string, cn *Conn, err error) {
 	for _, addr := range addrs {
 		if cn != nil && cn.Addr == addr {
@@ -216,7 +216,7 @@ func (p *Pool[C]) CanProxy() bool {
 	return p.reach.canProxy
 }
 
-// unreachable reports whether the shards of the broker at addr should be proxied.
+// Unreachable reports whether the shards of the broker at addr should be proxied.
 func (p *Pool[C]) Unreachable(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -230,30 +230,30 @@ func btoi(b bool) int {
 	return 0
 }
 
-// alone says that no other broker is known.
+// OnlyBroker reports whether no broker other than addr is known.
 func (p *Pool[C]) OnlyBroker(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.book.other(addr) == ""
 }
 
-// failsFast reports whether a closed UDP port ends a dial to addr. Otherwise the handshake is retransmitted, because the
-// broker may be starting together with the client or be the only one.
+// FailsFast reports whether a closed UDP port ends a dial to addr. Otherwise the handshake is retransmitted, because
+// the broker may be starting together with the client or be the only one.
 func (p *Pool[C]) FailsFast(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.book.other(addr) != "" && (p.book.learned(addr) || p.reach.byAddr[addr].everConnected)
 }
 
-// release gives a subscription's place back.
+// Release returns a subscription slot that Get reserved.
 func (p *Pool[C]) Release(cn *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	cn.subs--
 }
 
-// dial starts an attempt to reach a target. The lock is held. The attempt belongs to the client, not to the caller
-// that happened to come first, as others wait for it too.
+// dial starts an attempt to reach target. The attempt uses the pool's context, because several callers may wait for it.
+// The caller holds mu.
 func (p *Pool[C]) dial(target string) *dialing {
 	d := &dialing{done: make(chan struct{})}
 	p.dials[target] = d
@@ -356,7 +356,7 @@ func (p *Pool[C]) Addrs() []string {
 	return p.book.addrs()
 }
 
-// learn adds the brokers of a topology.
+// Learn adds broker addresses from the cluster's topology.
 func (p *Pool[C]) Learn(addrs ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -369,7 +369,7 @@ func (p *Pool[C]) Learn(addrs ...string) {
 	}
 }
 
-// close ends all connections. Nothing can be opened afterwards.
+// Close closes all connections. Later calls to Get fail.
 func (p *Pool[C]) Close() {
 	p.mu.Lock()
 	p.closed = true

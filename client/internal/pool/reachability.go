@@ -26,7 +26,7 @@ type reachability struct {
 type dialRecord struct {
 	everConnected             bool
 	firstFailure, lastFailure time.Time // zero after a success
-	err                       error     // of the last failure; nil if another address was faster
+	err                       error     // the last failure; nil if another address was faster
 }
 
 func (r *reachability) store(addr string, d dialRecord) {

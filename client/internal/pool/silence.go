@@ -10,33 +10,34 @@ import (
 )
 
 const (
-	// silenceInterval is how often a silenceWatch looks.
+	// silenceInterval is how often a connection's counters are sampled.
 	silenceInterval = 100 * time.Millisecond
-	// ackTail is how long after a packet it may still be acknowledged. What is sent later wants an acknowledgement itself.
+	// ackTail is the time after a received packet in which sent packets are assumed to be only acknowledgements. Packets
+	// sent later require an acknowledgement from the broker.
 	ackTail = 50 * time.Millisecond
-	// silenceTrips is what the timeout is at least, in round trips: a far broker is not a silent one.
+	// silenceTrips is the minimum timeout in round trips, so that a distant broker does not count as unresponsive.
 	silenceTrips = 8
-	// silenceProbes is how many packets have to stay unanswered.
+	// silenceProbes is the minimum number of unacknowledged packets.
 	silenceProbes = 3
-	// silenceStep is what counts of the time between two looks at most. When there is more, this process was held up
-	// itself, and the answers may lie in its socket.
+	// silenceStep limits the time that one sample adds to the wait. A longer interval means that this process was paused,
+	// and the broker's packets may be waiting in the socket.
 	silenceStep = 3 * silenceInterval
 )
 
-// silenceWatch notices that a broker answers nothing any more, not even with the acknowledgements of packets that QUIC itself
-// owes: long before the idle timeout, as a live broker acknowledges within a round trip whatever else it is doing. It is
-// for one connection and one goroutine; the zero value is ready.
+// silenceDetector detects a broker that no longer acknowledges packets. It is much faster than the idle timeout,
+// because a live broker acknowledges within a round trip even under load. It serves one connection and is not safe for
+// concurrent use. The zero value is ready to use.
 type silenceWatch struct {
-	received uint64        // packets
-	heard    time.Time     // when that changed last
-	sent     uint64        // packets that want no acknowledgement, or whose acknowledgement may still be on its way
-	asked    bool          // more than that was sent
-	looked   time.Time     // the last time
-	waited   time.Duration // since it was asked
-	checked  time.Duration // waited, when suspect last returned true
+	received uint64        // PacketsReceived at the last sample
+	heard    time.Time     // when received last changed
+	sent     uint64        // PacketsSent up to ackTail after lastReceived
+	asked    bool          // a later packet was sent
+	looked   time.Time     // the time of the last sample
+	waited   time.Duration // time spent with awaitingAck set
+	checked  time.Duration // the value of waited at the last port check
 }
 
-// suspect reports whether to check the broker's port. Call it after dead.
+// shouldCheckPort reports whether to check the broker's port. Call it after unresponsive.
 func (w *silenceWatch) suspect(s quic.ConnectionStats) bool {
 	// One packet may be a delayed acknowledgement, which needs no response. QUIC repeats a packet that does.
 	if s.PacketsSent < w.sent+2 || w.waited < max(dialer.PortCheckAfter/2, 2*s.SmoothedRTT, 2*w.checked) { // ticks can be early
@@ -46,7 +47,7 @@ func (w *silenceWatch) suspect(s quic.ConnectionStats) bool {
 	return true
 }
 
-// dead looks at the connection's counters.
+// unresponsive records a sample of the connection's counters and reports whether the broker has timed out.
 func (w *silenceWatch) dead(now time.Time, s quic.ConnectionStats, timeout time.Duration) bool {
 	step := min(now.Sub(w.looked), silenceStep)
 	w.looked = now
@@ -65,16 +66,16 @@ func (w *silenceWatch) dead(now time.Time, s quic.ConnectionStats, timeout time.
 	return w.waited >= max(timeout, silenceTrips*s.SmoothedRTT) && s.PacketsSent >= w.sent+silenceProbes
 }
 
-// pauseWatch detects an unusually long pause in received packets. A subscriber sends only acknowledgements, so without
-// a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes. Durations
-// are counted in calls to unusual.
+// pauseDetector detects an unusually long pause in received packets. A subscriber sends only acknowledgements, so
+// without a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes.
+// Durations are counted in calls to unusual.
 type pauseWatch struct {
 	received uint64
-	length   int // of the current pause
+	length   int // length of the current pause
 	usual    int // decaying maximum of earlier pauses
 }
 
-// unusual returns true at most once per pause.
+// unusual records a sample and reports whether to send a probe. It returns true at most once per pause.
 func (w *pauseWatch) unusual(received uint64) bool {
 	if received != w.received {
 		*w = pauseWatch{received: received, usual: max(w.length, w.usual*3/4)}

@@ -15,18 +15,18 @@ import (
 // fileTokenAge is how long a token from a file is used before the file is read again.
 const fileTokenAge = time.Minute
 
-// tokens keeps the token in use, so that hundreds of streams do not ask the source hundreds of times.
+// Cache stores a client's current token. It is safe for concurrent use.
 type Cache struct {
-	source func(context.Context) (string, error) // nil: current never changes
-	file   bool                                  // the source is a file: somebody else renews it
+	source func(context.Context) (string, error) // nil for a static token
+	file   bool                                  // the source reads a file that another process renews
 	now    func() time.Time
 
 	mu       sync.Mutex
-	current  string    // guarded by mu; empty: ask the source
-	fallback string    // guarded by mu; of a file that is read again: good enough if it cannot be
-	rereadAt time.Time // guarded by mu; when a token from a file is read again
-	expires  time.Time // guarded by mu; of the last token fetched, or zero if unknown
-	renewAt  time.Time // guarded by mu; when refresh calls the source, or zero for never
+	current  string    // guarded by mu; empty if the source must be called
+	fallback string    // guarded by mu; the file's previous token, used if the file is unreadable
+	rereadAt time.Time // guarded by mu; when the token file is read again
+	expires  time.Time // guarded by mu; expiry of the last token fetched, or zero if unknown
+	renewAt  time.Time // guarded by mu; when Refresh calls the source, or zero for never
 }
 
 // New returns a Cache that uses source if it is set, otherwise the file at path if it is set, otherwise static.
@@ -46,21 +46,21 @@ func New(source func(context.Context) (string, error), path, static string) *Cac
 	return t
 }
 
-// renew reads a token from a file again, for a new connection.
+// Reload causes the next Get to read the token file, if there is one. The client calls it for each new connection.
 func (t *Cache) Reload() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.invalidateFile()
 }
 
-// outdate has a token from a file read again. The lock is held.
+// invalidateFile demotes a token from a file to the fallback. The caller holds mu.
 func (t *Cache) invalidateFile() {
 	if t.file && t.current != "" {
 		t.fallback, t.current = t.current, ""
 	}
 }
 
-// token returns the token to use.
+// Get returns the current token, and calls the source if there is none.
 func (t *Cache) Get(ctx context.Context) (string, error) {
 	t.mu.Lock()
 	if t.file && !t.now().Before(t.rereadAt) {
@@ -71,7 +71,7 @@ func (t *Cache) Get(ctx context.Context) (string, error) {
 	if current != "" {
 		return current, nil
 	}
-	// Not under the lock: a source may take its time, and each caller has a context of its own.
+	// The lock is released, because the source may be slow and each caller has its own context.
 	fresh, err := t.source(ctx)
 	if err == nil && fresh == "" {
 		err = errors.New("returned an empty token")
@@ -88,7 +88,7 @@ func (t *Cache) Get(ctx context.Context) (string, error) {
 	return fresh, nil
 }
 
-// refuse says that a broker did not accept a token. It reports whether another one may be had.
+// Reject discards a token that a broker rejected. It reports whether there is a source for another token.
 func (t *Cache) Reject(token string) bool {
 	if t.source == nil {
 		return false
@@ -104,13 +104,13 @@ func (t *Cache) Reject(token string) bool {
 	return true
 }
 
-// tokenError is a failure of the application's token source.
+// SourceError is a failure of the token source or file.
 type SourceError struct{ err error }
 
 func (e *SourceError) Error() string { return "felix: token source: " + e.err.Error() }
 func (e *SourceError) Unwrap() error { return e.err }
 
-// refresh fetches a new token if one is due, and returns the current token or "". Unlike token, it leaves the current
+// Refresh fetches a new token if one is due, and returns the current token or "". Unlike Get, it leaves the current
 // token available to other goroutines while the source runs.
 func (t *Cache) Refresh(ctx context.Context) (string, error) {
 	t.mu.Lock()
@@ -126,7 +126,7 @@ func (t *Cache) Refresh(ctx context.Context) (string, error) {
 	case t.current != current: // another goroutine has replaced it
 	case err == nil && fresh != "":
 		t.set(fresh)
-	case t.file: // the file is probably being replaced; token reports it if that lasts
+	case t.file: // the file is probably being replaced; Get reports a lasting failure
 		err = nil
 	default:
 		t.renewAt = nextRenewal(t.now(), t.expires)
@@ -134,14 +134,14 @@ func (t *Cache) Refresh(ctx context.Context) (string, error) {
 	return t.current, err
 }
 
-// mayRecover reports whether a new stream can be expected to authenticate after credentials ended for the given reason.
+// MayRecover reports whether a new stream can be expected to authenticate after credentials ended for the given reason.
 func (t *Cache) MayRecover(reason string) bool {
 	if !t.file {
 		return t.source != nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return reason == wire.ReasonTokenExpired && t.now().Before(t.expires) // the file was read within renewEvery
+	return reason == wire.ReasonTokenExpired && t.now().Before(t.expires) // the client calls Refresh every second
 }
 
 // set makes token the current one. The caller holds mu.
