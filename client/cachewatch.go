@@ -149,7 +149,7 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 		} else if time.Now().After(deadline) || !resendable(err) {
 			return err
 		}
-		if err := r.Wait(ctx, askedWait(err)); err != nil {
+		if err := r.Wait(ctx, retryAfterOf(err)); err != nil {
 			return err
 		}
 		if err := w.deliver(CacheEvent{Kind: CacheReset, Shard: shard}); err != nil {

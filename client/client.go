@@ -17,15 +17,15 @@ import (
 type Client struct {
 	cfg    Config // with defaults
 	log    *slog.Logger
-	trust  *trust
+	tls    *tlsSource
 	tokens *tokencache.Cache
 
 	dialer *dialer.Dialer
 	pool   *pool.Pool[*conn]
 	// lifetime ends with Close. It is independent of any caller's context.
-	life    context.Context
-	die     context.CancelFunc
-	running sync.WaitGroup // the client's background goroutines
+	lifetime context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup // the client's background goroutines
 
 	routes *routes
 	shared *sharedPublishers
@@ -47,7 +47,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	trust, err := newTrust(&cfg)
+	trust, err := newTLSSource(&cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -56,10 +56,10 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{
-		cfg: cfg, log: cfg.Log, trust: trust, dialer: d, tokens: tokencache.New(cfg.TokenSource, cfg.TokenFile, cfg.Token),
+		cfg: cfg, log: cfg.Log, tls: trust, dialer: d, tokens: tokencache.New(cfg.TokenSource, cfg.TokenFile, cfg.Token),
 		routes: newRoutes(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
 	}
-	c.life, c.die = context.WithCancel(context.Background())
+	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	c.pool = c.newPool()
 	c.shared = newSharedPublishers(c)
 	if _, err := c.pool.Get(ctx, "", false); err != nil {
@@ -91,14 +91,14 @@ func (c *Client) Close() error {
 	for p := range publishers {
 		p.abort()
 	}
-	c.die()
+	c.cancel()
 	c.pool.Close()
 	c.running.Wait()
 	return errors.Join(append(errs, c.dialer.Close())...)
 }
 
 // trackSubscription registers s so that Close closes it. It returns false if the client is already closed.
-func (c *Client) adopt(s *Subscription) bool {
+func (c *Client) trackSubscription(s *Subscription) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -108,13 +108,13 @@ func (c *Client) adopt(s *Subscription) bool {
 	return true
 }
 
-func (c *Client) forget(s *Subscription) {
+func (c *Client) untrackSubscription(s *Subscription) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.subs, s)
 }
 
-func (c *Client) adoptPublisher(p *Publisher) bool {
+func (c *Client) trackPublisher(p *Publisher) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -124,7 +124,7 @@ func (c *Client) adoptPublisher(p *Publisher) bool {
 	return true
 }
 
-func (c *Client) forgetPublisher(p *Publisher) {
+func (c *Client) untrackPublisher(p *Publisher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.publishers, p)

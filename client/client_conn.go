@@ -33,15 +33,15 @@ type conn struct {
 	mu sync.Mutex
 	// initialStream is the stream that authenticated the connection. The first caller that needs a stream takes it, and
 	// it is nil afterwards. Guarded by mu.
-	spare *control
+	initialStream *controlStream
 }
 
 func (c *Client) newPool() *pool.Pool[*conn] {
 	cfg := &c.cfg
-	return pool.New(c.life, pool.Config[*conn]{
+	return pool.New(c.lifetime, pool.Config[*conn]{
 		Addrs: cfg.Addrs, MaxSubscriptionsPerConn: cfg.MaxSubscriptionsPerConn, Network: cfg.Network, Log: cfg.Log,
 		DialTimeout: cfg.DialTimeout, DialStagger: cfg.DialStagger, SilenceTimeout: cfg.SilenceTimeout, NoResolve: cfg.Peers != nil,
-		Go: c.running.Go, Open: c.newConn, Serve: c.serveConn, IsFinal: finalDialError, ErrClosed: ErrClosed,
+		Go: c.running.Go, Open: c.newConn, Serve: c.serveConn, IsFinal: isFinalDialError, ErrClosed: ErrClosed,
 		ConnectError: func(errs []error) error { return &ConnectError{Errs: errs} },
 	})
 }
@@ -61,13 +61,13 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
 		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
 	defer cancel()
-	link, err := c.dialer.Dial(ctx, ip, c.trust.config(serverName(c.cfg.ServerName, addr, learned)), c.pool.FailsFast(addr))
+	link, err := c.dialer.Dial(ctx, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), c.pool.FailsFast(addr))
 	if err != nil {
 		return nil, causeOf(ctx, err)
 	}
 	c.tokens.Reload()
 	cn := &conn{Conn: pool.Conn{Addr: addr, Link: link}, client: c, events: eventstream.NewMatcher()}
-	st, ok, err := cn.authenticated(ctx)
+	st, ok, err := cn.openAuthenticated(ctx)
 	if err != nil {
 		cn.Close("authentication failed")
 		return nil, causeOf(ctx, err)
@@ -80,7 +80,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 		}
 	}
 	cn.CanProxy = cn.featuresHi.Has(wire.FeatureHiProxy) && c.cfg.Peers == nil
-	cn.spare = st
+	cn.initialStream = st
 	return cn, nil
 }
 
@@ -95,21 +95,21 @@ func causeOf(ctx context.Context, err error) error {
 // acceptEvents accepts event streams until the connection closes, and then waits for its goroutines.
 func (cn *conn) acceptEvents() {
 	ctx := cn.Link.Context()
-	var admitting sync.WaitGroup
-	defer admitting.Wait()
+	var handlers sync.WaitGroup
+	defer handlers.Wait()
 	for {
 		s, err := cn.Link.AcceptUniStream(ctx)
 		if err != nil {
 			return
 		}
 		// A stream whose hello is late must not block the others.
-		admitting.Go(func() { cn.admit(ctx, s) })
+		handlers.Go(func() { cn.deliverEventStream(ctx, s) })
 	}
 }
 
 // deliverEventStream reads an event stream's hello and passes the stream to its subscription, within
 // Config.RequestTimeout.
-func (cn *conn) admit(ctx context.Context, s transport.ReceiveStream) {
+func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStream) {
 	timeout := cn.client.cfg.RequestTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -160,11 +160,11 @@ func (c *Client) followTopology(cn *conn) {
 		default:
 			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
 		}
-		again := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // jitter
+		refresh := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // jitter
 		select {
-		case <-again.C:
+		case <-refresh.C:
 		case <-ctx.Done():
-			again.Stop()
+			refresh.Stop()
 			return
 		}
 	}
@@ -180,14 +180,14 @@ func (c *Client) renewTokens() {
 	defer tick.Stop()
 	for {
 		select {
-		case <-c.life.Done():
+		case <-c.lifetime.Done():
 			return
 		case <-tick.C:
 		}
-		ctx, cancel := context.WithTimeout(c.life, c.cfg.RequestTimeout)
+		ctx, cancel := context.WithTimeout(c.lifetime, c.cfg.RequestTimeout)
 		token, err := c.tokens.Refresh(ctx)
 		cancel()
-		if err != nil && c.life.Err() == nil {
+		if err != nil && c.lifetime.Err() == nil {
 			c.log.Warn("failed to renew the token; using the previous one", "error", err)
 		}
 		var presenting sync.WaitGroup
@@ -201,24 +201,24 @@ func (c *Client) renewTokens() {
 }
 
 func (cn *conn) presentToken() {
-	ctx, cancel := cn.requestContext(cn.client.life)
+	ctx, cancel := cn.requestContext(cn.client.lifetime)
 	defer cancel()
-	st, _, err := cn.authenticated(ctx)
+	st, _, err := cn.openAuthenticated(ctx)
 	if err != nil {
 		cn.client.log.Debug("failed to present a renewed token", "broker", cn.Addr, "error", err)
 		return
 	}
-	st.drop()
+	st.cancel()
 }
 
 // nextBroker returns the broker to try after the one at lastAddr failed with err, or "" for any broker.
-func (c *Client) instead(asked string, err error) string {
-	if asked != "" && isDraining(err) {
-		c.pool.MarkDraining(asked)
+func (c *Client) nextBroker(lastAddr string, err error) string {
+	if lastAddr != "" && isDraining(err) {
+		c.pool.MarkDraining(lastAddr)
 		return ""
 	}
-	if asked == "" || !movesOver(err) && !isA[*ConnectError](err) {
+	if lastAddr == "" || !shouldFailOver(err) && !isA[*ConnectError](err) {
 		return ""
 	}
-	return c.pool.FailOver(asked)
+	return c.pool.FailOver(lastAddr)
 }

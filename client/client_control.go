@@ -21,36 +21,36 @@ const (
 )
 
 // controlStream is a bidirectional stream that the client opened, for requests or for publishes.
-type control struct {
+type controlStream struct {
 	s      transport.Stream
 	frames *framebuf.Buffer
 }
 
 // expiredDeadline interrupts blocked reads and writes when it is set as their deadline.
-var past = time.Unix(1, 0)
+var expiredDeadline = time.Unix(1, 0)
 
 // interruptWith makes reads and writes of the stream fail when ctx ends, until stop is called.
-func (st *control) interruptWith(ctx context.Context) (stop func() bool) {
+func (st *controlStream) interruptWith(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		// It fails only if the stream is already closed.
-		_ = st.s.SetDeadline(past)
+		_ = st.s.SetDeadline(expiredDeadline)
 	})
 }
 
 // cancel resets both directions of the stream.
-func (st *control) drop() {
+func (st *controlStream) cancel() {
 	st.s.CancelRead(0)
 	st.s.CancelWrite(0)
 }
 
 // openAuthenticated opens a stream and authenticates it. ok is nil if the broker does not negotiate capabilities.
-func (cn *conn) authenticated(ctx context.Context) (st *control, ok *wire.AuthOK, err error) {
+func (cn *conn) openAuthenticated(ctx context.Context) (st *controlStream, ok *wire.AuthOK, err error) {
 	err = cn.withToken(ctx, func(auth []byte) error {
 		s, err := cn.Link.OpenStream(ctx)
 		if err != nil {
 			return err
 		}
-		st = &control{s: s, frames: framebuf.New(s)}
+		st = &controlStream{s: s, frames: framebuf.New(s)}
 		stop := st.interruptWith(ctx)
 		_, writeErr := s.Write(auth)
 		ok, err = st.readAuth(writeErr)
@@ -58,7 +58,7 @@ func (cn *conn) authenticated(ctx context.Context) (st *control, ok *wire.AuthOK
 			err = context.Cause(ctx)
 		}
 		if err != nil {
-			st.drop()
+			st.cancel()
 		}
 		return err
 	})
@@ -72,7 +72,7 @@ func (cn *conn) authenticated(ctx context.Context) (st *control, ok *wire.AuthOK
 func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) error {
 	c := cn.client
 	flags := offeredFlags
-	for again := true; ; again = false {
+	for canRetry := true; ; canRetry = false {
 		token, err := c.tokens.Get(ctx)
 		if err != nil {
 			return err
@@ -84,7 +84,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 			cn.token.Store(&token)
 		}
 		refused, ok := errors.AsType[*Error](err)
-		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.Reject(token) || !again {
+		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.Reject(token) || !canRetry {
 			return err
 		}
 	}
@@ -92,7 +92,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 
 // readAuth reads the response to an auth. A broker that rejects the token may stop reading first, so writeErr is
 // returned only if there is no response.
-func (st *control) readAuth(writeErr error) (*wire.AuthOK, error) {
+func (st *controlStream) readAuth(writeErr error) (*wire.AuthOK, error) {
 	m, err := readMessage(st.frames)
 	if err != nil {
 		if writeErr != nil {
@@ -116,36 +116,36 @@ func (st *control) readAuth(writeErr error) (*wire.AuthOK, error) {
 }
 
 // open returns an authenticated stream.
-func (cn *conn) open(ctx context.Context) (*control, error) {
-	if st := cn.takeSpare(); st != nil {
+func (cn *conn) open(ctx context.Context) (*controlStream, error) {
+	if st := cn.takeInitialStream(); st != nil {
 		return st, nil
 	}
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
-	st, _, err := cn.authenticated(ctx)
+	st, _, err := cn.openAuthenticated(ctx)
 	if err != nil {
 		return nil, cn.requestError(ctx, err)
 	}
 	return st, nil
 }
 
-func (cn *conn) takeSpare() *control {
+func (cn *conn) takeInitialStream() *controlStream {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	st := cn.spare
-	cn.spare = nil
+	st := cn.initialStream
+	cn.initialStream = nil
 	return st
 }
 
 // request sends one request on a dedicated stream and returns the response. It converts an error message to an *Error.
 // The request is pipelined after the auth, because the broker reads a stream in order.
-func (cn *conn) ask(ctx context.Context, request wire.Message) (answer wire.Message, err error) {
+func (cn *conn) request(ctx context.Context, request wire.Message) (response wire.Message, err error) {
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
-	if st := cn.takeSpare(); st != nil {
-		answer, err = st.exchange(ctx, wire.AppendMessage(nil, request), false)
+	if st := cn.takeInitialStream(); st != nil {
+		response, err = st.exchange(ctx, wire.AppendMessage(nil, request), false)
 		if credentialsEnded(err) == nil {
-			return answer, cn.requestError(ctx, err)
+			return response, cn.requestError(ctx, err)
 		}
 	}
 	err = cn.withToken(ctx, func(auth []byte) error {
@@ -153,17 +153,17 @@ func (cn *conn) ask(ctx context.Context, request wire.Message) (answer wire.Mess
 		if err != nil {
 			return err
 		}
-		st := &control{s: s, frames: framebuf.New(s)}
-		answer, err = st.exchange(ctx, wire.AppendMessage(auth, request), true)
+		st := &controlStream{s: s, frames: framebuf.New(s)}
+		response, err = st.exchange(ctx, wire.AppendMessage(auth, request), true)
 		return err
 	})
-	return answer, cn.requestError(ctx, err)
+	return response, cn.requestError(ctx, err)
 }
 
 // exchange writes out, closes the send side, reads the response and cancels the stream. If withAuth is set, out starts
 // with an auth frame.
-func (st *control) exchange(ctx context.Context, out []byte, withAuth bool) (wire.Message, error) {
-	defer st.drop()
+func (st *controlStream) exchange(ctx context.Context, out []byte, withAuth bool) (wire.Message, error) {
+	defer st.cancel()
 	stop := st.interruptWith(ctx)
 	defer stop()
 	_, writeErr := st.s.Write(out)
@@ -195,7 +195,7 @@ func (st *control) exchange(ctx context.Context, out []byte, withAuth bool) (wir
 func (cn *conn) requestContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	d := cn.client.cfg.RequestTimeout
 	return context.WithTimeoutCause(ctx, d, &Error{
-		Retry: wire.RetryNow, Message: fmt.Sprintf("no response from broker %s within %v", cn.Addr, d), Err: errNoAnswer,
+		Retry: wire.RetryNow, Message: fmt.Sprintf("no response from broker %s within %v", cn.Addr, d), Err: errNoResponse,
 	})
 }
 
@@ -208,7 +208,7 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case isAnswer(err):
+	case isDefinitive(err):
 		if isDraining(err) {
 			cn.client.pool.Retire(&cn.Conn)
 		}
@@ -228,7 +228,7 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 }
 
 // errNoResponse means that a stream ended or timed out without a response. The broker is presumed to be down.
-var errNoAnswer = errors.New("no response")
+var errNoResponse = errors.New("no response")
 
 // readMessage reads one JSON message.
 func readMessage(f *framebuf.Buffer) (wire.Message, error) {
@@ -250,7 +250,7 @@ func readMessage(f *framebuf.Buffer) (wire.Message, error) {
 		}
 		if err := f.Fill(); err != nil {
 			if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-				return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
+				return nil, fmt.Errorf("%w: %w", errNoResponse, err)
 			}
 			return nil, err
 		}

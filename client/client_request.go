@@ -15,7 +15,7 @@ const (
 	lastRequestRetry  = 250 * time.Millisecond
 )
 
-var errRequestTimeout = &Error{Retry: wire.RetryNow, Message: "the request timed out", Err: errNoAnswer}
+var errRequestTimeout = &Error{Retry: wire.RetryNow, Message: "the request timed out", Err: errNoResponse}
 
 func (c *Client) streamRef(s Stream) wire.StreamRef {
 	return wire.StreamRef{TenantID: c.cfg.Tenant, Namespace: s.Namespace, Stream: s.Name}
@@ -34,16 +34,16 @@ func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequ
 	if refused, ok := m.(*wire.PublishRefused); ok && refused.Reason.Kind == wire.RefusedOffsetMismatch {
 		return response, &OffsetMismatchError{Next: refused.Reason.Expected}
 	}
-	return response, unexpected(request.MessageType(), m)
+	return response, unexpectedResponse(request.MessageType(), m)
 }
 
 // shardRequest is the state of one call of Client.Request.
 type shardRequest struct {
-	client *Client
-	target wire.Target
-	frame  multiplex.Frame
-	route  requestRoute
-	asked  string // the broker of the last attempt, or "" if none was connected
+	client   *Client
+	target   wire.Target
+	frame    multiplex.Frame
+	route    requestRoute
+	lastAddr string // the broker of the last attempt, or "" if none was connected
 	// deadline is not a context, because creating one costs more than encoding a request.
 	deadline time.Time
 }
@@ -61,8 +61,8 @@ func (r *shardRequest) connect(ctx context.Context, addr string) (*conn, error) 
 // attempt sends the request and follows redirects.
 func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 	c := r.client
-	for range maxHops + 1 {
-		r.asked = ""
+	for range maxRedirects + 1 {
+		r.lastAddr = ""
 		cn, err := r.connect(ctx, r.route.addr)
 		if isA[*ConnectError](err) && c.pool.Unreachable(r.route.addr) {
 			r.route.proxy = true
@@ -71,7 +71,7 @@ func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.asked, r.frame.Proxy = cn.Addr, r.route.proxy
+		r.lastAddr, r.frame.Proxy = cn.Addr, r.route.proxy
 		response, err := cn.roundTrip(ctx, r.frame, &r.target, r.deadline)
 		moved, ok := response.(*wire.ShardRedirect)
 		if !ok {
@@ -89,9 +89,9 @@ func (r *shardRequest) failOver(err error) {
 	r.client.requestRoutes.forget(&r.target)
 	r.route = requestRoute{}
 	if isDraining(err) {
-		r.client.pool.MarkDraining(r.asked)
-	} else if r.asked != "" {
-		r.route.addr = r.client.pool.FailOver(r.asked)
+		r.client.pool.MarkDraining(r.lastAddr)
+	} else if r.lastAddr != "" {
+		r.route.addr = r.client.pool.FailOver(r.lastAddr)
 	}
 }
 

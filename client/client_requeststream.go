@@ -87,7 +87,7 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 		_ = rs.send(&multiplex.Frame{ID: f.ID}, responseWaiter{}) // otherwise the poll ends at its deadline
 	}
 	if r.unknown && !t.Repeatable {
-		return nil, unanswered(f.Message, r.err)
+		return nil, unacknowledgedError(f.Message, r.err)
 	}
 	switch m := r.response.(type) {
 	case *wire.ErrorMsg:
@@ -98,7 +98,7 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 	return r.response, r.err
 }
 
-func unanswered(request wire.Message, cause error) error {
+func unacknowledgedError(request wire.Message, cause error) error {
 	if errors.Is(cause, ErrRetryable) {
 		cause = errors.New(cause.Error()) // its retry class does not apply
 	}
@@ -192,30 +192,30 @@ func (rs *requestStream) fail(err error, unknown bool) {
 
 func (rs *requestStream) run() {
 	c := rs.conn.client
-	st, err := rs.conn.open(c.life)
+	st, err := rs.conn.open(c.lifetime)
 	unknown := false
 	if err == nil {
-		ctx, stop := context.WithCancel(c.life)
+		ctx, stop := context.WithCancel(c.lifetime)
 		var writer sync.WaitGroup
 		writer.Go(func() { rs.write(ctx, st) })
 		err = rs.read(st)
 		stop()
-		st.drop()
+		st.cancel()
 		writer.Wait()
 		// A broker that ends the stream with an error has responded to all requests that it applied.
 		unknown = !isA[*Error](err)
-		err = rs.conn.requestError(c.life, err)
+		err = rs.conn.requestError(c.lifetime, err)
 	}
 	if ended := credentialsEnded(err); ended != nil && c.tokens.MayRecover(ended.Reason) {
 		ended.Retry = wire.RetryNow
 	}
-	if c.life.Err() != nil {
+	if c.lifetime.Err() != nil {
 		err = ErrClosed
 	}
 	rs.fail(err, unknown)
 }
 
-func (rs *requestStream) write(ctx context.Context, st *control) {
+func (rs *requestStream) write(ctx context.Context, st *controlStream) {
 	timeout := rs.conn.client.cfg.RequestTimeout
 	var out []byte
 	var deadline time.Time
@@ -239,7 +239,7 @@ func (rs *requestStream) write(ctx context.Context, st *control) {
 			_ = st.s.SetWriteDeadline(deadline) // fails only on a closed stream
 		}
 		if _, err := st.s.Write(out); err != nil {
-			_ = st.s.SetReadDeadline(time.Now().Add(lastWords)) // the broker may have sent its reason
+			_ = st.s.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // the broker may have sent its reason
 			return
 		}
 		if cap(out) > framebuf.RetainedSize {
@@ -249,7 +249,7 @@ func (rs *requestStream) write(ctx context.Context, st *control) {
 }
 
 // read delivers responses, and returns the error that ended the stream.
-func (rs *requestStream) read(st *control) error {
+func (rs *requestStream) read(st *controlStream) error {
 	var decoder multiplex.Decoder
 	for {
 		h, payload, ok, err := st.frames.Peek()
@@ -285,5 +285,5 @@ func readFinalError(frames *framebuf.Buffer) error {
 	if e, ok := m.(*wire.ErrorMsg); ok {
 		return errorOf(e.Message, e.Code, e.Retry, e.Detail)
 	}
-	return unexpected("multiplex", m)
+	return unexpectedResponse("multiplex", m)
 }

@@ -13,22 +13,22 @@ import (
 // alpn is the name of the protocol in the TLS handshake.
 const alpn = "felix/1"
 
-// trust provides the TLS configuration that new connections share, except for the server name. It reloads the CA file
+// tlsSource provides the TLS configuration that new connections share, except for the server name. It reloads the CA file
 // for each connection, because a cluster rotates its CA while clients run.
-type trust struct {
+type tlsSource struct {
 	shared      func() *tls.Config
 	certificate certificateSource // nil without a client certificate
 }
 
-// newTrust loads the configured files and fails if one is unusable.
-func newTrust(cfg *Config) (*trust, error) {
+// newTLSSource loads the configured files and fails if one is unusable.
+func newTLSSource(cfg *Config) (*tlsSource, error) {
 	certificate, err := clientCertificate(cfg)
 	if err != nil {
 		return nil, err
 	}
 	if cfg.RootCAs != nil || cfg.CAFile == "" {
 		conf := tlsConfig(cfg.RootCAs)
-		return &trust{func() *tls.Config { return conf }, certificate}, nil
+		return &tlsSource{func() *tls.Config { return conf }, certificate}, nil
 	}
 	file, err := reload.Open(reload.Config[*tls.Config]{
 		Read: func() ([][]byte, error) {
@@ -55,7 +55,7 @@ func newTrust(cfg *Config) (*trust, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &trust{file.Get, certificate}, nil
+	return &tlsSource{file.Get, certificate}, nil
 }
 
 func tlsConfig(roots *x509.CertPool) *tls.Config {
@@ -69,7 +69,7 @@ func tlsConfig(roots *x509.CertPool) *tls.Config {
 }
 
 // config returns the configuration for a new connection.
-func (t *trust) config(serverName string) *tls.Config {
+func (t *tlsSource) config(serverName string) *tls.Config {
 	conf := t.shared().Clone()
 	conf.ServerName = serverName
 	if t.certificate != nil { // a resumed session would keep the previous certificate

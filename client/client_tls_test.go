@@ -75,11 +75,11 @@ func TestTrustOutlivesABadFile(t *testing.T) {
 	}
 	caFile := filepath.Join(t.TempDir(), "ca.crt")
 	cfg := Config{CAFile: caFile, Log: slog.New(slog.DiscardHandler)}
-	if _, err := newTrust(&cfg); err == nil {
+	if _, err := newTLSSource(&cfg); err == nil {
 		t.Error("a file that is not there was trusted")
 	}
 	writeFile(t, caFile, identity.PEM())
-	trust, err := newTrust(&cfg)
+	trust, err := newTLSSource(&cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

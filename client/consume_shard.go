@@ -61,7 +61,7 @@ type shardConsumer struct {
 	settleErr        error
 
 	mu         sync.Mutex
-	held       []*job // includes jobs that finished since the last poll
+	claimed    []*job // includes jobs that finished since the last poll
 	unfinished int
 	bytes      int // total size of the unfinished jobs
 	outcomes   []wire.GroupRange
@@ -73,7 +73,7 @@ type shardConsumer struct {
 func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 	opts := PollOptions{Wait: consumeWait, Visibility: s.cfg.Visibility, MaxAttempts: s.cfg.MaxAttempts, Metadata: s.cfg.Metadata}
 	for ctx.Err() == nil {
-		if opts.MaxRecords = s.wanted(time.Now()); opts.MaxRecords <= 0 {
+		if opts.MaxRecords = s.recordsToClaim(time.Now()); opts.MaxRecords <= 0 {
 			select {
 			case <-s.capacity:
 			case <-ctx.Done():
@@ -93,7 +93,7 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 
 // recordsToClaim returns the size of the next poll. Slow handlers prefetch nothing, which leaves the backlog to other
 // consumers.
-func (s *shardConsumer) wanted(now time.Time) int {
+func (s *shardConsumer) recordsToClaim(now time.Time) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now.After(s.periodEnd) {
@@ -109,10 +109,10 @@ func (s *shardConsumer) wanted(now time.Time) int {
 func (s *shardConsumer) dispatch(deliveries []Delivery) {
 	jobs := make([]job, len(deliveries))
 	s.mu.Lock()
-	s.held = slices.DeleteFunc(s.held, func(j *job) bool { return j.done })
+	s.claimed = slices.DeleteFunc(s.claimed, func(j *job) bool { return j.done })
 	for i := range jobs {
 		jobs[i].Delivery, jobs[i].shard, jobs[i].size = deliveries[i], s, deliverySize(&deliveries[i]) //nolint:gosec // both slices have the same length
-		s.held = append(s.held, &jobs[i])
+		s.claimed = append(s.claimed, &jobs[i])
 		s.bytes += jobs[i].size
 	}
 	s.unfinished += len(jobs)
@@ -186,7 +186,7 @@ func (s *shardConsumer) sendOutcomes(ctx context.Context) error {
 
 func (s *shardConsumer) extendClaims(ctx context.Context) error {
 	s.mu.Lock()
-	jobs := slices.DeleteFunc(slices.Clone(s.held), func(j *job) bool { return j.done || j.lost.Load() })
+	jobs := slices.DeleteFunc(slices.Clone(s.claimed), func(j *job) bool { return j.done || j.lost.Load() })
 	s.mu.Unlock()
 	var ranges []wire.GroupRange
 	for _, j := range jobs {
@@ -252,7 +252,7 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 		default:
 			s.report(err)
 		}
-		if r.Wait(ctx, askedWait(err)) != nil {
+		if r.Wait(ctx, retryAfterOf(err)) != nil {
 			return err
 		}
 	}

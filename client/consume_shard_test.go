@@ -11,7 +11,7 @@ func TestPrefetchLimitCountsMetadata(t *testing.T) {
 	s := &shardConsumer{consumer: &consumer{cfg: ConsumeConfig{Concurrency: 2}, jobs: make(chan *job, 1)}}
 	half := make([]byte, maxPrefetchBytes/2)
 	s.dispatch([]Delivery{{Metadata: &Metadata{Key: half, Headers: []Header{{"h", half}}}}})
-	if n := s.wanted(time.Time{}); n != 0 {
+	if n := s.recordsToClaim(time.Time{}); n != 0 {
 		t.Errorf("wants %d records at the limit", n)
 	}
 	s.finish(<-s.jobs, wire.GroupRange{})

@@ -56,7 +56,7 @@ func millis(ms uint64) time.Duration {
 	return min(time.Duration(min(ms, uint64(time.Hour/time.Millisecond)))*time.Millisecond, time.Hour)
 }
 
-func unexpected(request string, m wire.Message) error {
+func unexpectedResponse(request string, m wire.Message) error {
 	return &ProtocolError{Where: whereControl, Err: fmt.Errorf("unexpected response to %s: %q", request, m.MessageType())}
 }
 
@@ -90,7 +90,7 @@ func retryByText(message string) wire.Retry {
 
 // permanent reports whether a publisher must not retry after e. A full stream may accept records later, but only after
 // retention or an administrator frees space, so the application must see the error.
-func (e *Error) final() bool { return e.Retry == wire.RetryFatal || e.Reason == ReasonStreamFull }
+func (e *Error) permanent() bool { return e.Retry == wire.RetryFatal || e.Reason == ReasonStreamFull }
 
 // retryable reports whether a request that is safe to repeat, such as a subscribe, may succeed later.
 func retryable(err error) bool {
@@ -113,13 +113,13 @@ func resendable(err error) bool {
 	if !ok {
 		return isA[*ConnectError](err)
 	}
-	return e.Is(ErrRetryable) && (movesOver(e) && e.Retry != wire.RetryAfter || credentialsEnded(e) != nil ||
-		e.Code == wire.CodeOverloaded && !e.final())
+	return e.Is(ErrRetryable) && (shouldFailOver(e) && e.Retry != wire.RetryAfter || credentialsEnded(e) != nil ||
+		e.Code == wire.CodeOverloaded && !e.permanent())
 }
 
 // shouldFailOver reports whether another broker may succeed where this one failed. This broker may be partitioned from
 // the shard's leader.
-func movesOver(err error) bool {
+func shouldFailOver(err error) bool {
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return refused.Reason == string(wire.RefusedNotLeader)
 	}
@@ -136,13 +136,13 @@ func movesOver(err error) bool {
 }
 
 // isFinalDialError reports whether dialing any other address would fail in the same way.
-func finalDialError(err error) bool {
+func isFinalDialError(err error) bool {
 	refused, ok := errors.AsType[*Error](err)
 	return ok && refused.Retry == wire.RetryFatal || errors.Is(err, ErrClosed) || isA[*tokencache.SourceError](err)
 }
 
 // retryAfterOf returns the retry delay that a broker suggested in err, or 0.
-func askedWait(err error) time.Duration {
+func retryAfterOf(err error) time.Duration {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.RetryAfter
 	}
@@ -165,7 +165,7 @@ func credentialsEnded(err error) *Error {
 }
 
 // isDefinitive reports whether err comes from a broker or from the token source, rather than from a lost connection.
-func isAnswer(err error) bool {
+func isDefinitive(err error) bool {
 	return isA[*Error](err) || isA[*UnsupportedError](err) || isA[*ProtocolError](err) || isA[*tokencache.SourceError](err)
 }
 

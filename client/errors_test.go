@@ -96,7 +96,7 @@ func TestFinalDialErrors(t *testing.T) {
 		ErrClosed:                        true,
 		errors.New("connection refused"): false,
 	} {
-		if got := finalDialError(err); got != want {
+		if got := isFinalDialError(err); got != want {
 			t.Errorf("%v: got %t, want %t", err, got, want)
 		}
 	}

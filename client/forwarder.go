@@ -28,10 +28,10 @@ type Forward struct {
 	// usually an *Error, a *RefusedError or ErrClosed. Done must not block.
 	Done func(offset uint64, err error)
 
-	id    uint64
-	since time.Time
-	tried bool // the batch was written to a stream and may be stored
-	held  bool // the broker rejected the batch unstored, and another broker will receive it
+	id           uint64
+	queuedAt     time.Time
+	sent         bool // the batch was written to a stream and may be stored
+	awaitsResend bool // the broker rejected the batch unstored, and another broker will receive it
 }
 
 // Forwarder is for relays only; applications use [Publisher]. It forwards batches to one stream in the order of the
@@ -54,10 +54,10 @@ type Forwarder struct {
 	next     int
 	inflight int
 	// leaveReason is set when sending on this stream has stopped. addr is the next broker, or "" for any.
-	leaving error
-	addr    string
+	leaveReason error
+	addr        string
 	// gotResponse is set once the current stream has received a response.
-	answered        bool
+	gotResponse     bool
 	pin             pinner
 	canNameShard    bool
 	onShardsChanged func(Shards)
@@ -107,10 +107,10 @@ func (f *Forwarder) Send(b *Forward) {
 		b.Done(0, ErrClosed)
 		return
 	}
-	b.id, b.since, b.tried, b.held = f.base+uint64(len(f.queue)), time.Now(), false, false
+	b.id, b.queuedAt, b.sent, b.awaitsResend = f.base+uint64(len(f.queue)), time.Now(), false, false
 	f.queue = append(f.queue, b)
 	f.mu.Unlock()
-	f.rouse()
+	f.wakeWriter()
 }
 
 // Close stops the Forwarder. Batches that may have been stored fail with ErrOutcomeUnknown, and other pending
@@ -120,13 +120,13 @@ func (f *Forwarder) Close() {
 	f.closed = true
 	idle := !f.running
 	f.mu.Unlock()
-	f.rouse()
+	f.wakeWriter()
 	if idle {
 		f.finishAll(ErrClosed)
 	}
 }
 
-func (f *Forwarder) rouse() {
+func (f *Forwarder) wakeWriter() {
 	select {
 	case f.wake <- struct{}{}:
 	default:
@@ -134,16 +134,16 @@ func (f *Forwarder) rouse() {
 }
 
 // encodeQueued appends the frames of the batches that can be sent to out, and marks the batches as sent.
-func (f *Forwarder) take(out []byte, hasMetadata bool) []byte {
+func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for f.leaving == nil && f.next < len(f.queue) && f.inflight < maxForwards {
+	for f.leaveReason == nil && f.next < len(f.queue) && f.inflight < maxForwards {
 		b := f.queue[f.next]
 		if b == nil {
 			f.next++
 			continue
 		}
-		if len(out) > 0 && len(out)+b.Records.Size() > maxWrite || b.Shard != nil && !f.canNameShard {
+		if len(out) > 0 && len(out)+b.Records.Size() > maxWriteSize || b.Shard != nil && !f.canNameShard {
 			break
 		}
 		records := b.Records
@@ -165,7 +165,7 @@ func (f *Forwarder) take(out []byte, hasMetadata bool) []byte {
 				Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: records,
 			})
 		}
-		b.tried, b.held = true, false
+		b.sent, b.awaitsResend = true, false
 		f.next++
 		f.inflight++
 	}
@@ -182,10 +182,10 @@ func (f *Forwarder) find(id uint64) *Forward {
 }
 
 // remove deletes a batch from the queue. The caller holds mu, and calls b.Done after releasing it.
-func (f *Forwarder) drop(b *Forward) {
+func (f *Forwarder) remove(b *Forward) {
 	i := int(b.id - f.base)
 	f.queue[i] = nil
-	if i < f.next && !b.held {
+	if i < f.next && !b.awaitsResend {
 		f.inflight--
 	}
 	for len(f.queue) > 0 && f.queue[0] == nil {
@@ -199,59 +199,59 @@ func (f *Forwarder) drop(b *Forward) {
 
 // deferResend keeps a batch that a broker rejected because it no longer serves the shard. The next stream, to addr,
 // resends it. The caller holds mu.
-func (f *Forwarder) hold(b *Forward, why error, addr string) {
-	if !b.held {
-		b.held = true
+func (f *Forwarder) deferResend(b *Forward, reason error, addr string) {
+	if !b.awaitsResend {
+		b.awaitsResend = true
 		f.inflight--
 	}
-	f.leaving = why
+	f.leaveReason = reason
 	f.addr = addr
 }
 
 // handleResponse applies one response from the broker at the address from.
-func (f *Forwarder) settle(a answer, from string) error {
+func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 	f.mu.Lock()
-	if a.changed != nil {
+	if a.newShards != nil {
 		notify := f.onShardsChanged
 		f.mu.Unlock()
 		if notify != nil {
-			notify(*a.changed)
+			notify(*a.newShards)
 		}
 		return nil
 	}
 	b := f.find(a.id)
-	if b == nil || b.held {
+	if b == nil || b.awaitsResend {
 		f.mu.Unlock()
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
-	f.answered = true
+	f.gotResponse = true
 	var err error
 	switch {
 	case a.refused != nil && a.refused.Reason.Kind == wire.RefusedNotLeader:
-		f.hold(b, errors.New("another broker leads the shard"), a.refused.Reason.Addr)
-	case a.refused != nil && f.leaving != nil && a.refused.Reason.Kind == wire.RefusedGap:
-		f.hold(b, f.leaving, f.addr) // an earlier batch awaits a resend
+		f.deferResend(b, errors.New("another broker leads the shard"), a.refused.Reason.Addr)
+	case a.refused != nil && f.leaveReason != nil && a.refused.Reason.Kind == wire.RefusedGap:
+		f.deferResend(b, f.leaveReason, f.addr) // an earlier batch awaits a resend
 	case a.refused != nil:
 		err = &RefusedError{Reason: string(a.refused.Reason.Kind), Expected: a.refused.Reason.Expected, Message: a.refused.Message}
-	case a.failed != nil && a.failed.Code == wire.CodeDraining:
+	case a.failure != nil && a.failure.Code == wire.CodeDraining:
 		f.client.pool.MarkDraining(from)
-		f.hold(b, a.failed, "") // prefer a broker that is already connected
-	case a.failed != nil:
-		err = a.failed
-		if movesOver(a.failed) && f.leaving == nil && !f.client.pool.OnlyBroker(from) {
-			f.leaving, f.addr = a.failed, f.client.pool.FailOver(from)
+		f.deferResend(b, a.failure, "") // prefer a broker that is already connected
+	case a.failure != nil:
+		err = a.failure
+		if shouldFailOver(a.failure) && f.leaveReason == nil && !f.client.pool.OnlyBroker(from) {
+			f.leaveReason, f.addr = a.failure, f.client.pool.FailOver(from)
 		}
 	}
-	held, leaving := b.held, f.leaving != nil
-	if !held {
-		f.drop(b)
+	awaitsResend, leaving := b.awaitsResend, f.leaveReason != nil
+	if !awaitsResend {
+		f.remove(b)
 	}
 	f.mu.Unlock()
-	if !held {
+	if !awaitsResend {
 		b.Done(a.offset, err)
 	}
-	if leaving || held {
-		f.rouse()
+	if leaving || awaitsResend {
+		f.wakeWriter()
 	}
 	return nil
 }
@@ -262,23 +262,23 @@ func (f *Forwarder) finishAll(cause error) {
 }
 
 // finish fails the queued batches for which match returns true.
-func (f *Forwarder) finish(which func(*Forward) bool, cause error) {
+func (f *Forwarder) finish(match func(*Forward) bool, cause error) {
 	f.mu.Lock()
-	var over []*Forward
+	var finished []*Forward
 	for _, b := range f.queue {
-		if b != nil && which(b) {
-			over = append(over, b)
+		if b != nil && match(b) {
+			finished = append(finished, b)
 		}
 	}
-	for _, b := range over {
-		f.drop(b)
+	for _, b := range finished {
+		f.remove(b)
 	}
 	f.mu.Unlock()
-	for _, b := range over {
+	for _, b := range finished {
 		switch {
-		case b.tried && !b.held:
+		case b.sent && !b.awaitsResend:
 			b.Done(0, unknownOutcome(cause))
-		case isAnswer(cause) || errors.Is(cause, ErrClosed):
+		case isDefinitive(cause) || errors.Is(cause, ErrClosed):
 			b.Done(0, cause)
 		default:
 			b.Done(0, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be forwarded", Err: cause})

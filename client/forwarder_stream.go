@@ -11,35 +11,35 @@ import (
 
 // run is the Forwarder's goroutine. It exits when there is no work, and Send restarts it.
 func (f *Forwarder) run() {
-	ctx := f.client.life
+	ctx := f.client.lifetime
 	r := backoff.New()
-	for f.works(ctx) {
+	for f.hasWork(ctx) {
 		st, err := f.connect(ctx)
 		if err == nil {
-			if err = f.serve(ctx, st); f.streamOver(err) {
+			if err = f.serve(ctx, st); f.handleStreamEnd(err) {
 				r.Reset()
 			}
 		} else {
 			f.connectFailed(ctx, err)
 		}
 		if err != nil {
-			_ = r.Wait(ctx, askedWait(err)) // hasWork checks the context
+			_ = r.Wait(ctx, retryAfterOf(err)) // hasWork checks the context
 		}
 	}
 }
 
 // hasWork reports whether run should continue. If the Forwarder or the client is closed, it fails the queued batches.
-func (f *Forwarder) works(ctx context.Context) bool {
+func (f *Forwarder) hasWork(ctx context.Context) bool {
 	f.mu.Lock()
-	over := f.closed || ctx.Err() != nil
-	if !over && len(f.queue) > 0 {
+	closed := f.closed || ctx.Err() != nil
+	if !closed && len(f.queue) > 0 {
 		f.mu.Unlock()
 		return true
 	}
-	f.closed = over
+	f.closed = closed
 	f.running = false
 	f.mu.Unlock()
-	if over {
+	if closed {
 		f.finishAll(ErrClosed)
 	}
 	return false
@@ -48,7 +48,7 @@ func (f *Forwarder) works(ctx context.Context) bool {
 func (f *Forwarder) connect(ctx context.Context) (*publishStream, error) {
 	f.mu.Lock()
 	addr := f.addr
-	f.addr, f.leaving = "", nil
+	f.addr, f.leaveReason = "", nil
 	f.mu.Unlock()
 	cn, err := f.client.pool.Get(ctx, addr, false)
 	if err != nil && addr != "" && ctx.Err() == nil {
@@ -71,7 +71,7 @@ func (f *Forwarder) connectFailed(ctx context.Context, err error) {
 	}
 	final := !retryable(err)
 	since := time.Now().Add(-f.client.cfg.RequestTimeout)
-	f.finish(func(b *Forward) bool { return final || b.since.Before(since) }, err)
+	f.finish(func(b *Forward) bool { return final || b.queuedAt.Before(since) }, err)
 }
 
 // serve runs the writer and the reader until the stream ends. It returns nil if the stream was closed for being idle.
@@ -85,7 +85,7 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	defer stop()
 	var reading sync.WaitGroup
 	defer reading.Wait()
-	reading.Go(func() { st.fail(f.readAnswers(st)) })
+	reading.Go(func() { st.fail(f.readResponses(st)) })
 	err := f.write(st)
 	if err == nil {
 		st.finishing.Store(true)
@@ -100,7 +100,7 @@ func (f *Forwarder) write(st *publishStream) error {
 	timeout := f.client.cfg.PublishTimeout
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	worked := time.Now()
+	lastWrite := time.Now()
 	var out []byte
 	for {
 		if !st.hasMetadata {
@@ -109,42 +109,42 @@ func (f *Forwarder) write(st *publishStream) error {
 		if !st.canNameShard {
 			f.finish(func(b *Forward) bool { return b.Shard != nil }, errNoExplicitShard)
 		}
-		if out = f.take(out[:0], st.hasMetadata); len(out) > 0 {
-			worked = time.Now()
-			_ = st.s.SetWriteDeadline(worked.Add(timeout)) // fails only on a stream that is closed already
+		if out = f.encodeQueued(out[:0], st.hasMetadata); len(out) > 0 {
+			lastWrite = time.Now()
+			_ = st.s.SetWriteDeadline(lastWrite.Add(timeout)) // fails only on a stream that is closed already
 			if _, err := st.s.Write(out); err != nil {
 				// A broker that stops reading may have sent the reason.
-				_ = st.s.SetReadDeadline(time.Now().Add(lastWords))
-				if <-st.dead; credentialsEnded(st.err) != nil {
+				_ = st.s.SetReadDeadline(time.Now().Add(finalErrorTimeout))
+				if <-st.failed; credentialsEnded(st.err) != nil {
 					return st.err
 				}
 				return fmt.Errorf("publish stream to broker %s: %w", st.addr, err)
 			}
-			if cap(out) > 4*maxWrite {
+			if cap(out) > 4*maxWriteSize {
 				out = nil
 			}
 			continue
 		}
 		f.mu.Lock()
-		oldest, left := f.oldest()
-		leaving, closed := f.leaving, f.closed
-		moves := leaving != nil && f.inflight == 0
+		oldest, pending := f.oldest()
+		leaving, closed := f.leaveReason, f.closed
+		switchBroker := leaving != nil && f.inflight == 0
 		f.mu.Unlock()
 		now := time.Now()
 		switch {
 		case closed:
 			return ErrClosed
-		case moves:
+		case switchBroker:
 			return &restart{leaving}
-		case left && now.Sub(oldest) > timeout:
+		case pending && now.Sub(oldest) > timeout:
 			return fmt.Errorf("no response from broker %s within %v", st.addr, timeout)
-		case !left && now.Sub(worked) > forwarderIdle:
+		case !pending && now.Sub(lastWrite) > forwarderIdle:
 			return nil
 		}
 		select {
 		case <-f.wake:
 		case <-tick.C:
-		case <-st.dead:
+		case <-st.failed:
 			return st.err
 		}
 	}
@@ -155,11 +155,11 @@ func (f *Forwarder) oldest() (time.Time, bool) {
 	if len(f.queue) == 0 {
 		return time.Time{}, false
 	}
-	return f.queue[0].since, true // the front is never nil
+	return f.queue[0].queuedAt, true // the front is never nil
 }
 
 // readResponses is the reader's loop. It returns the error that ended the stream.
-func (f *Forwarder) readAnswers(st *publishStream) error {
+func (f *Forwarder) readResponses(st *publishStream) error {
 	for {
 		h, payload, ok, err := st.frames.Peek()
 		if err != nil {
@@ -171,12 +171,12 @@ func (f *Forwarder) readAnswers(st *publishStream) error {
 			}
 			continue
 		}
-		a, err := readAnswer(h, payload)
+		a, err := decodePublishResponse(h, payload)
 		if err != nil {
 			return err
 		}
 		st.frames.Consume(h)
-		if err := f.settle(a, st.addr); err != nil {
+		if err := f.handleResponse(a, st.addr); err != nil {
 			return err
 		}
 	}
@@ -184,25 +184,25 @@ func (f *Forwarder) readAnswers(st *publishStream) error {
 
 // handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether the stream received any
 // response.
-func (f *Forwarder) streamOver(why error) bool {
+func (f *Forwarder) handleStreamEnd(reason error) bool {
 	f.mu.Lock()
-	if credentialsEnded(why) != nil {
+	if credentialsEnded(reason) != nil {
 		for _, b := range f.queue[:f.next] {
 			if b != nil && !b.Idempotent { // an idempotent batch may have been stored by an earlier attempt
-				b.tried = false
+				b.sent = false
 			}
 		}
 	}
 	f.next, f.inflight = 0, 0
-	useful := f.answered
-	f.answered = false
+	gotResponse := f.gotResponse
+	f.gotResponse = false
 	f.mu.Unlock()
-	if why == nil {
-		return useful
+	if reason == nil {
+		return gotResponse
 	}
 	since := time.Now().Add(-f.client.cfg.PublishTimeout)
 	f.finish(func(b *Forward) bool {
-		return b.tried && !b.held && !b.Idempotent || b.since.Before(since)
-	}, why)
-	return useful
+		return b.sent && !b.awaitsResend && !b.Idempotent || b.queuedAt.Before(since)
+	}, reason)
+	return gotResponse
 }

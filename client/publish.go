@@ -19,8 +19,8 @@ type sharedPublishers struct {
 }
 
 type sharedPublisher struct {
-	p    *Publisher
-	used time.Time // guarded by sharedPublishers.mu
+	p        *Publisher
+	lastUsed time.Time // guarded by sharedPublishers.mu
 }
 
 func newSharedPublishers(c *Client) *sharedPublishers {
@@ -42,7 +42,7 @@ func (s *sharedPublishers) publisher(name Stream) (*Publisher, error) {
 		s.byName[name] = e
 		s.evict(name)
 	}
-	e.used = time.Now()
+	e.lastUsed = time.Now()
 	return e.p, nil
 }
 
@@ -53,14 +53,14 @@ func (s *sharedPublishers) evict(keep Stream) {
 	var oldest Stream
 	var e *sharedPublisher
 	for name, o := range s.byName {
-		if name != keep && (e == nil || o.used.Before(e.used)) {
+		if name != keep && (e == nil || o.lastUsed.Before(e.lastUsed)) {
 			oldest, e = name, o
 		}
 	}
 	delete(s.byName, oldest)
 	s.client.background(func() {
 		// Each Publish call has already received its own error.
-		_ = e.p.Close(s.client.life)
+		_ = e.p.Close(s.client.lifetime)
 	})
 }
 
@@ -73,7 +73,7 @@ func (c *Client) Publish(ctx context.Context, s Stream, m Message) (Receipt, err
 			return Receipt{}, err
 		}
 		pending, err := p.Publish(ctx, m)
-		if errors.Is(err, ErrClosed) && c.life.Err() == nil {
+		if errors.Is(err, ErrClosed) && c.lifetime.Err() == nil {
 			continue // the publisher was evicted
 		}
 		if err != nil {

@@ -92,7 +92,7 @@ func (c *PublisherConfig) withDefaults() PublisherConfig {
 func (c *PublisherConfig) resends() bool { return c.Idempotent || c.AtLeastOnce }
 
 // usesSequences reports whether batches have a producer ID and a sequence number.
-func (c *PublisherConfig) numbers() bool { return c.Idempotent || c.StopOnError }
+func (c *PublisherConfig) usesSequences() bool { return c.Idempotent || c.StopOnError }
 
 // Publisher sends records to one stream. Records for the same shard are sent in the order of the Publish calls. All
 // methods are safe for concurrent use.
@@ -107,9 +107,9 @@ type Publisher struct {
 	tenant, namespace, name []byte
 
 	// lifetime ends when the publisher is aborted. It is independent of any caller's context.
-	life    context.Context
-	giveUp  context.CancelFunc
-	running sync.WaitGroup // the goroutines of publish queues and routing lookups
+	lifetime context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup // the goroutines of publish queues and routing lookups
 
 	mu sync.Mutex
 	// mu guards the remaining fields and the state of the publish queues.
@@ -141,9 +141,9 @@ func (c *Client) NewPublisher(s Stream, cfg PublisherConfig) (*Publisher, error)
 		tenant: []byte(c.cfg.Tenant), namespace: []byte(s.Namespace), name: []byte(s.Name),
 		budget: budget.Budget{MaxBytes: cfg.MaxInflightBytes, MaxRecords: cfg.MaxInflight},
 	}
-	p.life, p.giveUp = context.WithCancel(context.Background())
-	if !c.adoptPublisher(p) {
-		p.giveUp()
+	p.lifetime, p.cancel = context.WithCancel(context.Background())
+	if !c.trackPublisher(p) {
+		p.cancel()
 		return nil, ErrClosed
 	}
 	return p, nil
@@ -174,7 +174,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 		}
 	}
 	if !p.budget.TryAcquire(size) {
-		if err := p.waitForRoom(ctx, size); err != nil {
+		if err := p.waitForCapacity(ctx, size); err != nil {
 			return nil, err
 		}
 	}
@@ -192,8 +192,8 @@ func recordSize(m *Message, a *wire.Attributes) int {
 
 // checkSize rejects a record that cannot fit in a frame.
 func (p *Publisher) checkSize(m *Message) error {
-	const around = 64 // the fixed fields of the frame
-	limit := min(wire.MaxRecord, wire.MaxPayload-around-len(p.tenant)-len(p.namespace)-len(p.name)-len(m.Key))
+	const frameOverhead = 64 // the fixed fields of the frame
+	limit := min(wire.MaxRecord, wire.MaxPayload-frameOverhead-len(p.tenant)-len(p.namespace)-len(p.name)-len(m.Key))
 	if len(m.Payload) > limit || len(m.Key) > maxNameLen {
 		return &Error{
 			Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal,
@@ -205,10 +205,10 @@ func (p *Publisher) checkSize(m *Message) error {
 }
 
 // waitForCapacity blocks until the budget admits a record. The caller holds mu, which is released during the wait.
-func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
+func (p *Publisher) waitForCapacity(ctx context.Context, size int) error {
 	w := p.budget.Enqueue(size)
 	for _, q := range p.queues {
-		q.rouse() // lingering batches would only keep the budget occupied
+		q.wakeWriter() // lingering batches would only keep the budget occupied
 	}
 	p.mu.Unlock()
 	var err error
@@ -216,7 +216,7 @@ func (p *Publisher) waitForRoom(ctx context.Context, size int) error {
 	case <-w.Granted:
 	case <-ctx.Done():
 		err = ctx.Err()
-	case <-p.life.Done():
+	case <-p.lifetime.Done():
 		err = ErrClosed
 	}
 	p.mu.Lock()
@@ -245,7 +245,7 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	p.flushing++
 	defer func() { p.flushing-- }()
 	for _, q := range p.queues {
-		q.rouse()
+		q.wakeWriter()
 	}
 	p.mu.Unlock()
 	var err error
@@ -272,10 +272,10 @@ func (p *Publisher) Close(ctx context.Context) error {
 	err := p.Flush(ctx)
 	if ctx.Err() == nil {
 		// All batches have finished, so the publish queues exit on their own. ctx still limits the wait.
-		stop := context.AfterFunc(ctx, p.giveUp)
+		stop := context.AfterFunc(ctx, p.cancel)
 		p.mu.Lock()
 		for _, q := range p.queues {
-			q.rouse()
+			q.wakeWriter()
 		}
 		p.mu.Unlock()
 		p.running.Wait()
@@ -290,14 +290,14 @@ func (p *Publisher) abort() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	p.giveUp()
+	p.cancel()
 	p.running.Wait()
 	p.mu.Lock()
 	if p.expiry != nil {
 		p.expiry.Stop()
 	}
 	p.mu.Unlock()
-	p.client.forgetPublisher(p)
+	p.client.untrackPublisher(p)
 }
 
 // Pending is the future result of an asynchronous publish.

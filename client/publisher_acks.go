@@ -11,126 +11,126 @@ import (
 )
 
 // publishResponse is a broker's response to one batch, or a notice.
-type answer struct {
+type publishResponse struct {
 	id        uint64
 	offset    uint64
 	hasOffset bool
 	forwarded bool
 	// At most one of these is set. Both are nil on success.
-	failed  *Error
+	failure *Error
 	refused *wire.PublishRefused
 	// newShards is set if the frame is a shards_changed notice, which belongs to no batch.
-	changed *Shards
+	newShards *Shards
 }
 
 // decodePublishResponse decodes one frame of a publish stream. After an error, the stream is unusable.
-func readAnswer(h wire.Header, payload []byte) (answer, error) {
+func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, error) {
 	if h.Flags != 0 {
 		a, err := wire.DecodeAck(h.Flags, payload)
 		switch {
 		case err != nil:
-			return answer{}, &ProtocolError{Where: wherePublish, Err: err}
+			return publishResponse{}, &ProtocolError{Where: wherePublish, Err: err}
 		case !a.OK:
-			return answer{id: a.RequestID, failed: errorOfAck(&a)}, nil
+			return publishResponse{id: a.RequestID, failure: errorOfAck(&a)}, nil
 		}
-		return answer{id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset, forwarded: a.HasOwner}, nil
+		return publishResponse{id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset, forwarded: a.HasOwner}, nil
 	}
 	m, err := wire.DecodeMessage(payload)
 	if err != nil {
-		return answer{}, &ProtocolError{Where: wherePublish, Err: err}
+		return publishResponse{}, &ProtocolError{Where: wherePublish, Err: err}
 	}
 	switch m := m.(type) {
 	case *wire.PublishOK:
-		return answer{id: m.RequestID, offset: deref(m.Offset), hasOffset: m.Offset != nil}, nil
+		return publishResponse{id: m.RequestID, offset: deref(m.Offset), hasOffset: m.Offset != nil}, nil
 	case *wire.PublishError:
-		return answer{id: m.RequestID, failed: errorOf(m.Message, m.Code, m.Retry, m.Detail)}, nil
+		return publishResponse{id: m.RequestID, failure: errorOf(m.Message, m.Code, m.Retry, m.Detail)}, nil
 	case *wire.PublishRefused:
-		return answer{id: m.RequestID, refused: m}, nil
+		return publishResponse{id: m.RequestID, refused: m}, nil
 	case *wire.ShardsChanged:
-		return answer{changed: &Shards{Count: m.Shards, Routing: m.Routing}}, nil
+		return publishResponse{newShards: &Shards{Count: m.Shards, Routing: m.Routing}}, nil
 	case *wire.ErrorMsg:
 		// The broker sends this error before it ends the stream.
-		return answer{}, errorOf(m.Message, m.Code, m.Retry, m.Detail)
+		return publishResponse{}, errorOf(m.Message, m.Code, m.Retry, m.Detail)
 	}
-	return answer{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("unexpected message %q", m.MessageType())}
+	return publishResponse{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("unexpected message %q", m.MessageType())}
 }
 
 // handleResponse applies a response. Responses arrive in any order. An error requires the caller to abandon the stream,
 // but does not itself fail any batch. The caller holds the publisher's lock.
-func (q *publishQueue) settle(a answer) error {
-	if a.changed != nil {
-		q.p.shardsChanged(*a.changed)
+func (q *publishQueue) handleResponse(a publishResponse) error {
+	if a.newShards != nil {
+		q.p.shardsChanged(*a.newShards)
 		return nil
 	}
 	b := q.find(a.id)
-	if b == nil || b.returned != nil {
-		if q.late > 0 { // the batch has already timed out
-			q.late--
+	if b == nil || b.drainErr != nil {
+		if q.lateResponses > 0 { // the batch has already timed out
+			q.lateResponses--
 			return nil
 		}
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
-	if a.failed == nil && a.refused == nil {
-		q.failures, q.hops = 0, 0
+	if a.failure == nil && a.refused == nil {
+		q.failures, q.redirects = 0, 0
 		b.offset, b.hasOffset = a.offset, a.hasOffset
 		q.finish(b, nil)
 		q.lastStored = max(q.lastStored, b.id)
 		// The response to an idempotent batch does not show whether it was forwarded.
-		if (a.forwarded || b.numbered) && q.stream != nil && q.stream.direct {
+		if (a.forwarded || b.sequenced) && q.stream != nil && q.stream.direct {
 			q.p.checkLeaders()
 		}
 		switch {
 		case q.draining:
-			return q.drained()
+			return q.finishDrain()
 		case q.p.cfg.Idempotent:
-			q.rouse() // the in-flight window has a free slot
+			q.wakeWriter() // the in-flight window has a free slot
 		}
 		return nil
 	}
-	q.p.checkMismatch(b, a.failed)
+	q.p.checkMismatch(b, a.failure)
 	switch {
 	case q.p.cfg.Idempotent:
-		return q.settleIdempotent(b, a)
-	case b.numbered:
-		return q.settleNumbered(b, a)
+		return q.handleIdempotentFailure(b, a)
+	case b.sequenced:
+		return q.handleStopOnErrorFailure(b, a)
 	case a.refused != nil:
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("sequence error for request %d, which is not idempotent", a.id)}
-	case q.p.cfg.AtLeastOnce && !a.failed.final():
-		q.leave(a.failed)
-		return q.again(b, a.failed)
+	case q.p.cfg.AtLeastOnce && !a.failure.permanent():
+		q.failOverAfter(a.failure)
+		return q.retryLater(b, a.failure)
 	}
-	q.leave(a.failed)
-	if q.takeBack(b, a.failed) {
+	q.failOverAfter(a.failure)
+	if q.markUnsent(b, a.failure) {
 		return nil
 	}
 	// A rejected batch does not affect the others.
-	q.finish(b, a.failed)
+	q.finish(b, a.failure)
 	return nil
 }
 
 // failOverAfter stops sending on this stream if another broker may not return the same error. The caller holds the
 // publisher's lock.
-func (q *publishQueue) leave(failed *Error) {
-	if movesOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
-		q.leaving = failed
-		q.rouse()
+func (q *publishQueue) failOverAfter(failed *Error) {
+	if shouldFailOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
+		q.leaveReason = failed
+		q.wakeWriter()
 	}
 }
 
 // decrementInflight records that a batch is no longer in flight. After the last one, it wakes a writer that is waiting
 // to switch brokers. The caller holds the publisher's lock.
-func (q *publishQueue) answered() {
-	if q.inflight--; q.inflight == 0 && q.leaving != nil {
-		q.rouse()
+func (q *publishQueue) decrementInflight() {
+	if q.inflight--; q.inflight == 0 && q.leaveReason != nil {
+		q.wakeWriter()
 	}
 }
 
 // retryLater moves a batch to the end of the queue and pauses sending. Batches in flight are unaffected. The caller
 // holds the publisher's lock.
-func (q *publishQueue) again(b *batch, failed *Error) error {
+func (q *publishQueue) retryLater(b *batch, failed *Error) error {
 	q.requeue(b)
-	q.hold = laterOf(q.hold, time.Now().Add(max(failed.RetryAfter, backoff.Initial)))
-	q.rouse()
+	q.notBefore = laterOf(q.notBefore, time.Now().Add(max(failed.RetryAfter, backoff.Initial)))
+	q.wakeWriter()
 	return nil
 }
 
@@ -142,9 +142,9 @@ func laterOf(a, b time.Time) time.Time {
 }
 
 // readResponses is the reader's loop. It returns the error that ended the stream.
-func (q *publishQueue) readAnswers(st *publishStream) error {
+func (q *publishQueue) readResponses(st *publishStream) error {
 	for {
-		if err := q.settleRead(st); err != nil {
+		if err := q.handleBuffered(st); err != nil {
 			return err
 		}
 		err := st.frames.Fill()
@@ -155,14 +155,14 @@ func (q *publishQueue) readAnswers(st *publishStream) error {
 		case st.finishing.Load():
 			return ErrClosed
 		case errors.Is(err, io.EOF):
-			err = errNoAnswer
+			err = errNoResponse
 		}
 		return fmt.Errorf("publish stream from broker %s: %w", st.addr, err)
 	}
 }
 
 // handleBuffered handles all buffered responses with one acquisition of the lock.
-func (q *publishQueue) settleRead(st *publishStream) error {
+func (q *publishQueue) handleBuffered(st *publishStream) error {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	for {
@@ -173,12 +173,12 @@ func (q *publishQueue) settleRead(st *publishStream) error {
 		if !ok {
 			return nil
 		}
-		a, err := readAnswer(h, payload)
+		a, err := decodePublishResponse(h, payload)
 		if err != nil {
 			return err
 		}
 		st.frames.Consume(h)
-		if err := q.settle(a); err != nil {
+		if err := q.handleResponse(a); err != nil {
 			return err
 		}
 	}
@@ -188,32 +188,32 @@ func (q *publishQueue) settleRead(st *publishStream) error {
 // that broker must do the same, even if it does not retry. The functions below require the publisher's lock.
 
 // retainsRecords reports whether sent batches keep their records for markUnsent.
-func (q *publishQueue) canTakeBack() bool {
+func (q *publishQueue) retainsRecords() bool {
 	return !q.p.cfg.Unacked && q.stream != nil && q.stream.direct
 }
 
 // isDrainRejection reports whether failed comes from a stopping broker that the publisher is about to leave.
-func (q *publishQueue) isReturned(failed *Error) bool {
-	return q.canTakeBack() && failed.Code == wire.CodeDraining && failed.Retry == wire.RetryNow && isDraining(q.leaving)
+func (q *publishQueue) isDrainRejection(failed *Error) bool {
+	return q.retainsRecords() && failed.Code == wire.CodeDraining && failed.Retry == wire.RetryNow && isDraining(q.leaveReason)
 }
 
 // markUnsent marks b as unsent if a stopping broker rejected it, and reports whether it did. The batch keeps its
 // position, and the broker rejects all later batches too, so the next stream sends them in order.
-func (q *publishQueue) takeBack(b *batch, failed *Error) bool {
-	if !q.isReturned(failed) {
+func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
+	if !q.isDrainRejection(failed) {
 		return false
 	}
-	b.sent, b.returned = 0, failed
-	q.answered()
+	b.sent, b.drainErr = 0, failed
+	q.decrementInflight()
 	return true
 }
 
 // failOvertaken runs when the stream has ended. It fails each batch that markUnsent kept if a later batch was stored,
 // because a resend would reorder them.
-func (q *publishQueue) settleReturned() {
+func (q *publishQueue) failOvertaken() {
 	for _, b := range q.unfinished(q.next) {
-		failed := b.returned
-		b.returned = nil
+		failed := b.drainErr
+		b.drainErr = nil
 		if failed != nil && b.id < q.lastStored {
 			q.finish(b, failed)
 		}
@@ -222,7 +222,7 @@ func (q *publishQueue) settleReturned() {
 
 // handleDiscarded handles the batches that the broker discarded when the stream's credentials ended. They fail unless
 // the publisher retries.
-func (q *publishQueue) settleUnread(ended Error) {
+func (q *publishQueue) handleDiscarded(ended Error) {
 	if q.p.client.tokens.MayRecover(ended.Reason) {
 		ended.Retry = wire.RetryNow // the next stream fetches a new token
 	}
@@ -230,7 +230,7 @@ func (q *publishQueue) settleUnread(ended Error) {
 		switch {
 		case !q.p.cfg.resends():
 			q.finish(b, &ended)
-		case b.sent == 1 && !b.numbered:
+		case b.sent == 1 && !b.sequenced:
 			b.sent = 0
 		}
 	}

@@ -28,17 +28,17 @@ type batch struct {
 	meta    batchMetadata
 	created time.Time
 	// sealed is set when the batch accepts no more records.
-	full bool
+	sealed bool
 
 	// sent counts the writes of the batch to a stream. If it is not 0, the batch may have been stored.
 	sent int
 	// sequence is the batch's idempotent sequence number, if sequenced is set.
-	sequence uint64
-	numbered bool
+	sequence  uint64
+	sequenced bool
 	// awaitsResend is set if the broker did not store the batch and it can be resent under a new producer ID.
-	held bool
+	awaitsResend bool
 	// drainErr is the error of a stopping broker, while the batch waits to be sent to another broker.
-	returned *Error
+	drainErr *Error
 
 	done      chan struct{}
 	offset    uint64
@@ -75,7 +75,7 @@ func (p *Publisher) buffer() []byte {
 
 // recycle moves a batch's buffer to the free list. The caller holds mu.
 func (p *Publisher) recycle(b *batch) {
-	if b.records != nil && len(p.free) < maxFree && cap(b.records) <= keepRecords {
+	if b.records != nil && len(p.free) < maxFreeBuffers && cap(b.records) <= maxFreeBufferSize {
 		p.free = append(p.free, b.records)
 	}
 	b.records, b.meta = nil, batchMetadata{}
@@ -88,9 +88,9 @@ func (p *Publisher) attributes(m *Message) (a wire.Attributes, err error) {
 	for _, h := range m.Headers {
 		a.Headers = a.Headers.Append(h.Name, h.Value)
 	}
-	const around = 64 // fixed fields and lengths
+	const frameOverhead = 64 // fixed fields and lengths
 	// The frame has the key twice: to route the batch, and to be stored.
-	limit := wire.MaxRecordsWithMetadata - around - len(p.tenant) - len(p.namespace) - len(p.name) - 2*len(m.Key) - len(a.Headers)
+	limit := wire.MaxRecordsWithMetadata - frameOverhead - len(p.tenant) - len(p.namespace) - len(p.name) - 2*len(m.Key) - len(a.Headers)
 	if len(m.Payload) <= limit {
 		a.Keyed, a.Key = m.keyed(), m.Key
 	}

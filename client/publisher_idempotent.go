@@ -30,11 +30,11 @@ func (e *restart) Error() string { return "retrying: " + e.cause.Error() }
 func (e *restart) Unwrap() error { return e.cause }
 
 // initProducer requests a producer ID on a new stream.
-func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *control) error {
+func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *controlStream) error {
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
 	stop := st.interruptWith(ctx)
-	id, err := st.askProducer()
+	id, err := st.requestProducerID()
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -48,7 +48,7 @@ func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *control) 
 }
 
 // requestProducerID uses a request ID that cannot collide with that of a batch.
-func (st *control) askProducer() (uint64, error) {
+func (st *controlStream) requestProducerID() (uint64, error) {
 	if _, err := st.s.Write(wire.AppendMessage(nil, &wire.ProducerInit{RequestID: math.MaxInt64})); err != nil {
 		return 0, err
 	}
@@ -66,60 +66,60 @@ func (st *control) askProducer() (uint64, error) {
 	case *wire.Unsupported:
 		return 0, &UnsupportedError{What: m.RequestType}
 	}
-	return 0, unexpected("producer_init", m)
+	return 0, unexpectedResponse("producer_init", m)
 }
 
 // handleIdempotentFailure handles a failure response to an idempotent publisher. The caller holds the publisher's lock.
-func (q *publishQueue) settleIdempotent(b *batch, a answer) error {
+func (q *publishQueue) handleIdempotentFailure(b *batch, a publishResponse) error {
 	switch {
 	case a.refused != nil:
-		return q.settleRefused(b, a.refused)
-	case a.failed.final() && b.sent > 1:
+		return q.handleRefusal(b, a.refused)
+	case a.failure.permanent() && b.sent > 1:
 		// An earlier attempt may have been stored or may still be in flight. The same applies to later batches.
-		return q.newEpoch(unknownOutcome(a.failed))
-	case a.failed.final():
+		return q.abandonProducer(unknownOutcome(a.failure))
+	case a.failure.permanent():
 		// Neither this batch nor a later one can be stored under this producer ID. Wait for their responses before
 		// renumbering them, because they are likely to fail with the same error.
 		q.drainFrom(b)
-		if a.failed.Reason == ReasonStreamFull {
-			q.full = a.failed
+		if a.failure.Reason == ReasonStreamFull {
+			q.streamFull = a.failure
 		}
-		q.finish(b, a.failed)
-		return q.drained()
-	case q.draining && (a.failed.Retry == wire.RetryOutcomeUnknown || b.sent > 1):
-		return q.newEpoch(unknownOutcome(a.failed))
+		q.finish(b, a.failure)
+		return q.finishDrain()
+	case q.draining && (a.failure.Retry == wire.RetryOutcomeUnknown || b.sent > 1):
+		return q.abandonProducer(unknownOutcome(a.failure))
 	case q.draining:
-		b.held = true
-		return q.drained()
+		b.awaitsResend = true
+		return q.finishDrain()
 	}
 	// The batch may or may not be stored. The broker deduplicates the resend by its sequence number.
-	q.pause = max(q.pause, a.failed.RetryAfter)
-	return &restart{a.failed}
+	q.retryAfter = max(q.retryAfter, a.failure.RetryAfter)
+	return &restart{a.failure}
 }
 
 // handleRefusal handles a publish_refused response. The caller holds the publisher's lock.
-func (q *publishQueue) settleRefused(b *batch, m *wire.PublishRefused) error {
+func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 	refused := refusedErrorOf(m)
-	if q.full != nil && b.sequence > q.broken && (m.Reason.Kind == wire.RefusedGap || m.Reason.Kind == wire.RefusedUnknown) {
-		q.finish(b, q.full) // an earlier batch was rejected because the stream is full
-		return q.drained()
+	if q.streamFull != nil && b.sequence > q.missingSequence && (m.Reason.Kind == wire.RefusedGap || m.Reason.Kind == wire.RefusedUnknown) {
+		q.finish(b, q.streamFull) // an earlier batch was rejected because the stream is full
+		return q.finishDrain()
 	}
 	switch m.Reason.Kind {
 	case wire.RefusedNotLeader:
-		if m.Reason.Addr == "" || q.hops >= maxHops {
-			q.addr, q.hops = "", 0
+		if m.Reason.Addr == "" || q.redirects >= maxRedirects {
+			q.addr, q.redirects = "", 0
 			return &restart{refused}
 		}
-		q.hops++
+		q.redirects++
 		q.addr = m.Reason.Addr
 		return &redirect{m.Reason.Addr}
 	case wire.RefusedGap:
 		if q.draining {
-			b.held = true
-			return q.drained()
+			b.awaitsResend = true
+			return q.finishDrain()
 		}
 		// The broker expects an earlier batch that is still queued. The restart sends that batch first.
-		if front := q.batches[0]; front.numbered && front.sequence <= m.Reason.Expected && m.Reason.Expected < b.sequence {
+		if front := q.batches[0]; front.sequenced && front.sequence <= m.Reason.Expected && m.Reason.Expected < b.sequence {
 			return &restart{refused}
 		}
 	case wire.RefusedUnknown:
@@ -131,24 +131,24 @@ func (q *publishQueue) settleRefused(b *batch, m *wire.PublishRefused) error {
 		}
 		// Neither this batch nor a later one was stored.
 		if b == q.batches[0] {
-			q.renumber()
+			q.resetProducer()
 			return &restart{refused}
 		}
 		// An earlier batch may have been, and would be duplicated under a new producer ID. Wait for its response.
 		q.drainFrom(b)
-		b.held = true
-		return q.drained()
+		b.awaitsResend = true
+		return q.finishDrain()
 	case wire.RefusedExpired, wire.RefusedReused, wire.RefusedOffsetMismatch:
 	}
 	// It is no longer possible to determine which of the sent batches were stored.
-	return q.newEpoch(refused)
+	return q.abandonProducer(refused)
 }
 
 // drainFrom stops sending under this producer ID, because b's sequence number will never be stored. The caller holds
 // the publisher's lock.
 func (q *publishQueue) drainFrom(b *batch) {
-	if !q.draining || b.sequence < q.broken {
-		q.broken = b.sequence
+	if !q.draining || b.sequence < q.missingSequence {
+		q.missingSequence = b.sequence
 	}
 	q.draining = true
 }
@@ -165,16 +165,16 @@ func (q *publishQueue) sentOnce() bool {
 
 // finishDrain switches to a new producer ID if every batch sent under the old one has a response. It returns nil while
 // responses are outstanding. The caller holds the publisher's lock.
-func (q *publishQueue) drained() error {
+func (q *publishQueue) finishDrain() error {
 	q.dropStopped()
 	for _, b := range q.unfinished(q.next) {
-		if !b.held {
+		if !b.awaitsResend {
 			return nil
 		}
 	}
-	q.renumber()
-	if q.leaving != nil && !errors.Is(q.leaving, errToLeader) { // the reason decides which broker is next
-		return &restart{q.leaving}
+	q.resetProducer()
+	if q.leaveReason != nil && !errors.Is(q.leaveReason, errToLeader) { // the reason decides which broker is next
+		return &restart{q.leaveReason}
 	}
 	return &restart{errNewProducer}
 }
@@ -183,34 +183,34 @@ var errNewProducer = errors.New("a batch failed permanently, so a new producer I
 
 // abortDrain switches to a new producer ID after the stream was lost during a drain. Batches before missingSequence may
 // have been stored, and later ones cannot have been. The caller holds the publisher's lock.
-func (q *publishQueue) drainedByLoss(cause error) {
+func (q *publishQueue) abortDrain(cause error) {
 	for _, b := range q.unfinished(q.next) {
-		if !b.held && b.sequence < q.broken {
+		if !b.awaitsResend && b.sequence < q.missingSequence {
 			q.finish(b, unknownOutcome(cause))
 		}
 	}
-	q.renumber()
+	q.resetProducer()
 }
 
 // abandonProducer fails all sent batches, whose outcome is unknown, and discards the producer ID. The caller holds the
 // publisher's lock.
-func (q *publishQueue) newEpoch(err error) error {
+func (q *publishQueue) abandonProducer(err error) error {
 	for _, b := range q.unfinished(len(q.batches)) {
 		if b.sent > 0 {
 			q.finish(b, err)
 		}
 	}
-	q.renumber()
+	q.resetProducer()
 	return &restart{err}
 }
 
 // resetProducer discards the producer ID and marks all batches as unsent. The caller must abandon the stream, because
 // only a new stream requests an ID. The caller holds the publisher's lock.
-func (q *publishQueue) renumber() {
-	q.hasProducer, q.draining, q.full = false, false, nil
+func (q *publishQueue) resetProducer() {
+	q.hasProducer, q.draining, q.streamFull = false, false, nil
 	for _, b := range q.batches {
 		if b != nil {
-			b.numbered, b.held, b.sent = false, false, 0
+			b.sequenced, b.awaitsResend, b.sent = false, false, 0
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (q *publishQueue) stop(cause error) {
 	if q.p.stopped == nil {
 		q.p.stopped = q.stopped
 	}
-	q.rouse()
+	q.wakeWriter()
 }
 
 // dropStopped fails the batches of a stopped queue that are known not to be stored. The others await their responses.
@@ -238,7 +238,7 @@ func (q *publishQueue) dropStopped() {
 		return
 	}
 	for _, b := range q.unfinished(len(q.batches)) {
-		if b.sent == 0 || b.held {
+		if b.sent == 0 || b.awaitsResend {
 			q.finish(b, q.stopped)
 		}
 	}
@@ -247,23 +247,23 @@ func (q *publishQueue) dropStopped() {
 // handleStopOnErrorFailure handles a failure response if the publisher has StopOnError but is not idempotent. As for a
 // plain publisher, a batch that only reached the wrong broker is resent. That happens under a new producer ID, after
 // all responses have arrived, so the broker's deduplication window does not limit the batches in flight.
-func (q *publishQueue) settleNumbered(b *batch, a answer) error {
+func (q *publishQueue) handleStopOnErrorFailure(b *batch, a publishResponse) error {
 	var failure error
 	if a.refused != nil {
 		failure = q.refusalFailure(a.refused)
-	} else if q.leave(a.failed); !q.isReturned(a.failed) {
-		failure = a.failed
+	} else if q.failOverAfter(a.failure); !q.isDrainRejection(a.failure) {
+		failure = a.failure
 	}
 	if failure != nil {
 		q.finish(b, failure)
 	} else {
 		q.drainFrom(b)
-		b.held = true
+		b.awaitsResend = true
 	}
 	if !q.draining {
 		return nil
 	}
-	return q.drained()
+	return q.finishDrain()
 }
 
 // refusalFailure returns nil if the rejected batch is not stored and can be sent under a new producer ID.
@@ -271,11 +271,11 @@ func (q *publishQueue) refusalFailure(m *wire.PublishRefused) error {
 	switch kind := m.Reason.Kind; {
 	case kind == wire.RefusedGap, kind == wire.RefusedUnknown:
 		return nil
-	case kind == wire.RefusedNotLeader && m.Reason.Addr != "" && (q.draining || q.hops < maxHops):
+	case kind == wire.RefusedNotLeader && m.Reason.Addr != "" && (q.draining || q.redirects < maxRedirects):
 		if !q.draining {
-			q.hops++
+			q.redirects++
 		}
-		q.addr, q.leaving = m.Reason.Addr, &redirect{m.Reason.Addr}
+		q.addr, q.leaveReason = m.Reason.Addr, &redirect{m.Reason.Addr}
 		return nil
 	}
 	return refusedErrorOf(m)

@@ -283,7 +283,7 @@ func TestIdempotentProducerLostWhileConnecting(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.mu.Lock()
-	q.renumber()
+	q.resetProducer()
 	p.mu.Unlock()
 	q.serve(testContext(t), st) // returns
 	is(t, st.err, errNewProducer)
@@ -354,12 +354,12 @@ func TestUnknownProducerWaitsForEarlierBatches(t *testing.T) {
 	first, _ := q.add(&Message{}, new(wire.Attributes))
 	second, _ := q.add(&Message{}, new(wire.Attributes))
 	stored, rejected := first.batch, second.batch
-	q.take(nil, time.Now())
+	q.encodeDue(nil, time.Now())
 	unknown := &wire.PublishRefused{Reason: wire.RefusedReason{Kind: wire.RefusedUnknown}}
-	if err := q.settle(answer{id: rejected.id, refused: unknown}); err != nil {
+	if err := q.handleResponse(publishResponse{id: rejected.id, refused: unknown}); err != nil {
 		t.Fatalf("restarted while an earlier batch was in flight: %v", err)
 	}
-	if err := q.settle(answer{id: stored.id}); !isA[*restart](err) {
+	if err := q.handleResponse(publishResponse{id: stored.id}); !isA[*restart](err) {
 		t.Fatalf("got %v, want a restart", err)
 	}
 	if left := q.unfinished(len(q.batches)); len(left) != 1 || left[0] != rejected || q.hasProducer {
@@ -461,7 +461,7 @@ func TestStopOnErrorContinuesWhenBrokerForgetsProducer(t *testing.T) {
 }
 
 func TestStopOnErrorDoesNotLimitBatchesInFlight(t *testing.T) {
-	const n = 4 * maxIdempotent
+	const n = 4 * maxIdempotentInflight
 	received := make(chan *fakebroker.Publish, n)
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(_ int64, p *fakebroker.Publish) bool {
 		received <- p

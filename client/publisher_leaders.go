@@ -53,7 +53,7 @@ func (p *Publisher) checkLeaders() {
 }
 
 func (p *Publisher) reachableLeaders(keyed bool) ([]string, error) {
-	owners, err := p.client.ShardOwners(p.life, p.stream)
+	owners, err := p.client.ShardOwners(p.lifetime, p.stream)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (p *Publisher) reachableLeaders(keyed bool) ([]string, error) {
 	var dials sync.WaitGroup
 	for addr, shards := range led {
 		dials.Go(func() {
-			if cn, err := p.client.pool.Get(p.life, addr, false); err == nil && cn.allowsDirectPublish() {
+			if cn, err := p.client.pool.Get(p.lifetime, addr, false); err == nil && cn.allowsDirectPublish() {
 				for _, shard := range shards {
 					addrs[shard] = addr
 				}
@@ -83,7 +83,7 @@ func (p *Publisher) useLeaders(addrs []string) {
 		p.leaders.addrs, p.leaders.interval = addrs, firstProbe
 	}
 	for _, q := range p.queues {
-		if p.cfg.numbers() {
+		if p.cfg.usesSequences() {
 			q.moveTo(p.leaders.of(q.shard))
 		} else if slices.Contains(addrs, q.leader) {
 			q.moveTo(q.leader) // it may have failed over to another broker
@@ -99,9 +99,9 @@ func (q *publishQueue) moveTo(leader string) {
 	case leader == "":
 	case q.stream == nil:
 		q.addr = leader
-	case q.stream.addr != leader && q.leaving == nil:
-		q.leaving = errToLeader
-		q.rouse()
+	case q.stream.addr != leader && q.leaveReason == nil:
+		q.leaveReason = errToLeader
+		q.wakeWriter()
 	}
 }
 
@@ -129,7 +129,7 @@ func (p *Publisher) enqueue(m *Message, attributes *wire.Attributes) *Pending {
 		s.unfinished++
 	}
 	if due && !s.queue.writeDirect(pending.batch) {
-		s.queue.rouse()
+		s.queue.wakeWriter()
 	}
 	return pending
 }
@@ -149,10 +149,10 @@ func (p *Publisher) spanFor(shard uint32) *span {
 	if last != nil {
 		for _, b := range last.queue.open {
 			if b != nil && b.span == last {
-				last.queue.detach(b)
+				last.queue.seal(b)
 			}
 		}
-		last.queue.rouse()
+		last.queue.wakeWriter()
 		last.next = s
 		last.advance()
 	}
@@ -161,7 +161,7 @@ func (p *Publisher) spanFor(shard uint32) *span {
 
 // queueFor finds or starts a publish queue for a shard that has none, or whose leader has changed.
 func (p *Publisher) queueFor(shard uint32, leader string) *publishQueue {
-	if !p.cfg.numbers() {
+	if !p.cfg.usesSequences() {
 		for _, q := range p.queues {
 			if leader == "" || q.leader == leader {
 				return q
@@ -185,7 +185,7 @@ func (p *Publisher) queueFor(shard uint32, leader string) *publishQueue {
 func (s *span) advance() {
 	for ; s.prev == nil && s.unfinished == 0 && s.next != nil; s = s.next {
 		s.next.prev = nil
-		s.next.queue.rouse()
+		s.next.queue.wakeWriter()
 	}
 }
 

@@ -11,13 +11,13 @@ import (
 
 const (
 	// maxWriteSize limits the bytes of one Write. It is large enough to amortize the cost of the call.
-	maxWrite = 256 << 10
+	maxWriteSize = 256 << 10
 	// maxIdempotentInflight limits the unacknowledged batches of an idempotent queue. It must not exceed the broker's
 	// deduplication window, which is 64 batches per producer.
-	maxIdempotent = 32
+	maxIdempotentInflight = 32
 	// These limit the number and size of the buffers in Publisher.free.
-	maxFree     = 32
-	keepRecords = 256 << 10
+	maxFreeBuffers    = 32
+	maxFreeBufferSize = 256 << 10
 )
 
 // publishQueue contains a publisher's pending batches and the stream that they are sent on. The publisher's lock guards
@@ -44,15 +44,15 @@ type publishQueue struct {
 	stream *publishStream
 	pin    pinner
 	// writeStart is when the Write in progress began, or zero if there is none.
-	writing time.Time
+	writeStart time.Time
 	// singleWriteAt is when the last write ended if it had a single record, and otherwise zero.
-	loneAt time.Time
+	singleWriteAt time.Time
 	// deferredWrite is a direct write that the stream did not accept. The writer sends it next.
-	declined outgoing
+	deferredWrite outgoing
 	// inflight counts the batches on this stream that await a response.
 	inflight int
 	// lateResponses counts the responses that may still arrive for batches that timed out.
-	late int
+	lateResponses int
 	// lastStored is the highest id of an acknowledged batch.
 	lastStored uint64
 
@@ -63,27 +63,27 @@ type publishQueue struct {
 
 	// draining is set when missingSequence will never be stored. The queue sends nothing until every batch sent under
 	// this producer ID has a response.
-	draining bool
-	broken   uint64
+	draining        bool
+	missingSequence uint64
 	// streamFull is set if missingSequence was rejected because the stream is full. Later batches fail with it too.
-	full *Error
+	streamFull *Error
 	// stopped is the error for the batches after a failed one, if the publisher has StopOnError.
 	stopped error
 
 	// failures counts the errors since the last acknowledgement, and lastErr is the most recent one. retryAfter is the
 	// delay that a broker requested.
-	failures int
-	trouble  error
-	pause    time.Duration
+	failures   int
+	lastErr    error
+	retryAfter time.Duration
 	// notBefore delays all sending after a retryable rejection.
-	hold time.Time
+	notBefore time.Time
 	// leaveReason is set when the broker cannot serve or does not lead the shard. The queue stops sending, and switches
 	// brokers once no batch is in flight.
-	leaving error
+	leaveReason error
 	// addr is the broker for the next stream, or "" for any. redirects counts the redirects since the last
 	// acknowledgement.
-	addr string
-	hops int
+	addr      string
+	redirects int
 }
 
 func newPublishQueue(p *Publisher, shard uint32) *publishQueue {
@@ -97,7 +97,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	slot, keyed := q.slot(m)
 	b := q.open[slot]
 	if b != nil && !q.accepts(b, m, size, keyed) {
-		b.full = true
+		b.sealed = true
 		b = nil
 	}
 	fresh := b == nil
@@ -116,17 +116,17 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 		}
 		q.batches = append(q.batches, b)
 		q.open[slot] = b
-		q.p.arm()
+		q.p.armExpiry()
 	}
 	b.records = wire.AppendRecord(b.records, m.Payload)
 	b.meta.add(b.count, a)
 	b.size += size
 	b.count++
 	if int(b.count) >= q.p.cfg.MaxBatchRecords || b.size >= q.p.cfg.MaxBatchBytes {
-		b.full = true
+		b.sealed = true
 		q.open[slot] = nil
 	}
-	return b.pending(), fresh || b.full
+	return b.pending(), fresh || b.sealed
 }
 
 // slot returns a message's index in open, and reports whether its batch is sent with a key.
@@ -138,7 +138,7 @@ func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 			slot = int(r.shard(m))
 		}
 	}
-	if q.p.cfg.numbers() {
+	if q.p.cfg.usesSequences() {
 		slot = 0 // the queue has only one shard
 	}
 	for len(q.open) <= slot {
@@ -159,7 +159,7 @@ func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool 
 }
 
 // wakeWriter wakes the writer if it is parked.
-func (q *publishQueue) rouse() {
+func (q *publishQueue) wakeWriter() {
 	if q.parked {
 		q.parked = false
 		select {
@@ -170,25 +170,25 @@ func (q *publishQueue) rouse() {
 }
 
 // sendDelay returns the time until batches[next] is due: 0 if it is due now, or -1 if nothing can be sent.
-func (q *publishQueue) wait(now time.Time) time.Duration {
+func (q *publishQueue) sendDelay(now time.Time) time.Duration {
 	for q.next < len(q.batches) && q.batches[q.next] == nil {
 		q.next++
 	}
 	p := q.p
 	switch {
-	case q.next == len(q.batches) || q.leaving != nil || q.batches[q.next].blocked():
+	case q.next == len(q.batches) || q.leaveReason != nil || q.batches[q.next].blocked():
 		return -1
 	case q.stopped != nil && q.batches[q.next].sent == 0:
 		return -1
-	case p.cfg.numbers() && (q.draining || !q.hasProducer), p.cfg.Idempotent && q.inflight >= maxIdempotent:
+	case p.cfg.usesSequences() && (q.draining || !q.hasProducer), p.cfg.Idempotent && q.inflight >= maxIdempotentInflight:
 		return -1
-	case q.hold.After(now):
-		return q.hold.Sub(now)
+	case q.notBefore.After(now):
+		return q.notBefore.Sub(now)
 	case p.cfg.Linger == 0 || p.flushing > 0 || p.budget.HasWaiters():
 		return 0
 	}
 	for _, b := range q.batches[q.next:] {
-		if b != nil && b.full {
+		if b != nil && b.sealed {
 			return 0
 		}
 	}
@@ -197,11 +197,11 @@ func (q *publishQueue) wait(now time.Time) time.Duration {
 
 // encodeDue appends the frames of the due batches to out and marks the batches as sent. The caller must write them
 // next.
-func (q *publishQueue) take(out []byte, now time.Time) []byte {
+func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 	p := q.p
-	for q.wait(now) == 0 {
+	for q.sendDelay(now) == 0 {
 		b := q.batches[q.next]
-		if len(out) > 0 && len(out)+b.size > maxWrite {
+		if len(out) > 0 && len(out)+b.size > maxWriteSize {
 			break
 		}
 		meta := b.meta.encoded
@@ -214,15 +214,15 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 			}
 			meta = nil
 		}
-		q.detach(b)
-		if p.cfg.numbers() && !b.numbered {
-			b.numbered, b.sequence = true, q.nextSequence
+		q.seal(b)
+		if p.cfg.usesSequences() && !b.sequenced {
+			b.sequenced, b.sequence = true, q.nextSequence
 			q.nextSequence++
 		}
 		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards)
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: !p.cfg.Unacked, RequestID: b.id, AckMode: wire.AckPerBatch,
-			Idempotent: b.numbered, ProducerID: q.producer, Sequence: b.sequence,
+			Idempotent: b.sequenced, ProducerID: q.producer, Sequence: b.sequence,
 			Keyed: b.keyed, Key: b.key,
 			Tenant: p.tenant, Namespace: p.namespace, Stream: p.name,
 			Records: wire.Records{Count: b.count, Bytes: b.records, Meta: meta},
@@ -230,7 +230,7 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 		b.sent++
 		q.next++
 		q.inflight++
-		if !p.cfg.resends() && !b.numbered && !q.canTakeBack() {
+		if !p.cfg.resends() && !b.sequenced && !q.retainsRecords() {
 			p.recycle(b)
 		}
 	}
@@ -238,8 +238,8 @@ func (q *publishQueue) take(out []byte, now time.Time) []byte {
 }
 
 // seal stops adding records to b.
-func (q *publishQueue) detach(b *batch) {
-	b.full = true
+func (q *publishQueue) seal(b *batch) {
+	b.sealed = true
 	for i, o := range q.open {
 		if o == b {
 			q.open[i] = nil
@@ -260,9 +260,9 @@ func (q *publishQueue) finish(b *batch, err error) {
 	p := q.p
 	i := int(b.id - q.base)
 	q.batches[i] = nil
-	q.detach(b)
+	q.seal(b)
 	if i < q.next && b.sent > 0 {
-		q.answered()
+		q.decrementInflight()
 	}
 	b.leaveSpan()
 	b.err = err
@@ -294,7 +294,7 @@ func (q *publishQueue) requeue(b *batch) {
 	i := int(b.id - q.base)
 	q.batches[i] = nil
 	b.leaveSpan() // it now follows newer batches, which must not wait for it
-	q.answered()
+	q.decrementInflight()
 	q.trim()
 	b.id = q.base + uint64(len(q.batches))
 	q.batches = append(q.batches, b)
@@ -303,28 +303,28 @@ func (q *publishQueue) requeue(b *batch) {
 // finishAll fails all unfinished batches, whether or not they were sent.
 func (q *publishQueue) finishAll(cause error) {
 	for _, b := range q.unfinished(len(q.batches)) {
-		q.finish(b, q.givenUp(b, cause))
+		q.finish(b, q.failureFor(b, cause))
 	}
 }
 
 // unfinished returns a copy of batches[:n] without the finished batches.
 func (q *publishQueue) unfinished(n int) []*batch {
-	var left []*batch
+	var batches []*batch
 	for _, b := range q.batches[:n] {
 		if b != nil {
-			left = append(left, b)
+			batches = append(batches, b)
 		}
 	}
-	return left
+	return batches
 }
 
 // failureFor returns the error for a batch that is abandoned because of cause. Only a batch that was never written is
 // known not to be stored.
-func (q *publishQueue) givenUp(b *batch, cause error) error {
+func (q *publishQueue) failureFor(b *batch, cause error) error {
 	if b.sent > 0 {
 		return unknownOutcome(cause)
 	}
-	if isAnswer(cause) || errors.Is(cause, ErrClosed) {
+	if isDefinitive(cause) || errors.Is(cause, ErrClosed) {
 		return cause
 	}
 	return &Error{
@@ -337,8 +337,8 @@ func (q *publishQueue) givenUp(b *batch, cause error) error {
 // usable.
 func (q *publishQueue) rejectHeaders(b *batch) bool {
 	switch {
-	case b.numbered: // later batches would wait for its sequence number
-		q.stream.fail(q.newEpoch(unknownOutcome(errNoHeaders)))
+	case b.sequenced: // later batches would wait for its sequence number
+		q.stream.fail(q.abandonProducer(unknownOutcome(errNoHeaders)))
 		return false
 	case b.sent > 0:
 		q.finish(b, unknownOutcome(errNoHeaders))
@@ -349,13 +349,13 @@ func (q *publishQueue) rejectHeaders(b *batch) bool {
 }
 
 // armExpiry starts the timer that enforces Config.PublishTimeout, unless it is running. The caller holds mu.
-func (p *Publisher) arm() {
+func (p *Publisher) armExpiry() {
 	if !p.armed {
-		p.armIn(p.client.cfg.PublishTimeout)
+		p.armExpiryIn(p.client.cfg.PublishTimeout)
 	}
 }
 
-func (p *Publisher) armIn(d time.Duration) {
+func (p *Publisher) armExpiryIn(d time.Duration) {
 	p.armed = true
 	if p.expiry == nil {
 		p.expiry = time.AfterFunc(d, p.expire)
@@ -369,26 +369,26 @@ func (p *Publisher) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.armed = false
-	if p.life.Err() != nil {
+	if p.lifetime.Err() != nil {
 		return
 	}
 	timeout := p.client.cfg.PublishTimeout
 	now := time.Now()
 	oldest := now
-	left := false
+	pending := false
 	for _, q := range p.queues {
 		q.expire(now.Add(-timeout))
 		for _, b := range q.batches {
 			if b != nil {
-				left = true
+				pending = true
 				if b.created.Before(oldest) {
 					oldest = b.created
 				}
 			}
 		}
 	}
-	if left {
-		p.armIn(max(timeout-now.Sub(oldest), time.Millisecond))
+	if pending {
+		p.armExpiryIn(max(timeout-now.Sub(oldest), time.Millisecond))
 	}
 }
 
@@ -396,7 +396,7 @@ func (p *Publisher) expire() {
 func (q *publishQueue) expire(since time.Time) {
 	p := q.p
 	err := fmt.Errorf("no response within %v", p.client.cfg.PublishTimeout)
-	if !q.writing.IsZero() && q.writing.Before(since) {
+	if !q.writeStart.IsZero() && q.writeStart.Before(since) {
 		// A write has been blocked for the whole timeout, so try a new stream.
 		q.stream.fail(err)
 	}
@@ -406,15 +406,15 @@ func (q *publishQueue) expire(since time.Time) {
 		}
 		switch {
 		case b.sent == 0:
-			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.trouble)})
+			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.lastErr)})
 		case p.cfg.Idempotent:
 			// The outcome of this batch and of later ones is unknown, so the producer ID cannot be used again.
-			if e := q.newEpoch(unknownOutcome(q.withLastFailure(err))); q.stream != nil {
+			if e := q.abandonProducer(unknownOutcome(q.withLastFailure(err))); q.stream != nil {
 				q.stream.fail(e)
 			}
 		default:
 			if q.queueIndex(b) < q.next {
-				q.late++
+				q.lateResponses++
 			}
 			q.finish(b, unknownOutcome(err))
 		}
@@ -423,10 +423,10 @@ func (q *publishQueue) expire(since time.Time) {
 
 // withLastFailure adds the reason for the retries, as text only: its retry class does not apply to an unknown outcome.
 func (q *publishQueue) withLastFailure(err error) error {
-	if q.trouble == nil {
+	if q.lastErr == nil {
 		return err
 	}
-	return fmt.Errorf("%w; last failure: %s", err, q.trouble.Error())
+	return fmt.Errorf("%w; last failure: %s", err, q.lastErr.Error())
 }
 
 // queueIndex returns the index of b in batches, or -1 if b is finished.

@@ -21,7 +21,7 @@ func dryPublisher(cfg PublisherConfig) (*Publisher, *publishQueue) {
 		client: &Client{cfg: full, log: full.Log}, cfg: cfg.withDefaults(), stream: demo,
 		tenant: []byte("t1"), namespace: []byte(demo.Namespace), name: []byte(demo.Name),
 	}
-	p.life, p.giveUp = context.WithCancel(context.Background())
+	p.lifetime, p.cancel = context.WithCancel(context.Background())
 	p.budget = budget.Budget{MaxBytes: p.cfg.MaxInflightBytes, MaxRecords: p.cfg.MaxInflight}
 	q := newPublishQueue(p, 0)
 	p.queues, p.spans = []*publishQueue{q}, map[uint32]*span{0: {queue: q}}
@@ -29,7 +29,7 @@ func dryPublisher(cfg PublisherConfig) (*Publisher, *publishQueue) {
 }
 
 func (p *Publisher) stopDry() {
-	p.giveUp()
+	p.cancel()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.expiry != nil {
@@ -41,7 +41,7 @@ func (p *Publisher) stopDry() {
 func taken(t *testing.T, q *publishQueue, now time.Time) []string {
 	t.Helper()
 	var got []string
-	out := q.take(nil, now)
+	out := q.encodeDue(nil, now)
 	for len(out) > 0 {
 		h, err := wire.ParseHeader(out)
 		if err != nil {
@@ -116,19 +116,19 @@ func TestPublishQueueAnswers(t *testing.T) {
 	defer p.stopDry()
 	pendings := put(t, p, "a", "b", "c", "d")
 	taken(t, q, time.Now())
-	settle := func(a answer) {
+	settle := func(a publishResponse) {
 		t.Helper()
-		if err := q.settle(a); err != nil {
+		if err := q.handleResponse(a); err != nil {
 			t.Errorf("answer %+v: %v", a, err)
 		}
 	}
-	settle(answer{id: 3, offset: 30, hasOffset: true})
-	settle(answer{id: 1, failed: &Error{Retry: wire.RetryFatal}})
-	settle(answer{id: 4})
-	if err := q.settle(answer{id: 3}); err == nil {
+	settle(publishResponse{id: 3, offset: 30, hasOffset: true})
+	settle(publishResponse{id: 1, failure: &Error{Retry: wire.RetryFatal}})
+	settle(publishResponse{id: 4})
+	if err := q.handleResponse(publishResponse{id: 3}); err == nil {
 		t.Error("a second answer was taken")
 	}
-	if err := q.settle(answer{id: 9}); err == nil {
+	if err := q.handleResponse(publishResponse{id: 9}); err == nil {
 		t.Error("an answer to nothing was taken")
 	}
 	var got []string
@@ -147,7 +147,7 @@ func TestPublishQueueAnswers(t *testing.T) {
 	if q.base != 2 || len(q.batches) != 3 || q.inflight != 1 {
 		t.Errorf("base %d, %d in the queue, %d in flight; want 2, 3, 1", q.base, len(q.batches), q.inflight)
 	}
-	settle(answer{id: 2})
+	settle(publishResponse{id: 2})
 	unused := budget.Budget{MaxBytes: p.cfg.MaxInflightBytes, MaxRecords: p.cfg.MaxInflight}
 	if len(q.batches) != 0 || q.inflight != 0 || !reflect.DeepEqual(p.budget, unused) {
 		t.Errorf("left over: %d in the queue, %d in flight, budget %+v", len(q.batches), q.inflight, p.budget)
@@ -164,10 +164,10 @@ func TestPublishQueueIdempotentWindow(t *testing.T) {
 		t.Errorf("sent without a producer id: %v", got)
 	}
 	q.hasProducer = true
-	if n := len(taken(t, q, time.Now())); n != maxIdempotent {
-		t.Errorf("%d batches are in flight, want %d", n, maxIdempotent)
+	if n := len(taken(t, q, time.Now())); n != maxIdempotentInflight {
+		t.Errorf("%d batches are in flight, want %d", n, maxIdempotentInflight)
 	}
-	if err := q.settle(answer{id: 1}); err != nil {
+	if err := q.handleResponse(publishResponse{id: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff([]string{"33/32: x"}, taken(t, q, time.Now())); diff != "" {
@@ -196,14 +196,14 @@ func TestPublishQueueLostWhileDraining(t *testing.T) {
 	pendings := put(t, p, "a", "b", "c", "d")
 	q.hasProducer = true
 	taken(t, q, time.Now())
-	if err := q.settle(answer{id: 2, failed: &Error{Retry: wire.RetryFatal}}); err != nil {
+	if err := q.handleResponse(publishResponse{id: 2, failure: &Error{Retry: wire.RetryFatal}}); err != nil {
 		t.Fatalf("draining: %v", err)
 	}
 	put(t, p, "e")
 	if got := taken(t, q, time.Now()); got != nil {
 		t.Errorf("sent while draining: %v", got)
 	}
-	q.settleStream("", errors.New("lost"))
+	q.resolveInflight("", errors.New("lost"))
 	_, err := pendings[0].Wait(t.Context())
 	is(t, err, ErrOutcomeUnknown)
 	if q.hasProducer {
@@ -220,22 +220,22 @@ func TestPublishQueueLostWhileDraining(t *testing.T) {
 func TestPublishQueueDrains(t *testing.T) {
 	gap := &wire.PublishRefused{Reason: wire.RefusedReason{Kind: wire.RefusedGap, Expected: 1}}
 	fatal := &Error{Retry: wire.RetryFatal}
-	for _, order := range [][]answer{
-		{{id: 1}, {id: 2, failed: fatal}, {id: 3, refused: gap}, {id: 4, refused: gap}},
-		{{id: 2, failed: fatal}, {id: 3, refused: gap}, {id: 4, refused: gap}, {id: 1}},
-		{{id: 2, failed: fatal}, {id: 4, failed: &Error{Retry: wire.RetryAfter}}, {id: 1}, {id: 3, refused: gap}},
+	for _, order := range [][]publishResponse{
+		{{id: 1}, {id: 2, failure: fatal}, {id: 3, refused: gap}, {id: 4, refused: gap}},
+		{{id: 2, failure: fatal}, {id: 3, refused: gap}, {id: 4, refused: gap}, {id: 1}},
+		{{id: 2, failure: fatal}, {id: 4, failure: &Error{Retry: wire.RetryAfter}}, {id: 1}, {id: 3, refused: gap}},
 	} {
 		p, q := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
 		pendings := put(t, p, "a", "b", "c", "d")
 		q.hasProducer = true
 		taken(t, q, time.Now())
 		for i, a := range order {
-			err := q.settle(a)
+			err := q.handleResponse(a)
 			if last := i == len(order)-1; isA[*restart](err) != last {
 				t.Errorf("answer %d of %v: got %v, want a restart only after the last", i, order, err)
 			}
 		}
-		q.settleStream("", &restart{errNewProducer})
+		q.resolveInflight("", &restart{errNewProducer})
 		q.hasProducer, q.nextSequence = true, 0
 		if diff := cmp.Diff([]string{"3/0: c", "4/1: d"}, taken(t, q, time.Now())); diff != "" {
 			t.Errorf("sent again (-want +got):\n%s", diff)
@@ -261,9 +261,9 @@ func TestPublishAllocates(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		out = q.take(out[:0], now)
+		out = q.encodeDue(out[:0], now)
 		for len(q.batches) > 0 {
-			if err := q.settle(answer{id: q.base, offset: 1, hasOffset: true}); err != nil {
+			if err := q.handleResponse(publishResponse{id: q.base, offset: 1, hasOffset: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -287,11 +287,11 @@ func BenchmarkPublish(b *testing.B) {
 			b.Fatal(err)
 		}
 		if i%640 == 639 {
-			for q.wait(now) == 0 {
-				out = q.take(out[:0], now)
+			for q.sendDelay(now) == 0 {
+				out = q.encodeDue(out[:0], now)
 			}
 			for len(q.batches) > 0 {
-				if err := q.settle(answer{id: q.base, offset: 1, hasOffset: true}); err != nil {
+				if err := q.handleResponse(publishResponse{id: q.base, offset: 1, hasOffset: true}); err != nil {
 					b.Fatal(err)
 				}
 			}

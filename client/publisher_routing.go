@@ -20,8 +20,8 @@ type routing struct {
 	Shards
 	// known is false if the broker does not support shard lookups. Each batch then has a single key, which the broker
 	// maps to a shard.
-	known bool
-	asked time.Time
+	known     bool
+	fetchedAt time.Time
 }
 
 // shard returns the shard of m. The result is valid only if the routing is known or m has no key.
@@ -49,17 +49,17 @@ func (c *Client) routing(ctx context.Context, s Stream, maxAge time.Duration) (*
 	c.routes.mu.Lock()
 	r := c.routes.byName[s]
 	c.routes.mu.Unlock()
-	if r != nil && time.Since(r.asked) < maxAge {
+	if r != nil && time.Since(r.fetchedAt) < maxAge {
 		return r, nil
 	}
 	shards, err := c.Shards(ctx, s)
 	switch {
 	case isA[*UnsupportedError](err):
-		r = &routing{Shards: Shards{Count: 1}, asked: time.Now()}
+		r = &routing{Shards: Shards{Count: 1}, fetchedAt: time.Now()}
 	case err != nil:
 		return nil, err
 	default:
-		r = &routing{Shards: shards, known: true, asked: time.Now()}
+		r = &routing{Shards: shards, known: true, fetchedAt: time.Now()}
 	}
 	c.routes.store(s, r)
 	return r, nil
@@ -75,7 +75,7 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 		return err
 	case p.closed:
 		return ErrClosed
-	case !r.known && p.cfg.numbers():
+	case !r.known && p.cfg.usesSequences():
 		return &UnsupportedError{What: "stream_shards, which is required for idempotent publishing with keys"}
 	case p.routing == nil: // a concurrent call may have set a newer one
 		p.useRouting(r)
@@ -89,11 +89,11 @@ func (p *Publisher) useRouting(r *routing) {
 		for _, q := range p.queues {
 			for i, b := range q.open {
 				if b != nil {
-					b.full = true
+					b.sealed = true
 					q.open[i] = nil
 				}
 			}
-			q.rouse()
+			q.wakeWriter()
 		}
 	}
 	p.routing = r
@@ -101,7 +101,7 @@ func (p *Publisher) useRouting(r *routing) {
 
 // refreshRouting starts a background lookup if the routing is older than routingAge. The caller holds mu.
 func (p *Publisher) refreshRouting(now time.Time) {
-	if now.Sub(p.routing.asked) >= routingAge {
+	if now.Sub(p.routing.fetchedAt) >= routingAge {
 		p.lookUpRouting(routingAge)
 	}
 }
@@ -114,9 +114,9 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 	p.refreshing = true
 	before := p.routing
 	p.running.Go(func() {
-		r, err := p.client.routing(p.life, p.stream, maxAge)
+		r, err := p.client.routing(p.lifetime, p.stream, maxAge)
 		if err != nil {
-			if p.life.Err() == nil {
+			if p.lifetime.Err() == nil {
 				p.client.log.Warn("failed to refresh the shard count; using the cached value",
 					"stream", p.stream.String(), "error", err)
 			}
@@ -129,11 +129,11 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 			return // a notice overtook the lookup
 		}
 		if r == nil {
-			again := *p.routing
-			again.asked = time.Now() // postpones the next lookup
-			r = &again
+			stale := *p.routing
+			stale.fetchedAt = time.Now() // postpones the next lookup
+			r = &stale
 		}
-		if r.known || !p.cfg.numbers() {
+		if r.known || !p.cfg.usesSequences() {
 			p.useRouting(r)
 		}
 	})
@@ -170,7 +170,7 @@ func (p *Publisher) shardsChanged(to Shards) {
 	switch {
 	case p.routing == nil || p.routing.Shards == to:
 	case to.extends(p.routing.Shards):
-		r := &routing{Shards: to, known: true, asked: time.Now()}
+		r := &routing{Shards: to, known: true, fetchedAt: time.Now()}
 		p.client.routes.store(p.stream, r)
 		p.useRouting(r)
 	default: // either the stream was recreated or the notice is out of date

@@ -51,7 +51,7 @@ func TestRoutingIsRefreshed(t *testing.T) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		old := *p.routing
-		old.asked = time.Now().Add(-time.Hour)
+		old.fetchedAt = time.Now().Add(-time.Hour)
 		p.routing = &old
 		c.routes.mu.Lock()
 		defer c.routes.mu.Unlock()

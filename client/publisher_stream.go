@@ -14,11 +14,11 @@ import (
 
 // publishStream is the network stream of a publish queue or a Forwarder.
 type publishStream struct {
-	*control
-	addr string // the broker's address
-	once sync.Once
-	dead chan struct{} // closed by fail
-	err  error         // the first failure; set before failed is closed
+	*controlStream
+	addr   string // the broker's address
+	once   sync.Once
+	failed chan struct{} // closed by fail
+	err    error         // the first failure; set before failed is closed
 	// finishing is set once the send side is being closed gracefully. The end of the receive side is then expected, and
 	// the send side must not be reset, because that could discard undelivered data.
 	finishing atomic.Bool
@@ -32,9 +32,9 @@ type publishStream struct {
 	direct bool
 }
 
-func newPublishStream(cn *conn, st *control) *publishStream {
+func newPublishStream(cn *conn, st *controlStream) *publishStream {
 	return &publishStream{
-		control: st, addr: cn.Addr, dead: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
+		controlStream: st, addr: cn.Addr, failed: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
 		canNameShard: cn.featuresHi.Has(wire.FeatureHiExplicitShard),
 		hasMetadata:  cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
 		direct:       cn.allowsDirectPublish(),
@@ -55,7 +55,7 @@ func (st *publishStream) fail(err error) {
 		if !st.finishing.Load() {
 			st.s.CancelWrite(0)
 		}
-		close(st.dead)
+		close(st.failed)
 	})
 }
 
@@ -71,16 +71,16 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 		cn, st, err = q.openStream(ctx, "")
 	}
 	if err != nil {
-		q.use("") // try any broker next time
+		q.setAddr("") // try any broker next time
 		return nil, err
 	}
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
-			st.drop()
+			st.cancel()
 			if credentialsEnded(err) != nil { // the connection's initial stream has outlived its token
 				return q.connect(ctx)
 			}
-			q.use(q.p.client.instead(cn.Addr, err))
+			q.setAddr(q.p.client.nextBroker(cn.Addr, err))
 			return nil, err
 		}
 	}
@@ -92,23 +92,23 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 func (q *publishQueue) lacksProducer() bool {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
-	return q.p.cfg.numbers() && !q.hasProducer
+	return q.p.cfg.usesSequences() && !q.hasProducer
 }
 
 // setAddr selects the broker for the next stream.
-func (q *publishQueue) use(addr string) {
+func (q *publishQueue) setAddr(addr string) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	q.addr = addr
 }
 
 // openStream opens a stream to the broker at addr, or to any broker if addr is empty.
-func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *control, error) {
+func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *controlStream, error) {
 	cn, err := q.p.client.pool.Get(ctx, addr, false)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := q.supported(cn); err != nil {
+	if err := q.checkSupport(cn); err != nil {
 		return nil, nil, err
 	}
 	st, err := cn.open(ctx)
@@ -116,7 +116,7 @@ func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *con
 }
 
 // checkSupport returns an *UnsupportedError if the broker lacks a feature that the publisher uses.
-func (q *publishQueue) supported(cn *conn) error {
+func (q *publishQueue) checkSupport(cn *conn) error {
 	cfg := &q.p.cfg
 	q.p.mu.Lock()
 	keyed := q.p.routing != nil
@@ -126,7 +126,7 @@ func (q *publishQueue) supported(cn *conn) error {
 		return &UnsupportedError{What: "binary acked publishes"}
 	case keyed && !cn.flags.Has(wire.FlagPublishKeyed):
 		return &UnsupportedError{What: "binary keyed publishes"}
-	case cfg.numbers() && (!cn.flags.Has(wire.FlagPublishIdempotent) || !cn.features.Has(wire.FeatureIdempotentProducer)):
+	case cfg.usesSequences() && (!cn.flags.Has(wire.FlagPublishIdempotent) || !cn.features.Has(wire.FeatureIdempotentProducer)):
 		return &UnsupportedError{What: "idempotent publishes"}
 	}
 	return nil
@@ -143,7 +143,7 @@ func (q *publishQueue) finishStream(st *publishStream) {
 	timer := time.NewTimer(finishTimeout)
 	defer timer.Stop()
 	select {
-	case <-st.dead:
+	case <-st.failed:
 	case <-timer.C:
 		// Resetting the send side as well could discard undelivered data.
 		st.s.CancelRead(0)
@@ -155,8 +155,8 @@ const finishTimeout = 2 * time.Second
 
 // run is the publish queue's goroutine. Whenever there are batches to send, it opens a stream and serves it.
 func (q *publishQueue) run() {
-	ctx := q.p.life
-	defer q.settleRest()
+	ctx := q.p.lifetime
+	defer q.failRemaining()
 	r := backoff.New()
 	for q.awaitWork(ctx) {
 		if q.backOff(ctx, r) != nil {
@@ -171,12 +171,12 @@ func (q *publishQueue) run() {
 			continue
 		}
 		q.serve(ctx, st)
-		q.streamOver(st)
+		q.handleStreamEnd(st)
 	}
 }
 
 // failRemaining fails the unfinished batches when the queue's goroutine exits.
-func (q *publishQueue) settleRest() {
+func (q *publishQueue) failRemaining() {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	q.finishAll(ErrClosed)
@@ -188,15 +188,15 @@ func (q *publishQueue) awaitWork(ctx context.Context) bool {
 	for {
 		q.p.mu.Lock()
 		q.dropStopped()
-		work, over := len(q.batches) > 0, q.p.closed
-		q.parked = !work && !over
+		work, closed := len(q.batches) > 0, q.p.closed
+		q.parked = !work && !closed
 		q.p.mu.Unlock()
 		switch {
 		case ctx.Err() != nil:
 			return false
 		case work:
 			return true
-		case over:
+		case closed:
 			return false
 		}
 		select {
@@ -209,8 +209,8 @@ func (q *publishQueue) awaitWork(ctx context.Context) bool {
 // backOff sleeps if the previous attempt failed.
 func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	q.p.mu.Lock()
-	failures, pause := q.failures, q.pause
-	q.pause = 0
+	failures, pause := q.failures, q.retryAfter
+	q.retryAfter = 0
 	q.p.mu.Unlock()
 	if failures == 0 {
 		r.Reset()
@@ -225,7 +225,7 @@ func (q *publishQueue) connectFailed(err error) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	q.failures++
-	q.trouble, q.pause = err, askedWait(err)
+	q.lastErr, q.retryAfter = err, retryAfterOf(err)
 	if q.p.cfg.resends() && retryable(err) {
 		return
 	}
@@ -235,8 +235,8 @@ func (q *publishQueue) connectFailed(err error) {
 // serve runs the writer and the reader until the stream ends.
 func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
-	q.stream, q.next, q.inflight, q.late, q.leaving = st, 0, 0, 0, nil
-	q.pin, q.loneAt, q.declined = pinner{supported: st.canPin}, time.Time{}, outgoing{}
+	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
+	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoing{}
 	q.p.mu.Unlock()
 	if q.lacksProducer() { // the ID was discarded after connect, so nothing can be sent
 		st.fail(&restart{errNewProducer})
@@ -244,11 +244,11 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
 	defer stop()
 	var reading sync.WaitGroup
-	reading.Go(func() { st.fail(q.readAnswers(st)) })
+	reading.Go(func() { st.fail(q.readResponses(st)) })
 	if err := q.write(st); err != nil {
 		// A broker that stops reading may have sent an error, so give the reader time to receive it.
 		st.s.CancelWrite(0)
-		_ = st.s.SetReadDeadline(time.Now().Add(lastWords)) // fails only if the stream is closed
+		_ = st.s.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // fails only if the stream is closed
 		reading.Wait()
 		return
 	}
@@ -257,7 +257,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 }
 
 // finalErrorTimeout limits the wait for the broker's error message after a write has failed.
-const lastWords = time.Second
+const finalErrorTimeout = time.Second
 
 // write is the writer's loop. It returns nil when the publisher is closed and all batches have finished.
 func (q *publishQueue) write(st *publishStream) error {
@@ -269,21 +269,21 @@ func (q *publishQueue) write(st *publishStream) error {
 		p.mu.Lock()
 		q.dropStopped()
 		now := time.Now()
-		out := q.declined
-		if q.declined = (outgoing{}); len(out.frames) == 0 {
+		out := q.deferredWrite
+		if q.deferredWrite = (outgoing{}); len(out.frames) == 0 {
 			out = q.takeOutgoing(buf[:0], now)
 		}
 		if len(out.frames) > 0 {
-			q.writing = now
+			q.writeStart = now
 			p.mu.Unlock()
 			_, err := st.s.Write(out.frames)
-			if buf = out.frames; cap(buf) > 4*maxWrite {
+			if buf = out.frames; cap(buf) > 4*maxWriteSize {
 				buf = nil
 			}
 			p.mu.Lock()
-			q.parked, q.writing = false, time.Time{}
+			q.parked, q.writeStart = false, time.Time{}
 			if err == nil {
-				q.wrote(out)
+				q.recordWrite(out)
 			}
 			p.mu.Unlock()
 			if err != nil {
@@ -295,12 +295,12 @@ func (q *publishQueue) write(st *publishStream) error {
 			p.mu.Unlock()
 			return nil
 		}
-		if why := q.leaving; why != nil && q.inflight == 0 {
+		if reason := q.leaveReason; reason != nil && q.inflight == 0 {
 			p.mu.Unlock()
-			st.fail(&restart{why})
+			st.fail(&restart{reason})
 			return st.err
 		}
-		wait := q.wait(now)
+		wait := q.sendDelay(now)
 		q.parked = true
 		p.mu.Unlock()
 		linger := timer.C
@@ -314,57 +314,57 @@ func (q *publishQueue) write(st *publishStream) error {
 			// Yield, so that concurrent Publish calls can join the same batch.
 			runtime.Gosched()
 		case <-linger:
-		case <-st.dead:
+		case <-st.failed:
 			return st.err
 		}
 	}
 }
 
 // handleStreamEnd resolves the batches of a stream that has ended, and logs a warning if any were unfinished.
-func (q *publishQueue) streamOver(st *publishStream) {
+func (q *publishQueue) handleStreamEnd(st *publishStream) {
 	p := q.p
-	if left := q.settleStream(st.addr, st.err); left > 0 && p.life.Err() == nil {
+	if unfinished := q.resolveInflight(st.addr, st.err); unfinished > 0 && p.lifetime.Err() == nil {
 		p.client.log.Warn("lost a publish stream", "broker", st.addr, "stream", p.stream.String(),
-			"batches", left, "error", st.err)
+			"batches", unfinished, "error", st.err)
 	}
 }
 
 // resolveInflight selects the next broker, and fails the sent batches that cannot be resent. It returns the number of
 // batches that were unfinished when the stream ended.
-func (q *publishQueue) settleStream(addr string, why error) int {
+func (q *publishQueue) resolveInflight(addr string, reason error) int {
 	p := q.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(why, errToLeader) { // nothing was in flight
+	if errors.Is(reason, errToLeader) { // nothing was in flight
 		q.stream, q.addr, q.next = nil, q.leader, 0
 		return 0
 	}
-	q.stream, q.trouble = nil, why
+	q.stream, q.lastErr = nil, reason
 	p.leaders.interval = firstProbe
 	switch {
-	case isDraining(why):
+	case isDraining(reason):
 		p.client.pool.MarkDraining(addr)
 		q.addr = "" // prefer a broker that is already connected
-	case movesOver(why):
+	case shouldFailOver(reason):
 		q.addr = p.client.pool.FailOver(addr)
-	case !isA[*redirect](why):
+	case !isA[*redirect](reason):
 		q.addr = "" // any broker
 	}
 	waiting := len(q.unfinished(len(q.batches)))
-	if waiting > 0 && !isA[*redirect](why) {
+	if waiting > 0 && !isA[*redirect](reason) {
 		q.failures++
 	}
 	if q.draining {
-		q.drainedByLoss(why)
+		q.abortDrain(reason)
 	}
-	q.settleReturned()
-	if ended := credentialsEnded(why); ended != nil {
-		q.settleUnread(*ended)
+	q.failOvertaken()
+	if ended := credentialsEnded(reason); ended != nil {
+		q.handleDiscarded(*ended)
 	}
 	if !p.cfg.resends() {
 		for _, b := range q.unfinished(q.next) {
 			if b.sent > 0 {
-				q.finish(b, unknownOutcome(why))
+				q.finish(b, unknownOutcome(reason))
 			}
 		}
 	}
@@ -383,24 +383,24 @@ const (
 type outgoing struct {
 	frames   []byte
 	from, to uint64 // the batches have IDs in [from, to)
-	lone     bool   // the write contains exactly one record
+	single   bool   // the write contains exactly one record
 }
 
 // takeOutgoing appends the batches that are due to buf, and counts them as sent.
 func (q *publishQueue) takeOutgoing(buf []byte, now time.Time) outgoing {
 	out := outgoing{from: q.base + uint64(q.next)}
-	out.frames = q.take(buf, now)
+	out.frames = q.encodeDue(buf, now)
 	out.to = q.base + uint64(q.next)
 	if b := q.find(out.from); b != nil {
-		out.lone = out.to == out.from+1 && b.count == 1
+		out.single = out.to == out.from+1 && b.count == 1
 	}
 	return out
 }
 
 // recordWrite records a successful write, which completes the batches of an Unacked publisher.
-func (q *publishQueue) wrote(out outgoing) {
-	if q.loneAt = (time.Time{}); out.lone {
-		q.loneAt = time.Now()
+func (q *publishQueue) recordWrite(out outgoing) {
+	if q.singleWriteAt = (time.Time{}); out.single {
+		q.singleWriteAt = time.Now()
 	}
 	if !q.p.cfg.Unacked {
 		return
@@ -416,8 +416,8 @@ func (q *publishQueue) wrote(out outgoing) {
 // writeDirect sends a new batch on the caller's goroutine, without blocking, and reports whether it did. It does so only for
 // a publisher that sends one record at a time, where waking the writer would be a large part of the latency.
 func (q *publishQueue) writeDirect(b *batch) bool {
-	if q.loneAt.IsZero() || len(q.batches) > 1 || q.stream == nil || !q.parked || !q.writing.IsZero() ||
-		len(q.declined.frames) > 0 || b.size > directBytes || b.created.Sub(q.loneAt) < directGap {
+	if q.singleWriteAt.IsZero() || len(q.batches) > 1 || q.stream == nil || !q.parked || !q.writeStart.IsZero() ||
+		len(q.deferredWrite.frames) > 0 || b.size > directBytes || b.created.Sub(q.singleWriteAt) < directGap {
 		return false
 	}
 	out := q.takeOutgoing(nil, b.created)
@@ -425,9 +425,9 @@ func (q *publishQueue) writeDirect(b *batch) bool {
 		return false
 	}
 	if q.stream.s.TryWriteAll(out.frames) != nil {
-		q.declined = out
+		q.deferredWrite = out
 		return false
 	}
-	q.wrote(out)
+	q.recordWrite(out)
 	return true
 }

@@ -47,10 +47,10 @@ func TestLoneRecordsAreWrittenDirectlyAndInOrder(t *testing.T) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				q := p.queues[0]
-				if !q.parked || len(q.batches) > 0 || !q.writing.IsZero() {
+				if !q.parked || len(q.batches) > 0 || !q.writeStart.IsZero() {
 					return false
 				}
-				q.loneAt = q.loneAt.Add(-time.Second)
+				q.singleWriteAt = q.singleWriteAt.Add(-time.Second)
 				if i == 0 {
 					stream.Stream = q.stream.s
 					q.stream.s = stream
@@ -101,7 +101,7 @@ func TestPublisherLeavesBehindTheLastAnswer(t *testing.T) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				for _, q := range p.queues {
-					if q.stream != nil && q.leaving != nil && q.parked && len(q.wake) == 0 {
+					if q.stream != nil && q.leaveReason != nil && q.parked && len(q.wake) == 0 {
 						return true
 					}
 				}

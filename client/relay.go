@@ -37,17 +37,17 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 	defer s.busy.Store(false)
 	s.frames = s.frames[:0]
 	for {
-		if err := s.check(ctx); err != nil {
+		if err := s.checkOpen(ctx); err != nil {
 			return nil, err
 		}
-		if s.in == nil {
+		if s.current == nil {
 			if err := s.resume(ctx); err != nil {
 				return nil, err
 			}
 		}
-		var end *ending
+		var end *streamEnd
 		var err error
-		s.frames, end, err = s.dec.frames(s.frames, s.in.Frames, s.gap)
+		s.frames, end, err = s.dec.decodeFrames(s.frames, s.current.Frames, s.reportGap)
 		switch {
 		case len(s.frames) > 0:
 			s.retry.Reset()
@@ -56,7 +56,7 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 		case err != nil:
 			return nil, s.finish(err)
 		case end != nil:
-			s.ended(end)
+			s.handleEnd(end)
 		default:
 			if err := s.fill(ctx); err != nil {
 				return nil, err
@@ -92,13 +92,13 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 		if err == nil {
 			return response, nil
 		}
-		if ctx.Err() == nil && (movesOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
+		if ctx.Err() == nil && (shouldFailOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
 			r.failOver(err)
 		}
 		if ctx.Err() != nil || !resendable(err) {
 			return nil, err
 		}
-		pause, left := max(delay/2+rand.N(delay/2), askedWait(err)), time.Until(r.deadline) //nolint:gosec // jitter
+		pause, left := max(delay/2+rand.N(delay/2), retryAfterOf(err)), time.Until(r.deadline) //nolint:gosec // jitter
 		select {
 		case <-time.After(min(pause, left)):
 		case <-ctx.Done():

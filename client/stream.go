@@ -62,8 +62,8 @@ func (c *Client) Shards(ctx context.Context, s Stream) (Shards, error) {
 	return d.Shards, err
 }
 
-func (c *Client) describe(ctx context.Context, ask *wire.StreamShards) (Description, error) {
-	s := Stream{Namespace: ask.Namespace, Name: ask.Stream}
+func (c *Client) describe(ctx context.Context, request *wire.StreamShards) (Description, error) {
+	s := Stream{Namespace: request.Namespace, Name: request.Stream}
 	if err := s.validate(); err != nil {
 		return Description{}, err
 	}
@@ -74,14 +74,14 @@ func (c *Client) describe(ctx context.Context, ask *wire.StreamShards) (Descript
 	if !cn.features.Has(wire.FeatureStreamShards) {
 		return Description{}, &UnsupportedError{What: "stream_shards"}
 	}
-	ask.TenantID, ask.RequestID = c.cfg.Tenant, 1
-	m, err := cn.ask(ctx, ask)
+	request.TenantID, request.RequestID = c.cfg.Tenant, 1
+	m, err := cn.request(ctx, request)
 	if err != nil {
 		return Description{}, err
 	}
 	view, ok := m.(*wire.StreamShardsView)
 	if !ok {
-		return Description{}, unexpected("stream_shards", m)
+		return Description{}, unexpectedResponse("stream_shards", m)
 	}
 	if view.Shards == 0 {
 		return Description{}, &Error{
@@ -105,13 +105,13 @@ func (cn *conn) topology(ctx context.Context) ([]Broker, error) {
 	if !cn.features.Has(wire.FeatureTopology) {
 		return nil, &UnsupportedError{What: "topology"}
 	}
-	m, err := cn.ask(ctx, &wire.Topology{})
+	m, err := cn.request(ctx, &wire.Topology{})
 	if err != nil {
 		return nil, err
 	}
 	view, ok := m.(*wire.TopologyView)
 	if !ok {
-		return nil, unexpected("topology", m)
+		return nil, unexpectedResponse("topology", m)
 	}
 	brokers := make([]Broker, len(view.Brokers))
 	for i, b := range view.Brokers {
@@ -132,7 +132,7 @@ func (c *Client) ShardOwners(ctx context.Context, s Stream) ([]ShardOwner, error
 	if !cn.features.Has(wire.FeatureShardOwners) {
 		return nil, &UnsupportedError{What: "shard_owners"}
 	}
-	m, err := cn.ask(ctx, &wire.ShardOwners{
+	m, err := cn.request(ctx, &wire.ShardOwners{
 		TenantID: c.cfg.Tenant, Namespace: s.Namespace, Name: s.Name, Kind: wire.OwnersOfStream, RequestID: 1,
 	})
 	if err != nil {
@@ -140,7 +140,7 @@ func (c *Client) ShardOwners(ctx context.Context, s Stream) ([]ShardOwner, error
 	}
 	view, ok := m.(*wire.ShardOwnersView)
 	if !ok {
-		return nil, unexpected("shard_owners", m)
+		return nil, unexpectedResponse("shard_owners", m)
 	}
 	owners := make([]ShardOwner, len(view.Owners))
 	for i, o := range view.Owners {

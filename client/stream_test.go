@@ -109,7 +109,7 @@ func TestBrokerWithoutNegotiation(t *testing.T) {
 		Subscribe: func(*wire.Subscribe) wire.Message { return nil },
 		Events: func(s *fakebroker.Sub) bool {
 			s.Write(wire.AppendEvents(nil, &wire.Events{HasOffsets: true, Records: wire.RecordsOf([]byte("x"))}))
-			<-s.Gone()
+			<-s.Cancelled()
 			return true
 		},
 	}})

@@ -67,23 +67,23 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		return nil, err
 	}
 	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
-	t := target{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter, metadata: cfg.Metadata}
-	a, err := c.attachPatiently(ctx, t, cfg)
+	t := subscribeTarget{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter, metadata: cfg.Metadata}
+	a, err := c.attachWithRetry(ctx, t, cfg)
 	if err != nil {
 		return nil, err
 	}
-	shut, shutDown := context.WithCancel(context.Background())
+	lifetime, cancel := context.WithCancel(context.Background())
 	sub := &Subscription{
-		client: c, target: t, cfg: cfg, start: a.start, live: a.live, offs: a.hasOffsets,
-		attached: a, in: a, shut: shut, shutDown: shutDown, retry: backoff.New(),
-		dec: decoder{id: a.id, want: a.start, known: a.hasOffsets, metadata: cfg.Metadata},
+		client: c, target: t, cfg: cfg, start: a.start, live: a.live, hasOffsets: a.hasOffsets,
+		attached: a, current: a, lifetime: lifetime, cancel: cancel, retry: backoff.New(),
+		dec: decoder{id: a.id, expected: a.start, hasExpected: a.hasOffsets, metadata: cfg.Metadata},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
 		// If delivery starts after the requested offset, the first batch shows whether the difference was skipped or lost.
-		sub.dec.want = cfg.Start.offset
+		sub.dec.expected = cfg.Start.offset
 	}
-	sub.position.Store(sub.dec.want)
-	if !c.adopt(sub) {
+	sub.position.Store(sub.dec.expected)
+	if !c.trackSubscription(sub) {
 		return nil, errors.Join(ErrClosed, sub.Close())
 	}
 	sub.seekLeader(a)
@@ -220,7 +220,7 @@ func (c *Client) subscribeAdded(ctx context.Context, s Stream, shard uint32, cfg
 		if !transient || time.Since(began) > cfg.ResumeTimeout {
 			return nil, fmt.Errorf("subscribe to added shard %d: %w", shard, err)
 		}
-		if err := r.Wait(ctx, askedWait(err)); err != nil {
+		if err := r.Wait(ctx, retryAfterOf(err)); err != nil {
 			return nil, err
 		}
 	}

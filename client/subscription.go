@@ -19,16 +19,16 @@ import (
 // Read-ahead is limited to one buffer plus the stream's receive window. A stalled subscription does not block others on
 // the same connection.
 type Subscription struct {
-	client *Client
-	target target
-	cfg    SubscribeConfig
-	start  uint64
-	live   uint64
-	offs   bool // the stream has offsets
+	client     *Client
+	target     subscribeTarget
+	cfg        SubscribeConfig
+	start      uint64
+	live       uint64
+	hasOffsets bool // the stream has offsets
 
 	// lifetime ends with Close. It is independent of any caller's context.
-	shut     context.Context
-	shutDown context.CancelFunc
+	lifetime context.Context
+	cancel   context.CancelFunc
 	position atomic.Uint64
 	busy     atomic.Bool // a read call is in progress
 
@@ -36,18 +36,18 @@ type Subscription struct {
 	// attached is the current event stream, or nil if there is none. Guarded by mu.
 	attached *attachment
 	// watch interrupts a blocked read when the caller's context ends. Guarded by mu.
-	watch watch
+	watch contextWatch
 
 	// Only the reading goroutine uses the remaining fields.
 
-	in     *attachment // the reader's copy of attached; nil between event streams
-	dec    decoder
-	events []Event // events[cursor:] are decoded but not yet returned
-	frames []Frame // the last result of NextFrames
-	cursor int
-	retry  *backoff.Backoff
-	loss   *loss // nil while there is an event stream
-	final  error // once set, every read returns it
+	current      *attachment // the reader's copy of attached; nil between event streams
+	dec          decoder
+	events       []Event // events[cursor:] are decoded but not yet returned
+	frames       []Frame // the last result of NextFrames
+	cursor       int
+	retry        *backoff.Backoff
+	interruption *interruption // nil while there is an event stream
+	finalErr     error         // once set, every read returns it
 }
 
 // maxBatchEvents limits the events that NextBatch returns, and thus the size of the events slice.
@@ -61,13 +61,13 @@ func (s *Subscription) Next(ctx context.Context) (Event, error) {
 		return Event{}, errBusy
 	}
 	defer s.busy.Store(false)
-	if err := s.ready(ctx); err != nil {
+	if err := s.awaitEvents(ctx); err != nil {
 		return Event{}, err
 	}
 	e := s.events[s.cursor]
 	s.cursor++
 	e.Payload = append(make([]byte, 0, len(e.Payload)), e.Payload...)
-	s.returned(&e)
+	s.advancePosition(&e)
 	return e, nil
 }
 
@@ -79,42 +79,42 @@ func (s *Subscription) NextBatch(ctx context.Context) ([]Event, error) {
 		return nil, errBusy
 	}
 	defer s.busy.Store(false)
-	if err := s.ready(ctx); err != nil {
+	if err := s.awaitEvents(ctx); err != nil {
 		return nil, err
 	}
 	batch := s.events[s.cursor:]
 	s.cursor = len(s.events)
-	s.returned(&batch[len(batch)-1])
+	s.advancePosition(&batch[len(batch)-1])
 	return batch, nil
 }
 
 var errBusy = errors.New("felix: Next or NextBatch is already running in another goroutine")
 
 // advancePosition sets the position to the offset after the last event returned.
-func (s *Subscription) returned(last *Event) {
+func (s *Subscription) advancePosition(last *Event) {
 	if last.HasOffset {
 		s.position.Store(last.Offset + 1)
 	}
 }
 
 // awaitEvents blocks until events[cursor] exists. It resumes the subscription if necessary.
-func (s *Subscription) ready(ctx context.Context) error {
+func (s *Subscription) awaitEvents(ctx context.Context) error {
 	if s.cursor < len(s.events) {
-		return s.check(ctx)
+		return s.checkOpen(ctx)
 	}
 	s.events, s.cursor = s.events[:0], 0
 	for {
-		if err := s.check(ctx); err != nil {
+		if err := s.checkOpen(ctx); err != nil {
 			return err
 		}
-		if s.in == nil {
+		if s.current == nil {
 			if err := s.resume(ctx); err != nil {
 				return err
 			}
 		}
-		var end *ending
+		var end *streamEnd
 		var err error
-		s.events, end, err = s.dec.decode(s.events, s.in.Frames, maxBatchEvents, s.gap)
+		s.events, end, err = s.dec.decode(s.events, s.current.Frames, maxBatchEvents, s.reportGap)
 		switch {
 		case len(s.events) > 0:
 			// A malformed frame stays in the buffer, so the next call reports err.
@@ -123,7 +123,7 @@ func (s *Subscription) ready(ctx context.Context) error {
 		case err != nil:
 			return s.finish(err)
 		case end != nil:
-			s.ended(end)
+			s.handleEnd(end)
 		default:
 			if err := s.fill(ctx); err != nil {
 				return err
@@ -133,43 +133,43 @@ func (s *Subscription) ready(ctx context.Context) error {
 }
 
 // checkOpen returns an error if the subscription or ctx has ended.
-func (s *Subscription) check(ctx context.Context) error {
-	if s.isShut() {
+func (s *Subscription) checkOpen(ctx context.Context) error {
+	if s.isClosed() {
 		return ErrClosed
 	}
-	if s.final != nil {
-		return s.final
+	if s.finalErr != nil {
+		return s.finalErr
 	}
 	return ctx.Err()
 }
 
 // fill reads from the event stream. If the stream is lost, it records the interruption and returns nil.
 func (s *Subscription) fill(ctx context.Context) error {
-	s.watchFor(ctx)
-	err := s.in.Frames.Fill()
+	s.watchContext(ctx)
+	err := s.current.Frames.Fill()
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		// Only contextWatch sets a deadline, for this call's context or, in a race, for an earlier one.
-		s.in.Frames.ClearError()
+		s.current.Frames.ClearError()
 		return nil
-	case s.isShut():
+	case s.isClosed():
 		return ErrClosed
 	case err == io.EOF: //nolint:errorlint // a wrapped EOF is not the clean end
 		return s.finish(io.EOF)
 	}
-	if leader := s.in.leader.Load(); leader != nil {
-		s.lost(&loss{cause: errLeaderReachable, orderly: true, addr: *leader})
+	if leader := s.current.leader.Load(); leader != nil {
+		s.detach(&interruption{cause: errLeaderReachable, graceful: true, addr: *leader})
 		return nil
 	}
-	s.lost(&loss{cause: fmt.Errorf("event stream from broker %s: %w", s.in.conn.Addr, err)})
+	s.detach(&interruption{cause: fmt.Errorf("event stream from broker %s: %w", s.current.conn.Addr, err)})
 	return nil
 }
 
-func (s *Subscription) isShut() bool { return s.shut.Err() != nil }
+func (s *Subscription) isClosed() bool { return s.lifetime.Err() != nil }
 
-func (s *Subscription) gap(from, to uint64) {
+func (s *Subscription) reportGap(from, to uint64) {
 	if s.cfg.OnGap != nil {
 		s.cfg.OnGap(from, to)
 	}
@@ -177,8 +177,8 @@ func (s *Subscription) gap(from, to uint64) {
 
 // finish ends the subscription permanently with err.
 func (s *Subscription) finish(err error) error {
-	s.final = err
-	s.end()
+	s.finalErr = err
+	s.release()
 	return err
 }
 
@@ -198,51 +198,51 @@ func (s *Subscription) LiveOffset() uint64 { return s.live }
 
 // HasOffsets reports whether the broker sends offsets for this stream. Without offsets, a subscription has no
 // position and cannot resume.
-func (s *Subscription) HasOffsets() bool { return s.offs }
+func (s *Subscription) HasOffsets() bool { return s.hasOffsets }
 
 // Close unsubscribes. A concurrent call to Next returns ErrClosed. Close may be called more than once.
 func (s *Subscription) Close() error {
-	s.shutDown()
-	s.end()
+	s.cancel()
+	s.release()
 	return nil
 }
 
 // release closes the event stream, which wakes a blocked read, and unregisters the subscription.
-func (s *Subscription) end() {
+func (s *Subscription) release() {
 	s.mu.Lock()
 	a := s.attached
 	s.attached = nil
 	s.watch.stop()
 	s.mu.Unlock()
 	if a != nil {
-		a.leave()
+		a.close()
 	}
-	s.client.forget(s)
+	s.client.untrackSubscription(s)
 }
 
 // contextWatch lets a context interrupt a subscription's reads. It stays registered while consecutive calls use the
 // same context, which avoids a context.AfterFunc for each read.
-type watch struct {
+type contextWatch struct {
 	// done identifies the watched context. It is nil if there is none.
-	done <-chan struct{}
-	off  func() bool
+	done       <-chan struct{}
+	unregister func() bool
 	// generation increases at each stop, so that a late callback has no effect.
-	turn uint64
+	generation uint64
 	// fired is set while the event stream's read deadline is in the past.
 	fired bool
 }
 
 // stop unregisters the watch. The caller holds Subscription.mu.
-func (w *watch) stop() {
-	if w.off != nil {
-		w.off()
+func (w *contextWatch) stop() {
+	if w.unregister != nil {
+		w.unregister()
 	}
-	w.done, w.off = nil, nil
-	w.turn++
+	w.done, w.unregister = nil, nil
+	w.generation++
 }
 
 // watchContext arranges for ctx to interrupt the next read.
-func (s *Subscription) watchFor(ctx context.Context) {
+func (s *Subscription) watchContext(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := &s.watch
@@ -257,14 +257,14 @@ func (s *Subscription) watchFor(ctx context.Context) {
 	if ctx.Done() == nil {
 		return
 	}
-	turn := w.turn
+	generation := w.generation
 	w.done = ctx.Done()
-	w.off = context.AfterFunc(ctx, func() {
+	w.unregister = context.AfterFunc(ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if w.turn == turn {
+		if w.generation == generation {
 			w.fired = true
-			s.setDeadline(past)
+			s.setDeadline(expiredDeadline)
 		}
 	})
 }

@@ -14,10 +14,10 @@ import (
 )
 
 // maxRedirects limits the redirects that one request follows.
-const maxHops = 3
+const maxRedirects = 3
 
 // subscribeTarget identifies the shard that a subscription reads, and how to read it.
-type target struct {
+type subscribeTarget struct {
 	stream Stream
 	shard  uint32
 	// cacheFilter selects records if stream is a cache's change log.
@@ -40,15 +40,15 @@ type attachment struct {
 	live       uint64
 
 	// closed is closed by close. It is nil unless the subscription is proxied.
-	left chan struct{}
+	closed chan struct{}
 	// leader is set to the leader's address when the proxy is no longer needed.
 	leader atomic.Pointer[string]
 }
 
 // close cancels the event stream and releases its connection slot.
-func (a *attachment) leave() {
-	if a.left != nil {
-		close(a.left)
+func (a *attachment) close() {
+	if a.closed != nil {
+		close(a.closed)
 	}
 	a.Cancel()
 	a.conn.client.pool.Release(&a.conn.Conn)
@@ -56,34 +56,34 @@ func (a *attachment) leave() {
 
 // attach makes one attempt to subscribe, and follows redirects. It starts at addr, or at any broker if addr is empty.
 // lastAddr is the last broker tried, or empty if no broker was reachable.
-func (c *Client) attach(ctx context.Context, t target, start Start, addr string) (a *attachment, asked string, err error) {
-	a, asked, moved, err := c.attachAt(ctx, t, start, addr)
+func (c *Client) attach(ctx context.Context, t subscribeTarget, start Start, addr string) (a *attachment, lastAddr string, err error) {
+	a, lastAddr, moved, err := c.attachAt(ctx, t, start, addr)
 	seen := map[string]bool{}
-	for hops := 0; moved != nil; hops++ {
+	for redirects := 0; moved != nil; redirects++ {
 		switch {
 		case moved.Addr == "":
-			return nil, asked, redirectError("redirect has no leader address", moved)
-		case seen[moved.NodeID] && (moved.Addr != asked || !c.pool.CanProxy()):
-			return nil, asked, redirectError("redirect loop", moved)
-		case hops == maxHops:
-			return nil, asked, redirectError("too many redirects", moved)
+			return nil, lastAddr, redirectError("redirect has no leader address", moved)
+		case seen[moved.NodeID] && (moved.Addr != lastAddr || !c.pool.CanProxy()):
+			return nil, lastAddr, redirectError("redirect loop", moved)
+		case redirects == maxRedirects:
+			return nil, lastAddr, redirectError("too many redirects", moved)
 		}
 		seen[moved.NodeID] = true
-		a, asked, moved, err = c.followRedirect(ctx, t, start, asked, moved)
+		a, lastAddr, moved, err = c.followRedirect(ctx, t, start, lastAddr, moved)
 	}
-	return a, asked, err
+	return a, lastAddr, err
 }
 
 // redirectError returns a retryable error, because a leader change is probably in progress.
-func redirectError(what string, moved *wire.NotLeader) error {
+func redirectError(problem string, moved *wire.NotLeader) error {
 	return &Error{
 		Code: wire.CodeNotLeader, Retry: wire.RetryRedirect,
-		Message: fmt.Sprintf("subscribe: %s (node %s, generation %d)", what, moved.NodeID, moved.Generation),
+		Message: fmt.Sprintf("subscribe: %s (node %s, generation %d)", problem, moved.NodeID, moved.Generation),
 	}
 }
 
 // attachAt subscribes at one broker. moved is set if another broker leads the shard.
-func (c *Client) attachAt(ctx context.Context, t target, start Start, addr string) (_ *attachment, asked string, moved *wire.NotLeader, _ error) {
+func (c *Client) attachAt(ctx context.Context, t subscribeTarget, start Start, addr string) (_ *attachment, lastAddr string, moved *wire.NotLeader, _ error) {
 	cn, err := c.pool.Get(ctx, addr, true)
 	if err != nil {
 		return nil, addr, nil, err
@@ -96,7 +96,7 @@ func (c *Client) attachAt(ctx context.Context, t target, start Start, addr strin
 }
 
 // subscribe sends a subscribe request and waits for its event stream.
-func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachment, *wire.NotLeader, error) {
+func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (*attachment, *wire.NotLeader, error) {
 	if start.kind != startLatest && !cn.flags.Has(wire.FlagEventOffsets) {
 		return nil, nil, &UnsupportedError{What: "offsets, so a subscription can only start at the latest record"}
 	}
@@ -104,7 +104,7 @@ func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachme
 		t.proxyFor = ""
 	}
 	t.metadata = t.metadata && cn.featuresHi.Has(wire.FeatureHiRecordMetadata)
-	m, err := cn.ask(ctx, subscribeRequest(cn.client.cfg.Tenant, t, start))
+	m, err := cn.request(ctx, subscribeRequest(cn.client.cfg.Tenant, t, start))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,7 +127,7 @@ func (cn *conn) subscribe(ctx context.Context, t target, start Start) (*attachme
 	case *wire.SubscribeCursorError:
 		return nil, nil, cursorErrorOf(m)
 	}
-	return nil, nil, unexpected("subscribe", m)
+	return nil, nil, unexpectedResponse("subscribe", m)
 }
 
 // awaitStream waits for a subscription's event stream until the request times out or the connection closes.
@@ -136,7 +136,7 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventstream.Stream
 	defer cancel()
 	waiting, stopWaiting := context.WithCancelCause(ctx)
 	defer stopWaiting(nil)
-	defer context.AfterFunc(cn.Link.Context(), func() { stopWaiting(errNoAnswer) })()
+	defer context.AfterFunc(cn.Link.Context(), func() { stopWaiting(errNoResponse) })()
 	e, err := cn.events.Await(waiting, id)
 	if err != nil {
 		return nil, cn.requestError(ctx, err)
@@ -144,7 +144,7 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventstream.Stream
 	return e, nil
 }
 
-func subscribeRequest(tenant string, t target, start Start) *wire.Subscribe {
+func subscribeRequest(tenant string, t subscribeTarget, start Start) *wire.Subscribe {
 	m := &wire.Subscribe{
 		TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter,
 		Metadata: t.metadata,
@@ -158,12 +158,12 @@ func subscribeRequest(tenant string, t target, start Start) *wire.Subscribe {
 
 // attachWithRetry makes a subscription's first attachment. It retries for up to Config.RequestTimeout, which covers a
 // leader change.
-func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeConfig) (*attachment, error) {
+func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg SubscribeConfig) (*attachment, error) {
 	r := backoff.New()
 	begin := time.Now()
 	addr := ""
 	for {
-		a, asked, err := c.attach(ctx, t, cfg.Start, addr)
+		a, lastAddr, err := c.attach(ctx, t, cfg.Start, addr)
 		if err == nil {
 			return a, nil
 		}
@@ -171,15 +171,15 @@ func (c *Client) attachPatiently(ctx context.Context, t target, cfg SubscribeCon
 		switch {
 		case cfg.NoReconnect || !retryable(err) || ctx.Err() != nil || time.Since(begin) > c.cfg.RequestTimeout:
 			return nil, err
-		case isA[*ConnectError](err) && asked == "": // all addresses have been tried
+		case isA[*ConnectError](err) && lastAddr == "": // all addresses have been tried
 			return nil, err
 		case refused && e.Reason == "upstream_forbidden": // lasts until an administrator grants the relay access
 			return nil, err
 		case refused && e.Code == wire.CodeNotFound: // a wrong name is more likely than a newly created stream
 			return nil, err
 		}
-		addr = c.instead(asked, err)
-		if waitErr := r.Wait(ctx, askedWait(err)); waitErr != nil {
+		addr = c.nextBroker(lastAddr, err)
+		if waitErr := r.Wait(ctx, retryAfterOf(err)); waitErr != nil {
 			return nil, waitErr
 		}
 	}
@@ -195,33 +195,33 @@ var errLeaderReachable = errors.New("switching from a proxying broker to the sha
 
 // followRedirect subscribes at the leader or, if that is unreachable, through the broker that sent the redirect. Its
 // results are those of attachAt.
-func (c *Client) followRedirect(ctx context.Context, t target, start Start, from string, to *wire.NotLeader) (*attachment, string, *wire.NotLeader, error) {
+func (c *Client) followRedirect(ctx context.Context, t subscribeTarget, start Start, from string, to *wire.NotLeader) (*attachment, string, *wire.NotLeader, error) {
 	if to.Addr == from && !t.direct && c.pool.CanProxy() { // several brokers advertise this address
 		return c.attachProxied(ctx, t, start, from, to.NodeID)
 	}
-	a, asked, moved, dialErr := c.attachAt(ctx, t, start, to.Addr)
+	a, lastAddr, moved, dialErr := c.attachAt(ctx, t, start, to.Addr)
 	if t.direct || !isA[*ConnectError](dialErr) || !c.pool.Unreachable(to.Addr) {
-		return a, asked, moved, dialErr
+		return a, lastAddr, moved, dialErr
 	}
-	a, asked, moved, err := c.attachProxied(ctx, t, start, from, to.NodeID)
+	a, lastAddr, moved, err := c.attachProxied(ctx, t, start, from, to.NodeID)
 	if moved != nil && moved.NodeID == to.NodeID { // the cluster cannot proxy
 		return nil, to.Addr, nil, dialErr
 	}
-	return a, asked, moved, err
+	return a, lastAddr, moved, err
 }
 
-func (c *Client) attachProxied(ctx context.Context, t target, start Start, addr, leader string) (*attachment, string, *wire.NotLeader, error) {
+func (c *Client) attachProxied(ctx context.Context, t subscribeTarget, start Start, addr, leader string) (*attachment, string, *wire.NotLeader, error) {
 	t.proxyFor = leader
-	a, asked, moved, err := c.attachAt(ctx, t, start, addr)
+	a, lastAddr, moved, err := c.attachAt(ctx, t, start, addr)
 	if a != nil && a.conn.featuresHi.Has(wire.FeatureHiProxy) {
-		a.left = make(chan struct{})
+		a.closed = make(chan struct{})
 	}
-	return a, asked, moved, err
+	return a, lastAddr, moved, err
 }
 
 // seekLeader interrupts a proxied event stream once the shard's current leader accepts a subscription.
 func (s *Subscription) seekLeader(a *attachment) {
-	if a.left == nil || s.cfg.NoReconnect {
+	if a.closed == nil || s.cfg.NoReconnect {
 		return
 	}
 	t := s.target
@@ -229,12 +229,12 @@ func (s *Subscription) seekLeader(a *attachment) {
 	s.client.background(func() {
 		for wait := firstProbe; ; wait = min(2*wait, lastProbe) {
 			select {
-			case <-a.left:
+			case <-a.closed:
 				return
 			case <-time.After(wait/2 + rand.N(wait/2)): //nolint:gosec // jitter
 			}
-			if probe, leader, err := s.client.attach(s.shut, t, Latest(), a.conn.Addr); err == nil {
-				probe.leave()
+			if probe, leader, err := s.client.attach(s.lifetime, t, Latest(), a.conn.Addr); err == nil {
+				probe.close()
 				a.leader.Store(&leader)
 				a.Receiver.CancelRead(0)
 				return

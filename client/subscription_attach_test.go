@@ -104,7 +104,7 @@ func TestEventStreamAndAnswerInEitherOrder(t *testing.T) {
 			b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Order: func(s *fakebroker.Sub) bool {
 				ids.Add(1)
 				if !streamFirst {
-					<-s.Answered
+					<-s.Responded
 					time.Sleep(20 * time.Millisecond) // the answer is well ahead
 				}
 				return true
@@ -146,7 +146,7 @@ func TestSubscribeGivenUp(t *testing.T) {
 		Order: func(*fakebroker.Sub) bool { <-release; return true },
 		Events: func(s *fakebroker.Sub) bool {
 			live <- s
-			<-s.Gone()
+			<-s.Cancelled()
 			return true
 		},
 	}})
@@ -166,7 +166,7 @@ func TestSubscribeGivenUp(t *testing.T) {
 	is(t, <-given, context.Canceled)
 	close(release)
 	select {
-	case <-(<-live).Gone():
+	case <-(<-live).Cancelled():
 	case <-time.After(10 * time.Second):
 		t.Error("the broker still serves a subscription that nobody has")
 	}

@@ -15,12 +15,12 @@ import (
 type decoder struct {
 	id uint64 // the subscription ID of the current event stream
 	// expected is the next offset, if hasExpected is set. It is preserved when the subscription resumes.
-	want  uint64
-	known bool
+	expected    uint64
+	hasExpected bool
 
 	// rest contains the remaining records of a partly decoded frame. It aliases the frame buffer or expanded.
-	rest []byte
-	left uint32
+	rest      []byte
+	remaining uint32
 	// next is the first event of rest, without its payload.
 	next Event
 	// expanded is the payload of the last compressed frame.
@@ -32,7 +32,7 @@ type decoder struct {
 }
 
 // streamEnd describes the last frame of an event stream.
-type ending struct {
+type streamEnd struct {
 	lagged     bool
 	resumeFrom uint64
 	// addr is the shard's new leader, or empty if the broker did not report one.
@@ -41,9 +41,9 @@ type ending struct {
 
 // decode appends events to dst until it has limit events, no complete frame is buffered, or the stream's last frame is
 // next. It consumes the last frame only if dst is empty. It calls gap for each range of missed offsets.
-func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(from, to uint64)) ([]Event, *ending, error) {
+func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(from, to uint64)) ([]Event, *streamEnd, error) {
 	for {
-		dst = d.cut(dst, limit)
+		dst = d.appendEvents(dst, limit)
 		if len(dst) >= limit {
 			return dst, nil, nil
 		}
@@ -52,8 +52,8 @@ func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(fr
 			return dst, nil, eventError(err)
 		}
 		if h.Flags == 0 {
-			var end *ending
-			if end, err = d.message(payload, gap); end != nil && len(dst) > 0 {
+			var end *streamEnd
+			if end, err = d.decodeJSON(payload, gap); end != nil && len(dst) > 0 {
 				return dst, nil, nil
 			}
 			if end != nil {
@@ -61,7 +61,7 @@ func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(fr
 				return dst, end, nil
 			}
 		} else {
-			err = d.frame(h.Flags, payload, gap)
+			err = d.decodeBinary(h.Flags, payload, gap)
 		}
 		if err != nil {
 			return dst, nil, eventError(err)
@@ -78,8 +78,8 @@ func eventError(err error) error {
 }
 
 // appendEvents moves events from rest to dst. The records were validated when the frame was decoded.
-func (d *decoder) cut(dst []Event, limit int) []Event {
-	for d.left > 0 && len(dst) < limit {
+func (d *decoder) appendEvents(dst []Event, limit int) []Event {
+	for d.remaining > 0 && len(dst) < limit {
 		n := 4 + int(binary.BigEndian.Uint32(d.rest))
 		e := d.next
 		e.Payload = d.rest[4:n:n]
@@ -88,10 +88,10 @@ func (d *decoder) cut(dst []Event, limit int) []Event {
 		}
 		dst = append(dst, e)
 		d.rest = d.rest[n:]
-		d.left--
+		d.remaining--
 		d.next = Event{Offset: e.Offset + 1, HasOffset: e.HasOffset}
 	}
-	if d.left == 0 {
+	if d.remaining == 0 {
 		d.endFrame()
 	}
 	return dst
@@ -99,14 +99,14 @@ func (d *decoder) cut(dst []Event, limit int) []Event {
 
 // endFrame drops the references to the frame buffer.
 func (d *decoder) endFrame() {
-	d.rest, d.left = nil, 0
+	d.rest, d.remaining = nil, 0
 	if d.metadata {
 		d.meta, d.attributes = nil, wire.AttributeReader{}
 	}
 }
 
 // decodeBinary decodes a binary event frame, which may be compressed.
-func (d *decoder) frame(flags wire.Flags, payload []byte, gap func(from, to uint64)) error {
+func (d *decoder) decodeBinary(flags wire.Flags, payload []byte, gap func(from, to uint64)) error {
 	if flags == framezip.Flags {
 		var err error
 		if flags, payload, err = framezip.Expand(d.expanded, payload); err != nil {
@@ -126,31 +126,31 @@ func (d *decoder) frame(flags wire.Flags, payload []byte, gap func(from, to uint
 	if e.Legacy && e.SubscriptionID != d.id {
 		return fmt.Errorf("events of subscription %d on the stream of subscription %d", e.SubscriptionID, d.id)
 	}
-	return d.begin(e.Records, e.Base, e.HasOffsets, e.Skipped, gap)
+	return d.beginBatch(e.Records, e.Base, e.HasOffsets, e.Skipped, gap)
 }
 
 // beginBatch validates a batch's offsets, reports any gap, and makes the batch the current one.
-func (d *decoder) begin(r wire.Records, base uint64, hasOffsets bool, skipped uint64, gap func(from, to uint64)) error {
+func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipped uint64, gap func(from, to uint64)) error {
 	next := Event{Offset: base, HasOffset: hasOffsets, Skipped: skipped}
 	switch {
 	case !hasOffsets:
-		if d.known {
-			return fmt.Errorf("expected offset %d, got events without offsets", d.want)
+		if d.hasExpected {
+			return fmt.Errorf("expected offset %d, got events without offsets", d.expected)
 		}
-	case d.known && base < d.want:
-		return fmt.Errorf("duplicate offset %d, expected %d", base, d.want)
-	case d.known:
+	case d.hasExpected && base < d.expected:
+		return fmt.Errorf("duplicate offset %d, expected %d", base, d.expected)
+	case d.hasExpected:
 		// The offsets before the batch were either skipped or lost. skipped can exceed their number if the subscription
 		// started inside a run of skipped offsets.
-		next.Gap = base - d.want - min(skipped, base-d.want)
+		next.Gap = base - d.expected - min(skipped, base-d.expected)
 		if next.Gap > 0 {
-			gap(d.want, d.want+next.Gap)
+			gap(d.expected, d.expected+next.Gap)
 		}
 	}
 	if hasOffsets {
-		d.known, d.want = true, base+uint64(r.Count)
+		d.hasExpected, d.expected = true, base+uint64(r.Count)
 	}
-	d.rest, d.left, d.next = r.Bytes, r.Count, next
+	d.rest, d.remaining, d.next = r.Bytes, r.Count, next
 	if d.metadata {
 		d.meta, d.attributes = r.Meta, r.Meta.Reader(0)
 	}
@@ -159,26 +159,26 @@ func (d *decoder) begin(r wire.Records, base uint64, hasOffsets bool, skipped ui
 
 // decodeJSON decodes a JSON frame, which contains either legacy events or the end of the stream. The latter leaves the
 // decoder unchanged.
-func (d *decoder) message(payload []byte, gap func(from, to uint64)) (*ending, error) {
+func (d *decoder) decodeJSON(payload []byte, gap func(from, to uint64)) (*streamEnd, error) {
 	m, err := wire.DecodeMessage(payload)
 	if err != nil {
 		return nil, err
 	}
 	switch m := m.(type) {
 	case *wire.EventJSON:
-		return nil, d.begin(wire.RecordsOf(m.Payload), deref(m.Offset), m.Offset != nil, 0, gap)
+		return nil, d.beginBatch(wire.RecordsOf(m.Payload), deref(m.Offset), m.Offset != nil, 0, gap)
 	case *wire.EventBatchJSON:
-		return nil, d.begin(m.Records, deref(m.BaseOffset), m.BaseOffset != nil, 0, gap)
+		return nil, d.beginBatch(m.Records, deref(m.BaseOffset), m.BaseOffset != nil, 0, gap)
 	case *wire.SubscriptionLagged:
 		if m.SubscriptionID != d.id {
 			return nil, fmt.Errorf("end of subscription %d on the stream of subscription %d", m.SubscriptionID, d.id)
 		}
-		return &ending{lagged: true, resumeFrom: m.ResumeFrom}, nil
+		return &streamEnd{lagged: true, resumeFrom: m.ResumeFrom}, nil
 	case *wire.ShardMoved:
 		if m.SubscriptionID != d.id {
 			return nil, fmt.Errorf("end of subscription %d on the stream of subscription %d", m.SubscriptionID, d.id)
 		}
-		return &ending{addr: m.Addr, resumeFrom: deref(m.ResumeFrom)}, nil
+		return &streamEnd{addr: m.Addr, resumeFrom: deref(m.ResumeFrom)}, nil
 	}
 	return nil, fmt.Errorf("unexpected message %q on an event stream", m.MessageType())
 }
@@ -191,19 +191,19 @@ func deref(v *uint64) uint64 {
 }
 
 // decodeFrames is like decode, but does not split frames into events.
-func (d *decoder) frames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint64)) ([]Frame, *ending, error) {
+func (d *decoder) decodeFrames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint64)) ([]Frame, *streamEnd, error) {
 	for len(dst) < maxFrames {
 		h, payload, ok, err := f.Peek()
 		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
 			return dst, nil, eventError(err)
 		}
-		var end *ending
+		var end *streamEnd
 		if h.Flags == 0 {
-			if end, err = d.message(payload, gap); end != nil && len(dst) > 0 {
+			if end, err = d.decodeJSON(payload, gap); end != nil && len(dst) > 0 {
 				return dst, nil, nil
 			}
 		} else {
-			err = d.frame(h.Flags, payload, gap)
+			err = d.decodeBinary(h.Flags, payload, gap)
 		}
 		if err != nil {
 			return dst, nil, eventError(err)
@@ -212,12 +212,12 @@ func (d *decoder) frames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint
 		if end != nil {
 			return dst, end, nil
 		}
-		if d.left > 0 {
+		if d.remaining > 0 {
 			if !d.next.HasOffset {
 				return dst, nil, errNoOffsets
 			}
 			dst = append(dst, Frame{
-				Base: d.next.Offset, Records: wire.Records{Count: d.left, Bytes: d.rest, Meta: d.meta}, Skipped: d.next.Skipped, Gap: d.next.Gap,
+				Base: d.next.Offset, Records: wire.Records{Count: d.remaining, Bytes: d.rest, Meta: d.meta}, Skipped: d.next.Skipped, Gap: d.next.Gap,
 			})
 			d.endFrame()
 		}

@@ -95,34 +95,34 @@ func TestDecode(t *testing.T) {
 		in   *script
 		want []string
 	}{
-		{"one by one", decoder{known: true}, new(script).at(0, "a").at(1, "b"), []string{"0:a", "1:b"}},
-		{"batches", decoder{known: true}, new(script).at(0, "a", "b", "c").at(3, "d"), []string{"0:a", "1:b", "2:c", "3:d"}},
-		{"empty payload", decoder{known: true}, new(script).at(0, "", ""), []string{"0:", "1:"}},
+		{"one by one", decoder{hasExpected: true}, new(script).at(0, "a").at(1, "b"), []string{"0:a", "1:b"}},
+		{"batches", decoder{hasExpected: true}, new(script).at(0, "a", "b", "c").at(3, "d"), []string{"0:a", "1:b", "2:c", "3:d"}},
+		{"empty payload", decoder{hasExpected: true}, new(script).at(0, "", ""), []string{"0:", "1:"}},
 		{"first offset not known", decoder{}, new(script).at(7, "a").at(8, "b"), []string{"7:a", "8:b"}},
 		{"without offsets", decoder{}, new(script).events(wire.Events{}, "a", "b"), []string{"a", "b"}},
-		{"skip explains", decoder{known: true}, new(script).at(0, "a").skip(3, 2, "b", "c"), []string{"0:a", "3:b skipped=2", "4:c"}},
-		{"began at a hidden record", decoder{known: true, want: 10}, new(script).skip(11, 1, "a"), []string{"11:a skipped=1"}},
-		{"began inside of hidden records", decoder{known: true, want: 10}, new(script).skip(12, 5, "a"), []string{"12:a skipped=5"}},
-		{"gap", decoder{known: true}, new(script).at(0, "a").at(5, "b", "c"), []string{"gap 1-5", "0:a", "5:b gap=4", "6:c"}},
-		{"gap and skip", decoder{known: true}, new(script).at(0, "a").skip(5, 1, "b"), []string{"gap 1-4", "0:a", "5:b skipped=1 gap=3"}},
-		{"repeat", decoder{known: true}, new(script).at(0, "a", "b").at(1, "b"), []string{"0:a", "1:b", protocol + "duplicate offset 1, expected 2"}},
-		{"backwards", decoder{known: true, want: 9}, new(script).at(3, "a"), []string{protocol + "duplicate offset 3, expected 9"}},
+		{"skip explains", decoder{hasExpected: true}, new(script).at(0, "a").skip(3, 2, "b", "c"), []string{"0:a", "3:b skipped=2", "4:c"}},
+		{"began at a hidden record", decoder{hasExpected: true, expected: 10}, new(script).skip(11, 1, "a"), []string{"11:a skipped=1"}},
+		{"began inside of hidden records", decoder{hasExpected: true, expected: 10}, new(script).skip(12, 5, "a"), []string{"12:a skipped=5"}},
+		{"gap", decoder{hasExpected: true}, new(script).at(0, "a").at(5, "b", "c"), []string{"gap 1-5", "0:a", "5:b gap=4", "6:c"}},
+		{"gap and skip", decoder{hasExpected: true}, new(script).at(0, "a").skip(5, 1, "b"), []string{"gap 1-4", "0:a", "5:b skipped=1 gap=3"}},
+		{"repeat", decoder{hasExpected: true}, new(script).at(0, "a", "b").at(1, "b"), []string{"0:a", "1:b", protocol + "duplicate offset 1, expected 2"}},
+		{"backwards", decoder{hasExpected: true, expected: 9}, new(script).at(3, "a"), []string{protocol + "duplicate offset 3, expected 9"}},
 		{
 			"offsets vanish",
-			decoder{known: true},
+			decoder{hasExpected: true},
 			new(script).at(0, "a").events(wire.Events{}, "b"),
 			[]string{"0:a", protocol + "expected offset 1, got events without offsets"},
 		},
-		{"legacy", decoder{id: 4, known: true}, new(script).events(wire.Events{Legacy: true, SubscriptionID: 4, HasOffsets: true}, "a"), []string{"0:a"}},
+		{"legacy", decoder{id: 4, hasExpected: true}, new(script).events(wire.Events{Legacy: true, SubscriptionID: 4, HasOffsets: true}, "a"), []string{"0:a"}},
 		{
 			"legacy of another",
-			decoder{id: 4, known: true},
+			decoder{id: 4, hasExpected: true},
 			new(script).events(wire.Events{Legacy: true, SubscriptionID: 5, HasOffsets: true}, "a"),
 			[]string{protocol + "events of subscription 5 on the stream of subscription 4"},
 		},
 		{
 			"JSON events",
-			decoder{known: true, want: 10},
+			decoder{hasExpected: true, expected: 10},
 			new(script).
 				message(&wire.EventJSON{TenantID: "t", Namespace: "n", Stream: "s", Payload: []byte("a"), Offset: &offset}).
 				message(&wire.EventBatchJSON{TenantID: "t", Namespace: "n", Stream: "s", Records: wire.RecordsOf([]byte("b"), []byte("c")), BaseOffset: new(uint64(11))}).
@@ -131,24 +131,24 @@ func TestDecode(t *testing.T) {
 		},
 		{
 			"lag notice after events",
-			decoder{id: 4, known: true},
+			decoder{id: 4, hasExpected: true},
 			new(script).at(0, "a").message(&wire.SubscriptionLagged{SubscriptionID: 4, ResumeFrom: 1}),
 			[]string{"0:a", "end {lagged:true resumeFrom:1 addr:}"},
 		},
 		{
 			"moved",
-			decoder{id: 4, known: true},
+			decoder{id: 4, hasExpected: true},
 			new(script).message(&wire.ShardMoved{SubscriptionID: 4, ResumeFrom: &offset, Addr: "b:1"}),
 			[]string{"end {lagged:false resumeFrom:10 addr:b:1}"},
 		},
 		{
 			"notice of another",
-			decoder{id: 4, known: true},
+			decoder{id: 4, hasExpected: true},
 			new(script).message(&wire.SubscriptionLagged{SubscriptionID: 5}),
 			[]string{protocol + "end of subscription 5 on the stream of subscription 4"},
 		},
-		{"other message", decoder{known: true}, new(script).message(&wire.OK{}), []string{protocol + `unexpected message "ok" on an event stream`}},
-		{"times", decoder{known: true}, &script{b: wire.AppendEvents(nil, &wire.Events{
+		{"other message", decoder{hasExpected: true}, new(script).message(&wire.OK{}), []string{protocol + `unexpected message "ok" on an event stream`}},
+		{"times", decoder{hasExpected: true}, &script{b: wire.AppendEvents(nil, &wire.Events{
 			HasOffsets: true, HasTimes: true, Records: wire.Records{Count: 1, Bytes: wire.AppendTimedRecord(nil, 1, []byte("a"))},
 		})}, []string{protocol + "event frame has timestamps, which were not negotiated"}},
 	}
@@ -190,7 +190,7 @@ func TestDecodeAllocates(t *testing.T) {
 	gap := func(uint64, uint64) {}
 	allocs := testing.AllocsPerRun(20, func() {
 		*f = *filled
-		d := decoder{known: true}
+		d := decoder{hasExpected: true}
 		var err error
 		if events, _, err = d.decode(events[:0], f, maxBatchEvents, gap); err != nil || len(events) != 2*frames {
 			t.Fatalf("decoded %d events, error %v", len(events), err)
@@ -213,7 +213,7 @@ func BenchmarkDecode(b *testing.B) {
 	b.SetBytes(int64(len(s.b)))
 	for b.Loop() {
 		*f = *filled
-		d := decoder{known: true}
+		d := decoder{hasExpected: true}
 		events, _, _ = d.decode(events[:0], f, maxBatchEvents, nil)
 	}
 }

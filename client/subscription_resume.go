@@ -10,14 +10,14 @@ import (
 )
 
 // interruption is the state of a subscription between two event streams.
-type loss struct {
+type interruption struct {
 	// cause is the error that ended the previous event stream.
 	cause error
 	// lastErr is the error of the last attempt to resume, or nil if there was none.
-	last error
+	lastErr error
 	// graceful is set if the stream ended without a connection failure. The first attempt then has no backoff.
-	orderly bool
-	lagged  *LaggedError
+	graceful bool
+	lagged   *LaggedError
 	// addr is the broker to try first, or "" for any.
 	addr  string
 	since time.Time
@@ -27,36 +27,36 @@ type loss struct {
 
 // notFoundGrace is how long a resume retries not_found, because a broker that has just started may have an incomplete
 // catalog.
-const notFoundPatience = 5 * time.Second
+const notFoundGrace = 5 * time.Second
 
 // electionTime is how long the backoff stays at its minimum while brokers report no reachable leader. A growing delay
 // could double the time to recover from an election.
 const electionTime = 1500 * time.Millisecond
 
 // handleEnd handles the last frame of an event stream.
-func (s *Subscription) ended(end *ending) {
-	l := &loss{orderly: true, addr: end.addr}
+func (s *Subscription) handleEnd(end *streamEnd) {
+	l := &interruption{graceful: true, addr: end.addr}
 	if end.lagged {
 		l.lagged = &LaggedError{ResumeFrom: end.resumeFrom}
 		l.cause = l.lagged
 	} else {
 		l.cause = errors.New("the shard moved to another broker")
 	}
-	s.lost(l)
+	s.detach(l)
 }
 
 // detach closes an event stream that has ended, records the interruption, and calls OnLagged or OnLost.
-func (s *Subscription) lost(l *loss) {
+func (s *Subscription) detach(l *interruption) {
 	l.since = time.Now()
 	s.mu.Lock()
 	a := s.attached
 	s.attached = nil
 	s.mu.Unlock()
 	if a != nil {
-		a.leave()
+		a.close()
 	}
-	s.in, s.loss = nil, l
-	s.dec.rest, s.dec.left = nil, 0
+	s.current, s.interruption = nil, l
+	s.dec.rest, s.dec.remaining = nil, 0
 	switch {
 	case l.lagged != nil && s.cfg.OnLagged != nil:
 		s.cfg.OnLagged(l.lagged.ResumeFrom, s.Position())
@@ -68,32 +68,32 @@ func (s *Subscription) lost(l *loss) {
 // resume opens a new event stream at the current position. Any error except that of ctx ends the subscription.
 func (s *Subscription) resume(ctx context.Context) error {
 	switch {
-	case s.cfg.NoReconnect && s.loss.lagged != nil:
-		return s.finish(s.loss.lagged)
-	case s.cfg.NoReconnect || !s.dec.known:
+	case s.cfg.NoReconnect && s.interruption.lagged != nil:
+		return s.finish(s.interruption.lagged)
+	case s.cfg.NoReconnect || !s.dec.hasExpected:
 		return s.finish(s.lostError())
 	}
 	began := time.Now()
-	earlier := s.loss.spent
+	earlier := s.interruption.spent
 	ctx, cancel := context.WithDeadlineCause(ctx, began.Add(s.cfg.ResumeTimeout-earlier), errResumeTimeout)
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	defer context.AfterFunc(s.shut, func() { stop(ErrClosed) })()
+	defer context.AfterFunc(s.lifetime, func() { stop(ErrClosed) })()
 	for {
 		err := s.tryResume(ctx)
-		s.loss.spent = earlier + time.Since(began)
+		s.interruption.spent = earlier + time.Since(began)
 		switch {
 		case err == nil:
-			s.resumed()
+			s.completeResume()
 			return nil
-		case s.isShut():
+		case s.isClosed():
 			return ErrClosed
 		case errors.Is(context.Cause(ctx), errResumeTimeout):
 			return s.finish(s.lostError())
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case !s.worthwhile(err):
+		case !s.shouldRetry(err):
 			if isA[*CursorError](err) {
 				return s.finish(err)
 			}
@@ -109,55 +109,55 @@ var errResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
 // tryResume waits for the backoff and then makes one attempt to subscribe.
 func (s *Subscription) tryResume(ctx context.Context) error {
-	if s.retry.Attempts > 0 || !s.loss.orderly {
-		if err := s.retry.Wait(ctx, askedWait(s.loss.last)); err != nil {
+	if s.retry.Attempts > 0 || !s.interruption.graceful {
+		if err := s.retry.Wait(ctx, retryAfterOf(s.interruption.lastErr)); err != nil {
 			return err
 		}
 	}
 	s.retry.Attempts++
-	addr := s.loss.addr
-	s.loss.addr = "" // the address applies to one attempt only
-	a, asked, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
+	addr := s.interruption.addr
+	s.interruption.addr = "" // the address applies to one attempt only
+	a, lastAddr, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
-		a, asked, err = s.client.attach(ctx, s.target, Earliest(), asked)
+		a, lastAddr, err = s.client.attach(ctx, s.target, Earliest(), lastAddr)
 		if err == nil && a.hasOffsets && a.start < s.Position() { // a restore lost the position but kept older records
-			a.leave()
-			a, asked, err = s.client.attach(ctx, s.target, At(cursor.Available), asked)
+			a.close()
+			a, lastAddr, err = s.client.attach(ctx, s.target, At(cursor.Available), lastAddr)
 		}
 	}
 	if err != nil {
-		s.loss.last, s.loss.addr = err, s.client.instead(asked, err)
-		if asked != "" && s.shardUnknown(err) {
-			s.loss.addr = s.client.pool.FailOver(asked)
+		s.interruption.lastErr, s.interruption.addr = err, s.client.nextBroker(lastAddr, err)
+		if lastAddr != "" && s.shardUnknown(err) {
+			s.interruption.addr = s.client.pool.FailOver(lastAddr)
 		}
-		if asked != "" && (movesOver(err) || isA[*ConnectError](err)) && time.Since(s.loss.since) < electionTime {
+		if lastAddr != "" && (shouldFailOver(err) || isA[*ConnectError](err)) && time.Since(s.interruption.since) < electionTime {
 			s.retry.ResetDelay()
 		}
 		return err
 	}
 	if !a.hasOffsets {
-		a.leave()
-		s.loss.last = &ProtocolError{Where: whereControl, Err: errors.New("the stream no longer has offsets")}
-		return s.loss.last
+		a.close()
+		s.interruption.lastErr = &ProtocolError{Where: whereControl, Err: errors.New("the stream no longer has offsets")}
+		return s.interruption.lastErr
 	}
 	s.mu.Lock()
-	open := !s.isShut()
+	open := !s.isClosed()
 	if open {
 		s.attached = a
 	}
 	s.mu.Unlock()
 	if !open {
-		a.leave()
+		a.close()
 		return ErrClosed
 	}
-	s.in, s.dec.id = a, a.id
+	s.current, s.dec.id = a, a.id
 	s.seekLeader(a)
 	return nil
 }
 
 // shouldRetry reports whether to make another attempt after err.
-func (s *Subscription) worthwhile(err error) bool {
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.loss.spent > notFoundPatience {
+func (s *Subscription) shouldRetry(err error) bool {
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.interruption.spent > notFoundGrace {
 		return false
 	}
 	return retryable(err) || s.shardUnknown(err)
@@ -170,19 +170,19 @@ func (s *Subscription) shardUnknown(err error) bool {
 }
 
 // completeResume clears the interruption and calls OnResumed.
-func (s *Subscription) resumed() {
-	l := s.loss
-	s.loss = nil
+func (s *Subscription) completeResume() {
+	l := s.interruption
+	s.interruption = nil
 	if s.cfg.OnResumed != nil {
-		s.cfg.OnResumed(Resumed{Position: s.Position(), Down: time.Since(l.since), Attempts: s.retry.Attempts, Broker: s.in.conn.Addr})
+		s.cfg.OnResumed(Resumed{Position: s.Position(), Down: time.Since(l.since), Attempts: s.retry.Attempts, Broker: s.current.conn.Addr})
 	}
 }
 
 // lostError returns the error for a subscription that will not resume.
 func (s *Subscription) lostError() error {
-	err := s.loss.cause
-	if s.loss.last != nil {
-		err = fmt.Errorf("%w; resuming: %w", err, s.loss.last)
+	err := s.interruption.cause
+	if s.interruption.lastErr != nil {
+		err = fmt.Errorf("%w; resuming: %w", err, s.interruption.lastErr)
 	}
-	return &LostError{Position: s.Position(), Resumable: s.dec.known, Err: err}
+	return &LostError{Position: s.Position(), Resumable: s.dec.hasExpected, Err: err}
 }

@@ -134,7 +134,7 @@ func awaitReader(reader *atomic.Pointer[Subscription], s *fakebroker.Sub, upTo u
 			}
 		}
 		select {
-		case <-s.Gone():
+		case <-s.Cancelled():
 			return
 		case <-time.After(time.Millisecond):
 		}

@@ -162,7 +162,7 @@ func TestCloseWakesNext(t *testing.T) {
 	is(t, err, ErrClosed)
 	// The broker is told at once, without waiting for the next record.
 	select {
-	case <-live.Gone():
+	case <-live.Cancelled():
 	case <-time.After(10 * time.Second):
 		t.Error("the broker was not told")
 	}
@@ -249,7 +249,7 @@ func TestGapIsReported(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Events: func(s *fakebroker.Sub) bool {
 		s.Write(fakebroker.EventFrame(0, 0, []byte("a")))
 		s.Write(fakebroker.EventFrame(5, 1, []byte("b")))
-		<-s.Gone()
+		<-s.Cancelled()
 		return true
 	}}})
 	c := dial(t, configFor(b))
@@ -280,7 +280,7 @@ func TestGapIsReported(t *testing.T) {
 func TestBeginAtAHiddenRecord(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(10)...)
-	b.Store().Hide(demoKey)
+	b.Store().SkipOffset(demoKey)
 	b.Store().Append(demoKey, []byte("x"))
 	c := dial(t, configFor(b))
 	sub := subscribe(t, c, demo, SubscribeConfig{Start: At(10)})

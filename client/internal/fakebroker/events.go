@@ -13,7 +13,7 @@ type Sub struct {
 	// Start is the first offset to deliver.
 	Start uint64
 	// Responded is closed after the subscribed response is written.
-	Answered chan struct{}
+	Responded chan struct{}
 
 	b      *Broker
 	stream transport.SendStream
@@ -22,8 +22,8 @@ type Sub struct {
 func (ss *session) subscribe(m *wire.Subscribe) {
 	b := ss.b
 	if hook := b.cfg.Hooks.Subscribe; hook != nil {
-		if answer := hook(m); answer != nil {
-			ss.send(answer)
+		if response := hook(m); response != nil {
+			ss.send(response)
 			return
 		}
 	}
@@ -50,10 +50,10 @@ func (ss *session) subscribe(m *wire.Subscribe) {
 		ss.send(&wire.SubscribeCursorError{Reason: wire.CursorInFuture, Requested: start, Available: end})
 		return
 	}
-	sub := &Sub{ID: b.nextSub.Add(1), Request: m, Key: key, Start: start, Answered: make(chan struct{}), b: b}
+	sub := &Sub{ID: b.nextSub.Add(1), Request: m, Key: key, Start: start, Responded: make(chan struct{}), b: b}
 	ss.streams.Go(func() { sub.serve(ss.conn) })
 	ss.send(&wire.Subscribed{SubscriptionID: sub.ID, StartOffset: &start, LiveOffset: &end})
-	close(sub.Answered)
+	close(sub.Responded)
 }
 
 func (s *Sub) serve(c transport.Conn) {
@@ -133,4 +133,4 @@ func (s *Sub) Finish(m wire.Message) {
 func (s *Sub) Reset() { s.stream.CancelWrite(1) }
 
 // Cancelled returns a channel that is closed when the client unsubscribes.
-func (s *Sub) Gone() <-chan struct{} { return s.stream.Context().Done() }
+func (s *Sub) Cancelled() <-chan struct{} { return s.stream.Context().Done() }

@@ -90,9 +90,9 @@ func (ss *session) auth(m wire.Message) bool {
 		return false
 	}
 	if hook := ss.b.cfg.Hooks.Auth; hook != nil {
-		if answer := hook(auth); answer != nil {
-			ss.send(answer)
-			_, refused := answer.(*wire.ErrorMsg)
+		if response := hook(auth); response != nil {
+			ss.send(response)
+			_, refused := response.(*wire.ErrorMsg)
 			return !refused
 		}
 	}
@@ -110,8 +110,8 @@ func (ss *session) request(m wire.Message) {
 		return
 	}
 	if hook := ss.b.cfg.Hooks.Request; hook != nil {
-		if answer := hook(m); answer != nil {
-			ss.send(answer)
+		if response := hook(m); response != nil {
+			ss.send(response)
 			return
 		}
 	}
@@ -138,16 +138,16 @@ type Publish struct {
 
 func (ss *session) publish(p *wire.Publish) {
 	ss.b.Batches.Add(1)
-	taken := &Publish{Publish: *p, ss: ss, Shard: wire.ShardOf(p.Key, p.Keyed, ss.b.cfg.Shards, ss.b.cfg.Routing)}
-	taken.Namespace, taken.Stream = append([]byte{}, p.Namespace...), append([]byte{}, p.Stream...)
-	taken.Key = append([]byte{}, p.Key...)
+	received := &Publish{Publish: *p, ss: ss, Shard: wire.ShardOf(p.Key, p.Keyed, ss.b.cfg.Shards, ss.b.cfg.Routing)}
+	received.Namespace, received.Stream = append([]byte{}, p.Namespace...), append([]byte{}, p.Stream...)
+	received.Key = append([]byte{}, p.Key...)
 	for _, r := range p.Records.All() {
-		taken.Records = append(taken.Records, append([]byte{}, r...))
+		received.Records = append(received.Records, append([]byte{}, r...))
 	}
-	if hook := ss.b.cfg.Hooks.Publish; hook != nil && hook(taken) {
+	if hook := ss.b.cfg.Hooks.Publish; hook != nil && hook(received) {
 		return
 	}
-	taken.Accept()
+	received.Accept()
 }
 
 // ShardKey returns the shard that the publish addresses.

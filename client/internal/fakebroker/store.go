@@ -11,9 +11,9 @@ import (
 
 // Store contains the records of all streams. It creates a stream on first use.
 type Store struct {
-	mu     sync.Mutex
-	shards map[ShardKey]*shard // guarded by mu, including the shards' contents
-	moved  chan struct{}       // closed and replaced to wake readers
+	mu      sync.Mutex
+	shards  map[ShardKey]*shard // guarded by mu, including the shards' contents
+	updated chan struct{}       // closed and replaced to wake readers
 }
 
 // ShardKey names a shard.
@@ -30,16 +30,16 @@ type shard struct {
 
 type producer struct {
 	next    uint64
-	batches []stored // the deduplication window of 64 batches
+	batches []storedBatch // the deduplication window of 64 batches
 }
 
-type stored struct {
+type storedBatch struct {
 	sequence, offset uint64
 	digest           [32]byte
 }
 
 // NewStore returns an empty Store.
-func NewStore() *Store { return &Store{shards: map[ShardKey]*shard{}, moved: make(chan struct{})} }
+func NewStore() *Store { return &Store{shards: map[ShardKey]*shard{}, updated: make(chan struct{})} }
 
 func (st *Store) shard(k ShardKey) *shard {
 	sh := st.shards[k]
@@ -51,8 +51,8 @@ func (st *Store) shard(k ShardKey) *shard {
 }
 
 func (st *Store) changed() {
-	close(st.moved)
-	st.moved = make(chan struct{})
+	close(st.updated)
+	st.updated = make(chan struct{})
 }
 
 func (st *Store) wake() {
@@ -79,7 +79,7 @@ func (st *Store) append(k ShardKey, records [][]byte) uint64 {
 }
 
 // SkipOffset appends an offset without a deliverable record, as a control record does.
-func (st *Store) Hide(k ShardKey) {
+func (st *Store) SkipOffset(k ShardKey) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	sh := st.shard(k)
@@ -153,7 +153,7 @@ func (st *Store) appendIdempotent(k ShardKey, id, sequence uint64, records [][]b
 	}
 	p.next++
 	offset := st.append(k, records)
-	p.batches = append(p.batches, stored{sequence, offset, digest})
+	p.batches = append(p.batches, storedBatch{sequence, offset, digest})
 	if len(p.batches) > 64 {
 		p.batches = p.batches[1:]
 	}
@@ -171,7 +171,7 @@ type run struct {
 func (st *Store) read(ctx context.Context, k ShardKey, from uint64) (run, bool) {
 	for {
 		st.mu.Lock()
-		moved := st.moved
+		updated := st.updated
 		sh := st.shard(k)
 		r := run{base: from}
 		for i := int(from - sh.oldest); i < len(sh.records) && len(r.records) < 64; i++ {
@@ -192,7 +192,7 @@ func (st *Store) read(ctx context.Context, k ShardKey, from uint64) (run, bool) 
 			return r, true
 		}
 		select {
-		case <-moved:
+		case <-updated:
 		case <-ctx.Done():
 			return run{}, false
 		}

@@ -3,7 +3,7 @@ package pool
 import "felix.dev/felix/client/internal/dialer"
 
 // addressBook lists the known brokers in order of preference. It is not safe for concurrent use.
-type addrBook struct {
+type addressBook struct {
 	entries []addrEntry
 }
 
@@ -15,8 +15,8 @@ type addrEntry struct {
 // maxLearned limits the addresses that are learned from the topology.
 const maxLearned = 64
 
-func newAddrBook(configured []string) *addrBook {
-	b := &addrBook{}
+func newAddressBook(configured []string) *addressBook {
+	b := &addressBook{}
 	for _, a := range configured {
 		if b.find(a) < 0 {
 			b.entries = append(b.entries, addrEntry{addr: a})
@@ -25,7 +25,7 @@ func newAddrBook(configured []string) *addrBook {
 	return b
 }
 
-func (b *addrBook) find(addr string) int {
+func (b *addressBook) find(addr string) int {
 	for i, e := range b.entries {
 		if e.addr == addr {
 			return i
@@ -36,7 +36,7 @@ func (b *addrBook) find(addr string) int {
 
 // learn appends a new address. At maxLearned, it evicts the first learned address. Configured addresses are never
 // evicted.
-func (b *addrBook) learn(addr string) {
+func (b *addressBook) learn(addr string) {
 	if b.find(addr) >= 0 || dialer.ValidateAddr(addr) != nil {
 		return
 	}
@@ -56,7 +56,7 @@ func (b *addrBook) learn(addr string) {
 }
 
 // demote moves an address to the end of the list, so that the others are tried first.
-func (b *addrBook) demote(addr string) {
+func (b *addressBook) demote(addr string) {
 	i := b.find(addr)
 	if i < 0 {
 		return
@@ -66,7 +66,7 @@ func (b *addrBook) demote(addr string) {
 }
 
 // other returns the most preferred address except addr, or "" if there is none.
-func (b *addrBook) other(addr string) string {
+func (b *addressBook) other(addr string) string {
 	for _, e := range b.entries {
 		if e.addr != addr {
 			return e.addr
@@ -76,12 +76,12 @@ func (b *addrBook) other(addr string) string {
 }
 
 // learned reports whether addr is absent from the configured addresses.
-func (b *addrBook) learned(addr string) bool {
+func (b *addressBook) learned(addr string) bool {
 	i := b.find(addr)
 	return i < 0 || b.entries[i].learned
 }
 
-func (b *addrBook) addrs() []string {
+func (b *addressBook) addrs() []string {
 	out := make([]string, len(b.entries))
 	for i, e := range b.entries {
 		out[i] = e.addr

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAddrBook(t *testing.T) {
-	b := newAddrBook([]string{"a:1", "b:1", "a:1"})
+	b := newAddressBook([]string{"a:1", "b:1", "a:1"})
 	b.learn("c:1")
 	b.learn("a:1")
 	b.learn("not an address")

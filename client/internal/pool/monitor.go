@@ -16,9 +16,9 @@ import (
 func (p *Pool[C]) monitor(cn *Conn) {
 	var path udp.PathWatch
 	p.monitorPath(cn, &path)
-	var silence silenceWatch
-	var pause pauseWatch
-	var looked time.Time
+	var silence silenceDetector
+	var pause pauseDetector
+	var lastPathCheck time.Time
 	tick := time.NewTicker(silenceInterval)
 	defer tick.Stop()
 	for {
@@ -32,23 +32,23 @@ func (p *Pool[C]) monitor(cn *Conn) {
 				stats = link.Probe()
 			case transport.QUIC:
 				stats = link.ConnectionStats()
-				if now.Sub(looked) >= udp.PathWatchInterval {
-					looked = now
+				if now.Sub(lastPathCheck) >= udp.PathWatchInterval {
+					lastPathCheck = now
 					if path.Dead(now, stats) {
 						cn.Close(pathLost)
 					}
 				}
 			}
-			if silence.dead(now, stats, p.cfg.SilenceTimeout) && !p.OnlyBroker(cn.Addr) {
+			if silence.unresponsive(now, stats, p.cfg.SilenceTimeout) && !p.OnlyBroker(cn.Addr) {
 				cn.Close("broker is unresponsive")
 			}
 			link, isQUIC := cn.Link.(transport.QUIC)
-			if isQUIC && silence.suspect(stats) && !p.OnlyBroker(cn.Addr) &&
+			if isQUIC && silence.shouldCheckPort(stats) && !p.OnlyBroker(cn.Addr) &&
 				dialer.PortClosed(link.Context(), p.cfg.Network, link.RemoteAddr().String()) && link.ConnectionStats().PacketsReceived == stats.PacketsReceived {
 				cn.Close("broker's port is closed")
 			}
 			if isQUIC && pause.unusual(stats.PacketsReceived) && p.canMoveSubscribers(cn) && sendProbe(link) {
-				silence.asked = true
+				silence.awaitingAck = true
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func (p *Pool[C]) monitorPath(cn *Conn, path *udp.PathWatch) {
 		select {
 		case <-cn.Link.Context().Done():
 			return
-		case <-p.several:
+		case <-p.multipleBrokers:
 			return
 		case now := <-ticks:
 			if path.Dead(now, link.ConnectionStats()) {

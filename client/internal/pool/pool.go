@@ -41,31 +41,31 @@ type Config[C Member] struct {
 
 // Pool opens and shares connections of type C. It is safe for concurrent use.
 type Pool[C Member] struct {
-	cfg  Config[C]
-	life context.Context // cancels dials when the client closes
+	cfg      Config[C]
+	lifetime context.Context // cancels dials when the client closes
 	// multipleBrokers is closed once more than one broker address is known.
-	several chan struct{}
+	multipleBrokers chan struct{}
 
 	mu sync.Mutex
 	// All guarded by mu.
-	conns  []C                 // in order of preference; may briefly include closed connections
-	dials  map[string]*dialing // by target address, with "" for any broker
-	book   *addrBook
-	reach  reachability
-	closed bool
+	conns     []C                     // in order of preference; may briefly include closed connections
+	dials     map[string]*dialAttempt // by target address, with "" for any broker
+	addresses *addressBook
+	reach     reachability
+	closed    bool
 }
 
 // dialAttempt is a dial in progress, which any number of callers can wait for.
-type dialing struct {
+type dialAttempt struct {
 	done chan struct{}
 	err  error // set before done is closed
 }
 
 // New returns an empty pool. Dials are cancelled when lifetime ends.
-func New[C Member](life context.Context, cfg Config[C]) *Pool[C] {
-	p := &Pool[C]{cfg: cfg, life: life, several: make(chan struct{}), dials: map[string]*dialing{}, book: newAddrBook(cfg.Addrs)}
-	if len(p.book.entries) > 1 {
-		close(p.several)
+func New[C Member](lifetime context.Context, cfg Config[C]) *Pool[C] {
+	p := &Pool[C]{cfg: cfg, lifetime: lifetime, multipleBrokers: make(chan struct{}), dials: map[string]*dialAttempt{}, addresses: newAddressBook(cfg.Addrs)}
+	if len(p.addresses.entries) > 1 {
+		close(p.multipleBrokers)
 	}
 	return p
 }
@@ -77,7 +77,7 @@ func New[C Member](life context.Context, cfg Config[C]) *Pool[C] {
 // to a dead broker can try another. The dial continues for later callers.
 func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) {
 	var none C
-	var tooLong <-chan time.Time
+	var timeout <-chan time.Time
 	for {
 		if ctx.Err() != nil {
 			return none, context.Cause(ctx)
@@ -98,15 +98,15 @@ func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) 
 		if d == nil {
 			d = p.dial(target)
 		}
-		if p.book.learned(target) && p.reach.unreachable(target, time.Now()) {
+		if p.addresses.learned(target) && p.reach.unreachable(target, time.Now()) {
 			err := cmp.Or(p.reach.byAddr[target].err, p.noResponse(target))
 			p.mu.Unlock()
 			return none, err
 		}
-		if tooLong == nil && target != "" && p.book.other(target) != "" {
+		if timeout == nil && target != "" && p.addresses.other(target) != "" {
 			t := time.NewTimer(p.cfg.DialStagger)
 			defer t.Stop()
-			tooLong = t.C
+			timeout = t.C
 		}
 		p.mu.Unlock()
 		select {
@@ -114,7 +114,7 @@ func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) 
 			if d.err != nil {
 				return none, d.err
 			}
-		case <-tooLong:
+		case <-timeout:
 			p.mu.Lock()
 			if p.dials[target] == d {
 				p.recordDial([]string{target}, nil, p.noResponse(target))
@@ -157,7 +157,7 @@ func (p *Pool[C]) Retire(cn *Conn) {
 	defer p.mu.Unlock()
 	if !cn.retiring {
 		cn.retiring = true
-		p.book.demote(cn.Addr)
+		p.addresses.demote(cn.Addr)
 	}
 }
 
@@ -167,8 +167,8 @@ func (p *Pool[C]) Retire(cn *Conn) {
 func (p *Pool[C]) MarkDraining(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.book.demote(addr)
-	if p.book.other(addr) == "" {
+	p.addresses.demote(addr)
+	if p.addresses.other(addr) == "" {
 		return
 	}
 	for _, c := range p.conns {
@@ -182,16 +182,16 @@ func (p *Pool[C]) MarkDraining(addr string) {
 func (p *Pool[C]) FailOver(addr string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.book.demote(addr)
+	p.addresses.demote(addr)
 	slices.SortStableFunc(p.conns, func(a, b C) int {
 		return cmp.Compare(btoi(a.base().Addr == addr), btoi(b.base().Addr == addr))
 	})
-	other := p.book.other(addr)
-	if other == "" || !p.reach.bootstrapOnly() || !p.book.learned(other) {
+	other := p.addresses.other(addr)
+	if other == "" || !p.reach.bootstrapOnly() || !p.addresses.learned(other) {
 		return other
 	}
 	// The address is probably unreachable too, so it is tried in the background.
-	p.book.demote(other)
+	p.addresses.demote(other)
 	if !p.closed && p.dials[other] == nil {
 		p.dial(other)
 	}
@@ -202,10 +202,10 @@ func (p *Pool[C]) FailOver(addr string) string {
 func (p *Pool[C]) recordDial(addrs []string, cn *Conn, err error) {
 	for _, addr := range addrs {
 		if cn != nil && cn.Addr == addr {
-			p.reach.connected(addr, p.book.learned(addr), cn.CanProxy)
+			p.reach.connected(addr, p.addresses.learned(addr), cn.CanProxy)
 			return
 		}
-		p.reach.failed(addr, p.book.learned(addr), err, time.Now())
+		p.reach.failed(addr, p.addresses.learned(addr), err, time.Now())
 	}
 }
 
@@ -234,7 +234,7 @@ func btoi(b bool) int {
 func (p *Pool[C]) OnlyBroker(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.book.other(addr) == ""
+	return p.addresses.other(addr) == ""
 }
 
 // FailsFast reports whether a closed UDP port ends a dial to addr. Otherwise the handshake is retransmitted, because
@@ -242,7 +242,7 @@ func (p *Pool[C]) OnlyBroker(addr string) bool {
 func (p *Pool[C]) FailsFast(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.book.other(addr) != "" && (p.book.learned(addr) || p.reach.byAddr[addr].everConnected)
+	return p.addresses.other(addr) != "" && (p.addresses.learned(addr) || p.reach.byAddr[addr].everConnected)
 }
 
 // Release returns a subscription slot that Get reserved.
@@ -254,15 +254,15 @@ func (p *Pool[C]) Release(cn *Conn) {
 
 // dial starts an attempt to reach target. The attempt uses the pool's context, because several callers may wait for it.
 // The caller holds mu.
-func (p *Pool[C]) dial(target string) *dialing {
-	d := &dialing{done: make(chan struct{})}
+func (p *Pool[C]) dial(target string) *dialAttempt {
+	d := &dialAttempt{done: make(chan struct{})}
 	p.dials[target] = d
 	addrs := []string{target}
 	if target == "" {
-		addrs = p.book.addrs()
+		addrs = p.addresses.addrs()
 	}
 	if p.reach.bootstrapOnly() {
-		slices.SortStableFunc(addrs, func(a, b string) int { return btoi(p.book.learned(a)) - btoi(p.book.learned(b)) })
+		slices.SortStableFunc(addrs, func(a, b string) int { return btoi(p.addresses.learned(a)) - btoi(p.addresses.learned(b)) })
 	}
 	p.cfg.Go(func() {
 		c, err := p.connect(addrs)
@@ -294,9 +294,9 @@ func (p *Pool[C]) dial(target string) *dialing {
 
 // connect races addrs and, for each of them, the IP addresses that it resolves to.
 func (p *Pool[C]) connect(addrs []string) (C, error) {
-	cn, err := p.race(p.life, addrs, p.cfg.DialStagger, func(ctx context.Context, addr string) (none C, _ error) {
+	cn, err := p.race(p.lifetime, addrs, p.cfg.DialStagger, func(ctx context.Context, addr string) (none C, _ error) {
 		p.mu.Lock()
-		learned := p.book.learned(addr)
+		learned := p.addresses.learned(addr)
 		p.mu.Unlock()
 		if p.cfg.NoResolve {
 			return p.cfg.Open(ctx, addr, addr, learned)
@@ -309,7 +309,7 @@ func (p *Pool[C]) connect(addrs []string) (C, error) {
 		}
 		return p.race(ctx, ips, stagger, func(ctx context.Context, ip string) (C, error) { return p.cfg.Open(ctx, addr, ip, learned) })
 	})
-	if err != nil && p.life.Err() != nil {
+	if err != nil && p.lifetime.Err() != nil {
 		err = p.cfg.ErrClosed
 	}
 	return cn, err
@@ -332,7 +332,7 @@ func (p *Pool[C]) serve(c C) {
 	p.conns = slices.DeleteFunc(p.conns, func(other C) bool { return other == c })
 	closed := p.closed
 	if !closed {
-		p.book.demote(cn.Addr)
+		p.addresses.demote(cn.Addr)
 	}
 	p.mu.Unlock()
 	if !closed {
@@ -353,19 +353,19 @@ func (p *Pool[C]) Each(visit func(c C, subscriptions int)) {
 func (p *Pool[C]) Addrs() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.book.addrs()
+	return p.addresses.addrs()
 }
 
 // Learn adds broker addresses from the cluster's topology.
 func (p *Pool[C]) Learn(addrs ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	before := len(p.book.entries) // it never decreases
+	before := len(p.addresses.entries) // it never decreases
 	for _, addr := range addrs {
-		p.book.learn(addr)
+		p.addresses.learn(addr)
 	}
-	if before <= 1 && len(p.book.entries) > 1 {
-		close(p.several)
+	if before <= 1 && len(p.addresses.entries) > 1 {
+		close(p.multipleBrokers)
 	}
 }
 
@@ -384,5 +384,5 @@ func (p *Pool[C]) Close() {
 func (p *Pool[C]) canMoveSubscribers(cn *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cn.subs > 0 && p.book.other(cn.Addr) != ""
+	return cn.subs > 0 && p.addresses.other(cn.Addr) != ""
 }

@@ -27,39 +27,39 @@ const (
 // silenceDetector detects a broker that no longer acknowledges packets. It is much faster than the idle timeout,
 // because a live broker acknowledges within a round trip even under load. It serves one connection and is not safe for
 // concurrent use. The zero value is ready to use.
-type silenceWatch struct {
-	received uint64        // PacketsReceived at the last sample
-	heard    time.Time     // when received last changed
-	sent     uint64        // PacketsSent up to ackTail after lastReceived
-	asked    bool          // a later packet was sent
-	looked   time.Time     // the time of the last sample
-	waited   time.Duration // time spent with awaitingAck set
-	checked  time.Duration // the value of waited at the last port check
+type silenceDetector struct {
+	received      uint64        // PacketsReceived at the last sample
+	lastReceived  time.Time     // when received last changed
+	sent          uint64        // PacketsSent up to ackTail after lastReceived
+	awaitingAck   bool          // a later packet was sent
+	lastSample    time.Time     // the time of the last sample
+	waited        time.Duration // time spent with awaitingAck set
+	waitedAtCheck time.Duration // the value of waited at the last port check
 }
 
 // shouldCheckPort reports whether to check the broker's port. Call it after unresponsive.
-func (w *silenceWatch) suspect(s quic.ConnectionStats) bool {
+func (w *silenceDetector) shouldCheckPort(s quic.ConnectionStats) bool {
 	// One packet may be a delayed acknowledgement, which needs no response. QUIC repeats a packet that does.
-	if s.PacketsSent < w.sent+2 || w.waited < max(dialer.PortCheckAfter/2, 2*s.SmoothedRTT, 2*w.checked) { // ticks can be early
+	if s.PacketsSent < w.sent+2 || w.waited < max(dialer.PortCheckAfter/2, 2*s.SmoothedRTT, 2*w.waitedAtCheck) { // ticks can be early
 		return false
 	}
-	w.checked = w.waited
+	w.waitedAtCheck = w.waited
 	return true
 }
 
 // unresponsive records a sample of the connection's counters and reports whether the broker has timed out.
-func (w *silenceWatch) dead(now time.Time, s quic.ConnectionStats, timeout time.Duration) bool {
-	step := min(now.Sub(w.looked), silenceStep)
-	w.looked = now
+func (w *silenceDetector) unresponsive(now time.Time, s quic.ConnectionStats, timeout time.Duration) bool {
+	step := min(now.Sub(w.lastSample), silenceStep)
+	w.lastSample = now
 	switch {
-	case w.heard.IsZero() || s.PacketsReceived != w.received:
-		*w = silenceWatch{received: s.PacketsReceived, heard: now, sent: s.PacketsSent, looked: now}
+	case w.lastReceived.IsZero() || s.PacketsReceived != w.received:
+		*w = silenceDetector{received: s.PacketsReceived, lastReceived: now, sent: s.PacketsSent, lastSample: now}
 		return false
-	case now.Sub(w.heard) < ackTail:
+	case now.Sub(w.lastReceived) < ackTail:
 		w.sent = s.PacketsSent
 		return false
-	case !w.asked:
-		w.asked = s.PacketsSent > w.sent
+	case !w.awaitingAck:
+		w.awaitingAck = s.PacketsSent > w.sent
 		return false
 	}
 	w.waited += step
@@ -69,16 +69,16 @@ func (w *silenceWatch) dead(now time.Time, s quic.ConnectionStats, timeout time.
 // pauseDetector detects an unusually long pause in received packets. A subscriber sends only acknowledgements, so
 // without a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes.
 // Durations are counted in calls to unusual.
-type pauseWatch struct {
+type pauseDetector struct {
 	received uint64
 	length   int // length of the current pause
 	usual    int // decaying maximum of earlier pauses
 }
 
 // unusual records a sample and reports whether to send a probe. It returns true at most once per pause.
-func (w *pauseWatch) unusual(received uint64) bool {
+func (w *pauseDetector) unusual(received uint64) bool {
 	if received != w.received {
-		*w = pauseWatch{received: received, usual: max(w.length, w.usual*3/4)}
+		*w = pauseDetector{received: received, usual: max(w.length, w.usual*3/4)}
 		return false
 	}
 	w.length++

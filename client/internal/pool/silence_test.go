@@ -35,9 +35,9 @@ func TestSilenceWatch(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var w silenceWatch
+			var w silenceDetector
 			dead := func(ms int64, l look) bool {
-				return w.dead(time.Unix(1000, 0).Add(time.Duration(ms)*time.Millisecond), quic.ConnectionStats{
+				return w.unresponsive(time.Unix(1000, 0).Add(time.Duration(ms)*time.Millisecond), quic.ConnectionStats{
 					PacketsSent: l.sent, PacketsReceived: l.received, SmoothedRTT: time.Duration(l.rttMS) * time.Millisecond,
 				}, timeout)
 			}
@@ -59,13 +59,13 @@ func TestSilenceWatch(t *testing.T) {
 
 func TestPortIsCheckedOnlyAfterRetransmissions(t *testing.T) {
 	for unanswered, want := range map[uint64]int{0: 0, 1: 0, 2: 4} {
-		var w silenceWatch
+		var w silenceDetector
 		now, checks := time.Unix(1, 0), 0
-		w.dead(now, quic.ConnectionStats{PacketsReceived: 1}, time.Second)
+		w.unresponsive(now, quic.ConnectionStats{PacketsReceived: 1}, time.Second)
 		for range 10 {
 			now = now.Add(silenceInterval)
 			stats := quic.ConnectionStats{PacketsReceived: 1, PacketsSent: unanswered}
-			if w.dead(now, stats, time.Second); w.suspect(stats) {
+			if w.unresponsive(now, stats, time.Second); w.shouldCheckPort(stats) {
 				checks++
 			}
 		}
@@ -81,7 +81,7 @@ func TestSilenceDetectionStartsWithSecondBroker(t *testing.T) {
 		p.Learn(addr)
 		started := false
 		select {
-		case <-p.several:
+		case <-p.multipleBrokers:
 			started = true
 		default:
 		}
@@ -94,7 +94,7 @@ func TestSilenceDetectionStartsWithSecondBroker(t *testing.T) {
 func TestPauseWatch(t *testing.T) {
 	// Each character is a tick: x received packets, and ! expects a probe.
 	for _, ticks := range []string{"xxxx.!......", "x.x.x.x.x...!", "x.!..x....x....x....x", "x.!.......xxxxxxxx.!"} {
-		var w pauseWatch
+		var w pauseDetector
 		var received uint64
 		for i, c := range ticks {
 			if c == 'x' {
