@@ -15,7 +15,7 @@ import (
 // target, and the acceptor confirms it in the ID of its hello. Earlier releases ignore both.
 const historyProtocol = 1
 
-// maxAdmitted limits the leaders whose history a replica remembers.
+// maxAdmitted limits the number of leaders whose history a replica remembers.
 const maxAdmitted = 8
 
 var errUnverified = errors.New("quorum: the leader's history is not verified")
@@ -35,7 +35,7 @@ func offeredHistory(target string) uint64 {
 	return 0
 }
 
-// admission keeps a leader's requests from raft until its history has been accepted.
+// admission withholds a leader's requests from raft until its history has been accepted.
 type admission struct {
 	mu      sync.Mutex
 	leaders map[leaderTerm]*lineage.History

@@ -7,33 +7,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// announceAfter is how long a leader leaves it to the next entries to say what is committed.
+// announceAfter is how long a leader waits for new entries to carry the commit index before it sends the index
+// separately.
 const announceAfter = 3 * time.Millisecond
 
-// announcer has followers apply what is committed soon: raft tells them with the next
-// entries, and if there are none only after Timings.Commit, which is long because
-// it is paid by idle groups as well.
+// announcer sends the commit index to followers promptly, so that they apply committed entries. raft sends it
+// only with the next entries or after Timings.Commit, which is long because idle groups also send at that
+// interval.
 type announcer struct {
 	g       *Group
-	leading atomic.Bool   // as leadership has told
-	wake    chan struct{} // has room for one
+	leading atomic.Bool   // as last reported by the leadership loop
+	wake    chan struct{} // capacity 1
 }
 
 func newAnnouncer(g *Group) *announcer { return &announcer{g: g, wake: make(chan struct{}, 1)} }
 
-// applied is called when the machine has an entry more.
+// notify schedules an announcement if this server leads. It is called after each entry is applied.
 func (a *announcer) applied() {
 	if !a.leading.Load() {
 		return
 	}
 	select {
 	case a.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
 }
 
-// caughtUp is called when a follower has said what it has. One that is slower than the majority was not
-// told of the last commit when that was announced: it did not have the entry.
+// onFollowerAck is called when a follower acknowledges entries. A follower that is slower than the majority
+// was skipped by the last announcement, because it lacked the entry.
 func (a *announcer) caughtUp(id raft.ServerID, term uint64) {
 	if f, ok := a.g.trans.progress.at(id, term); ok && f.told < a.g.raft.CommitIndex() {
 		a.applied()
@@ -64,8 +65,8 @@ func (a *announcer) loop() {
 	}
 }
 
-// announce tells the followers that have the newest committed entry and were not told
-// that it is. Nobody waits for what they say.
+// announce sends the commit index to the followers that have the committed entry but have not been sent its
+// index. It does not wait for their responses.
 func (a *announcer) announce() {
 	g := a.g
 	term, commit := g.raft.CurrentTerm(), g.raft.CommitIndex()

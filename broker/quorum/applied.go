@@ -2,14 +2,15 @@ package quorum
 
 import "github.com/hashicorp/raft"
 
-// applied is how far the machine is. Raft's own entries (elections, members, barriers)
-// never come to it: where nothing else follows, it has them too.
+// applied returns the applied index, up to commit. raft's internal entries (no-ops, configurations and
+// barriers) never reach the state machine, so those that directly follow the last applied entry count as
+// applied.
 func (g *Group) applied(commit uint64) uint64 {
 	at := max(g.fsm.applied.Load(), g.passed.Load(), g.log.based()) // compacted entries cannot be inspected
 	from := at
 	for at < commit {
 		m, ok := g.log.at(at + 1)
-		if !ok || m.term == 0 || m.typ == raft.LogCommand { // term 0: it is gone, whatever it was
+		if !ok || m.term == 0 || m.typ == raft.LogCommand { // term 0 is a deleted entry of unknown type
 			break
 		}
 		at++

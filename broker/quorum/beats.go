@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// beats sends the heartbeats of all groups that this server leads to one follower,
-// those of the same moment in one frame, at the node's pace. raft beats each group for itself, ten
-// times within a heartbeat timeout; it is given the last answer while that is fresh.
+// heartbeatBatcher coalesces the heartbeats of all groups that this server leads to one follower into one
+// frame per node tick. raft requests ten heartbeats per timeout for each group, and receives the cached
+// response while that is fresh.
 type beats struct {
 	link *link
-	wake chan struct{} // has room for one
+	wake chan struct{} // capacity 1
 
 	mu      sync.Mutex
 	of      map[uint32]*beat
 	running bool
 }
 
-// beat is one group's heartbeat.
+// heartbeatState is one group's heartbeat state for one follower.
 type beat struct {
 	term   uint64
 	leader leader
-	asked  time.Time // when raft last did
-	at     time.Time // when the answer's frame was sent; zero: there was none in this term
+	asked  time.Time // when raft last requested a heartbeat
+	at     time.Time // send time of the frame that produced resp; zero if there is no valid response
 	answer beatAnswer
-	next   chan struct{} // closed when there is another answer; nil: nobody waits
+	next   chan struct{} // closed when a response is available; nil if no caller is waiting
 }
 
-// leader tells whether this server leads a group in a term, as far as others shall know.
+// leader reports whether this server leads a group in a term and is not muted.
 type leader interface{ leads(term uint64) bool }
 
 type beatAnswer struct {
@@ -36,17 +36,18 @@ type beatAnswer struct {
 	err        error
 }
 
-// pace is the time between two frames of heartbeats: a heartbeat timeout has room for several.
+// tickInterval is the interval between heartbeat frames. Several fit in one heartbeat timeout.
 func (t Timings) pace() time.Duration { return t.Heartbeat / 3 }
 
-// fresh is how old an answer may be that raft is given. A leader that hears nothing
-// gives up after one lease and this.
+// maxResponseAge is the maximum age of a cached response given to raft. A leader that receives no responses
+// steps down after this time plus one lease.
 func (t Timings) fresh() time.Duration { return max(t.Lease, t.pace()*3/2) }
 
-// beatTimeout is how long an answer is waited for. By then a lease is long over.
+// heartbeatRPCTimeout limits the wait for a heartbeat response. It is well above the lease.
 func (t Timings) beatTimeout() time.Duration { return 2 * t.Heartbeat }
 
-// send waits for the next frame, and returns what the follower said to one a moment ago, or else what it says.
+// send waits for the next frame. It then returns the follower's cached response if that is fresh, and
+// otherwise waits for the response to that frame.
 func (b *beats) send(group uint32, term uint64, by leader, closing <-chan struct{}) beatAnswer {
 	timings := b.link.node.cfg.Timings
 	now := time.Now()
@@ -54,7 +55,7 @@ func (b *beats) send(group uint32, term uint64, by leader, closing <-chan struct
 	h := b.of[group]
 	if h == nil || h.term != term {
 		if h != nil && h.next != nil {
-			close(h.next) // raft has given that term up
+			close(h.next) // release the waiter of the previous term
 		}
 		h = &beat{term: term, leader: by}
 		b.of[group] = h
@@ -74,7 +75,7 @@ func (b *beats) send(group uint32, term uint64, by leader, closing <-chan struct
 	}
 	select {
 	case b.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
 	timer := time.NewTimer(timings.pace() + timings.beatTimeout())
 	defer timer.Stop()
@@ -83,7 +84,7 @@ func (b *beats) send(group uint32, term uint64, by leader, closing <-chan struct
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if h.at.IsZero() && h.answer.err == nil {
-			return beatAnswer{err: errTimeout} // there is another term by now
+			return beatAnswer{err: errTimeout} // the term has changed
 		}
 		return h.answer
 	case <-closing:
@@ -94,7 +95,7 @@ func (b *beats) send(group uint32, term uint64, by leader, closing <-chan struct
 	}
 }
 
-// loop sends a frame at each tick for as long as raft asks, and sleeps while it does not.
+// loop sends a frame on each tick while raft requests heartbeats, and otherwise sleeps.
 func (b *beats) loop() {
 	for {
 		if !b.link.node.untilTick() {
@@ -111,8 +112,8 @@ func (b *beats) loop() {
 	}
 }
 
-// untilTick waits for the node's next tick: all that it does at its own pace it does at the same
-// moments, so that an idle process sleeps in between. It returns false when the node closes.
+// untilTick waits for the node's next tick. All periodic work shares these ticks, so that an idle process
+// sleeps between them. It returns false when the node closes.
 func (n *Node) untilTick() bool {
 	pace := n.cfg.Timings.pace()
 	timer := time.NewTimer(pace - time.Since(n.began)%pace)
@@ -125,7 +126,7 @@ func (n *Node) untilTick() bool {
 	}
 }
 
-// flush sends a frame. It returns false when no group has anything to say.
+// flush sends a frame. It returns false if no group needs a heartbeat.
 func (b *beats) flush(now time.Time) bool {
 	body := b.due(now)
 	if body == nil {
@@ -139,8 +140,8 @@ func (b *beats) flush(now time.Time) bool {
 	return true
 }
 
-// due encodes the heartbeats of a frame, and forgets groups that raft asks for no more.
-// Who has an answer that is fresh need not wait for the next.
+// encodeDue encodes the next frame's heartbeats, and drops the groups for which raft no longer requests any.
+// It releases the waiters that have a fresh cached response.
 func (b *beats) due(now time.Time) []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -163,8 +164,8 @@ func (b *beats) due(now time.Time) []byte {
 	return body
 }
 
-// answered hands out what came of a frame that was sent at a moment. A lost frame is
-// told to who waits, and to nobody else: the next one may not be.
+// handleResponse distributes the response to a frame that was sent at the given time. A lost frame is reported
+// only to the callers that were already waiting, because the next frame may succeed.
 func (b *beats) answered(sent time.Time, body []byte, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -196,7 +197,8 @@ func (b *beats) answered(sent time.Time, body []byte, err error) {
 	}
 }
 
-// say is with beats.mu held. An answer that is no answer is not kept.
+// complete stores a response and wakes its waiter. An error is not cached. The caller must hold
+// heartbeatBatcher.mu.
 func (h *beat) say(a beatAnswer, sent time.Time) {
 	h.answer = a
 	h.at = sent

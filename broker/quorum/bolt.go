@@ -17,13 +17,13 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// boltValues keeps values in a bolt file, the one of raft-boltdb. Nothing else is in
-// it, so it stays at a few pages and has no free list to speak of.
+// boltState is a StateStore in a raft-boltdb file. The file contains no log entries, so it stays at a few
+// pages with a negligible free list.
 type boltValues struct{ store *raftboltdb.BoltStore }
 
 var errPanic = errors.New("bolt panicked")
 
-// openBolt opens or makes the file.
+// openBolt opens or creates the file.
 func openBolt(path string) (StateStore, error) {
 	err := sound(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -59,8 +59,8 @@ func openBoltFile(path string) (StateStore, error) {
 	err := guarded(func() (err error) {
 		b.store, err = raftboltdb.New(raftboltdb.Options{
 			Path: path,
-			// The list of free pages stays in the file: without it bolt looks for them in a
-			// goroutine, where a damaged file would end the process.
+			// Persist the free list. Otherwise bolt rebuilds it in its own goroutine, where a panic on a
+			// corrupt file would crash the process.
 			BoltOptions: &bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType, NoStatistics: true},
 		})
 		return err
@@ -71,7 +71,8 @@ func openBoltFile(path string) (StateStore, error) {
 	return b, nil
 }
 
-// guarded turns a panic of bolt, or its reading beyond a file that is too short, into an error.
+// guarded converts a bolt panic, or a memory fault from reading past the end of a truncated file, into an
+// error.
 func guarded(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -99,16 +100,15 @@ func (b boltValues) Set(key string, value []byte) error {
 
 func (b boltValues) Close() error { return guarded(b.store.Close) }
 
-// sound says what is wrong with a bolt file before bolt sees it. bolt maps a file into
-// memory by what the file says of itself. And of its two heads, written in turns, it takes
-// the older one when the newer is damaged: that would take back a vote. A crash damages
-// neither, for what counts of a head is in one sector.
+// checkBoltFile validates a file's meta pages before bolt opens it, for two reasons. bolt maps the file using
+// the sizes stored in it. It also falls back to the older of its two meta pages if the newer is corrupt, which
+// could undo a vote. A crash corrupts neither page, because each one's content fits in one sector.
 func sound(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // it was read only
+	defer func() { _ = f.Close() }() // opened read-only
 	info, err := f.Stat()
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ const (
 	boltHeadBytes  = 64 // magic, version, page size, flags, root and its sequence, free list, pages, transaction, checksum
 )
 
-// boltHead tells whether a head has the checksum that it says.
+// validBoltMeta reports whether a meta page matches its checksum.
 func boltHead(head []byte) bool {
 	sum := fnv.New64a()
 	_, _ = sum.Write(head[:boltHeadBytes-8])

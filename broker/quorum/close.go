@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// farewell bounds how long closing waits for leadership to move and for proposals to be answered.
+	// closeTransferTimeout limits how long Close waits for the leadership transfer.
 	farewell = 2 * time.Second
 )
 
-// Close gives leadership away and ends the replica; what is on disk stays. When ctx
-// ends first the rest goes on by itself, as soon as the disk or the machine lets it,
-// and the error says so; the group cannot be opened again before.
+// Close transfers the leadership and stops the replica, leaving its data on disk. If ctx ends first, Close
+// returns an error and the shutdown continues once the disk or the state machine responds. The group cannot be
+// reopened until then.
 func (g *Group) Close(ctx context.Context) error {
-	g.once.Do(func() { go g.end(ctx) }) // g.closed is how it is waited for
+	g.once.Do(func() { go g.end(ctx) }) // g.closed signals completion
 	select {
 	case <-g.closed:
 		return nil
@@ -42,7 +42,8 @@ func (g *Group) end(ctx context.Context) {
 	if i, ok := g.cfg.Machine.(Interrupter); ok {
 		i.Interrupt()
 	}
-	// From here on nothing is written, applied or sent, so raft may be told anything.
+	// From here on nothing is written, applied or sent, so the stores may return inaccurate results to unblock
+	// raft.
 	ending := g.raft.Shutdown()
 	g.log.close()
 	g.stable.end()

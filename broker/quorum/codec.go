@@ -9,7 +9,7 @@ import (
 
 var errFrame = errors.New("quorum: malformed frame")
 
-// decoder takes a body apart. After the first mistake it gives zeros, and end says so.
+// decoder parses a frame body. After the first error it returns zero values, and end reports the error.
 type decoder struct {
 	b   []byte
 	bad bool
@@ -25,7 +25,7 @@ func (d *decoder) uint() uint64 {
 	return v
 }
 
-// bytes are a part of the body, not a copy.
+// bytes returns a length-prefixed field, which aliases the body.
 func (d *decoder) bytes() []byte {
 	n := d.uint()
 	if n > uint64(len(d.b)) {
@@ -44,7 +44,7 @@ func (d *decoder) end() error {
 	return nil
 }
 
-// appendUints is for bodies of numbers.
+// appendUints appends each value as a uvarint.
 func appendUints(b []byte, values ...uint64) []byte {
 	for _, v := range values {
 		b = binary.AppendUvarint(b, v)
@@ -56,13 +56,13 @@ func appendBytes(b, p []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(p))), p...)
 }
 
-// Bits of flags.
+// Flag bits of requests and responses.
 const (
 	flagSuccess    = 1 << 0
 	flagNoBackoff  = 1 << 1
 	flagTransfer   = 1 << 2
-	flagAbsent     = 1 << 3 // the group is not open there
-	flagLater      = 1 << 4 // not answered in time
+	flagAbsent     = 1 << 3 // the responder does not have the group open
+	flagLater      = 1 << 4 // the responder cannot acknowledge the term yet
 	flagUnverified = 1 << 5 // the leader must present its history
 	flagFloor      = 1 << 6 // the voter enforces its vote floor
 )
@@ -74,9 +74,9 @@ func bit(on bool, value uint64) uint64 {
 	return 0
 }
 
-// appendHead encodes an AppendEntries request but for the data of its entries: term,
-// previous index and term, commit, number of entries, and then, before the data of
-// each, its index, term, type and the length of the data.
+// appendHead encodes the header of an AppendEntries request: term, previous index, previous term, commit index
+// and entry count. Each entry follows as its index, term, type and length (see appendEntryHead), and then its
+// data.
 func appendHead(b []byte, a *raft.AppendEntriesRequest) []byte {
 	return appendUints(b, a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex, uint64(len(a.Entries)))
 }
@@ -85,8 +85,8 @@ func appendEntryHead(b []byte, l *raft.Log, size int) []byte {
 	return appendUints(b, l.Index, l.Term, uint64(l.Type), uint64(size))
 }
 
-// maxEntries bounds the entries of one request, whatever it says: each takes memory
-// beyond its bytes here.
+// maxEntries limits the entry count that a request may declare, because each decoded entry uses more memory
+// than its encoding.
 const maxEntries = 4096
 
 func decodeAppend(body []byte, from []byte) (*raft.AppendEntriesRequest, error) {
@@ -138,7 +138,7 @@ func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
 	return v, d.end()
 }
 
-// encodeSaid encodes the response to a snapshot install.
+// encodeInstallResponse encodes the response to a snapshot install.
 func encodeSaid(term uint64, yes bool) []byte { return appendUints(nil, term, bit(yes, flagSuccess)) }
 
 func decodeSaid(body []byte) (term uint64, yes bool, err error) {
@@ -153,7 +153,7 @@ func encodeInstall(i *raft.InstallSnapshotRequest) []byte {
 	return appendBytes(b, i.Configuration)
 }
 
-// decodeInstall also returns the manifest, which follows the request.
+// decodeInstall decodes an InstallSnapshot request and the manifest that follows it.
 func decodeInstall(body []byte, from []byte) (*raft.InstallSnapshotRequest, []byte, error) {
 	d := decoder{b: body}
 	i := &raft.InstallSnapshotRequest{
@@ -169,7 +169,7 @@ func decodeInstall(body []byte, from []byte) (*raft.InstallSnapshotRequest, []by
 	return i, manifest, nil
 }
 
-// plausibleEntry keeps entries from raft that it would panic at.
+// validEntry rejects entries that would make raft panic.
 func plausibleEntry(l *raft.Log) bool {
 	if l.Index == 0 || l.Term == 0 {
 		return false
@@ -179,19 +179,19 @@ func plausibleEntry(l *raft.Log) bool {
 		return true
 	case raft.LogConfiguration:
 		return plausibleConfiguration(l.Data)
-	default: // raft's formats from before it had configurations
+	default: // raft's deprecated peer-change entries
 		return false
 	}
 }
 
-// plausibleConfiguration keeps bytes from raft that it would panic at.
+// validConfiguration rejects an encoded configuration that is empty or would make raft panic.
 func plausibleConfiguration(b []byte) (ok bool) {
 	defer func() { ok = recover() == nil }()
 	return len(raft.DecodeConfiguration(b).Servers) > 0
 }
 
-// header is the part that all of raft's messages have. Who sent one is known from its
-// connection, and a server's address is its id.
+// header returns the RPC header of a message from a server. The sender is known from the connection, and a
+// server's address equals its id.
 func header(from []byte) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: from, Addr: from}
 }

@@ -35,7 +35,7 @@ type commitFile struct {
 	lastSync   time.Time     // used only by the node's ticker
 
 	mu        iolock.Mutex
-	term      uint64   // of index
+	term      uint64   // term of the entry at index
 	file      vfs.File // nil before the first write
 	lastWrite time.Time
 }

@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// holdTime is how long after the last sign of it an install keeps entries from being
-// removed.
+// holdTime is how long a snapshot install prevents compaction after its last sign of progress.
 const holdTime = 30 * time.Second
 
-// hold keeps the entries from an index on for a follower that installs a snapshot.
+// hold retains the entries from an index onwards for a follower that is installing a snapshot.
 type hold struct {
 	index uint64
 	until time.Time
@@ -21,7 +20,7 @@ func (s *logStore) hold(follower string, index uint64) {
 	s.holds[follower] = hold{index: index, until: time.Now().Add(holdTime)}
 }
 
-// letGo ends a hold a little later: the follower has yet to ask for the entries.
+// releaseHold makes a hold expire after a short delay, because the follower has yet to receive the entries.
 func (s *logStore) letGo(follower string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -31,20 +30,22 @@ func (s *logStore) letGo(follower string) {
 	}
 }
 
-// press has compaction keep nothing that is not needed for a while: the write-ahead log is full.
+// notePressure records that the write-ahead log is full. For pressureDuration, compaction ignores holds and
+// retains no trailing entries.
 func (s *logStore) press() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.pressed = time.Now()
 }
 
-// pressTime is how long it does so.
 const pressTime = 10 * time.Second
 
-// DeleteRange removes entries, which raft does for three reasons. It compacts: what is
-// kept is decided here, in bytes. It empties the log, for a snapshot was installed. Or it
-// removes what conflicts with its leader's, and stores that right after: then nothing
-// is removed yet, so that no failure leaves a hole.
+// DeleteRange implements raft.LogStore. raft calls it for three purposes:
+//
+//   - To compact a prefix. The store decides how much to retain, in bytes.
+//   - To empty the log after a snapshot install.
+//   - To remove a suffix that conflicts with the leader's log, just before storing its replacement. The
+//     entries are only marked as deleted until then, so that a failure cannot leave a gap.
 func (s *logStore) DeleteRange(low, high uint64) error {
 	if s.isClosed() {
 		return ErrClosed
@@ -104,7 +105,7 @@ func (s *logStore) isObsolete() bool {
 	return s.obsolete
 }
 
-// compact removes the entries up to high, but for those that followers may need soon.
+// compact removes the entries up to high, except those that followers may need soon.
 func (s *logStore) compact(high uint64) error {
 	return s.compactRetaining(high, s.g.n.cfg.TrailingBytes)
 }
@@ -125,7 +126,7 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	maps.DeleteFunc(s.holds, func(_ string, h hold) bool { return now.After(h.until) })
 	late := false
 	for _, h := range s.holds {
-		if h.index-1 < high { // the last one of the snapshot is asked for too: its term
+		if h.index-1 < high { // also retain the snapshot's last entry, whose term raft looks up
 			high, late = h.index-1, true
 		}
 	}
@@ -166,7 +167,7 @@ func (s *logStore) overdue(now time.Time) bool {
 	return true
 }
 
-// trailing is the highest index that may go so that n bytes of entries stay.
+// trailing returns the highest index that can be removed while retaining n bytes of entries.
 func (s *logStore) trailing(n int64) uint64 {
 	i := len(s.marks)
 	for i > 0 && n > 0 {
@@ -176,10 +177,10 @@ func (s *logStore) trailing(n int64) uint64 {
 	return s.first + uint64(i) - 1
 }
 
-// markBytes is what a mark takes besides the entry's data.
+// entryOverhead is the size accounted for each entry in addition to its data.
 const markBytes = 64
 
-// dropTo forgets the marks up to an index.
+// dropTo discards the metadata of the entries up to index. The caller must hold s.mu.
 func (s *logStore) dropTo(index uint64) {
 	if index < s.first || len(s.marks) == 0 {
 		return
@@ -212,14 +213,14 @@ func (s *logStore) snapshotAt(index, term uint64) {
 	}
 }
 
-// based is the newest snapshot's last entry.
+// snapshotIndex returns the index of the newest snapshot's last entry.
 func (s *logStore) based() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.baseIndex
 }
 
-// grown is what came after the newest snapshot.
+// sinceSnapshot returns the number and size of the entries after the newest snapshot.
 func (s *logStore) grown() (entries uint64, bytes int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

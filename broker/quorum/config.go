@@ -12,47 +12,47 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// MaxEntryBytes bounds the data of one entry. The largest publish has room in one.
+// MaxEntryBytes is the maximum size of an entry's data. The largest publish fits in one entry.
 const MaxEntryBytes = 17 << 20
 
 // QuarantineName is the default name of the directory for diverged replicas.
 const QuarantineName = "diverged"
 
-// Timings are those of all groups of a node. Zero values are the defaults in brackets.
+// Timings are the Raft timeouts of all of a node's groups. A zero field uses the default in brackets.
 type Timings struct {
-	Heartbeat time.Duration // without a word from the leader for this long a follower stands for election [500 ms]
-	Election  time.Duration // a candidate without a majority tries again after this [500 ms]
-	Lease     time.Duration // a leader that has not heard a majority for this long steps down [500 ms]
-	Commit    time.Duration // followers of an idle group hear of the last commit after this [1 s]
+	Heartbeat time.Duration // a follower starts an election after this long without leader contact [500 ms]
+	Election  time.Duration // a candidate retries an undecided election after this long [500 ms]
+	Lease     time.Duration // a leader steps down after this long without contact with a majority [500 ms]
+	Commit    time.Duration // interval at which an idle leader sends its commit index [1 s]
 }
 
-// NodeConfig says who a node is and what its groups are kept with.
+// NodeConfig configures a Node. A zero limit or timeout uses the default in brackets.
 type NodeConfig struct {
 	Self Server
-	// Dir holds a directory for each group. It is made if it is missing.
+	// Dir contains one directory per group. It is created if it is missing.
 	Dir  string
-	FS   vfs.FS          // for all files but bolt's, which are the system's; nil: vfs.OS
-	WAL  *wal.Log        // holds the groups' entries; its owner closes it after the node
-	Peer *peer.Transport // NewNode handles KindRaft on it, so it comes before Serve; its owner closes it after the node
+	FS   vfs.FS          // for all files except bolt's, which always uses the OS; defaults to vfs.OS
+	WAL  *wal.Log        // stores the groups' entries; the caller closes it after the node
+	Peer *peer.Transport // must not be serving before NewNode registers KindRaft; the caller closes it after the node
 
 	// QuarantineDir receives the data of diverged replicas. Defaults to "diverged" next to Dir.
 	QuarantineDir string
 
 	Timings Timings
-	// AppendTimeout is how long storage, or the machine, may take before the group counts as stuck [2 s].
+	// AppendTimeout is how long storage or the state machine may take before the group is considered stuck [2
+	// s].
 	AppendTimeout time.Duration
-	// ProposeTimeout bounds a proposal: it is answered with ErrOutcomeUnknown then [10 s].
+	// ProposeTimeout is the time after which a proposal fails with ErrOutcomeUnknown [10 s].
 	ProposeTimeout time.Duration
-	// SnapshotBytes and SnapshotEntries: a group takes a snapshot by itself when so much
-	// was appended since its last one [32 MiB, 65536].
+	// SnapshotBytes and SnapshotEntries are the log growth since the last snapshot that triggers a new one [32
+	// MiB, 65536].
 	SnapshotBytes   int64
 	SnapshotEntries uint64
-	// TrailingBytes of entries are kept behind a snapshot for followers that are a
-	// little behind [8 MiB].
+	// TrailingBytes is the size of the entries that compaction retains for slightly lagging followers [8 MiB].
 	TrailingBytes int64
 
-	// State opens a group's term and vote (nil: a bolt file). Tests whose FS is not
-	// the system's have theirs, see FileState.
+	// State opens the store of a group's term and vote. It defaults to a bolt file. Tests with a simulated FS
+	// use FileState.
 	State func(path string) (StateStore, error)
 
 	// Admit, if set, is called before a command entry is stored. An error counts as a failed
@@ -60,16 +60,16 @@ type NodeConfig struct {
 	Admit func(group uint32, data []byte) error
 
 	Metrics Metrics
-	Log     *slog.Logger // nil: nothing is logged
+	Log     *slog.Logger // if nil, nothing is logged
 }
 
-// Metrics are told what happens; any may be nil. They must not block.
+// Metrics are optional callbacks for a node's events. They must not block.
 type Metrics struct {
 	Leadership func(group uint32, leading bool)
 	Proposed   func(group uint32, took time.Duration, err error)
 	Stored     func(group uint32, entries, bytes int, took time.Duration, err error)
 	Snapshot   func(group uint32, took time.Duration, err error)
-	Installed  func(group uint32, took time.Duration, err error) // a follower's Restore
+	Installed  func(group uint32, took time.Duration, err error) // a follower installed a snapshot
 	Stuck      func(group uint32, stuck bool)
 }
 

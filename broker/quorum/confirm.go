@@ -96,10 +96,10 @@ func (g *Group) majorityInTerm(term uint64) bool {
 	return false
 }
 
-// maxTermRequests limits the unanswered requests to one server. Rounds do not wait for a minority.
+// maxTermRequests limits the outstanding requests to one server. Rounds do not wait for a minority.
 const maxTermRequests = 1024
 
-// askTerm sends a heartbeat in the background. Unless it returns false, votes receives the outcome.
+// requestTerm sends a heartbeat in the background. Unless it returns false, votes receives the outcome.
 func (g *Group) askTerm(addr raft.ServerAddress, term uint64, votes chan<- bool) bool {
 	l, err := g.trans.link(addr)
 	if err != nil || l.termRequests.Load() >= maxTermRequests {

@@ -16,7 +16,7 @@ var (
 	// ErrStuck means that this server's storage or state machine has not responded in time, see
 	// State.Stuck. Nothing was appended.
 	ErrStuck = errors.New("quorum: stuck")
-	// ErrBusy means that too many proposals wait. Nothing was appended; retry later.
+	// ErrBusy means that too many proposals are pending. Nothing was appended; retry later.
 	ErrBusy = errors.New("quorum: too many proposals")
 	// ErrTooLarge means that the entry is above MaxEntryBytes. Do not retry.
 	ErrTooLarge = errors.New("quorum: entry too large")
@@ -32,14 +32,13 @@ var (
 	ErrExists = errors.New("quorum: group is open")
 )
 
-// DamagedError means that a group's state on this server cannot be trusted. Nothing
-// was changed, and trying again doesn't help: the server's replica must be
-// removed and rebuilt from its peers, as a new instance.
+// DamagedError means that a group's state on this server is corrupt. Nothing was changed, and retrying does
+// not help. The replica must be removed and rebuilt from its peers, as a new instance.
 type DamagedError struct {
 	Group  uint32
 	Path   string
 	Reason string
-	Err    error // nil: there is no other
+	Err    error // the underlying error; may be nil
 }
 
 func (e *DamagedError) Error() string {
@@ -50,7 +49,7 @@ func (e *DamagedError) Error() string {
 	return text + " (rebuild this replica from its peers)"
 }
 
-// Unwrap is the error that showed the damage.
+// Unwrap returns the underlying error, if any.
 func (e *DamagedError) Unwrap() error { return e.Err }
 
 // StuckError reports the component that blocks a group.
@@ -58,7 +57,7 @@ type StuckError struct {
 	Group uint32
 	What  string // "log store", "state store", "machine"
 	Since time.Time
-	Err   error // what it answered last; nil: it has not answered
+	Err   error // the component's last error; nil if it has not returned
 }
 
 func (e *StuckError) Error() string {
@@ -68,7 +67,7 @@ func (e *StuckError) Error() string {
 	return fmt.Sprintf("quorum: group %d: %s has not responded since %s", e.Group, e.What, e.Since.Format(time.RFC3339))
 }
 
-// Unwrap is ErrStuck and what the storage answered.
+// Unwrap returns ErrStuck and the component's error, if any.
 func (e *StuckError) Unwrap() []error {
 	if e.Err != nil {
 		return []error{ErrStuck, e.Err}

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// FileState is for NodeConfig.State: values in a file that is replaced as a whole, on a
-// file system that bolt knows nothing of. It is for tests with simulated disks.
+// FileState returns a NodeConfig.State that stores the values in a JSON file on fsys and replaces it
+// atomically. It is for tests with simulated disks, which bolt cannot use.
 func FileState(fsys vfs.FS) func(path string) (StateStore, error) {
 	return func(path string) (StateStore, error) {
 		s := &fileState{fs: fsys, path: path, values: map[string][]byte{}}

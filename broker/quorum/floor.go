@@ -47,10 +47,11 @@ func (g *Group) mayVoteFor(candidate position) bool {
 // one in which this server is the only voter.
 func (g *Group) mayCampaign() bool { return g.mayVoteFor(g.log.position()) }
 
-// blank reports whether the replica has neither entries nor a floor.
+// isEmpty reports whether the replica has neither entries nor a floor.
 func (g *Group) blank() bool { return g.floor.Load() == nil && g.log.position().index == 0 }
 
-// openFloor loads the floor. A blank replica adopts GroupConfig.MinTerm, so that a deposed leader cannot supply it.
+// openFloor loads the floor. An empty replica adopts GroupConfig.MinTerm, so that a deposed leader cannot
+// supply the floor.
 func (g *Group) openFloor() error {
 	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil { // a quarantine has set a later one
 		g.floor.Store(&position{term: binary.BigEndian.Uint64(b), index: binary.BigEndian.Uint64(b[8:])})
@@ -61,8 +62,8 @@ func (g *Group) openFloor() error {
 	return g.stable.Set([]byte(keyTerm), binary.BigEndian.AppendUint64(nil, g.cfg.MinTerm))
 }
 
-// learnFloor stores a leader's term and commit index as the floor of a blank replica. It precedes the first entry. Only
-// the inbox's loop may call it.
+// learnFloor stores a leader's term and commit index as the floor of an empty replica. It precedes the first
+// entry. Only the inbox's loop may call it.
 func (g *Group) learnFloor(floor position) error {
 	if !g.blank() {
 		return nil

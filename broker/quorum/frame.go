@@ -11,13 +11,13 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// frameKind says what a frame asks or answers. Kinds keep their letters: brokers of
-// different versions speak to each other.
+// frameKind is the type of a frame. The values must not change, because brokers of different releases exchange
+// them.
 type frameKind byte
 
 const (
-	frameHello      frameKind = 'H' // the acceptor's first: empty, or why it refuses
-	frameHeartbeats frameKind = 'B' // of any number of groups
+	frameHello      frameKind = 'H' // the acceptor's first frame; its body is empty or the reason for a rejection
+	frameHeartbeats frameKind = 'B' // the heartbeats of any number of groups
 	frameAppend     frameKind = 'A'
 	frameVote       frameKind = 'V'
 	framePreVote    frameKind = 'W'
@@ -25,13 +25,13 @@ const (
 	frameTimeoutNow frameKind = 'T'
 	frameHistory    frameKind = 'L' // a leader presents its history
 	frameDiverged   frameKind = 'D' // a majority shares the history that the follower rejected
-	frameOK         frameKind = 'o' // the answer to the frame with this id
-	frameError      frameKind = 'e' // likewise: one of refusalCodes, or a message for people
-	frameProgress   frameKind = 'p' // likewise: not done yet
+	frameOK         frameKind = 'o' // a successful response to the request with the same id
+	frameError      frameKind = 'e' // an error response: a key of errorCodes, or a message
+	frameProgress   frameKind = 'p' // the request is still being processed
 )
 
-// frame is one message on a connection: 4 bytes length of what follows, 1 byte kind,
-// 4 bytes group, 8 bytes id, then the body. Integers are big-endian.
+// frame is one message on a connection. It is encoded as the length of the remainder (4 bytes), kind (1),
+// group (4), id (8) and body. Integers are big-endian.
 type frame struct {
 	kind  frameKind
 	group uint32
@@ -41,18 +41,19 @@ type frame struct {
 
 const (
 	frameHeaderBytes = 4 + 1 + 4 + 8
-	// maxBodyBytes bounds what a peer can make this broker hold for one frame.
+	// maxBodyBytes limits the memory that a peer can make this broker allocate for one frame.
 	maxBodyBytes = maxManifestBytes + 1<<20
-	// trustedBytes are allocated at once on the word of a header, more only as it arrives.
+	// initialBodyBytes is the most that is allocated based on a header alone. The buffer grows as more data
+	// arrives.
 	trustedBytes = 1 << 20
 
-	// writeTimeout bounds writing a small frame; a large one has more time, as if the
-	// link carried slowestLink.
+	// writeTimeout is the deadline for writing a small frame. A large frame gets additional time, at
+	// minLinkRate.
 	writeTimeout = 5 * time.Second
-	slowestLink  = 256 << 10 // bytes a second
+	slowestLink  = 256 << 10 // bytes per second
 )
 
-// wire reads and writes frames. One goroutine reads; any may write.
+// frameConn reads and writes frames. Only one goroutine may read; writes are safe for concurrent use.
 type wire struct {
 	conn net.Conn
 	r    *bufio.Reader
@@ -67,7 +68,7 @@ func newWire(conn net.Conn) *wire {
 	return &wire{conn: conn, r: bufio.NewReaderSize(conn, 32<<10), w: bufio.NewWriterSize(conn, 32<<10)}
 }
 
-// write sends one frame whose body is in parts. After an error the connection is useless.
+// write sends one frame whose body is the concatenation of parts. After an error the connection is unusable.
 func (c *wire) write(kind frameKind, group uint32, id uint64, parts ...[]byte) error {
 	size := 0
 	for _, p := range parts {
@@ -96,7 +97,7 @@ func (c *wire) write(kind frameKind, group uint32, id uint64, parts ...[]byte) e
 	return c.w.Flush()
 }
 
-// read returns the next frame. Its body is the caller's.
+// read returns the next frame. The caller owns its body.
 func (c *wire) read() (frame, error) {
 	var head [frameHeaderBytes]byte
 	if _, err := io.ReadFull(c.r, head[:]); err != nil {
@@ -129,4 +130,4 @@ func readBody(r io.Reader, size int) ([]byte, error) {
 	}
 }
 
-func (c *wire) close() { _ = c.conn.Close() } // whoever reads learns of it
+func (c *wire) close() { _ = c.conn.Close() } // the reader observes the close

@@ -10,14 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fsm gives a group's machine what raft has committed. Its methods are called by one
-// goroutine, but for persisting a snapshot.
+// fsm adapts a Machine to raft.FSM. raft calls its methods from one goroutine, but persists snapshots on
+// another.
 type fsm struct {
 	g       *Group
 	machine Machine
 	applied atomic.Uint64
-	from    atomic.Pointer[Server] // who sent the snapshot that is being installed
-	busy    atomic.Bool            // it is being restored
+	from    atomic.Pointer[Server] // sender of the snapshot being installed
+	busy    atomic.Bool            // Machine.Restore is running
 }
 
 var (
@@ -25,8 +25,8 @@ var (
 	_ raft.ConfigurationStore = (*fsm)(nil)
 )
 
-// Apply applies a committed entry, whose data may still be in the log. It returns
-// errDropped for one that raft repeats, or that comes while the group closes.
+// Apply applies a committed entry, loading its data from the log if necessary. It returns errDropped for an
+// entry that was already applied, or while the group is closing.
 func (f *fsm) Apply(l *raft.Log) any {
 	if l.Index <= f.applied.Load() {
 		return errDropped
@@ -49,8 +49,8 @@ func (f *fsm) Apply(l *raft.Log) any {
 
 var errDropped = errors.New("quorum: entry dropped")
 
-// data loads an entry's data. As long as the disk does not give it, it waits: the
-// entry is committed, and there is no going on without it.
+// data returns an entry's data. It retries read errors until the group closes, because a committed entry
+// cannot be skipped.
 func (f *fsm) data(l *raft.Log) ([]byte, bool) {
 	for {
 		select {
@@ -74,19 +74,19 @@ func (f *fsm) data(l *raft.Log) ([]byte, bool) {
 	}
 }
 
-// StoreConfiguration is told of committed members. It also has raft count their entry
-// as applied, without which no snapshot is taken while only members change.
+// StoreConfiguration receives each committed configuration. Implementing it also makes raft count the entry as
+// applied; otherwise no snapshot could be taken while only the membership changes.
 func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 	f.applied.Store(max(index, f.applied.Load()))
 	f.g.trans.progress.keep(c)
 	f.g.announcer.applied()
 }
 
-// Snapshot implements raft.FSM, as does Restore.
+// Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	select {
 	case <-f.g.closing:
-		return nil, ErrClosed // what was dropped is missing
+		return nil, ErrClosed // the state may lack dropped entries
 	default:
 	}
 	s, err := f.machine.Snapshot()
@@ -96,9 +96,10 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return frozen{Snapshot: s, applied: f.applied.Load()}, nil
 }
 
-// Restore has the machine take over the snapshot that is being installed.
+// Restore implements raft.FSM. It passes the incoming snapshot to the state machine, and then makes it the
+// newest snapshot.
 func (f *fsm) Restore(manifest io.ReadCloser) error {
-	defer func() { _ = manifest.Close() }() // it is in memory
+	defer func() { _ = manifest.Close() }() // an in-memory reader
 	index, data := f.g.snaps.coming()
 	from := f.from.Load()
 	if index == 0 || from == nil {
@@ -115,7 +116,7 @@ func (f *fsm) Restore(manifest io.ReadCloser) error {
 	return f.g.snaps.restored()
 }
 
-// frozen is a machine's snapshot, a raft.FSMSnapshot.
+// fsmSnapshot adapts a Snapshot to raft.FSMSnapshot.
 type frozen struct {
 	Snapshot
 

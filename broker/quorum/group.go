@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Group is this server's replica of one group. Everything may be called from anywhere.
+// Group is this server's replica of one group. It is safe for concurrent use.
 type Group struct {
 	n   *Node
 	id  uint32
@@ -38,44 +38,44 @@ type Group struct {
 	quarantined bool                     // the replica has been emptied after a divergence
 	floor       atomic.Pointer[position] // see floor.go; nil if there is none
 
-	passed   atomic.Uint64 // entries up to here are not the machine's, beyond what it has applied
-	snapping chan struct{} // holds one token during a snapshot or compaction
-	snapped  time.Time     // when the node last began one; the ticker's
+	passed   atomic.Uint64 // highest internal raft entry that counts as applied; see applied
+	snapping chan struct{} // semaphore held during a snapshot or compaction
+	snapped  time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
 	election electionTrigger
 
 	confirmations confirmations
 
 	transferring atomic.Bool // a leadership transfer is in progress
 
-	members chan struct{} // holds one token: who has it changes members
-	closing chan struct{} // closed when Close begins
-	ended   chan struct{} // closed when raft has ended
-	closed  chan struct{} // closed when everything has
+	members chan struct{} // semaphore held during a membership change
+	closing chan struct{} // closed once Close has tried to transfer the leadership
+	ended   chan struct{} // closed when raft has shut down
+	closed  chan struct{} // closed when the shutdown is complete
 	once    sync.Once
 	running sync.WaitGroup
-	runMu   sync.Mutex // orders run and the wait for running
+	runMu   sync.Mutex // orders calls to run before running.Wait
 }
 
-// Member is one server of a group. Who is not a voter learns: it gets every entry and
-// has no say.
+// Member is one server of a group. A member that is not a voter is a learner, which replicates the log without
+// voting.
 type Member struct {
 	Server
 	Voter bool
 }
 
-// State is what a replica knows at present.
+// State is a replica's current Raft status.
 type State struct {
-	Leading     bool // and not stuck
+	Leading     bool // this server is the leader and is not stuck
 	Leader      Server
 	LeaderKnown bool
 	Term        uint64
-	Applied     uint64 // by the machine, or not for it
+	Applied     uint64 // includes raft's internal entries
 	Commit      uint64
 	Last        uint64
-	LastContact time.Time // with the leader; zero: never, or it is this server
-	Voter       bool      // this server, in the newest configuration
+	LastContact time.Time // last contact with the leader; zero if there was none or this server leads
+	Voter       bool      // this server is a voter in the latest configuration
 	Restoring   bool      // a snapshot is being installed
-	Stuck       error     // a *StuckError; nil: not stuck
+	Stuck       error     // a *StuckError, or nil
 	// Unverified means that no leader or election has confirmed the replica's history since
 	// it was opened or rejected a leader. Its data must not be served.
 	Unverified bool
@@ -86,10 +86,10 @@ type State struct {
 	Rebuilding bool
 }
 
-// ID is the group's.
+// ID returns the group's id.
 func (g *Group) ID() uint32 { return g.id }
 
-// State is cheap.
+// State returns the replica's current status. It does no I/O.
 func (g *Group) State() State {
 	commit := g.raft.CommitIndex()
 	s, leads := g.leadership()
@@ -130,8 +130,8 @@ func (g *Group) leadership() (s State, leads bool) {
 	return s, leads
 }
 
-// Propose hands an entry to the group. It never waits for a disk or the network; the
-// order of calls is that of the entries. data must not be changed any more.
+// Propose submits an entry. It never waits for the disk or the network, and entries are appended in call
+// order. The caller must not modify data afterwards.
 func (g *Group) Propose(data []byte) *Proposal {
 	if len(data) > MaxEntryBytes {
 		return failed(fmt.Errorf("%w: %d bytes", ErrTooLarge, len(data)))
@@ -154,8 +154,8 @@ func (g *Group) put(give func() raft.ApplyFuture) *Proposal {
 	return g.asked.put(give)
 }
 
-// Ready returns when this server leads and its machine has applied all that earlier
-// leaders committed.
+// Ready commits a barrier. It returns nil once this server, as the leader, has applied every entry that
+// earlier leaders committed.
 func (g *Group) Ready(ctx context.Context) error {
 	_, err := g.put(func() raft.ApplyFuture {
 		f := g.raft.Barrier(0)
@@ -168,7 +168,7 @@ func (g *Group) Ready(ctx context.Context) error {
 	return err
 }
 
-// barrier is raft's future for one, whose answer is empty.
+// barrier adapts a barrier's future to raft.ApplyFuture, with an empty response.
 type barrier struct{ raft.Future }
 
 func (barrier) Index() uint64 { return 0 }
@@ -195,7 +195,7 @@ func (g *Group) proposed(took time.Duration, err error) {
 	}
 }
 
-// installing and installed bracket the install of a leader's snapshot.
+// beginInstall and endInstall bracket the install of a leader's snapshot.
 func (g *Group) installing(i *install) {
 	g.fsm.from.Store(&i.from)
 	g.snaps.sender.Store(g.admission.followed)

@@ -10,9 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLog has raft log through slog, one level lower: what it calls an error is mostly
-// a peer that is away, and what matters of the rest this package says itself. What is
-// not enabled costs a comparison.
+// raftLog adapts raft's logger to slog, one level lower. Most of raft's errors only report an unreachable
+// peer, and this package logs the important events itself. A disabled level costs one comparison.
 type raftLog struct {
 	log  *slog.Logger
 	args []any

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// heard knows the connections that other servers have open to this one. A leader whose
-// last one ends is dead, or about to come back: its followers need not wait long for it.
+// inboundConns tracks the connections that other servers have open to this one. A leader whose control
+// connection closes has crashed or is about to reconnect, so its followers can start an election sooner.
 type heard struct {
 	mu   sync.Mutex
 	open map[heardOn]*inbound
@@ -18,11 +18,11 @@ type heardOn struct {
 	kind connKind
 }
 
-// maxLost bounds the servers that are remembered as gone.
+// maxDisconnected limits the number of servers recorded as disconnected.
 const maxLost = 1024
 
-// opened takes note of a connection. There is one of a kind: the one before it is
-// dead, or the other side would use it.
+// opened registers a connection and closes the previous one of the same server and kind, which the peer must
+// have abandoned.
 func (h *heard) opened(s Server, kind connKind, c *inbound) {
 	h.mu.Lock()
 	before := h.open[heardOn{s, kind}]
@@ -45,13 +45,13 @@ func (h *heard) closed(s Server, kind connKind, c *inbound) {
 	delete(h.open, heardOn{s, kind})
 	if kind == connControl {
 		if len(h.lost) >= maxLost {
-			clear(h.lost) // whoever of them leads is waited for a little longer
+			clear(h.lost) // at worst this delays an election slightly
 		}
 		h.lost[s] = time.Now()
 	}
 }
 
-// gone tells whether the server had a connection open and has none any more.
+// isDisconnected reports whether a server's control connection has closed and not been replaced.
 func (h *heard) gone(s Server) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxBeats limits the number of groups in one heartbeat frame.
+// maxHeartbeats limits the number of groups in one heartbeat frame.
 const maxBeats = 4096
 
 // heartbeat is a heartbeat received from a leader.
@@ -20,9 +20,9 @@ func (h *heartbeat) rpc() raft.RPC {
 	return raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header(h.conn.name), Term: h.term}}
 }
 
-// heartbeats responds to a frame of heartbeats. It only reads raft's state, so a group
-// with a slow disk delays neither its leader's lease nor the other groups in the frame.
-// Each group's inbox delivers the heartbeat to raft afterwards.
+// handleHeartbeats responds to a frame of heartbeats. It only reads raft's state, so a group with a slow disk
+// delays neither its leader's lease nor the other groups in the frame. Each group's inbox delivers the
+// heartbeat to raft afterwards.
 func (n *Node) heartbeats(c *inbound, f frame) {
 	d := decoder{b: f.body}
 	answer := make([]byte, 0, 2*len(f.body))

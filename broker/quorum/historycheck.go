@@ -15,8 +15,8 @@ const (
 	confirmEvery = time.Second
 )
 
-// verified runs a leader's request. If the follower requires the leader's history, it
-// presents the history and repeats the request.
+// withVerification runs a leader's request. If the follower requires the leader's history, it presents the
+// history and repeats the request.
 func (t *transport) verified(l *link, term uint64, request func() error) error {
 	err := request()
 	if errors.Is(err, errUnverified) {

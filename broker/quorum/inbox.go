@@ -17,16 +17,16 @@ var (
 )
 
 const (
-	// inboxRequests and inboxBytes bound what waits for one group's raft. A leader has
-	// only a few requests under way, so it is one that gave up waiting who fills it.
+	// inboxRequests and inboxBytes limit a group's request queue. A leader has only a few requests in flight,
+	// so the queue fills only with requests that timed out.
 	inboxRequests = 16
 	inboxBytes    = 64 << 20
-	// progressEvery is how often a leader hears that its snapshot is being installed.
+	// progressEvery is the interval at which a follower reports to the leader that an install is still
+	// running.
 	progressEvery = time.Second
 )
 
-// inbox hands requests of other servers to a group's raft, one after the other, and
-// their answers back.
+// inbox passes other servers' requests to a group's raft instance one at a time, and sends the responses.
 type inbox struct {
 	g *Group
 
@@ -34,7 +34,7 @@ type inbox struct {
 	queue   []request
 	bytes   int
 	closed  bool
-	install *install // queued or under way; nil: none
+	install *install // the latest queued or running install; nil if there is none
 	wake    chan struct{}
 
 	heartbeat atomic.Pointer[heartbeat] // latest received, nil before the first; written under mu
@@ -47,8 +47,8 @@ type request struct {
 	install *install
 }
 
-// install is a snapshot on its way into this replica. A leader that asks again
-// while it goes on, because the connection broke, waits for the same one.
+// install is a snapshot being installed on this replica. If the leader repeats the request after a broken
+// connection, it waits for the same install.
 type install struct {
 	term, index uint64
 	from        Server
@@ -96,7 +96,7 @@ func (b *inbox) signal() {
 	}
 }
 
-// supersede drops an install that waits, for the same leader now sends a newer snapshot.
+// supersede rejects the queued installs from a leader that has sent a newer snapshot.
 func (b *inbox) supersede(from Server) {
 	b.queue = slices.DeleteFunc(b.queue, func(r request) bool {
 		if r.install == nil || r.install.from != from {
@@ -124,7 +124,7 @@ func (b *inbox) next() (request, bool) {
 		}
 		b.mu.Unlock()
 		if b.heartbeat.Load() != b.delivered {
-			continue // ask may have consumed its signal
+			continue // dispatch may have consumed its signal
 		}
 		select {
 		case <-b.wake:
@@ -134,7 +134,7 @@ func (b *inbox) next() (request, bool) {
 	}
 }
 
-// loop works until the group closes; what waits then is refused.
+// loop handles requests until the group closes, and then rejects those still queued.
 func (b *inbox) loop() {
 	for {
 		r, ok := b.next()
@@ -182,7 +182,7 @@ func (b *inbox) handle(r request) ([]byte, error) {
 	case frameDiverged:
 		return nil, b.g.onDiverged(r.c.from, r.f.body)
 	case frameTimeoutNow:
-		if !b.g.mayLead() { // raft itself would stand for election whoever it is
+		if !b.g.mayLead() { // raft would start an election even on a server that must not lead
 			return nil, ErrNotVoter
 		}
 		_, err := b.ask(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(r.c.name)}}, nil)
@@ -214,8 +214,8 @@ func orUnexpected(err error) error {
 	return err
 }
 
-// ask passes a request to raft's main loop and waits for the response. It calls meanwhile,
-// if not nil, every progressEvery. Only loop's goroutine may call it.
+// dispatch passes a request to raft's main loop and waits for the response. It calls onTick, if not nil, every
+// progressEvery. Only loop's goroutine may call it.
 func (b *inbox) ask(rpc raft.RPC, meanwhile func()) (any, error) {
 	// Unbuffered: the main loop cannot finish the request during deliverHeartbeatDuring.
 	answers := make(chan raft.RPCResponse)
@@ -250,12 +250,12 @@ func (b *inbox) ask(rpc raft.RPC, meanwhile func()) (any, error) {
 	}
 }
 
-// handleInstall has raft install a snapshot. One that this replica is past already is
-// only confirmed: raft would go back to it, and forget entries that others count on.
+// handleInstall makes raft install a snapshot. A snapshot that this replica has already passed is acknowledged
+// without installing it. raft would otherwise roll back to it and discard entries that the leader has counted.
 func (b *inbox) handleInstall(r request) {
 	if !slices.ContainsFunc(b.asking(r.install), func(asks request) bool { return !asks.c.over.Load() }) {
 		b.finishInstall(r.install)
-		return // who asked asks again, for a newer one perhaps
+		return // every requester has disconnected; the leader retries, perhaps with a newer snapshot
 	}
 	term, done := r.install.term, true
 	i, manifest, err := decodeInstall(r.f.body, r.c.name)
@@ -264,7 +264,7 @@ func (b *inbox) handleInstall(r request) {
 	}
 	switch {
 	case err != nil: // reported below
-	case i.LastLogIndex <= b.g.raft.AppliedIndex() && i.Term >= b.g.raft.CurrentTerm(): // only confirmed
+	case i.LastLogIndex <= b.g.raft.AppliedIndex() && i.Term >= b.g.raft.CurrentTerm(): // acknowledge without installing
 	case b.g.log.contains(i.LastLogIndex, i.LastLogTerm):
 		term, done, err = b.commitUpTo(i)
 	default:
@@ -308,7 +308,7 @@ func (b *inbox) commitUpTo(i *raft.InstallSnapshotRequest) (term uint64, done bo
 	return response.Term, response.Success, nil
 }
 
-// finishInstall has the next one be another, and returns who waits for this one.
+// finishInstall stops further requests from joining an install, and returns those that are waiting for it.
 func (b *inbox) finishInstall(i *install) []request {
 	b.mu.Lock()
 	defer b.mu.Unlock()

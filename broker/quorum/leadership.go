@@ -6,16 +6,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leadership tells the group's owner who leads, which is raft's word unless the group
-// is stuck: then this server does not lead, whatever raft believes.
+// leadership reports leadership changes to the group's owner. It follows raft's notifications, except that a
+// stuck group is reported as not leading.
 type leadership struct {
 	g       *Group
-	changes chan bool     // raft's; it waits for room
-	wake    chan struct{} // stuck or not has changed
-	told    Leadership    // the loop's
+	changes chan bool     // raft's NotifyCh; raft blocks while it is full
+	wake    chan struct{} // signals that the group became stuck or recovered
+	told    Leadership    // the last reported value; used only by loop
 }
 
-// leadershipChanges is how many changes may wait until raft does.
+// leadershipChanges is the number of notifications that can be queued before raft blocks.
 const leadershipChanges = 64
 
 func newLeadership(g *Group) *leadership {
@@ -45,7 +45,7 @@ func (l *leadership) tell(leading bool) {
 	}
 	l.told.Leading = leading
 	l.g.announcer.leading.Store(leading)
-	l.g.announcer.applied() // what was committed before this was told
+	l.g.announcer.applied() // announce the entries committed before the flag was set
 	l.g.slg.Info("leadership", "leading", leading, "term", l.told.Term)
 	if m := l.g.n.cfg.Metrics.Leadership; m != nil {
 		m(l.g.id, leading)
@@ -55,14 +55,14 @@ func (l *leadership) tell(leading bool) {
 	}
 }
 
-// stuckChanged is the watch's: the group got stuck, or well again.
+// stuckChanged is called by the watchdog when the group becomes stuck or recovers.
 func (g *Group) stuckChanged(stuck *StuckError) {
 	if m := g.n.cfg.Metrics.Stuck; m != nil {
 		m(g.id, stuck != nil)
 	}
 	if stuck != nil {
 		g.slg.Error("Raft group is stuck on this broker; another replica can take over leadership", "err", error(stuck))
-		if stuck.Err == nil { // else raft answers, and knows better what came of them
+		if stuck.Err == nil { // after an error, raft completes the proposals with a more precise result
 			g.asked.giveUp(time.Now())
 		}
 	} else {
@@ -70,7 +70,7 @@ func (g *Group) stuckChanged(stuck *StuckError) {
 	}
 	select {
 	case g.leader.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
 }
 
@@ -78,7 +78,7 @@ func (g *Group) stuckChanged(stuck *StuckError) {
 // contact only at random intervals of one to two timeouts. The trigger forces that check
 // when it is due, and earlier if the leader's connection closed, as it does after a crash.
 type electionTrigger struct {
-	since   time.Time // the contact that is waited beyond
+	since   time.Time // the leader contact for which stagger was chosen
 	stagger time.Duration
 	lowered bool
 }
@@ -93,12 +93,11 @@ func (g *Group) checkLeaderContact(now time.Time) {
 		i.reset(g)
 		return
 	}
-	if contact != i.since { // it is alive: decide anew how long to wait, so that followers differ
+	if contact != i.since { // the leader is alive; choose a new random delay, so that followers time out at different moments
 		i.reset(g)
 		i.since, i.stagger = contact, g.n.random(t.Heartbeat/4)
 	}
-	// Until then raft's own look, at its random moment, decides: a machine that is busy
-	// makes heartbeats late.
+	// Until the limit, only raft's own randomized check applies, because a busy host delays heartbeats.
 	limit := t.Heartbeat * 3 / 2
 	if s, err := ParseServer(string(leader)); err == nil && g.n.heard.gone(s) {
 		limit = max(t.Lease, t.Heartbeat/2)
@@ -106,7 +105,8 @@ func (g *Group) checkLeaderContact(now time.Time) {
 	if now.Sub(contact) < limit+i.stagger || i.lowered || !g.voter() {
 		return
 	}
-	// Lowering the timeout has raft look now. It does not stay so: a leader beats by it.
+	// Lowering the timeout makes raft check immediately. reset restores it, because a leader derives its
+	// heartbeat interval from it.
 	i.lowered = true
 	c := g.raft.ReloadableConfig()
 	c.HeartbeatTimeout = min(limit, t.loweredHeartbeat())
@@ -115,7 +115,8 @@ func (g *Group) checkLeaderContact(now time.Time) {
 	}
 }
 
-// loweredHeartbeat is a heartbeat timeout that is less than what it was, for raft to notice.
+// loweredHeartbeat returns a timeout just below Heartbeat. raft rechecks leader contact only if the timeout
+// decreases.
 func (t Timings) loweredHeartbeat() time.Duration { return t.Heartbeat - time.Millisecond }
 
 // reset restores the configured heartbeat timeout.

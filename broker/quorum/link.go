@@ -12,13 +12,13 @@ import (
 	"felix.dev/felix/broker/peer"
 )
 
-// link is all of this broker's connections to one other server.
+// link is this broker's outgoing connections to one other server.
 type link struct {
-	termRequests atomic.Int32 // see askTerm
+	termRequests atomic.Int32 // outstanding calls of requestTerm
 
 	node    *Node
 	to      Server
-	name    []byte // of to, as raft's messages carry it
+	name    []byte // the server's raft id
 	senders [connKinds]peerSender
 	beats   beats
 }
@@ -38,16 +38,16 @@ func (l *link) close() {
 	}
 }
 
-// dialer opens a connection to a node, and is what of peer.Transport this package uses.
+// dialer is the part of peer.Transport that this package uses.
 type dialer interface {
 	Dial(ctx context.Context, node string, kind peer.Kind, target string) (*peer.Conn, error)
 }
 
-// helloVersion is that of the frames and of what they carry.
+// helloVersion is the version of the frame protocol.
 const helloVersion = 1
 
-// target is what is asked for when a connection is opened: the version, the kind, the
-// instance that is meant and the one that asks.
+// target returns a connection's dial target: the protocol version, the connection kind, and the instances of
+// the acceptor and the dialer.
 func target(kind connKind, to, from Server) string {
 	return fmt.Sprintf("%d %d %s %s", helloVersion, kind, to.Instance, from.Instance)
 }
@@ -63,7 +63,7 @@ func parseTarget(s string) (kind connKind, to, from string, err error) {
 	return kind, to, from, nil
 }
 
-// dialPeer opens a connection and waits until the other side has taken it.
+// dialPeer opens a connection and waits for the acceptor's hello.
 func (n *Node) dialPeer(to Server, kind connKind) (*wire, error) {
 	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
 	defer cancel()
@@ -76,7 +76,7 @@ func (n *Node) dialPeer(to Server, kind connKind) (*wire, error) {
 		c.close()
 		return nil, ErrClosed
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(dialTimeout)) // a connection that refuses it is about to say so
+	_ = conn.SetReadDeadline(time.Now().Add(dialTimeout)) // if this fails, so does the read
 	hello, err := c.read()
 	_ = conn.SetReadDeadline(time.Time{})
 	if err == nil && (hello.kind != frameHello || len(hello.body) > 0) {
@@ -91,7 +91,8 @@ func (n *Node) dialPeer(to Server, kind connKind) (*wire, error) {
 	return c, nil
 }
 
-// track has Close end a connection, and wait for its reader if there is something to wait with.
+// track registers a connection for Close to close, and increments wait if it is not nil. It returns false if
+// the node is closed.
 func (n *Node) track(c net.Conn, wait *sync.WaitGroup) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -111,7 +112,7 @@ func (n *Node) untrack(c net.Conn) {
 	delete(n.conns, c)
 }
 
-// linkTo is the link to a server, which lasts as long as the node.
+// linkTo returns the link to a server, creating it if necessary. A link lasts as long as the node.
 func (n *Node) linkTo(to Server) *link {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// entries is what a group needs of wal.Entries.
+// entryStore is the part of wal.Entries that a group uses.
 type entries interface {
 	First() uint64
 	Last() uint64
@@ -24,34 +24,35 @@ type entries interface {
 	NoteState(written int, checkpointBytes int64)
 }
 
-// logStore is a group's raft.LogStore. It keeps in memory what raft asks for most:
-// terms and types. raft is given commands without their data, which whoever needs it
-// loads: so hundreds of entries may wait for a machine or a follower and cost nothing.
+// logStore is a group's raft.LogStore. It keeps each entry's term and type in memory, because raft reads them
+// most often. It returns commands without their data, which the transport and the fsm load on demand. Hundreds
+// of entries can therefore wait for a state machine or a follower without using memory.
 type logStore struct {
 	g     *Group
 	store entries
-	// stored is told of each StoreLogs.
+	// onStored is called after each write by StoreLogs.
 	stored func(n, bytes int, took time.Duration, err error)
 
 	purging iolock.Mutex // serializes purge; disk I/O; before mu
 
 	mu    sync.RWMutex
-	first uint64 // of marks
+	first uint64 // index of metas[0]
 	marks []mark
-	// base is the newest snapshot's last entry, which raft asks for although it may be gone.
+	// baseIndex and baseTerm identify the newest snapshot's last entry, which raft may request after it is
+	// compacted.
 	baseIndex, baseTerm uint64
-	bytes               int64 // of all marks
-	sinceBase           int64 // of those after base
-	buried              int   // marks with term 0
+	bytes               int64 // data size of all entries in metas
+	sinceBase           int64 // data size of the entries after baseIndex
+	buried              int   // number of deleted entries, which form a suffix of metas
 	holds               map[string]hold
-	late                bool // the last compaction left entries for holds
+	late                bool // a hold limited the last compaction
 	obsolete            bool // every entry in store is invalid and awaits purge
 	pressed             time.Time
 	closed              bool
 }
 
-// mark is an entry without its data. Term 0 is one that raft believes in and that is
-// not there any more: no other entry is taken for it, and raft writes what belongs there.
+// entryMeta is an entry without its data. Term 0 marks a deleted entry that raft still counts as part of its
+// log. It matches no real entry, so raft eventually overwrites it.
 type mark struct {
 	term   uint64
 	termID uint64 // set on the first entry of a tagged term
@@ -64,7 +65,8 @@ var (
 	_ raft.MonotonicLogStore = (*logStore)(nil)
 )
 
-// openLog reads what the store holds. base is the newest snapshot's last entry.
+// openLog loads the metadata of the stored entries. baseIndex and baseTerm identify the newest snapshot's last
+// entry.
 func openLog(g *Group, store entries, baseIndex, baseTerm uint64) (*logStore, error) {
 	s := &logStore{
 		g: g, store: store, stored: func(int, int, time.Duration, error) {},
@@ -106,7 +108,7 @@ func (s *logStore) continuesSnapshot() bool {
 	return s.marks[0].term >= s.baseTerm || s.marks[0].term == 0 // term 0: a write is replacing the entry
 }
 
-// push appends a mark; s.mu is held, or nobody else knows s.
+// push appends an entry's metadata. The caller must hold s.mu, unless s is not shared yet.
 func (s *logStore) push(m mark) {
 	if s.first+uint64(len(s.marks)) > s.baseIndex {
 		s.sinceBase += int64(m.size)
@@ -115,10 +117,10 @@ func (s *logStore) push(m mark) {
 	s.bytes += int64(m.size)
 }
 
-// IsMonotonic has raft empty the log when a snapshot is installed.
+// IsMonotonic returns true, which makes raft empty the log when it installs a snapshot.
 func (s *logStore) IsMonotonic() bool { return true }
 
-// FirstIndex implements raft.LogStore, as do LastIndex to DeleteRange.
+// FirstIndex implements raft.LogStore.
 func (s *logStore) FirstIndex() (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -128,7 +130,7 @@ func (s *logStore) FirstIndex() (uint64, error) {
 	return s.first, nil
 }
 
-// LastIndex is the highest index that raft believes in.
+// LastIndex returns the last index known to raft, including entries marked as deleted.
 func (s *logStore) LastIndex() (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -148,8 +150,8 @@ func (s *logStore) at(index uint64) (mark, bool) {
 	if len(s.marks) > 0 && index >= s.first && index <= s.last() {
 		return s.marks[index-s.first], true
 	}
-	// A follower must be able to confirm the entry before those that it lacks. The first
-	// of all is left out: there raft would send it rather than ask for it.
+	// Return a placeholder for the snapshot's last entry, so that its term can be matched as PrevLogTerm.
+	// Index 1 is excluded, because raft would send the placeholder as an entry.
 	if index > 1 && index == s.baseIndex {
 		return mark{term: s.baseTerm, typ: raft.LogNoop}, true
 	}
@@ -162,7 +164,7 @@ func (s *logStore) contains(index, term uint64) bool {
 	return ok && m.term == term
 }
 
-// GetLog gives an entry, a command without its data.
+// GetLog returns an entry. It omits the data of a command.
 func (s *logStore) GetLog(index uint64, into *raft.Log) error {
 	m, ok := s.at(index)
 	if !ok {
@@ -177,7 +179,7 @@ func (s *logStore) GetLog(index uint64, into *raft.Log) error {
 	return err
 }
 
-// load gives an entry's data. It must not be changed.
+// load reads an entry's data, which the caller must not modify.
 func (s *logStore) load(index, term uint64) ([]byte, error) {
 	e, err := s.store.Get(index)
 	switch {
@@ -194,8 +196,8 @@ func (s *logStore) load(index, term uint64) ([]byte, error) {
 // StoreLog stores one entry.
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs stores entries, durable when it returns nil. What raft had removed, or
-// what an append left that failed, is overwritten.
+// StoreLogs appends entries, which are durable if it returns nil. It overwrites entries marked as deleted, and
+// any left by a failed append.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -256,8 +258,8 @@ func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 	return size, offered, nil
 }
 
-// bury marks the entries from an index on as gone: raft goes on believing in them
-// until it has stored others.
+// markDeleted marks the entries from an index onwards as deleted. raft still counts them until it stores their
+// replacements.
 func (s *logStore) bury(from uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -279,7 +281,7 @@ func (s *logStore) buryLocked(from uint64) {
 	}
 }
 
-// torn tells whether raft believes in entries that are gone. It must not lead with them.
+// hasDeleted reports whether raft counts entries that are deleted. The server must not lead while it does.
 func (s *logStore) torn() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -296,7 +298,7 @@ func (s *logStore) view(prev uint64) logView {
 	}
 }
 
-// cut forgets the marks from an index on, all of which are buried.
+// truncateMetas discards the metadata from an index onwards. All of those entries must be marked as deleted.
 func (s *logStore) cut(from uint64) {
 	if from <= s.last() {
 		s.buried -= int(s.last() - from + 1)
@@ -310,8 +312,8 @@ func (s *logStore) isClosed() bool {
 	return s.closed
 }
 
-// close has every write fail from now on: raft is on its way out, and may have been
-// told things by then that are not so.
+// close makes all later writes fail. raft is shutting down, and may have been told that a term was stored when
+// it was not.
 func (s *logStore) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,29 +1,27 @@
 package quorum
 
-// Machine is what a group's entries are applied to. Recover comes first, once; then
-// Apply, Snapshot and Restore are called by one goroutine, never two at a time.
+// Machine is the state machine to which a group applies its entries. Recover is called once, first. Apply,
+// Snapshot and Restore are then called from one goroutine, never concurrently.
 type Machine interface {
-	// Recover is given the newest manifest that this server has persisted or restored,
-	// nil if there is none. The machine's own storage may be ahead of it: of entries that
-	// were applied later, and of a Restore that was interrupted.
+	// Recover receives the newest manifest that this server has persisted or restored, or nil if there is
+	// none. The machine's own storage may be ahead of the manifest, because of later entries or an interrupted
+	// Restore.
 	Recover(manifest []byte) error
-	// Apply takes a committed entry, in order. After Recover entries may repeat what the
-	// machine's own storage holds. data must not be kept or changed. The result is what
-	// Proposal.Wait returns where the entry was proposed. An Apply that
-	// takes longer than NodeConfig.AppendTimeout counts as stuck: leadership is given away.
+	// Apply applies the next committed entry. After Recover, it may receive entries that the machine's storage
+	// already contains. It must not retain or modify data. On the proposing server, Proposal.Wait returns the
+	// result. If Apply takes longer than NodeConfig.AppendTimeout, the group is stuck and gives up its
+	// leadership.
 	Apply(index, term uint64, data []byte) any
-	// Snapshot freezes what Apply has made of the entries so far. It comes between two
-	// of them and must be quick.
+	// Snapshot captures the state after the entries applied so far. It blocks Apply, so it must be fast.
 	Snapshot() (Snapshot, error)
-	// Restore replaces the state by the one that the manifest describes, up to the entry with this index,
-	// fetching what is missing from the given server. It may take long. After an error
-	// it is called again, with this manifest or a newer one: what it has fetched it keeps.
+	// Restore replaces the state with the one that the manifest describes at index, and fetches missing data
+	// from the given server. It may take a long time. After an error it is called again with the same or a
+	// newer manifest, and should reuse the data already fetched.
 	Restore(index uint64, manifest []byte, from Server) error
 }
 
-// Interrupter may be implemented by a Machine. Interrupt is called as the group closes:
-// an Apply that waits for a disk and a Restore must return soon then, with any result,
-// and whatever Apply is given from then on is dropped.
+// Interrupter may be implemented by a Machine. Interrupt is called when the group closes. A blocked Apply or
+// Restore must then return promptly, with any result, and entries passed to later calls of Apply are dropped.
 type Interrupter interface{ Interrupt() }
 
 // StateReporter may be implemented by a Machine whose entries supersede each other, so that the
@@ -36,15 +34,15 @@ type StateReporter interface {
 
 // Snapshot is the state of a machine at one entry.
 type Snapshot interface {
-	// Persist returns the manifest. Everything that it describes is durable when it
-	// returns. Apply goes on meanwhile.
+	// Persist makes all data that the manifest describes durable, and returns the manifest. It runs
+	// concurrently with Apply.
 	Persist() (manifest []byte, err error)
-	// Release is called once when the snapshot is done with, persisted or not.
+	// Release is called once when the snapshot is no longer needed, whether or not it was persisted.
 	Release()
 }
 
-// Leadership says that this server has begun or ceased to lead its group.
+// Leadership reports that this server has gained or lost the leadership of its group.
 type Leadership struct {
 	Leading bool
-	Term    uint64 // in which it leads, or led
+	Term    uint64 // the term in which it leads or last led
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// caughtUpEntries is how many entries a member that has caught up may lack: under load
-// there are always some on their way.
+// caughtUpEntries is the maximum lag of a member that counts as caught up. Under load some entries are always
+// in flight.
 const caughtUpEntries = 128
 
 // removalPoll is how often awaitRemoval checks the commit index.
 const removalPoll = 5 * time.Millisecond
 
-// Members are those of the newest configuration, which may not be committed yet.
+// Members returns the members of the latest configuration, which may not be committed yet.
 func (g *Group) Members() ([]Member, error) {
 	f := g.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
@@ -43,7 +43,7 @@ func (g *Group) member(s Server) (Member, bool) {
 	return Member{}, false
 }
 
-// voter tells whether this server is one.
+// isVoter reports whether this server is a voter in the latest configuration.
 func (g *Group) voter() bool {
 	return hasVoter(g.raft.GetConfiguration().Configuration(), raft.ServerID(g.n.self))
 }
@@ -51,8 +51,8 @@ func (g *Group) voter() bool {
 // mayLead reports whether this server may become the leader.
 func (g *Group) mayLead() bool { return g.voter() && !g.muted() && !g.log.torn() && g.mayCampaign() }
 
-// CaughtUp says, on the leader, whether a member has all but the last few entries,
-// and how many it lacks.
+// CaughtUp reports whether a member has responded recently and lacks only a few entries, and returns its lag
+// in entries. It returns false unless this server leads.
 func (g *Group) CaughtUp(s Server) (caughtUp bool, lag uint64) {
 	last := g.raft.LastIndex()
 	if g.raft.State() != raft.Leader {
@@ -72,8 +72,8 @@ func (g *Group) CaughtUp(s Server) (caughtUp bool, lag uint64) {
 	return recent && !f.diverged && lag <= caughtUpEntries, lag
 }
 
-// AddLearner adds a member that has no say. On the leader; so are all changes of
-// members, which wait for each other and for their commit.
+// AddLearner adds a non-voting member. Like all membership changes, it must be called on the leader, runs
+// after any earlier change, and waits for the commit.
 func (g *Group) AddLearner(ctx context.Context, s Server) error {
 	if err := s.Validate(); err != nil {
 		return err
@@ -88,7 +88,7 @@ func (g *Group) AddLearner(ctx context.Context, s Server) error {
 	})
 }
 
-// Promote makes a learner a voter; ErrBehind as long as it has not caught up.
+// Promote makes a learner a voter. It returns ErrBehind if the learner has not caught up.
 func (g *Group) Promote(ctx context.Context, s Server) error {
 	return g.change(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		switch m, ok := g.member(s); {
@@ -117,7 +117,7 @@ func (g *Group) Demote(ctx context.Context, s Server) error {
 	})
 }
 
-// Remove removes a member. A leader that removes itself ceases to lead.
+// Remove removes a member. A leader that removes itself steps down.
 func (g *Group) Remove(ctx context.Context, s Server) error {
 	return g.change(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		if _, ok := g.member(s); !ok {
@@ -144,8 +144,8 @@ func (t *transport) awaitRemoval(id raft.ServerID, args *raft.AppendEntriesReque
 	}
 }
 
-// change makes one change of members and waits for its commit. ask returns nil when
-// there is nothing to do.
+// changeMembership performs one membership change and waits for its commit. submit returns a nil future if no
+// change is needed.
 func (g *Group) change(ctx context.Context, ask func(timeout time.Duration) (raft.IndexFuture, error)) error {
 	select {
 	case g.members <- struct{}{}:

@@ -17,8 +17,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Node is this broker's part in all groups that it is a member of. Its methods may be
-// called from anywhere.
+// Node runs this broker's replicas of all groups. It is safe for concurrent use.
 type Node struct {
 	cfg    NodeConfig
 	self   string
@@ -27,8 +26,8 @@ type Node struct {
 	entriesOf func(key string) (entries, error)
 
 	began  time.Time
-	lived  atomic.Int64    // as watches count time: see live
-	ctx    context.Context // ends with Close
+	lived  atomic.Int64    // nanoseconds on the watchdogs' clock; see advanceClock
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	heard  heard
 
@@ -36,22 +35,22 @@ type Node struct {
 	quarantined atomic.Pointer[[]Divergence] // written under scanning
 	scanning    iolock.Mutex
 
-	running sync.WaitGroup // goroutines of run
-	serving sync.WaitGroup // connections that others opened
+	running sync.WaitGroup // goroutines started by run
+	serving sync.WaitGroup // handlers of inbound connections
 
 	mu     sync.Mutex
-	groups map[uint32]*Group // open ones; nil while one is being opened or removed
+	groups map[uint32]*Group // open groups; the value is nil while a group is being opened or removed
 	links  map[Server]*link
 	conns  map[net.Conn]struct{}
 	closed bool
 }
 
-// GroupConfig is one group.
+// GroupConfig configures one group's replica.
 type GroupConfig struct {
 	Machine Machine
-	// Bootstrap are the voters that the group begins with. It only counts while this
-	// server holds nothing of the group; all of them may be given the same list. A server
-	// that joins a group that exists is given none: the leader adds it.
+	// Bootstrap lists the group's initial voters. It is ignored if this server already has state for the
+	// group. Every initial voter may be given the same list. A server that joins an existing group leaves it
+	// empty, and the leader adds it.
 	Bootstrap []Server
 	// MinTerm is a term that the group is known to have reached. A replica that opens empty rejects leaders of earlier
 	// terms. Set it if this server may have deleted a replica of the group before.
@@ -59,22 +58,22 @@ type GroupConfig struct {
 	// ForceSoleVoter makes this server the only member without the consent of a majority. Entries
 	// that it lacks are lost. The caller must ensure that the other members never reach it again.
 	ForceSoleVoter bool
-	// OnLeader is told of each change, in order, by one goroutine (nil: nobody is). It
-	// must return soon. Use Group.Ready before serving.
+	// OnLeader, if set, is called for each leadership change, in order, from one goroutine. It must return
+	// promptly. Call Group.Ready before serving.
 	OnLeader func(Leadership)
 	// OnDiverged, if not nil, is called once when State.Diverged becomes true. It must not block.
 	OnDiverged func()
 }
 
-// maxGroup bounds the ids of groups.
+// maxGroup is the highest group id.
 const maxGroup = 1<<32 - 1
 
-// keyPrefix begins the keys of groups in the write-ahead log.
+// keyPrefix is the prefix of the groups' keys in the write-ahead log.
 const keyPrefix = "raft/"
 
 func logKey(id uint32) string { return keyPrefix + strconv.FormatUint(uint64(id), 10) }
 
-// NewNode makes a node without groups. Removals that a crash interrupted are finished.
+// NewNode creates a node with no open groups, and finishes any removals that a crash interrupted.
 func NewNode(cfg NodeConfig) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -126,10 +125,10 @@ func (n *Node) run(f func()) bool {
 }
 
 func (n *Node) random(below time.Duration) time.Duration {
-	return rand.N(max(below, 1)) //nolint:gosec // it only has to differ from that of others
+	return rand.N(max(below, 1)) //nolint:gosec // election jitter is not security-sensitive
 }
 
-// Group is the open group with this id, or nil.
+// Group returns the open group with an id, or nil.
 func (n *Node) Group(id uint32) *Group {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -148,8 +147,8 @@ func (n *Node) list() []*Group {
 	return list
 }
 
-// tick looks after all groups: what hangs, whose leader is silent, which proposals are
-// late, who has grown enough for a snapshot, and who may remove entries at last.
+// tick runs every group's periodic work: the watchdog, the election trigger, flushing the commit index,
+// proposal timeouts, snapshots and deferred compaction.
 func (n *Node) tick() {
 	last := n.began
 	for n.untilTick() {
@@ -171,14 +170,14 @@ func (n *Node) tick() {
 	}
 }
 
-// live counts the time from one tick to the next, in nanoseconds. When there is much more than there should be, this process
-// was held up itself, and what it waits for may have come back meanwhile: that does not count.
+// advanceClock adds the time between two ticks to the watchdogs' clock. A much longer gap than expected means
+// that this process was paused, and pending operations may have finished meanwhile, so the gap is capped.
 func (n *Node) live(gap time.Duration) {
 	n.lived.Add(int64(min(gap, 3*n.cfg.Timings.pace())))
 }
 
-// Pressure is for wal.Config.Pressure: groups among the keys take a snapshot, so that
-// the log can drop files. It does not wait for them.
+// Pressure implements wal.Config.Pressure. It makes the groups with the given keys snapshot and compact, so
+// that the log can delete files. It does not wait for them.
 func (n *Node) Pressure(keys []string) {
 	for _, key := range keys {
 		if g := n.groupOf(key); g != nil {
@@ -207,8 +206,8 @@ func (n *Node) groupOf(key string) *Group {
 	return n.Group(uint32(id))
 }
 
-// Close gives leaderships away and closes every group. When ctx ends first, what is
-// stuck is left to end by itself, and the error says so.
+// Close transfers all leaderships and closes every group. If ctx ends first, it returns an error and blocked
+// groups finish closing in the background.
 func (n *Node) Close(ctx context.Context) error {
 	var mu sync.Mutex
 	var errs []error
@@ -230,7 +229,7 @@ func (n *Node) Close(ctx context.Context) error {
 		links = append(links, l)
 	}
 	for c := range n.conns {
-		_ = c.Close() // its reader ends
+		_ = c.Close() // unblocks its reader
 	}
 	n.mu.Unlock()
 	n.cancel()

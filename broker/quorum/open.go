@@ -17,7 +17,7 @@ import (
 
 const (
 	stableFile = "stable.bolt"
-	// never is how often raft looks for a reason to take a snapshot: the node does that.
+	// never disables raft's periodic snapshot check, because the node triggers snapshots itself.
 	never = 365 * 24 * time.Hour
 )
 
@@ -25,7 +25,8 @@ func (n *Node) groupDir(id uint32) string {
 	return filepath.Join(n.cfg.Dir, "g"+strconv.FormatUint(uint64(id), 10))
 }
 
-// Open opens this server's replica of a group, or makes an empty one. Damage is a *DamagedError.
+// Open opens this server's replica of a group, or creates an empty one. It returns a *DamagedError for corrupt
+// state.
 func (n *Node) Open(ctx context.Context, id uint32, cfg GroupConfig) (*Group, error) {
 	if err := n.claim(id); err != nil {
 		return nil, err
@@ -41,7 +42,7 @@ func (n *Node) Open(ctx context.Context, id uint32, cfg GroupConfig) (*Group, er
 	return g, nil
 }
 
-// claim has nobody else open or remove a group.
+// claim reserves a group id, so that the group cannot be opened or removed concurrently.
 func (n *Node) claim(id uint32) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -116,8 +117,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 	return g, nil
 }
 
-// openStores opens the state store, the snapshot and the log, and checks that they
-// belong together.
+// openStores opens the state store, the snapshot and the log, and checks that they are consistent.
 func (g *Group) openStores() (manifest []byte, err error) {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	if err := vfs.MkdirAllSync(fsys, dir, 0o700); err != nil {
@@ -167,8 +167,8 @@ func (g *Group) openEntries() (manifest []byte, err error) {
 	return manifest, nil
 }
 
-// openState opens the state store. It must be there if anything else is: without it
-// this server may have forgotten whom it voted for.
+// openState opens the state store. It must exist if the replica has any other state, because this server might
+// otherwise vote twice in a term.
 func (g *Group) openState(path string, other bool) (*stableStore, error) {
 	info, err := g.n.cfg.FS.Stat(path)
 	if err == nil && info.Size() == 0 && !other { // earlier releases did not create the file atomically
@@ -199,7 +199,7 @@ func (g *Group) openState(path string, other bool) (*stableStore, error) {
 }
 
 func (g *Group) startRaft() (err error) {
-	defer func() { // raft panics at a log that it cannot read
+	defer func() { // raft panics if it cannot read the log
 		if p := recover(); p != nil {
 			err = g.damaged("the write-ahead log", fmt.Sprint(p), nil)
 		}
@@ -230,8 +230,8 @@ func (g *Group) startRaft() (err error) {
 	return nil
 }
 
-// bootstrap writes the first entry, which names the first voters, unless this server
-// knows of any. It may have been interrupted before.
+// bootstrap writes the first entry, which lists the initial voters, unless this server has already taken part
+// in the group. It can resume after an interruption.
 func (g *Group) bootstrap() error {
 	if len(g.cfg.Bootstrap) == 0 || g.log.store.Last() > 0 || g.log.baseIndex > 0 || !g.stable.fresh() {
 		return nil

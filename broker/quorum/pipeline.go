@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// pipelineDepth is how many requests with entries may be under way to one follower. More
-// would not be faster: what waits meanwhile goes into fewer and larger ones.
+// pipelineDepth limits the AppendEntries requests in flight to one follower. A deeper pipeline is no faster,
+// because waiting entries are batched into fewer, larger requests.
 const pipelineDepth = 3
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -33,7 +33,8 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	return p, nil
 }
 
-// pipeline is a series of requests with entries to one follower, answered in order.
+// pipeline implements raft.AppendPipeline. It sends requests to one follower and delivers the responses in
+// order.
 type pipeline struct {
 	t      *transport
 	link   *link
@@ -41,7 +42,7 @@ type pipeline struct {
 	flying chan *appended
 	landed chan raft.AppendFuture
 	closed chan struct{}
-	broken chan struct{} // closed when raft has got an answer after which it takes no more
+	broken chan struct{} // closed when loop ends, as it does after a failed request
 	once   sync.Once
 	ahead  chan []*raft.Log // loop receives from it only while no request is in flight
 
@@ -50,7 +51,7 @@ type pipeline struct {
 	early *sentAhead                // nil if there is none
 }
 
-// appended is a request with its answer, a raft.AppendFuture.
+// appendFuture is a pipelined request and its response. It implements raft.AppendFuture.
 type appended struct {
 	start time.Time
 	args  *raft.AppendEntriesRequest
@@ -133,8 +134,8 @@ func (p *pipeline) Close() error {
 	return nil
 }
 
-// loop waits for one answer after the other. After one that is no success raft
-// listens no more, but may yet send: it must not wait then for room that nobody makes.
+// loop awaits each response in order. After a failure, raft stops consuming responses but may still send.
+// Closing p.broken keeps it from blocking on the full queue.
 func (p *pipeline) loop() {
 	defer close(p.broken)
 	p.t.addPipeline(p)
@@ -151,7 +152,7 @@ func (p *pipeline) loop() {
 		case <-p.t.g.closing:
 			return
 		}
-		// An error leaves the answer empty, which raft takes for a refusal.
+		// An error leaves the response empty, which raft treats as a rejection.
 		a.err = p.t.await(a.sent, a.resp)
 		select {
 		case p.landed <- a:

@@ -7,17 +7,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// progress is how far this leader knows each of its followers to be, which raft does
-// not tell.
+// progress tracks each follower's replication progress on the leader, which raft does not expose.
 type progress struct {
 	mu sync.Mutex
 	of map[raft.ServerID]follower
 }
 
 type follower struct {
-	term    uint64 // of the leader that heard it
+	term    uint64 // the leader term to which the other fields apply
 	match   uint64
-	told    uint64 // the commit that was sent to it last
+	told    uint64 // highest commit index sent to the follower
 	contact time.Time
 
 	session   uint64    // the follower's Group.session; 0 before a history check
@@ -25,17 +24,17 @@ type follower struct {
 	diverged  bool
 }
 
-// matched says that a follower has the entries up to one.
+// recordMatch records that a follower has the entries up to match.
 func (p *progress) matched(id raft.ServerID, term, match uint64) {
 	p.change(id, term, func(f *follower) { f.match, f.contact = max(f.match, match), time.Now() })
 }
 
-// tell says that a follower is being told of a commit.
+// recordSentCommit records that a commit index is being sent to a follower.
 func (p *progress) tell(id raft.ServerID, term, commit uint64) {
 	p.change(id, term, func(f *follower) { f.told = max(f.told, commit) })
 }
 
-// untell says that it was not, for what anybody knows.
+// resetSentCommit records that the follower may not have received the commit index.
 func (p *progress) untell(id raft.ServerID, term uint64) {
 	p.change(id, term, func(f *follower) { f.told = 0 })
 }
@@ -54,7 +53,7 @@ func (p *progress) change(id raft.ServerID, term uint64, change func(*follower))
 	p.of[id] = f
 }
 
-// at is what is known of a follower in a term.
+// at returns a follower's progress, if any was recorded in the term.
 func (p *progress) at(id raft.ServerID, term uint64) (follower, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,7 +61,7 @@ func (p *progress) at(id raft.ServerID, term uint64) (follower, bool) {
 	return f, ok && f.term == term
 }
 
-// keep forgets all followers but those of a configuration.
+// retain discards the progress of servers that are not in the configuration.
 func (p *progress) keep(c raft.Configuration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// Proposal is an entry on its way. Its outcome is one of: applied (no error);
-// ErrNotLeader, ErrStuck, ErrBusy, ErrTooLarge and ErrClosed, when nothing was appended;
-// or ErrOutcomeUnknown. It is known within NodeConfig.ProposeTimeout.
+// Proposal is a submitted entry. It completes within NodeConfig.ProposeTimeout, with one of three outcomes:
+//
+//   - No error: the entry was applied.
+//   - ErrNotLeader, ErrStuck, ErrBusy, ErrTooLarge or ErrClosed: nothing was appended.
+//   - ErrOutcomeUnknown: the entry may still be committed.
 type Proposal struct {
 	done  chan struct{}
 	began time.Time
@@ -24,7 +26,7 @@ func failed(err error) *Proposal {
 	return p
 }
 
-// finish says what came of it; the first word counts.
+// finish sets the outcome. Only the first call has an effect, and it returns true.
 func (p *Proposal) finish(result any, err error) (first bool) {
 	p.once.Do(func() {
 		p.result, p.err = result, err
@@ -34,13 +36,14 @@ func (p *Proposal) finish(result any, err error) (first bool) {
 	return first
 }
 
-// Done is closed when the outcome is known.
+// Done returns a channel that is closed when the outcome is known.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
-// Result is what Machine.Apply returned here, or why it was not called. Only after Done.
+// Result returns the result of the local Machine.Apply, or the proposal's error. Call it only after Done is
+// closed.
 func (p *Proposal) Result() (any, error) { return p.result, p.err }
 
-// Wait waits for the outcome. The context ends the wait, not the proposal.
+// Wait waits for the outcome. Ending ctx stops the wait but does not cancel the proposal.
 func (p *Proposal) Wait(ctx context.Context) (any, error) {
 	select {
 	case <-p.done:

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// maxAppend is how many entries raft stores and sends at once, and the room of the channel
-	// that proposals wait in.
+	// maxAppend is the most entries that raft stores or sends at once. It is also the capacity of raft's
+	// proposal channel.
 	maxAppend = 512
-	// maxProposals leaves room in that channel for raft's own, so that Propose never waits.
+	// maxProposals leaves capacity in that channel for raft's own entries, so that Propose never blocks.
 	maxProposals = maxAppend - 64
 )
 
-// proposals are those that raft has taken and not answered, in the order of their entries.
+// proposals queues the proposals that raft has accepted and not completed, in log order.
 type proposals struct {
 	g *Group
 
-	mu      sync.Mutex // also held while raft takes one, which does not wait: it gives the order
+	mu      sync.Mutex // also held during the non-blocking submit to raft, which fixes the order
 	waiting []pending
 	wake    chan struct{}
-	gone    bool // the loop has ended
+	gone    bool // loop has ended
 
 	paused atomic.Bool // new entries are rejected during a leadership transfer
 }
@@ -40,7 +40,7 @@ type pending struct {
 
 func newProposals(g *Group) *proposals { return &proposals{g: g, wake: make(chan struct{}, 1)} }
 
-// put hands an entry, or a barrier if it is nil, to raft.
+// put calls submit, which passes an entry or a barrier to raft, and queues the resulting future.
 func (q *proposals) put(give func() raft.ApplyFuture) *Proposal {
 	p := &Proposal{done: make(chan struct{}), began: time.Now()}
 	q.mu.Lock()
@@ -59,7 +59,7 @@ func (q *proposals) put(give func() raft.ApplyFuture) *Proposal {
 	q.waiting = append(q.waiting, pending{p: p, future: q.expect(give())})
 	select {
 	case q.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
 	return p
 }
@@ -71,9 +71,9 @@ func (q *proposals) idle() bool {
 	return len(q.waiting) == 0
 }
 
-// expect has a future end with the group: raft forgets what is on its way to its loops
-// as it shuts down, and would keep who waits for it for ever. The field is raft's, for
-// this purpose, but it sets it for some kinds of futures only and has no way to ask for it.
+// bindToShutdown makes a future fail when the group shuts down. raft abandons queued futures at shutdown,
+// which would block their waiters forever. Its ShutdownCh field exists for this purpose, but raft sets it only
+// on some futures and has no API for it.
 func (q *proposals) expect(f raft.ApplyFuture) raft.ApplyFuture {
 	endWith(f, q.g.ended)
 	return f
@@ -82,14 +82,14 @@ func (q *proposals) expect(f raft.ApplyFuture) raft.ApplyFuture {
 func endWith(f raft.Future, ended chan struct{}) {
 	v := reflect.ValueOf(f)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
-		return // it has its answer already
+		return // an error future, which is already complete
 	}
 	if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(ended) {
 		field.Set(reflect.ValueOf(ended))
 	}
 }
 
-// loop passes on raft's answers, which come in the order of the entries.
+// loop completes the proposals as raft resolves their futures, in log order.
 func (q *proposals) loop() {
 	for {
 		q.mu.Lock()
@@ -112,7 +112,7 @@ func (q *proposals) loop() {
 		w := q.waiting[0]
 		q.mu.Unlock()
 
-		err := w.future.Error() // raft answers each, or ends: see expect
+		err := w.future.Error() // always returns; see bindToShutdown
 		q.mu.Lock()
 		q.waiting[0] = pending{}
 		q.waiting = q.waiting[1:]
@@ -133,8 +133,7 @@ func (q *proposals) loop() {
 	}
 }
 
-// giveUp answers what has waited since before a moment; what raft makes of it is not
-// awaited any more.
+// expire fails the proposals submitted before a time with ErrOutcomeUnknown. Their later results are ignored.
 func (q *proposals) giveUp(before time.Time) {
 	q.mu.Lock()
 	var late []*Proposal
@@ -151,7 +150,7 @@ func (q *proposals) giveUp(before time.Time) {
 	}
 }
 
-// outcome says what raft's error means for a proposal.
+// proposalError maps an error from raft to this package's errors.
 func outcome(err error) error {
 	switch {
 	case err == nil:
@@ -160,9 +159,9 @@ func outcome(err error) error {
 		return ErrNotLeader
 	case errors.Is(err, ErrOutcomeUnknown):
 		return err
-	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly), errors.Is(err, wal.ErrNoDescriptors): // and nothing was kept of it
+	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly), errors.Is(err, wal.ErrNoDescriptors): // the log retained nothing of the write
 		return fmt.Errorf("%w: %w", ErrStuck, err)
-	default: // leadership was lost, the log failed, or the group closes
+	default: // leadership was lost, the log failed, or the group is closing
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 }

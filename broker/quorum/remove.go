@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// removedSuffix ends the name of a group's directory whose removal has begun.
+// removedSuffix is appended to a group's directory name when its removal begins.
 const removedSuffix = ".removed"
 
 // Remove deletes this server's state of a group, which must not be open. The group
@@ -41,7 +41,7 @@ func (n *Node) resumeRemoval(id uint32) error {
 	return n.finishRemoval(id)
 }
 
-// finishRemovals finishes what a crash interrupted.
+// finishRemovals finishes the removals that a crash interrupted.
 func (n *Node) finishRemovals() error {
 	list, err := n.cfg.FS.ReadDir(n.cfg.Dir)
 	if err != nil {
@@ -60,7 +60,7 @@ func (n *Node) finishRemovals() error {
 	return nil
 }
 
-// finishRemoval removes the entries, then the directory that says that they must go.
+// finishRemoval deletes a group's entries, and then the renamed directory that records the pending removal.
 func (n *Node) finishRemoval(id uint32) error {
 	if err := n.cfg.FS.SyncDir(n.cfg.Dir); err != nil { // the rename must be durable before the entries are removed
 		return fmt.Errorf("quorum: remove group %d: %w", id, err)

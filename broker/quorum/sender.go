@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// connKind is what a connection carries. Entries have one of their own, so that
-// heartbeats and votes never wait behind megabytes.
+// connKind is the type of traffic on a connection. Entries have their own connection, so that heartbeats and
+// votes never queue behind large requests.
 type connKind int
 
 const (
 	connControl connKind = iota
 	connData
-	connKinds // their number
+	connKinds // number of kinds
 )
 
 const (
-	// A dial that failed is not repeated for a while, which grows from redialAfter to
-	// redialAtMost: who calls meanwhile gets its error.
+	// After a failed dial, the sender backs off from minRedialDelay up to maxRedialDelay. Calls in the
+	// meantime return the dial's error.
 	redialAfter  = 100 * time.Millisecond
 	redialAtMost = time.Second
 	dialTimeout  = 2 * time.Second
@@ -31,7 +31,7 @@ var (
 	errAbsent     = errors.New("quorum: peer does not have the group open")
 )
 
-// absent tells whether nothing but the way to a server failed, or its group is not open yet.
+// isUnreachable reports whether err means that a server is unreachable or has not opened the group yet.
 func absent(err error) bool {
 	return errors.Is(err, errConnection) || errors.Is(err, errTimeout) || errors.Is(err, errAbsent)
 }
@@ -42,26 +42,26 @@ type peerSender struct {
 	kind connKind
 
 	mu      sync.Mutex
-	conn    *wire         // nil: none
-	heard   time.Time     // when the last frame came on it
-	asked   time.Time     // when the first request went out that has had nothing after it; zero: none has
-	dialing chan struct{} // closed when the attempt under way ends; nil: none is
-	failed  time.Time     // when the last attempt did, and why
-	pause   time.Duration // until the next
+	conn    *wire         // nil if not connected
+	heard   time.Time     // when the last frame was received
+	asked   time.Time     // start of the current wait for a frame; zero if no response is outstanding
+	dialing chan struct{} // closed when the current dial ends; nil if there is none
+	failed  time.Time     // when the last dial failed
+	pause   time.Duration // delay before the next dial
 	err     error
 	calls   map[uint64]*call
 	lastID  uint64
 }
 
-// call is a request that waits for its answer. One of done's arguments is set; it is
-// called once, by the goroutine that reads the connection or that lost it, and must not block.
+// call is a request that awaits its response. done is called once, with either a frame or an error, by the
+// goroutine that reads or drops the connection. It must not block.
 type call struct {
 	conn     *wire
 	done     func(f frame, err error)
-	progress func() // nil: nobody asks
+	progress func() // called for each progress frame; may be nil
 }
 
-// connection returns the sender's connection, dialing if need be, for at most patience.
+// connection returns the sender's connection. If there is none, it dials and waits up to timeout.
 func (l *peerSender) connection(patience time.Duration) (*wire, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,7 +98,7 @@ func (l *peerSender) connection(patience time.Duration) (*wire, error) {
 	return nil, errConnection
 }
 
-// dial makes a connection and then reads it until it ends.
+// dial opens a connection and then reads from it until it closes.
 func (l *peerSender) dial(attempt chan struct{}) {
 	c, err := l.link.node.dialPeer(l.link.to, l.kind)
 	l.mu.Lock()
@@ -135,7 +135,7 @@ func (l *peerSender) read(c *wire) {
 		}
 		l.mu.Unlock()
 		switch {
-		case k == nil: // nobody waits for it any more
+		case k == nil: // the request was canceled
 		case f.kind == frameProgress:
 			if k.progress != nil {
 				k.progress()
@@ -150,7 +150,7 @@ func (l *peerSender) read(c *wire) {
 	}
 }
 
-// drop ends a connection; what waits for answers on it fails.
+// drop closes a connection and fails its outstanding requests.
 func (l *peerSender) drop(c *wire, err error) {
 	c.close()
 	l.mu.Lock()
@@ -170,10 +170,10 @@ func (l *peerSender) drop(c *wire, err error) {
 	}
 }
 
-// suspect is called when an answer did not come in time. The connection is dropped if
-// nothing has come for long: the peer may be back behind another one long before this
-// one shows that it is dead. The one for entries, which may be silent for
-// good reasons, goes with that for heartbeats. A peer that is only slow keeps both.
+// dropIfUnresponsive is called after a request times out. It drops the connection if no frame has arrived for
+// silenceLimit, because the peer may be reachable on a new connection long before this one fails. Dropping the
+// control connection also drops a silent data connection, whose silence alone proves nothing. A peer that is
+// merely slow retains both.
 func (l *peerSender) suspect() {
 	l.mu.Lock()
 	c, since := l.conn, l.asked
@@ -187,7 +187,7 @@ func (l *peerSender) suspect() {
 	}
 }
 
-// suspicion is how long a connection may be silent that has something to answer.
+// silenceLimit is how long a connection with outstanding requests may receive nothing.
 func (t Timings) suspicion() time.Duration { return max(2*t.Heartbeat, time.Second) }
 
 func (l *peerSender) dropSilent(since time.Time) {
@@ -200,7 +200,8 @@ func (l *peerSender) dropSilent(since time.Time) {
 	}
 }
 
-// start sends a request. Unless it returns an error, k.done will be called. cancel forgets the request.
+// start sends a request. Unless it returns an error, k.done is called, except after cancel has abandoned the
+// request.
 func (l *peerSender) start(patience time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
 	c, err := l.connection(patience)
 	if err != nil {
@@ -231,7 +232,7 @@ func (l *peerSender) start(patience time.Duration, kind frameKind, group uint32,
 	}, nil
 }
 
-// ask is start for who waits, at most timeout.
+// roundTrip sends a request and waits up to timeout for the response.
 func (l *peerSender) ask(timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
 	type answer struct {
 		f   frame

@@ -8,11 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// installSilence is how long an install may go on without a word of progress.
+// installProgressTimeout is how long a leader waits for an install without a progress frame.
 const installSilence = 15 * time.Second
 
-// InstallSnapshot sends a manifest and waits for as long as the follower makes progress:
-// it fetches what it lacks meanwhile. The entries after the snapshot are kept for it.
+// InstallSnapshot sends a manifest and waits while the follower reports progress in fetching the missing data.
+// Compaction retains the entries after the snapshot in the meantime.
 func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, manifest io.Reader) error {
 	l, err := t.link(addr)
 	if err != nil {
@@ -53,7 +53,7 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 		progress: func() {
 			select {
 			case alive <- struct{}{}:
-			default: // it is known
+			default: // already signalled
 			}
 		},
 	}, encodeInstall(args), manifest)

@@ -13,8 +13,8 @@ import (
 type inbound struct {
 	*wire
 	from Server
-	name []byte      // of from, as raft's messages carry it
-	over atomic.Bool // it has ended: nobody waits for answers
+	name []byte      // the raft id of from
+	over atomic.Bool // the connection has ended, so responses are no longer needed
 
 	process uint64 // see Node.process; 0 if the server does not support history checks
 }
@@ -25,7 +25,7 @@ func (n *Node) serve(ctx context.Context, conn *peer.Conn) {
 }
 
 func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
-	defer func() { _ = conn.Close() }() // it is read to its end, or useless
+	defer func() { _ = conn.Close() }() // the connection is finished or unusable
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	if !n.track(conn, &n.serving) {
@@ -69,8 +69,8 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 
 func (c *inbound) refuse(f frame, err error) { c.answer(f, frameError, encodeRefusal(err)) }
 
-// answer writes what a request gets. When that fails the connection is closed, and
-// its reader ends.
+// respond writes the response to a request. If the write fails, it closes the connection, which ends its
+// reader.
 func (c *inbound) answer(f frame, kind frameKind, body []byte) {
 	if err := c.write(kind, f.group, f.id, body); err != nil {
 		c.close()

@@ -5,17 +5,15 @@ import (
 	"strings"
 )
 
-// Server is one member of a group: a broker with the data directory that it has. A
-// broker whose volume was wiped is another server, so it can never vote in the place
-// of the one that it was.
+// Server identifies a group member: a broker together with its current data directory. A broker whose volume
+// was wiped is a different server, so it can never vote under its former identity.
 type Server struct{ Node, Instance string }
 
-// String is the server's id in raft: "node.instance". It is its address too, for
-// where a node is to be found is asked at each dial.
+// String returns the server's raft id, "node.instance". It is also the raft address, because the node's
+// network address is resolved at each dial.
 func (s Server) String() string { return s.Node + "." + s.Instance }
 
-// ParseServer is the reverse of Server.String. Node ids may contain dots, instances
-// do not.
+// ParseServer is the inverse of Server.String. A node id may contain dots, but an instance may not.
 func ParseServer(id string) (Server, error) {
 	i := strings.LastIndexByte(id, '.')
 	if i <= 0 || i == len(id)-1 {
@@ -24,7 +22,7 @@ func ParseServer(id string) (Server, error) {
 	return Server{Node: id[:i], Instance: id[i+1:]}, nil
 }
 
-// Validate says what is wrong with the server's parts.
+// Validate returns an error if the server cannot be encoded as an id.
 func (s Server) Validate() error {
 	if s.Node == "" || s.Instance == "" || strings.ContainsRune(s.Instance, '.') || len(s.String()) > maxServerBytes {
 		return fmt.Errorf("quorum: server %q: want a node and an instance without a dot, together at most %d bytes",
@@ -33,5 +31,5 @@ func (s Server) Validate() error {
 	return nil
 }
 
-// maxServerBytes bounds a server's id.
+// maxServerBytes is the maximum length of a server id.
 const maxServerBytes = 256

@@ -18,11 +18,11 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// maxManifestBytes bounds a manifest.
+// maxManifestBytes is the maximum size of a manifest.
 const maxManifestBytes = 64 << 20
 
-// A snapshot's file: snapMagic, 4 bytes length of the head, the head as JSON, the
-// manifest, and a CRC-32C of all that. See docs/internals/formats/quorum.md.
+// A snapshot file contains snapMagic, the header's length (4 bytes), the JSON header, the manifest, and a
+// CRC-32C of all preceding bytes. See docs/internals/formats/quorum.md.
 var snapMagic = []byte("FLXQSN01")
 
 const (
@@ -30,7 +30,7 @@ const (
 	snapSuffix = ".snap"
 )
 
-// snapHead is what raft has to know of a snapshot.
+// snapHeader is the Raft metadata of a snapshot.
 type snapHead struct {
 	Index         uint64       `json:"index"`
 	Term          uint64       `json:"term"`
@@ -120,14 +120,14 @@ type storedSnapshot struct {
 	terms []lineage.Term
 }
 
-// readSnaps finds the newest snapshot of a directory and removes what a crash left
-// beside it. A damaged one is an error: entries before it are gone.
+// readSnaps reads the newest snapshot in a directory, and removes older ones and temporary files left by a
+// crash. A corrupt snapshot is an error, because the entries that it covers may have been compacted.
 func readSnaps(fsys vfs.FS, dir string) (newest *storedSnapshot, manifest []byte, path string, err error) {
 	list, err := fsys.ReadDir(dir)
 	if err != nil {
 		return nil, nil, dir, err
 	}
-	var names []string // the newest last: ReadDir sorts, and indexes are padded
+	var names []string // oldest first, because ReadDir sorts and indexes are zero-padded
 	for _, e := range list {
 		switch name := e.Name(); {
 		case e.IsDir():
@@ -152,7 +152,7 @@ func readSnaps(fsys vfs.FS, dir string) (newest *storedSnapshot, manifest []byte
 		return nil, nil, path, err
 	}
 	for _, old := range names[:len(names)-1] {
-		_ = fsys.Remove(filepath.Join(dir, old)) // it is tried again at the next snapshot
+		_ = fsys.Remove(filepath.Join(dir, old)) // retried at the next Open
 	}
 	terms := lineage.History{Terms: h.Terms, Last: h.Index}.Prefix(h.Index, h.Term)
 	return &storedSnapshot{h.meta(int64(len(manifest))), terms}, manifest, path, nil

@@ -82,15 +82,16 @@ func (g *Group) snapshot() error {
 	return nil
 }
 
-// snapshotSoon takes a snapshot, unless one is being taken or the last try is too recent.
+// snapshotSoon starts a snapshot in the background, unless one is running or the last attempt was too recent.
 func (g *Group) snapshotSoon() { g.soon("snapshot failed and will be retried", g.snapshot) }
 
-// compactSoon removes what an install kept until now.
+// compactSoon starts removing the entries that were retained for a snapshot install.
 func (g *Group) compactSoon() {
 	g.soon("log compaction failed and will be retried", func() error { return g.log.compact(g.log.based()) })
 }
 
-// soon is the ticker's.
+// startMaintenance runs a snapshot or compaction in the background, at most once per minSnapshotInterval. Only
+// the node's ticker may call it.
 func (g *Group) soon(otherwise string, do func() error) {
 	if time.Since(g.snapped) < snapshotPause || !g.tryBeginSnapshot() {
 		return
@@ -106,7 +107,7 @@ func (g *Group) soon(otherwise string, do func() error) {
 	}
 }
 
-// pressed has the group let go of all entries that it can spare.
+// relievePressure snapshots the group and removes as many entries as possible.
 func (g *Group) pressed() {
 	g.log.press()
 	g.release(math.MaxUint64, "the write-ahead log is full, and this group's log cannot be compacted")
@@ -115,7 +116,7 @@ func (g *Group) pressed() {
 // release removes the entries up to index in the background, after a snapshot if they need one.
 func (g *Group) release(index uint64, warning string) {
 	if !g.tryBeginSnapshot() {
-		return // the log asks again
+		return // the write-ahead log repeats its request
 	}
 	if !g.run(func() {
 		defer g.endSnapshot()
@@ -134,5 +135,5 @@ func (g *Group) release(index uint64, warning string) {
 	}
 }
 
-// snapshotPause is the least time between two snapshots that the node takes by itself.
+// minSnapshotInterval is the minimum time between two automatic snapshots of a group.
 const snapshotPause = time.Second

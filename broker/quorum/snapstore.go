@@ -16,28 +16,28 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// snapStore is a group's raft.SnapshotStore. It keeps the newest snapshot only, in one
-// file. One that is being installed counts, and gets its file, when the machine has
-// restored it: until then a restart goes on from the one before.
+// snapStore is a group's raft.SnapshotStore. It retains only the newest snapshot, in one file. A snapshot from
+// the leader is written and takes effect only after the state machine has restored it. Until then, a restart
+// resumes from the previous one.
 type snapStore struct {
 	g   *Group
 	fs  vfs.FS
 	dir string
-	// taken is told of each new newest one.
+	// onPublish is called when a snapshot becomes the newest.
 	taken func(index, term uint64)
 
 	// sender is the history of the leader whose snapshot is being installed, nil if unknown.
 	sender atomic.Pointer[lineage.History]
 
-	publishing iolock.Mutex // one publish at a time; disk I/O; before mu
+	publishing iolock.Mutex // serializes publish; held across disk I/O; acquired before mu
 
 	mu       sync.Mutex
-	newest   *raft.SnapshotMeta // nil: none
+	newest   *raft.SnapshotMeta // nil if there is no snapshot
 	terms    []lineage.Term     // history up to newest
-	arriving *arriving          // nil: none
+	arriving *arriving          // nil unless an install is in progress
 }
 
-// arriving is a snapshot that is being installed.
+// incomingSnapshot is a snapshot that is being installed.
 type arriving struct {
 	meta     *raft.SnapshotMeta
 	manifest []byte
@@ -48,7 +48,7 @@ var (
 	_ raft.SnapshotSink  = (*snapSink)(nil)
 )
 
-// List implements raft.SnapshotStore, as do Open and Create.
+// List implements raft.SnapshotStore.
 func (s *snapStore) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,7 +59,7 @@ func (s *snapStore) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{&m}, nil
 }
 
-// Open gives a manifest.
+// Open returns a snapshot's metadata and manifest.
 func (s *snapStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	a := s.arriving
@@ -79,7 +79,7 @@ func (s *snapStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return h.meta(int64(len(manifest))), io.NopCloser(bytes.NewReader(manifest)), nil
 }
 
-// Create begins a snapshot, be it of this server's machine or one that a leader sends.
+// Create begins a snapshot, either of the local state machine or received from a leader.
 func (s *snapStore) Create(_ raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport,
 ) (raft.SnapshotSink, error) {
@@ -90,13 +90,13 @@ func (s *snapStore) Create(_ raft.SnapshotVersion, index, term uint64, configura
 	return &snapSink{s: s, meta: m}, nil
 }
 
-// snapSink collects a manifest.
+// snapSink buffers a manifest. It implements raft.SnapshotSink.
 type snapSink struct {
 	s       *snapStore
 	meta    *raft.SnapshotMeta
 	buf     bytes.Buffer
-	own     bool            // it is of this server's machine, which has all of it
-	history lineage.History // of this server, if own
+	own     bool            // taken from the local state machine, so its data is already durable
+	history lineage.History // this server's history, if local is set
 }
 
 var errManifest = fmt.Errorf("quorum: manifest exceeds %d bytes", maxManifestBytes)
@@ -109,13 +109,13 @@ func (k *snapSink) Write(p []byte) (int, error) {
 	return k.buf.Write(p)
 }
 
-// ID implements raft.SnapshotSink, as do Close and Cancel.
+// ID implements raft.SnapshotSink.
 func (k *snapSink) ID() string { return k.meta.ID }
 
 // Cancel drops the snapshot.
 func (k *snapSink) Cancel() error { return nil }
 
-// Close makes one's own snapshot the newest, and has one that was sent wait for its machine.
+// Close publishes a local snapshot. A received snapshot stays pending until the state machine has restored it.
 func (k *snapSink) Close() error {
 	k.meta.Size = int64(k.buf.Len())
 	if k.own {
@@ -127,7 +127,7 @@ func (k *snapSink) Close() error {
 	return nil
 }
 
-// restored makes the arriving snapshot the newest.
+// publishIncoming makes the snapshot being installed the newest.
 func (s *snapStore) restored() error {
 	s.mu.Lock()
 	a := s.arriving
@@ -144,7 +144,7 @@ func (s *snapStore) restored() error {
 	return nil
 }
 
-// coming is the index and manifest of the snapshot that is being installed.
+// incomingManifest returns the index and manifest of the snapshot being installed, or 0 and nil.
 func (s *snapStore) coming() (uint64, []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,8 +154,8 @@ func (s *snapStore) coming() (uint64, []byte) {
 	return s.arriving.meta.Index, s.arriving.manifest
 }
 
-// errOvertaken is for one's own snapshot that took longer than a newer one took to be
-// installed: raft, which is told so, and the log would go back to it.
+// errStaleSnapshot rejects a local snapshot that finished after a newer one was installed. Without the error,
+// raft and the log would revert to the older snapshot.
 var errOvertaken = errors.New("quorum: a newer snapshot exists")
 
 func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte, history *lineage.History) error {
@@ -183,7 +183,7 @@ func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte, history *line
 	s.newest, s.terms = m, head.Terms
 	s.mu.Unlock()
 	if before != nil && before.ID != m.ID {
-		_ = s.fs.Remove(filepath.Join(s.dir, before.ID)) // Open removes what is left
+		_ = s.fs.Remove(filepath.Join(s.dir, before.ID)) // the next Open removes a leftover file
 	}
 	s.taken(m.Index, m.Term)
 	return nil

@@ -22,9 +22,8 @@ type StateStore interface {
 	Close() error
 }
 
-// stableStore is a group's raft.StableStore: the term, and who it was that this server
-// voted for. Values carry a checksum. What is read and written is remembered, so that
-// raft's habit of writing the term it has costs nothing.
+// stableStore is a group's raft.StableStore, which stores the term and the vote. Each value has a checksum.
+// Values are cached, so that raft's frequent rewrites of an unchanged term do no I/O.
 type stableStore struct {
 	g     *Group
 	store StateStore
@@ -38,7 +37,7 @@ type stableStore struct {
 
 var _ raft.StableStore = (*stableStore)(nil)
 
-// Keys. Those of raft are its own; keyServer says whose state it is.
+// Keys of the state store. raft defines the first three. keyServer identifies the server that owns the state.
 const (
 	keyTerm     = "CurrentTerm"
 	keyVoteTerm = "LastVoteTerm"
@@ -47,10 +46,11 @@ const (
 	keyFloor    = "FelixVoteFloor"
 )
 
-// errNotFound has the text that raft looks for.
+// errNotFound has the exact text that raft compares with.
 var errNotFound = errors.New("not found")
 
-// openStable reads all values and checks whose they are; a store without any becomes self's.
+// openStable reads all values and checks that they belong to this server. It claims an empty store for this
+// server.
 func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 	s := &stableStore{g: g, store: store, cached: map[string][]byte{}, closed: make(chan struct{})}
 	for _, key := range []string{keyServer, keyTerm, keyVoteTerm, keyVoted, keyFloor} {
@@ -81,7 +81,7 @@ func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 	return s, nil
 }
 
-// fresh tells whether this server has taken no part in the group yet.
+// isFresh reports whether this server has never voted in the group or advanced past term 1.
 func (s *stableStore) fresh() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *stableStore) fresh() bool {
 	return voted == nil && (term == nil || binary.BigEndian.Uint64(term) <= 1)
 }
 
-// Get implements raft.StableStore, as do the three methods below.
+// Get implements raft.StableStore.
 func (s *stableStore) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +100,7 @@ func (s *stableStore) Get(key []byte) ([]byte, error) {
 	return append([]byte(nil), v...), nil
 }
 
-// GetUint64 gives a number.
+// GetUint64 implements raft.StableStore.
 func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 	v, err := s.Get(key)
 	if err != nil || len(v) != 8 {
@@ -109,17 +109,17 @@ func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// Set stores a value, durable when it returns nil.
+// Set stores a value, which is durable if Set returns nil.
 func (s *stableStore) Set(key, value []byte) error { return s.write(string(key), value) }
 
-// SetUint64 stores a number. raft panics when its term cannot be stored, so for as
-// long as it cannot this waits, with the group stuck. When the group closes meanwhile it returns nil although
-// nothing was stored: by then the log refuses every write, and nobody is answered any more.
+// SetUint64 stores a number. raft panics if it cannot store its term, so that write is retried while the group
+// is reported as stuck. If the group closes first, SetUint64 returns nil without storing the term. This is
+// safe because the log then rejects all writes and no responses are sent.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	k := string(key)
 	v := binary.BigEndian.AppendUint64(nil, value)
 	if _, err := s.Get(key); err != nil && value == 0 {
-		return nil // it is what no value means
+		return nil // a missing value already means 0
 	}
 	for {
 		err := s.write(k, v)
@@ -134,7 +134,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	}
 }
 
-// retryAfter is how long storage that failed is left alone.
+// retryAfter is the delay before a failed storage operation or request is retried.
 const retryAfter = 200 * time.Millisecond
 
 func (s *stableStore) write(key string, value []byte) error {
@@ -188,7 +188,7 @@ func (s *stableStore) close() error {
 	return s.store.Close()
 }
 
-// end has whoever waits for the store go on.
+// interrupt rejects further writes and unblocks a SetUint64 that is retrying.
 func (s *stableStore) end() { s.once.Do(func() { close(s.closed) }) }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errMuted is what raft gets for requests while the group is stuck: nobody shall take
-// this server for a leader, or a candidate, that can do its work.
+// errMuted is returned for raft's outgoing requests while the group is stuck, so that other servers do not
+// treat this one as a working leader or candidate.
 var errMuted = errors.New("quorum: request not sent because the group is stuck on this broker")
 
 var errNotStored = errors.New("quorum: the follower could not store the request")
@@ -18,9 +18,9 @@ var errNotStored = errors.New("quorum: the follower could not store the request"
 const (
 	// resendAfter is the interval at which a request is sent again to a follower whose storage fails.
 	resendAfter = time.Second
-	// requestBytes bounds the entries of one request, but for a single larger one.
+	// requestBytes limits the entry data in one request. A single larger entry is sent alone.
 	requestBytes = 1 << 20
-	// appendTimeout bounds the wait for a follower's disk. Others do not wait with it.
+	// appendTimeout limits the wait for a follower to store entries. It does not delay other followers.
 	appendTimeout = 10 * time.Second
 )
 
@@ -49,7 +49,7 @@ func newTransport(g *Group) *transport {
 	}
 }
 
-// Consumer implements raft.Transport, as do all the exported methods.
+// Consumer implements raft.Transport, as do the other exported methods.
 func (t *transport) Consumer() <-chan raft.RPC     { return t.incoming }
 func (t *transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.self) }
 func (t *transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {
@@ -73,7 +73,7 @@ func (t *transport) beat(rpc raft.RPC) {
 	}
 }
 
-// link is the way to a server, unless the group may not speak.
+// link returns the link to a server. It fails if the group is muted or closing.
 func (t *transport) link(addr raft.ServerAddress) (*link, error) {
 	if t.g.muted() {
 		return nil, errMuted
@@ -90,8 +90,8 @@ func (t *transport) link(addr raft.ServerAddress) (*link, error) {
 	return t.g.n.linkTo(to), nil
 }
 
-// AppendEntries sends a heartbeat or entries; of those only as many as one request may
-// carry: raft sees from args how many went.
+// AppendEntries sends a heartbeat or entries. It truncates args.Entries to those that fit one request, from
+// which raft learns how many were sent.
 func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	l, err := t.link(addr)
 	if err != nil {
@@ -124,8 +124,8 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 	})
 }
 
-// insist repeats a request at a fixed interval while a member is unreachable or cannot store it. raft's own backoff
-// grows to 10 s, which would delay a follower that has recovered.
+// sendWithRetry repeats a request at a fixed interval while a member is unreachable or cannot store it. raft's
+// own backoff grows to 10 s, which would delay a follower that has recovered.
 func (t *transport) insist(l *link, id raft.ServerID, term uint64, ask func() error) error {
 	for {
 		err, pause := t.verified(l, term, ask), retryAfter
@@ -148,19 +148,19 @@ func (t *transport) insist(l *link, id raft.ServerID, term uint64, ask func() er
 	}
 }
 
-// leads tells whether this server leads in a term, and may say so.
+// leads reports whether this server leads in a term and is not muted.
 func (t *transport) leads(term uint64) bool {
 	return t.g.raft.State() == raft.Leader && t.g.raft.CurrentTerm() == term && !t.g.muted()
 }
 
-// belongs tells whether a server is a member.
+// isMember reports whether a server is in the latest configuration.
 func (t *transport) belongs(id raft.ServerID) bool {
 	return slices.ContainsFunc(t.g.raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
-// entriesSent is a request with entries on its way.
+// pendingAppend is an AppendEntries request in flight.
 type entriesSent struct {
-	answer chan entriesAnswer // has room for the one that comes, or never comes
+	answer chan entriesAnswer // capacity 1, so that delivering the response never blocks
 	cancel func()
 	sender *peerSender
 }
@@ -198,7 +198,7 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 	return entriesSent{answer: answer, cancel: cancel, sender: &l.senders[connData]}, err
 }
 
-// await waits for the answer, not longer than it may take, and gives it to resp.
+// await waits up to appendTimeout for a request's response and stores it in resp.
 func (t *transport) await(sent entriesSent, resp *raft.AppendEntriesResponse) error {
 	timer := time.NewTimer(appendTimeout)
 	defer timer.Stop()
@@ -218,13 +218,13 @@ func (t *transport) await(sent entriesSent, resp *raft.AppendEntriesResponse) er
 	}
 }
 
-// encodeAppend makes a request's body in parts, loading the data of entries, and
-// leaves in args only those that it took.
+// encodeAppend encodes a request's body in parts, loading the entries' data. It truncates args.Entries to
+// those that fit.
 func (t *transport) encodeAppend(args *raft.AppendEntriesRequest) ([][]byte, error) {
 	parts := make([][]byte, 1, 1+2*len(args.Entries))
 	size := 0
 	for i, e := range args.Entries {
-		if e.Term == 0 { // buried: see logStore
+		if e.Term == 0 { // marked as deleted; see entryMeta
 			return nil, raft.ErrLogNotFound
 		}
 		data := e.Data
@@ -244,7 +244,7 @@ func (t *transport) encodeAppend(args *raft.AppendEntriesRequest) ([][]byte, err
 	return parts, nil
 }
 
-// TimeoutNow has a voter stand for election at once.
+// TimeoutNow asks a voter to start an election immediately.
 func (t *transport) TimeoutNow(_ raft.ServerID, addr raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	l, err := t.link(addr)
 	if err != nil {

@@ -95,7 +95,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 	return err
 }
 
-// canvass requests a vote and returns the ballot that counts.
+// solicitVote requests a vote and returns the ballot that counts.
 func (t *transport) canvass(kind frameKind, addr raft.ServerAddress, term uint64, request []byte) (ballot, error) {
 	b, err := t.askVote(kind, addr, request)
 	if err != nil {

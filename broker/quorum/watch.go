@@ -9,38 +9,38 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// watched is what a group waits for on this server.
+// component is a part of a replica that the watchdog monitors.
 type watched int
 
 const (
 	watchLog watched = iota
 	watchState
 	watchMachine
-	watches // their number
+	watches // number of components
 )
 
 func (w watched) String() string {
 	return [watches]string{"log store", "state store", "machine"}[w]
 }
 
-// probeAfter is how long after a refused write a group stands for election again: the
-// disk may have room by then, and nobody else may be there.
+// probeAfter is how long a failed write mutes a group. The group may then stand for election again, because
+// the disk may have free space by then and no other server may be able to lead.
 const probeAfter = 5 * time.Second
 
-// watch knows whether this server's part of a group is stuck: something does not come
-// back, or fails. Such a group is muted, so that another server can lead.
+// watchdog detects that this server's replica is stuck, because an operation has hung or failed. A stuck group
+// is muted, so that another server can lead.
 type watch struct {
 	g     *Group
-	since [watches]atomic.Int64 // when what is under way began, by Node.lived and from 1 on; 0: nothing is
+	since [watches]atomic.Int64 // Node.watchClock plus 1 at the start of the current operation; 0 if idle
 
 	mu      sync.Mutex
 	hung    [watches]*StuckError
 	failing [watches]*StuckError
-	failed  [watches]time.Time // when it last did
+	failed  [watches]time.Time // time of the last failure
 	now     atomic.Pointer[StuckError]
 }
 
-// begin says that something was asked for; the returned function, that it came back.
+// begin records the start of an operation. Call the returned function with its result.
 func (w *watch) begin(what watched) func(error) {
 	began := time.Now()
 	w.since[what].Store(w.g.n.lived.Load() + 1)
@@ -74,7 +74,7 @@ func (w *watch) forgetFailure(what watched) {
 	w.settle()
 }
 
-// check looks for what does not come back.
+// check marks the components whose current operation has exceeded AppendTimeout as hung.
 func (w *watch) check(now time.Time) {
 	for what := range watches {
 		since := w.since[what].Load()
@@ -92,7 +92,8 @@ func (w *watch) check(now time.Time) {
 	}
 }
 
-// settle says what is so now, and unlocks w.mu.
+// publishAndUnlock recomputes the current error, unlocks w.mu, and notifies the group if it became stuck or
+// recovered.
 func (w *watch) settle() {
 	var now *StuckError
 	for what := range watches {
@@ -109,10 +110,10 @@ func (w *watch) settle() {
 	}
 }
 
-// stuck is what the group waits for, nil if it is well.
+// stuck returns the reason why the group is stuck, or nil.
 func (w *watch) stuck() *StuckError { return w.now.Load() }
 
-// muted tells whether others must not hear of this server.
+// muted reports whether the group must not send requests.
 func (w *watch) muted() bool {
 	now := w.now.Load()
 	if now == nil {
