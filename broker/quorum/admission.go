@@ -70,7 +70,7 @@ func (g *Group) onHistory(c *inbound, f frame) {
 	from := leaderTerm{c.process, d.uint()}
 	theirs, err := lineage.Decode(d.b)
 	if err != nil {
-		c.refuse(f, errFrame)
+		c.respondError(f, errFrame)
 		return
 	}
 	ours := g.history()
@@ -79,7 +79,7 @@ func (g *Group) onHistory(c *inbound, f frame) {
 		accepted = nil
 	}
 	g.admission.set(from, accepted)
-	c.answer(f, frameOK, appendUints(nil, bit(accepted != nil, flagSuccess), g.session, ours.Commit))
+	c.respond(f, frameOK, appendUints(nil, bit(accepted != nil, flagSuccess), g.session, ours.Commit))
 }
 
 // admitted reports whether the leader of a term has presented an acceptable history.
@@ -125,7 +125,7 @@ func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool
 	}
 	ours := g.history()
 	if lineage.Forked(ours, theirs) {
-		g.slg.Warn("rejecting a candidate with a conflicting history; a majority of replicas must agree on one history", "candidate", c.from.String())
+		g.logger.Warn("rejecting a candidate with a conflicting history; a majority of replicas must agree on one history", "candidate", c.from.String())
 	}
 	return request, !g.diverged.Load() && ours.Accepts(theirs), nil
 }

@@ -23,7 +23,7 @@ type announcer struct {
 func newAnnouncer(g *Group) *announcer { return &announcer{g: g, wake: make(chan struct{}, 1)} }
 
 // notify schedules an announcement if this server leads. It is called after each entry is applied.
-func (a *announcer) applied() {
+func (a *announcer) notify() {
 	if !a.leading.Load() {
 		return
 	}
@@ -35,9 +35,9 @@ func (a *announcer) applied() {
 
 // onFollowerAck is called when a follower acknowledges entries. A follower that is slower than the majority
 // was skipped by the last announcement, because it lacked the entry.
-func (a *announcer) caughtUp(id raft.ServerID, term uint64) {
-	if f, ok := a.g.trans.progress.at(id, term); ok && f.told < a.g.raft.CommitIndex() {
-		a.applied()
+func (a *announcer) onFollowerAck(id raft.ServerID, term uint64) {
+	if f, ok := a.g.trans.progress.at(id, term); ok && f.sentCommit < a.g.raft.CommitIndex() {
+		a.notify()
 	}
 }
 
@@ -58,7 +58,7 @@ func (a *announcer) loop() {
 			return
 		}
 		if a.g.raft.CommitIndex() != commit { // entries are flowing, and each carries the commit index
-			a.applied()
+			a.notify()
 			continue
 		}
 		a.announce()
@@ -80,7 +80,7 @@ func (a *announcer) announce() {
 	}
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
 		f, ok := g.trans.progress.at(s.ID, term)
-		if !ok || f.match < commit || f.told >= commit || string(s.ID) == g.n.self {
+		if !ok || f.match < commit || f.sentCommit >= commit || string(s.ID) == g.n.self {
 			continue
 		}
 		l, err := g.trans.link(s.Address)
@@ -88,7 +88,7 @@ func (a *announcer) announce() {
 			return
 		}
 		if _, err := g.trans.sendEntries(l, s.ID, args); err != nil {
-			g.slg.Debug("cannot send the commit index to a follower", "to", s.ID, "err", err)
+			g.logger.Debug("cannot send the commit index to a follower", "to", s.ID, "err", err)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import "github.com/hashicorp/raft"
 // barriers) never reach the state machine, so those that directly follow the last applied entry count as
 // applied.
 func (g *Group) applied(commit uint64) uint64 {
-	at := max(g.fsm.applied.Load(), g.passed.Load(), g.log.based()) // compacted entries cannot be inspected
+	at := max(g.fsm.applied.Load(), g.internalApplied.Load(), g.log.snapshotIndex()) // compacted entries cannot be inspected
 	from := at
 	for at < commit {
 		m, ok := g.log.at(at + 1)
@@ -16,7 +16,7 @@ func (g *Group) applied(commit uint64) uint64 {
 		at++
 	}
 	if at > from {
-		g.passed.Store(at)
+		g.internalApplied.Store(at)
 	}
 	return at
 }

@@ -19,13 +19,13 @@ import (
 
 // boltState is a StateStore in a raft-boltdb file. The file contains no log entries, so it stays at a few
 // pages with a negligible free list.
-type boltValues struct{ store *raftboltdb.BoltStore }
+type boltState struct{ store *raftboltdb.BoltStore }
 
 var errPanic = errors.New("bolt panicked")
 
 // openBolt opens or creates the file.
 func openBolt(path string) (StateStore, error) {
-	err := sound(path)
+	err := checkBoltFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = createBolt(path)
 	}
@@ -55,7 +55,7 @@ func createBolt(path string) error {
 }
 
 func openBoltFile(path string) (StateStore, error) {
-	var b boltValues
+	var b boltState
 	err := guarded(func() (err error) {
 		b.store, err = raftboltdb.New(raftboltdb.Options{
 			Path: path,
@@ -83,7 +83,7 @@ func guarded(f func() error) (err error) {
 	return f()
 }
 
-func (b boltValues) Get(key string) (v []byte, err error) {
+func (b boltState) Get(key string) (v []byte, err error) {
 	err = guarded(func() (err error) {
 		v, err = b.store.Get([]byte(key))
 		return err
@@ -94,16 +94,16 @@ func (b boltValues) Get(key string) (v []byte, err error) {
 	return v, err
 }
 
-func (b boltValues) Set(key string, value []byte) error {
+func (b boltState) Set(key string, value []byte) error {
 	return guarded(func() error { return b.store.Set([]byte(key), value) })
 }
 
-func (b boltValues) Close() error { return guarded(b.store.Close) }
+func (b boltState) Close() error { return guarded(b.store.Close) }
 
 // checkBoltFile validates a file's meta pages before bolt opens it, for two reasons. bolt maps the file using
 // the sizes stored in it. It also falls back to the older of its two meta pages if the newer is corrupt, which
 // could undo a vote. A crash corrupts neither page, because each one's content fits in one sector.
-func sound(path string) error {
+func checkBoltFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -113,31 +113,31 @@ func sound(path string) error {
 	if err != nil {
 		return err
 	}
-	var head [boltHeadBytes]byte
+	var head [boltMetaBytes]byte
 	if _, err := f.ReadAt(head[:], boltPageHeader); err != nil {
-		return fmt.Errorf("%w: the file has %d bytes", errBoltHead, info.Size())
+		return fmt.Errorf("%w: the file has %d bytes", errBoltMeta, info.Size())
 	}
 	page := int64(binary.NativeEndian.Uint32(head[8:]))
-	if !boltHead(head[:]) || page < minBoltPage || info.Size() < 4*page || info.Size()%page != 0 {
-		return fmt.Errorf("%w: page 0, in a file of %d bytes", errBoltHead, info.Size())
+	if !validBoltMeta(head[:]) || page < minBoltPage || info.Size() < 4*page || info.Size()%page != 0 {
+		return fmt.Errorf("%w: page 0, in a file of %d bytes", errBoltMeta, info.Size())
 	}
-	if _, err := f.ReadAt(head[:], page+boltPageHeader); err != nil || !boltHead(head[:]) {
-		return fmt.Errorf("%w: page 1, in a file of %d bytes", errBoltHead, info.Size())
+	if _, err := f.ReadAt(head[:], page+boltPageHeader); err != nil || !validBoltMeta(head[:]) {
+		return fmt.Errorf("%w: page 1, in a file of %d bytes", errBoltMeta, info.Size())
 	}
 	return nil
 }
 
-var errBoltHead = errors.New("corrupt meta page")
+var errBoltMeta = errors.New("corrupt meta page")
 
 const (
 	minBoltPage    = 1024
 	boltPageHeader = 16
-	boltHeadBytes  = 64 // magic, version, page size, flags, root and its sequence, free list, pages, transaction, checksum
+	boltMetaBytes  = 64 // magic, version, page size, flags, root and its sequence, free list, pages, transaction, checksum
 )
 
 // validBoltMeta reports whether a meta page matches its checksum.
-func boltHead(head []byte) bool {
+func validBoltMeta(head []byte) bool {
 	sum := fnv.New64a()
-	_, _ = sum.Write(head[:boltHeadBytes-8])
-	return sum.Sum64() == binary.NativeEndian.Uint64(head[boltHeadBytes-8:])
+	_, _ = sum.Write(head[:boltMetaBytes-8])
+	return sum.Sum64() == binary.NativeEndian.Uint64(head[boltMetaBytes-8:])
 }

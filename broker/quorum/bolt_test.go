@@ -15,11 +15,11 @@ func testNode() *Node {
 }
 
 func testGroup() *Group {
-	g := &Group{n: testNode(), id: 1, closing: make(chan struct{}), ended: make(chan struct{})}
-	g.slg = g.n.cfg.Log
-	g.watch = &watch{g: g}
+	g := &Group{n: testNode(), id: 1, closing: make(chan struct{}), raftStopped: make(chan struct{})}
+	g.logger = g.n.cfg.Log
+	g.watchdog = &watchdog{g: g}
 	g.leader = newLeadership(g)
-	g.asked = newProposals(g)
+	g.proposals = newProposals(g)
 	return g
 }
 

@@ -8,14 +8,14 @@ import (
 
 const (
 	// closeTransferTimeout limits how long Close waits for the leadership transfer.
-	farewell = 2 * time.Second
+	closeTransferTimeout = 2 * time.Second
 )
 
 // Close transfers the leadership and stops the replica, leaving its data on disk. If ctx ends first, Close
 // returns an error and the shutdown continues once the disk or the state machine responds. The group cannot be
 // reopened until then.
 func (g *Group) Close(ctx context.Context) error {
-	g.once.Do(func() { go g.end(ctx) }) // g.closed signals completion
+	g.once.Do(func() { go g.shutdown(ctx) }) // g.closed signals completion
 	select {
 	case <-g.closed:
 		return nil
@@ -29,12 +29,12 @@ func (g *Group) Close(ctx context.Context) error {
 	}
 }
 
-func (g *Group) end(ctx context.Context) {
+func (g *Group) shutdown(ctx context.Context) {
 	defer close(g.closed)
 	if g.State().Leading {
-		leave, cancel := context.WithTimeout(ctx, farewell)
-		if err := g.Transfer(leave, Server{}); err != nil {
-			g.slg.Info("closing without transferring leadership", "err", err)
+		transferCtx, cancel := context.WithTimeout(ctx, closeTransferTimeout)
+		if err := g.Transfer(transferCtx, Server{}); err != nil {
+			g.logger.Info("closing without transferring leadership", "err", err)
 		}
 		cancel()
 	}
@@ -44,22 +44,22 @@ func (g *Group) end(ctx context.Context) {
 	}
 	// From here on nothing is written, applied or sent, so the stores may return inaccurate results to unblock
 	// raft.
-	ending := g.raft.Shutdown()
+	future := g.raft.Shutdown()
 	g.log.close()
-	g.stable.end()
-	g.asked.giveUp(time.Now())
-	if err := ending.Error(); err != nil {
-		g.slg.Warn("Raft shutdown failed", "err", err)
+	g.stable.interrupt()
+	g.proposals.expire(time.Now())
+	if err := future.Error(); err != nil {
+		g.logger.Warn("Raft shutdown failed", "err", err)
 	}
 	g.runMu.Lock()
-	close(g.ended)
+	close(g.raftStopped)
 	g.runMu.Unlock()
 	g.running.Wait()
 	if err := g.commits.close(); err != nil {
-		g.slg.Warn("cannot store the commit index", "err", err)
+		g.logger.Warn("cannot store the commit index", "err", err)
 	}
 	if err := g.stable.close(); err != nil {
-		g.slg.Warn("cannot close the state store", "err", err)
+		g.logger.Warn("cannot close the state store", "err", err)
 	}
 	g.n.mu.Lock()
 	delete(g.n.groups, g.id)

@@ -62,7 +62,7 @@ const (
 	flagNoBackoff  = 1 << 1
 	flagTransfer   = 1 << 2
 	flagAbsent     = 1 << 3 // the responder does not have the group open
-	flagLater      = 1 << 4 // the responder cannot acknowledge the term yet
+	flagRetry      = 1 << 4 // the responder cannot acknowledge the term yet
 	flagUnverified = 1 << 5 // the leader must present its history
 	flagFloor      = 1 << 6 // the voter enforces its vote floor
 )
@@ -104,18 +104,18 @@ func decodeAppend(body []byte, from []byte) (*raft.AppendEntriesRequest, error) 
 	for i := range entries {
 		entries[i] = raft.Log{Index: d.uint(), Term: d.uint(), Type: raft.LogType(d.uint()), Data: d.bytes()}
 		a.Entries[i] = &entries[i]
-		if i > 0 && entries[i].Index != entries[i-1].Index+1 || !plausibleEntry(&entries[i]) {
+		if i > 0 && entries[i].Index != entries[i-1].Index+1 || !validEntry(&entries[i]) {
 			return nil, errFrame
 		}
 	}
 	return a, d.end()
 }
 
-func encodeAppended(r *raft.AppendEntriesResponse) []byte {
+func encodeAppendResponse(r *raft.AppendEntriesResponse) []byte {
 	return appendUints(nil, r.Term, r.LastLog, bit(r.Success, flagSuccess)|bit(r.NoRetryBackoff, flagNoBackoff))
 }
 
-func decodeAppended(body []byte, from []byte, into *raft.AppendEntriesResponse) error {
+func decodeAppendResponse(body []byte, from []byte, into *raft.AppendEntriesResponse) error {
 	d := decoder{b: body}
 	into.RPCHeader = header(from)
 	into.Term, into.LastLog = d.uint(), d.uint()
@@ -139,13 +139,15 @@ func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
 }
 
 // encodeInstallResponse encodes the response to a snapshot install.
-func encodeSaid(term uint64, yes bool) []byte { return appendUints(nil, term, bit(yes, flagSuccess)) }
+func encodeInstallResponse(term uint64, success bool) []byte {
+	return appendUints(nil, term, bit(success, flagSuccess))
+}
 
-func decodeSaid(body []byte) (term uint64, yes bool, err error) {
+func decodeInstallResponse(body []byte) (term uint64, success bool, err error) {
 	d := decoder{b: body}
 	term = d.uint()
-	yes = d.uint()&flagSuccess != 0
-	return term, yes, d.end()
+	success = d.uint()&flagSuccess != 0
+	return term, success, d.end()
 }
 
 func encodeInstall(i *raft.InstallSnapshotRequest) []byte {
@@ -163,14 +165,14 @@ func decodeInstall(body []byte, from []byte) (*raft.InstallSnapshotRequest, []by
 	}
 	i.Configuration = d.bytes()
 	manifest := d.b
-	if d.bad || int64(len(manifest)) != i.Size || !plausibleConfiguration(i.Configuration) {
+	if d.bad || int64(len(manifest)) != i.Size || !validConfiguration(i.Configuration) {
 		return nil, nil, errFrame
 	}
 	return i, manifest, nil
 }
 
 // validEntry rejects entries that would make raft panic.
-func plausibleEntry(l *raft.Log) bool {
+func validEntry(l *raft.Log) bool {
 	if l.Index == 0 || l.Term == 0 {
 		return false
 	}
@@ -178,14 +180,14 @@ func plausibleEntry(l *raft.Log) bool {
 	case raft.LogCommand, raft.LogNoop, raft.LogBarrier:
 		return true
 	case raft.LogConfiguration:
-		return plausibleConfiguration(l.Data)
+		return validConfiguration(l.Data)
 	default: // raft's deprecated peer-change entries
 		return false
 	}
 }
 
 // validConfiguration rejects an encoded configuration that is empty or would make raft panic.
-func plausibleConfiguration(b []byte) (ok bool) {
+func validConfiguration(b []byte) (ok bool) {
 	defer func() { ok = recover() == nil }()
 	return len(raft.DecodeConfiguration(b).Servers) > 0
 }

@@ -42,7 +42,7 @@ func TestCodec(t *testing.T) {
 
 	said := raft.AppendEntriesResponse{RPCHeader: header(leaderName), Term: 7, LastLog: 1 << 40, Success: true, NoRetryBackoff: true}
 	var heard raft.AppendEntriesResponse
-	if err := decodeAppended(encodeAppended(&said), leaderName, &heard); err != nil {
+	if err := decodeAppendResponse(encodeAppendResponse(&said), leaderName, &heard); err != nil {
 		t.Error(err)
 	}
 	if diff := cmp.Diff(said, heard); diff != "" {
@@ -64,7 +64,7 @@ func TestCodec(t *testing.T) {
 		t.Errorf("install: %v, manifest %q (-want +got):\n%s", err, manifest, diff)
 	}
 
-	term, yes, err := decodeSaid(encodeSaid(9, true))
+	term, yes, err := decodeInstallResponse(encodeInstallResponse(9, true))
 	if term != 9 || !yes || err != nil {
 		t.Errorf("said: %d, %v, %v", term, yes, err)
 	}
@@ -103,11 +103,11 @@ func FuzzDecode(f *testing.F) {
 			t.Error("manifest is not the rest")
 		}
 		var r raft.AppendEntriesResponse
-		_ = decodeAppended(b, leaderName, &r)
+		_ = decodeAppendResponse(b, leaderName, &r)
 		_, _ = decodeVote(b, leaderName)
-		_, _, _ = decodeSaid(b)
+		_, _, _ = decodeInstallResponse(b)
 		_, _ = decodeBallot(b)
-		(&beats{of: map[uint32]*beat{0: {}, 1: {term: 1}}}).answered(time.Now(), b, nil)
+		(&heartbeatBatcher{groups: map[uint32]*heartbeatState{0: {}, 1: {term: 1}}}).handleResponse(time.Now(), b, nil)
 		_, _, _ = decodeSnap(b)
 		_, _, _, _ = parseTarget(string(b))
 	})

@@ -82,7 +82,7 @@ func (c *commitFile) advance(index, term uint64) {
 	switch {
 	case first:
 		if err := c.flush(true); err != nil {
-			c.g.slg.Warn("cannot store the commit index; retrying in the background", "err", err)
+			c.g.logger.Warn("cannot store the commit index; retrying in the background", "err", err)
 		}
 		c.syncedTerm.Store(term)
 	case due:
@@ -142,7 +142,7 @@ func (c *commitFile) flushSoon(now time.Time) {
 	c.g.run(func() {
 		defer c.flushing.Store(false)
 		if err := c.flush(durable); err != nil {
-			c.g.slg.Debug("cannot store the commit index", "err", err)
+			c.g.logger.Debug("cannot store the commit index", "err", err)
 		}
 	})
 }

@@ -21,7 +21,7 @@ func (s *logStore) hold(follower string, index uint64) {
 }
 
 // releaseHold makes a hold expire after a short delay, because the follower has yet to receive the entries.
-func (s *logStore) letGo(follower string) {
+func (s *logStore) releaseHold(follower string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h, ok := s.holds[follower]; ok {
@@ -32,13 +32,13 @@ func (s *logStore) letGo(follower string) {
 
 // notePressure records that the write-ahead log is full. For pressureDuration, compaction ignores holds and
 // retains no trailing entries.
-func (s *logStore) press() {
+func (s *logStore) notePressure() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pressed = time.Now()
+	s.pressureAt = time.Now()
 }
 
-const pressTime = 10 * time.Second
+const pressureDuration = 10 * time.Second
 
 // DeleteRange implements raft.LogStore. raft calls it for three purposes:
 //
@@ -59,13 +59,13 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 	case low <= first && high < last:
 		return s.compact(high)
 	case low <= first:
-		return s.empty()
+		return s.removeAll()
 	}
-	s.bury(low)
+	s.markDeleted(low)
 	return nil
 }
 
-func (s *logStore) empty() error {
+func (s *logStore) removeAll() error {
 	s.mu.Lock()
 	s.invalidate()
 	s.mu.Unlock()
@@ -74,7 +74,7 @@ func (s *logStore) empty() error {
 
 // invalidate hides every entry from raft without writing to the disk. The caller holds s.mu.
 func (s *logStore) invalidate() {
-	s.buryLocked(0)
+	s.markDeletedLocked(0)
 	s.dropTo(s.baseIndex)
 	s.obsolete = true
 }
@@ -117,25 +117,25 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 		return s.purge()
 	}
 	high = min(high, s.baseIndex)
-	if time.Since(s.pressed) < pressTime {
+	if time.Since(s.pressureAt) < pressureDuration {
 		clear(s.holds)
 	} else {
 		high = min(high, s.trailing(trailingBytes))
 	}
 	now := time.Now()
 	maps.DeleteFunc(s.holds, func(_ string, h hold) bool { return now.After(h.until) })
-	late := false
+	heldBack := false
 	for _, h := range s.holds {
 		if h.index-1 < high { // also retain the snapshot's last entry, whose term raft looks up
-			high, late = h.index-1, true
+			high, heldBack = h.index-1, true
 		}
 	}
-	nothing := high < s.first
-	if nothing {
-		s.late = late
+	noop := high < s.first
+	if noop {
+		s.heldBack = heldBack
 	}
 	s.mu.Unlock()
-	if nothing {
+	if noop {
 		return nil
 	}
 	if err := s.store.TruncateTo(high + 1); err != nil {
@@ -144,19 +144,19 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropTo(high)
-	s.late = late
+	s.heldBack = heldBack
 	return nil
 }
 
-// overdue reports whether the store has invalidated entries, or entries that were retained for holds that have ended.
+// compactionOverdue reports whether the store has invalidated entries, or entries that were retained for holds that have ended.
 // raft compacts only after a snapshot, and an idle group takes none.
-func (s *logStore) overdue(now time.Time) bool {
+func (s *logStore) compactionOverdue(now time.Time) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.obsolete {
 		return true
 	}
-	if !s.late {
+	if !s.heldBack {
 		return false
 	}
 	for _, h := range s.holds {
@@ -169,33 +169,33 @@ func (s *logStore) overdue(now time.Time) bool {
 
 // trailing returns the highest index that can be removed while retaining n bytes of entries.
 func (s *logStore) trailing(n int64) uint64 {
-	i := len(s.marks)
+	i := len(s.metas)
 	for i > 0 && n > 0 {
 		i--
-		n -= int64(s.marks[i].size) + markBytes
+		n -= int64(s.metas[i].size) + entryOverhead
 	}
 	return s.first + uint64(i) - 1
 }
 
 // entryOverhead is the size accounted for each entry in addition to its data.
-const markBytes = 64
+const entryOverhead = 64
 
 // dropTo discards the metadata of the entries up to index. The caller must hold s.mu.
 func (s *logStore) dropTo(index uint64) {
-	if index < s.first || len(s.marks) == 0 {
+	if index < s.first || len(s.metas) == 0 {
 		return
 	}
-	n := min(index-s.first+1, uint64(len(s.marks)))
-	for i, m := range s.marks[:n] {
+	n := min(index-s.first+1, uint64(len(s.metas)))
+	for i, m := range s.metas[:n] {
 		s.bytes -= int64(m.size)
 		if s.first+uint64(i) > s.baseIndex {
 			s.sinceBase -= int64(m.size)
 		}
 		if m.term == 0 {
-			s.buried--
+			s.deleted--
 		}
 	}
-	s.marks = append([]mark(nil), s.marks[n:]...)
+	s.metas = append([]entryMeta(nil), s.metas[n:]...)
 	s.first += n
 }
 
@@ -205,8 +205,8 @@ func (s *logStore) snapshotAt(index, term uint64) {
 	defer s.mu.Unlock()
 	s.baseIndex, s.baseTerm = index, term
 	s.sinceBase = 0
-	for i := max(index+1, s.first); len(s.marks) > 0 && i <= s.last(); i++ {
-		s.sinceBase += int64(s.marks[i-s.first].size)
+	for i := max(index+1, s.first); len(s.metas) > 0 && i <= s.last(); i++ {
+		s.sinceBase += int64(s.metas[i-s.first].size)
 	}
 	if !s.continuesSnapshot() {
 		s.invalidate()
@@ -214,14 +214,14 @@ func (s *logStore) snapshotAt(index, term uint64) {
 }
 
 // snapshotIndex returns the index of the newest snapshot's last entry.
-func (s *logStore) based() uint64 {
+func (s *logStore) snapshotIndex() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.baseIndex
 }
 
 // sinceSnapshot returns the number and size of the entries after the newest snapshot.
-func (s *logStore) grown() (entries uint64, bytes int64) {
+func (s *logStore) sinceSnapshot() (entries uint64, bytes int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if last := s.last(); last > s.baseIndex {

@@ -105,20 +105,20 @@ func (c *NodeConfig) Validate() error {
 }
 
 func (t *Timings) setDefaults() {
-	def(&t.Heartbeat, 500*time.Millisecond)
-	def(&t.Election, 500*time.Millisecond)
-	def(&t.Lease, min(t.Heartbeat, 500*time.Millisecond))
-	def(&t.Commit, time.Second)
+	setDefault(&t.Heartbeat, 500*time.Millisecond)
+	setDefault(&t.Election, 500*time.Millisecond)
+	setDefault(&t.Lease, min(t.Heartbeat, 500*time.Millisecond))
+	setDefault(&t.Commit, time.Second)
 }
 
 func (c *NodeConfig) setDefaults() {
 	c.Timings.setDefaults()
-	def(&c.QuarantineDir, filepath.Join(filepath.Dir(c.Dir), QuarantineName))
-	def(&c.AppendTimeout, 2*time.Second)
-	def(&c.ProposeTimeout, 10*time.Second)
-	def(&c.SnapshotBytes, 32<<20)
-	def(&c.SnapshotEntries, 65536)
-	def(&c.TrailingBytes, 8<<20)
+	setDefault(&c.QuarantineDir, filepath.Join(filepath.Dir(c.Dir), QuarantineName))
+	setDefault(&c.AppendTimeout, 2*time.Second)
+	setDefault(&c.ProposeTimeout, 10*time.Second)
+	setDefault(&c.SnapshotBytes, 32<<20)
+	setDefault(&c.SnapshotEntries, 65536)
+	setDefault(&c.TrailingBytes, 8<<20)
 	if c.FS == nil {
 		c.FS = vfs.OS
 	}
@@ -130,7 +130,7 @@ func (c *NodeConfig) setDefaults() {
 	}
 }
 
-func def[T comparable](v *T, to T) {
+func setDefault[T comparable](v *T, to T) {
 	var zero T
 	if *v == zero {
 		*v = to

@@ -75,7 +75,7 @@ func (g *Group) majorityInTerm(term uint64) bool {
 		voters++
 		if s.Address == g.trans.LocalAddr() {
 			votes <- true
-		} else if !g.askTerm(s.Address, term, votes) {
+		} else if !g.requestTerm(s.Address, term, votes) {
 			votes <- false
 		}
 	}
@@ -100,7 +100,7 @@ func (g *Group) majorityInTerm(term uint64) bool {
 const maxTermRequests = 1024
 
 // requestTerm sends a heartbeat in the background. Unless it returns false, votes receives the outcome.
-func (g *Group) askTerm(addr raft.ServerAddress, term uint64, votes chan<- bool) bool {
+func (g *Group) requestTerm(addr raft.ServerAddress, term uint64, votes chan<- bool) bool {
 	l, err := g.trans.link(addr)
 	if err != nil || l.termRequests.Load() >= maxTermRequests {
 		return false
@@ -108,7 +108,7 @@ func (g *Group) askTerm(addr raft.ServerAddress, term uint64, votes chan<- bool)
 	return g.n.run(func() {
 		l.termRequests.Add(1)
 		defer l.termRequests.Add(-1)
-		f, err := l.senders[connControl].ask(g.n.cfg.Timings.beatTimeout(), frameHeartbeats, 0, appendUints(nil, uint64(g.id), term))
+		f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0, appendUints(nil, uint64(g.id), term))
 		d := decoder{b: f.body}
 		_, _, current, _, flags := d.uint(), d.uint(), d.uint(), d.uint(), d.uint()
 		votes <- err == nil && !d.bad && current == term && flags&flagSuccess != 0

@@ -97,7 +97,7 @@ func (g *Group) onDiverged(from Server, body []byte) error {
 		return fmt.Errorf("quorum: group %d: record divergence: %w", g.id, err)
 	}
 	g.diverged.Store(true)
-	g.slg.Error("replica diverged from the majority, probably after a volume rollback; quarantining and rebuilding it",
+	g.logger.Error("replica diverged from the majority, probably after a volume rollback; quarantining and rebuilding it",
 		"leader", from.Node, "commit", ours.Commit, "leader_commit", theirs.Commit)
 	if g.cfg.OnDiverged != nil {
 		g.cfg.OnDiverged()

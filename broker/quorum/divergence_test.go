@@ -237,7 +237,7 @@ func TestDivergedCandidateGetsNoVote(t *testing.T) {
 		s := stale.group.State()
 		var granted bool
 		testkit.Eventually(t, "a response to the vote request", func() bool {
-			b, err := stale.group.trans.askVote(frameVote, follower.group.trans.LocalAddr(), encodeVote(s.Term+100, s.Last, s.Term+99, true))
+			b, err := stale.group.trans.sendVoteRequest(frameVote, follower.group.trans.LocalAddr(), encodeVote(s.Term+100, s.Last, s.Term+99, true))
 			granted = b.granted
 			return err == nil
 		})
@@ -371,7 +371,7 @@ func TestEmptyStableFile(t *testing.T) {
 		}
 		s, err := testGroup().openState(path, otherState)
 		if err == nil {
-			err = errors.Join(s.store.Close(), sound(path))
+			err = errors.Join(s.store.Close(), checkBoltFile(path))
 		}
 		if _, damaged := errors.AsType[*DamagedError](err); damaged != otherState || !otherState && err != nil {
 			t.Errorf("other state %v: %v", otherState, err)

@@ -166,7 +166,7 @@ func TestPressure(t *testing.T) {
 					l.mu.RLock()
 					kept := l.bytes
 					l.mu.RUnlock()
-					if n, _ := l.grown(); n > 2 || kept > 100 {
+					if n, _ := l.sinceSnapshot(); n > 2 || kept > 100 {
 						return false
 					}
 				}
@@ -192,7 +192,7 @@ func TestBoltAcrossRestarts(t *testing.T) {
 			}
 			h.start()
 			n := newNode(NodeConfig{Self: h.self(), Dir: filepath.Join(dir, "quorum"), Timings: fast}, h.peer,
-				func(key string) (entries, error) { return log.Entries(key) })
+				func(key string) (entryStore, error) { return log.Entries(key) })
 			if err := n.start(); err != nil {
 				t.Fatal(err)
 			}

@@ -21,17 +21,17 @@ func (t *transport) defersElection(target raft.ServerID, request []byte) bool {
 		return false
 	}
 	servers := g.raft.GetConfiguration().Configuration().Servers
-	objections, asked := make(chan bool, len(servers)), 0
+	objections, sent := make(chan bool, len(servers)), 0
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter && s.ID != target && string(s.ID) != g.n.self && g.n.run(func() {
-			b, err := t.askVote(framePreVote, s.Address, request) // changes no state
-			objections <- err == nil && b.term == 0 || errors.Is(err, errAbsent)
+			b, err := t.sendVoteRequest(framePreVote, s.Address, request) // changes no state
+			objections <- err == nil && b.term == 0 || errors.Is(err, errGroupNotOpen)
 		}) {
-			asked++
+			sent++
 		}
 	}
 	timeout := time.After(election / 2)
-	for range asked {
+	for range sent {
 		select {
 		case objects := <-objections:
 			if objects {

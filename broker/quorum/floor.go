@@ -48,7 +48,7 @@ func (g *Group) mayVoteFor(candidate position) bool {
 func (g *Group) mayCampaign() bool { return g.mayVoteFor(g.log.position()) }
 
 // isEmpty reports whether the replica has neither entries nor a floor.
-func (g *Group) blank() bool { return g.floor.Load() == nil && g.log.position().index == 0 }
+func (g *Group) isEmpty() bool { return g.floor.Load() == nil && g.log.position().index == 0 }
 
 // openFloor loads the floor. An empty replica adopts GroupConfig.MinTerm, so that a deposed leader cannot
 // supply the floor.
@@ -56,7 +56,7 @@ func (g *Group) openFloor() error {
 	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil { // a quarantine has set a later one
 		g.floor.Store(&position{term: binary.BigEndian.Uint64(b), index: binary.BigEndian.Uint64(b[8:])})
 	}
-	if term, _ := g.stable.GetUint64([]byte(keyTerm)); !g.blank() || term >= g.cfg.MinTerm { // 0 if none is stored
+	if term, _ := g.stable.GetUint64([]byte(keyTerm)); !g.isEmpty() || term >= g.cfg.MinTerm { // 0 if none is stored
 		return nil
 	}
 	return g.stable.Set([]byte(keyTerm), binary.BigEndian.AppendUint64(nil, g.cfg.MinTerm))
@@ -65,7 +65,7 @@ func (g *Group) openFloor() error {
 // learnFloor stores a leader's term and commit index as the floor of an empty replica. It precedes the first
 // entry. Only the inbox's loop may call it.
 func (g *Group) learnFloor(floor position) error {
-	if !g.blank() {
+	if !g.isEmpty() {
 		return nil
 	}
 	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, floor.term), floor.index)
@@ -80,8 +80,8 @@ func (g *Group) learnFloor(floor position) error {
 func (s *logStore) position() position {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if last := s.last() - uint64(s.buried); len(s.marks) > s.buried && last > s.baseIndex {
-		return position{term: s.marks[last-s.first].term, index: last}
+	if last := s.last() - uint64(s.deleted); len(s.metas) > s.deleted && last > s.baseIndex {
+		return position{term: s.metas[last-s.first].term, index: last}
 	}
 	return position{term: s.baseTerm, index: s.baseIndex}
 }

@@ -26,7 +26,7 @@ const forcedTermStep = 1000
 // Machine restores only from another server.
 func (g *Group) forceSoleVoter() error {
 	last, _ := g.log.LastIndex() // never fails
-	last = max(last, g.log.based())
+	last = max(last, g.log.snapshotIndex())
 	if !g.cfg.ForceSoleVoter || last == 0 && len(g.cfg.Bootstrap) == 0 {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (g *Group) forceSoleVoter() error {
 		if err := g.forgetDivergence(); err != nil {
 			return err
 		}
-		g.slg.Warn("recovering from a replica that was only partly rebuilt", "entries", last, "of", g.floor.Load().index)
+		g.logger.Warn("recovering from a replica that was only partly rebuilt", "entries", last, "of", g.floor.Load().index)
 		g.quarantined = false
 		g.floor.Store(nil)
 	}
@@ -129,5 +129,5 @@ func (n *Node) hasHistory(id uint32) (bool, error) {
 	if _, err := g.openStores(); err != nil {
 		return false, err
 	}
-	return max(g.log.store.Last(), g.log.based()) > 0, g.stable.close()
+	return max(g.log.store.Last(), g.log.snapshotIndex()) > 0, g.stable.close()
 }

@@ -45,16 +45,16 @@ const (
 	maxBodyBytes = maxManifestBytes + 1<<20
 	// initialBodyBytes is the most that is allocated based on a header alone. The buffer grows as more data
 	// arrives.
-	trustedBytes = 1 << 20
+	initialBodyBytes = 1 << 20
 
 	// writeTimeout is the deadline for writing a small frame. A large frame gets additional time, at
 	// minLinkRate.
 	writeTimeout = 5 * time.Second
-	slowestLink  = 256 << 10 // bytes per second
+	minLinkRate  = 256 << 10 // bytes per second
 )
 
 // frameConn reads and writes frames. Only one goroutine may read; writes are safe for concurrent use.
-type wire struct {
+type frameConn struct {
 	conn net.Conn
 	r    *bufio.Reader
 
@@ -64,12 +64,12 @@ type wire struct {
 	w  *bufio.Writer
 }
 
-func newWire(conn net.Conn) *wire {
-	return &wire{conn: conn, r: bufio.NewReaderSize(conn, 32<<10), w: bufio.NewWriterSize(conn, 32<<10)}
+func newFrameConn(conn net.Conn) *frameConn {
+	return &frameConn{conn: conn, r: bufio.NewReaderSize(conn, 32<<10), w: bufio.NewWriterSize(conn, 32<<10)}
 }
 
 // write sends one frame whose body is the concatenation of parts. After an error the connection is unusable.
-func (c *wire) write(kind frameKind, group uint32, id uint64, parts ...[]byte) error {
+func (c *frameConn) write(kind frameKind, group uint32, id uint64, parts ...[]byte) error {
 	size := 0
 	for _, p := range parts {
 		size += len(p)
@@ -82,7 +82,7 @@ func (c *wire) write(kind frameKind, group uint32, id uint64, parts ...[]byte) e
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	allowed := writeTimeout + time.Duration(size)*time.Second/slowestLink
+	allowed := writeTimeout + time.Duration(size)*time.Second/minLinkRate
 	if err := c.conn.SetWriteDeadline(time.Now().Add(allowed)); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (c *wire) write(kind frameKind, group uint32, id uint64, parts ...[]byte) e
 }
 
 // read returns the next frame. The caller owns its body.
-func (c *wire) read() (frame, error) {
+func (c *frameConn) read() (frame, error) {
 	var head [frameHeaderBytes]byte
 	if _, err := io.ReadFull(c.r, head[:]); err != nil {
 		return frame{}, err
@@ -114,14 +114,14 @@ func (c *wire) read() (frame, error) {
 }
 
 func readBody(r io.Reader, size int) ([]byte, error) {
-	body := make([]byte, min(size, trustedBytes))
-	for have := 0; ; {
-		n, err := io.ReadFull(r, body[have:])
-		have += n
+	body := make([]byte, min(size, initialBodyBytes))
+	for filled := 0; ; {
+		n, err := io.ReadFull(r, body[filled:])
+		filled += n
 		if err != nil {
 			return nil, err
 		}
-		if have == size {
+		if filled == size {
 			return body, nil
 		}
 		grown := make([]byte, min(size, 2*len(body)))
@@ -130,4 +130,4 @@ func readBody(r io.Reader, size int) ([]byte, error) {
 	}
 }
 
-func (c *wire) close() { _ = c.conn.Close() } // the reader observes the close
+func (c *frameConn) close() { _ = c.conn.Close() } // the reader observes the close

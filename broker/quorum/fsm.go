@@ -13,11 +13,11 @@ import (
 // fsm adapts a Machine to raft.FSM. raft calls its methods from one goroutine, but persists snapshots on
 // another.
 type fsm struct {
-	g       *Group
-	machine Machine
-	applied atomic.Uint64
-	from    atomic.Pointer[Server] // sender of the snapshot being installed
-	busy    atomic.Bool            // Machine.Restore is running
+	g         *Group
+	machine   Machine
+	applied   atomic.Uint64
+	from      atomic.Pointer[Server] // sender of the snapshot being installed
+	restoring atomic.Bool            // Machine.Restore is running
 }
 
 var (
@@ -35,7 +35,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if !ok {
 		return errDropped
 	}
-	stop := f.g.watch.begin(watchMachine)
+	stop := f.g.watchdog.begin(watchMachine)
 	f.g.commits.advance(l.Index, l.Term)
 	result := f.machine.Apply(l.Index, l.Term, data)
 	stop(nil)
@@ -43,7 +43,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		f.g.log.store.NoteState(m.ReportState())
 	}
 	f.applied.Store(l.Index)
-	f.g.announcer.applied()
+	f.g.announcer.notify()
 	return result
 }
 
@@ -65,7 +65,7 @@ func (f *fsm) data(l *raft.Log) ([]byte, bool) {
 		if err == nil {
 			return data, true
 		}
-		f.g.watch.begin(watchLog)(err)
+		f.g.watchdog.begin(watchLog)(err)
 		select {
 		case <-f.g.closing:
 			return nil, false
@@ -78,8 +78,8 @@ func (f *fsm) data(l *raft.Log) ([]byte, bool) {
 // applied; otherwise no snapshot could be taken while only the membership changes.
 func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 	f.applied.Store(max(index, f.applied.Load()))
-	f.g.trans.progress.keep(c)
-	f.g.announcer.applied()
+	f.g.trans.progress.retain(c)
+	f.g.announcer.notify()
 }
 
 // Snapshot implements raft.FSM.
@@ -93,51 +93,51 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return frozen{Snapshot: s, applied: f.applied.Load()}, nil
+	return fsmSnapshot{Snapshot: s, applied: f.applied.Load()}, nil
 }
 
 // Restore implements raft.FSM. It passes the incoming snapshot to the state machine, and then makes it the
 // newest snapshot.
 func (f *fsm) Restore(manifest io.ReadCloser) error {
 	defer func() { _ = manifest.Close() }() // an in-memory reader
-	index, data := f.g.snaps.coming()
+	index, data := f.g.snaps.incomingManifest()
 	from := f.from.Load()
 	if index == 0 || from == nil {
 		return errors.New("quorum: no snapshot is being installed")
 	}
-	f.busy.Store(true)
-	defer f.busy.Store(false)
+	f.restoring.Store(true)
+	defer f.restoring.Store(false)
 	if index > f.applied.Load() {
 		if err := f.machine.Restore(index, data, *from); err != nil {
 			return fmt.Errorf("quorum: group %d: restore from %s up to entry %d: %w", f.g.id, from, index, err)
 		}
 		f.applied.Store(index)
 	}
-	return f.g.snaps.restored()
+	return f.g.snaps.publishIncoming()
 }
 
 // fsmSnapshot adapts a Snapshot to raft.FSMSnapshot.
-type frozen struct {
+type fsmSnapshot struct {
 	Snapshot
 
 	applied uint64 // index of the last entry that the state includes
 }
 
 // Persist implements raft.FSMSnapshot.
-func (z frozen) Persist(sink raft.SnapshotSink) error {
+func (z fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	// raft labels the snapshot with its own applied index. That index is behind the state if an install failed after
 	// Machine.Restore, until the install is repeated or the log catches up.
-	own, ok := sink.(*snapSink)
-	if ok && own.meta.Index < z.applied {
+	snap, ok := sink.(*snapSink)
+	if ok && snap.meta.Index < z.applied {
 		return fmt.Errorf("quorum: the state is at entry %d but the log is applied only up to %d; waiting to catch up with the leader",
-			z.applied, own.meta.Index)
+			z.applied, snap.meta.Index)
 	}
 	manifest, err := z.Snapshot.Persist()
 	if err != nil {
 		return err
 	}
 	if ok {
-		own.own, own.history = true, own.s.history()
+		snap.local, snap.history = true, snap.s.history()
 	}
 	_, err = sink.Write(manifest)
 	return err

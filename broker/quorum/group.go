@@ -13,10 +13,10 @@ import (
 
 // Group is this server's replica of one group. It is safe for concurrent use.
 type Group struct {
-	n   *Node
-	id  uint32
-	cfg GroupConfig
-	slg *slog.Logger
+	n      *Node
+	id     uint32
+	cfg    GroupConfig
+	logger *slog.Logger
 
 	raft      *raft.Raft
 	log       *logStore
@@ -25,8 +25,8 @@ type Group struct {
 	fsm       *fsm
 	trans     *transport
 	inbox     *inbox
-	watch     *watch
-	asked     *proposals
+	watchdog  *watchdog
+	proposals *proposals
 	leader    *leadership
 	announcer *announcer
 	commits   *commitFile
@@ -38,22 +38,22 @@ type Group struct {
 	quarantined bool                     // the replica has been emptied after a divergence
 	floor       atomic.Pointer[position] // see floor.go; nil if there is none
 
-	passed   atomic.Uint64 // highest internal raft entry that counts as applied; see applied
-	snapping chan struct{} // semaphore held during a snapshot or compaction
-	snapped  time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
-	election electionTrigger
+	internalApplied atomic.Uint64 // highest internal raft entry that counts as applied; see applied
+	snapshotSem     chan struct{} // semaphore held during a snapshot or compaction
+	lastSnapshot    time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
+	election        electionTrigger
 
 	confirmations confirmations
 
 	transferring atomic.Bool // a leadership transfer is in progress
 
-	members chan struct{} // semaphore held during a membership change
-	closing chan struct{} // closed once Close has tried to transfer the leadership
-	ended   chan struct{} // closed when raft has shut down
-	closed  chan struct{} // closed when the shutdown is complete
-	once    sync.Once
-	running sync.WaitGroup
-	runMu   sync.Mutex // orders calls to run before running.Wait
+	membershipSem chan struct{} // semaphore held during a membership change
+	closing       chan struct{} // closed once Close has tried to transfer the leadership
+	raftStopped   chan struct{} // closed when raft has shut down
+	closed        chan struct{} // closed when the shutdown is complete
+	once          sync.Once
+	running       sync.WaitGroup
+	runMu         sync.Mutex // orders calls to run before running.Wait
 }
 
 // Member is one server of a group. A member that is not a voter is a learner, which replicates the log without
@@ -94,7 +94,7 @@ func (g *Group) State() State {
 	commit := g.raft.CommitIndex()
 	s, leads := g.leadership()
 	s.Applied, s.Commit, s.Last = g.applied(commit), commit, g.raft.LastIndex()
-	s.Voter, s.Restoring = g.voter(), g.fsm.busy.Load()
+	s.Voter, s.Restoring = g.isVoter(), g.fsm.restoring.Load()
 	s.Diverged, s.Rebuilding = g.diverged.Load(), g.quarantined && !g.mayCampaign()
 	s.Unverified = s.Diverged || !leads && !s.LeaderKnown && (commit == 0 || g.admission.rejected.Load())
 	return s
@@ -110,7 +110,7 @@ func (g *Group) Leadership() State {
 // leadership also reports whether raft is in the leader state.
 func (g *Group) leadership() (s State, leads bool) {
 	s.Term = g.raft.CurrentTerm()
-	if stuck := g.watch.stuck(); stuck != nil {
+	if stuck := g.watchdog.stuck(); stuck != nil {
 		s.Stuck = stuck
 	}
 	leads = g.raft.State() == raft.Leader
@@ -134,36 +134,36 @@ func (g *Group) leadership() (s State, leads bool) {
 // order. The caller must not modify data afterwards.
 func (g *Group) Propose(data []byte) *Proposal {
 	if len(data) > MaxEntryBytes {
-		return failed(fmt.Errorf("%w: %d bytes", ErrTooLarge, len(data)))
+		return failedProposal(fmt.Errorf("%w: %d bytes", ErrTooLarge, len(data)))
 	}
-	return g.put(func() raft.ApplyFuture { return g.raft.ApplyLog(raft.Log{Data: data}, 0) })
+	return g.submit(func() raft.ApplyFuture { return g.raft.ApplyLog(raft.Log{Data: data}, 0) })
 }
 
-func (g *Group) put(give func() raft.ApplyFuture) *Proposal {
+func (g *Group) submit(submit func() raft.ApplyFuture) *Proposal {
 	select {
 	case <-g.closing:
-		return failed(ErrClosed)
+		return failedProposal(ErrClosed)
 	default:
 	}
-	if stuck := g.watch.stuck(); stuck != nil {
-		return failed(stuck)
+	if stuck := g.watchdog.stuck(); stuck != nil {
+		return failedProposal(stuck)
 	}
 	if g.raft.State() != raft.Leader {
-		return failed(ErrNotLeader)
+		return failedProposal(ErrNotLeader)
 	}
-	return g.asked.put(give)
+	return g.proposals.put(submit)
 }
 
 // Ready commits a barrier. It returns nil once this server, as the leader, has applied every entry that
 // earlier leaders committed.
 func (g *Group) Ready(ctx context.Context) error {
-	_, err := g.put(func() raft.ApplyFuture {
+	_, err := g.submit(func() raft.ApplyFuture {
 		f := g.raft.Barrier(0)
-		endWith(f, g.ended)
+		setShutdownCh(f, g.raftStopped)
 		return barrier{f}
 	}).Wait(ctx)
 	if err == nil {
-		g.announcer.applied()
+		g.announcer.notify()
 	}
 	return err
 }
@@ -179,7 +179,7 @@ func (g *Group) run(f func()) bool {
 	g.runMu.Lock()
 	defer g.runMu.Unlock()
 	select {
-	case <-g.ended:
+	case <-g.raftStopped:
 		return false
 	default:
 	}
@@ -187,32 +187,32 @@ func (g *Group) run(f func()) bool {
 	return true
 }
 
-func (g *Group) muted() bool { return g.diverged.Load() || g.watch.muted() }
+func (g *Group) muted() bool { return g.diverged.Load() || g.watchdog.muted() }
 
-func (g *Group) proposed(took time.Duration, err error) {
+func (g *Group) observeProposal(took time.Duration, err error) {
 	if m := g.n.cfg.Metrics.Proposed; m != nil {
 		m(g.id, took, err)
 	}
 }
 
 // beginInstall and endInstall bracket the install of a leader's snapshot.
-func (g *Group) installing(i *install) {
+func (g *Group) beginInstall(i *install) {
 	g.fsm.from.Store(&i.from)
 	g.snaps.sender.Store(g.admission.followed)
-	g.slg.Info("installing a snapshot", "from", i.from.String(), "index", i.index)
+	g.logger.Info("installing a snapshot", "from", i.from.String(), "index", i.index)
 }
 
-func (g *Group) installed(index uint64, took time.Duration, err error) {
+func (g *Group) endInstall(index uint64, took time.Duration, err error) {
 	if m := g.n.cfg.Metrics.Installed; m != nil {
 		m(g.id, took, err)
 	}
 	if err != nil {
-		g.slg.Warn("snapshot was not installed; the leader will retry", "index", index, "took", took, "err", err)
+		g.logger.Warn("snapshot was not installed; the leader will retry", "index", index, "took", took, "err", err)
 		return
 	}
-	g.slg.Info("snapshot installed", "index", index, "took", took)
+	g.logger.Info("snapshot installed", "index", index, "took", took)
 }
 
-func (g *Group) damaged(path, reason string, err error) error {
+func (g *Group) damagedError(path, reason string, err error) error {
 	return &DamagedError{Group: g.id, Path: path, Reason: reason, Err: err}
 }

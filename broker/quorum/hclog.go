@@ -52,14 +52,14 @@ func (l *raftLog) Info(msg string, args ...any)  { l.Log(hclog.Info, msg, args..
 func (l *raftLog) Warn(msg string, args ...any)  { l.Log(hclog.Warn, msg, args...) }
 func (l *raftLog) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
-func (l *raftLog) is(level hclog.Level) bool {
+func (l *raftLog) enabled(level hclog.Level) bool {
 	return l.log.Enabled(context.Background(), levelOf(level))
 }
-func (l *raftLog) IsTrace() bool { return l.is(hclog.Trace) }
-func (l *raftLog) IsDebug() bool { return l.is(hclog.Debug) }
-func (l *raftLog) IsInfo() bool  { return l.is(hclog.Info) }
-func (l *raftLog) IsWarn() bool  { return l.is(hclog.Warn) }
-func (l *raftLog) IsError() bool { return l.is(hclog.Error) }
+func (l *raftLog) IsTrace() bool { return l.enabled(hclog.Trace) }
+func (l *raftLog) IsDebug() bool { return l.enabled(hclog.Debug) }
+func (l *raftLog) IsInfo() bool  { return l.enabled(hclog.Info) }
+func (l *raftLog) IsWarn() bool  { return l.enabled(hclog.Warn) }
+func (l *raftLog) IsError() bool { return l.enabled(hclog.Error) }
 
 func (l *raftLog) ImpliedArgs() []any { return l.args }
 func (l *raftLog) With(args ...any) hclog.Logger {

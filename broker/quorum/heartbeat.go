@@ -7,7 +7,7 @@ import (
 )
 
 // maxHeartbeats limits the number of groups in one heartbeat frame.
-const maxBeats = 4096
+const maxHeartbeats = 4096
 
 // heartbeat is a heartbeat received from a leader.
 type heartbeat struct {
@@ -23,23 +23,23 @@ func (h *heartbeat) rpc() raft.RPC {
 // handleHeartbeats responds to a frame of heartbeats. It only reads raft's state, so a group with a slow disk
 // delays neither its leader's lease nor the other groups in the frame. Each group's inbox delivers the
 // heartbeat to raft afterwards.
-func (n *Node) heartbeats(c *inbound, f frame) {
+func (n *Node) handleHeartbeats(c *inbound, f frame) {
 	d := decoder{b: f.body}
-	answer := make([]byte, 0, 2*len(f.body))
+	body := make([]byte, 0, 2*len(f.body))
 	now := time.Now()
-	for beats := 0; len(d.b) > 0; beats++ {
+	for count := 0; len(d.b) > 0; count++ {
 		id, term := d.uint(), d.uint()
-		if d.bad || id > maxGroup || beats > maxBeats {
+		if d.bad || id > maxGroup || count > maxHeartbeats {
 			c.close()
 			return
 		}
 		g := n.Group(uint32(id))
 		if g == nil || g.raft.State() == raft.Shutdown {
-			answer = appendUints(answer, id, term, 0, 0, flagAbsent)
+			body = appendUints(body, id, term, 0, 0, flagAbsent)
 			continue
 		}
 		if !g.admitted(c, term) {
-			answer = appendUints(answer, id, term, 0, 0, flagUnverified|flagLater)
+			body = appendUints(body, id, term, 0, 0, flagUnverified|flagRetry)
 			continue
 		}
 		current := g.raft.CurrentTerm()
@@ -47,10 +47,10 @@ func (n *Node) heartbeats(c *inbound, f frame) {
 			g.inbox.putHeartbeat(&heartbeat{conn: c, term: term, received: now})
 		}
 		// A new term is not acknowledged until the main loop has stored it.
-		flags := bit(term == current, flagSuccess) | bit(term > current, flagLater)
-		answer = appendUints(answer, id, term, current, g.raft.LastIndex(), flags)
+		flags := bit(term == current, flagSuccess) | bit(term > current, flagRetry)
+		body = appendUints(body, id, term, current, g.raft.LastIndex(), flags)
 	}
-	c.answer(f, frameOK, answer)
+	c.respond(f, frameOK, body)
 }
 
 // putHeartbeat records the latest heartbeat of the highest term. It never blocks.
@@ -67,7 +67,7 @@ func (b *inbox) putHeartbeat(h *heartbeat) {
 func (b *inbox) deliverHeartbeat() {
 	if h := b.heartbeat.Load(); h != b.delivered {
 		b.delivered = h
-		_, _ = b.ask(h.rpc(), nil) // the leader already has its response
+		_, _ = b.dispatch(h.rpc(), nil) // the leader already has its response
 	}
 }
 
@@ -97,5 +97,5 @@ func (b *inbox) deliverHeartbeatDuring(busy raft.RPC) {
 	b.delivered = h
 	rpc := h.rpc()
 	rpc.RespChan = make(chan raft.RPCResponse, 1)
-	b.g.trans.beat(rpc)
+	b.g.trans.fastHeartbeat(rpc)
 }

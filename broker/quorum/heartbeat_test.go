@@ -46,10 +46,10 @@ func sendHeartbeat(t *testing.T, from, to *host, term uint64) bool {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	serving.Go(func() {
-		to.node.heartbeats(&inbound{wire: newWire(far), from: from.self(), name: from.group.trans.self},
+		to.node.handleHeartbeats(&inbound{frameConn: newFrameConn(far), from: from.self(), name: from.group.trans.self},
 			frame{kind: frameHeartbeats, body: appendUints(nil, 1, term)})
 	})
-	f, err := newWire(near).read()
+	f, err := newFrameConn(near).read()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func blockMainLoop(t *testing.T, leader, h *host) (release func()) {
 	_, release = h.disk.Hold(faultfs.OpDatasync, inWAL)
 	t.Cleanup(release)
 	leader.group.Propose([]byte("blocked"))
-	testkit.Eventually(t, "the write to start", func() bool { return h.group.watch.since[watchLog].Load() != 0 })
+	testkit.Eventually(t, "the write to start", func() bool { return h.group.watchdog.since[watchLog].Load() != 0 })
 	return release
 }
 

@@ -37,8 +37,8 @@ func (g *Group) tagTerm(first *raft.Log) error {
 	return nil
 }
 
-func markOf(term uint64, typ raft.LogType, data []byte) mark {
-	m := mark{term: term, size: uint32(len(data)), typ: typ}
+func metaOf(term uint64, typ raft.LogType, data []byte) entryMeta {
+	m := entryMeta{term: term, size: uint32(len(data)), typ: typ}
 	if typ == raft.LogNoop && len(data) == termIDBytes {
 		m.termID = binary.BigEndian.Uint64(data)
 	}
@@ -91,7 +91,7 @@ func (s *logStore) extend(h *lineage.History, term uint64) {
 	if h.Last+1 < s.first || h.Last >= s.last() {
 		return
 	}
-	for _, m := range s.marks[h.Last+1-s.first:] {
+	for _, m := range s.metas[h.Last+1-s.first:] {
 		if m.term == 0 || m.term < term { // truncated, or left over from before a snapshot install
 			return
 		}

@@ -17,7 +17,7 @@ const (
 
 // withVerification runs a leader's request. If the follower requires the leader's history, it presents the
 // history and repeats the request.
-func (t *transport) verified(l *link, term uint64, request func() error) error {
+func (t *transport) withVerification(l *link, term uint64, request func() error) error {
 	err := request()
 	if errors.Is(err, errUnverified) {
 		if err = t.presentHistory(l, term); err == nil {
@@ -34,7 +34,7 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 	if !t.leads(term) { // otherwise the history may include a successor's entries
 		return ErrNotLeader
 	}
-	f, err := l.senders[connControl].ask(g.n.cfg.Timings.beatTimeout(), frameHistory, g.id, appendUints(nil, term), history)
+	f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHistory, g.id, appendUints(nil, term), history)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 		return err
 	}
 	accepted, confirm := flags&flagSuccess != 0, false
-	t.progress.change(raft.ServerID(l.name), term, func(f *follower) {
+	t.progress.update(raft.ServerID(l.name), term, func(f *follower) {
 		if f.session != session { // it restarted, possibly with a shorter log
 			*f = follower{term: term, session: session}
 		}
@@ -58,7 +58,7 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 	if confirm {
 		g.run(func() {
 			if err := t.confirmDivergence(l, term, session, commit); err != nil {
-				g.slg.Warn("a replica rejects this leader's history", "replica", l.to.String(), "err", err)
+				g.logger.Warn("a replica rejects this leader's history", "replica", l.to.String(), "err", err)
 			}
 		})
 	}
@@ -78,8 +78,8 @@ func (t *transport) confirmDivergence(l *link, term, session, commit uint64) err
 	if !t.leads(term) {
 		return ErrNotLeader
 	}
-	t.progress.change(raft.ServerID(l.name), term, func(f *follower) { f.diverged = f.diverged || f.session == session })
-	_, err := l.senders[connControl].ask(g.n.cfg.Timings.beatTimeout(), frameDiverged, g.id, appendUints(nil, session, commit), history)
+	t.progress.update(raft.ServerID(l.name), term, func(f *follower) { f.diverged = f.diverged || f.session == session })
+	_, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameDiverged, g.id, appendUints(nil, session, commit), history)
 	return err
 }
 

@@ -52,7 +52,7 @@ type request struct {
 type install struct {
 	term, index uint64
 	from        Server
-	asking      []request
+	waiters     []request
 }
 
 func newInbox(g *Group) *inbox { return &inbox{g: g, wake: make(chan struct{}, 1)} }
@@ -63,7 +63,7 @@ func (b *inbox) put(c *inbound, f frame) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
-		return errAbsent
+		return errGroupNotOpen
 	}
 	if f.kind == frameInstall {
 		i, _, err := decodeInstall(f.body, c.name)
@@ -71,10 +71,10 @@ func (b *inbox) put(c *inbound, f frame) error {
 			return err
 		}
 		if b.install != nil && b.install.term == i.Term && b.install.index == i.LastLogIndex && b.install.from == c.from {
-			b.install.asking = append(b.install.asking, request{c: c, f: frame{group: f.group, id: f.id}})
+			b.install.waiters = append(b.install.waiters, request{c: c, f: frame{group: f.group, id: f.id}})
 			return nil
 		}
-		r.install = &install{term: i.Term, index: i.LastLogIndex, from: c.from, asking: []request{{c: c, f: frame{group: f.group, id: f.id}}}}
+		r.install = &install{term: i.Term, index: i.LastLogIndex, from: c.from, waiters: []request{{c: c, f: frame{group: f.group, id: f.id}}}}
 	}
 	if len(b.queue) >= inboxRequests || len(b.queue) > 0 && b.bytes+len(f.body) > inboxBytes {
 		return errInboxFull
@@ -103,8 +103,8 @@ func (b *inbox) supersede(from Server) {
 			return false
 		}
 		b.bytes -= len(r.f.body)
-		for _, asks := range r.install.asking {
-			b.g.n.run(func() { asks.c.refuse(asks.f, errSuperseded) })
+		for _, waiter := range r.install.waiters {
+			b.g.n.run(func() { waiter.c.respondError(waiter.f, errSuperseded) })
 		}
 		return true
 	})
@@ -143,12 +143,12 @@ func (b *inbox) loop() {
 		}
 		if r.install != nil {
 			b.handleInstall(r)
-		} else if r.c.over.Load() {
+		} else if r.c.closed.Load() {
 			continue
 		} else if body, err := b.handle(r); err != nil {
-			r.c.refuse(r.f, err)
+			r.c.respondError(r.f, err)
 		} else {
-			r.c.answer(r.f, frameOK, body)
+			r.c.respond(r.f, frameOK, body)
 		}
 	}
 	b.mu.Lock()
@@ -157,7 +157,7 @@ func (b *inbox) loop() {
 	b.queue = nil
 	b.mu.Unlock()
 	for _, r := range rest {
-		r.c.refuse(r.f, errAbsent)
+		r.c.respondError(r.f, errGroupNotOpen)
 	}
 }
 
@@ -175,17 +175,17 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		if response == nil {
 			return nil, err
 		}
-		return encodeAppended(response), err
+		return encodeAppendResponse(response), err
 	case frameVote, framePreVote:
-		answer, err := b.vote(r)
-		return answer.encode(), err
+		result, err := b.vote(r)
+		return result.encode(), err
 	case frameDiverged:
 		return nil, b.g.onDiverged(r.c.from, r.f.body)
 	case frameTimeoutNow:
 		if !b.g.mayLead() { // raft would start an election even on a server that must not lead
 			return nil, ErrNotVoter
 		}
-		_, err := b.ask(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(r.c.name)}}, nil)
+		_, err := b.dispatch(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(r.c.name)}}, nil)
 		return nil, err
 	default:
 		return nil, errFrame
@@ -196,8 +196,8 @@ func (b *inbox) handle(r request) ([]byte, error) {
 func (b *inbox) appendEntries(request *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
 	a := new(rewriteAppend(*request, b.g.log.view(request.PrevLogEntry)))
 	b.commitAhead(a)
-	answer, err := b.ask(raft.RPC{Command: a}, nil)
-	response, ok := answer.(*raft.AppendEntriesResponse)
+	result, err := b.dispatch(raft.RPC{Command: a}, nil)
+	response, ok := result.(*raft.AppendEntriesResponse)
 	if !ok {
 		return nil, orUnexpected(err)
 	}
@@ -216,26 +216,26 @@ func orUnexpected(err error) error {
 
 // dispatch passes a request to raft's main loop and waits for the response. It calls onTick, if not nil, every
 // progressEvery. Only loop's goroutine may call it.
-func (b *inbox) ask(rpc raft.RPC, meanwhile func()) (any, error) {
+func (b *inbox) dispatch(rpc raft.RPC, onTick func()) (any, error) {
 	// Unbuffered: the main loop cannot finish the request during deliverHeartbeatDuring.
-	answers := make(chan raft.RPCResponse)
-	rpc.RespChan = answers
+	responses := make(chan raft.RPCResponse)
+	rpc.RespChan = responses
 	var tick <-chan time.Time
-	if meanwhile != nil {
+	if onTick != nil {
 		ticker := time.NewTicker(progressEvery)
 		defer ticker.Stop()
 		tick = ticker.C
 	}
-	give, closing := b.g.trans.incoming, b.g.closing
+	incoming, closing := b.g.trans.incoming, b.g.closing
 	var wake chan struct{}
 	for {
 		select {
-		case give <- rpc:
+		case incoming <- rpc:
 			// raft responds exactly once, and cannot shut down until that is received.
-			give, closing, wake = nil, nil, b.wake
+			incoming, closing, wake = nil, nil, b.wake
 		case <-wake:
 			b.deliverHeartbeatDuring(rpc)
-		case a := <-answers:
+		case a := <-responses:
 			select {
 			case <-b.g.closing: // the stores may have dropped the request's writes
 				return nil, ErrClosed
@@ -243,7 +243,7 @@ func (b *inbox) ask(rpc raft.RPC, meanwhile func()) (any, error) {
 				return a.Response, a.Error
 			}
 		case <-tick:
-			meanwhile()
+			onTick()
 		case <-closing:
 			return nil, ErrClosed
 		}
@@ -253,7 +253,7 @@ func (b *inbox) ask(rpc raft.RPC, meanwhile func()) (any, error) {
 // handleInstall makes raft install a snapshot. A snapshot that this replica has already passed is acknowledged
 // without installing it. raft would otherwise roll back to it and discard entries that the leader has counted.
 func (b *inbox) handleInstall(r request) {
-	if !slices.ContainsFunc(b.asking(r.install), func(asks request) bool { return !asks.c.over.Load() }) {
+	if !slices.ContainsFunc(b.waiters(r.install), func(waiter request) bool { return !waiter.c.closed.Load() }) {
 		b.finishInstall(r.install)
 		return // every requester has disconnected; the leader retries, perhaps with a newer snapshot
 	}
@@ -269,28 +269,28 @@ func (b *inbox) handleInstall(r request) {
 		term, done, err = b.commitUpTo(i)
 	default:
 		began := time.Now()
-		b.g.installing(r.install)
-		var answer any
-		answer, err = b.ask(raft.RPC{Command: i, Reader: bytes.NewReader(manifest)}, func() {
-			for _, asks := range b.asking(r.install) {
-				asks.c.answer(asks.f, frameProgress, nil)
+		b.g.beginInstall(r.install)
+		var result any
+		result, err = b.dispatch(raft.RPC{Command: i, Reader: bytes.NewReader(manifest)}, func() {
+			for _, waiter := range b.waiters(r.install) {
+				waiter.c.respond(waiter.f, frameProgress, nil)
 			}
 		})
-		if said, ok := answer.(*raft.InstallSnapshotResponse); ok && err == nil {
-			term, done = said.Term, said.Success
+		if response, ok := result.(*raft.InstallSnapshotResponse); ok && err == nil {
+			term, done = response.Term, response.Success
 		} else {
 			err = orUnexpected(err)
 		}
 		if err == nil && done { // the snapshot replaces the entries that could not be stored
-			b.g.watch.forgetFailure(watchLog)
+			b.g.watchdog.forgetFailure(watchLog)
 		}
-		b.g.installed(i.LastLogIndex, time.Since(began), err)
+		b.g.endInstall(i.LastLogIndex, time.Since(began), err)
 	}
-	for _, asks := range b.finishInstall(r.install) {
+	for _, waiter := range b.finishInstall(r.install) {
 		if err != nil {
-			asks.c.refuse(asks.f, err)
+			waiter.c.respondError(waiter.f, err)
 		} else {
-			asks.c.answer(asks.f, frameOK, encodeSaid(term, done))
+			waiter.c.respond(waiter.f, frameOK, encodeInstallResponse(term, done))
 		}
 	}
 }
@@ -315,11 +315,11 @@ func (b *inbox) finishInstall(i *install) []request {
 	if b.install == i {
 		b.install = nil
 	}
-	return i.asking
+	return i.waiters
 }
 
-func (b *inbox) asking(i *install) []request {
+func (b *inbox) waiters(i *install) []request {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return append([]request(nil), i.asking...)
+	return append([]request(nil), i.waiters...)
 }

@@ -218,7 +218,7 @@ func TestSnapshotWaitsForOneInProgress(t *testing.T) {
 		}
 		g.endSnapshot()
 		testkit.Must(t, g.Snapshot(t.Context()))
-		if g.log.based() == 0 {
+		if g.log.snapshotIndex() == 0 {
 			t.Error("no snapshot was taken")
 		}
 	})

@@ -9,10 +9,10 @@ import (
 // leadership reports leadership changes to the group's owner. It follows raft's notifications, except that a
 // stuck group is reported as not leading.
 type leadership struct {
-	g       *Group
-	changes chan bool     // raft's NotifyCh; raft blocks while it is full
-	wake    chan struct{} // signals that the group became stuck or recovered
-	told    Leadership    // the last reported value; used only by loop
+	g        *Group
+	changes  chan bool     // raft's NotifyCh; raft blocks while it is full
+	wake     chan struct{} // signals that the group became stuck or recovered
+	reported Leadership    // the last reported value; used only by loop
 }
 
 // leadershipChanges is the number of notifications that can be queued before raft blocks.
@@ -28,30 +28,30 @@ func (l *leadership) loop() {
 		select {
 		case leads = <-l.changes:
 		case <-l.wake:
-		case <-l.g.ended:
-			l.tell(false)
+		case <-l.g.raftStopped:
+			l.report(false)
 			return
 		}
-		l.tell(leads && l.g.watch.stuck() == nil)
+		l.report(leads && l.g.watchdog.stuck() == nil)
 	}
 }
 
-func (l *leadership) tell(leading bool) {
-	if leading == l.told.Leading {
+func (l *leadership) report(leading bool) {
+	if leading == l.reported.Leading {
 		return
 	}
 	if leading {
-		l.told.Term = l.g.raft.CurrentTerm()
+		l.reported.Term = l.g.raft.CurrentTerm()
 	}
-	l.told.Leading = leading
+	l.reported.Leading = leading
 	l.g.announcer.leading.Store(leading)
-	l.g.announcer.applied() // announce the entries committed before the flag was set
-	l.g.slg.Info("leadership", "leading", leading, "term", l.told.Term)
+	l.g.announcer.notify() // announce the entries committed before the flag was set
+	l.g.logger.Info("leadership", "leading", leading, "term", l.reported.Term)
 	if m := l.g.n.cfg.Metrics.Leadership; m != nil {
 		m(l.g.id, leading)
 	}
 	if l.g.cfg.OnLeader != nil {
-		l.g.cfg.OnLeader(l.told)
+		l.g.cfg.OnLeader(l.reported)
 	}
 }
 
@@ -61,12 +61,12 @@ func (g *Group) stuckChanged(stuck *StuckError) {
 		m(g.id, stuck != nil)
 	}
 	if stuck != nil {
-		g.slg.Error("Raft group is stuck on this broker; another replica can take over leadership", "err", error(stuck))
+		g.logger.Error("Raft group is stuck on this broker; another replica can take over leadership", "err", error(stuck))
 		if stuck.Err == nil { // after an error, raft completes the proposals with a more precise result
-			g.asked.giveUp(time.Now())
+			g.proposals.expire(time.Now())
 		}
 	} else {
-		g.slg.Info("Raft group is no longer stuck")
+		g.logger.Info("Raft group is no longer stuck")
 	}
 	select {
 	case g.leader.wake <- struct{}{}:
@@ -78,9 +78,9 @@ func (g *Group) stuckChanged(stuck *StuckError) {
 // contact only at random intervals of one to two timeouts. The trigger forces that check
 // when it is due, and earlier if the leader's connection closed, as it does after a crash.
 type electionTrigger struct {
-	since   time.Time // the leader contact for which stagger was chosen
-	stagger time.Duration
-	lowered bool
+	lastContact time.Time // the leader contact for which stagger was chosen
+	stagger     time.Duration
+	lowered     bool
 }
 
 // checkLeaderContact is called by the node's ticker.
@@ -93,16 +93,16 @@ func (g *Group) checkLeaderContact(now time.Time) {
 		i.reset(g)
 		return
 	}
-	if contact != i.since { // the leader is alive; choose a new random delay, so that followers time out at different moments
+	if contact != i.lastContact { // the leader is alive; choose a new random delay, so that followers time out at different moments
 		i.reset(g)
-		i.since, i.stagger = contact, g.n.random(t.Heartbeat/4)
+		i.lastContact, i.stagger = contact, g.n.random(t.Heartbeat/4)
 	}
 	// Until the limit, only raft's own randomized check applies, because a busy host delays heartbeats.
 	limit := t.Heartbeat * 3 / 2
-	if s, err := ParseServer(string(leader)); err == nil && g.n.heard.gone(s) {
+	if s, err := ParseServer(string(leader)); err == nil && g.n.inbound.isDisconnected(s) {
 		limit = max(t.Lease, t.Heartbeat/2)
 	}
-	if now.Sub(contact) < limit+i.stagger || i.lowered || !g.voter() {
+	if now.Sub(contact) < limit+i.stagger || i.lowered || !g.isVoter() {
 		return
 	}
 	// Lowering the timeout makes raft check immediately. reset restores it, because a leader derives its
@@ -111,7 +111,7 @@ func (g *Group) checkLeaderContact(now time.Time) {
 	c := g.raft.ReloadableConfig()
 	c.HeartbeatTimeout = min(limit, t.loweredHeartbeat())
 	if err := g.raft.ReloadConfig(c); err != nil {
-		g.slg.Debug("cannot lower the Raft heartbeat timeout", "err", err)
+		g.logger.Debug("cannot lower the Raft heartbeat timeout", "err", err)
 	}
 }
 
@@ -128,6 +128,6 @@ func (i *electionTrigger) reset(g *Group) {
 	c := g.raft.ReloadableConfig()
 	c.HeartbeatTimeout = g.n.cfg.Timings.Heartbeat
 	if err := g.raft.ReloadConfig(c); err != nil {
-		g.slg.Debug("cannot restore the Raft heartbeat timeout", "err", err)
+		g.logger.Debug("cannot restore the Raft heartbeat timeout", "err", err)
 	}
 }

@@ -16,11 +16,11 @@ import (
 type link struct {
 	termRequests atomic.Int32 // outstanding calls of requestTerm
 
-	node    *Node
-	to      Server
-	name    []byte // the server's raft id
-	senders [connKinds]peerSender
-	beats   beats
+	node       *Node
+	to         Server
+	name       []byte // the server's raft id
+	senders    [connKinds]peerSender
+	heartbeats heartbeatBatcher
 }
 
 func newLink(n *Node, to Server) *link {
@@ -28,7 +28,7 @@ func newLink(n *Node, to Server) *link {
 	for i := range l.senders {
 		l.senders[i] = peerSender{link: l, kind: connKind(i), calls: map[uint64]*call{}}
 	}
-	l.beats = beats{link: l, wake: make(chan struct{}, 1), of: map[uint32]*beat{}}
+	l.heartbeats = heartbeatBatcher{link: l, wake: make(chan struct{}, 1), groups: map[uint32]*heartbeatState{}}
 	return l
 }
 
@@ -64,14 +64,14 @@ func parseTarget(s string) (kind connKind, to, from string, err error) {
 }
 
 // dialPeer opens a connection and waits for the acceptor's hello.
-func (n *Node) dialPeer(to Server, kind connKind) (*wire, error) {
+func (n *Node) dialPeer(to Server, kind connKind) (*frameConn, error) {
 	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
 	defer cancel()
 	conn, err := n.dialer.Dial(ctx, to.Node, peer.KindRaft, target(kind, to, n.cfg.Self)+offerHistory(n.process))
 	if err != nil {
 		return nil, fmt.Errorf("%w: dial %s: %w", errConnection, to, err)
 	}
-	c := newWire(conn)
+	c := newFrameConn(conn)
 	if !n.track(conn, nil) {
 		c.close()
 		return nil, ErrClosed

@@ -13,7 +13,7 @@ import (
 )
 
 // entryStore is the part of wal.Entries that a group uses.
-type entries interface {
+type entryStore interface {
 	First() uint64
 	Last() uint64
 	Get(index uint64) (wal.Entry, error)
@@ -29,31 +29,31 @@ type entries interface {
 // of entries can therefore wait for a state machine or a follower without using memory.
 type logStore struct {
 	g     *Group
-	store entries
+	store entryStore
 	// onStored is called after each write by StoreLogs.
-	stored func(n, bytes int, took time.Duration, err error)
+	onStored func(n, bytes int, took time.Duration, err error)
 
 	purging iolock.Mutex // serializes purge; disk I/O; before mu
 
 	mu    sync.RWMutex
 	first uint64 // index of metas[0]
-	marks []mark
+	metas []entryMeta
 	// baseIndex and baseTerm identify the newest snapshot's last entry, which raft may request after it is
 	// compacted.
 	baseIndex, baseTerm uint64
 	bytes               int64 // data size of all entries in metas
 	sinceBase           int64 // data size of the entries after baseIndex
-	buried              int   // number of deleted entries, which form a suffix of metas
+	deleted             int   // number of deleted entries, which form a suffix of metas
 	holds               map[string]hold
-	late                bool // a hold limited the last compaction
+	heldBack            bool // a hold limited the last compaction
 	obsolete            bool // every entry in store is invalid and awaits purge
-	pressed             time.Time
+	pressureAt          time.Time
 	closed              bool
 }
 
 // entryMeta is an entry without its data. Term 0 marks a deleted entry that raft still counts as part of its
 // log. It matches no real entry, so raft eventually overwrites it.
-type mark struct {
+type entryMeta struct {
 	term   uint64
 	termID uint64 // set on the first entry of a tagged term
 	size   uint32
@@ -67,9 +67,9 @@ var (
 
 // openLog loads the metadata of the stored entries. baseIndex and baseTerm identify the newest snapshot's last
 // entry.
-func openLog(g *Group, store entries, baseIndex, baseTerm uint64) (*logStore, error) {
+func openLog(g *Group, store entryStore, baseIndex, baseTerm uint64) (*logStore, error) {
 	s := &logStore{
-		g: g, store: store, stored: func(int, int, time.Duration, error) {},
+		g: g, store: store, onStored: func(int, int, time.Duration, error) {},
 		baseIndex: baseIndex, baseTerm: baseTerm, holds: map[string]hold{},
 	}
 	first, last := store.First(), store.Last()
@@ -77,15 +77,15 @@ func openLog(g *Group, store entries, baseIndex, baseTerm uint64) (*logStore, er
 		return s, nil
 	}
 	if first > baseIndex+1 {
-		return nil, g.damaged("the write-ahead log", fmt.Sprintf("entries begin at %d, the snapshot ends at %d", first, baseIndex), nil)
+		return nil, g.damagedError("the write-ahead log", fmt.Sprintf("entries begin at %d, the snapshot ends at %d", first, baseIndex), nil)
 	}
 	s.first = first
 	for i := first; i <= last; i++ {
 		e, err := store.Get(i)
 		if err != nil {
-			return nil, g.damaged("the write-ahead log", fmt.Sprintf("entry %d of %d to %d", i, first, last), err)
+			return nil, g.damagedError("the write-ahead log", fmt.Sprintf("entry %d of %d to %d", i, first, last), err)
 		}
-		s.push(markOf(e.Term, raft.LogType(e.Type), e.Data))
+		s.push(metaOf(e.Term, raft.LogType(e.Type), e.Data))
 	}
 	if !s.continuesSnapshot() { // an install was interrupted; purge follows later, because the disk may be full
 		s.invalidate()
@@ -98,22 +98,22 @@ func openLog(g *Group, store entries, baseIndex, baseTerm uint64) (*logStore, er
 // if they end before the snapshot or conflict with it. The caller holds s.mu.
 func (s *logStore) continuesSnapshot() bool {
 	switch {
-	case len(s.marks) == 0:
+	case len(s.metas) == 0:
 		return true
 	case s.last() < s.baseIndex:
 		return false
 	case s.first <= s.baseIndex:
-		return s.marks[s.baseIndex-s.first].term == s.baseTerm
+		return s.metas[s.baseIndex-s.first].term == s.baseTerm
 	}
-	return s.marks[0].term >= s.baseTerm || s.marks[0].term == 0 // term 0: a write is replacing the entry
+	return s.metas[0].term >= s.baseTerm || s.metas[0].term == 0 // term 0: a write is replacing the entry
 }
 
 // push appends an entry's metadata. The caller must hold s.mu, unless s is not shared yet.
-func (s *logStore) push(m mark) {
-	if s.first+uint64(len(s.marks)) > s.baseIndex {
+func (s *logStore) push(m entryMeta) {
+	if s.first+uint64(len(s.metas)) > s.baseIndex {
 		s.sinceBase += int64(m.size)
 	}
-	s.marks = append(s.marks, m)
+	s.metas = append(s.metas, m)
 	s.bytes += int64(m.size)
 }
 
@@ -124,7 +124,7 @@ func (s *logStore) IsMonotonic() bool { return true }
 func (s *logStore) FirstIndex() (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if len(s.marks) == 0 {
+	if len(s.metas) == 0 {
 		return 0, nil
 	}
 	return s.first, nil
@@ -138,24 +138,24 @@ func (s *logStore) LastIndex() (uint64, error) {
 }
 
 func (s *logStore) last() uint64 {
-	if len(s.marks) == 0 {
+	if len(s.metas) == 0 {
 		return 0
 	}
-	return s.first + uint64(len(s.marks)) - 1
+	return s.first + uint64(len(s.metas)) - 1
 }
 
-func (s *logStore) at(index uint64) (mark, bool) {
+func (s *logStore) at(index uint64) (entryMeta, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if len(s.marks) > 0 && index >= s.first && index <= s.last() {
-		return s.marks[index-s.first], true
+	if len(s.metas) > 0 && index >= s.first && index <= s.last() {
+		return s.metas[index-s.first], true
 	}
 	// Return a placeholder for the snapshot's last entry, so that its term can be matched as PrevLogTerm.
 	// Index 1 is excluded, because raft would send the placeholder as an entry.
 	if index > 1 && index == s.baseIndex {
-		return mark{term: s.baseTerm, typ: raft.LogNoop}, true
+		return entryMeta{term: s.baseTerm, typ: raft.LogNoop}, true
 	}
-	return mark{}, false
+	return entryMeta{}, false
 }
 
 // contains reports whether the log has an entry with this index and term.
@@ -209,10 +209,10 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	began := time.Now()
-	stop := s.g.watch.begin(watchLog)
+	stop := s.g.watchdog.begin(watchLog)
 	size, offered, err := s.write(logs)
 	stop(err)
-	s.stored(len(logs), size, time.Since(began), err)
+	s.onStored(len(logs), size, time.Since(began), err)
 	if err != nil && offered { // the next leader may commit the followers' copies
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
@@ -240,35 +240,35 @@ func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 			return size, false, err
 		}
 	}
-	s.bury(from)
+	s.markDeleted(from)
 	offered = s.g.trans.sendAhead(logs)
 	if err := s.store.Append(batch); err != nil {
 		return size, offered, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.marks) == 0 || from < s.first {
-		s.marks, s.bytes, s.sinceBase, s.buried, s.first = nil, 0, 0, 0, from
+	if len(s.metas) == 0 || from < s.first {
+		s.metas, s.bytes, s.sinceBase, s.deleted, s.first = nil, 0, 0, 0, from
 	} else {
-		s.cut(from)
+		s.truncateMetas(from)
 	}
 	for _, l := range logs {
-		s.push(markOf(l.Term, l.Type, l.Data))
+		s.push(metaOf(l.Term, l.Type, l.Data))
 	}
 	return size, offered, nil
 }
 
 // markDeleted marks the entries from an index onwards as deleted. raft still counts them until it stores their
 // replacements.
-func (s *logStore) bury(from uint64) {
+func (s *logStore) markDeleted(from uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.buryLocked(from)
+	s.markDeletedLocked(from)
 }
 
-func (s *logStore) buryLocked(from uint64) {
-	for i := max(from, s.first); len(s.marks) > 0 && i <= s.last(); i++ {
-		m := &s.marks[i-s.first]
+func (s *logStore) markDeletedLocked(from uint64) {
+	for i := max(from, s.first); len(s.metas) > 0 && i <= s.last(); i++ {
+		m := &s.metas[i-s.first]
 		if m.term == 0 {
 			continue
 		}
@@ -276,16 +276,16 @@ func (s *logStore) buryLocked(from uint64) {
 		if i > s.baseIndex {
 			s.sinceBase -= int64(m.size)
 		}
-		*m = mark{typ: raft.LogNoop}
-		s.buried++
+		*m = entryMeta{typ: raft.LogNoop}
+		s.deleted++
 	}
 }
 
 // hasDeleted reports whether raft counts entries that are deleted. The server must not lead while it does.
-func (s *logStore) torn() bool {
+func (s *logStore) hasDeleted() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.buried > 0
+	return s.deleted > 0
 }
 
 // view returns what rewriteAppend needs for a request whose entries follow the index prev.
@@ -294,15 +294,15 @@ func (s *logStore) view(prev uint64) logView {
 	defer s.mu.RUnlock()
 	return logView{
 		snapshotIndex: s.baseIndex, snapshotTerm: s.baseTerm,
-		prevDeleted: prev >= s.first && prev-s.first < uint64(len(s.marks)) && s.marks[prev-s.first].term == 0,
+		prevDeleted: prev >= s.first && prev-s.first < uint64(len(s.metas)) && s.metas[prev-s.first].term == 0,
 	}
 }
 
 // truncateMetas discards the metadata from an index onwards. All of those entries must be marked as deleted.
-func (s *logStore) cut(from uint64) {
+func (s *logStore) truncateMetas(from uint64) {
 	if from <= s.last() {
-		s.buried -= int(s.last() - from + 1)
-		s.marks = s.marks[:from-s.first]
+		s.deleted -= int(s.last() - from + 1)
+		s.metas = s.metas[:from-s.first]
 	}
 }
 

@@ -91,14 +91,14 @@ func TestLogStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantTerms(t, s, map[uint64]uint64{1: 1, 2: 1, 3: 1, 4: 0, 5: 0})
-	if s.store.Last() != 5 || !s.torn() {
-		t.Errorf("the store ends at %d, torn: %v", s.store.Last(), s.torn())
+	if s.store.Last() != 5 || !s.hasDeleted() {
+		t.Errorf("the store ends at %d, torn: %v", s.store.Last(), s.hasDeleted())
 	}
 	if err := store(t, s, 2, 4, 4); err != nil {
 		t.Fatal(err)
 	}
 	wantTerms(t, s, map[uint64]uint64{1: 1, 2: 1, 3: 1, 4: 2})
-	if s.torn() {
+	if s.hasDeleted() {
 		t.Error("torn after it was mended")
 	}
 	// Compaction ends at the snapshot, whatever raft says.
@@ -110,7 +110,7 @@ func TestLogStore(t *testing.T) {
 	if err := s.GetLog(2, &l); err != nil || l.Term != 1 {
 		t.Errorf("the snapshot's last entry: %+v, %v", l, err)
 	}
-	if n, _ := s.grown(); n != 2 {
+	if n, _ := s.sinceSnapshot(); n != 2 {
 		t.Errorf("grown by %d entries", n)
 	}
 	// A snapshot was installed in the middle: what raft believes in beyond it is buried.
@@ -123,7 +123,7 @@ func TestLogStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantTerms(t, s, map[uint64]uint64{4: 3, 5: 3, 6: 3})
-	if _, bytes := s.grown(); bytes != s.bytes {
+	if _, bytes := s.sinceSnapshot(); bytes != s.bytes {
 		t.Errorf("%d of %d bytes are new", bytes, s.bytes)
 	}
 	s.close()
@@ -167,17 +167,17 @@ func TestHolds(t *testing.T) {
 	if first, _ := s.FirstIndex(); first != 4 {
 		t.Errorf("first entry %d, want the last one of the snapshot that is installed", first)
 	}
-	if now := time.Now(); s.overdue(now) || !s.overdue(now.Add(holdTime+time.Second)) {
+	if now := time.Now(); s.compactionOverdue(now) || !s.compactionOverdue(now.Add(holdTime+time.Second)) {
 		t.Error("what the install kept is to go once it has ended, and not before")
 	}
-	s.press()
+	s.notePressure()
 	if err := s.compact(8); err != nil {
 		t.Fatal(err)
 	}
 	if first, _ := s.FirstIndex(); first != 9 {
 		t.Errorf("first entry under pressure %d", first)
 	}
-	if s.overdue(time.Now().Add(time.Hour)) {
+	if s.compactionOverdue(time.Now().Add(time.Hour)) {
 		t.Error("nothing is left to go")
 	}
 }
@@ -214,7 +214,7 @@ func TestLogBehindSnapshot(t *testing.T) {
 			t.Fatalf("entries behind the snapshot: %v", err)
 		}
 		wantTerms(t, s, map[uint64]uint64{51: 2, 52: 2, 53: 2})
-		if s.torn() {
+		if s.hasDeleted() {
 			t.Error("it believes in entries that are gone")
 		}
 		if data, err := s.load(52, 2); err != nil || string(data) != "entry 52 of 2" {

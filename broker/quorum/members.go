@@ -44,12 +44,14 @@ func (g *Group) member(s Server) (Member, bool) {
 }
 
 // isVoter reports whether this server is a voter in the latest configuration.
-func (g *Group) voter() bool {
+func (g *Group) isVoter() bool {
 	return hasVoter(g.raft.GetConfiguration().Configuration(), raft.ServerID(g.n.self))
 }
 
 // mayLead reports whether this server may become the leader.
-func (g *Group) mayLead() bool { return g.voter() && !g.muted() && !g.log.torn() && g.mayCampaign() }
+func (g *Group) mayLead() bool {
+	return g.isVoter() && !g.muted() && !g.log.hasDeleted() && g.mayCampaign()
+}
 
 // CaughtUp reports whether a member has responded recently and lacks only a few entries, and returns its lag
 // in entries. It returns false unless this server leads.
@@ -78,19 +80,19 @@ func (g *Group) AddLearner(ctx context.Context, s Server) error {
 	if err := s.Validate(); err != nil {
 		return err
 	}
-	return g.change(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
+	return g.changeMembership(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		if _, ok := g.member(s); ok {
 			return nil, nil
 		}
 		// A response may have arrived after the server's removal, and it may have deleted its replica since.
-		g.trans.progress.keep(g.raft.GetConfiguration().Configuration())
+		g.trans.progress.retain(g.raft.GetConfiguration().Configuration())
 		return g.raft.AddNonvoter(raft.ServerID(s.String()), raft.ServerAddress(s.String()), 0, timeout), nil
 	})
 }
 
 // Promote makes a learner a voter. It returns ErrBehind if the learner has not caught up.
 func (g *Group) Promote(ctx context.Context, s Server) error {
-	return g.change(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
+	return g.changeMembership(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		switch m, ok := g.member(s); {
 		case !ok:
 			return nil, fmt.Errorf("%w: %s", ErrNotMember, s)
@@ -106,7 +108,7 @@ func (g *Group) Promote(ctx context.Context, s Server) error {
 
 // Demote makes a voter a learner.
 func (g *Group) Demote(ctx context.Context, s Server) error {
-	return g.change(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
+	return g.changeMembership(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		switch m, ok := g.member(s); {
 		case !ok:
 			return nil, fmt.Errorf("%w: %s", ErrNotMember, s)
@@ -119,7 +121,7 @@ func (g *Group) Demote(ctx context.Context, s Server) error {
 
 // Remove removes a member. A leader that removes itself steps down.
 func (g *Group) Remove(ctx context.Context, s Server) error {
-	return g.change(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
+	return g.changeMembership(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		if _, ok := g.member(s); !ok {
 			return nil, nil
 		}
@@ -146,9 +148,9 @@ func (t *transport) awaitRemoval(id raft.ServerID, args *raft.AppendEntriesReque
 
 // changeMembership performs one membership change and waits for its commit. submit returns a nil future if no
 // change is needed.
-func (g *Group) change(ctx context.Context, ask func(timeout time.Duration) (raft.IndexFuture, error)) error {
+func (g *Group) changeMembership(ctx context.Context, submit func(timeout time.Duration) (raft.IndexFuture, error)) error {
 	select {
-	case g.members <- struct{}{}:
+	case g.membershipSem <- struct{}{}:
 	case <-g.closing:
 		return ErrClosed
 	case <-ctx.Done():
@@ -156,10 +158,10 @@ func (g *Group) change(ctx context.Context, ask func(timeout time.Duration) (raf
 	}
 	done := make(chan error, 1)
 	if !g.run(func() {
-		defer func() { <-g.members }()
-		done <- g.changeNow(ask)
+		defer func() { <-g.membershipSem }()
+		done <- g.changeMembershipNow(submit)
 	}) {
-		<-g.members
+		<-g.membershipSem
 		return ErrClosed
 	}
 	select {
@@ -170,21 +172,21 @@ func (g *Group) change(ctx context.Context, ask func(timeout time.Duration) (raf
 	}
 }
 
-func (g *Group) changeNow(ask func(timeout time.Duration) (raft.IndexFuture, error)) error {
-	if stuck := g.watch.stuck(); stuck != nil {
+func (g *Group) changeMembershipNow(submit func(timeout time.Duration) (raft.IndexFuture, error)) error {
+	if stuck := g.watchdog.stuck(); stuck != nil {
 		return stuck
 	}
-	if g.raft.State() != raft.Leader || g.asked.paused.Load() {
+	if g.raft.State() != raft.Leader || g.proposals.paused.Load() {
 		return ErrNotLeader
 	}
-	f, err := ask(g.n.cfg.ProposeTimeout)
+	f, err := submit(g.n.cfg.ProposeTimeout)
 	if f == nil || err != nil {
 		return err
 	}
-	endWith(f, g.ended)
+	setShutdownCh(f, g.raftStopped)
 	err = f.Error()
 	if errors.Is(err, raft.ErrEnqueueTimeout) {
 		return fmt.Errorf("%w: the previous membership change is not committed yet", ErrBusy)
 	}
-	return outcome(err)
+	return proposalError(err)
 }

@@ -165,7 +165,7 @@ func TestReaddedLearnerMustCatchUpAgain(t *testing.T) {
 		removed := Server{Node: "removed", Instance: "x"}
 		c.change("add it", func(g *Group) error {
 			if _, added := g.member(removed); !added { // a response that arrives after the removal
-				g.trans.progress.matched(raft.ServerID(removed.String()), g.raft.CurrentTerm(), g.raft.LastIndex())
+				g.trans.progress.recordMatch(raft.ServerID(removed.String()), g.raft.CurrentTerm(), g.raft.LastIndex())
 			}
 			return g.AddLearner(t.Context(), removed)
 		})

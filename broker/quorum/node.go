@@ -23,13 +23,13 @@ type Node struct {
 	self   string
 	dialer dialer
 	// entriesOf opens a group's log.
-	entriesOf func(key string) (entries, error)
+	entriesOf func(key string) (entryStore, error)
 
-	began  time.Time
-	lived  atomic.Int64    // nanoseconds on the watchdogs' clock; see advanceClock
-	ctx    context.Context // canceled by Close
-	cancel context.CancelFunc
-	heard  heard
+	began      time.Time
+	watchClock atomic.Int64    // nanoseconds on the watchdogs' clock; see advanceClock
+	ctx        context.Context // canceled by Close
+	cancel     context.CancelFunc
+	inbound    inboundConns
 
 	process     uint64                       // random; distinguishes this Node from other runs of the same server
 	quarantined atomic.Pointer[[]Divergence] // written under scanning
@@ -79,7 +79,7 @@ func NewNode(cfg NodeConfig) (*Node, error) {
 		return nil, err
 	}
 	log := cfg.WAL
-	n := newNode(cfg, cfg.Peer, func(key string) (entries, error) { return log.Entries(key) })
+	n := newNode(cfg, cfg.Peer, func(key string) (entryStore, error) { return log.Entries(key) })
 	if err := n.start(); err != nil {
 		return nil, err
 	}
@@ -87,12 +87,12 @@ func NewNode(cfg NodeConfig) (*Node, error) {
 	return n, nil
 }
 
-func newNode(cfg NodeConfig, d dialer, entriesOf func(string) (entries, error)) *Node {
+func newNode(cfg NodeConfig, d dialer, entriesOf func(string) (entryStore, error)) *Node {
 	cfg.setDefaults()
 	n := &Node{
 		cfg: cfg, self: cfg.Self.String(), dialer: d, entriesOf: entriesOf, began: time.Now(), process: randomID(),
-		heard:  heard{open: map[heardOn]*inbound{}, lost: map[Server]time.Time{}},
-		groups: map[uint32]*Group{}, links: map[Server]*link{}, conns: map[net.Conn]struct{}{},
+		inbound: inboundConns{open: map[inboundKey]*inbound{}, disconnected: map[Server]time.Time{}},
+		groups:  map[uint32]*Group{}, links: map[Server]*link{}, conns: map[net.Conn]struct{}{},
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -153,17 +153,17 @@ func (n *Node) tick() {
 	last := n.began
 	for n.untilTick() {
 		now := time.Now()
-		n.live(now.Sub(last))
+		n.advanceClock(now.Sub(last))
 		last = now
 		for _, g := range n.list() {
-			g.watch.check(now)
+			g.watchdog.check(now)
 			g.checkLeaderContact(now)
 			g.commits.flushSoon(now)
-			g.asked.giveUp(now.Add(-n.cfg.ProposeTimeout))
-			entries, bytes := g.log.grown()
+			g.proposals.expire(now.Add(-n.cfg.ProposeTimeout))
+			entries, bytes := g.log.sinceSnapshot()
 			if entries >= n.cfg.SnapshotEntries || bytes >= n.cfg.SnapshotBytes {
 				g.snapshotSoon()
-			} else if g.log.overdue(now) {
+			} else if g.log.compactionOverdue(now) {
 				g.compactSoon()
 			}
 		}
@@ -172,8 +172,8 @@ func (n *Node) tick() {
 
 // advanceClock adds the time between two ticks to the watchdogs' clock. A much longer gap than expected means
 // that this process was paused, and pending operations may have finished meanwhile, so the gap is capped.
-func (n *Node) live(gap time.Duration) {
-	n.lived.Add(int64(min(gap, 3*n.cfg.Timings.pace())))
+func (n *Node) advanceClock(gap time.Duration) {
+	n.watchClock.Add(int64(min(gap, 3*n.cfg.Timings.tickInterval())))
 }
 
 // Pressure implements wal.Config.Pressure. It makes the groups with the given keys snapshot and compact, so
@@ -181,7 +181,7 @@ func (n *Node) live(gap time.Duration) {
 func (n *Node) Pressure(keys []string) {
 	for _, key := range keys {
 		if g := n.groupOf(key); g != nil {
-			g.pressed()
+			g.relievePressure()
 		}
 	}
 }

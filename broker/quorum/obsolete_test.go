@@ -39,7 +39,7 @@ func installOverConflict(t *testing.T) (*cluster, *host) {
 	}
 	failLogWrites(old)
 	c.nw.Rejoin(old.name)
-	testkit.Eventually(t, "the snapshot to be stored", func() bool { return old.group.log.based() > 0 })
+	testkit.Eventually(t, "the snapshot to be stored", func() bool { return old.group.log.snapshotIndex() > 0 })
 	return c, old
 }
 
@@ -62,7 +62,7 @@ func expectCatchUp(c *cluster, h *host) {
 
 func expectLogEndsAtSnapshot(t *testing.T, g *Group) {
 	t.Helper()
-	if last, snapshot := g.State().Last, g.log.based(); last != snapshot {
+	if last, snapshot := g.State().Last, g.log.snapshotIndex(); last != snapshot {
 		t.Errorf("the log ends at %d, want the snapshot's index %d", last, snapshot)
 	}
 }
@@ -97,7 +97,7 @@ func TestCatchesUpAfterEmptyingLogFails(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, old := installOverConflict(t)
-		if !old.group.log.torn() {
+		if !old.group.log.hasDeleted() {
 			t.Error("the replica could be elected with entries that the snapshot has replaced")
 		}
 		old.disk.Heal()
@@ -159,13 +159,13 @@ func TestLogKeepsOnlyEntriesThatContinueSnapshot(t *testing.T) {
 				if tt.kept {
 					return
 				}
-				if !s.overdue(time.Now()) {
+				if !s.compactionOverdue(time.Now()) {
 					t.Error("no compaction is due")
 				}
 				// Removing only the entries up to the snapshot would hide the conflict from the next open.
 				testkit.Must(t, s.compact(tt.index))
-				if last := s.store.Last(); last != 0 || s.overdue(time.Now()) {
-					t.Errorf("after compaction the store ends at %d, due again: %v", last, s.overdue(time.Now()))
+				if last := s.store.Last(); last != 0 || s.compactionOverdue(time.Now()) {
+					t.Errorf("after compaction the store ends at %d, due again: %v", last, s.compactionOverdue(time.Now()))
 				}
 			})
 		}
@@ -177,7 +177,7 @@ func TestLogKeepsOnlyEntriesThatContinueSnapshot(t *testing.T) {
 func TestRepeatedSnapshotDoesNotInvalidateLog(t *testing.T) {
 	s, _ := testLog(t, 2)
 	testkit.Must(t, store(t, s, 2, 3, 5))
-	s.bury(3)
+	s.markDeleted(3)
 	s.snapshotAt(2, 1)
 	if s.isObsolete() {
 		t.Error("the log was invalidated")

@@ -65,12 +65,12 @@ func (n *Node) release(id uint32) {
 
 func (n *Node) newGroup(id uint32, cfg GroupConfig) *Group {
 	g := &Group{
-		n: n, id: id, cfg: cfg, slg: n.cfg.Log.With("group", id), session: randomID(),
-		members: make(chan struct{}, 1), snapping: make(chan struct{}, 1),
-		closing: make(chan struct{}), ended: make(chan struct{}), closed: make(chan struct{}),
+		n: n, id: id, cfg: cfg, logger: n.cfg.Log.With("group", id), session: randomID(),
+		membershipSem: make(chan struct{}, 1), snapshotSem: make(chan struct{}, 1),
+		closing: make(chan struct{}), raftStopped: make(chan struct{}), closed: make(chan struct{}),
 	}
-	g.watch = &watch{g: g}
-	g.asked = newProposals(g)
+	g.watchdog = &watchdog{g: g}
+	g.proposals = newProposals(g)
 	g.leader = newLeadership(g)
 	g.announcer = newAnnouncer(g)
 	g.trans = newTransport(g)
@@ -110,7 +110,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 	if err := g.startRaft(); err != nil {
 		return nil, err
 	}
-	g.running.Go(g.asked.loop)
+	g.running.Go(g.proposals.loop)
 	g.running.Go(g.leader.loop)
 	g.running.Go(g.inbox.loop)
 	g.running.Go(g.announcer.loop)
@@ -131,7 +131,7 @@ func (g *Group) openStores() (manifest []byte, err error) {
 		return nil, err
 	}
 	if m := g.n.cfg.Metrics.Stored; m != nil {
-		g.log.stored = func(n, bytes int, took time.Duration, err error) { m(g.id, n, bytes, took, err) }
+		g.log.onStored = func(n, bytes int, took time.Duration, err error) { m(g.id, n, bytes, took, err) }
 	}
 	g.fsm = &fsm{g: g, machine: g.cfg.Machine}
 	g.fsm.applied.Store(base)
@@ -144,7 +144,7 @@ func (g *Group) openEntries() (manifest []byte, err error) {
 	newest, manifest, path, err := readSnaps(fsys, dir)
 	switch {
 	case errors.Is(err, errSnap):
-		return nil, g.damaged(path, "snapshot", err)
+		return nil, g.damagedError(path, "snapshot", err)
 	case err != nil:
 		return nil, fmt.Errorf("quorum: group %d: snapshot: %w", g.id, err)
 	}
@@ -159,7 +159,7 @@ func (g *Group) openEntries() (manifest []byte, err error) {
 	if g.log, err = openLog(g, store, base, baseTerm); err != nil {
 		return nil, err
 	}
-	g.snaps = &snapStore{g: g, fs: fsys, dir: dir, taken: g.log.snapshotAt}
+	g.snaps = &snapStore{g: g, fs: fsys, dir: dir, onPublish: g.log.snapshotAt}
 	if newest != nil {
 		g.snaps.newest, g.snaps.terms = newest.SnapshotMeta, newest.terms
 	}
@@ -169,15 +169,15 @@ func (g *Group) openEntries() (manifest []byte, err error) {
 
 // openState opens the state store. It must exist if the replica has any other state, because this server might
 // otherwise vote twice in a term.
-func (g *Group) openState(path string, other bool) (*stableStore, error) {
+func (g *Group) openState(path string, hasOtherState bool) (*stableStore, error) {
 	info, err := g.n.cfg.FS.Stat(path)
-	if err == nil && info.Size() == 0 && !other { // earlier releases did not create the file atomically
+	if err == nil && info.Size() == 0 && !hasOtherState { // earlier releases did not create the file atomically
 		err = g.n.cfg.FS.Remove(path)
 	}
-	created := err != nil || info.Size() == 0 && !other
+	created := err != nil || info.Size() == 0 && !hasOtherState
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && other:
-		return nil, g.damaged(path, "the file is missing", nil)
+	case errors.Is(err, fs.ErrNotExist) && hasOtherState:
+		return nil, g.damagedError(path, "the file is missing", nil)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
@@ -186,14 +186,14 @@ func (g *Group) openState(path string, other bool) (*stableStore, error) {
 		return nil, fmt.Errorf("quorum: group %d: create %s: %w", g.id, path, err)
 	}
 	if err != nil {
-		return nil, g.damaged(path, "state store", err)
+		return nil, g.damagedError(path, "state store", err)
 	}
 	s, err := openStable(g, store, path)
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	if other && s.cached[keyTerm] == nil {
-		return nil, errors.Join(g.damaged(path, "the log has entries but no term is stored", nil), store.Close())
+	if hasOtherState && s.cached[keyTerm] == nil {
+		return nil, errors.Join(g.damagedError(path, "the log has entries but no term is stored", nil), store.Close())
 	}
 	return s, nil
 }
@@ -201,7 +201,7 @@ func (g *Group) openState(path string, other bool) (*stableStore, error) {
 func (g *Group) startRaft() (err error) {
 	defer func() { // raft panics if it cannot read the log
 		if p := recover(); p != nil {
-			err = g.damaged("the write-ahead log", fmt.Sprint(p), nil)
+			err = g.damagedError("the write-ahead log", fmt.Sprint(p), nil)
 		}
 	}()
 	t := g.n.cfg.Timings
@@ -214,7 +214,7 @@ func (g *Group) startRaft() (err error) {
 	c.ShutdownOnRemove = false
 	c.NoSnapshotRestoreOnStart, c.NoLegacyTelemetry = true, true
 	c.NotifyCh = g.leader.changes
-	c.Logger = &raftLog{log: g.slg}
+	c.Logger = &raftLog{log: g.logger}
 	if err := g.bootstrap(); err != nil {
 		return fmt.Errorf("quorum: group %d: bootstrap: %w", g.id, err)
 	}
@@ -233,7 +233,7 @@ func (g *Group) startRaft() (err error) {
 // bootstrap writes the first entry, which lists the initial voters, unless this server has already taken part
 // in the group. It can resume after an interruption.
 func (g *Group) bootstrap() error {
-	if len(g.cfg.Bootstrap) == 0 || g.log.store.Last() > 0 || g.log.baseIndex > 0 || !g.stable.fresh() {
+	if len(g.cfg.Bootstrap) == 0 || g.log.store.Last() > 0 || g.log.baseIndex > 0 || !g.stable.isFresh() {
 		return nil
 	}
 	var c raft.Configuration

@@ -21,11 +21,11 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	}
 	p := &pipeline{
 		t: t, link: l, id: id,
-		flying: make(chan *appended, pipelineDepth),
-		landed: make(chan raft.AppendFuture),
-		ahead:  make(chan []*raft.Log),
-		closed: make(chan struct{}),
-		broken: make(chan struct{}),
+		inFlight:  make(chan *appendFuture, pipelineDepth),
+		completed: make(chan raft.AppendFuture),
+		ahead:     make(chan []*raft.Log),
+		closed:    make(chan struct{}),
+		broken:    make(chan struct{}),
 	}
 	if !t.g.run(p.loop) {
 		return nil, ErrClosed
@@ -36,15 +36,15 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 // pipeline implements raft.AppendPipeline. It sends requests to one follower and delivers the responses in
 // order.
 type pipeline struct {
-	t      *transport
-	link   *link
-	id     raft.ServerID
-	flying chan *appended
-	landed chan raft.AppendFuture
-	closed chan struct{}
-	broken chan struct{} // closed when loop ends, as it does after a failed request
-	once   sync.Once
-	ahead  chan []*raft.Log // loop receives from it only while no request is in flight
+	t         *transport
+	link      *link
+	id        raft.ServerID
+	inFlight  chan *appendFuture
+	completed chan raft.AppendFuture
+	closed    chan struct{}
+	broken    chan struct{} // closed when loop ends, as it does after a failed request
+	once      sync.Once
+	ahead     chan []*raft.Log // loop receives from it only while no request is in flight
 
 	mu    iolock.Mutex              // serializes sending
 	next  raft.AppendEntriesRequest // follows raft's last request; has no entries
@@ -52,18 +52,18 @@ type pipeline struct {
 }
 
 // appendFuture is a pipelined request and its response. It implements raft.AppendFuture.
-type appended struct {
+type appendFuture struct {
 	start time.Time
 	args  *raft.AppendEntriesRequest
 	resp  *raft.AppendEntriesResponse
-	sent  entriesSent
+	sent  pendingAppend
 	err   error
 }
 
-func (a *appended) Error() error                          { return a.err }
-func (a *appended) Start() time.Time                      { return a.start }
-func (a *appended) Request() *raft.AppendEntriesRequest   { return a.args }
-func (a *appended) Response() *raft.AppendEntriesResponse { return a.resp }
+func (a *appendFuture) Error() error                          { return a.err }
+func (a *appendFuture) Start() time.Time                      { return a.start }
+func (a *appendFuture) Request() *raft.AppendEntriesRequest   { return a.args }
+func (a *appendFuture) Response() *raft.AppendEntriesResponse { return a.resp }
 
 // AppendEntries implements raft.AppendPipeline. It sends all entries, in several requests if necessary, because raft
 // would not send a remainder before its next entry or Timings.Commit. It waits while too many requests are in flight.
@@ -72,7 +72,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		if p.t.g.muted() {
 			return nil, errMuted
 		}
-		a := &appended{start: time.Now(), args: new(rest), resp: new(raft.AppendEntriesResponse)}
+		a := &appendFuture{start: time.Now(), args: new(rest), resp: new(raft.AppendEntriesResponse)}
 		if err := p.send(a); err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func lastOf(args *raft.AppendEntriesRequest) (index, term uint64) {
 }
 
 // send starts a request, and leaves in a.args the entries that fit it.
-func (p *pipeline) send(a *appended) (err error) {
+func (p *pipeline) send(a *appendFuture) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if early := p.takeSentAhead(a.args); early != nil {
@@ -113,9 +113,9 @@ func (p *pipeline) send(a *appended) (err error) {
 }
 
 // enqueue passes a request that was sent to loop.
-func (p *pipeline) enqueue(a *appended) error {
+func (p *pipeline) enqueue(a *appendFuture) error {
 	select {
-	case p.flying <- a:
+	case p.inFlight <- a:
 		return nil
 	case <-p.broken:
 	case <-p.closed:
@@ -126,7 +126,7 @@ func (p *pipeline) enqueue(a *appended) error {
 }
 
 // Consumer implements raft.AppendPipeline.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.landed }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.completed }
 
 // Close implements raft.AppendPipeline.
 func (p *pipeline) Close() error {
@@ -141,9 +141,9 @@ func (p *pipeline) loop() {
 	p.t.addPipeline(p)
 	defer p.t.removePipeline(p)
 	for {
-		var a *appended
+		var a *appendFuture
 		select {
-		case a = <-p.flying:
+		case a = <-p.inFlight:
 		case logs := <-p.ahead:
 			p.sendAhead(logs)
 			continue
@@ -155,7 +155,7 @@ func (p *pipeline) loop() {
 		// An error leaves the response empty, which raft treats as a rejection.
 		a.err = p.t.await(a.sent, a.resp)
 		select {
-		case p.landed <- a:
+		case p.completed <- a:
 		case <-p.closed:
 			return
 		case <-p.t.g.closing:

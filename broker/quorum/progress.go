@@ -9,15 +9,15 @@ import (
 
 // progress tracks each follower's replication progress on the leader, which raft does not expose.
 type progress struct {
-	mu sync.Mutex
-	of map[raft.ServerID]follower
+	mu        sync.Mutex
+	followers map[raft.ServerID]follower
 }
 
 type follower struct {
-	term    uint64 // the leader term to which the other fields apply
-	match   uint64
-	told    uint64 // highest commit index sent to the follower
-	contact time.Time
+	term       uint64 // the leader term to which the other fields apply
+	match      uint64
+	sentCommit uint64 // highest commit index sent to the follower
+	contact    time.Time
 
 	session   uint64    // the follower's Group.session; 0 before a history check
 	confirmed time.Time // start of the last confirmDivergence
@@ -25,24 +25,24 @@ type follower struct {
 }
 
 // recordMatch records that a follower has the entries up to match.
-func (p *progress) matched(id raft.ServerID, term, match uint64) {
-	p.change(id, term, func(f *follower) { f.match, f.contact = max(f.match, match), time.Now() })
+func (p *progress) recordMatch(id raft.ServerID, term, match uint64) {
+	p.update(id, term, func(f *follower) { f.match, f.contact = max(f.match, match), time.Now() })
 }
 
 // recordSentCommit records that a commit index is being sent to a follower.
-func (p *progress) tell(id raft.ServerID, term, commit uint64) {
-	p.change(id, term, func(f *follower) { f.told = max(f.told, commit) })
+func (p *progress) recordSentCommit(id raft.ServerID, term, commit uint64) {
+	p.update(id, term, func(f *follower) { f.sentCommit = max(f.sentCommit, commit) })
 }
 
 // resetSentCommit records that the follower may not have received the commit index.
-func (p *progress) untell(id raft.ServerID, term uint64) {
-	p.change(id, term, func(f *follower) { f.told = 0 })
+func (p *progress) resetSentCommit(id raft.ServerID, term uint64) {
+	p.update(id, term, func(f *follower) { f.sentCommit = 0 })
 }
 
-func (p *progress) change(id raft.ServerID, term uint64, change func(*follower)) {
+func (p *progress) update(id raft.ServerID, term uint64, change func(*follower)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	f := p.of[id]
+	f := p.followers[id]
 	if f.term > term {
 		return
 	}
@@ -50,28 +50,28 @@ func (p *progress) change(id raft.ServerID, term uint64, change func(*follower))
 		f = follower{term: term}
 	}
 	change(&f)
-	p.of[id] = f
+	p.followers[id] = f
 }
 
 // at returns a follower's progress, if any was recorded in the term.
 func (p *progress) at(id raft.ServerID, term uint64) (follower, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	f, ok := p.of[id]
+	f, ok := p.followers[id]
 	return f, ok && f.term == term
 }
 
 // retain discards the progress of servers that are not in the configuration.
-func (p *progress) keep(c raft.Configuration) {
+func (p *progress) retain(c raft.Configuration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id := range p.of {
+	for id := range p.followers {
 		found := false
 		for _, s := range c.Servers {
 			found = found || s.ID == id
 		}
 		if !found {
-			delete(p.of, id)
+			delete(p.followers, id)
 		}
 	}
 }

@@ -20,7 +20,7 @@ type Proposal struct {
 	err    error
 }
 
-func failed(err error) *Proposal {
+func failedProposal(err error) *Proposal {
 	p := &Proposal{done: make(chan struct{})}
 	p.finish(nil, err)
 	return p

@@ -28,7 +28,7 @@ type proposals struct {
 	mu      sync.Mutex // also held during the non-blocking submit to raft, which fixes the order
 	waiting []pending
 	wake    chan struct{}
-	gone    bool // loop has ended
+	stopped bool // loop has ended
 
 	paused atomic.Bool // new entries are rejected during a leadership transfer
 }
@@ -41,12 +41,12 @@ type pending struct {
 func newProposals(g *Group) *proposals { return &proposals{g: g, wake: make(chan struct{}, 1)} }
 
 // put calls submit, which passes an entry or a barrier to raft, and queues the resulting future.
-func (q *proposals) put(give func() raft.ApplyFuture) *Proposal {
+func (q *proposals) put(submit func() raft.ApplyFuture) *Proposal {
 	p := &Proposal{done: make(chan struct{}), began: time.Now()}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.gone:
+	case q.stopped:
 		p.finish(nil, ErrClosed)
 		return p
 	case q.paused.Load():
@@ -56,7 +56,7 @@ func (q *proposals) put(give func() raft.ApplyFuture) *Proposal {
 		p.finish(nil, ErrBusy)
 		return p
 	}
-	q.waiting = append(q.waiting, pending{p: p, future: q.expect(give())})
+	q.waiting = append(q.waiting, pending{p: p, future: q.bindToShutdown(submit())})
 	select {
 	case q.wake <- struct{}{}:
 	default: // already signalled
@@ -74,12 +74,12 @@ func (q *proposals) idle() bool {
 // bindToShutdown makes a future fail when the group shuts down. raft abandons queued futures at shutdown,
 // which would block their waiters forever. Its ShutdownCh field exists for this purpose, but raft sets it only
 // on some futures and has no API for it.
-func (q *proposals) expect(f raft.ApplyFuture) raft.ApplyFuture {
-	endWith(f, q.g.ended)
+func (q *proposals) bindToShutdown(f raft.ApplyFuture) raft.ApplyFuture {
+	setShutdownCh(f, q.g.raftStopped)
 	return f
 }
 
-func endWith(f raft.Future, ended chan struct{}) {
+func setShutdownCh(f raft.Future, ended chan struct{}) {
 	v := reflect.ValueOf(f)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
 		return // an error future, which is already complete
@@ -98,13 +98,13 @@ func (q *proposals) loop() {
 			select {
 			case <-q.wake:
 				continue
-			case <-q.g.ended:
+			case <-q.g.raftStopped:
 			}
 			q.mu.Lock()
-			q.gone = len(q.waiting) == 0
-			gone := q.gone
+			q.stopped = len(q.waiting) == 0
+			stopped := q.stopped
 			q.mu.Unlock()
-			if gone {
+			if stopped {
 				return
 			}
 			continue
@@ -124,34 +124,34 @@ func (q *proposals) loop() {
 				err = ErrOutcomeUnknown
 			}
 		}
-		if err = outcome(err); err != nil {
+		if err = proposalError(err); err != nil {
 			result = nil
 		}
 		if w.p.finish(result, err) {
-			q.g.proposed(time.Since(w.p.began), err)
+			q.g.observeProposal(time.Since(w.p.began), err)
 		}
 	}
 }
 
 // expire fails the proposals submitted before a time with ErrOutcomeUnknown. Their later results are ignored.
-func (q *proposals) giveUp(before time.Time) {
+func (q *proposals) expire(before time.Time) {
 	q.mu.Lock()
-	var late []*Proposal
+	var expired []*Proposal
 	for _, w := range q.waiting {
 		if w.p.began.Before(before) {
-			late = append(late, w.p)
+			expired = append(expired, w.p)
 		}
 	}
 	q.mu.Unlock()
-	for _, p := range late {
+	for _, p := range expired {
 		if p.finish(nil, ErrOutcomeUnknown) {
-			q.g.proposed(time.Since(p.began), ErrOutcomeUnknown)
+			q.g.observeProposal(time.Since(p.began), ErrOutcomeUnknown)
 		}
 	}
 }
 
 // proposalError maps an error from raft to this package's errors.
-func outcome(err error) error {
+func proposalError(err error) error {
 	switch {
 	case err == nil:
 		return nil

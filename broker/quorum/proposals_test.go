@@ -120,7 +120,7 @@ func TestEndWith(t *testing.T) {
 			"entry":   leader.group.raft.ApplyLog(raft.Log{Data: []byte("x")}, 0),
 			"barrier": leader.group.raft.Barrier(0),
 		} {
-			endWith(f, ended)
+			setShutdownCh(f, ended)
 			if err := f.Error(); !errors.Is(err, raft.ErrRaftShutdown) && !errors.Is(err, raft.ErrLeadershipLost) && !errors.Is(err, raft.ErrNotLeader) {
 				t.Errorf("%s: %v", what, err)
 			}

@@ -33,7 +33,7 @@ func (g *Group) quarantine() error {
 		return nil
 	}
 	if err == nil && g.cfg.ForceSoleVoter && !g.n.quarantineBegun(&r) {
-		g.slg.Warn("cancelling the quarantine of a diverged replica, because the forced recovery continues its history")
+		g.logger.Warn("cancelling the quarantine of a diverged replica, because the forced recovery continues its history")
 		return g.forgetDivergence()
 	}
 	if err != nil {
@@ -67,7 +67,7 @@ func (g *Group) quarantine() error {
 	if err := r.write(fsys, dir); err != nil {
 		return err
 	}
-	g.slg.Warn("quarantined a diverged replica", "directory", to)
+	g.logger.Warn("quarantined a diverged replica", "directory", to)
 	return g.n.scanQuarantine()
 }
 
@@ -78,7 +78,7 @@ func (n *Node) quarantineBegun(r *divergenceRecord) bool {
 }
 
 // saveReplica gives the directory the layout of a data directory that has only this group.
-func (g *Group) saveReplica(store entries, to string) error {
+func (g *Group) saveReplica(store entryStore, to string) error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	state := filepath.Join(to, "raft", filepath.Base(dir))
 	if err := vfs.MkdirAllSync(fsys, state, 0o700); err != nil {
@@ -116,7 +116,7 @@ func (g *Group) saveReplica(store entries, to string) error {
 // describesLog reports whether a file of a group is valid only with the group's entries.
 func describesLog(name string) bool { return name == commitName || strings.HasSuffix(name, snapSuffix) }
 
-func commandsIn(store entries) iter.Seq2[[]byte, error] {
+func commandsIn(store entryStore) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for i := max(store.First(), 1); i <= store.Last(); i++ {
 			e, err := store.Get(i)
@@ -128,7 +128,7 @@ func commandsIn(store entries) iter.Seq2[[]byte, error] {
 }
 
 // copyEntries copies the group's entries out of the shared write-ahead log into a new one.
-func (g *Group) copyEntries(store entries, dir string) (err error) {
+func (g *Group) copyEntries(store entryStore, dir string) (err error) {
 	log, _, err := wal.Open(wal.Config{FS: g.n.cfg.FS, Dir: dir, CacheBytes: -1})
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (g *Group) copyEntries(store entries, dir string) (err error) {
 			if err != nil {
 				return err
 			}
-			batch, size = append(batch, e), size+len(e.Data)+markBytes
+			batch, size = append(batch, e), size+len(e.Data)+entryOverhead
 		}
 		if err := copied.Append(batch); err != nil {
 			return err
@@ -154,7 +154,7 @@ func (g *Group) copyEntries(store entries, dir string) (err error) {
 	return nil
 }
 
-func (g *Group) clearReplica(store entries) error {
+func (g *Group) clearReplica(store entryStore) error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	if err := store.Forget(); err != nil {
 		return err

@@ -18,7 +18,7 @@ func TestReclaimRetainsLaterAndHeldEntries(t *testing.T) {
 		expectFirst := func(reclaim, want uint64) {
 			t.Helper()
 			h.node.Reclaim(map[string]uint64{"shard/x/0": 1, logKey(1): reclaim})
-			testkit.Eventually(t, "compaction ends", func() bool { return len(h.group.snapping) == 0 })
+			testkit.Eventually(t, "compaction ends", func() bool { return len(h.group.snapshotSem) == 0 })
 			if first := h.group.log.store.First(); first != want {
 				t.Fatalf("after reclaiming up to %d the log starts at %d, want %d", reclaim, first, want)
 			}
@@ -46,7 +46,7 @@ func TestPressureReleasesElectionEntries(t *testing.T) {
 				testkit.Eventually(t, h.name+" releases its entries", func() bool {
 					h.node.Pressure([]string{logKey(1)})
 					first := h.group.log.store.First()
-					return h.group.log.based() >= last && (first == 0 || first > last)
+					return h.group.log.snapshotIndex() >= last && (first == 0 || first > last)
 				})
 			}
 			leader := c.leader()

@@ -14,7 +14,7 @@ import (
 // sentAhead is a request whose entries raft has not replicated yet.
 type sentAhead struct {
 	prev, last uint64
-	sent       entriesSent
+	sent       pendingAppend
 }
 
 // sendAhead offers entries that this server is about to store to its idle pipelines. It never blocks, and reports whether
@@ -98,5 +98,5 @@ func (b *inbox) commitAhead(args *raft.AppendEntriesRequest) {
 	}
 	empty := *args
 	empty.Entries, empty.LeaderCommitIndex = nil, commit
-	_, _ = b.ask(raft.RPC{Command: &empty}, nil) // if raft rejects this request, it also rejects args
+	_, _ = b.dispatch(raft.RPC{Command: &empty}, nil) // if raft rejects this request, it also rejects args
 }

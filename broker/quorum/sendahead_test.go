@@ -134,7 +134,7 @@ func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {
 		"earlier":     {prev: 3, entries: 3, cancelled: true},
 	} {
 		cancelled := false
-		p := &pipeline{early: &sentAhead{prev: 4, last: 6, sent: entriesSent{cancel: func() { cancelled = true }}}}
+		p := &pipeline{early: &sentAhead{prev: 4, last: 6, sent: pendingAppend{cancel: func() { cancelled = true }}}}
 		args := &raft.AppendEntriesRequest{PrevLogEntry: tt.prev}
 		for i := range uint64(tt.entries) {
 			args.Entries = append(args.Entries, &raft.Log{Index: tt.prev + 1 + i})

@@ -20,20 +20,20 @@ const (
 const (
 	// After a failed dial, the sender backs off from minRedialDelay up to maxRedialDelay. Calls in the
 	// meantime return the dial's error.
-	redialAfter  = 100 * time.Millisecond
-	redialAtMost = time.Second
-	dialTimeout  = 2 * time.Second
+	minRedialDelay = 100 * time.Millisecond
+	maxRedialDelay = time.Second
+	dialTimeout    = 2 * time.Second
 )
 
 var (
-	errConnection = errors.New("quorum: connection to peer lost")
-	errTimeout    = errors.New("quorum: peer did not respond in time")
-	errAbsent     = errors.New("quorum: peer does not have the group open")
+	errConnection   = errors.New("quorum: connection to peer lost")
+	errTimeout      = errors.New("quorum: peer did not respond in time")
+	errGroupNotOpen = errors.New("quorum: peer does not have the group open")
 )
 
 // isUnreachable reports whether err means that a server is unreachable or has not opened the group yet.
-func absent(err error) bool {
-	return errors.Is(err, errConnection) || errors.Is(err, errTimeout) || errors.Is(err, errAbsent)
+func isUnreachable(err error) bool {
+	return errors.Is(err, errConnection) || errors.Is(err, errTimeout) || errors.Is(err, errGroupNotOpen)
 }
 
 // peerSender sends one kind of request to a server over a single connection, dialed on demand.
@@ -41,32 +41,32 @@ type peerSender struct {
 	link *link
 	kind connKind
 
-	mu      sync.Mutex
-	conn    *wire         // nil if not connected
-	heard   time.Time     // when the last frame was received
-	asked   time.Time     // start of the current wait for a frame; zero if no response is outstanding
-	dialing chan struct{} // closed when the current dial ends; nil if there is none
-	failed  time.Time     // when the last dial failed
-	pause   time.Duration // delay before the next dial
-	err     error
-	calls   map[uint64]*call
-	lastID  uint64
+	mu           sync.Mutex
+	conn         *frameConn    // nil if not connected
+	lastReceived time.Time     // when the last frame was received
+	waitingSince time.Time     // start of the current wait for a frame; zero if no response is outstanding
+	dialing      chan struct{} // closed when the current dial ends; nil if there is none
+	dialFailedAt time.Time     // when the last dial failed
+	redialDelay  time.Duration // delay before the next dial
+	err          error
+	calls        map[uint64]*call
+	lastID       uint64
 }
 
 // call is a request that awaits its response. done is called once, with either a frame or an error, by the
 // goroutine that reads or drops the connection. It must not block.
 type call struct {
-	conn     *wire
+	conn     *frameConn
 	done     func(f frame, err error)
 	progress func() // called for each progress frame; may be nil
 }
 
 // connection returns the sender's connection. If there is none, it dials and waits up to timeout.
-func (l *peerSender) connection(patience time.Duration) (*wire, error) {
+func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil && l.dialing == nil {
-		if l.err != nil && time.Since(l.failed) < l.pause {
+		if l.err != nil && time.Since(l.dialFailedAt) < l.redialDelay {
 			return nil, l.err
 		}
 		attempt := make(chan struct{})
@@ -80,7 +80,7 @@ func (l *peerSender) connection(patience time.Duration) (*wire, error) {
 	}
 	attempt := l.dialing
 	l.mu.Unlock()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	select {
 	case <-attempt:
 	case <-timer.C:
@@ -104,10 +104,10 @@ func (l *peerSender) dial(attempt chan struct{}) {
 	l.mu.Lock()
 	l.dialing = nil
 	if err != nil {
-		l.failed, l.err = time.Now(), err
-		l.pause = min(max(2*l.pause, redialAfter), redialAtMost)
+		l.dialFailedAt, l.err = time.Now(), err
+		l.redialDelay = min(max(2*l.redialDelay, minRedialDelay), maxRedialDelay)
 	} else {
-		l.conn, l.heard, l.asked, l.err, l.pause = c, time.Now(), time.Time{}, nil, 0
+		l.conn, l.lastReceived, l.waitingSince, l.err, l.redialDelay = c, time.Now(), time.Time{}, nil, 0
 	}
 	l.mu.Unlock()
 	close(attempt)
@@ -117,7 +117,7 @@ func (l *peerSender) dial(attempt chan struct{}) {
 	}
 }
 
-func (l *peerSender) read(c *wire) {
+func (l *peerSender) read(c *frameConn) {
 	for {
 		f, err := c.read()
 		if err != nil {
@@ -125,13 +125,13 @@ func (l *peerSender) read(c *wire) {
 			return
 		}
 		l.mu.Lock()
-		l.heard = time.Now()
+		l.lastReceived = time.Now()
 		k := l.calls[f.id]
 		if k != nil && f.kind != frameProgress {
 			delete(l.calls, f.id)
 		}
-		if l.asked = l.heard; len(l.calls) == 0 {
-			l.asked = time.Time{}
+		if l.waitingSince = l.lastReceived; len(l.calls) == 0 {
+			l.waitingSince = time.Time{}
 		}
 		l.mu.Unlock()
 		switch {
@@ -142,8 +142,8 @@ func (l *peerSender) read(c *wire) {
 			}
 		case f.kind == frameOK:
 			k.done(f, nil)
-		case refusalCodes[string(f.body)] != nil:
-			k.done(frame{}, refusalCodes[string(f.body)])
+		case errorCodes[string(f.body)] != nil:
+			k.done(frame{}, errorCodes[string(f.body)])
 		default:
 			k.done(frame{}, fmt.Errorf("quorum: %s returned an error: %s", l.link.to, f.body))
 		}
@@ -151,7 +151,7 @@ func (l *peerSender) read(c *wire) {
 }
 
 // drop closes a connection and fails its outstanding requests.
-func (l *peerSender) drop(c *wire, err error) {
+func (l *peerSender) drop(c *frameConn, err error) {
 	c.close()
 	l.mu.Lock()
 	if l.conn == c {
@@ -174,11 +174,11 @@ func (l *peerSender) drop(c *wire, err error) {
 // silenceLimit, because the peer may be reachable on a new connection long before this one fails. Dropping the
 // control connection also drops a silent data connection, whose silence alone proves nothing. A peer that is
 // merely slow retains both.
-func (l *peerSender) suspect() {
+func (l *peerSender) dropIfUnresponsive() {
 	l.mu.Lock()
-	c, since := l.conn, l.asked
+	c, since := l.conn, l.waitingSince
 	l.mu.Unlock()
-	if c == nil || since.IsZero() || time.Since(since) < l.link.node.cfg.Timings.suspicion() {
+	if c == nil || since.IsZero() || time.Since(since) < l.link.node.cfg.Timings.silenceLimit() {
 		return
 	}
 	l.drop(c, errTimeout)
@@ -188,12 +188,12 @@ func (l *peerSender) suspect() {
 }
 
 // silenceLimit is how long a connection with outstanding requests may receive nothing.
-func (t Timings) suspicion() time.Duration { return max(2*t.Heartbeat, time.Second) }
+func (t Timings) silenceLimit() time.Duration { return max(2*t.Heartbeat, time.Second) }
 
 func (l *peerSender) dropSilent(since time.Time) {
 	l.mu.Lock()
 	c := l.conn
-	silent := c != nil && l.heard.Before(since)
+	silent := c != nil && l.lastReceived.Before(since)
 	l.mu.Unlock()
 	if silent {
 		l.drop(c, errTimeout)
@@ -202,8 +202,8 @@ func (l *peerSender) dropSilent(since time.Time) {
 
 // start sends a request. Unless it returns an error, k.done is called, except after cancel has abandoned the
 // request.
-func (l *peerSender) start(patience time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
-	c, err := l.connection(patience)
+func (l *peerSender) start(timeout time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
+	c, err := l.connection(timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -212,12 +212,12 @@ func (l *peerSender) start(patience time.Duration, kind frameKind, group uint32,
 	l.lastID++
 	id := l.lastID
 	l.calls[id] = k
-	if l.asked.IsZero() {
-		l.asked = time.Now()
+	if l.waitingSince.IsZero() {
+		l.waitingSince = time.Now()
 	}
-	gone := l.conn != c
+	dropped := l.conn != c
 	l.mu.Unlock()
-	if gone {
+	if dropped {
 		err = errConnection
 	} else {
 		err = c.write(kind, group, id, parts...)
@@ -233,24 +233,24 @@ func (l *peerSender) start(patience time.Duration, kind frameKind, group uint32,
 }
 
 // roundTrip sends a request and waits up to timeout for the response.
-func (l *peerSender) ask(timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
+func (l *peerSender) roundTrip(timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
 	type answer struct {
 		f   frame
 		err error
 	}
-	answers := make(chan answer, 1)
-	cancel, err := l.start(timeout, kind, group, &call{done: func(f frame, err error) { answers <- answer{f, err} }}, parts...)
+	responses := make(chan answer, 1)
+	cancel, err := l.start(timeout, kind, group, &call{done: func(f frame, err error) { responses <- answer{f, err} }}, parts...)
 	if err != nil {
 		return frame{}, err
 	}
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case a := <-answers:
+	case a := <-responses:
 		return a.f, a.err
 	case <-timer.C:
 		cancel()
-		l.suspect()
+		l.dropIfUnresponsive()
 		return frame{}, errTimeout
 	}
 }

@@ -22,7 +22,7 @@ func TestWrongInstance(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "not instance before") {
 			t.Errorf("dialed an instance that is gone: %v", err)
 		}
-		if _, err := a.node.linkTo(was).senders[connData].ask(time.Second, frameAppend, 1, nil); err == nil {
+		if _, err := a.node.linkTo(was).senders[connData].roundTrip(time.Second, frameAppend, 1, nil); err == nil {
 			t.Error("asked an instance that is gone")
 		}
 	})
@@ -35,16 +35,16 @@ func TestUnknownGroup(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		l := c.hosts[0].node.linkTo(c.hosts[1].self())
 		for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-			if _, err := l.senders[connData].ask(patience, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
+			if _, err := l.senders[connData].roundTrip(patience, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
 				t.Errorf("request %c: %v", kind, err)
 			}
 		}
-		if a := l.beats.send(77, 1, always{}, nil); !errors.Is(a.err, errAbsent) {
+		if a := l.heartbeats.send(77, 1, always{}, nil); !errors.Is(a.err, errGroupNotOpen) {
 			t.Errorf("heartbeat: %+v", a)
 		}
 		// What does not parse is refused too, and the connection goes on.
 		for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-			if _, err := l.senders[connControl].ask(patience, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
+			if _, err := l.senders[connControl].roundTrip(patience, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
 				t.Errorf("malformed request %c: %v", kind, err)
 			}
 		}
@@ -81,7 +81,7 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		l := c.hosts[0].node.linkTo(c.hosts[1].self())
 		sender := &l.senders[connControl]
-		if _, err := sender.ask(patience, frameVote, 77); err == nil { // connects
+		if _, err := sender.roundTrip(patience, frameVote, 77); err == nil { // connects
 			t.Fatal("a group that is not there answered")
 		}
 		sender.mu.Lock()
@@ -90,12 +90,12 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 		began := time.Now()
 		const rounds, groups = 5, 50
 		for range rounds {
-			done := make(chan beatAnswer, groups)
+			done := make(chan heartbeatResponse, groups)
 			for g := range uint32(groups) {
-				go func() { done <- l.beats.send(1000+g, 1, always{}, nil) }()
+				go func() { done <- l.heartbeats.send(1000+g, 1, always{}, nil) }()
 			}
 			for range groups {
-				if a := <-done; !errors.Is(a.err, errAbsent) {
+				if a := <-done; !errors.Is(a.err, errGroupNotOpen) {
 					t.Fatalf("heartbeat: %+v", a)
 				}
 			}
@@ -105,7 +105,7 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 		frames := sender.lastID - before
 		sender.mu.Unlock()
 		// Goroutines that come late take the next frame; other groups' own frames are few.
-		if most := uint64(took/l.node.cfg.Timings.pace()) + 6; frames > most || frames < rounds {
+		if most := uint64(took/l.node.cfg.Timings.tickInterval()) + 6; frames > most || frames < rounds {
 			t.Errorf("%d rounds of %d heartbeats took %d frames in %v, at most %d were to be", rounds, groups, frames, took, most)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 )
 
 // installProgressTimeout is how long a leader waits for an install without a progress frame.
-const installSilence = 15 * time.Second
+const installProgressTimeout = 15 * time.Second
 
 // InstallSnapshot sends a manifest and waits while the follower reports progress in fetching the missing data.
 // Compaction retains the entries after the snapshot in the meantime.
@@ -29,10 +29,10 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 		return ErrNotLeader
 	}
 	t.g.log.hold(string(id), args.LastLogIndex)
-	defer t.g.log.letGo(string(id))
-	return t.insist(l, id, args.Term, func() error {
+	defer t.g.log.releaseHold(string(id))
+	return t.sendWithRetry(l, id, args.Term, func() error {
 		err := t.sendInstall(l, id, args, resp, data)
-		if err != nil && t.g.log.based() == args.LastLogIndex { // otherwise raft sends the newer snapshot
+		if err != nil && t.g.log.snapshotIndex() == args.LastLogIndex { // otherwise raft sends the newer snapshot
 			return fmt.Errorf("%w: %w", errNotStored, err)
 		}
 		return err
@@ -42,11 +42,11 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, manifest []byte) error {
 	done := make(chan error, 1)
 	alive := make(chan struct{}, 1)
-	var said raft.InstallSnapshotResponse
+	var response raft.InstallSnapshotResponse
 	cancel, err := l.senders[connData].start(t.g.n.cfg.Timings.Heartbeat, frameInstall, t.g.id, &call{
 		done: func(f frame, err error) {
 			if err == nil {
-				said.Term, said.Success, err = decodeSaid(f.body)
+				response.Term, response.Success, err = decodeInstallResponse(f.body)
 			}
 			done <- err
 		},
@@ -60,23 +60,23 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 	if err != nil {
 		return err
 	}
-	silent := time.NewTimer(installSilence)
+	silent := time.NewTimer(installProgressTimeout)
 	defer silent.Stop()
 	for {
 		select {
 		case err := <-done:
 			if err == nil {
-				said.RPCHeader = header(l.name)
-				*resp = said
-				t.progress.matched(id, args.Term, args.LastLogIndex)
+				response.RPCHeader = header(l.name)
+				*resp = response
+				t.progress.recordMatch(id, args.Term, args.LastLogIndex)
 			}
 			return err
 		case <-alive:
 			t.g.log.hold(string(id), args.LastLogIndex)
-			silent.Reset(installSilence)
+			silent.Reset(installProgressTimeout)
 		case <-silent.C:
 			cancel()
-			l.senders[connData].suspect()
+			l.senders[connData].dropIfUnresponsive()
 			return errTimeout
 		case <-t.g.closing:
 			cancel()

@@ -11,10 +11,10 @@ import (
 
 // inbound is a connection that another server opened.
 type inbound struct {
-	*wire
-	from Server
-	name []byte      // the raft id of from
-	over atomic.Bool // the connection has ended, so responses are no longer needed
+	*frameConn
+	from   Server
+	name   []byte      // the raft id of from
+	closed atomic.Bool // the connection has ended, so responses are no longer needed
 
 	process uint64 // see Node.process; 0 if the server does not support history checks
 }
@@ -36,42 +36,42 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 
 	kind, to, instance, err := parseTarget(target)
 	from := Server{Node: node, Instance: instance}
-	c := &inbound{wire: newWire(conn), from: from, name: []byte(from.String()), process: offeredHistory(target)}
-	defer c.over.Store(true)
-	var refusal []byte
+	c := &inbound{frameConn: newFrameConn(conn), from: from, name: []byte(from.String()), process: offeredHistory(target)}
+	defer c.closed.Store(true)
+	var rejection []byte
 	switch {
 	case err != nil:
-		refusal = []byte(err.Error())
+		rejection = []byte(err.Error())
 	case to != n.cfg.Self.Instance:
-		refusal = []byte(fmt.Sprintf("this is %s, not instance %s", n.cfg.Self, to))
+		rejection = []byte(fmt.Sprintf("this is %s, not instance %s", n.cfg.Self, to))
 	}
-	if err := c.write(frameHello, 0, bit(c.process != 0, historyProtocol), refusal); err != nil || refusal != nil {
+	if err := c.write(frameHello, 0, bit(c.process != 0, historyProtocol), rejection); err != nil || rejection != nil {
 		return
 	}
-	n.heard.opened(from, kind, c)
-	defer n.heard.closed(from, kind, c)
+	n.inbound.opened(from, kind, c)
+	defer n.inbound.closed(from, kind, c)
 	for {
 		f, err := c.read()
 		if err != nil {
 			return
 		}
 		if f.kind == frameHeartbeats {
-			n.heartbeats(c, f)
+			n.handleHeartbeats(c, f)
 		} else if g := n.Group(f.group); g == nil {
-			c.refuse(f, errAbsent)
+			c.respondError(f, errGroupNotOpen)
 		} else if f.kind == frameHistory {
 			g.onHistory(c, f)
 		} else if err := g.inbox.put(c, f); err != nil {
-			c.refuse(f, err)
+			c.respondError(f, err)
 		}
 	}
 }
 
-func (c *inbound) refuse(f frame, err error) { c.answer(f, frameError, encodeRefusal(err)) }
+func (c *inbound) respondError(f frame, err error) { c.respond(f, frameError, encodeError(err)) }
 
 // respond writes the response to a request. If the write fails, it closes the connection, which ends its
 // reader.
-func (c *inbound) answer(f frame, kind frameKind, body []byte) {
+func (c *inbound) respond(f frame, kind frameKind, body []byte) {
 	if err := c.write(kind, f.group, f.id, body); err != nil {
 		c.close()
 	}

@@ -31,7 +31,7 @@ const (
 )
 
 // snapHeader is the Raft metadata of a snapshot.
-type snapHead struct {
+type snapHeader struct {
 	Index         uint64       `json:"index"`
 	Term          uint64       `json:"term"`
 	Configuration uint64       `json:"configuration_index"`
@@ -45,15 +45,15 @@ type snapMember struct {
 	Voter bool   `json:"voter"`
 }
 
-func headOf(m *raft.SnapshotMeta) snapHead {
-	h := snapHead{Index: m.Index, Term: m.Term, Configuration: m.ConfigurationIndex}
+func headerOf(m *raft.SnapshotMeta) snapHeader {
+	h := snapHeader{Index: m.Index, Term: m.Term, Configuration: m.ConfigurationIndex}
 	for _, s := range m.Configuration.Servers {
 		h.Servers = append(h.Servers, snapMember{ID: string(s.ID), Voter: s.Suffrage == raft.Voter})
 	}
 	return h
 }
 
-func (h snapHead) meta(size int64) *raft.SnapshotMeta {
+func (h snapHeader) meta(size int64) *raft.SnapshotMeta {
 	m := &raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, ID: snapName(h.Index, h.Term), Index: h.Index, Term: h.Term,
 		ConfigurationIndex: h.Configuration, Size: size,
@@ -76,7 +76,7 @@ func snapName(index, term uint64) string {
 	return fmt.Sprintf("%s%020d-%d%s", snapPrefix, index, term, snapSuffix)
 }
 
-func encodeSnap(h snapHead, manifest []byte) ([]byte, error) {
+func encodeSnap(h snapHeader, manifest []byte) ([]byte, error) {
 	head, err := json.Marshal(h)
 	if err != nil {
 		return nil, err
@@ -90,8 +90,8 @@ func encodeSnap(h snapHead, manifest []byte) ([]byte, error) {
 
 var errSnap = errors.New("not a snapshot")
 
-func decodeSnap(b []byte) (snapHead, []byte, error) {
-	var h snapHead
+func decodeSnap(b []byte) (snapHeader, []byte, error) {
+	var h snapHeader
 	body, ok := bytes.CutPrefix(b, snapMagic)
 	if !ok || len(body) < 8 {
 		return h, nil, errSnap

@@ -15,8 +15,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files")
 
-func goldenHead() snapHead {
-	return snapHead{Index: 1234, Term: 7, Configuration: 1200, Servers: []snapMember{{ID: "n1.0a1b", Voter: true}, {ID: "n2.2c3d"}}}
+func goldenHead() snapHeader {
+	return snapHeader{Index: 1234, Term: 7, Configuration: 1200, Servers: []snapMember{{ID: "n1.0a1b", Voter: true}, {ID: "n2.2c3d"}}}
 }
 
 // TestSnapshotGolden: files of this version stay readable for ever.
@@ -48,7 +48,7 @@ func TestSnapshotGolden(t *testing.T) {
 	if diff := cmp.Diff(goldenHead(), h); diff != "" {
 		t.Errorf("head (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff(goldenHead(), headOf(h.meta(12))); diff != "" {
+	if diff := cmp.Diff(goldenHead(), headerOf(h.meta(12))); diff != "" {
 		t.Errorf("through raft (-want +got):\n%s", diff)
 	}
 	for i := range golden {

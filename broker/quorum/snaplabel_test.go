@@ -25,7 +25,7 @@ func TestSnapshotIndexCoversStateAfterFailedInstall(t *testing.T) {
 			c.put(fmt.Sprint("entry ", i), c.others(follower)...)
 		}
 		compactFully(leader)
-		index := leader.group.log.based()
+		index := leader.group.log.snapshotIndex()
 		name := snapName(index, leader.group.State().Term)
 		follower.disk.Inject(faultfs.Fault{
 			Op: faultfs.OpOpen, Name: func(n string) bool { return strings.Contains(n, name) }, Err: syscall.ENOSPC, Times: -1,

@@ -14,7 +14,7 @@ import (
 // compaction in progress, and does nothing if no entry was applied since the last snapshot.
 func (g *Group) Snapshot(ctx context.Context) error {
 	select {
-	case g.snapping <- struct{}{}:
+	case g.snapshotSem <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -38,19 +38,19 @@ func (g *Group) Snapshot(ctx context.Context) error {
 // tryBeginSnapshot reports whether the caller may snapshot or compact. If so, it must call endSnapshot.
 func (g *Group) tryBeginSnapshot() bool {
 	select {
-	case g.snapping <- struct{}{}:
+	case g.snapshotSem <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
-func (g *Group) endSnapshot() { <-g.snapping }
+func (g *Group) endSnapshot() { <-g.snapshotSem }
 
 // snapshotAdvances reports whether a snapshot would cover more entries than the newest one does.
 // Barriers count, or the election of an idle group would pin the write-ahead log indefinitely.
 func (g *Group) snapshotAdvances() bool {
-	base := g.log.based()
+	base := g.log.snapshotIndex()
 	if g.fsm.applied.Load() > base {
 		return true
 	}
@@ -68,7 +68,7 @@ func (g *Group) snapshot() error {
 	}
 	began := time.Now()
 	f := g.raft.Snapshot()
-	endWith(f, g.ended)
+	setShutdownCh(f, g.raftStopped)
 	err := f.Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the barrier is still queued
 		return nil
@@ -83,24 +83,24 @@ func (g *Group) snapshot() error {
 }
 
 // snapshotSoon starts a snapshot in the background, unless one is running or the last attempt was too recent.
-func (g *Group) snapshotSoon() { g.soon("snapshot failed and will be retried", g.snapshot) }
+func (g *Group) snapshotSoon() { g.startMaintenance("snapshot failed and will be retried", g.snapshot) }
 
 // compactSoon starts removing the entries that were retained for a snapshot install.
 func (g *Group) compactSoon() {
-	g.soon("log compaction failed and will be retried", func() error { return g.log.compact(g.log.based()) })
+	g.startMaintenance("log compaction failed and will be retried", func() error { return g.log.compact(g.log.snapshotIndex()) })
 }
 
 // startMaintenance runs a snapshot or compaction in the background, at most once per minSnapshotInterval. Only
 // the node's ticker may call it.
-func (g *Group) soon(otherwise string, do func() error) {
-	if time.Since(g.snapped) < snapshotPause || !g.tryBeginSnapshot() {
+func (g *Group) startMaintenance(warning string, do func() error) {
+	if time.Since(g.lastSnapshot) < minSnapshotInterval || !g.tryBeginSnapshot() {
 		return
 	}
-	g.snapped = time.Now()
+	g.lastSnapshot = time.Now()
 	if !g.run(func() {
 		defer g.endSnapshot()
 		if err := do(); err != nil && !errors.Is(err, ErrClosed) {
-			g.slg.Warn(otherwise, "err", err)
+			g.logger.Warn(warning, "err", err)
 		}
 	}) {
 		g.endSnapshot()
@@ -108,8 +108,8 @@ func (g *Group) soon(otherwise string, do func() error) {
 }
 
 // relievePressure snapshots the group and removes as many entries as possible.
-func (g *Group) pressed() {
-	g.log.press()
+func (g *Group) relievePressure() {
+	g.log.notePressure()
 	g.release(math.MaxUint64, "the write-ahead log is full, and this group's log cannot be compacted")
 }
 
@@ -121,14 +121,14 @@ func (g *Group) release(index uint64, warning string) {
 	if !g.run(func() {
 		defer g.endSnapshot()
 		var err error
-		if g.log.based() < index {
+		if g.log.snapshotIndex() < index {
 			err = g.snapshot()
 		}
 		if err == nil {
 			err = g.log.compactRetaining(index, 0)
 		}
 		if err != nil && !errors.Is(err, ErrClosed) {
-			g.slg.Warn(warning, "err", err)
+			g.logger.Warn(warning, "err", err)
 		}
 	}) {
 		g.endSnapshot()
@@ -136,4 +136,4 @@ func (g *Group) release(index uint64, warning string) {
 }
 
 // minSnapshotInterval is the minimum time between two automatic snapshots of a group.
-const snapshotPause = time.Second
+const minSnapshotInterval = time.Second

@@ -24,7 +24,7 @@ type snapStore struct {
 	fs  vfs.FS
 	dir string
 	// onPublish is called when a snapshot becomes the newest.
-	taken func(index, term uint64)
+	onPublish func(index, term uint64)
 
 	// sender is the history of the leader whose snapshot is being installed, nil if unknown.
 	sender atomic.Pointer[lineage.History]
@@ -34,11 +34,11 @@ type snapStore struct {
 	mu       sync.Mutex
 	newest   *raft.SnapshotMeta // nil if there is no snapshot
 	terms    []lineage.Term     // history up to newest
-	arriving *arriving          // nil unless an install is in progress
+	incoming *incomingSnapshot  // nil unless an install is in progress
 }
 
 // incomingSnapshot is a snapshot that is being installed.
-type arriving struct {
+type incomingSnapshot struct {
 	meta     *raft.SnapshotMeta
 	manifest []byte
 }
@@ -62,7 +62,7 @@ func (s *snapStore) List() ([]*raft.SnapshotMeta, error) {
 // Open returns a snapshot's metadata and manifest.
 func (s *snapStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
-	a := s.arriving
+	a := s.incoming
 	s.mu.Unlock()
 	if a != nil && a.meta.ID == id {
 		m := *a.meta
@@ -95,7 +95,7 @@ type snapSink struct {
 	s       *snapStore
 	meta    *raft.SnapshotMeta
 	buf     bytes.Buffer
-	own     bool            // taken from the local state machine, so its data is already durable
+	local   bool            // taken from the local state machine, so its data is already durable
 	history lineage.History // this server's history, if local is set
 }
 
@@ -118,19 +118,19 @@ func (k *snapSink) Cancel() error { return nil }
 // Close publishes a local snapshot. A received snapshot stays pending until the state machine has restored it.
 func (k *snapSink) Close() error {
 	k.meta.Size = int64(k.buf.Len())
-	if k.own {
+	if k.local {
 		return k.s.publish(k.meta, k.buf.Bytes(), &k.history)
 	}
 	k.s.mu.Lock()
 	defer k.s.mu.Unlock()
-	k.s.arriving = &arriving{meta: k.meta, manifest: k.buf.Bytes()}
+	k.s.incoming = &incomingSnapshot{meta: k.meta, manifest: k.buf.Bytes()}
 	return nil
 }
 
 // publishIncoming makes the snapshot being installed the newest.
-func (s *snapStore) restored() error {
+func (s *snapStore) publishIncoming() error {
 	s.mu.Lock()
-	a := s.arriving
+	a := s.incoming
 	s.mu.Unlock()
 	if a == nil {
 		return errors.New("quorum: no snapshot is being installed")
@@ -140,34 +140,34 @@ func (s *snapStore) restored() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.arriving = nil
+	s.incoming = nil
 	return nil
 }
 
 // incomingManifest returns the index and manifest of the snapshot being installed, or 0 and nil.
-func (s *snapStore) coming() (uint64, []byte) {
+func (s *snapStore) incomingManifest() (uint64, []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.arriving == nil {
+	if s.incoming == nil {
 		return 0, nil
 	}
-	return s.arriving.meta.Index, s.arriving.manifest
+	return s.incoming.meta.Index, s.incoming.manifest
 }
 
 // errStaleSnapshot rejects a local snapshot that finished after a newer one was installed. Without the error,
 // raft and the log would revert to the older snapshot.
-var errOvertaken = errors.New("quorum: a newer snapshot exists")
+var errStaleSnapshot = errors.New("quorum: a newer snapshot exists")
 
 func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte, history *lineage.History) error {
 	s.publishing.Lock()
 	defer s.publishing.Unlock()
 	s.mu.Lock()
-	overtaken := s.newest != nil && s.newest.Index > m.Index
+	stale := s.newest != nil && s.newest.Index > m.Index
 	s.mu.Unlock()
-	if overtaken {
-		return fmt.Errorf("%w: group %d, up to entry %d", errOvertaken, s.g.id, m.Index)
+	if stale {
+		return fmt.Errorf("%w: group %d, up to entry %d", errStaleSnapshot, s.g.id, m.Index)
 	}
-	head := headOf(m)
+	head := headerOf(m)
 	if history != nil {
 		head.Terms = history.Prefix(m.Index, m.Term)
 	}
@@ -185,6 +185,6 @@ func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte, history *line
 	if before != nil && before.ID != m.ID {
 		_ = s.fs.Remove(filepath.Join(s.dir, before.ID)) // the next Open removes a leftover file
 	}
-	s.taken(m.Index, m.Term)
+	s.onPublish(m.Index, m.Term)
 	return nil
 }

@@ -17,7 +17,7 @@ func TestOvertakenSnapshot(t *testing.T) {
 	}
 	g := testGroup()
 	base := uint64(0)
-	s := &snapStore{g: g, fs: disk, dir: "/g", taken: func(index, _ uint64) { base = index }}
+	s := &snapStore{g: g, fs: disk, dir: "/g", onPublish: func(index, _ uint64) { base = index }}
 	members := raft.Configuration{Servers: []raft.Server{{ID: "a.i0", Address: "a.i0"}}}
 	begin := func(index uint64, own bool) *snapSink {
 		sink, err := s.Create(raft.SnapshotVersionMax, index, 2, members, 1, nil)
@@ -25,7 +25,7 @@ func TestOvertakenSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		k := sink.(*snapSink) //nolint:errcheck // it is what Create makes
-		k.own = own
+		k.local = own
 		if _, err := k.Write([]byte{byte(index)}); err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +35,7 @@ func TestOvertakenSnapshot(t *testing.T) {
 	if err := begin(90, false).Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.restored(); err != nil {
+	if err := s.publishIncoming(); err != nil {
 		t.Fatal(err)
 	}
 	if err := slow.Close(); err == nil {

@@ -56,23 +56,23 @@ func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 	for _, key := range []string{keyServer, keyTerm, keyVoteTerm, keyVoted, keyFloor} {
 		sealed, err := store.Get(key)
 		if err != nil {
-			return nil, g.damaged(path, "value "+key, err)
+			return nil, g.damagedError(path, "value "+key, err)
 		}
 		if sealed == nil {
 			continue
 		}
 		v, ok := unseal(key, sealed)
 		if !ok || (key == keyTerm || key == keyVoteTerm) && len(v) != 8 || key == keyFloor && len(v) != 16 {
-			return nil, g.damaged(path, "checksum of value "+key, nil)
+			return nil, g.damagedError(path, "checksum of value "+key, nil)
 		}
 		s.cached[key] = v
 	}
 	self := g.n.cfg.Self.String()
 	switch owner, ok := s.cached[keyServer]; {
 	case ok && string(owner) != self:
-		return nil, g.damaged(path, fmt.Sprintf("the file belongs to server %s, but this server is %s", owner, self), nil)
+		return nil, g.damagedError(path, fmt.Sprintf("the file belongs to server %s, but this server is %s", owner, self), nil)
 	case !ok && len(s.cached) > 0:
-		return nil, g.damaged(path, "the file has no server ID", nil)
+		return nil, g.damagedError(path, "the file has no server ID", nil)
 	case !ok:
 		if err := s.write(keyServer, []byte(self)); err != nil {
 			return nil, fmt.Errorf("quorum: group %d: %s: %w", g.id, path, err)
@@ -82,7 +82,7 @@ func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 }
 
 // isFresh reports whether this server has never voted in the group or advanced past term 1.
-func (s *stableStore) fresh() bool {
+func (s *stableStore) isFresh() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	term, voted := s.cached[keyTerm], s.cached[keyVoteTerm]
@@ -148,7 +148,7 @@ func (s *stableStore) write(key string, value []byte) error {
 		return ErrClosed
 	default:
 	}
-	stop := s.g.watch.begin(watchState)
+	stop := s.g.watchdog.begin(watchState)
 	err := s.store.Set(key, seal(key, value))
 	stop(err)
 	if err != nil {
@@ -177,19 +177,19 @@ func (s *stableStore) probe() {
 		return
 	}
 	s.probing = false
-	s.g.watch.forgetFailure(watchState)
+	s.g.watchdog.forgetFailure(watchState)
 }
 
 // close waits for a write in progress and closes the store.
 func (s *stableStore) close() error {
-	s.end()
+	s.interrupt()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.store.Close()
 }
 
 // interrupt rejects further writes and unblocks a SetUint64 that is retrying.
-func (s *stableStore) end() { s.once.Do(func() { close(s.closed) }) }
+func (s *stableStore) interrupt() { s.once.Do(func() { close(s.closed) }) }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

@@ -24,7 +24,7 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 	if g.raft.State() != raft.Leader {
 		return ErrNotLeader
 	}
-	if stuck := g.watch.stuck(); stuck != nil {
+	if stuck := g.watchdog.stuck(); stuck != nil {
 		return stuck
 	}
 	if s == (Server{}) {
@@ -83,9 +83,9 @@ func (g *Group) transfer(to Server, term uint64) error {
 	if !g.poll(timeout, func() bool { return replicated(last) }) {
 		return ErrBehind
 	}
-	g.asked.paused.Store(true)
-	defer g.asked.paused.Store(false)
-	g.poll(timeout/2, g.asked.idle) // a slow state machine must not prevent the transfer
+	g.proposals.paused.Store(true)
+	defer g.proposals.paused.Store(false)
+	g.poll(timeout/2, g.proposals.idle) // a slow state machine must not prevent the transfer
 	if !g.poll(timeout, func() bool { return replicated(g.raft.LastIndex()) }) {
 		return ErrBehind
 	}
@@ -137,20 +137,20 @@ func (g *Group) successor() (Server, bool) {
 		match   uint64
 		contact time.Time
 	}
-	var near []candidate
+	var candidates []candidate
 	for _, m := range members {
 		if !m.Voter || m.Server == g.n.cfg.Self {
 			continue
 		}
 		if ok, _ := g.CaughtUp(m.Server); ok {
 			f, _ := g.trans.progress.at(raft.ServerID(m.String()), g.raft.CurrentTerm())
-			near = append(near, candidate{m.Server, f.match, f.contact})
+			candidates = append(candidates, candidate{m.Server, f.match, f.contact})
 		}
 	}
-	if len(near) == 0 {
+	if len(candidates) == 0 {
 		return Server{}, false
 	}
-	best := slices.MaxFunc(near, func(a, b candidate) int {
+	best := slices.MaxFunc(candidates, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.match, b.match), a.contact.Compare(b.contact))
 	})
 	return best.server, true

@@ -45,7 +45,7 @@ var (
 func newTransport(g *Group) *transport {
 	return &transport{
 		g: g, incoming: make(chan raft.RPC), self: []byte(g.n.cfg.Self.String()),
-		progress: progress{of: map[raft.ServerID]follower{}},
+		progress: progress{followers: map[raft.ServerID]follower{}},
 	}
 }
 
@@ -64,7 +64,7 @@ func (t *transport) SetHeartbeatHandler(h func(raft.RPC)) {
 	t.heartbeat = h
 }
 
-func (t *transport) beat(rpc raft.RPC) {
+func (t *transport) fastHeartbeat(rpc raft.RPC) {
 	t.mu.Lock()
 	h := t.heartbeat
 	t.mu.Unlock()
@@ -98,9 +98,9 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		return err
 	}
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 {
-		var a beatAnswer
-		err := t.verified(l, args.Term, func() error {
-			a = l.beats.send(t.g.id, args.Term, t, t.g.closing)
+		var a heartbeatResponse
+		err := t.withVerification(l, args.Term, func() error {
+			a = l.heartbeats.send(t.g.id, args.Term, t, t.g.closing)
 			return a.err
 		})
 		if err == nil {
@@ -111,7 +111,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		}
 		return err
 	}
-	return t.insist(l, id, args.Term, func() error {
+	return t.sendWithRetry(l, id, args.Term, func() error {
 		sent, err := t.sendEntries(l, id, args)
 		if err != nil {
 			return err
@@ -126,13 +126,13 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 
 // sendWithRetry repeats a request at a fixed interval while a member is unreachable or cannot store it. raft's
 // own backoff grows to 10 s, which would delay a follower that has recovered.
-func (t *transport) insist(l *link, id raft.ServerID, term uint64, ask func() error) error {
+func (t *transport) sendWithRetry(l *link, id raft.ServerID, term uint64, send func() error) error {
 	for {
-		err, pause := t.verified(l, term, ask), retryAfter
+		err, pause := t.withVerification(l, term, send), retryAfter
 		switch {
-		case err == nil || !t.leads(term) || !t.belongs(id):
+		case err == nil || !t.leads(term) || !t.isMember(id):
 			return err
-		case absent(err) || errors.Is(err, errUnverified):
+		case isUnreachable(err) || errors.Is(err, errUnverified):
 		case errors.Is(err, errNotStored):
 			pause = resendAfter
 		default:
@@ -154,58 +154,58 @@ func (t *transport) leads(term uint64) bool {
 }
 
 // isMember reports whether a server is in the latest configuration.
-func (t *transport) belongs(id raft.ServerID) bool {
+func (t *transport) isMember(id raft.ServerID) bool {
 	return slices.ContainsFunc(t.g.raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
 // pendingAppend is an AppendEntries request in flight.
-type entriesSent struct {
-	answer chan entriesAnswer // capacity 1, so that delivering the response never blocks
+type pendingAppend struct {
+	result chan appendResult // capacity 1, so that delivering the response never blocks
 	cancel func()
 	sender *peerSender
 }
 
-type entriesAnswer struct {
-	said raft.AppendEntriesResponse
+type appendResult struct {
+	resp raft.AppendEntriesResponse
 	err  error
 }
 
-func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntriesRequest) (entriesSent, error) {
+func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntriesRequest) (pendingAppend, error) {
 	t.awaitRemoval(id, args)
 	parts, err := t.encodeAppend(args)
 	if err != nil {
-		return entriesSent{}, err
+		return pendingAppend{}, err
 	}
 	if !t.leads(args.Term) { // checked last: otherwise the commit index or the entries may be a later leader's
-		return entriesSent{}, ErrNotLeader
+		return pendingAppend{}, ErrNotLeader
 	}
-	answer := make(chan entriesAnswer, 1)
+	result := make(chan appendResult, 1)
 	match, term := args.PrevLogEntry+uint64(len(args.Entries)), args.Term
-	t.progress.tell(id, term, args.LeaderCommitIndex)
+	t.progress.recordSentCommit(id, term, args.LeaderCommitIndex)
 	cancel, err := l.senders[connData].start(t.g.n.cfg.Timings.Heartbeat, frameAppend, t.g.id, &call{done: func(f frame, err error) {
-		var said raft.AppendEntriesResponse
+		var response raft.AppendEntriesResponse
 		if err == nil {
-			err = decodeAppended(f.body, l.name, &said)
+			err = decodeAppendResponse(f.body, l.name, &response)
 		}
-		if err == nil && said.Success {
-			t.progress.matched(id, term, match)
-			t.g.announcer.caughtUp(id, term)
+		if err == nil && response.Success {
+			t.progress.recordMatch(id, term, match)
+			t.g.announcer.onFollowerAck(id, term)
 		} else {
-			t.progress.untell(id, term)
+			t.progress.resetSentCommit(id, term)
 		}
-		answer <- entriesAnswer{said: said, err: err}
+		result <- appendResult{resp: response, err: err}
 	}}, parts...)
-	return entriesSent{answer: answer, cancel: cancel, sender: &l.senders[connData]}, err
+	return pendingAppend{result: result, cancel: cancel, sender: &l.senders[connData]}, err
 }
 
 // await waits up to appendTimeout for a request's response and stores it in resp.
-func (t *transport) await(sent entriesSent, resp *raft.AppendEntriesResponse) error {
+func (t *transport) await(sent pendingAppend, resp *raft.AppendEntriesResponse) error {
 	timer := time.NewTimer(appendTimeout)
 	defer timer.Stop()
 	select {
-	case a := <-sent.answer:
+	case a := <-sent.result:
 		if a.err == nil {
-			*resp = a.said
+			*resp = a.resp
 		}
 		return a.err
 	case <-t.g.closing:
@@ -213,7 +213,7 @@ func (t *transport) await(sent entriesSent, resp *raft.AppendEntriesResponse) er
 		return ErrClosed
 	case <-timer.C:
 		sent.cancel()
-		sent.sender.suspect()
+		sent.sender.dropIfUnresponsive()
 		return errTimeout
 	}
 }
@@ -250,7 +250,7 @@ func (t *transport) TimeoutNow(_ raft.ServerID, addr raft.ServerAddress, _ *raft
 	if err != nil {
 		return err
 	}
-	_, err = l.senders[connControl].ask(2*t.g.n.cfg.Timings.Election, frameTimeoutNow, t.g.id)
+	_, err = l.senders[connControl].roundTrip(2*t.g.n.cfg.Timings.Election, frameTimeoutNow, t.g.id)
 	if err == nil {
 		resp.RPCHeader = header(l.name)
 	}

@@ -51,7 +51,7 @@ func (g *Group) recordIfDiverged(leader string, history []byte) error {
 	if ours.Accepts(theirs) {
 		return nil
 	}
-	g.slg.Error("a replica that is no longer assigned to this broker has entries that its group lacks, probably after a volume rollback; quarantining it",
+	g.logger.Error("a replica that is no longer assigned to this broker has entries that its group lacks, probably after a volume rollback; quarantining it",
 		"leader", leader, "commit", ours.Commit, "leader_commit", theirs.Commit)
 	return g.recordDivergence(leader, ours, theirs)
 }

@@ -50,8 +50,8 @@ func (b *inbox) vote(r request) (ballot, error) {
 	if r.f.kind == framePreVote {
 		command = &raft.RequestPreVoteRequest{RPCHeader: v.RPCHeader, Term: v.Term, LastLogIndex: v.LastLogIndex, LastLogTerm: v.LastLogTerm}
 	}
-	answer, err := b.ask(raft.RPC{Command: command}, nil)
-	switch a := answer.(type) {
+	result, err := b.dispatch(raft.RPC{Command: command}, nil)
+	switch a := result.(type) {
 	case *raft.RequestPreVoteResponse:
 		return ballot{term: a.Term, granted: a.Granted, checked: true}, err
 	case *raft.RequestVoteResponse:
@@ -75,7 +75,7 @@ func hasVoter(c raft.Configuration, id raft.ServerID) bool {
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(_ raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	b, err := t.canvass(frameVote, addr, args.Term, encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, args.LeadershipTransfer))
+	b, err := t.solicitVote(frameVote, addr, args.Term, encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, args.LeadershipTransfer))
 	if err == nil {
 		*resp = raft.RequestVoteResponse{RPCHeader: header([]byte(addr)), Term: b.term, Granted: b.granted}
 	}
@@ -88,7 +88,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 	if t.defersElection(id, request) {
 		return nil // resp grants nothing
 	}
-	b, err := t.canvass(framePreVote, addr, args.Term, request)
+	b, err := t.solicitVote(framePreVote, addr, args.Term, request)
 	if err == nil {
 		*resp = raft.RequestPreVoteResponse{RPCHeader: header([]byte(addr)), Term: b.term, Granted: b.granted}
 	}
@@ -96,8 +96,8 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 }
 
 // solicitVote requests a vote and returns the ballot that counts.
-func (t *transport) canvass(kind frameKind, addr raft.ServerAddress, term uint64, request []byte) (ballot, error) {
-	b, err := t.askVote(kind, addr, request)
+func (t *transport) solicitVote(kind frameKind, addr raft.ServerAddress, term uint64, request []byte) (ballot, error) {
+	b, err := t.sendVoteRequest(kind, addr, request)
 	if err != nil {
 		return b, err
 	}
@@ -110,13 +110,13 @@ func (t *transport) discountEmpty(b ballot, addr raft.ServerAddress, term uint64
 	if !b.granted || b.checked || t.g.log.position() == bootstrapped {
 		return b, nil
 	}
-	empty, err := t.askVote(framePreVote, addr, encodeVote(term, 0, 0, false))
+	empty, err := t.sendVoteRequest(framePreVote, addr, encodeVote(term, 0, 0, false))
 	b.granted = !empty.granted
 	return b, err
 }
 
-func (t *transport) askVote(kind frameKind, addr raft.ServerAddress, request []byte) (ballot, error) {
-	if t.g.log.torn() || !t.g.mayCampaign() {
+func (t *transport) sendVoteRequest(kind frameKind, addr raft.ServerAddress, request []byte) (ballot, error) {
+	if t.g.log.hasDeleted() || !t.g.mayCampaign() {
 		return ballot{}, errMuted
 	}
 	l, err := t.link(addr)
@@ -126,7 +126,7 @@ func (t *transport) askVote(kind frameKind, addr raft.ServerAddress, request []b
 	if request, err = t.withHistory(l, request); err != nil {
 		return ballot{}, err
 	}
-	f, err := l.senders[connControl].ask(2*t.g.n.cfg.Timings.Election, kind, t.g.id, request)
+	f, err := l.senders[connControl].roundTrip(2*t.g.n.cfg.Timings.Election, kind, t.g.id, request)
 	if err != nil {
 		return ballot{}, err
 	}

@@ -150,7 +150,7 @@ func TestRebuildingReplicaElectsOnlyACompleteLog(t *testing.T) {
 		stale.restart()
 		c.requireNoLeader(stale, old)
 		added.restart()
-		b, err := added.group.trans.askVote(framePreVote, old.group.trans.LocalAddr(), encodeVote(s.Term+10, s.Last, s.Term, false))
+		b, err := added.group.trans.sendVoteRequest(framePreVote, old.group.trans.LocalAddr(), encodeVote(s.Term+10, s.Last, s.Term, false))
 		if err != nil || !b.granted {
 			t.Errorf("pre-vote for a complete log: %+v, %v", b, err)
 		}
@@ -199,7 +199,7 @@ func TestFormerLeaderVotesAfterInstallingASnapshot(t *testing.T) {
 		leader := c.leader(c.others(old)...)
 		leader.kill()
 		old.disk.Heal()
-		if !old.group.log.torn() {
+		if !old.group.log.hasDeleted() {
 			t.Fatal("the former leader has no deleted entries beyond the snapshot")
 		}
 		c.put("after", c.others(leader)...)
@@ -229,7 +229,7 @@ func TestInterruptedVoteStillComparesLogs(t *testing.T) {
 		// The term of the next vote was stored, but the candidate is still the previous one.
 		testkit.Must(t, voter.group.stable.Set([]byte(keyVoted), []byte(leader.self().String())))
 		testkit.Must(t, voter.group.stable.SetUint64([]byte(keyVoteTerm), s.Term+1))
-		b, err := leader.group.trans.askVote(frameVote, voter.group.trans.LocalAddr(), encodeVote(s.Term+1, s.Last-1, s.Term, true))
+		b, err := leader.group.trans.sendVoteRequest(frameVote, voter.group.trans.LocalAddr(), encodeVote(s.Term+1, s.Last-1, s.Term, true))
 		if err != nil || b.granted {
 			t.Errorf("vote for a shorter log: %+v, %v", b, err)
 		}
@@ -249,12 +249,12 @@ func TestRecoversFromAFailedVoteWrite(t *testing.T) {
 			t.Fatal("the vote was stored")
 		}
 		time.Sleep(2 * probeAfter)
-		if voter.group.watch.stuck() == nil {
+		if voter.group.watchdog.stuck() == nil {
 			t.Error("the failure is not reported while it lasts")
 		}
 		voter.disk.Heal()
 		time.Sleep(2 * retryAfter)
-		if stuck := voter.group.watch.stuck(); stuck != nil {
+		if stuck := voter.group.watchdog.stuck(); stuck != nil {
 			t.Errorf("after the disk has recovered: %v", stuck)
 		}
 	})

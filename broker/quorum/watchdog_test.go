@@ -211,21 +211,21 @@ func TestProposalsAreBounded(t *testing.T) {
 func TestPausesDoNotCount(t *testing.T) {
 	t.Parallel()
 	g := testGroup()
-	back := g.watch.begin(watchLog)
-	g.n.live(time.Hour)
-	g.watch.check(time.Now())
-	if err := g.watch.stuck(); err != nil {
+	back := g.watchdog.begin(watchLog)
+	g.n.advanceClock(time.Hour)
+	g.watchdog.check(time.Now())
+	if err := g.watchdog.stuck(); err != nil {
 		t.Errorf("after a pause: %v", err)
 	}
-	for range g.n.cfg.AppendTimeout / g.n.cfg.Timings.pace() {
-		g.n.live(g.n.cfg.Timings.pace())
+	for range g.n.cfg.AppendTimeout / g.n.cfg.Timings.tickInterval() {
+		g.n.advanceClock(g.n.cfg.Timings.tickInterval())
 	}
-	g.watch.check(time.Now())
-	if err := g.watch.stuck(); err == nil {
+	g.watchdog.check(time.Now())
+	if err := g.watchdog.stuck(); err == nil {
 		t.Error("what does not come back is not seen")
 	}
 	back(nil)
-	if err := g.watch.stuck(); err != nil {
+	if err := g.watchdog.stuck(); err != nil {
 		t.Errorf("it has come back: %v", err)
 	}
 }

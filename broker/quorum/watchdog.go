@@ -1,0 +1,133 @@
+package quorum
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/wal"
+)
+
+// component is a part of a replica that the watchdog monitors.
+type component int
+
+const (
+	watchLog component = iota
+	watchState
+	watchMachine
+	numComponents // number of components
+)
+
+func (w component) String() string {
+	return [numComponents]string{"log store", "state store", "machine"}[w]
+}
+
+// probeAfter is how long a failed write mutes a group. The group may then stand for election again, because
+// the disk may have free space by then and no other server may be able to lead.
+const probeAfter = 5 * time.Second
+
+// watchdog detects that this server's replica is stuck, because an operation has hung or failed. A stuck group
+// is muted, so that another server can lead.
+type watchdog struct {
+	g     *Group
+	since [numComponents]atomic.Int64 // Node.watchClock plus 1 at the start of the current operation; 0 if idle
+
+	mu       sync.Mutex
+	hung     [numComponents]*StuckError
+	failing  [numComponents]*StuckError
+	failedAt [numComponents]time.Time // time of the last failure
+	current  atomic.Pointer[StuckError]
+}
+
+// begin records the start of an operation. Call the returned function with its result.
+func (w *watchdog) begin(comp component) func(error) {
+	began := time.Now()
+	w.since[comp].Store(w.g.n.watchClock.Load() + 1)
+	return func(err error) {
+		w.since[comp].Store(0)
+		if err == nil && w.current.Load() == nil || errors.Is(err, ErrClosed) {
+			return
+		}
+		w.mu.Lock()
+		w.hung[comp] = nil
+		if err == nil {
+			w.failing[comp] = nil
+		} else {
+			w.failedAt[comp] = time.Now()
+			if f := w.failing[comp]; f == nil {
+				w.failing[comp] = &StuckError{Group: w.g.id, What: comp.String(), Since: began, Err: err}
+			} else {
+				w.failing[comp] = &StuckError{Group: w.g.id, What: comp.String(), Since: f.Since, Err: err}
+			}
+		}
+		w.publishAndUnlock()
+	}
+}
+
+// forgetFailure clears the error of a write that will not be retried. A poisoned log stays reported until a restart.
+func (w *watchdog) forgetFailure(comp component) {
+	w.mu.Lock()
+	if f := w.failing[comp]; f != nil && !errors.Is(f.Err, wal.ErrPoisoned) {
+		w.failing[comp] = nil
+	}
+	w.publishAndUnlock()
+}
+
+// check marks the components whose current operation has exceeded AppendTimeout as hung.
+func (w *watchdog) check(now time.Time) {
+	for comp := range numComponents {
+		since := w.since[comp].Load()
+		waited := time.Duration(w.g.n.watchClock.Load() + 1 - since)
+		if since == 0 || waited < w.g.n.cfg.AppendTimeout {
+			continue
+		}
+		w.mu.Lock()
+		if w.hung[comp] != nil || w.since[comp].Load() != since {
+			w.mu.Unlock()
+			continue
+		}
+		w.hung[comp] = &StuckError{Group: w.g.id, What: comp.String(), Since: now.Add(-waited)}
+		w.publishAndUnlock()
+	}
+}
+
+// publishAndUnlock recomputes the current error, unlocks w.mu, and notifies the group if it became stuck or
+// recovered.
+func (w *watchdog) publishAndUnlock() {
+	var current *StuckError
+	for comp := range numComponents {
+		for _, e := range []*StuckError{w.hung[comp], w.failing[comp]} {
+			if current == nil {
+				current = e
+			}
+		}
+	}
+	before := w.current.Swap(current)
+	w.mu.Unlock()
+	if (before == nil) != (current == nil) {
+		w.g.stuckChanged(current)
+	}
+}
+
+// stuck returns the reason why the group is stuck, or nil.
+func (w *watchdog) stuck() *StuckError { return w.current.Load() }
+
+// muted reports whether the group must not send requests.
+func (w *watchdog) muted() bool {
+	current := w.current.Load()
+	if current == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for comp := range numComponents {
+		if w.hung[comp] != nil {
+			return true
+		}
+		if f := w.failing[comp]; f != nil && (time.Since(w.failedAt[comp]) < probeAfter || errors.Is(f.Err, wal.ErrPoisoned)) {
+			return true
+		}
+	}
+	return false
+}
