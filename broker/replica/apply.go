@@ -10,16 +10,15 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// applyRetry is how long a write that storage refused waits for the next attempt, at
-// first and at most.
+// The initial and maximum delays before a failed write is retried.
 const (
 	applyRetry    = 20 * time.Millisecond
 	applyRetryMax = time.Second
 )
 
-// Apply implements quorum.Machine. Of a batch entry the result is a []stream.Result, of
-// others a changed; nil if it was interrupted. It returns when the entry is applied: as
-// long as storage refuses it is tried again, which the quorum group sees.
+// Apply implements quorum.Machine. It returns a []stream.Result for a batch entry, a changeResult for other
+// entries, and nil if it was interrupted. It retries failed writes until the entry is applied, which the Raft
+// group detects as a stuck state machine.
 func (g *Group) Apply(index, term uint64, data []byte) any {
 	g.begun.Store(index)
 	result := g.apply(index, term, data)
@@ -60,8 +59,8 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 	}
 }
 
-// unreadable stops at an entry that a later release has made, or that is damaged: to go
-// on would be to part from the other replicas.
+// haltAt blocks until the group closes, at an entry that is corrupt or comes from a later release. Skipping
+// the entry would make this replica diverge.
 func (g *Group) unreadable(index uint64, err error) any {
 	err = fmt.Errorf("replica: group %d stopped at entry %d, which this release cannot apply: %w", g.cfg.Group, index, err)
 	g.cfg.Log.Error("group replica stopped", "err", err)
@@ -83,7 +82,7 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 		if err != nil {
 			return g.unreadable(index, err)
 		}
-		s := g.bySlot[slot] // only this goroutine changes it
+		s := g.bySlot[slot] // needs no lock, because only this goroutine modifies the map
 		if s == nil {
 			out[i].Err = deletedError()
 			continue
@@ -109,7 +108,7 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 	return out
 }
 
-// forget gives up what Apply noted of an entry.
+// resetScratch clears the per-entry scratch space of applyBatch.
 func (g *Group) forget() {
 	for _, s := range g.touched {
 		clear(s.batches)
@@ -119,7 +118,8 @@ func (g *Group) forget() {
 	g.touched = g.touched[:0]
 }
 
-// applyTo applies a shard's part of an entry, however often it takes; false: interrupted.
+// applyTo applies a shard's part of an entry, retrying until it succeeds. It returns false if it was
+// interrupted.
 func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream.Result) bool {
 	skip := func() {
 		for i := range results {
@@ -179,9 +179,8 @@ func (s *shard) write(skip func(), apply func() error) bool {
 	}, "shard", s.key)
 }
 
-// recover makes a shard ready for the next attempt after its log has refused records,
-// as far as that can be done here. It returns why it was refused, unless the next
-// attempt may come at once. The caller holds s.mu.
+// recoverLog prepares a shard for the next attempt after a failed append, by reopening or repairing its log.
+// It returns err, joined with any error from the recovery. The caller must hold s.mu.
 func (s *shard) recover(err error) error {
 	_, damaged := errors.AsType[*seglog.CorruptionError](err)
 	lacking := s.log.Next() < s.Mark()
@@ -193,7 +192,7 @@ func (s *shard) recover(err error) error {
 		damaged = s.log.Err() != nil
 		if !damaged && !lacking {
 			s.g.cfg.Log.Warn("reopened a failed log", "shard", s.key, "err", err)
-			return err // the disk may need a moment
+			return err // the caller retries after a delay
 		}
 	}
 	if damaged || lacking {
@@ -205,8 +204,8 @@ func (s *shard) recover(err error) error {
 	return err
 }
 
-// insist repeats what storage refuses, and says meanwhile that the group is stuck;
-// false: it was interrupted.
+// retryWrite retries a storage operation with backoff, and reports the group as stuck in the meantime. It
+// returns false if it was interrupted.
 func (g *Group) insist(do func() error, what string, of any) bool {
 	wait := applyRetry
 	for first := true; ; first = false {
@@ -229,7 +228,8 @@ func (g *Group) insist(do func() error, what string, of any) bool {
 	}
 }
 
-// setStuck notes why entries cannot be applied, and refuses the publishes that wait.
+// setStuck records why entries cannot be applied and rejects the queued publishes. A nil err clears the
+// condition.
 func (g *Group) setStuck(err error) {
 	if err == nil {
 		g.stuck.Store(nil)
@@ -239,7 +239,7 @@ func (g *Group) setStuck(err error) {
 	g.proposer.drop(storageRefusal(err))
 }
 
-// sleep waits; false: ctx is over.
+// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

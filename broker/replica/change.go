@@ -11,18 +11,18 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// dropWait is how long readers of a dropped shard may take to leave.
+// dropWait limits the wait for a dropped shard's subscribers to finish.
 const dropWait = 10 * time.Second
 
-// changed is what came of an entry about a shard.
+// changeResult is the result of an entry that changes one shard.
 type changed struct {
 	end uint64
 	err error
 }
 
-// OpenShard makes a shard on all replicas; one that is there already stays as it is.
-// It is for the leader, as the next three are: elsewhere they fail with stream.ErrNotLeader.
-// With quorum.ErrOutcomeUnknown, and with any error that is not final, it may be repeated.
+// OpenShard creates a shard on all replicas, and leaves an existing shard unchanged. Like Configure, Seal and
+// Drop, it fails with stream.ErrNotLeader unless this broker leads. It is safe to retry after
+// quorum.ErrOutcomeUnknown or any other temporary error.
 func (g *Group) OpenShard(ctx context.Context, o Opening) error {
 	cfg, err := g.cfg.Shard(o)
 	if err = errors.Join(err, cfg.Validate()); err != nil {
@@ -43,13 +43,13 @@ func (g *Group) Configure(ctx context.Context, key ShardKey, spec []byte) error 
 	return err
 }
 
-// Seal ends a shard: nothing is appended any more, readers get the rest. It gives the
-// offset after the last record.
+// Seal stops all appends to a shard and returns the offset after its last record. Subscribers still receive
+// the existing records.
 func (g *Group) Seal(ctx context.Context, key ShardKey) (end uint64, err error) {
 	return g.change(ctx, "seal", change{kindSeal, Opening{Key: key}})
 }
 
-// Drop removes a shard and its data on all replicas. One that is not there is no error.
+// Drop removes a shard and its data on all replicas. Dropping a missing shard succeeds.
 func (g *Group) Drop(ctx context.Context, key ShardKey) error {
 	_, err := g.change(ctx, "drop", change{kindDrop, Opening{Key: key}})
 	if errors.Is(err, ErrNoShard) {
@@ -116,7 +116,7 @@ func (g *Group) applyChange(c *change) any {
 	return changed{}
 }
 
-// applyOpen opens a new shard, however often it takes; false: interrupted.
+// applyOpen opens a new shard, retrying until it succeeds. It returns false if it was interrupted.
 func (g *Group) applyOpen(o Opening) bool {
 	slot := g.nextSlot
 	g.nextSlot++
@@ -129,7 +129,7 @@ func (g *Group) applyOpen(o Opening) bool {
 	}, "open shard", o.Key)
 }
 
-// add lets everybody see a shard.
+// add registers a shard with the group.
 func (g *Group) add(s *shard) {
 	g.mu.Lock()
 	g.byKey[s.key], g.bySlot[s.slot] = s, s
@@ -153,7 +153,7 @@ func (g *Group) configure(s *shard, spec []byte) {
 	}
 }
 
-// remove takes a shard away and has its data removed once its readers are gone.
+// remove unregisters a shard, and deletes its data in the background once its subscribers have finished.
 func (g *Group) remove(s *shard) {
 	g.mu.Lock()
 	delete(g.byKey, s.key)
@@ -164,7 +164,7 @@ func (g *Group) remove(s *shard) {
 	g.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(g.ctx, dropWait)
 		defer cancel()
-		s.mu.Lock() // a repair is over soon: the shard is none of the group's any more
+		s.mu.Lock() // any repair stops soon, because s.dropped is set
 		defer s.mu.Unlock()
 		if err := s.shut(ctx, stream.EndDeleted); err != nil {
 			g.cfg.Log.Warn("failed to close a dropped shard", "shard", s.key, "err", err)
@@ -175,7 +175,7 @@ func (g *Group) remove(s *shard) {
 	})
 }
 
-// keep replaces the maps: the shards that stay, and new ones.
+// setShards replaces the group's set of shards.
 func (g *Group) keep(byKey map[ShardKey]*shard) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

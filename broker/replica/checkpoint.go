@@ -41,7 +41,7 @@ func checkpointOf(s shardstate.Snapshot) (c checkpoint, _ error) {
 	return c, nil
 }
 
-// checkpoint fails while the shard's state is lost.
+// checkpoint returns the shard's current checkpoint. It fails while the shard's state is lost.
 func (s *shard) checkpoint() (checkpoint, error) {
 	s.positionMu.Lock()
 	defer s.positionMu.Unlock()

@@ -12,29 +12,29 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-// Opening is what a shard is opened with.
+// Opening is the set of parameters with which a shard is opened.
 type Opening struct {
 	Key   ShardKey
-	First uint64 // offset of the first record ever
-	Spec  []byte // as given to OpenShard or Configure, for the assembly to read
+	First uint64 // the shard's first offset
+	Spec  []byte // opaque settings from OpenShard or Configure; package broker decodes them
 }
 
-// Settings are what a group itself needs of a spec.
+// Settings are the parts of a spec that this package uses.
 type Settings struct {
-	MaxBytes int64         // retention; 0: no bound
-	MaxAge   time.Duration // retention; 0: no bound
-	// KeepAll says that at MaxBytes publishes are refused, and nothing is removed.
+	MaxBytes int64         // retention limit; 0 means unlimited
+	MaxAge   time.Duration // retention limit; 0 means unlimited
+	// KeepAll rejects publishes at MaxBytes instead of removing old records.
 	KeepAll bool
 }
 
-// Config is what a group is made with. Zero values are the documented defaults.
+// Config configures a Group. A zero limit or interval uses the default in brackets.
 type Config struct {
 	Group uint32
-	// OpenLog opens a shard's log (seglog with FsyncManual, with First and Incarnation
-	// of the opening), also one that was closed because it failed. A damaged one is
-	// opened as well: it is then rebuilt from other brokers.
+	// OpenLog opens a shard's log, or reopens one that failed. The log is a seglog with FsyncManual and the
+	// Opening's First and Incarnation. OpenLog must also open a corrupt log, which is then rebuilt from other
+	// brokers.
 	OpenLog func(o Opening) (Log, error)
-	// RemoveLog removes the data of a shard whose log is closed; none there is no error.
+	// RemoveLog removes the data of a shard whose log is closed. Missing data is not an error.
 	RemoveLog func(key ShardKey) error
 	// StateDir locates a shard's state, which RemoveLog and QuarantineLogs must include. It may be
 	// nil if no commands are submitted.
@@ -42,45 +42,45 @@ type Config struct {
 	// QuarantineLogs durably moves the closed logs of a diverged replica into dir. It skips
 	// missing logs. If it is nil, a diverged replica stays closed.
 	QuarantineLogs func(dir string, keys []ShardKey) error
-	// Shard is the configuration of the shard of a spec. Of one that is configured anew the
-	// bounds of the ring and of readers are taken.
+	// Shard returns the stream configuration for a spec. When an open shard is reconfigured, only the tail
+	// size, queue limits and compression are applied.
 	Shard func(o Opening) (stream.Config, error)
-	// Settings reads a spec.
+	// Settings decodes a spec.
 	Settings func(spec []byte) (Settings, error)
-	// Peers are the nodes that may hold the group's records, without this one. They are
-	// asked for what this broker has lost. nil: there are none.
+	// Peers, if set, returns the other nodes that may have the group's records. Lost records are fetched from
+	// them.
 	Peers func() []string
 	// Deleted, if set, reports whether the deletion of a shard's stream is committed.
 	Deleted func(ShardKey) bool
-	// Dial opens a connection to fetch from a node: peer.Transport.Dial with KindFetch.
+	// Dial opens a fetch connection to a node, as peer.Transport.Dial does with KindFetch.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
-	// Moved says how clients reach a node that leads in a term; nil: it cannot be said.
+	// Moved returns the redirect that sends clients to the leader of a term, or nil if its address is unknown.
 	Moved func(node string, term uint64) *stream.Moved
-	// Changed is told when shards came or went, or serving began or ended. It must not
-	// block and not call the group. nil: nobody is.
+	// Changed, if set, is called when shards are added or removed, and when serving starts or stops. It must
+	// not block or call the group.
 	Changed func()
 	// Admit, if set, can reject a publish or import on the leader before it is proposed. It must not block.
 	Admit func(key ShardKey) error
 
-	EntryBytes      int           // of one entry, unless a publish alone is larger [1 MiB]
-	InflightEntries int           // entries under way [4]
-	InflightBytes   int           // bytes of them [16 MiB]
-	QueueBytes      int           // bytes of publishes that wait for an entry [64 MiB]
-	TrimEvery       time.Duration // how often retention is looked at [5 s]
-	HandOver        time.Duration // how long readers are kept until the next leader is known [1 s]
-	FetchBytes      int           // of one page of what other brokers send [1 MiB]
+	EntryBytes      int           // maximum entry size, unless a single publish is larger [1 MiB]
+	InflightEntries int           // maximum number of entries in flight [4]
+	InflightBytes   int           // maximum total size of the entries in flight [16 MiB]
+	QueueBytes      int           // maximum total size of the publishes waiting to be proposed [64 MiB]
+	TrimEvery       time.Duration // interval between retention checks [5 s]
+	HandOver        time.Duration // how long a former leader retains subscribers while it waits to learn its successor [1 s]
+	FetchBytes      int           // size of a page requested from another broker [1 MiB]
 
 	Metrics Metrics
-	Now     func() time.Time // nil: time.Now
-	Log     *slog.Logger     // nil: nothing is logged
+	Now     func() time.Time // defaults to time.Now
+	Log     *slog.Logger     // if nil, nothing is logged
 }
 
-// Metrics are told what happens; any may be nil. They must not block.
+// Metrics are optional callbacks for a group's events. They must not block.
 type Metrics struct {
-	Proposed func(publishes, bytes int) // one entry
-	Fetched  func(bytes int)            // from another broker
-	Sent     func(bytes int)            // to another broker
-	Broken   func()                     // a shard is not whole
+	Proposed func(publishes, bytes int) // an entry was proposed
+	Fetched  func(bytes int)            // records were received from another broker
+	Sent     func(bytes int)            // records were sent to another broker
+	Broken   func()                     // a shard was found to be corrupt or incomplete
 }
 
 // Validate reports every problem.

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// ownedGroup stands in a fetch request for a shard that has one owner and no group.
+// ownedGroup is the group id in a fetch request for an unreplicated shard.
 const ownedGroup = 0
 
 // Page is a run of committed records, with the range of offsets that its source holds.

@@ -5,6 +5,9 @@
 // catalog: the caller opens and drops shards, and shard settings are opaque bytes that
 // package broker decodes. The formats are in docs/internals/formats/quorum.md.
 //
+// A [Group] contains the local replicas of one Raft group's shards. [Fetches] serves their records to other
+// brokers, for snapshot installs, repairs and shard migrations.
+//
 // # Data flow
 //
 //	Shard.Publish -> proposer: batches publishes into an entry -> quorum: durable on a majority

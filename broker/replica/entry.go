@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// Entries, big-endian. docs/internals/formats/quorum.md has the same; changing one is changing
-// both, and the version.
+// The entry encoding, with big-endian integers. Any change requires a new entryVersion and an update of
+// docs/internals/formats/quorum.md.
 const (
 	entryVersion = 1
 
@@ -47,7 +47,7 @@ func CarriesRecords(entry []byte) bool {
 	return len(entry) >= entryHeader && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeader)
 }
 
-// reader takes an encoding apart; short is set by the first read beyond its end.
+// reader decodes fields from a byte slice. A read past the end sets short.
 type reader struct {
 	b     []byte
 	short bool
@@ -56,7 +56,7 @@ type reader struct {
 func (r *reader) bytes(n int) []byte {
 	if n < 0 || n > len(r.b) {
 		r.short, r.b = true, nil
-		return make([]byte, min(max(n, 0), itemID)) // of what fixed fields need; the caller looks at short
+		return make([]byte, min(max(n, 0), itemID)) // zeros, enough for any fixed-size field; the caller checks short
 	}
 	out := r.b[:n:n]
 	r.b = r.b[n:]
@@ -67,7 +67,7 @@ func (r *reader) u8() byte    { return r.bytes(1)[0] }
 func (r *reader) u32() uint32 { return binary.BigEndian.Uint32(r.bytes(4)) }
 func (r *reader) u64() uint64 { return binary.BigEndian.Uint64(r.bytes(8)) }
 
-// block is bytes behind their length.
+// block reads a length-prefixed byte string.
 func (r *reader) block() []byte {
 	n := r.u32()
 	if r.short || uint64(n) > uint64(len(r.b)) {
@@ -85,7 +85,7 @@ func (r *reader) key() ShardKey {
 	return keyOf(r.bytes(incarnationLen), r.u32())
 }
 
-// end says what is wrong with what was read.
+// end returns an error if the input was truncated or has trailing bytes.
 func (r *reader) end(what string) error {
 	switch {
 	case r.short:
@@ -139,7 +139,7 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, noRoom bool) []byte {
 	return p.Records.AppendRegion(b)
 }
 
-// readItem reads one batch; its bytes are the entry's.
+// readItem reads one batch, which aliases the entry's bytes.
 func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	slot = r.u32()
 	flags := r.u8()
@@ -164,7 +164,7 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	return slot, b, nil
 }
 
-// change is an entry about one shard.
+// change is an entry that opens, configures, seals or drops one shard.
 type change struct {
 	kind byte
 	Opening
@@ -200,7 +200,7 @@ func readChange(kind byte, b []byte) (change, error) {
 	return c, r.end("a change")
 }
 
-// trim says that a shard's records below oldest are not kept any more.
+// trim removes a shard's records below the offset oldest.
 type trim struct {
 	slot   uint32
 	oldest uint64

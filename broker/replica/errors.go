@@ -11,16 +11,16 @@ import (
 )
 
 var (
-	// ErrNoShard is a shard that the group does not have, or does not have here yet.
+	// ErrNoShard means that the group has no such shard, or that this replica has not opened it yet.
 	ErrNoShard = errors.New("replica: the group has no such shard")
-	// ErrClosed is a group that is closed.
+	// ErrClosed means that the group is closed.
 	ErrClosed    = errors.New("replica: the group is closed")
 	errStateLost = errors.New("replica: the shard's state is missing or corrupt and must be fetched from another broker")
-	// errLacking is a log that ends before the records that its shard is known to have.
+	// errMissingRecords means that a log ends before its shard's committed mark.
 	errLacking = errors.New("replica: records are missing and must be fetched from another broker")
 )
 
-// notLeading refuses what only the leader takes; nothing was written.
+// notLeaderError rejects a request that only the leader can handle. Nothing was written.
 func notLeading(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonMoving,
@@ -28,7 +28,7 @@ func notLeading(err error) *stream.Error {
 	}
 }
 
-// storageRefusal refuses a publish because this broker's storage does not work.
+// storageError rejects a publish because this broker's storage is failing.
 func storageRefusal(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: time.Second,
@@ -54,7 +54,7 @@ func unknownOutcome(err error) *stream.Error {
 	}
 }
 
-// publishError is what a publish is told of its entry's failure.
+// publishError converts a proposal's error to the error that its publishers receive.
 func publishError(err error) *stream.Error {
 	switch {
 	case errors.Is(err, quorum.ErrNotLeader), errors.Is(err, quorum.ErrClosed):
@@ -69,7 +69,7 @@ func publishError(err error) *stream.Error {
 	return unknownOutcome(err)
 }
 
-// changeError is what a change of a shard is told of its entry's failure.
+// changeError converts a proposal's error to the error of a shard operation.
 func changeError(what string, key ShardKey, err error) error {
 	if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
 		err = errors.Join(stream.ErrNotLeader, err)

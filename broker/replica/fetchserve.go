@@ -12,16 +12,15 @@ import (
 )
 
 const (
-	// fetchIdle is how long the other side may take to ask again, or to take a page.
+	// fetchIdle limits the time for a peer to send its next request and read the response.
 	fetchIdle = time.Minute
-	// fetchesAtOnce bounds the pages that are in memory at a time.
+	// maxConcurrentFetches limits the number of pages in memory at a time.
 	fetchesAtOnce = 4
 )
 
-// Fetches answers the fetches of other brokers, for all groups of this one. It has no
-// goroutines of its own.
+// Fetches serves other brokers' fetch requests for all of this broker's groups. It starts no goroutines.
 type Fetches struct {
-	mu     sync.RWMutex // a leaf
+	mu     sync.RWMutex // guards groups; no other lock is acquired under it
 	groups map[uint32]*Group
 	turns  chan struct{}
 	owned  func(key ShardKey, from uint64, maxBytes int) (Page, error) // set by ServeOwned
@@ -29,19 +28,19 @@ type Fetches struct {
 	ownedState func(key ShardKey) (*shardstate.State, bool)
 }
 
-// NewFetches serves no group yet.
+// NewFetches returns a Fetches that serves no groups yet.
 func NewFetches() *Fetches {
 	return &Fetches{groups: make(map[uint32]*Group), turns: make(chan struct{}, fetchesAtOnce)}
 }
 
-// Add has a group's records fetched from here.
+// Add starts serving a group's records.
 func (f *Fetches) Add(g *Group) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.groups[g.cfg.Group] = g
 }
 
-// Remove has them fetched no longer.
+// Remove stops serving a group's records.
 func (f *Fetches) Remove(g *Group) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -50,9 +49,9 @@ func (f *Fetches) Remove(g *Group) {
 	}
 }
 
-// Serve answers one connection, and closes it: the handler of peer.KindFetch.
+// Serve handles the requests on one connection and then closes it. It is the handler of peer.KindFetch.
 func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
-	defer func() { _ = c.Close() }() // who fetches begins again where it was
+	defer func() { _ = c.Close() }() // the peer resumes on a new connection
 	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer unhook()
 	var out, frames []byte
@@ -85,7 +84,7 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 	}
 }
 
-// read makes the answer to one request.
+// read appends the response to a record request to out.
 func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 	if q.group == ownedGroup && f.owned != nil {
 		return f.readOwned(q).append(out), frames

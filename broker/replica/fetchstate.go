@@ -82,7 +82,7 @@ func FetchOwnedState(ctx context.Context, c net.Conn, key ShardKey) (*shardstate
 	return s.State, err
 }
 
-// fetchCheckpoint returns a peer's current checkpoint, which is not behind least.
+// fetchCheckpoint returns a peer's current checkpoint, which is at least as recent as least.
 func (s *shard) fetchCheckpoint(ctx context.Context, peers []string, least checkpoint) (c checkpoint, err error) {
 	err = errStateLost
 	for _, node := range peers {

@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/internal/logpage"
 )
 
-// What brokers say to each other to fetch records, big-endian. Both sides are of one
-// release or neighbours, so that it has a version and no more.
+// The fetch protocol, with big-endian integers. Peers run the same or adjacent releases, so it has a
+// version byte and no negotiation.
 //
 //	request   u8 version, u32 group, 16 bytes incarnation, u32 shard, u64 from, u32 max bytes
 //	response  u8 status, u64 oldest, u64 next, u32 records, u32 bytes, u32 CRC-32C of the bytes
@@ -26,14 +26,14 @@ const (
 	responseLen   = 1 + 8 + 8 + 4 + 4 + 4
 	recordHeader  = 1 + 1 + 4 + 8 + 8 + 4
 	maxFetchBytes = 4 << 20
-	// maxFetchPage is the largest response: one record may be larger than was asked for.
+	// maxFetchPage is the maximum response size. A single record can exceed the requested size.
 	maxFetchPage = maxFetchBytes + recordHeader + itemID + wire.HeaderLen + wire.MaxPayload
 
 	statusOK         = 0
-	statusNoGroup    = 1 // ask another broker
-	statusNoShard    = 2 // next is how many entries are applied there
-	statusTooOld     = 3 // the oldest that there is is in the response
-	statusUnreadable = 4 // ask another broker
+	statusNoGroup    = 1 // the group is not available; try another broker
+	statusNoShard    = 2 // next is the responder's applied index
+	statusTooOld     = 3 // oldest is the responder's oldest offset
+	statusUnreadable = 4 // the responder cannot read the data; try another broker
 )
 
 var errFetchProtocol = errors.New("replica: fetch: protocol violation")
@@ -75,7 +75,7 @@ func readRequest(in io.Reader) (request, error) {
 	return q, nil
 }
 
-// page is one response.
+// page is the response to a fetch request.
 type page struct {
 	status       byte
 	oldest, next uint64
@@ -96,7 +96,7 @@ func (p *page) append(b []byte) []byte {
 	return b
 }
 
-// readPage reads a response; the records lie in buf, or in what is returned in its place.
+// readPage reads a response. The records alias the returned buffer, which is buf unless that was too small.
 func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 	var head [responseLen]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil {

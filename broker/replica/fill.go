@@ -11,25 +11,26 @@ import (
 )
 
 const (
-	// fetchTimeout is how long a broker may take for one page.
+	// fetchTimeout limits the time to dial a peer or fetch one page.
 	fetchTimeout = 30 * time.Second
-	// fetchProgress is how often it is said how far it is.
+	// fetchLogInterval is the interval between progress log messages.
 	fetchProgress = 5 * time.Second
 )
 
-// errNoRecords says that a broker was asked in vain.
+// errNoRecords means that a peer cannot supply the requested records.
 var errNoRecords = errors.New("replica: fetch: the peer does not have the records")
 
-// filling fetches what a shard's log lacks, page by page. Records that were committed
-// are the same on every broker, so that any may be asked. The caller holds the shard's mu.
+// backfill fetches the records that a shard's log lacks, one page at a time. Committed records are identical
+// on every broker, so any peer can supply them. The caller must hold the shard's mu.
 type filling struct {
 	s       *shard
-	upTo    uint64 // the log is to reach there
-	oldest  uint64 // below it nothing is needed
-	rebuild bool   // what the log holds is not to be trusted
+	upTo    uint64 // the offset that the log must reach
+	oldest  uint64 // records below this offset are not needed
+	rebuild bool   // the log is corrupt and must be replaced
 	peers   []string
-	// applied is an entry that the shard was there after. Who is as far and does not have it
-	// has dropped it since; who is not may not have it yet. 0: as far as this broker is.
+	// applied is the index of an entry after which the shard existed. A peer that has applied that entry and
+	// lacks the shard has since dropped it. A peer that is further behind may not have opened it yet. If
+	// applied is 0, run uses this broker's current index.
 	applied uint64
 
 	bytes  int64
@@ -37,7 +38,7 @@ type filling struct {
 	buf    []byte
 }
 
-// run asks one broker after another. What it has fetched stays if it fails.
+// run tries each peer in turn. Records that were fetched are retained if it fails.
 func (f *filling) run(ctx context.Context) error {
 	if f.applied == 0 {
 		f.applied = f.s.g.begun.Load()
@@ -61,7 +62,7 @@ func (f *filling) run(ctx context.Context) error {
 	return err
 }
 
-// prepare has the log take records again, as far as that can be done here.
+// prepare reopens a failed log, and sets f.rebuild if the log is corrupt.
 func (f *filling) prepare() error {
 	err := f.s.log.Err()
 	if errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed) {
@@ -78,7 +79,7 @@ func (f *filling) prepare() error {
 
 func (f *filling) done() bool { return f.s.log.Next() >= f.upTo && f.s.log.Err() == nil }
 
-// from fetches from one broker until nothing is lacking.
+// fetchFrom fetches from one broker until the log is complete.
 func (f *filling) from(ctx context.Context, node string) error {
 	g := f.s.g
 	dial, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -87,7 +88,7 @@ func (f *filling) from(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // nothing is owed to it
+	defer func() { _ = c.Close() }() // every request has already succeeded or failed
 	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer unhook()
 	told := time.Now()
@@ -116,7 +117,7 @@ func (f *filling) from(ctx context.Context, node string) error {
 	return ErrNoShard
 }
 
-// step asks for one page and appends it.
+// fetchPage fetches one page and appends it.
 func (f *filling) step(ctx context.Context, c net.Conn) error {
 	log := f.s.log
 	at := max(log.Next(), f.oldest)
@@ -133,7 +134,7 @@ func (f *filling) step(ctx context.Context, c net.Conn) error {
 		if f.applied == 0 || p.next < f.applied {
 			return errNoRecords
 		}
-		return f.reset(f.upTo) // an entry to come removes it
+		return f.reset(f.upTo) // a later entry drops the shard
 	case statusTooOld:
 		if p.oldest <= at || p.next < f.upTo {
 			return errNoRecords
@@ -144,7 +145,7 @@ func (f *filling) step(ctx context.Context, c net.Conn) error {
 		return errNoRecords
 	}
 	if p.next < f.upTo || len(p.records) == 0 && at < f.upTo {
-		return errNoRecords // it is behind itself
+		return errNoRecords // the peer is behind too
 	}
 	if f.rebuild || log.Next() < f.oldest {
 		if err := f.reset(at); err != nil {
@@ -154,12 +155,13 @@ func (f *filling) step(ctx context.Context, c net.Conn) error {
 	return f.append(p.records)
 }
 
-// reset has the log begin anew: the broker that is asked has what comes.
+// reset empties the log and restarts it at base. Call it only after a peer has confirmed that it has the
+// records from there, or that the shard is dropped.
 func (f *filling) reset(base uint64) error {
 	log := f.s.log
 	if err := f.s.anew(func() error {
 		err := log.Reset(base)
-		if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged { // it takes nothing at all
+		if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged { // a corrupt log cannot be reset, so delete its files
 			if err = log.again(f.s.removeFiles); err == nil {
 				err = log.Reset(base)
 			}
@@ -173,7 +175,7 @@ func (f *filling) reset(base uint64) error {
 	return nil
 }
 
-// append writes the records that the log does not have.
+// append appends those of the records that the log does not have yet.
 func (f *filling) append(records []seglog.Record) error {
 	records, err := seglog.RecordsFrom(records, f.s.log.Next())
 	if err != nil {

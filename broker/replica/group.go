@@ -13,47 +13,46 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Group is this broker's replica of one quorum group: the machine that its entries are
-// applied to, and who proposes them. It is a quorum.Machine and a quorum.Interrupter.
-// Recover, Apply, Snapshot and Restore belong to the quorum group; everything else may
-// be called from anywhere.
+// Group is this broker's replica of one Raft group's shards. It is both the state machine and the proposer,
+// and implements quorum.Machine and quorum.Interrupter. Only the Raft group may call Recover, Apply, Snapshot
+// and Restore. The other methods are safe for concurrent use.
 type Group struct {
 	cfg Config
 	raft
 	proposer *proposer
 
-	mu       sync.RWMutex // guards the maps, and serving's changes against those of the maps
+	mu       sync.RWMutex // guards the maps, and orders changes of serving with changes of the maps
 	byKey    map[ShardKey]*shard
 	bySlot   map[uint32]*shard
-	nextSlot uint32 // the applying goroutine's
+	nextSlot uint32 // used only by the applying goroutine
 	serving  atomic.Bool
 
 	servingTerm atomic.Uint64
 	confirm     func(ctx context.Context, term uint64) error // quorum.Group.ConfirmLeader
 
-	// Entries up to applied are in the shards, those up to begun may be. 0: it is not known.
+	// The shards include all entries up to applied, and may include those up to begun. 0 means unknown.
 	begun, applied atomic.Uint64
 
 	stuck   atomic.Pointer[stuck]
-	touched []*shard // scratch of Apply
+	touched []*shard // scratch space of applyBatch
 	cost    stateCost
 
 	leadership mailbox
-	repairs    chan struct{} // wakes the repairer; capacity 1
-	trimmed    chan struct{} // wakes reclaiming; capacity 1
+	repairs    chan struct{} // wakes repairLoop; capacity 1
+	trimmed    chan struct{} // wakes reclaimLoop; capacity 1
 
-	ctx     context.Context // ends with Interrupt or Close
+	ctx     context.Context // canceled by Interrupt or Close
 	stop    context.CancelFunc
 	tasks   sync.WaitGroup
 	started atomic.Bool
 	closing iolock.Once
 }
 
-// stuck is why entries cannot be applied.
+// failure wraps an error for storage in an atomic.Pointer.
 type stuck struct{ err error }
 
-// New makes a group without a state. Give it to quorum.Node.Open as the machine, with
-// OnLeader, then call Start with the opened group.
+// New returns a group with no shards. Pass it to quorum.Node.Open as the Machine, together with its OnLeader
+// method, and then call Start with the opened Raft group.
 func New(cfg Config) (*Group, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -68,8 +67,7 @@ func New(cfg Config) (*Group, error) {
 	return g, nil
 }
 
-// Start begins to propose and to serve through the group that was opened with g as its
-// machine.
+// Start starts the group's goroutines. q must have been opened with g as its Machine.
 func (g *Group) Start(q *quorum.Group) {
 	g.confirm = q.ConfirmLeader
 	g.start(raftGroup{q})
@@ -85,11 +83,11 @@ func (g *Group) start(r raft) {
 	g.tasks.Go(g.reclaiming)
 }
 
-// Serving says whether this broker leads and has applied everything that was committed
-// before: its shards take subscriptions and publishes.
+// Serving reports whether this broker leads and has applied all entries of earlier leaders. Only then do its
+// shards accept subscriptions and publishes.
 func (g *Group) Serving() bool { return g.serving.Load() }
 
-// Shard is a shard of the group; false: this replica does not have it, or not yet.
+// Shard returns one of the group's shards, or false if this replica does not have it.
 func (g *Group) Shard(key ShardKey) (*stream.Shard, bool) {
 	if s := g.find(key); s != nil {
 		return s.Shard, true
@@ -103,32 +101,32 @@ func (g *Group) find(key ShardKey) *shard {
 	return g.byKey[key]
 }
 
-// appliedUpTo is how far the shards are at least. 0: nobody knows.
+// appliedUpTo returns a lower bound of the applied index, or 0 if it is unknown.
 func (g *Group) appliedUpTo() uint64 {
 	at := g.applied.Load()
-	if g.started.Load() { // and what is not applied here after a restart was before
+	if g.started.Load() { // raft's index also covers the entries applied before a restart
 		at = max(at, g.State().Applied)
 	}
 	return at
 }
 
-// all are the shards by slot.
+// all returns the shards, sorted by slot.
 func (g *Group) all() []*shard {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return slices.SortedFunc(maps.Values(g.bySlot), func(a, b *shard) int { return int(int64(a.slot) - int64(b.slot)) })
 }
 
-// ShardInfo is a shard at a glance.
+// ShardInfo summarizes a shard.
 type ShardInfo struct {
 	Opening
 	End    uint64 // offset after the last record
 	Oldest uint64
 	Sealed bool
-	Err    error // why it is not whole here, and being repaired; nil: it is
+	Err    error // non-nil while the local copy is corrupt or incomplete and being repaired
 }
 
-// Shards describes all shards, by key.
+// Shards describes all shards, sorted by key.
 func (g *Group) Shards() []ShardInfo {
 	all := g.all()
 	out := make([]ShardInfo, len(all))
@@ -139,12 +137,12 @@ func (g *Group) Shards() []ShardInfo {
 	return out
 }
 
-// Status is a group at a glance.
+// Status summarizes a group.
 type Status struct {
 	Serving   bool
 	Shards    int
-	Repairing int   // shards that are being fetched from other brokers
-	Stuck     error // why entries cannot be applied now; nil: they can
+	Repairing int   // number of shards being repaired from other brokers
+	Stuck     error // why entries cannot be applied; nil if they can
 }
 
 // Status describes the group.
@@ -159,7 +157,7 @@ func (g *Group) Status() Status {
 	return st
 }
 
-// Stuck is why entries cannot be applied now, or nil.
+// Stuck returns the reason why entries cannot be applied, or nil.
 func (g *Group) Stuck() error {
 	if s := g.stuck.Load(); s != nil {
 		return s.err
@@ -167,11 +165,11 @@ func (g *Group) Stuck() error {
 	return nil
 }
 
-// Interrupt lets an Apply that waits for the disk and a Restore return.
+// Interrupt makes a blocked Apply or Restore return.
 func (g *Group) Interrupt() { g.stop() }
 
-// Close answers every publish, ends readers and closes all logs. The quorum group is
-// closed before. Readers are waited for as long as ctx lasts.
+// Close completes every pending publish, ends all subscriptions and closes the logs. It waits for subscribers
+// until ctx ends. The caller must close the Raft group first.
 func (g *Group) Close(ctx context.Context) error {
 	var err error
 	g.closing.Do(func() {
@@ -188,7 +186,7 @@ func (g *Group) Close(ctx context.Context) error {
 	return err
 }
 
-// raft is what a group needs of its quorum group.
+// raft is the part of quorum.Group that a Group uses.
 type raft interface {
 	Propose(data []byte) proposal
 	State() quorum.State
@@ -196,7 +194,7 @@ type raft interface {
 	Transfer(ctx context.Context, s quorum.Server) error
 }
 
-// proposal is a quorum.Proposal.
+// proposal is the part of quorum.Proposal that a Group uses.
 type proposal interface {
 	Done() <-chan struct{}
 	Result() (any, error)

@@ -6,18 +6,18 @@ import (
 	"fmt"
 )
 
-// ShardKey names a shard for good: a stream that is made again has another incarnation.
+// ShardKey identifies a shard permanently, because a recreated stream has a new incarnation.
 type ShardKey struct {
 	Incarnation string // 32 hexadecimal digits, lower case
 	Shard       uint32
 }
 
-// String is for people.
+// String returns "incarnation/shard".
 func (k ShardKey) String() string { return fmt.Sprintf("%s/%d", k.Incarnation, k.Shard) }
 
 const incarnationLen = 16
 
-// incarnation is the key's as bytes.
+// incarnation decodes the key's incarnation into bytes.
 func (k ShardKey) incarnation() (out [incarnationLen]byte, err error) {
 	b, err := hex.DecodeString(k.Incarnation)
 	if err != nil || len(b) != len(out) || hex.EncodeToString(b) != k.Incarnation {

@@ -10,17 +10,17 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// mailbox holds the newest word on who leads.
+// leadershipState stores the latest leadership notification for leadershipLoop.
 type mailbox struct {
 	wake chan struct{} // capacity 1
 
-	mu     sync.Mutex // guards what follows; a leaf
+	mu     sync.Mutex // guards the fields below; no other lock is acquired under it
 	now    quorum.Leadership
-	number uint64             // of words
-	cancel context.CancelFunc // ends what was begun on the word before; nil: nothing was
+	number uint64             // number of notifications received
+	cancel context.CancelFunc // cancels the work started for the previous notification; may be nil
 }
 
-// OnLeader is for quorum.GroupConfig.OnLeader.
+// OnLeader is the callback for quorum.GroupConfig.OnLeader.
 func (g *Group) OnLeader(l quorum.Leadership) {
 	m := &g.leadership
 	m.mu.Lock()
@@ -37,8 +37,7 @@ func (g *Group) OnLeader(l quorum.Leadership) {
 	wake(m.wake)
 }
 
-// take gives the newest word and a context that ends with the next one, or is over if
-// that has come.
+// take returns the latest notification and a context that the next one cancels.
 func (m *mailbox) take(parent context.Context) (quorum.Leadership, context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	m.mu.Lock()
@@ -47,8 +46,8 @@ func (m *mailbox) take(parent context.Context) (quorum.Leadership, context.Conte
 	return m.now, ctx, cancel
 }
 
-// lead follows who leads: it begins to serve behind the barrier, and ends readers when
-// another broker does.
+// leadershipLoop reacts to leadership changes. It starts serving after a barrier, and redirects subscribers
+// when another broker takes over.
 func (g *Group) lead() {
 	for {
 		l, ctx, cancel := g.leadership.take(g.ctx)
@@ -68,8 +67,8 @@ func (g *Group) lead() {
 	}
 }
 
-// begin serves once everything that earlier leaders have committed is applied. Without
-// leadership there is nothing to wait for.
+// becomeLeader starts serving once all entries of earlier leaders are applied. It returns early if the
+// leadership is lost.
 func (g *Group) begin(ctx context.Context, term uint64) {
 	for ctx.Err() == nil {
 		err := g.Ready(ctx)
@@ -78,7 +77,7 @@ func (g *Group) begin(ctx context.Context, term uint64) {
 			return
 		}
 		if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
-			return // the next word says so
+			return // another notification follows
 		}
 		if ctx.Err() == nil {
 			g.cfg.Log.Warn("the leader cannot serve yet", "err", err)
@@ -87,11 +86,11 @@ func (g *Group) begin(ctx context.Context, term uint64) {
 	}
 }
 
-// serve lets publishers and readers in, unless another word has come.
+// serve admits publishers and subscribers, unless a later notification has arrived.
 func (g *Group) serve(ctx context.Context, term uint64) {
 	g.mu.Lock()
-	// OnLeader pauses behind a new word, under the same lock: so either it finds what is
-	// done here, or this finds the word.
+	// OnLeader stores a loss of leadership and then pauses under g.mu. Either that pause follows this block
+	// and undoes it, or this block sees the notification.
 	m := &g.leadership
 	m.mu.Lock()
 	still := ctx.Err() == nil && m.now.Leading
@@ -111,7 +110,7 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 	}
 }
 
-// pause takes no more publishes and readers at once, and keeps readers that are here.
+// pause immediately rejects new publishes and subscriptions. Existing subscriptions stay open.
 func (g *Group) pause() {
 	g.mu.Lock()
 	was := g.serving.Swap(false)
@@ -126,7 +125,7 @@ func (g *Group) pause() {
 	}
 }
 
-// end waits until it is known who leads, for a while, and sends readers there.
+// stepDown waits up to Config.HandOver to learn the new leader, and then redirects the subscribers.
 func (g *Group) end(ctx context.Context) {
 	if !g.hasReaders() {
 		g.handOver()
@@ -135,7 +134,7 @@ func (g *Group) end(ctx context.Context) {
 	deadline := time.Now().Add(g.cfg.HandOver)
 	for !g.elsewhere(g.State()) && time.Now().Before(deadline) {
 		if !sleep(ctx, 10*time.Millisecond) {
-			return // it may lead again
+			return // a new notification arrived, and this broker may lead again
 		}
 	}
 	g.handOver()
@@ -150,10 +149,10 @@ func (g *Group) hasReaders() bool {
 	return false
 }
 
-// elsewhere says that another broker is known to lead.
+// otherLeaderKnown reports whether another broker is known to lead.
 func (g *Group) elsewhere(st quorum.State) bool { return st.LeaderKnown && !st.Leading }
 
-// handOver ends the readers of all shards: with where to go if that is known.
+// redirectSubscribers ends the subscriptions of all shards, and names the new leader if it is known.
 func (g *Group) handOver() {
 	reason, to := stream.EndDeposed, (*stream.Moved)(nil)
 	if st := g.State(); g.elsewhere(st) {
@@ -161,7 +160,7 @@ func (g *Group) handOver() {
 			reason = stream.EndMoved
 		}
 	}
-	for _, s := range g.all() { // nobody else begins to serve meanwhile
+	for _, s := range g.all() { // only this goroutine starts serving, so that cannot happen concurrently
 		s.Unlead(reason, to)
 	}
 }

@@ -9,20 +9,20 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Log is what a replica needs of a shard's log.
+// Log is the shard log that a replica requires.
 type Log interface {
 	stream.Log
-	// Err is why appends fail, as far as is known.
+	// Err returns the error that makes appends fail, if one is known.
 	Err() error
-	// Sync returns when everything that was appended is on disk.
+	// Sync makes all appended records durable.
 	Sync() error
-	// TrimTo gives up what lies below an offset.
+	// TrimTo removes the segments below an offset.
 	TrimTo(offset uint64) (removed int, err error)
-	// Reset drops everything and goes on at base.
+	// Reset discards all records and restarts the log at base.
 	Reset(base uint64) error
-	// TrimPoint is the first offset that retention keeps, see seglog.Log.TrimPoint.
+	// TrimPoint returns the first offset that retention retains; see seglog.Log.TrimPoint.
 	TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error)
-	// Records reads whole records, see seglog.Log.Records.
+	// Records reads whole records; see seglog.Log.Records.
 	Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error)
 }
 
@@ -31,7 +31,7 @@ type retentionAware interface {
 	SetRetention(r seglog.Retention)
 }
 
-// Segments is the Log of a segmented log.
+// Segments adapts a seglog.Log to Log.
 func Segments(l *seglog.Log) Log { return segments{stream.Segments(l), l} }
 
 type segments struct {
@@ -52,13 +52,13 @@ func (s segments) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Recor
 	return s.l.Records(from, maxBytes, buf)
 }
 
-// openable is a log that can be closed and opened again under those who use it: a log
-// that has failed takes nothing more until then.
+// reopenableLog is a log that can be reopened while it is in use. A failed log rejects appends until it is
+// reopened.
 type openable struct {
 	open func() (Log, error)
 	now  atomic.Pointer[Log]
 
-	mu     iolock.Mutex // one reopening, and Close against it; disk I/O
+	mu     iolock.Mutex // serializes reopening and Close; held across disk I/O
 	closed bool
 }
 
@@ -72,17 +72,17 @@ func newOpenable(open func() (Log, error)) (*openable, error) {
 	return o, nil
 }
 
-// reopen closes the log, whatever it says to that, and opens it.
+// reopen closes the log, ignoring any error, and opens it again.
 func (o *openable) reopen() error { return o.again(func() error { return nil }) }
 
-// again does something to the log's files between closing and opening it.
+// reopenAfter closes the log, calls whileClosed, and opens the log again.
 func (o *openable) again(meanwhile func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.closed {
 		return seglog.ErrClosed
 	}
-	_ = o.log().Close() // it has failed: what could not be flushed is found, or brought back
+	_ = o.log().Close() // the log has already failed; unflushed records are recovered on open or fetched again
 	if err := meanwhile(); err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (o *openable) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Reco
 	return o.log().Records(from, maxBytes, buf)
 }
 
-// Close closes it for good.
+// Close closes the log permanently.
 func (o *openable) Close() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

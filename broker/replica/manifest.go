@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// A manifest is what a snapshot says: where every shard stands, without its records.
-// docs/internals/formats/quorum.md has the bytes.
+// A manifest is the content of a snapshot: every shard's position and settings, without its records. The
+// encoding is in docs/internals/formats/quorum.md.
 const (
 	manifestMagic   = "FELIXQMF"
 	manifestVersion = 1
@@ -32,14 +32,15 @@ var (
 type manifest struct {
 	group    uint32
 	nextSlot uint32
-	shards   []manifestEntry // by slot
+	shards   []manifestEntry // sorted by slot
 }
 
 type manifestEntry struct {
 	slot uint32
 	Opening
 	state stream.ReplicaState
-	// revision is that of the shard's tables. If it is not 0, applied is as in a checkpoint.
+	// revision is the revision of the shard's tables. If it is not 0, applied has the same meaning as in a
+	// checkpoint.
 	revision, applied uint64
 }
 

@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// enoughItems and enoughBytes are worth an entry of their own while others are under
-	// way; less waits for one of them and then shares the next.
+	// While entries are in flight, another is proposed only once minBatchItems or minBatchBytes are queued. A
+	// smaller queue waits for an entry to complete, and then shares the next one.
 	enoughItems = 64
 	enoughBytes = 256 << 10
-	// keptItems bounds what an entry that is used again keeps.
+	// maxPooledItems limits the item capacity of an entry that is reused.
 	keptItems = 4096
 )
 
-// proposed is an entry under way.
+// inflightEntry is an entry that has been proposed and not completed.
 type proposed struct {
 	items []item
 	bytes int
@@ -31,25 +31,25 @@ type proposed struct {
 type proposer struct {
 	g *Group
 
-	mu       sync.Mutex // guards what follows; a leaf
+	mu       sync.Mutex // guards the fields below; no other lock is acquired under it
 	waiting  []item
-	bytes    int // of waiting
+	bytes    int // encoded size of waiting
 	inflight int
-	flying   int  // bytes of entries in flight
-	sending  bool // somebody makes entries
+	flying   int  // total size of the entries in flight
+	sending  bool // a goroutine is running send
 	delay    commitdelay.Delay
 	closed   error
-	free     []*proposed // at most as many as may be in flight
+	free     []*proposed // reusable entries; at most Config.InflightEntries
 
-	ordered chan *proposed // in the order in which they were proposed
-	stopped chan struct{}  // no more of them come
+	ordered chan *proposed // entries in flight, in proposal order
+	stopped chan struct{}  // closed when no more entries will be proposed
 }
 
 func newProposer(g *Group) *proposer {
 	return &proposer{g: g, ordered: make(chan *proposed, g.cfg.InflightEntries), stopped: make(chan struct{})}
 }
 
-// propose never blocks; p is answered once.
+// propose queues a publish. It never blocks, and p.Done is called exactly once.
 func (w *proposer) propose(s *shard, p *stream.Publish) {
 	if err := w.refuse(s, p); err != nil {
 		p.Done(stream.Result{Err: err})
@@ -85,7 +85,7 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	}
 }
 
-// refuse says why a publish cannot be taken; nil: it can, as far as is known here.
+// checkPublish returns the reason for rejecting a publish, or nil if there is none.
 func (w *proposer) refuse(s *shard, p *stream.Publish) error {
 	if !w.g.serving.Load() {
 		return notLeading(nil)
@@ -102,7 +102,7 @@ func (w *proposer) refuse(s *shard, p *stream.Publish) error {
 	return w.g.cfg.Admit(s.key)
 }
 
-// startLocked says that the caller is to send now. The caller holds mu.
+// startLocked reports whether the caller must call send, and if so sets w.sending. The caller must hold mu.
 func (w *proposer) startLocked() bool {
 	if w.sending || len(w.waiting) == 0 || w.holds() {
 		return false
@@ -111,14 +111,14 @@ func (w *proposer) startLocked() bool {
 	return true
 }
 
-// holds says that what waits is to wait on. The caller holds mu.
+// shouldWait reports whether the queued publishes must wait for a later entry. The caller must hold mu.
 func (w *proposer) holds() bool {
 	return w.inflight >= w.g.cfg.InflightEntries || w.flying >= w.g.cfg.InflightBytes ||
 		(w.inflight > 0 || w.delay.Active()) && len(w.waiting) < enoughItems && w.bytes < enoughBytes
 }
 
-// send makes entries of what waits until it is to wait on. One at a time, so that the
-// order of publishes is that of entries; it never waits itself.
+// send proposes entries until the queue is empty or must wait. Only one goroutine runs it at a time, so
+// entries preserve the order of publishes. It never blocks.
 func (w *proposer) send() {
 	for {
 		w.mu.Lock()
@@ -135,11 +135,11 @@ func (w *proposer) send() {
 		}
 		w.g.cfg.Metrics.Proposed(len(e.items), len(b))
 		e.on = w.g.Propose(b)
-		w.ordered <- e // has room for all that may be in flight
+		w.ordered <- e // has capacity for every entry in flight
 	}
 }
 
-// takeLocked cuts the next entry off what waits. The caller holds mu.
+// takeLocked removes the next entry's publishes from the queue. The caller must hold mu.
 func (w *proposer) takeLocked() *proposed {
 	n, size := 0, batchHeader
 	for n < len(w.waiting) {
@@ -169,8 +169,8 @@ func (w *proposer) takeLocked() *proposed {
 	return e
 }
 
-// answer tells publishers what came of their entries, in order. It ends when the
-// proposer is closed and everything is answered.
+// ackLoop completes the publishes of each entry, in proposal order. It returns when the proposer is closed and
+// no entries are in flight.
 func (w *proposer) answer() {
 	stopped := w.stopped
 	expiry := time.NewTimer(commitdelay.Max)
@@ -193,7 +193,7 @@ func (w *proposer) answer() {
 		}
 		<-e.on.Done()
 		w.beginDelay(e, expiry)
-		e.finish() // before the next is made: who is answered may have more for it
+		e.finish() // before the next entry is built, so that acknowledged publishers can add to it
 		w.mu.Lock()
 		w.inflight--
 		w.flying -= e.bytes
@@ -211,18 +211,18 @@ func (w *proposer) answer() {
 	}
 }
 
-// idle says that nothing is under way.
+// idle reports whether no entries are in flight.
 func (w *proposer) idle() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.inflight == 0
 }
 
-// finish answers the publishes of an entry.
+// finish completes the publishes of an entry.
 func (e *proposed) finish() {
 	got, err := e.on.Result()
 	results, _ := got.([]stream.Result)
-	if err == nil && len(results) != len(e.items) { // the machine was interrupted in it
+	if err == nil && len(results) != len(e.items) { // Apply was interrupted
 		err = ErrClosed
 	}
 	e.on = nil
@@ -235,7 +235,7 @@ func (e *proposed) finish() {
 	}
 }
 
-// drop refuses what waits and was not proposed.
+// rejectQueued fails the publishes that have not been proposed yet.
 func (w *proposer) drop(err error) {
 	w.mu.Lock()
 	lost := w.waiting
@@ -246,8 +246,8 @@ func (w *proposer) drop(err error) {
 	}
 }
 
-// close refuses what waits and what comes. What is under way is answered as its
-// quorum group ends, and answer with it.
+// close rejects queued and future publishes. Entries in flight complete when the Raft group closes, after
+// which ackLoop returns.
 func (w *proposer) close() {
 	w.mu.Lock()
 	w.closed = notLeading(ErrClosed)

@@ -9,13 +9,13 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// repairRetry is how long a shard that could not be repaired waits for the next attempt.
+// repairRetry is the delay before a failed repair is retried.
 const repairRetry = 2 * time.Second
 
-// repairing makes shards whole that are not: leadership is given to a broker that has
-// their records, then they are fetched from it.
+// repairLoop repairs corrupt or incomplete shards. It first transfers the leadership, if this broker has it,
+// and then fetches the records from other brokers.
 func (g *Group) repairing() {
-	said := make(map[*shard]string) // what was said last of each
+	said := make(map[*shard]string) // last logged error of each shard
 	for {
 		wait := time.Duration(-1)
 		for _, s := range g.all() {
@@ -39,7 +39,8 @@ func (g *Group) repairing() {
 	}
 }
 
-// waitForRepairs waits until a shard may need it; false: the group is closed.
+// waitForRepairs waits until a shard may need repair, or for delay if that is not negative. It returns false
+// if the group is closed.
 func (g *Group) waitForRepairs(again time.Duration) bool {
 	var after <-chan time.Time
 	if again >= 0 {
@@ -59,7 +60,7 @@ func (g *Group) waitForRepairs(again time.Duration) bool {
 var errLeads = errors.New("replica: this broker is still the leader; no other broker has taken over")
 
 func (g *Group) repairOne(s *shard) error {
-	if g.State().Leading { // nobody has more than the leader: another must be it
+	if g.State().Leading { // a follower may be behind the leader, so another broker must lead first
 		ctx, cancel := context.WithTimeout(g.ctx, repairRetry)
 		err := g.Transfer(ctx, quorum.Server{})
 		cancel()
@@ -72,8 +73,8 @@ func (g *Group) repairOne(s *shard) error {
 	return s.repair(g.ctx)
 }
 
-// repair fetches what the log lacks, or all of it if it is damaged. Nothing is given up
-// before another broker has answered that it has the records. The caller holds s.mu.
+// repair fetches the records that the log lacks, or all records if the log is corrupt. It discards nothing
+// until another broker has confirmed that it has the records. The caller must hold s.mu.
 func (s *shard) repair(ctx context.Context) error {
 	err := s.broken()
 	if err == nil {
@@ -82,13 +83,14 @@ func (s *shard) repair(ctx context.Context) error {
 	if err := s.repairState(ctx); err != nil {
 		return err
 	}
-	// What is behind damage is asked for as well. A log that lacks records may hold less than its shard has.
+	// Fetch up to the log's end, which includes the records after any corruption, or up to the committed mark
+	// if the log is shorter.
 	_, damaged := errors.AsType[*seglog.CorruptionError](err)
 	f := filling{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: damaged, peers: s.g.cfg.Peers()}
 	if err := f.run(ctx); err != nil {
 		return err
 	}
-	if err := s.sync(s.Mark()); err != nil { // a manifest may say that they are on disk
+	if err := s.sync(s.Mark()); err != nil { // a manifest may already describe these records as durable
 		return err
 	}
 	if err := s.saveCurrent(); err != nil {

@@ -13,12 +13,11 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// openAtOnce is how many logs are opened, or flushed, at a time.
+// maxConcurrentLogs limits the number of logs that are opened or synced at a time.
 const openAtOnce = 8
 
-// Recover implements quorum.Machine: it opens the shards of the newest manifest. A
-// shard whose log is damaged or lacks records is opened all the same, and repaired from
-// other brokers.
+// Recover implements quorum.Machine. It opens the shards of the newest manifest. A shard whose log is corrupt
+// or incomplete is still opened, and is repaired from other brokers.
 func (g *Group) Recover(b []byte) error {
 	if b == nil {
 		return nil
@@ -49,7 +48,7 @@ func (g *Group) Recover(b []byte) error {
 		switch {
 		case s == nil:
 		case err != nil:
-			_ = s.CloseLog() // nothing was done with it
+			_ = s.CloseLog() // the shard was never used
 		default:
 			g.add(s)
 		}
@@ -57,9 +56,8 @@ func (g *Group) Recover(b []byte) error {
 	return err
 }
 
-// Restore implements quorum.Machine: it fetches what the manifest has and this broker
-// lacks, shard by shard, and then puts all shards where it says. What was fetched stays
-// if it is interrupted.
+// Restore implements quorum.Machine. It fetches the records that this broker lacks, one shard at a time, and
+// then moves all shards to the manifest's positions. Fetched records are retained if it is interrupted.
 func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 	m, err := parseManifest(g.cfg.Group, b)
 	if err != nil {
@@ -83,7 +81,7 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 			err = s.install(g.ctx, e, index, from.Node)
 		}
 		if err != nil {
-			for _, s := range fresh { // nobody has seen them
+			for _, s := range fresh { // these shards were never registered
 				_ = s.CloseLog()
 			}
 			return fmt.Errorf("replica: group %d: catch up from %s: shard %s: %w", g.cfg.Group, from.Node, e.Key, err)
@@ -103,14 +101,15 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, from string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	peers := append([]string{from}, s.g.cfg.Peers()...) // the others in case it cannot read its own
+	peers := append([]string{from}, s.g.cfg.Peers()...) // the others are fallbacks if the leader cannot read its log
 	st, err := s.target(ctx, e, peers)
 	if err != nil {
 		return err
 	}
 	st.Oldest, st.Sealed = max(st.Oldest, e.state.Oldest), st.Sealed || e.state.Sealed
 	e.state, e.applied = st.ReplicaState, st.applied
-	// What a reader has found damaged counts as whole afterwards: it is fetched as well.
+	// The shard counts as intact after the install, so a log that a reader found corrupt must be fetched
+	// again.
 	_, damaged := errors.AsType[*seglog.CorruptionError](s.broken())
 	f := filling{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
 	if err := f.run(ctx); err != nil {
@@ -122,7 +121,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	return s.save(st)
 }
 
-// adopt makes the shards of the manifest those of the group.
+// applyManifest replaces the group's shards and their positions with those of the manifest.
 func (g *Group) adopt(m *manifest, shards []*shard) error {
 	next := make(map[ShardKey]*shard, len(shards))
 	for i, s := range shards {

@@ -6,18 +6,18 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// item is one publish on its way.
+// item is one publish that is queued or in flight.
 type item struct {
 	s    *shard
 	p    *stream.Publish
-	room int64 // that it holds of a shard that keeps what it has
-	// full says that there was none. The publish then goes to the replicas to find out
-	// whether it was written before.
+	room int64 // bytes reserved against the limit of a KeepAll shard
+	// full is set if the shard had no capacity. An idempotent publish or a command is still proposed, because
+	// it may succeed without appending, as a duplicate does.
 	full *stream.Error
 }
 
-// take makes a publish an item. Only the leader's log counts, and what is under way to it:
-// replicas append whatever was agreed on.
+// reserve returns the item for a publish, and reserves capacity for it in a KeepAll shard. The limit is
+// checked only against the leader's log and pending publishes. Replicas append every committed entry.
 func (s *shard) take(p *stream.Publish) item {
 	i := item{s: s, p: p}
 	set := s.settings.Load()
@@ -25,7 +25,7 @@ func (s *shard) take(p *stream.Publish) item {
 		return i
 	}
 	i.room = p.Room()
-	flying := s.flying.Add(i.room) // before the log is looked at: what is applied meanwhile counts twice, not never
+	flying := s.flying.Add(i.room) // before reading the log's size, so that a concurrent apply is counted twice instead of missed
 	if flying+s.log.Stats().Bytes > set.MaxBytes {
 		s.flying.Add(-i.room)
 		i.room, i.full = 0, stream.NoRoom(set.MaxBytes)
@@ -33,7 +33,7 @@ func (s *shard) take(p *stream.Publish) item {
 	return i
 }
 
-// done answers the publish.
+// done releases the item's reservation and completes the publish.
 func (i *item) done(r stream.Result) {
 	if i.room != 0 {
 		i.s.flying.Add(-i.room)

@@ -11,50 +11,50 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// shard is one shard of a group on this broker.
+// shard is this broker's replica of one shard.
 type shard struct {
 	*stream.Shard
 	g    *Group
 	key  ShardKey
-	slot uint32 // names it in entries
+	slot uint32 // identifies the shard in entries
 	log  *openable
 
 	spec     atomic.Pointer[Opening]
 	settings atomic.Pointer[Settings]
 	sealed   atomic.Bool
-	trouble  atomic.Pointer[stuck] // why it is not whole; nil: it is
-	gone     atomic.Bool           // none of the group's any more
-	epoch    atomic.Uint64         // grows as the log begins anew or is opened again
+	trouble  atomic.Pointer[stuck] // why the shard needs repair; nil if it is intact
+	gone     atomic.Bool           // the shard was removed from the group
+	epoch    atomic.Uint64         // incremented before and after the log is reset or reopened
 	synced   atomic.Pointer[syncPoint]
-	flying   atomic.Int64 // bytes of items that hold room
+	flying   atomic.Int64 // bytes reserved by pending publishes
 
 	trimDue    atomic.Bool // a trim entry awaits trimLog
 	trimFailed atomic.Bool // the last trimLog failed
 	saveDue    atomic.Bool // a trim command awaits saveTrim
 
-	// mu is held while the shard is applied to and while it is repaired: an entry for it
-	// waits for the repair. Disk and network I/O.
+	// mu is held while an entry is applied to the shard and during a repair, so entries wait for the repair.
+	// It is held across disk and network I/O.
 	mu iolock.Mutex
 
 	// positionMu guards what a checkpoint contains. Unlike mu, it is not held across retries or network I/O.
 	positionMu iolock.Mutex
 	applied    atomic.Uint64 // see checkpoint
-	sums       []StateSum    // of earlier revisions
+	sums       []StateSum    // checksums of earlier revisions
 	lostState  atomic.Bool
 
 	saveMu iolock.Mutex // guards the state file
-	saved  uint64       // its revision is at least this
+	saved  uint64       // lower bound of the state file's revision
 
-	// The applying goroutine's, of one entry.
+	// Scratch space for the current entry, used only by the applying goroutine.
 	batches []stream.Batch
-	at      []int // places in the entry
+	at      []int // each batch's position in the entry
 	results []stream.Result
 }
 
-// syncPoint says that in an epoch everything below next is on disk.
+// syncPoint records that all records below next were durable in a log epoch.
 type syncPoint struct{ epoch, next uint64 }
 
-// open opens a shard where st says it is. A log that is not whole is no error.
+// open opens a shard at the position st. A corrupt or incomplete log is not an error, and is repaired later.
 func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, error) {
 	s := &shard{g: g, key: o.Key, slot: slot}
 	s.spec.Store(&o)
@@ -64,14 +64,14 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 	}
 	s.log = log
 	cfg, err := g.cfg.Shard(o)
-	if err = errors.Join(err, cfg.Validate()); err != nil { // the same on every broker of this version: it must not stop the group
+	if err = errors.Join(err, cfg.Validate()); err != nil { // every broker of this release fails alike, so this must not stop the group
 		g.cfg.Log.Error("failed to decode shard settings, using defaults", "shard", o.Key, "err", err)
 		cfg = stream.Config{Shard: o.Key.Shard}
 	}
 	s.readSettings(o.Spec)
 	s.Shard, err = stream.OpenReplica(cfg, stream.Replicated{Proposer: s, Log: log, State: st, Damaged: s.damaged})
 	if err != nil {
-		_ = log.Close() // nothing was done with it
+		_ = log.Close() // the log was never used
 		return nil, err
 	}
 	s.sealed.Store(st.Sealed)
@@ -79,8 +79,8 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 	return s, nil
 }
 
-// anew does what takes records from the log, or may: what was found out of it before, or
-// meanwhile, says nothing of what it has on disk afterwards.
+// withNewEpoch runs an operation that may remove records from the log. It invalidates any syncPoint taken
+// before or during the operation.
 func (s *shard) anew(do func() error) error {
 	s.epoch.Add(1)
 	defer s.epoch.Add(1)
@@ -106,7 +106,7 @@ func (s *shard) readSettings(spec []byte) {
 	}
 }
 
-// broken is why the shard is not whole, or nil.
+// broken returns the reason why the shard needs repair, or nil.
 func (s *shard) broken() error {
 	if t := s.trouble.Load(); t != nil {
 		return t.err
@@ -114,7 +114,7 @@ func (s *shard) broken() error {
 	return nil
 }
 
-// check finds out whether the log holds what the shard is known to have.
+// check schedules a repair if the log has failed or ends before the committed mark.
 func (s *shard) check() {
 	err := s.log.Err()
 	if err == nil && s.log.Next() < s.Mark() {
@@ -125,7 +125,7 @@ func (s *shard) check() {
 	}
 }
 
-// fail notes that the shard is not whole, and has it repaired.
+// fail marks the shard as corrupt or incomplete and schedules its repair.
 func (s *shard) fail(err error) {
 	if s.trouble.Swap(&stuck{err}) == nil {
 		s.g.cfg.Metrics.Broken()
@@ -134,17 +134,18 @@ func (s *shard) fail(err error) {
 	wake(s.g.repairs)
 }
 
-// damaged is told by readers.
+// onCorruption is called when a reader finds corruption.
 func (s *shard) damaged(err error) { s.fail(err) }
 
-// lead lets readers in if the group serves. The caller holds g.mu.
+// lead admits subscribers if the group is serving and the shard has all of its data. The caller must hold
+// g.mu.
 func (s *shard) lead() {
 	if s.g.serving.Load() && !s.lostState.Load() && s.log.Next() >= s.Mark() {
 		s.Lead()
 	}
 }
 
-// shut ends the shard on this broker and closes its log once its readers are gone, or ctx is.
+// shutdown closes the shard, and closes its log once its subscribers have finished or ctx ends.
 func (s *shard) shut(ctx context.Context, reason stream.EndReason) error {
 	err := s.Close(ctx, reason)
 	ticker := time.NewTicker(10 * time.Millisecond)

@@ -10,14 +10,14 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// snapshot is where the shards stood after one entry.
+// snapshot is the position of every shard after one entry.
 type snapshot struct {
 	g        *Group
 	shards   []*shard
 	manifest manifest
 }
 
-// Snapshot implements quorum.Machine. It copies where each shard stands, no records.
+// Snapshot implements quorum.Machine. It captures each shard's position, but no records.
 func (g *Group) Snapshot() (quorum.Snapshot, error) {
 	g.cost = stateCost{}
 	all := g.all()
@@ -32,8 +32,8 @@ func (g *Group) Snapshot() (quorum.Snapshot, error) {
 	return s, nil
 }
 
-// Persist has everything that the manifest speaks of on disk, and returns it. Entries
-// are applied meanwhile.
+// Persist makes all records and state that the manifest describes durable, and returns the manifest. It runs
+// concurrently with Apply.
 func (s *snapshot) Persist() ([]byte, error) {
 	var all errgroup.Group
 	all.SetLimit(openAtOnce)
@@ -64,8 +64,8 @@ func (s *snapshot) Persist() ([]byte, error) {
 // Release implements quorum.Snapshot.
 func (s *snapshot) Release() { s.shards, s.manifest.shards = nil, nil }
 
-// mend opens a log anew that has failed, so that the next snapshot does not fail for it
-// as well: there may be no append that would have it done.
+// reopenIfFailed reopens a failed log, so that the next snapshot can succeed. An idle shard has no append that
+// would reopen it.
 func (s *shard) mend() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,13 +79,13 @@ func (s *shard) mend() {
 	s.check()
 }
 
-// failedForNow says whether opening the log anew may help.
+// needsReopen reports whether reopening the log may clear err.
 func failedForNow(err error) bool {
 	return errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)
 }
 
-// sync has all records below next on disk. A shard that was dropped meanwhile is not
-// asked: an entry behind the snapshot says so.
+// sync makes all records below next durable. It skips a shard that was dropped in the meantime, because an
+// entry after the snapshot drops it again on replay.
 func (s *shard) sync(next uint64) error {
 	if s.gone.Load() {
 		return nil
@@ -98,7 +98,7 @@ func (s *shard) sync(next uint64) error {
 		return err
 	}
 	if s.epoch.Load() != epoch {
-		return errLacking // it is being repaired
+		return errLacking // the log was reset or reopened during the sync
 	}
 	s.synced.Store(&syncPoint{epoch, have})
 	return nil

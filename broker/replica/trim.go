@@ -8,11 +8,11 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// maxTrims bounds one entry.
+// maxTrims limits the number of trims in one entry.
 const maxTrims = 1024
 
-// trimming proposes, while this broker serves, what retention takes: so all replicas
-// agree on what is gone, and none removes what a follower has not stored yet.
+// trimLoop proposes retention trims while this broker is serving. Replicating them makes all replicas agree on
+// the oldest offset, and ensures that none removes records that a follower has not stored yet.
 func (g *Group) trimming() {
 	t := time.NewTicker(g.cfg.TrimEvery)
 	defer t.Stop()
@@ -59,7 +59,7 @@ func (g *Group) proposeTrims() {
 	}
 	for entry := range slices.Chunk(trims, maxTrims) {
 		p := g.Propose(appendTrims(nil, entry))
-		<-p.Done() // within the quorum group's timeout
+		<-p.Done() // completes within the proposal timeout
 		if _, err := p.Result(); err != nil {
 			g.cfg.Log.Debug("retention postponed until the next check", "err", err)
 			break
@@ -72,7 +72,7 @@ func (g *Group) proposeTrims() {
 	}
 }
 
-// reclaiming frees the space of trimmed records, so that applying a trim entry needs no disk I/O.
+// reclaimLoop frees the space of trimmed records, so that applying a trim entry needs no disk I/O.
 func (g *Group) reclaiming() {
 	for {
 		select {
@@ -114,8 +114,7 @@ func (s *shard) saveTrim() {
 	}
 }
 
-// trimLog gives up what readers cannot ask for any more. What cannot be removed now is
-// tried again by reclaiming.
+// trimLog removes the segments below the shard's oldest offset. reclaimLoop retries after a failure.
 func (s *shard) trimLog() {
 	_, err := s.log.TrimTo(min(s.Oldest(), s.log.Next()))
 	if repeated := s.trimFailed.Swap(err != nil); err != nil && !repeated && !errors.Is(err, seglog.ErrClosed) {
