@@ -33,7 +33,7 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 		return nil
 	}
 	if len(data) < entryHeader || data[0] != entryVersion {
-		return g.unreadable(index, fmt.Errorf("%w: unsupported version", errBadEntry))
+		return g.haltAt(index, fmt.Errorf("%w: unsupported version", errBadEntry))
 	}
 	body := data[entryHeader:]
 	switch kind := data[1]; kind {
@@ -44,24 +44,24 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 	case kindTrim:
 		trims, err := readTrims(body)
 		if err != nil {
-			return g.unreadable(index, err)
+			return g.haltAt(index, err)
 		}
 		g.applyTrims(trims)
-		return changed{}
+		return changeResult{}
 	case kindOpen, kindConfigure, kindSeal, kindDrop:
 		c, err := readChange(kind, body)
 		if err != nil {
-			return g.unreadable(index, err)
+			return g.haltAt(index, err)
 		}
 		return g.applyChange(&c)
 	default:
-		return g.unreadable(index, fmt.Errorf("%w: kind %d", errBadEntry, kind))
+		return g.haltAt(index, fmt.Errorf("%w: kind %d", errBadEntry, kind))
 	}
 }
 
 // haltAt blocks until the group closes, at an entry that is corrupt or comes from a later release. Skipping
 // the entry would make this replica diverge.
-func (g *Group) unreadable(index uint64, err error) any {
+func (g *Group) haltAt(index uint64, err error) any {
 	err = fmt.Errorf("replica: group %d stopped at entry %d, which this release cannot apply: %w", g.cfg.Group, index, err)
 	g.cfg.Log.Error("group replica stopped", "err", err)
 	g.setStuck(err)
@@ -73,14 +73,14 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 	r := reader{b: body}
 	at, n := int64(r.u64()), r.u32()
 	if r.short || uint64(n)*itemHeader > uint64(len(r.b)) {
-		return g.unreadable(index, fmt.Errorf("%w: %d batches in %d bytes", errBadEntry, n, len(body)))
+		return g.haltAt(index, fmt.Errorf("%w: %d batches in %d bytes", errBadEntry, n, len(body)))
 	}
-	defer g.forget()
+	defer g.resetScratch()
 	out := make([]stream.Result, n)
 	for i := range out {
 		slot, b, err := readItem(&r)
 		if err != nil {
-			return g.unreadable(index, err)
+			return g.haltAt(index, err)
 		}
 		s := g.bySlot[slot] // needs no lock, because only this goroutine modifies the map
 		if s == nil {
@@ -90,7 +90,7 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 		if len(s.batches) == 0 {
 			g.touched = append(g.touched, s)
 		}
-		s.batches, s.at = append(s.batches, b), append(s.at, i)
+		s.batches, s.positions = append(s.batches, b), append(s.positions, i)
 	}
 	for _, s := range g.touched {
 		if cap(s.results) < len(s.batches) {
@@ -101,7 +101,7 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 			return nil
 		}
 		g.cost.add(s)
-		for i, k := range s.at {
+		for i, k := range s.positions {
 			out[k] = results[i]
 		}
 	}
@@ -109,11 +109,11 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 }
 
 // resetScratch clears the per-entry scratch space of applyBatch.
-func (g *Group) forget() {
+func (g *Group) resetScratch() {
 	for _, s := range g.touched {
 		clear(s.batches)
 		clear(s.results[:cap(s.results)])
-		s.batches, s.at = s.batches[:0], s.at[:0]
+		s.batches, s.positions = s.batches[:0], s.positions[:0]
 	}
 	g.touched = g.touched[:0]
 }
@@ -123,7 +123,7 @@ func (g *Group) forget() {
 func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream.Result) bool {
 	skip := func() {
 		for i := range results {
-			results[i] = stream.Result{Err: unknownOutcome(nil)}
+			results[i] = stream.Result{Err: unknownOutcomeError(nil)}
 		}
 	}
 	return s.write(skip, func() error {
@@ -139,7 +139,7 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 		if s.Tables() == before {
 			return nil
 		}
-		s.remember(before)
+		s.rememberSum(before)
 		if s.Tables().Trimmed() != before.Trimmed() {
 			s.saveDue.Store(true)
 			wake(g.trimmed)
@@ -159,7 +159,7 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 func (s *shard) write(skip func(), apply func() error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.g.insist(func() error {
+	return s.g.retryWrite(func() error {
 		if s.broken() != nil && s.g.cfg.Deleted != nil && s.g.cfg.Deleted(s.key) {
 			skip()
 			return nil
@@ -173,7 +173,7 @@ func (s *shard) write(skip func(), apply func() error) bool {
 		err := apply()
 		s.positionMu.Unlock()
 		if err != nil {
-			return s.recover(err)
+			return s.recoverLog(err)
 		}
 		return nil
 	}, "shard", s.key)
@@ -181,21 +181,21 @@ func (s *shard) write(skip func(), apply func() error) bool {
 
 // recoverLog prepares a shard for the next attempt after a failed append, by reopening or repairing its log.
 // It returns err, joined with any error from the recovery. The caller must hold s.mu.
-func (s *shard) recover(err error) error {
+func (s *shard) recoverLog(err error) error {
 	_, damaged := errors.AsType[*seglog.CorruptionError](err)
-	lacking := s.log.Next() < s.Mark()
-	if !damaged && !lacking && (errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)) {
-		if openErr := s.anew(s.log.reopen); openErr != nil {
+	incomplete := s.log.Next() < s.Mark()
+	if !damaged && !incomplete && (errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)) {
+		if openErr := s.withNewEpoch(s.log.reopen); openErr != nil {
 			return errors.Join(err, openErr)
 		}
-		lacking = s.log.Next() < s.Mark()
+		incomplete = s.log.Next() < s.Mark()
 		damaged = s.log.Err() != nil
-		if !damaged && !lacking {
+		if !damaged && !incomplete {
 			s.g.cfg.Log.Warn("reopened a failed log", "shard", s.key, "err", err)
 			return err // the caller retries after a delay
 		}
 	}
-	if damaged || lacking {
+	if damaged || incomplete {
 		s.fail(err)
 		if fillErr := s.repair(s.g.ctx); fillErr != nil {
 			return errors.Join(err, fillErr)
@@ -206,21 +206,21 @@ func (s *shard) recover(err error) error {
 
 // retryWrite retries a storage operation with backoff, and reports the group as stuck in the meantime. It
 // returns false if it was interrupted.
-func (g *Group) insist(do func() error, what string, of any) bool {
+func (g *Group) retryWrite(do func() error, key string, value any) bool {
 	wait := applyRetry
 	for first := true; ; first = false {
 		err := do()
 		if err == nil {
 			if !first {
 				g.setStuck(nil)
-				g.cfg.Log.Info("resumed applying entries", what, of)
+				g.cfg.Log.Info("resumed applying entries", key, value)
 			}
 			return true
 		}
 		if first {
-			g.cfg.Log.Error("failed to apply entries; retrying", what, of, "err", err)
+			g.cfg.Log.Error("failed to apply entries; retrying", key, value, "err", err)
 		}
-		g.setStuck(fmt.Errorf("replica: %s %v: %w", what, of, err))
+		g.setStuck(fmt.Errorf("replica: %s %v: %w", key, value, err))
 		if !sleep(g.ctx, wait) {
 			return false
 		}
@@ -235,8 +235,8 @@ func (g *Group) setStuck(err error) {
 		g.stuck.Store(nil)
 		return
 	}
-	g.stuck.Store(&stuck{err})
-	g.proposer.drop(storageRefusal(err))
+	g.stuck.Store(&failure{err})
+	g.proposer.rejectQueued(storageError(err))
 }
 
 // sleep waits for d. It returns false if ctx ends first.

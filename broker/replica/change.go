@@ -15,7 +15,7 @@ import (
 const dropWait = 10 * time.Second
 
 // changeResult is the result of an entry that changes one shard.
-type changed struct {
+type changeResult struct {
 	end uint64
 	err error
 }
@@ -58,35 +58,35 @@ func (g *Group) Drop(ctx context.Context, key ShardKey) error {
 	return err
 }
 
-func (g *Group) change(ctx context.Context, what string, c change) (end uint64, err error) {
+func (g *Group) change(ctx context.Context, op string, c change) (end uint64, err error) {
 	data, err := c.encode()
 	if err != nil {
-		return 0, fmt.Errorf("replica: %s shard: %w", what, err)
+		return 0, fmt.Errorf("replica: %s shard: %w", op, err)
 	}
-	return g.commitChange(ctx, what, c.Key, data)
+	return g.commitChange(ctx, op, c.Key, data)
 }
 
 // commitChange proposes an entry about one shard and waits for its result.
-func (g *Group) commitChange(ctx context.Context, what string, key ShardKey, data []byte) (end uint64, err error) {
+func (g *Group) commitChange(ctx context.Context, op string, key ShardKey, data []byte) (end uint64, err error) {
 	if !g.started.Load() {
-		return 0, changeError(what, key, stream.ErrNotLeader)
+		return 0, changeError(op, key, stream.ErrNotLeader)
 	}
 	p := g.Propose(data)
 	select {
 	case <-p.Done():
 	case <-ctx.Done():
-		return 0, changeError(what, key, errors.Join(context.Cause(ctx), stream.ErrOutcomeUnknown))
+		return 0, changeError(op, key, errors.Join(context.Cause(ctx), stream.ErrOutcomeUnknown))
 	}
 	got, err := p.Result()
 	if err != nil {
-		return 0, changeError(what, key, err)
+		return 0, changeError(op, key, err)
 	}
-	out, ok := got.(changed)
+	out, ok := got.(changeResult)
 	switch {
 	case !ok:
-		return 0, changeError(what, key, ErrClosed)
+		return 0, changeError(op, key, ErrClosed)
 	case out.err != nil:
-		return 0, changeError(what, key, out.err)
+		return 0, changeError(op, key, out.err)
 	}
 	return out.end, nil
 }
@@ -97,10 +97,10 @@ func (g *Group) applyChange(c *change) any {
 		if s == nil && !g.applyOpen(c.Opening) {
 			return nil
 		}
-		return changed{}
+		return changeResult{}
 	}
 	if s == nil {
-		return changed{err: ErrNoShard}
+		return changeResult{err: ErrNoShard}
 	}
 	switch c.kind {
 	case kindConfigure:
@@ -109,11 +109,11 @@ func (g *Group) applyChange(c *change) any {
 		s.positionMu.Lock()
 		defer s.positionMu.Unlock()
 		s.sealed.Store(true)
-		return changed{end: s.Seal()}
+		return changeResult{end: s.Seal()}
 	case kindDrop:
 		g.remove(s)
 	}
-	return changed{}
+	return changeResult{}
 }
 
 // applyOpen opens a new shard, retrying until it succeeds. It returns false if it was interrupted.
@@ -121,7 +121,7 @@ func (g *Group) applyOpen(o Opening) bool {
 	slot := g.nextSlot
 	g.nextSlot++
 	var s *shard
-	return g.insist(func() (err error) {
+	return g.retryWrite(func() (err error) {
 		if s, err = g.open(o, slot, stream.ReplicaState{First: o.First, Next: o.First, Oldest: o.First}); err == nil {
 			g.add(s)
 		}
@@ -160,13 +160,13 @@ func (g *Group) remove(s *shard) {
 	delete(g.bySlot, s.slot)
 	g.mu.Unlock()
 	g.cfg.Changed()
-	s.gone.Store(true)
+	s.dropped.Store(true)
 	g.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(g.ctx, dropWait)
 		defer cancel()
 		s.mu.Lock() // any repair stops soon, because s.dropped is set
 		defer s.mu.Unlock()
-		if err := s.shut(ctx, stream.EndDeleted); err != nil {
+		if err := s.shutdown(ctx, stream.EndDeleted); err != nil {
 			g.cfg.Log.Warn("failed to close a dropped shard", "shard", s.key, "err", err)
 		}
 		if err := s.removeFiles(); err != nil {
@@ -176,7 +176,7 @@ func (g *Group) remove(s *shard) {
 }
 
 // setShards replaces the group's set of shards.
-func (g *Group) keep(byKey map[ShardKey]*shard) {
+func (g *Group) setShards(byKey map[ShardKey]*shard) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.byKey, g.bySlot = byKey, make(map[uint32]*shard, len(byKey))

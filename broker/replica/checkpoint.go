@@ -78,7 +78,7 @@ func (s *shard) stateDir() (statelog.Dir, error) {
 func (s *shard) save(c checkpoint) error {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
-	if s.saved >= c.Tables.Revision() || s.gone.Load() {
+	if s.saved >= c.Tables.Revision() || s.dropped.Load() {
 		return nil
 	}
 	dir, err := s.stateDir()

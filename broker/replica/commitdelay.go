@@ -8,7 +8,7 @@ import (
 )
 
 // beginDelay starts the commit delay if e is the only entry in flight.
-func (w *proposer) beginDelay(e *proposed, expiry *time.Timer) {
+func (w *proposer) beginDelay(e *inflightEntry, expiry *time.Timer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.inflight != 1 {

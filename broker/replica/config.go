@@ -97,7 +97,7 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func def[T comparable](v *T, to T) {
+func setDefault[T comparable](v *T, to T) {
 	var zero T
 	if *v == zero {
 		*v = to
@@ -105,13 +105,13 @@ func def[T comparable](v *T, to T) {
 }
 
 func (c *Config) setDefaults() {
-	def(&c.EntryBytes, 1<<20)
-	def(&c.InflightEntries, 4)
-	def(&c.InflightBytes, 16<<20)
-	def(&c.QueueBytes, 64<<20)
-	def(&c.TrimEvery, 5*time.Second)
-	def(&c.HandOver, time.Second)
-	def(&c.FetchBytes, 1<<20)
+	setDefault(&c.EntryBytes, 1<<20)
+	setDefault(&c.InflightEntries, 4)
+	setDefault(&c.InflightBytes, 16<<20)
+	setDefault(&c.QueueBytes, 64<<20)
+	setDefault(&c.TrimEvery, 5*time.Second)
+	setDefault(&c.HandOver, time.Second)
+	setDefault(&c.FetchBytes, 1<<20)
 	if c.Peers == nil {
 		c.Peers = func() []string { return nil }
 	}

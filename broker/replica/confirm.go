@@ -12,10 +12,10 @@ var _ stream.LeaderConfirmer = (*shard)(nil)
 // earlier terms, and applies its own before it acknowledges them, so it need not wait for an index.
 func (s *shard) ConfirmLeader(ctx context.Context) error {
 	if !s.g.Serving() {
-		return notLeading(nil)
+		return notLeaderError(nil)
 	}
 	if err := s.g.confirm(ctx, s.g.servingTerm.Load()); err != nil {
-		return notLeading(err)
+		return notLeaderError(err)
 	}
 	return nil
 }

@@ -41,13 +41,13 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 			return d, nil
 		}
 		if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
-			s.damaged(err)
+			s.onCorruption(err)
 		}
 		if err != nil {
 			return d, err
 		}
 		if len(records) == 0 {
-			return d, errLacking
+			return d, errMissingRecords
 		}
 		for i := 0; i < len(records) && !h.done(); i++ {
 			h.add(&records[i])

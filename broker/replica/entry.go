@@ -31,7 +31,7 @@ const (
 	trimItem    = 4 + 8
 
 	flagProducer = 1
-	flagNoRoom   = 2
+	flagFull     = 2
 	flagCommand  = 0x40
 
 	// commandAppends accompanies the machine in the count field of a command.
@@ -86,12 +86,12 @@ func (r *reader) key() ShardKey {
 }
 
 // end returns an error if the input was truncated or has trailing bytes.
-func (r *reader) end(what string) error {
+func (r *reader) end(name string) error {
 	switch {
 	case r.short:
-		return fmt.Errorf("%w: %s is truncated", errBadEntry, what)
+		return fmt.Errorf("%w: %s is truncated", errBadEntry, name)
 	case len(r.b) > 0:
-		return fmt.Errorf("%w: %d trailing bytes after %s", errBadEntry, len(r.b), what)
+		return fmt.Errorf("%w: %d trailing bytes after %s", errBadEntry, len(r.b), name)
 	}
 	return nil
 }
@@ -110,14 +110,14 @@ func appendBatchHeader(b []byte, at int64, items int) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(items))
 }
 
-func appendItem(b []byte, slot uint32, p *stream.Publish, noRoom bool) []byte {
+func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	b = binary.BigEndian.AppendUint32(b, slot)
 	flags := byte(0)
 	if p.HasProducer {
 		flags |= flagProducer
 	}
-	if noRoom {
-		flags |= flagNoRoom
+	if full {
+		flags |= flagFull
 	}
 	if len(p.Records.Meta) > 0 {
 		flags |= flagMetadata
@@ -147,15 +147,15 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	if flags&flagProducer != 0 {
 		b.HasProducer, b.Producer, b.Sequence = true, r.u64(), r.u64()
 	}
-	b.NoRoom = flags&flagNoRoom != 0
-	if flags&^flagNoRoom == flagCommand {
+	b.NoRoom = flags&flagFull != 0
+	if flags&^flagFull == flagCommand {
 		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&commandAppends != 0, Data: r.bytes(int(n))}
 		if r.short || count >= 2*commandAppends || !b.Command.Machine.Registered() {
 			return 0, b, fmt.Errorf("%w: truncated or unknown command %#x", errBadEntry, count)
 		}
 		return slot, b, nil
 	}
-	if r.short || flags&^(flagProducer|flagNoRoom|flagMetadata) != 0 || uint64(n) > uint64(len(r.b)) {
+	if r.short || flags&^(flagProducer|flagFull|flagMetadata) != 0 || uint64(n) > uint64(len(r.b)) {
 		return 0, b, fmt.Errorf("%w: truncated batch", errBadEntry)
 	}
 	if b.Records, err = wire.ParseRegion(count, r.bytes(int(n)), flags&flagMetadata != 0); err != nil || count == 0 {

@@ -17,11 +17,11 @@ var (
 	ErrClosed    = errors.New("replica: the group is closed")
 	errStateLost = errors.New("replica: the shard's state is missing or corrupt and must be fetched from another broker")
 	// errMissingRecords means that a log ends before its shard's committed mark.
-	errLacking = errors.New("replica: records are missing and must be fetched from another broker")
+	errMissingRecords = errors.New("replica: records are missing and must be fetched from another broker")
 )
 
 // notLeaderError rejects a request that only the leader can handle. Nothing was written.
-func notLeading(err error) *stream.Error {
+func notLeaderError(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonMoving,
 		Message: "another broker leads the shard, or leadership is changing", Err: errors.Join(stream.ErrNotLeader, err),
@@ -29,25 +29,25 @@ func notLeading(err error) *stream.Error {
 }
 
 // storageError rejects a publish because this broker's storage is failing.
-func storageRefusal(err error) *stream.Error {
+func storageError(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: time.Second,
 		Message: "the leader's storage is not accepting writes; nothing was written", Err: err,
 	}
 }
 
-func busy(what string, err error) *stream.Error {
-	return &stream.Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: 50 * time.Millisecond, Message: what, Err: err}
+func overloadedError(message string, err error) *stream.Error {
+	return &stream.Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: 50 * time.Millisecond, Message: message, Err: err}
 }
 
-func tooLarge(size, limit int) *stream.Error {
+func tooLargeError(size, limit int) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal,
 		Message: fmt.Sprintf("a publish to a Quorum stream is limited to %d bytes, got %d", limit, size),
 	}
 }
 
-func unknownOutcome(err error) *stream.Error {
+func unknownOutcomeError(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeLeadershipLost, Retry: wire.RetryOutcomeUnknown,
 		Message: "the write was sent to the replicas, but its commit is unconfirmed", Err: errors.Join(stream.ErrOutcomeUnknown, err),
@@ -58,21 +58,21 @@ func unknownOutcome(err error) *stream.Error {
 func publishError(err error) *stream.Error {
 	switch {
 	case errors.Is(err, quorum.ErrNotLeader), errors.Is(err, quorum.ErrClosed):
-		return notLeading(err)
+		return notLeaderError(err)
 	case errors.Is(err, quorum.ErrStuck):
-		return storageRefusal(err)
+		return storageError(err)
 	case errors.Is(err, quorum.ErrBusy):
-		return busy("too many writes are in flight to the replicas; nothing was written", err)
+		return overloadedError("too many writes are in flight to the replicas; nothing was written", err)
 	case errors.Is(err, quorum.ErrTooLarge):
 		return &stream.Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: "the publish exceeds the replication entry size limit", Err: err}
 	}
-	return unknownOutcome(err)
+	return unknownOutcomeError(err)
 }
 
 // changeError converts a proposal's error to the error of a shard operation.
-func changeError(what string, key ShardKey, err error) error {
+func changeError(op string, key ShardKey, err error) error {
 	if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
 		err = errors.Join(stream.ErrNotLeader, err)
 	}
-	return fmt.Errorf("replica: %s shard %s: %w", what, key, err)
+	return fmt.Errorf("replica: %s shard %s: %w", op, key, err)
 }

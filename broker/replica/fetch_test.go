@@ -270,7 +270,7 @@ func TestDamageWithoutOthers(t *testing.T) {
 			a.must(key, fmt.Sprint(i), strings.Repeat("x", 1000))
 		}
 		damage(t, a, key, 0, 8000)
-		a.g.find(key).damaged(errors.New("a reader says so"))
+		a.g.find(key).onCorruption(errors.New("a reader says so"))
 		b.until("it is seen", func() bool { return a.g.Status().Repairing == 1 })
 		if at := a.must(key, "goes on"); at != 120 {
 			t.Errorf("the next record is at %d", at)
@@ -436,7 +436,7 @@ func TestCatchingUpRepairsWhatReadersFound(t *testing.T) {
 		if err == nil {
 			t.Fatal("the damage does not show")
 		}
-		s.damaged(err)
+		s.onCorruption(err)
 		f.pause(true)
 		a.must(key, "more")
 		a.snapshot()

@@ -15,14 +15,14 @@ const (
 	// fetchIdle limits the time for a peer to send its next request and read the response.
 	fetchIdle = time.Minute
 	// maxConcurrentFetches limits the number of pages in memory at a time.
-	fetchesAtOnce = 4
+	maxConcurrentFetches = 4
 )
 
 // Fetches serves other brokers' fetch requests for all of this broker's groups. It starts no goroutines.
 type Fetches struct {
 	mu     sync.RWMutex // guards groups; no other lock is acquired under it
 	groups map[uint32]*Group
-	turns  chan struct{}
+	sem    chan struct{}
 	owned  func(key ShardKey, from uint64, maxBytes int) (Page, error) // set by ServeOwned
 
 	ownedState func(key ShardKey) (*shardstate.State, bool)
@@ -30,7 +30,7 @@ type Fetches struct {
 
 // NewFetches returns a Fetches that serves no groups yet.
 func NewFetches() *Fetches {
-	return &Fetches{groups: make(map[uint32]*Group), turns: make(chan struct{}, fetchesAtOnce)}
+	return &Fetches{groups: make(map[uint32]*Group), sem: make(chan struct{}, maxConcurrentFetches)}
 }
 
 // Add starts serving a group's records.
@@ -52,8 +52,8 @@ func (f *Fetches) Remove(g *Group) {
 // Serve handles the requests on one connection and then closes it. It is the handler of peer.KindFetch.
 func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 	defer func() { _ = c.Close() }() // the peer resumes on a new connection
-	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
-	defer unhook()
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
+	defer stop()
 	var out, frames []byte
 	for ctx.Err() == nil {
 		if c.SetDeadline(time.Now().Add(fetchIdle)) != nil {
@@ -64,7 +64,7 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 			return
 		}
 		select {
-		case f.turns <- struct{}{}:
+		case f.sem <- struct{}{}:
 		case <-ctx.Done():
 			return
 		}
@@ -74,7 +74,7 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 			out, frames = f.read(&q, out[:0], frames)
 			_, err = c.Write(out)
 		}
-		<-f.turns
+		<-f.sem
 		if err != nil {
 			return
 		}
@@ -108,7 +108,7 @@ func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 		} else if err != nil {
 			p.status = statusUnreadable
 			if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged {
-				s.damaged(err)
+				s.onCorruption(err)
 			}
 			g.cfg.Log.Warn("failed to read records requested by another broker", "shard", s.key, "from", q.from, "err", err)
 		}

@@ -62,8 +62,8 @@ func (c pacedConn) do(op func([]byte) (int, error), b []byte) (int, error) {
 }
 
 func exchangeState(ctx context.Context, c net.Conn, q request) (page, shardstate.Snapshot, error) {
-	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
-	defer unhook()
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
+	defer stop()
 	q.state = true
 	p, _, err := exchange(ctx, c, q, nil)
 	if err == nil && p.status != statusOK {

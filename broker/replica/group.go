@@ -33,11 +33,11 @@ type Group struct {
 	// The shards include all entries up to applied, and may include those up to begun. 0 means unknown.
 	begun, applied atomic.Uint64
 
-	stuck   atomic.Pointer[stuck]
+	stuck   atomic.Pointer[failure]
 	touched []*shard // scratch space of applyBatch
 	cost    stateCost
 
-	leadership mailbox
+	leadership leadershipState
 	repairs    chan struct{} // wakes repairLoop; capacity 1
 	trimmed    chan struct{} // wakes reclaimLoop; capacity 1
 
@@ -49,7 +49,7 @@ type Group struct {
 }
 
 // failure wraps an error for storage in an atomic.Pointer.
-type stuck struct{ err error }
+type failure struct{ err error }
 
 // New returns a group with no shards. Pass it to quorum.Node.Open as the Machine, together with its OnLeader
 // method, and then call Start with the opened Raft group.
@@ -60,7 +60,7 @@ func New(cfg Config) (*Group, error) {
 	cfg.setDefaults()
 	g := &Group{
 		cfg: cfg, byKey: make(map[ShardKey]*shard), bySlot: make(map[uint32]*shard),
-		leadership: mailbox{wake: make(chan struct{}, 1)}, repairs: make(chan struct{}, 1), trimmed: make(chan struct{}, 1),
+		leadership: leadershipState{wake: make(chan struct{}, 1)}, repairs: make(chan struct{}, 1), trimmed: make(chan struct{}, 1),
 	}
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.proposer = newProposer(g)
@@ -76,11 +76,11 @@ func (g *Group) Start(q *quorum.Group) {
 func (g *Group) start(r raft) {
 	g.raft = r
 	g.started.Store(true)
-	g.tasks.Go(g.proposer.answer)
-	g.tasks.Go(g.lead)
-	g.tasks.Go(g.repairing)
-	g.tasks.Go(g.trimming)
-	g.tasks.Go(g.reclaiming)
+	g.tasks.Go(g.proposer.ackLoop)
+	g.tasks.Go(g.leadershipLoop)
+	g.tasks.Go(g.repairLoop)
+	g.tasks.Go(g.trimLoop)
+	g.tasks.Go(g.reclaimLoop)
 }
 
 // Serving reports whether this broker leads and has applied all entries of earlier leaders. Only then do its
@@ -178,7 +178,7 @@ func (g *Group) Close(ctx context.Context) error {
 		g.proposer.close()
 		g.tasks.Wait()
 		for _, s := range g.all() {
-			if closeErr := s.shut(ctx, stream.EndMoved); closeErr != nil && err == nil {
+			if closeErr := s.shutdown(ctx, stream.EndMoved); closeErr != nil && err == nil {
 				err = fmt.Errorf("replica: group %d: close shard %s: %w", g.cfg.Group, s.key, closeErr)
 			}
 		}

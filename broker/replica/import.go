@@ -40,7 +40,7 @@ func (g *Group) Records(key ShardKey, from uint64, maxBytes int) ([]seglog.Recor
 	}
 	records, _, err := s.log.Records(from, maxBytes, nil)
 	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
-		s.damaged(err)
+		s.onCorruption(err)
 	}
 	return records, err
 }
@@ -48,11 +48,11 @@ func (g *Group) Records(key ShardKey, from uint64, maxBytes int) ([]seglog.Recor
 func (g *Group) applyImport(index uint64, body []byte) any {
 	key, in, err := readImport(body)
 	if err != nil {
-		return g.unreadable(index, err)
+		return g.haltAt(index, err)
 	}
 	s := g.find(key)
 	if s == nil {
-		return changed{err: ErrNoShard}
+		return changeResult{err: ErrNoShard}
 	}
 	var result stream.Result
 	if !s.write(func() { result.Err = ErrNoShard }, func() (err error) {
@@ -66,7 +66,7 @@ func (g *Group) applyImport(index uint64, body []byte) any {
 	}) {
 		return nil
 	}
-	return changed{end: result.Offset, err: result.Err}
+	return changeResult{end: result.Offset, err: result.Err}
 }
 
 func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {

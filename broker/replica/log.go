@@ -54,67 +54,67 @@ func (s segments) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Recor
 
 // reopenableLog is a log that can be reopened while it is in use. A failed log rejects appends until it is
 // reopened.
-type openable struct {
-	open func() (Log, error)
-	now  atomic.Pointer[Log]
+type reopenableLog struct {
+	open    func() (Log, error)
+	current atomic.Pointer[Log]
 
 	mu     iolock.Mutex // serializes reopening and Close; held across disk I/O
 	closed bool
 }
 
-func newOpenable(open func() (Log, error)) (*openable, error) {
-	o := &openable{open: open}
+func newReopenableLog(open func() (Log, error)) (*reopenableLog, error) {
+	o := &reopenableLog{open: open}
 	l, err := open()
 	if err != nil {
 		return nil, err
 	}
-	o.now.Store(&l)
+	o.current.Store(&l)
 	return o, nil
 }
 
 // reopen closes the log, ignoring any error, and opens it again.
-func (o *openable) reopen() error { return o.again(func() error { return nil }) }
+func (o *reopenableLog) reopen() error { return o.reopenAfter(func() error { return nil }) }
 
 // reopenAfter closes the log, calls whileClosed, and opens the log again.
-func (o *openable) again(meanwhile func() error) error {
+func (o *reopenableLog) reopenAfter(whileClosed func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.closed {
 		return seglog.ErrClosed
 	}
 	_ = o.log().Close() // the log has already failed; unflushed records are recovered on open or fetched again
-	if err := meanwhile(); err != nil {
+	if err := whileClosed(); err != nil {
 		return err
 	}
 	l, err := o.open()
 	if err != nil {
 		return err
 	}
-	o.now.Store(&l)
+	o.current.Store(&l)
 	return nil
 }
 
-func (o *openable) log() Log { return *o.now.Load() }
+func (o *reopenableLog) log() Log { return *o.current.Load() }
 
-func (o *openable) Append(r []seglog.Record) error    { return o.log().Append(r) }
-func (o *openable) Reader(from uint64) stream.Reader  { return o.log().Reader(from) }
-func (o *openable) Next() uint64                      { return o.log().Next() }
-func (o *openable) Oldest() uint64                    { return o.log().Oldest() }
-func (o *openable) Stats() seglog.Stats               { return o.log().Stats() }
-func (o *openable) Err() error                        { return o.log().Err() }
-func (o *openable) Sync() error                       { return o.log().Sync() }
-func (o *openable) TrimTo(offset uint64) (int, error) { return o.log().TrimTo(offset) }
-func (o *openable) Reset(base uint64) error           { return o.log().Reset(base) }
-func (o *openable) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
+func (o *reopenableLog) Append(r []seglog.Record) error    { return o.log().Append(r) }
+func (o *reopenableLog) Reader(from uint64) stream.Reader  { return o.log().Reader(from) }
+func (o *reopenableLog) Next() uint64                      { return o.log().Next() }
+func (o *reopenableLog) Oldest() uint64                    { return o.log().Oldest() }
+func (o *reopenableLog) Stats() seglog.Stats               { return o.log().Stats() }
+func (o *reopenableLog) Err() error                        { return o.log().Err() }
+func (o *reopenableLog) Sync() error                       { return o.log().Sync() }
+func (o *reopenableLog) TrimTo(offset uint64) (int, error) { return o.log().TrimTo(offset) }
+func (o *reopenableLog) Reset(base uint64) error           { return o.log().Reset(base) }
+func (o *reopenableLog) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	return o.log().TrimPoint(maxBytes, maxAge, all)
 }
 
-func (o *openable) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
+func (o *reopenableLog) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
 	return o.log().Records(from, maxBytes, buf)
 }
 
 // Close closes the log permanently.
-func (o *openable) Close() error {
+func (o *reopenableLog) Close() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.closed {

@@ -12,18 +12,18 @@ import (
 const (
 	// While entries are in flight, another is proposed only once minBatchItems or minBatchBytes are queued. A
 	// smaller queue waits for an entry to complete, and then shares the next one.
-	enoughItems = 64
-	enoughBytes = 256 << 10
+	minBatchItems = 64
+	minBatchBytes = 256 << 10
 	// maxPooledItems limits the item capacity of an entry that is reused.
-	keptItems = 4096
+	maxPooledItems = 4096
 )
 
 // inflightEntry is an entry that has been proposed and not completed.
-type proposed struct {
-	items []item
-	bytes int
-	on    proposal
-	sent  time.Time
+type inflightEntry struct {
+	items    []item
+	bytes    int
+	proposal proposal
+	sent     time.Time
 }
 
 // proposer merges the publishes of all shards of a group into entries. If no entry is in flight,
@@ -31,31 +31,31 @@ type proposed struct {
 type proposer struct {
 	g *Group
 
-	mu       sync.Mutex // guards the fields below; no other lock is acquired under it
-	waiting  []item
-	bytes    int // encoded size of waiting
-	inflight int
-	flying   int  // total size of the entries in flight
-	sending  bool // a goroutine is running send
-	delay    commitdelay.Delay
-	closed   error
-	free     []*proposed // reusable entries; at most Config.InflightEntries
+	mu            sync.Mutex // guards the fields below; no other lock is acquired under it
+	waiting       []item
+	bytes         int // encoded size of waiting
+	inflight      int
+	inflightBytes int  // total size of the entries in flight
+	sending       bool // a goroutine is running send
+	delay         commitdelay.Delay
+	closed        error
+	free          []*inflightEntry // reusable entries; at most Config.InflightEntries
 
-	ordered chan *proposed // entries in flight, in proposal order
-	stopped chan struct{}  // closed when no more entries will be proposed
+	ordered chan *inflightEntry // entries in flight, in proposal order
+	stopped chan struct{}       // closed when no more entries will be proposed
 }
 
 func newProposer(g *Group) *proposer {
-	return &proposer{g: g, ordered: make(chan *proposed, g.cfg.InflightEntries), stopped: make(chan struct{})}
+	return &proposer{g: g, ordered: make(chan *inflightEntry, g.cfg.InflightEntries), stopped: make(chan struct{})}
 }
 
 // propose queues a publish. It never blocks, and p.Done is called exactly once.
 func (w *proposer) propose(s *shard, p *stream.Publish) {
-	if err := w.refuse(s, p); err != nil {
+	if err := w.checkPublish(s, p); err != nil {
 		p.Done(stream.Result{Err: err})
 		return
 	}
-	i := s.take(p)
+	i := s.reserve(p)
 	if i.full != nil && !p.HasProducer && p.Command == nil {
 		i.done(stream.Result{Err: i.full})
 		return
@@ -66,7 +66,7 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	case w.closed != nil:
 		err = w.closed
 	case len(w.waiting) > 0 && w.bytes+p.Records.Size() > w.g.cfg.QueueBytes:
-		err = busy("too many publishes are waiting for replication; nothing was written", nil)
+		err = overloadedError("too many publishes are waiting for replication; nothing was written", nil)
 	}
 	if err != nil {
 		w.mu.Unlock()
@@ -86,25 +86,25 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 }
 
 // checkPublish returns the reason for rejecting a publish, or nil if there is none.
-func (w *proposer) refuse(s *shard, p *stream.Publish) error {
+func (w *proposer) checkPublish(s *shard, p *stream.Publish) error {
 	if !w.g.serving.Load() {
-		return notLeading(nil)
+		return notLeaderError(nil)
 	}
 	if err := w.g.Stuck(); err != nil {
-		return storageRefusal(err)
+		return storageError(err)
 	}
 	if err := s.broken(); err != nil && s.log.Next() < s.Mark() {
-		return storageRefusal(err)
+		return storageError(err)
 	}
 	if size := batchHeader + itemSize(p); size > quorum.MaxEntryBytes {
-		return tooLarge(p.Records.Size(), quorum.MaxEntryBytes-batchHeader-itemHeader-itemID)
+		return tooLargeError(p.Records.Size(), quorum.MaxEntryBytes-batchHeader-itemHeader-itemID)
 	}
 	return w.g.cfg.Admit(s.key)
 }
 
 // startLocked reports whether the caller must call send, and if so sets w.sending. The caller must hold mu.
 func (w *proposer) startLocked() bool {
-	if w.sending || len(w.waiting) == 0 || w.holds() {
+	if w.sending || len(w.waiting) == 0 || w.shouldWait() {
 		return false
 	}
 	w.sending = true
@@ -112,9 +112,9 @@ func (w *proposer) startLocked() bool {
 }
 
 // shouldWait reports whether the queued publishes must wait for a later entry. The caller must hold mu.
-func (w *proposer) holds() bool {
-	return w.inflight >= w.g.cfg.InflightEntries || w.flying >= w.g.cfg.InflightBytes ||
-		(w.inflight > 0 || w.delay.Active()) && len(w.waiting) < enoughItems && w.bytes < enoughBytes
+func (w *proposer) shouldWait() bool {
+	return w.inflight >= w.g.cfg.InflightEntries || w.inflightBytes >= w.g.cfg.InflightBytes ||
+		(w.inflight > 0 || w.delay.Active()) && len(w.waiting) < minBatchItems && w.bytes < minBatchBytes
 }
 
 // send proposes entries until the queue is empty or must wait. Only one goroutine runs it at a time, so
@@ -122,7 +122,7 @@ func (w *proposer) holds() bool {
 func (w *proposer) send() {
 	for {
 		w.mu.Lock()
-		if len(w.waiting) == 0 || w.holds() {
+		if len(w.waiting) == 0 || w.shouldWait() {
 			w.sending = false
 			w.mu.Unlock()
 			return
@@ -134,13 +134,13 @@ func (w *proposer) send() {
 			b = appendItem(b, i.s.slot, i.p, i.full != nil)
 		}
 		w.g.cfg.Metrics.Proposed(len(e.items), len(b))
-		e.on = w.g.Propose(b)
+		e.proposal = w.g.Propose(b)
 		w.ordered <- e // has capacity for every entry in flight
 	}
 }
 
 // takeLocked removes the next entry's publishes from the queue. The caller must hold mu.
-func (w *proposer) takeLocked() *proposed {
+func (w *proposer) takeLocked() *inflightEntry {
 	n, size := 0, batchHeader
 	for n < len(w.waiting) {
 		more := itemSize(w.waiting[n].p)
@@ -150,7 +150,7 @@ func (w *proposer) takeLocked() *proposed {
 		size += more
 		n++
 	}
-	e := new(proposed)
+	e := new(inflightEntry)
 	if k := len(w.free); k > 0 {
 		e, w.free = w.free[k-1], w.free[:k-1]
 	}
@@ -165,18 +165,18 @@ func (w *proposer) takeLocked() *proposed {
 	}
 	w.bytes -= size - batchHeader
 	w.inflight++
-	w.flying += size
+	w.inflightBytes += size
 	return e
 }
 
 // ackLoop completes the publishes of each entry, in proposal order. It returns when the proposer is closed and
 // no entries are in flight.
-func (w *proposer) answer() {
+func (w *proposer) ackLoop() {
 	stopped := w.stopped
 	expiry := time.NewTimer(commitdelay.Max)
 	defer expiry.Stop()
 	for {
-		var e *proposed
+		var e *inflightEntry
 		select {
 		case e = <-w.ordered:
 		case <-expiry.C:
@@ -191,13 +191,13 @@ func (w *proposer) answer() {
 			}
 			continue
 		}
-		<-e.on.Done()
+		<-e.proposal.Done()
 		w.beginDelay(e, expiry)
 		e.finish() // before the next entry is built, so that acknowledged publishers can add to it
 		w.mu.Lock()
 		w.inflight--
-		w.flying -= e.bytes
-		if clear(e.items); cap(e.items) <= keptItems {
+		w.inflightBytes -= e.bytes
+		if clear(e.items); cap(e.items) <= maxPooledItems {
 			w.free = append(w.free, e)
 		}
 		start := w.startLocked()
@@ -219,13 +219,13 @@ func (w *proposer) idle() bool {
 }
 
 // finish completes the publishes of an entry.
-func (e *proposed) finish() {
-	got, err := e.on.Result()
+func (e *inflightEntry) finish() {
+	got, err := e.proposal.Result()
 	results, _ := got.([]stream.Result)
 	if err == nil && len(results) != len(e.items) { // Apply was interrupted
 		err = ErrClosed
 	}
-	e.on = nil
+	e.proposal = nil
 	for i := range e.items {
 		if err != nil {
 			e.items[i].done(stream.Result{Err: publishError(err)})
@@ -236,13 +236,13 @@ func (e *proposed) finish() {
 }
 
 // rejectQueued fails the publishes that have not been proposed yet.
-func (w *proposer) drop(err error) {
+func (w *proposer) rejectQueued(err error) {
 	w.mu.Lock()
-	lost := w.waiting
+	queued := w.waiting
 	w.waiting, w.bytes = nil, 0
 	w.mu.Unlock()
-	for i := range lost {
-		lost[i].done(stream.Result{Err: err})
+	for i := range queued {
+		queued[i].done(stream.Result{Err: err})
 	}
 }
 
@@ -250,8 +250,8 @@ func (w *proposer) drop(err error) {
 // which ackLoop returns.
 func (w *proposer) close() {
 	w.mu.Lock()
-	w.closed = notLeading(ErrClosed)
+	w.closed = notLeaderError(ErrClosed)
 	w.mu.Unlock()
-	w.drop(notLeading(ErrClosed))
+	w.rejectQueued(notLeaderError(ErrClosed))
 	close(w.stopped)
 }

@@ -175,7 +175,7 @@ func (h *history) spoil() {
 		}
 	}
 	if bad, ok := errors.AsType[*seglog.CorruptionError](err); ok {
-		s.damaged(bad)
+		s.onCorruption(bad)
 	}
 	h.whole(f)
 }

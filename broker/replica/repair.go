@@ -14,8 +14,8 @@ const repairRetry = 2 * time.Second
 
 // repairLoop repairs corrupt or incomplete shards. It first transfers the leadership, if this broker has it,
 // and then fetches the records from other brokers.
-func (g *Group) repairing() {
-	said := make(map[*shard]string) // last logged error of each shard
+func (g *Group) repairLoop() {
+	lastErr := make(map[*shard]string) // last logged error of each shard
 	for {
 		wait := time.Duration(-1)
 		for _, s := range g.all() {
@@ -24,12 +24,12 @@ func (g *Group) repairing() {
 			}
 			err := g.repairOne(s)
 			if err == nil {
-				delete(said, s)
+				delete(lastErr, s)
 				continue
 			}
 			wait = repairRetry
-			if text := err.Error(); said[s] != text && g.ctx.Err() == nil {
-				said[s] = text
+			if text := err.Error(); lastErr[s] != text && g.ctx.Err() == nil {
+				lastErr[s] = text
 				g.cfg.Log.Warn("failed to repair shard; retrying", "shard", s.key, "err", err)
 			}
 		}
@@ -41,10 +41,10 @@ func (g *Group) repairing() {
 
 // waitForRepairs waits until a shard may need repair, or for delay if that is not negative. It returns false
 // if the group is closed.
-func (g *Group) waitForRepairs(again time.Duration) bool {
+func (g *Group) waitForRepairs(delay time.Duration) bool {
 	var after <-chan time.Time
-	if again >= 0 {
-		t := time.NewTimer(again)
+	if delay >= 0 {
+		t := time.NewTimer(delay)
 		defer t.Stop()
 		after = t.C
 	}
@@ -57,7 +57,7 @@ func (g *Group) waitForRepairs(again time.Duration) bool {
 	return true
 }
 
-var errLeads = errors.New("replica: this broker is still the leader; no other broker has taken over")
+var errStillLeader = errors.New("replica: this broker is still the leader; no other broker has taken over")
 
 func (g *Group) repairOne(s *shard) error {
 	if g.State().Leading { // a follower may be behind the leader, so another broker must lead first
@@ -65,7 +65,7 @@ func (g *Group) repairOne(s *shard) error {
 		err := g.Transfer(ctx, quorum.Server{})
 		cancel()
 		if g.State().Leading {
-			return errors.Join(errLeads, err)
+			return errors.Join(errStillLeader, err)
 		}
 	}
 	s.mu.Lock()
@@ -86,7 +86,7 @@ func (s *shard) repair(ctx context.Context) error {
 	// Fetch up to the log's end, which includes the records after any corruption, or up to the committed mark
 	// if the log is shorter.
 	_, damaged := errors.AsType[*seglog.CorruptionError](err)
-	f := filling{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: damaged, peers: s.g.cfg.Peers()}
+	f := backfill{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: damaged, peers: s.g.cfg.Peers()}
 	if err := f.run(ctx); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (s *shard) repair(ctx context.Context) error {
 	if err := s.saveCurrent(); err != nil {
 		return err
 	}
-	s.trouble.Store(nil)
+	s.failure.Store(nil)
 	s.Repaired()
 	s.g.cfg.Log.Info("shard repaired", "shard", s.key)
 	s.g.mu.Lock()

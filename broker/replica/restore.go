@@ -14,7 +14,7 @@ import (
 )
 
 // maxConcurrentLogs limits the number of logs that are opened or synced at a time.
-const openAtOnce = 8
+const maxConcurrentLogs = 8
 
 // Recover implements quorum.Machine. It opens the shards of the newest manifest. A shard whose log is corrupt
 // or incomplete is still opened, and is repaired from other brokers.
@@ -29,7 +29,7 @@ func (g *Group) Recover(b []byte) error {
 	g.nextSlot = m.nextSlot
 	shards := make([]*shard, len(m.shards))
 	var all errgroup.Group
-	all.SetLimit(openAtOnce)
+	all.SetLimit(maxConcurrentLogs)
 	for i := range m.shards {
 		all.Go(func() (err error) {
 			e := &m.shards[i]
@@ -89,7 +89,7 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 		shards[i] = s
 	}
 	g.begun.Store(index)
-	if err := g.adopt(m, shards); err != nil {
+	if err := g.applyManifest(m, shards); err != nil {
 		return err
 	}
 	g.applied.Store(index)
@@ -111,7 +111,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	// The shard counts as intact after the install, so a log that a reader found corrupt must be fetched
 	// again.
 	_, damaged := errors.AsType[*seglog.CorruptionError](s.broken())
-	f := filling{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
+	f := backfill{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
 	if err := f.run(ctx); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 }
 
 // applyManifest replaces the group's shards and their positions with those of the manifest.
-func (g *Group) adopt(m *manifest, shards []*shard) error {
+func (g *Group) applyManifest(m *manifest, shards []*shard) error {
 	next := make(map[ShardKey]*shard, len(shards))
 	for i, s := range shards {
 		e := &m.shards[i]
@@ -130,7 +130,7 @@ func (g *Group) adopt(m *manifest, shards []*shard) error {
 			return err
 		}
 		g.configure(s, e.Spec)
-		s.trouble.Store(nil)
+		s.failure.Store(nil)
 		s.Repaired()
 		s.trimLog()
 		next[s.key] = s
@@ -141,7 +141,7 @@ func (g *Group) adopt(m *manifest, shards []*shard) error {
 		}
 	}
 	g.nextSlot = m.nextSlot
-	g.keep(next)
+	g.setShards(next)
 	g.cfg.Changed()
 	return nil
 }

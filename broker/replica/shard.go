@@ -17,16 +17,16 @@ type shard struct {
 	g    *Group
 	key  ShardKey
 	slot uint32 // identifies the shard in entries
-	log  *openable
+	log  *reopenableLog
 
-	spec     atomic.Pointer[Opening]
-	settings atomic.Pointer[Settings]
-	sealed   atomic.Bool
-	trouble  atomic.Pointer[stuck] // why the shard needs repair; nil if it is intact
-	gone     atomic.Bool           // the shard was removed from the group
-	epoch    atomic.Uint64         // incremented before and after the log is reset or reopened
-	synced   atomic.Pointer[syncPoint]
-	flying   atomic.Int64 // bytes reserved by pending publishes
+	spec          atomic.Pointer[Opening]
+	settings      atomic.Pointer[Settings]
+	sealed        atomic.Bool
+	failure       atomic.Pointer[failure] // why the shard needs repair; nil if it is intact
+	dropped       atomic.Bool             // the shard was removed from the group
+	epoch         atomic.Uint64           // incremented before and after the log is reset or reopened
+	synced        atomic.Pointer[syncPoint]
+	reservedBytes atomic.Int64 // bytes reserved by pending publishes
 
 	trimDue    atomic.Bool // a trim entry awaits trimLog
 	trimFailed atomic.Bool // the last trimLog failed
@@ -46,9 +46,9 @@ type shard struct {
 	saved  uint64       // lower bound of the state file's revision
 
 	// Scratch space for the current entry, used only by the applying goroutine.
-	batches []stream.Batch
-	at      []int // each batch's position in the entry
-	results []stream.Result
+	batches   []stream.Batch
+	positions []int // each batch's position in the entry
+	results   []stream.Result
 }
 
 // syncPoint records that all records below next were durable in a log epoch.
@@ -58,7 +58,7 @@ type syncPoint struct{ epoch, next uint64 }
 func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, error) {
 	s := &shard{g: g, key: o.Key, slot: slot}
 	s.spec.Store(&o)
-	log, err := newOpenable(func() (Log, error) { return g.cfg.OpenLog(s.opening()) })
+	log, err := newReopenableLog(func() (Log, error) { return g.cfg.OpenLog(s.opening()) })
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 		cfg = stream.Config{Shard: o.Key.Shard}
 	}
 	s.readSettings(o.Spec)
-	s.Shard, err = stream.OpenReplica(cfg, stream.Replicated{Proposer: s, Log: log, State: st, Damaged: s.damaged})
+	s.Shard, err = stream.OpenReplica(cfg, stream.Replicated{Proposer: s, Log: log, State: st, Damaged: s.onCorruption})
 	if err != nil {
 		_ = log.Close() // the log was never used
 		return nil, err
@@ -81,7 +81,7 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 
 // withNewEpoch runs an operation that may remove records from the log. It invalidates any syncPoint taken
 // before or during the operation.
-func (s *shard) anew(do func() error) error {
+func (s *shard) withNewEpoch(do func() error) error {
 	s.epoch.Add(1)
 	defer s.epoch.Add(1)
 	return do()
@@ -108,7 +108,7 @@ func (s *shard) readSettings(spec []byte) {
 
 // broken returns the reason why the shard needs repair, or nil.
 func (s *shard) broken() error {
-	if t := s.trouble.Load(); t != nil {
+	if t := s.failure.Load(); t != nil {
 		return t.err
 	}
 	return nil
@@ -118,7 +118,7 @@ func (s *shard) broken() error {
 func (s *shard) check() {
 	err := s.log.Err()
 	if err == nil && s.log.Next() < s.Mark() {
-		err = errLacking
+		err = errMissingRecords
 	}
 	if err != nil {
 		s.fail(err)
@@ -127,7 +127,7 @@ func (s *shard) check() {
 
 // fail marks the shard as corrupt or incomplete and schedules its repair.
 func (s *shard) fail(err error) {
-	if s.trouble.Swap(&stuck{err}) == nil {
+	if s.failure.Swap(&failure{err}) == nil {
 		s.g.cfg.Metrics.Broken()
 		s.g.cfg.Log.Error("shard replica is corrupt or incomplete, repairing it from other brokers", "shard", s.key, "err", err)
 	}
@@ -135,7 +135,7 @@ func (s *shard) fail(err error) {
 }
 
 // onCorruption is called when a reader finds corruption.
-func (s *shard) damaged(err error) { s.fail(err) }
+func (s *shard) onCorruption(err error) { s.fail(err) }
 
 // lead admits subscribers if the group is serving and the shard has all of its data. The caller must hold
 // g.mu.
@@ -146,7 +146,7 @@ func (s *shard) lead() {
 }
 
 // shutdown closes the shard, and closes its log once its subscribers have finished or ctx ends.
-func (s *shard) shut(ctx context.Context, reason stream.EndReason) error {
+func (s *shard) shutdown(ctx context.Context, reason stream.EndReason) error {
 	err := s.Close(ctx, reason)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()

@@ -36,7 +36,7 @@ func (g *Group) Snapshot() (quorum.Snapshot, error) {
 // concurrently with Apply.
 func (s *snapshot) Persist() ([]byte, error) {
 	var all errgroup.Group
-	all.SetLimit(openAtOnce)
+	all.SetLimit(maxConcurrentLogs)
 	for i, k := range s.shards {
 		e := &s.manifest.shards[i]
 		next := e.state.Next
@@ -49,7 +49,7 @@ func (s *snapshot) Persist() ([]byte, error) {
 				err = k.save(e.checkpoint(e.state.Tables))
 			}
 			if err != nil {
-				k.mend()
+				k.reopenIfFailed()
 				return fmt.Errorf("replica: group %d: snapshot: shard %s: %w", s.g.cfg.Group, k.key, err)
 			}
 			return nil
@@ -66,13 +66,13 @@ func (s *snapshot) Release() { s.shards, s.manifest.shards = nil, nil }
 
 // reopenIfFailed reopens a failed log, so that the next snapshot can succeed. An idle shard has no append that
 // would reopen it.
-func (s *shard) mend() {
+func (s *shard) reopenIfFailed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gone.Load() || s.g.ctx.Err() != nil || !failedForNow(s.log.Err()) {
+	if s.dropped.Load() || s.g.ctx.Err() != nil || !needsReopen(s.log.Err()) {
 		return
 	}
-	if err := s.anew(s.log.reopen); err != nil {
+	if err := s.withNewEpoch(s.log.reopen); err != nil {
 		s.g.cfg.Log.Warn("cannot reopen a failed log yet", "shard", s.key, "err", err)
 		return
 	}
@@ -80,26 +80,26 @@ func (s *shard) mend() {
 }
 
 // needsReopen reports whether reopening the log may clear err.
-func failedForNow(err error) bool {
+func needsReopen(err error) bool {
 	return errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)
 }
 
 // sync makes all records below next durable. It skips a shard that was dropped in the meantime, because an
 // entry after the snapshot drops it again on replay.
 func (s *shard) sync(next uint64) error {
-	if s.gone.Load() {
+	if s.dropped.Load() {
 		return nil
 	}
-	epoch, have := s.epoch.Load(), s.log.Next()
-	if have < next {
-		return errLacking
+	epoch, end := s.epoch.Load(), s.log.Next()
+	if end < next {
+		return errMissingRecords
 	}
-	if err := s.log.Sync(); err != nil && !s.gone.Load() {
+	if err := s.log.Sync(); err != nil && !s.dropped.Load() {
 		return err
 	}
 	if s.epoch.Load() != epoch {
-		return errLacking // the log was reset or reopened during the sync
+		return errMissingRecords // the log was reset or reopened during the sync
 	}
-	s.synced.Store(&syncPoint{epoch, have})
+	s.synced.Store(&syncPoint{epoch, end})
 	return nil
 }

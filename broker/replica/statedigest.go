@@ -25,8 +25,8 @@ type StateDigest struct {
 	Sums []StateSum `json:"sums"`
 }
 
-// remember records a state that was just replaced. The caller holds positionMu.
-func (s *shard) remember(old *shardstate.State) {
+// rememberSum records a state that was just replaced. The caller holds positionMu.
+func (s *shard) rememberSum(old *shardstate.State) {
 	if len(s.sums) == 2*recentRevisions {
 		s.sums = slices.Delete(s.sums, 0, recentRevisions)
 	}

@@ -13,7 +13,7 @@ const maxTrims = 1024
 
 // trimLoop proposes retention trims while this broker is serving. Replicating them makes all replicas agree on
 // the oldest offset, and ensures that none removes records that a follower has not stored yet.
-func (g *Group) trimming() {
+func (g *Group) trimLoop() {
 	t := time.NewTicker(g.cfg.TrimEvery)
 	defer t.Stop()
 	for {
@@ -73,7 +73,7 @@ func (g *Group) proposeTrims() {
 }
 
 // reclaimLoop frees the space of trimmed records, so that applying a trim entry needs no disk I/O.
-func (g *Group) reclaiming() {
+func (g *Group) reclaimLoop() {
 	for {
 		select {
 		case <-g.trimmed:

@@ -8,9 +8,9 @@ import (
 
 // item is one publish that is queued or in flight.
 type item struct {
-	s    *shard
-	p    *stream.Publish
-	room int64 // bytes reserved against the limit of a KeepAll shard
+	s        *shard
+	p        *stream.Publish
+	reserved int64 // bytes reserved against the limit of a KeepAll shard
 	// full is set if the shard had no capacity. An idempotent publish or a command is still proposed, because
 	// it may succeed without appending, as a duplicate does.
 	full *stream.Error
@@ -18,25 +18,25 @@ type item struct {
 
 // reserve returns the item for a publish, and reserves capacity for it in a KeepAll shard. The limit is
 // checked only against the leader's log and pending publishes. Replicas append every committed entry.
-func (s *shard) take(p *stream.Publish) item {
+func (s *shard) reserve(p *stream.Publish) item {
 	i := item{s: s, p: p}
 	set := s.settings.Load()
 	if set == nil || !set.KeepAll {
 		return i
 	}
-	i.room = p.Room()
-	flying := s.flying.Add(i.room) // before reading the log's size, so that a concurrent apply is counted twice instead of missed
-	if flying+s.log.Stats().Bytes > set.MaxBytes {
-		s.flying.Add(-i.room)
-		i.room, i.full = 0, stream.NoRoom(set.MaxBytes)
+	i.reserved = p.Room()
+	pending := s.reservedBytes.Add(i.reserved) // before reading the log's size, so that a concurrent apply is counted twice instead of missed
+	if pending+s.log.Stats().Bytes > set.MaxBytes {
+		s.reservedBytes.Add(-i.reserved)
+		i.reserved, i.full = 0, stream.NoRoom(set.MaxBytes)
 	}
 	return i
 }
 
 // done releases the item's reservation and completes the publish.
 func (i *item) done(r stream.Result) {
-	if i.room != 0 {
-		i.s.flying.Add(-i.room)
+	if i.reserved != 0 {
+		i.s.reservedBytes.Add(-i.reserved)
 	}
 	if i.full != nil && errors.Is(r.Err, stream.ErrNoRoom) {
 		r.Err = i.full

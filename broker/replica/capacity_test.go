@@ -110,7 +110,7 @@ func TestRoomOfWhatIsUnderWay(t *testing.T) {
 				t.Errorf("publish %d: %+v", i, r)
 			}
 		}
-		if n := a.g.find(key).flying.Load(); n != 0 {
+		if n := a.g.find(key).reservedBytes.Load(); n != 0 {
 			t.Errorf("%d bytes are under way", n)
 		}
 	})

@@ -39,8 +39,8 @@ func (f *Fetches) readOwned(q *request) *page {
 // FetchOwned reads a page of an unreplicated shard over a connection of peer.KindFetch. It
 // returns errors.ErrUnsupported if the other broker serves only replicated shards.
 func FetchOwned(ctx context.Context, c net.Conn, key ShardKey, from uint64, maxBytes int) (Page, error) {
-	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
-	defer unhook()
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
+	defer stop()
 	p, _, err := exchange(ctx, c, request{group: ownedGroup, key: key, from: from, maxBytes: uint32(maxBytes)}, nil)
 	switch {
 	case err != nil:

@@ -11,12 +11,11 @@ import (
 )
 
 // leadershipState stores the latest leadership notification for leadershipLoop.
-type mailbox struct {
+type leadershipState struct {
 	wake chan struct{} // capacity 1
 
 	mu     sync.Mutex // guards the fields below; no other lock is acquired under it
-	now    quorum.Leadership
-	number uint64             // number of notifications received
+	latest quorum.Leadership
 	cancel context.CancelFunc // cancels the work started for the previous notification; may be nil
 }
 
@@ -24,8 +23,7 @@ type mailbox struct {
 func (g *Group) OnLeader(l quorum.Leadership) {
 	m := &g.leadership
 	m.mu.Lock()
-	m.now = l
-	m.number++
+	m.latest = l
 	cancel := m.cancel
 	m.mu.Unlock()
 	if !l.Leading {
@@ -38,30 +36,30 @@ func (g *Group) OnLeader(l quorum.Leadership) {
 }
 
 // take returns the latest notification and a context that the next one cancels.
-func (m *mailbox) take(parent context.Context) (quorum.Leadership, context.Context, context.CancelFunc) {
+func (m *leadershipState) take(parent context.Context) (quorum.Leadership, context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cancel = cancel
-	return m.now, ctx, cancel
+	return m.latest, ctx, cancel
 }
 
 // leadershipLoop reacts to leadership changes. It starts serving after a barrier, and redirects subscribers
 // when another broker takes over.
-func (g *Group) lead() {
+func (g *Group) leadershipLoop() {
 	for {
 		l, ctx, cancel := g.leadership.take(g.ctx)
 		if l.Leading {
-			g.begin(ctx, l.Term)
+			g.becomeLeader(ctx, l.Term)
 		} else {
-			g.end(ctx)
+			g.stepDown(ctx)
 		}
 		select {
 		case <-g.leadership.wake:
 			cancel()
 		case <-g.ctx.Done():
 			cancel()
-			g.handOver()
+			g.redirectSubscribers()
 			return
 		}
 	}
@@ -69,7 +67,7 @@ func (g *Group) lead() {
 
 // becomeLeader starts serving once all entries of earlier leaders are applied. It returns early if the
 // leadership is lost.
-func (g *Group) begin(ctx context.Context, term uint64) {
+func (g *Group) becomeLeader(ctx context.Context, term uint64) {
 	for ctx.Err() == nil {
 		err := g.Ready(ctx)
 		if err == nil {
@@ -93,9 +91,9 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 	// and undoes it, or this block sees the notification.
 	m := &g.leadership
 	m.mu.Lock()
-	still := ctx.Err() == nil && m.now.Leading
+	leading := ctx.Err() == nil && m.latest.Leading
 	m.mu.Unlock()
-	if still {
+	if leading {
 		g.serving.Store(true)
 		for _, s := range g.bySlot {
 			s.lead()
@@ -104,7 +102,7 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 	}
 	n := len(g.bySlot)
 	g.mu.Unlock()
-	if still {
+	if leading {
 		g.cfg.Log.Info("became group leader", "shards", n)
 		g.cfg.Changed()
 	}
@@ -113,34 +111,34 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 // pause immediately rejects new publishes and subscriptions. Existing subscriptions stay open.
 func (g *Group) pause() {
 	g.mu.Lock()
-	was := g.serving.Swap(false)
+	wasServing := g.serving.Swap(false)
 	for _, s := range g.bySlot {
 		s.Pause()
 	}
 	g.mu.Unlock()
-	g.proposer.drop(notLeading(nil))
-	if was {
+	g.proposer.rejectQueued(notLeaderError(nil))
+	if wasServing {
 		g.cfg.Log.Info("lost group leadership")
 		g.cfg.Changed()
 	}
 }
 
 // stepDown waits up to Config.HandOver to learn the new leader, and then redirects the subscribers.
-func (g *Group) end(ctx context.Context) {
-	if !g.hasReaders() {
-		g.handOver()
+func (g *Group) stepDown(ctx context.Context) {
+	if !g.hasSubscribers() {
+		g.redirectSubscribers()
 		return
 	}
 	deadline := time.Now().Add(g.cfg.HandOver)
-	for !g.elsewhere(g.State()) && time.Now().Before(deadline) {
+	for !g.otherLeaderKnown(g.State()) && time.Now().Before(deadline) {
 		if !sleep(ctx, 10*time.Millisecond) {
 			return // a new notification arrived, and this broker may lead again
 		}
 	}
-	g.handOver()
+	g.redirectSubscribers()
 }
 
-func (g *Group) hasReaders() bool {
+func (g *Group) hasSubscribers() bool {
 	for _, s := range g.all() {
 		if s.Info().Subscriptions > 0 {
 			return true
@@ -150,12 +148,12 @@ func (g *Group) hasReaders() bool {
 }
 
 // otherLeaderKnown reports whether another broker is known to lead.
-func (g *Group) elsewhere(st quorum.State) bool { return st.LeaderKnown && !st.Leading }
+func (g *Group) otherLeaderKnown(st quorum.State) bool { return st.LeaderKnown && !st.Leading }
 
 // redirectSubscribers ends the subscriptions of all shards, and names the new leader if it is known.
-func (g *Group) handOver() {
+func (g *Group) redirectSubscribers() {
 	reason, to := stream.EndDeposed, (*stream.Moved)(nil)
-	if st := g.State(); g.elsewhere(st) {
+	if st := g.State(); g.otherLeaderKnown(st) {
 		if to = g.cfg.Moved(st.Leader.Node, st.Term); to != nil {
 			reason = stream.EndMoved
 		}

@@ -14,7 +14,7 @@ const (
 	// fetchTimeout limits the time to dial a peer or fetch one page.
 	fetchTimeout = 30 * time.Second
 	// fetchLogInterval is the interval between progress log messages.
-	fetchProgress = 5 * time.Second
+	fetchLogInterval = 5 * time.Second
 )
 
 // errNoRecords means that a peer cannot supply the requested records.
@@ -22,7 +22,7 @@ var errNoRecords = errors.New("replica: fetch: the peer does not have the record
 
 // backfill fetches the records that a shard's log lacks, one page at a time. Committed records are identical
 // on every broker, so any peer can supply them. The caller must hold the shard's mu.
-type filling struct {
+type backfill struct {
 	s       *shard
 	upTo    uint64 // the offset that the log must reach
 	oldest  uint64 // records below this offset are not needed
@@ -39,7 +39,7 @@ type filling struct {
 }
 
 // run tries each peer in turn. Records that were fetched are retained if it fails.
-func (f *filling) run(ctx context.Context) error {
+func (f *backfill) run(ctx context.Context) error {
 	if f.applied == 0 {
 		f.applied = f.s.g.begun.Load()
 	}
@@ -51,11 +51,11 @@ func (f *filling) run(ctx context.Context) error {
 	}
 	err := errNoRecords
 	for _, node := range f.peers {
-		if err = f.from(ctx, node); err == nil {
+		if err = f.fetchFrom(ctx, node); err == nil {
 			return nil
 		}
 		err = fmt.Errorf("from %s: %w", node, err)
-		if ctx.Err() != nil || f.s.gone.Load() {
+		if ctx.Err() != nil || f.s.dropped.Load() {
 			break
 		}
 	}
@@ -63,10 +63,10 @@ func (f *filling) run(ctx context.Context) error {
 }
 
 // prepare reopens a failed log, and sets f.rebuild if the log is corrupt.
-func (f *filling) prepare() error {
+func (f *backfill) prepare() error {
 	err := f.s.log.Err()
 	if errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed) {
-		if err := f.s.anew(f.s.log.reopen); err != nil {
+		if err := f.s.withNewEpoch(f.s.log.reopen); err != nil {
 			return err
 		}
 		err = f.s.log.Err()
@@ -77,10 +77,10 @@ func (f *filling) prepare() error {
 	return nil
 }
 
-func (f *filling) done() bool { return f.s.log.Next() >= f.upTo && f.s.log.Err() == nil }
+func (f *backfill) done() bool { return f.s.log.Next() >= f.upTo && f.s.log.Err() == nil }
 
 // fetchFrom fetches from one broker until the log is complete.
-func (f *filling) from(ctx context.Context, node string) error {
+func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 	g := f.s.g
 	dial, cancel := context.WithTimeout(ctx, fetchTimeout)
 	c, err := g.cfg.Dial(dial, node)
@@ -89,18 +89,18 @@ func (f *filling) from(ctx context.Context, node string) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // every request has already succeeded or failed
-	unhook := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
-	defer unhook()
-	told := time.Now()
-	for !f.s.gone.Load() {
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
+	defer stop()
+	lastLogged := time.Now()
+	for !f.s.dropped.Load() {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		before, anew := f.s.log.Next(), f.resets
-		if err := f.step(ctx, c); err != nil {
+		before, resets := f.s.log.Next(), f.resets
+		if err := f.fetchPage(ctx, c); err != nil {
 			return err
 		}
-		if f.s.log.Next() == before && f.resets == anew && !f.done() {
+		if f.s.log.Next() == before && f.resets == resets && !f.done() {
 			return errNoRecords
 		}
 		if f.done() {
@@ -109,8 +109,8 @@ func (f *filling) from(ctx context.Context, node string) error {
 			}
 			return nil
 		}
-		if time.Since(told) >= fetchProgress {
-			told = time.Now()
+		if time.Since(lastLogged) >= fetchLogInterval {
+			lastLogged = time.Now()
 			g.cfg.Log.Info("fetching missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.s.log.Next(), "of", f.upTo)
 		}
 	}
@@ -118,7 +118,7 @@ func (f *filling) from(ctx context.Context, node string) error {
 }
 
 // fetchPage fetches one page and appends it.
-func (f *filling) step(ctx context.Context, c net.Conn) error {
+func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 	log := f.s.log
 	at := max(log.Next(), f.oldest)
 	if f.rebuild {
@@ -157,12 +157,12 @@ func (f *filling) step(ctx context.Context, c net.Conn) error {
 
 // reset empties the log and restarts it at base. Call it only after a peer has confirmed that it has the
 // records from there, or that the shard is dropped.
-func (f *filling) reset(base uint64) error {
+func (f *backfill) reset(base uint64) error {
 	log := f.s.log
-	if err := f.s.anew(func() error {
+	if err := f.s.withNewEpoch(func() error {
 		err := log.Reset(base)
 		if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged { // a corrupt log cannot be reset, so delete its files
-			if err = log.again(f.s.removeFiles); err == nil {
+			if err = log.reopenAfter(f.s.removeFiles); err == nil {
 				err = log.Reset(base)
 			}
 		}
@@ -176,7 +176,7 @@ func (f *filling) reset(base uint64) error {
 }
 
 // append appends those of the records that the log does not have yet.
-func (f *filling) append(records []seglog.Record) error {
+func (f *backfill) append(records []seglog.Record) error {
 	records, err := seglog.RecordsFrom(records, f.s.log.Next())
 	if err != nil {
 		return fmt.Errorf("%w: %w", errFetchProtocol, err)
