@@ -79,7 +79,7 @@ func (g *Group) onHistory(c *inbound, f frame) {
 		accepted = nil
 	}
 	g.admission.set(from, accepted)
-	c.respond(f, frameOK, appendUints(nil, bit(accepted != nil, flagSuccess), g.session, ours.Commit))
+	c.respond(f, frameOK, appendUints(nil, flagIf(accepted != nil, flagSuccess), g.session, ours.Commit))
 }
 
 // admitted reports whether the leader of a term has presented an acceptable history.

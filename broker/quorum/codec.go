@@ -67,7 +67,7 @@ const (
 	flagFloor      = 1 << 6 // the voter enforces its vote floor
 )
 
-func bit(on bool, value uint64) uint64 {
+func flagIf(on bool, value uint64) uint64 {
 	if on {
 		return value
 	}
@@ -112,7 +112,7 @@ func decodeAppend(body []byte, from []byte) (*raft.AppendEntriesRequest, error) 
 }
 
 func encodeAppendResponse(r *raft.AppendEntriesResponse) []byte {
-	return appendUints(nil, r.Term, r.LastLog, bit(r.Success, flagSuccess)|bit(r.NoRetryBackoff, flagNoBackoff))
+	return appendUints(nil, r.Term, r.LastLog, flagIf(r.Success, flagSuccess)|flagIf(r.NoRetryBackoff, flagNoBackoff))
 }
 
 func decodeAppendResponse(body []byte, from []byte, into *raft.AppendEntriesResponse) error {
@@ -125,7 +125,7 @@ func decodeAppendResponse(body []byte, from []byte, into *raft.AppendEntriesResp
 }
 
 func encodeVote(term, lastIndex, lastTerm uint64, transfer bool) []byte {
-	return appendUints(nil, term, lastIndex, lastTerm, bit(transfer, flagTransfer))
+	return appendUints(nil, term, lastIndex, lastTerm, flagIf(transfer, flagTransfer))
 }
 
 func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
@@ -140,7 +140,7 @@ func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
 
 // encodeInstallResponse encodes the response to a snapshot install.
 func encodeInstallResponse(term uint64, success bool) []byte {
-	return appendUints(nil, term, bit(success, flagSuccess))
+	return appendUints(nil, term, flagIf(success, flagSuccess))
 }
 
 func decodeInstallResponse(body []byte) (term uint64, success bool, err error) {

@@ -47,7 +47,7 @@ func (n *Node) handleHeartbeats(c *inbound, f frame) {
 			g.inbox.putHeartbeat(&heartbeat{conn: c, term: term, received: now})
 		}
 		// A new term is not acknowledged until the main loop has stored it.
-		flags := bit(term == current, flagSuccess) | bit(term > current, flagRetry)
+		flags := flagIf(term == current, flagSuccess) | flagIf(term > current, flagRetry)
 		body = appendUints(body, id, term, current, g.raft.LastIndex(), flags)
 	}
 	c.respond(f, frameOK, body)

@@ -48,7 +48,7 @@ func (t Timings) heartbeatRPCTimeout() time.Duration { return 2 * t.Heartbeat }
 
 // send waits for the next frame. It then returns the follower's cached response if that is fresh, and
 // otherwise waits for the response to that frame.
-func (b *heartbeatBatcher) send(group uint32, term uint64, by leader, closing <-chan struct{}) heartbeatResponse {
+func (b *heartbeatBatcher) send(group uint32, term uint64, owner leader, closing <-chan struct{}) heartbeatResponse {
 	timings := b.link.node.cfg.Timings
 	now := time.Now()
 	b.mu.Lock()
@@ -57,7 +57,7 @@ func (b *heartbeatBatcher) send(group uint32, term uint64, by leader, closing <-
 		if h != nil && h.ready != nil {
 			close(h.ready) // release the waiter of the previous term
 		}
-		h = &heartbeatState{term: term, leader: by}
+		h = &heartbeatState{term: term, leader: owner}
 		b.groups[group] = h
 	}
 	h.requestedAt = now
@@ -115,8 +115,8 @@ func (b *heartbeatBatcher) loop() {
 // untilTick waits for the node's next tick. All periodic work shares these ticks, so that an idle process
 // sleeps between them. It returns false when the node closes.
 func (n *Node) untilTick() bool {
-	pace := n.cfg.Timings.tickInterval()
-	timer := time.NewTimer(pace - time.Since(n.began)%pace)
+	interval := n.cfg.Timings.tickInterval()
+	timer := time.NewTimer(interval - time.Since(n.began)%interval)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

@@ -199,7 +199,7 @@ func (b *inbox) appendEntries(request *raft.AppendEntriesRequest) (*raft.AppendE
 	result, err := b.dispatch(raft.RPC{Command: a}, nil)
 	response, ok := result.(*raft.AppendEntriesResponse)
 	if !ok {
-		return nil, orUnexpected(err)
+		return nil, errOrMalformed(err)
 	}
 	if response.Success {
 		b.g.bindToLeader(a.Term, a.LeaderCommitIndex)
@@ -207,7 +207,7 @@ func (b *inbox) appendEntries(request *raft.AppendEntriesRequest) (*raft.AppendE
 	return response, err
 }
 
-func orUnexpected(err error) error {
+func errOrMalformed(err error) error {
 	if err == nil {
 		err = errFrame
 	}
@@ -279,7 +279,7 @@ func (b *inbox) handleInstall(r request) {
 		if response, ok := result.(*raft.InstallSnapshotResponse); ok && err == nil {
 			term, done = response.Term, response.Success
 		} else {
-			err = orUnexpected(err)
+			err = errOrMalformed(err)
 		}
 		if err == nil && done { // the snapshot replaces the entries that could not be stored
 			b.g.watchdog.forgetFailure(watchLog)

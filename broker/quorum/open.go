@@ -17,8 +17,8 @@ import (
 
 const (
 	stableFile = "stable.bolt"
-	// never disables raft's periodic snapshot check, because the node triggers snapshots itself.
-	never = 365 * 24 * time.Hour
+	// neverInterval disables raft's periodic snapshot check, because the node triggers snapshots itself.
+	neverInterval = 365 * 24 * time.Hour
 )
 
 func (n *Node) groupDir(id uint32) string {
@@ -210,7 +210,7 @@ func (g *Group) startRaft() (err error) {
 	c.HeartbeatTimeout, c.ElectionTimeout, c.CommitTimeout = t.Heartbeat, t.Election, t.Commit
 	c.LeaderLeaseTimeout = min(t.Lease, t.loweredHeartbeat())
 	c.MaxAppendEntries, c.BatchApplyCh = maxAppend, true
-	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = never, math.MaxUint64, 1 // see logStore.compact
+	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = neverInterval, math.MaxUint64, 1 // see logStore.compact
 	c.ShutdownOnRemove = false
 	c.NoSnapshotRestoreOnStart, c.NoLegacyTelemetry = true, true
 	c.NotifyCh = g.leader.changes

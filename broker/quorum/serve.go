@@ -45,7 +45,7 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 	case to != n.cfg.Self.Instance:
 		rejection = []byte(fmt.Sprintf("this is %s, not instance %s", n.cfg.Self, to))
 	}
-	if err := c.write(frameHello, 0, bit(c.process != 0, historyProtocol), rejection); err != nil || rejection != nil {
+	if err := c.write(frameHello, 0, flagIf(c.process != 0, historyProtocol), rejection); err != nil || rejection != nil {
 		return
 	}
 	n.inbound.opened(from, kind, c)

@@ -14,7 +14,7 @@ type ballot struct {
 }
 
 func (b ballot) encode() []byte {
-	return appendUints(nil, b.term, bit(b.granted, flagSuccess)|bit(b.checked, flagFloor))
+	return appendUints(nil, b.term, flagIf(b.granted, flagSuccess)|flagIf(b.checked, flagFloor))
 }
 
 func decodeBallot(body []byte) (ballot, error) {
@@ -59,7 +59,7 @@ func (b *inbox) vote(r request) (ballot, error) {
 		// candidate a vote without comparing logs.
 		return ballot{term: a.Term, granted: a.Granted && candidate.reached(own), checked: true}, err
 	}
-	return ballot{}, orUnexpected(err)
+	return ballot{}, errOrMalformed(err)
 }
 
 func anyVoter(c raft.Configuration) []byte {
