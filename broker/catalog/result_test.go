@@ -59,7 +59,7 @@ func TestTypedRefusalsTravel(t *testing.T) {
 		if got == nil || got.Error() != want.Error() {
 			t.Errorf("%T: got %v, want %v", cmd, got, want)
 		}
-		if fmt.Sprintf("%T", got) != fmt.Sprintf("%T", want) && fmt.Sprintf("%T", got) != "*catalog.refused" {
+		if fmt.Sprintf("%T", got) != fmt.Sprintf("%T", want) && fmt.Sprintf("%T", got) != "*catalog.remoteError" {
 			t.Errorf("%T: got a %T, want a %T", cmd, got, want)
 		}
 	}
