@@ -7,15 +7,15 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// cache has the newest pages of history, so that many who read the same ask once. A page
-// never changes: its records are committed.
+// pageCache caches recently loaded history pages, so that subscribers at the same offsets share one query. Pages
+// contain only committed records and never change.
 type cache struct {
 	limit int64
 	loads singleflight.Group
 
-	mu    sync.Mutex // guards the rest
+	mu    sync.Mutex // guards the fields below
 	pages map[pageKey]*page
-	order []pageKey // the longest here first
+	order []pageKey // insertion order, for eviction
 	bytes int64
 }
 
@@ -26,8 +26,8 @@ type pageKey struct {
 
 func newCache(limit int64) *cache { return &cache{limit: limit, pages: make(map[pageKey]*page)} }
 
-// get gives a page with at in it, at below limit. Those who begin anywhere come to the same
-// pages: they begin at multiples, unless records are large.
+// get returns a page that contains offset at, which must be below limit. Pages start at multiples of pageRows, so that
+// subscribers with different start offsets share them.
 func (c *cache) get(l *Log, at, limit uint64, load func(from, below uint64) (*page, error)) (*page, error) {
 	aligned := at - at%pageRows
 	for _, from := range []uint64{aligned, at} {
@@ -41,7 +41,7 @@ func (c *cache) get(l *Log, at, limit uint64, load func(from, below uint64) (*pa
 		if err != nil || p.to > at || from == at {
 			return p, err
 		}
-		from = at // large records: the page ends before
+		from = at // large records ended the aligned page before at
 	}
 }
 
@@ -84,7 +84,7 @@ func (c *cache) keep(k pageKey, p *page) {
 	}
 }
 
-// forget drops the pages of a stream that is not served any more.
+// evict removes all pages of a stream.
 func (c *cache) forget(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

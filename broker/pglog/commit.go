@@ -14,7 +14,7 @@ import (
 
 const publishSQL = "SELECT log_offset, outcome, expected FROM felix.publish($1, $2, $3, $4, $5, $6, $7)"
 
-// commit appends publishes in one transaction, and says for each what came of it.
+// commit appends publishes in one transaction and returns the result of each.
 func (l *Log) commit(batch []*stream.Publish) []stream.Result {
 	results := make([]stream.Result, len(batch))
 	begin := time.Now()
@@ -32,8 +32,8 @@ func (l *Log) commit(batch []*stream.Publish) []stream.Result {
 	return results
 }
 
-// tryFor has something written. felix.publish waits a second for a stream that a transaction
-// holds; then others get the connection, and it is tried again, for so long.
+// retryWrite calls write until it stops failing with a lock timeout, or until timeout. felix.publish waits only a
+// second for a locked stream, so that other streams can use the connection between attempts.
 func (l *Log) tryFor(patience time.Duration, write func(context.Context, *pgxpool.Conn) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -45,8 +45,8 @@ func (l *Log) tryFor(patience time.Duration, write func(context.Context, *pgxpoo
 	}
 }
 
-// write has one statement run on a connection that is for publishes. waiting bounds how
-// long that one is waited for; a statement has its own bound, in the database.
+// write calls do with a connection from the write share. waitCtx limits only the wait for that share. The database
+// enforces the statement timeout.
 func (l *Log) write(waiting context.Context, do func(context.Context, *pgxpool.Conn) error) error {
 	p, err := l.db.ready()
 	if err != nil {
@@ -68,7 +68,7 @@ func (l *Log) write(waiting context.Context, do func(context.Context, *pgxpool.C
 	return err
 }
 
-// publish appends batches, of which some may have been written before.
+// publish appends batches and fills in results. The database deduplicates idempotent batches.
 func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result, sql string, metadata ...any) error {
 	n := len(batch)
 	idempotent, counts := make([]bool, n), make([]int32, n)
@@ -103,7 +103,7 @@ func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publ
 	return nil
 }
 
-// payloadsOf are the records of batches, one after the other.
+// payloadsOf returns the payloads of all batches in order.
 func payloadsOf(batch []*stream.Publish) [][]byte {
 	n := 0
 	for _, pub := range batch {
@@ -118,7 +118,7 @@ func payloadsOf(batch []*stream.Publish) [][]byte {
 	return out
 }
 
-// resultOf is what felix.publish says of a batch.
+// resultOf converts a result row of felix.publish.
 func resultOf(offset uint64, outcome string, expected uint64) stream.Result {
 	switch outcome {
 	case "gap":

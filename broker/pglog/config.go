@@ -9,24 +9,22 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// Config is what the databases of a broker have in common. Zero values are the defaults in
-// brackets.
+// Config applies to all databases of a broker. Zero values select the defaults, shown in parentheses.
 type Config struct {
-	// PollInterval is how often a stream is looked at without a hint, and how often the
-	// database and its DSN file are (5s).
+	// PollInterval is how often streams are read without a notification, and how often the database and its DSN file
+	// are checked (5s).
 	PollInterval time.Duration
-	// StatementTimeout bounds every statement (10s).
+	// StatementTimeout limits every statement (10s).
 	StatementTimeout time.Duration
-	// MaxConns bounds the connections to one database, beside the listener's (8); at least
-	// MinConns.
+	// MaxConns limits the connections to one database, excluding the listener's (8). It is raised to MinConns if lower.
 	MaxConns int
-	// CacheBytes bounds what is kept of pages of history, for each database (16 MiB).
+	// CacheBytes limits the history page cache of each database (16 MiB).
 	CacheBytes int64
-	// NoListen leaves the hints out: everything comes by the poll.
+	// NoListen disables LISTEN, so that only polling finds new records.
 	NoListen bool
 
-	Metrics *metrics.Postgres // nil: nothing is counted
-	Log     *slog.Logger      // nil: none
+	Metrics *metrics.Postgres // optional
+	Log     *slog.Logger      // optional
 	// Jitter returns a number in [0,1) that spreads polls. Defaults to math/rand.
 	Jitter func() float64
 }
@@ -56,26 +54,25 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// WithDefaults is the configuration with what is not set filled in.
+// WithDefaults returns c with defaults applied.
 func (c Config) WithDefaults() Config {
 	c.setDefaults()
 	return c
 }
 
-// StreamConfig is one stream.
+// StreamConfig configures one stream.
 type StreamConfig struct {
-	// DSNFile holds the connection string of the database. It is read again while the
-	// stream is served.
+	// DSNFile is the file with the database's connection string. It is reloaded while the stream is open.
 	DSNFile string
-	// Stream is its name in the database.
+	// Stream is the stream's name in the database.
 	Stream string
-	// First is the first offset of this incarnation: what lies below was another's.
+	// First is the first offset of this incarnation. Lower offsets belong to earlier incarnations.
 	First uint64
-	// Shard is how the shard is to be.
+	// Shard configures the stream's shard.
 	Shard stream.Config
-	// MaxBytes and MaxAge bound what is kept; zero: no bound.
+	// MaxBytes and MaxAge are the retention limits. Zero means unlimited.
 	MaxBytes int64
 	MaxAge   time.Duration
-	// Opened is called once, when there is a shard. It must not block.
+	// Opened, if set, is called once when the shard has been created. It must not block.
 	Opened func()
 }

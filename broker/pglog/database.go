@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/reload"
 )
 
-// database is one of them, and who reads it.
+// database is the connection pool, health state and page cache that all streams with one DSN file share.
 type database struct {
 	cfg   Config
 	file  string
@@ -19,9 +19,9 @@ type database struct {
 	users int // guarded by Databases.mu
 
 	pool      atomic.Pointer[pool]
-	lastError atomic.Pointer[lastError] // why nothing can be done with it; nil: it can
-	rotated   atomic.Pointer[lastError] // why a new text of the file is not used; nil: it is
-	deaf      atomic.Pointer[lastError] // why there is no listener; nil: there is one
+	lastError atomic.Pointer[lastError] // set while the database is unusable
+	rotated   atomic.Pointer[lastError] // set while the DSN file is unusable and the previous pool stays in use
+	deaf      atomic.Pointer[lastError] // set while the listener is not connected
 	readOnly  atomic.Pointer[lastError] // set from a publish to a read-only server until the server is writable
 	filtered  atomic.Pointer[lastError] // set while a row-level security policy may hide rows
 	looked    atomic.Bool
@@ -30,8 +30,8 @@ type database struct {
 	logs map[*Log]struct{}
 
 	pages *cache
-	kick  chan struct{} // look now
-	ear   chan struct{} // listen to another one now
+	kick  chan struct{} // requests an immediate health check
+	ear   chan struct{} // signals the listener that the pool was replaced
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
 }
@@ -54,8 +54,7 @@ func newDatabase(cfg Config, file string) *database {
 	return d
 }
 
-// run looks after the database until ctx is over: at each poll interval, sooner while it
-// is in trouble, and when it is kicked.
+// run checks the database until ctx ends: at each poll interval, with backoff after a failure, and on request.
 func (d *database) run(ctx context.Context) {
 	r := newBackoff(d.cfg.PollInterval)
 	files := newSourceReloader(d.file, func(src source) (*pool, error) { return d.change(ctx, src) })
@@ -79,7 +78,7 @@ func (d *database) run(ctx context.Context) {
 	}
 }
 
-// remember remembers what is wrong, and says it once.
+// setError stores err in slot and logs only changes. When an error clears, it wakes all tailers.
 func (d *database) remember(at *atomic.Pointer[lastError], err error, bad, good string) {
 	was := at.Load()
 	switch {
@@ -93,14 +92,14 @@ func (d *database) remember(at *atomic.Pointer[lastError], err error, bad, good 
 	}
 }
 
-// look takes up a changed file, and asks the database whether it can be used.
+// check reloads the DSN file and verifies that the database is usable.
 func (d *database) look(ctx context.Context, files *reload.Value[*pool]) error {
 	err := files.Reload()
 	have := d.pool.Load()
 	if have == nil {
 		return err
 	}
-	// What the file says now may not work; what it said before may.
+	// The previous pool may still work even if the current file does not.
 	d.remember(&d.rotated, err, "failed to reload the DSN file, using the previous connection string", "DSN file is usable again")
 	filtered, err := have.check(ctx)
 	if err != nil {
@@ -110,7 +109,7 @@ func (d *database) look(ctx context.Context, files *reload.Value[*pool]) error {
 	return d.checkWritable(ctx, have)
 }
 
-// change goes over to another text of the file, if that works.
+// switchPool creates a pool for src and installs it. It replaces an existing pool only if the new one passes a check.
 func (d *database) change(ctx context.Context, src source) (*pool, error) {
 	next, err := d.cfg.newPool(src)
 	if err != nil {
@@ -126,13 +125,13 @@ func (d *database) change(ctx context.Context, src source) (*pool, error) {
 	}
 	d.pool.Store(next)
 	if have != nil {
-		d.tasks.Go(have.Close) // waits for who uses it
+		d.tasks.Go(have.Close) // Close waits for connections in use
 		wake(d.ear)
 	}
 	return next, nil
 }
 
-// ready gives the connections, or why nothing can be done with the database.
+// ready returns the pool, or an error if the database is unusable.
 func (d *database) ready() (*pool, error) {
 	if t := d.lastError.Load(); t != nil {
 		return nil, fmt.Errorf("%w: %w", errUnreached, t.err)
@@ -140,13 +139,13 @@ func (d *database) ready() (*pool, error) {
 	return d.pool.Load(), nil
 }
 
-// suspect has the database looked at now: something with it has failed.
+// reportFailure counts a failed operation and requests an immediate health check.
 func (d *database) suspect() {
 	d.cfg.Metrics.Errors.Inc()
 	wake(d.kick)
 }
 
-// wakeAll has all streams read.
+// wakeAll wakes the tailers of all streams.
 func (d *database) wakeAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -155,7 +154,7 @@ func (d *database) wakeAll() {
 	}
 }
 
-// wakeStream has the streams read that have an id in the database.
+// wakeStream wakes the tailers of the stream with the given database ID.
 func (d *database) wakeStream(id int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -178,7 +177,7 @@ func (d *database) remove(l *Log) {
 	delete(d.logs, l)
 }
 
-// note is what an operator may want to know; empty: nothing.
+// note describes the database's current problems, or returns "" if there are none.
 func (d *database) note() string {
 	if t := d.lastError.Load(); t != nil {
 		return t.err.Error()
@@ -207,7 +206,7 @@ func (d *database) close() {
 	}
 }
 
-// wake leaves a token in a channel with room for one.
+// wake signals a channel of capacity 1 without blocking.
 func wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

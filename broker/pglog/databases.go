@@ -4,22 +4,21 @@ import (
 	"sync"
 )
 
-// Databases are those of a broker. A stream names its own by a DSN file; streams with the
-// same file share it.
+// Databases manages the database connections of a broker. Streams with the same DSN file share one pool.
 type Databases struct {
 	cfg Config
 
-	mu     sync.Mutex // guards byFile and the counts in it
+	mu     sync.Mutex // guards byFile and each database's refs
 	byFile map[string]*database
 }
 
-// New makes none yet.
+// New returns a Databases. It opens no connection until a stream is opened.
 func New(cfg Config) *Databases {
 	cfg.setDefaults()
 	return &Databases{cfg: cfg, byFile: make(map[string]*database)}
 }
 
-// use gives the database of a file; release gives it back.
+// acquire returns the database of a DSN file and adds a reference to it.
 func (d *Databases) use(file string) *database {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -33,7 +32,7 @@ func (d *Databases) use(file string) *database {
 	return db
 }
 
-// release closes a database that nobody uses any more, and waits for that.
+// release drops a reference. If it was the last one, release closes the database and waits for its goroutines.
 func (d *Databases) release(db *database) {
 	d.mu.Lock()
 	db.users--
@@ -48,8 +47,8 @@ func (d *Databases) release(db *database) {
 	}
 }
 
-// Note is what an operator may want to know of a database that can be used: that what its
-// DSN file says now cannot, that hints do not come. Empty: nothing.
+// Note describes problems of a database that is still usable, such as an invalid DSN file or missing notifications. It
+// returns "" if there are none, or if the database is unusable.
 func (l *Log) Note() string {
 	if l.db.lastError.Load() != nil {
 		return ""
@@ -57,8 +56,8 @@ func (l *Log) Note() string {
 	return l.db.note()
 }
 
-// Notes are what an operator may want to know of databases that are in use, by their DSN
-// files: that one is away, that hints do not come. Nobody has a note who is well.
+// Notes describes the problems of each open database, such as an outage or missing notifications, by DSN file. Healthy
+// databases are omitted.
 func (d *Databases) Notes() map[string]string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

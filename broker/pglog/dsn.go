@@ -16,23 +16,23 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// maxDSN bounds a DSN file.
+// maxDSN limits the size of a DSN file.
 const maxDSN = 64 << 10
 
-// ReadDSN reads a file with a connection string.
+// ReadDSN returns the connection string in a file.
 func ReadDSN(path string) (string, error) {
 	st, err := os.Stat(path)
 	if err != nil {
 		return "", fmt.Errorf("pglog: DSN file: %w", err)
 	}
-	if !st.Mode().IsRegular() { // of others a read may never end
+	if !st.Mode().IsRegular() { // reading a pipe or device could block forever
 		return "", fmt.Errorf("pglog: DSN file %s: %w", path, ErrDSN)
 	}
 	f, err := os.Open(path)
 	if err != nil {
 		return "", fmt.Errorf("pglog: DSN file: %w", err)
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // the file was only read
 	b, err := io.ReadAll(io.LimitReader(f, maxDSN+1))
 	if err != nil {
 		return "", fmt.Errorf("pglog: DSN file: %w", err)
@@ -48,7 +48,7 @@ func ReadDSN(path string) (string, error) {
 	return text, nil
 }
 
-// parse reads a connection string. What it holds is in no error.
+// parseDSN parses a connection string. Its errors never include the string, which may contain a password.
 func parse(dsn string) (*pgxpool.Config, error) {
 	cfg, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
@@ -65,9 +65,8 @@ func parse(dsn string) (*pgxpool.Config, error) {
 	return cfg, nil
 }
 
-// prepare makes a new connection ours: what the database's defaults say of isolation and
-// of time is not what a log needs. All that is read is found by its key, also by a plan
-// that was made when the tables were empty.
+// prepare overrides the database's default isolation level and timeouts on a new connection. It also disables
+// sequential and bitmap scans, so that plans cached while the tables were empty still use the indexes.
 func (c *Config) prepare(ctx context.Context, conn *pgx.Conn) error {
 	_, err := conn.Exec(ctx, "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED; "+
 		"SET enable_seqscan = off; SET enable_bitmapscan = off; SET statement_timeout = "+strconv.FormatInt(c.StatementTimeout.Milliseconds(), 10)+"; SET idle_in_transaction_session_timeout = 60000", pgx.QueryExecModeSimpleProtocol)

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// SchemaError says that a database's schema is of a version that this release cannot use.
+// SchemaError reports a database schema version that this release cannot use.
 type SchemaError struct {
-	Have   int // 0: there is none
-	Serves int // the oldest release that it serves
+	Have   int // the installed version, or 0 if there is no schema
+	Serves int // the oldest SchemaVersion that the installed schema is compatible with
 	Want   int
 }
 
@@ -23,13 +23,12 @@ func (e *SchemaError) Error() string {
 	return fmt.Sprintf("pglog: schema felix is at version %d and requires support for version %d, but this release supports %d: upgrade the broker", e.Have, e.Serves, e.Want)
 }
 
-// WentBackError says that a database's log is not the one that readers have seen: it was set
-// back to an earlier state, from a backup or by a failover that lost commits, or it is
-// another database.
+// WentBackError reports that a database no longer contains records that subscribers have received. It was restored from
+// a backup, lost commits in a failover, or was replaced.
 type WentBackError struct {
 	Stream     string
 	Seen, Next uint64
-	Other      bool // it has gone on since, or is another one: it has another record below Seen
+	Other      bool // the log has reached Seen, but the record before that offset differs
 }
 
 func (e *WentBackError) Error() string {
@@ -42,12 +41,12 @@ func (e *WentBackError) Error() string {
 		e.Stream, e.Seen, e.Next, openStatement(e.Stream, e.Seen))
 }
 
-// openStatement is for a person to run, whatever the stream is called.
+// openStatement returns the SQL that an administrator runs to advance a stream to first.
 func openStatement(stream string, first uint64) string {
 	return fmt.Sprintf("SELECT felix.open_stream(%s, %d)", quoted(stream), first)
 }
 
-// quoted is a literal of SQL.
+// quoteLiteral returns text as an SQL string literal.
 func quoted(text string) string {
 	text = strings.ReplaceAll(text, "'", "''")
 	if strings.Contains(text, `\`) {
@@ -56,8 +55,8 @@ func quoted(text string) string {
 	return "'" + text + "'"
 }
 
-// RecordTooLargeError says that a row holds more than an event frame carries: somebody has
-// gone round the table's constraint.
+// RecordTooLargeError reports a row that does not fit in an event frame. Such a row was inserted by bypassing the
+// table's constraint.
 type RecordTooLargeError struct {
 	Stream string
 	Offset uint64
@@ -68,8 +67,8 @@ func (e *RecordTooLargeError) Error() string {
 	return fmt.Sprintf("pglog: the record at offset %d of stream %q has %d bytes and exceeds the frame limit: delete the row so that subscribers can continue", e.Offset, e.Stream, e.Bytes)
 }
 
-// BehindError says that a stream cannot begin where its catalog wants, and that this broker
-// may not change that: its role is not felix_owner, or the database is a replica.
+// BehindError reports that a stream is behind the first offset that the catalog requires. The broker cannot advance it,
+// because its role is not felix_owner or the database is a replica.
 type BehindError struct {
 	Stream      string
 	Next, First uint64
@@ -81,21 +80,21 @@ func (e *BehindError) Error() string {
 		e.Stream, e.Next, e.First, openStatement(e.Stream, e.First), e.Err)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *BehindError) Unwrap() error { return e.Err }
 
 var (
-	// ErrNoStream says that the database has no such stream, or dropped it.
+	// ErrNoStream means that the stream does not exist in the database or was dropped.
 	ErrNoStream = errors.New("pglog: the database has no such stream: create it with SELECT felix.create_stream")
-	// ErrDSN says that a DSN file does not hold what it should. Its text is never shown.
+	// ErrDSN means that a DSN file is invalid. The error never includes the file's content.
 	ErrDSN = errors.New("pglog: the file does not contain a PostgreSQL connection string (postgres://... or key=value ...)")
-	// ErrClosed says that Close was called. Trying again doesn't help.
+	// ErrClosed means that Close was called. It is not retryable.
 	ErrClosed = errors.New("pglog: closed")
 
-	// errUnreached wraps why a database cannot be used: of what is published nothing was sent.
+	// errUnavailable wraps the reason why a database is unusable. The publish was not sent.
 	errUnreached = errors.New("pglog: the database is unavailable")
 
-	// errBusy says that other streams hold the connections that are for publishes.
+	// errBusy means that other streams occupy the whole write share.
 	errBusy = errors.New("pglog: all publish connections are in use by other streams of the database")
 
 	errNotYet = errors.New("pglog: not connected to the database yet")

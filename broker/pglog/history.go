@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// historyWait is how long a reader of history waits for a database that is away,
-	// before its subscription ends and its client asks again.
+	// historyWait limits how long a history read waits for an unavailable database. The subscription then ends and the
+	// client resubscribes.
 	historyWait = 10 * time.Second
-	// askAbove is the largest frame that a reader of history takes without being asked.
+	// maxUnreservedFrame is the largest frame that Read returns beyond maxBytes. For a larger one, it sets Page.Need.
 	askAbove = 256 << 10
 )
 
-// history is a stream as readers get it that are behind the ring.
+// history serves subscribers that are behind the tail ring.
 type history struct{ l *Log }
 
 var _ stream.Sparse = history{}
@@ -36,11 +36,11 @@ func (h history) RecordsEnd() uint64 { return h.l.recordsEnd.Load() }
 // Close implements stream.History.
 func (h history) Close() error { return h.l.Close() }
 
-// reader reads on in pages that readers share.
+// reader reads history sequentially through the shared page cache.
 type reader struct {
 	l      *Log
 	next   uint64
-	wanted context.Context //nolint:containedctx // stream.Held: it ends when the reader is gone
+	wanted context.Context //nolint:containedctx // set by Bind; ends with the subscription
 }
 
 var _ stream.Held = (*reader)(nil)
@@ -48,7 +48,7 @@ var _ stream.Held = (*reader)(nil)
 // Bind implements stream.Held.
 func (r *reader) Bind(ctx context.Context) { r.wanted = ctx }
 
-// Release implements stream.Held: nothing is held between reads.
+// Release implements stream.Held. A reader has no resources between reads.
 func (r *reader) Release() {}
 
 // Seek implements stream.Reader.
@@ -106,8 +106,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 	return page, nil
 }
 
-// page is a page that has an offset below the limit. While the database is away it is
-// waited for, within bounds.
+// page returns a page that contains offset at. It retries failures for up to historyWait.
 func (r *reader) page(at, limit uint64) (*page, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), historyWait)
 	defer cancel()
@@ -117,7 +116,7 @@ func (r *reader) page(at, limit uint64) (*page, error) {
 		if err == nil {
 			return got, nil
 		}
-		if r.l.over() { // nobody waits for it any more
+		if r.l.over() { // the stream is closing
 			return nil, seglog.ErrClosed
 		}
 		if over := sleep(r.wanted, wait.NextBackOff(), r.l.tailed); over || ctx.Err() != nil {
@@ -126,13 +125,13 @@ func (r *reader) page(at, limit uint64) (*page, error) {
 	}
 }
 
-// pageOf reads a page of history from the database.
+// loadPage reads a history page from the database.
 func (l *Log) pageOf(ctx context.Context, from, below uint64) (*page, error) {
 	p, err := l.db.ready()
 	if err != nil {
 		return nil, err
 	}
-	if t := l.lastError.Load(); t != nil && isBack(t.err) { // the tailer looks whether it still is
+	if t := l.lastError.Load(); t != nil && isBack(t.err) { // only the tailer clears a rollback error
 		return nil, t.err
 	}
 	if err := p.history.enter(ctx); err != nil {
@@ -150,7 +149,7 @@ func (l *Log) pageOf(ctx context.Context, from, below uint64) (*page, error) {
 		l.wake()
 		return nil, err
 	}
-	if got.next < below { // a replica that has not come that far
+	if got.next < below { // a lagging replica
 		return nil, &WentBackError{Stream: l.cfg.Stream, Seen: below, Next: got.next}
 	}
 	l.sinkTo(got.oldest)

@@ -11,15 +11,15 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A listener that hears nothing for a while asks whether the connection is still there:
-// nobody tells it when the other side has vanished.
+// After listenerIdle without a notification, the listener pings the server, because a dead connection is otherwise not
+// detected.
 const (
 	quiet     = 30 * time.Second
 	pingAfter = 5 * time.Second
 )
 
-// listen passes hints on until ctx is over. When it cannot, streams are read at the poll
-// interval, and it tries again with exponential backoff.
+// listen passes notifications to the tailers until ctx ends. After a failure it reconnects with exponential backoff,
+// and the tailers rely on polling meanwhile.
 func (d *database) listen(ctx context.Context) {
 	r := newBackoff(maxListenBackoff)
 	d.deaf.Store(&lastError{errNotYet})
@@ -45,10 +45,10 @@ func (d *database) listen(ctx context.Context) {
 	}
 }
 
-// errOther says that the database is reached in another way from now on.
+// errPoolChanged ends a listener connection when the pool is replaced.
 var errOther = errors.New("pglog: the DSN file has changed")
 
-// hear holds one connection, as long as it lasts.
+// listenOnce opens a connection and receives notifications until it fails or the pool is replaced.
 func (d *database) hear(ctx context.Context, p *pool, r backoff.BackOff) error {
 	cfg := p.Config().ConnConfig
 	cfg.OnNotification = nil              // selects pgx's buffer
@@ -73,7 +73,7 @@ func (d *database) hear(ctx context.Context, p *pool, r backoff.BackOff) error {
 	defer d.cfg.Metrics.Listeners.Dec()
 	r.Reset()
 	d.remember(&d.deaf, nil, "", "listening for database notifications")
-	d.wakeAll() // what came before nobody has heard
+	d.wakeAll() // notifications sent before LISTEN were missed
 	hearing, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	d.tasks.Go(func() {
@@ -90,7 +90,7 @@ func (d *database) hear(ctx context.Context, p *pool, r backoff.BackOff) error {
 	}
 }
 
-// hearOne waits for a hint, or until it has been quiet for long.
+// receiveNotification handles one notification, or pings the server after listenerIdle.
 func (d *database) hearOne(ctx context.Context, c *pgx.Conn) error {
 	waiting, cancel := context.WithTimeout(ctx, quiet)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// Log is a stream of a database as this broker serves it.
+// Log serves one stream from a database.
 type Log struct {
 	db   *database
 	all  *Databases
@@ -22,11 +22,11 @@ type Log struct {
 	settings    atomic.Pointer[StreamConfig] // for the fields that Configure changes
 	retainNow   chan struct{}
 
-	shard     atomic.Pointer[stream.Shard] // nil: it has not been reached yet
-	seen      atomic.Pointer[seen]         // with the shard; the tailer's to change
-	opened    chan struct{}                // closed with the first shard
+	shard     atomic.Pointer[stream.Shard] // nil until the stream has been opened in the database
+	seen      atomic.Pointer[seen]         // set before shard; written only by the tailer
+	opened    chan struct{}                // closed once shard is set
 	lastError atomic.Pointer[since]
-	id        atomic.Int64 // in the database; 0: not known yet
+	id        atomic.Int64 // the stream's ID in the database, or 0 if not yet known
 	oldest    atomic.Uint64
 	bytes     atomic.Int64
 	// recordsEnd is the offset after the newest record. The tailer raises it before it feeds that record.
@@ -34,22 +34,22 @@ type Log struct {
 
 	publisher publisher
 	state     stateStore
-	back      bool // the tailer's: the log went back, and has not gone on properly since
+	back      bool // a rollback was detected and is unresolved; used only by the tailer
 
 	stop   context.CancelFunc
-	tailed chan struct{} // closed when the tailer is over
+	tailed chan struct{} // closed when the tailer exits
 	tasks  sync.WaitGroup
 	once   sync.Once
 }
 
-// since is an error that lasts, and since when.
+// streamError is a persistent error and the time at which the stream began to fail.
 type since struct {
 	err error
 	at  time.Time
 }
 
-// Open begins to serve a stream. It asks nobody yet: Shard is there once the database was
-// reached, which may take any time.
+// Open starts serving a stream without waiting for the database. Shard returns nil until the database has been reached,
+// which has no time limit.
 func (d *Databases) Open(cfg StreamConfig) *Log {
 	db := d.use(cfg.DSNFile)
 	ctx, stop := context.WithCancel(context.Background())
@@ -71,22 +71,22 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 	return l
 }
 
-// Shard is what is read and published to; nil: the database was not reached yet.
+// Shard returns the stream's shard, or nil if the database has not been reached yet.
 func (l *Log) Shard() *stream.Shard { return l.shard.Load() }
 
-// Opened is closed once there is a shard.
+// Opened returns a channel that is closed once the shard exists.
 func (l *Log) Opened() <-chan struct{} { return l.opened }
 
-// Trouble is why nothing new is read and nothing can be published, and since when; nil:
-// all is well.
-func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // a state, not an outcome
+// Trouble returns the error that prevents reading new records, and the time at which the stream began to fail. The
+// error is nil if the stream is healthy.
+func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // the error is a status value and does not report a failed call
 	if t := l.lastError.Load(); t != nil {
 		return t.err, t.at
 	}
 	return nil, time.Time{}
 }
 
-// unfit is why nothing can be published; a page that could not be read is no reason.
+// writeError returns the error that prevents publishing, or nil. A transient read failure does not prevent it.
 func (l *Log) unfit() error {
 	if _, err := l.db.ready(); err != nil {
 		return err
@@ -97,10 +97,10 @@ func (l *Log) unfit() error {
 	return nil
 }
 
-// Bytes are the payloads that the database keeps.
+// Bytes returns the payload bytes that the database retains for the stream.
 func (l *Log) Bytes() int64 { return l.bytes.Load() }
 
-// remember notes what is wrong, and says it once.
+// setError stores the tailer's latest result and logs only changes.
 func (l *Log) remember(err error) {
 	was := l.lastError.Load()
 	switch {
@@ -118,13 +118,14 @@ func (l *Log) remember(err error) {
 
 func (l *Log) wake() { wake(l.kick) }
 
-// Stop ends the tailer: there is a shard now or never. What is there can be read on.
+// Stop stops the tailer and waits for it. If the shard does not exist by then, it never will. Records that were already
+// fed remain readable.
 func (l *Log) Stop() {
 	l.stop()
 	<-l.tailed
 }
 
-// over says that the stream is being closed.
+// closing reports whether Stop or Close was called.
 func (l *Log) over() bool {
 	select {
 	case <-l.tailed:
@@ -134,8 +135,7 @@ func (l *Log) over() bool {
 	}
 }
 
-// Close ends the tailer and the publisher, whose work under way is answered. The shard is
-// the caller's to close before.
+// Close completes pending publishes and stops the stream's goroutines. The caller must close the shard first.
 func (l *Log) Close() error {
 	l.once.Do(func() {
 		l.publisher.close()
@@ -149,11 +149,11 @@ func (l *Log) Close() error {
 	return nil
 }
 
-// EndAt is the offset that no reader of the stream is beyond, for who deletes it here. The
-// database is asked, and begins a new record behind it; one that does not answer is not
-// waited for beyond ctx.
+// EndAt returns the final offset of a stream that is being deleted. No subscriber on any broker has read beyond it. The
+// database skips an offset, so that later records belong to the next incarnation. If the database does not respond
+// before ctx ends, EndAt returns the local committed mark plus a safety margin.
 func (l *Log) EndAt(ctx context.Context) uint64 {
-	const margin = 1 << 20 // what other brokers may have seen meanwhile
+	const margin = 1 << 20 // allows for records that other brokers may have served
 	end := l.cfg.First
 	if s := l.shard.Load(); s != nil {
 		end = s.Mark()

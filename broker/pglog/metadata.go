@@ -25,7 +25,7 @@ func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.P
 		return l.publish(ctx, c, batch, results, publishSQL)
 	}
 	version := int(l.db.pool.Load().version.Load())
-	if version < metadataSchemaVersion { // it may have been migrated since the last check
+	if version < metadataSchemaVersion { // the schema may have been migrated since the last check
 		var err error
 		if version, _, err = versionOf(ctx, c); err != nil {
 			return fmt.Errorf("%w: %w", errUnreached, err)
@@ -78,8 +78,8 @@ func storedSize(p *stream.Publish) int {
 	return size
 }
 
-// describe adds the attributes of the run's next record. A run whose records have only a common
-// time gets no metadata, so that subscribers can share its frame as it is.
+// appendAttributes adds the attributes of the run's next record. A run whose records have only a common time gets no
+// metadata, so that subscribers can share its frame unchanged.
 func (r *run) describe(a wire.Attributes) {
 	if a.TimeMicros == r.lastAt {
 		a.TimeMicros = 0

@@ -11,14 +11,13 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// migrationLock is the advisory lock under which the schema is changed: two who migrate at
-// once do it one after the other, and the second finds it done.
+// migrationLock is the advisory lock that serializes concurrent migrations.
 const migrationLock = 0x464C5831
 
 // DefaultLockWait is the default of MigrateOptions.LockWait.
 const DefaultLockWait = 10 * time.Minute
 
-// Migrated is what Migrate found and did.
+// Migrated reports the schema version before and after a migration.
 type Migrated struct{ From, To int }
 
 // MigrateOptions changes what a migration does. The zero value is usable.
@@ -67,7 +66,7 @@ func (o MigrateOptions) migrate(ctx context.Context, src source) (Migrated, erro
 	if err != nil {
 		return Migrated{}, fmt.Errorf("pglog: migrate: %w", err)
 	}
-	defer func() { _ = c.Close(context.WithoutCancel(ctx)) }() // what was committed is
+	defer func() { _ = c.Close(context.WithoutCancel(ctx)) }() // an error here cannot undo the commit
 	var done Migrated
 	err = pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, "SELECT pg_catalog.pg_advisory_xact_lock($1)", int64(migrationLock)); err != nil {
@@ -97,7 +96,7 @@ func (o MigrateOptions) migrate(ctx context.Context, src source) (Migrated, erro
 	return done, nil
 }
 
-// versionInside is versionOf for a transaction, which a table that is not there would end.
+// versionInTx is versionOf for use in a transaction, which a query on a missing table would abort.
 func versionInside(ctx context.Context, tx pgx.Tx) (version, serves int, err error) {
 	var there bool
 	if err := tx.QueryRow(ctx, "SELECT pg_catalog.to_regclass('felix.schema_versions') IS NOT NULL").Scan(&there); err != nil || !there {

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// open makes the shard of what the database has.
+// open opens the stream in the database and creates its shard.
 func (l *Log) open(ctx context.Context, p *pool) error {
 	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
 	defer cancel()
 	_, err := p.Exec(ctx, "SELECT felix.open_stream($1, $2)", l.cfg.Stream, int64(l.cfg.First))
 	p.resetIfReadOnly(err)
-	if err != nil && !mayNot(err) { // who may not looks whether it is done
+	if err != nil && !mayNot(err) { // a read-only broker continues if the stream is already at First
 		return err
 	}
 	got, rerr := p.read(ctx, l.cfg.Stream, 0, 0, 1, 1, 0)
@@ -38,7 +38,7 @@ func (l *Log) open(ctx context.Context, p *pool) error {
 	if l.cfg.Opened != nil {
 		l.cfg.Opened()
 	}
-	l.remember(nil) // a stream without trouble is one that can be used
-	close(l.opened) // who waits for it finds it in its place
+	l.remember(nil) // clear the error only now that the stream is usable
+	close(l.opened) // last, so that waiters observe the effects of cfg.Opened
 	return nil
 }

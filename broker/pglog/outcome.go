@@ -13,16 +13,16 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// SQLSTATEs. Those of ours begin with UF.
+// SQLSTATE codes. Those that Felix defines begin with UF.
 const (
-	StateTooLarge = "UF001" // a record that no frame carries
+	StateTooLarge = "UF001" // a record does not fit in a frame
 	StateNoStream = "UF002"
 
 	stateNotice    = "UF100" // a migration's message for the user
 	stateWaiting   = "UF101" // a migration waits for a lock
 	stateForbidden = "42501"
 	stateReadOnly  = "25006"
-	stateCancelled = "57014" // a statement took too long
+	stateCancelled = "57014" // the statement timed out
 	stateLock      = "55P03"
 )
 
@@ -33,19 +33,19 @@ func stateOf(err error) string {
 	return ""
 }
 
-// mayNot says that this role, or this server, does not write.
+// isWriteDenied reports whether the role lacks a privilege or the server is read-only.
 func mayNot(err error) bool {
 	return slices.Contains([]string{stateForbidden, stateReadOnly}, stateOf(err))
 }
 
-// ours says that an error is about what was asked for, not about the database.
+// isRequestError reports whether err concerns one request and does not suggest that the database is unhealthy.
 func ours(err error) bool {
 	s := stateOf(err)
 	return mayNot(err) || strings.HasPrefix(s, "UF") || s == stateCancelled || s == stateLock || errors.Is(err, errBusy)
 }
 
-// refused is what a publisher is told. Only of an error whose statement may have been
-// committed the outcome is unknown: one that the server refused was not.
+// publishError converts err to the error that the publisher receives. The outcome is unknown only if the statement may
+// have been committed, which is not the case when the server rejected it.
 func refused(err error) *stream.Error {
 	out := &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "postgres", Err: err}
 	state := stateOf(err)
@@ -79,13 +79,13 @@ func refused(err error) *stream.Error {
 	return out
 }
 
-// fatal says that an error has ended the connection, so that it may have come after a commit.
+// isConnectionFatal reports whether the server terminated the connection, which can happen after a commit.
 func fatal(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && (e.SeverityUnlocalized != "ERROR" && e.SeverityUnlocalized != "" || strings.HasPrefix(e.Code, "57P") || strings.HasPrefix(e.Code, "08"))
 }
 
-// untouched says that an error came before anything was sent.
+// nothingSent reports whether err occurred before the statement was sent.
 func untouched(err error) bool {
 	_, schema := errors.AsType[*SchemaError](err)
 	_, connect := errors.AsType[*pgconn.ConnectError](err)

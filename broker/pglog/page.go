@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Bounds of what is read at once.
+// Limits of one page.
 const (
 	pageRows  = 512
 	pageBytes = 1 << 20
@@ -24,9 +24,9 @@ var (
 		"NULL::bytea AS key, NULL::bytea AS headers, NULL::bytea AS publisher", "")
 )
 
-// readTemplate reads a stream and its records from an offset on, in one snapshot and by key. At
-// least one record, however large, but none that no frame carries. $7 is an offset that
-// readers know: when its record was appended says whether it is still the same.
+// readTemplate reads a stream's status and its records from an offset, in one snapshot and by index. It returns at
+// least one record even if that exceeds the byte limit, and omits a payload that does not fit in a frame. $7 is the
+// offset of the last served record, whose append time is used to detect a rollback.
 const readTemplate = `
 SELECT s.id, s.next_offset, s.records_end, s.oldest, s.bytes, s.dropped, s.known, r.log_offset, r.at, r.size, r.payload, r.key, r.headers, r.publisher, %s
 FROM (
@@ -52,42 +52,42 @@ LEFT JOIN LATERAL (
 ) r ON true
 ORDER BY r.log_offset`
 
-// page is a part of a stream as one snapshot of the database has it.
+// page is a range of a stream, read in one database snapshot.
 type page struct {
 	id           int64
-	from         uint64 // what was asked for
-	to           uint64 // all that there is of [from, to) is in runs
+	from         uint64 // the requested offset
+	to           uint64 // runs contains every record in [from, to)
 	next, oldest uint64
 	recordsEnd   uint64 // the offset after the stream's newest record, or 0 if it has none
 	bytes        int64
 	dropped      bool
-	known        pgtype.Int8 // when the record was appended that was asked about
+	known        pgtype.Int8 // append time of the record before the watermark, if it exists
 	runs         []run
 	records      int
 	size         int64
-	newest       int64                // when the last record was appended
-	tooLarge     *RecordTooLargeError // directly at to
+	newest       int64                // append time of the page's last record
+	tooLarge     *RecordTooLargeError // set if the record at offset to does not fit in a frame
 }
 
-// run is records that follow each other.
+// run is a sequence of records with consecutive offsets.
 type run struct {
 	base    uint64
-	at      int64 // of the first, in microseconds
+	at      int64 // append time of the first record, in microseconds
 	records wire.Records
 
-	lastAt    int64  // of the last record
-	publisher string // of the last record
+	lastAt    int64  // append time of the last record
+	publisher string // publisher of the last record
 }
 
 func (r *run) end() uint64 { return r.base + uint64(r.records.Count) }
 
-// Bounds of a run: it becomes one frame of history, and what is live goes on in such pieces.
+// Limits of a run. Each run becomes one history frame or one batch in the tail ring.
 const (
 	runRecords = 64
 	runBytes   = 256 << 10
 )
 
-// add puts a record behind the others.
+// add appends a record to the page.
 func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
 	at, size := a.TimeMicros, len(payload)+len(a.Key)+len(a.Headers)
 	n := len(p.runs)
@@ -106,8 +106,8 @@ func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
 	p.to = offset + 1
 }
 
-// read reads a page of [from, below), of at most rows records, and looks at the record
-// directly below an offset.
+// read reads a page of [from, below), limited by rows and bytes. It also reads the append time of the record before
+// offset mark.
 func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows int, bytes int64, known uint64) (*page, error) {
 	out := &page{from: from, to: from}
 	sql := readSQL
@@ -154,12 +154,12 @@ func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows
 	if !found {
 		return nil, fmt.Errorf("%w (%q)", ErrNoStream, stream)
 	}
-	// With fewer than might have come there is nothing more below the end.
+	// If no limit was reached, the rest of the range contains no records.
 	if end := min(below, out.next); out.tooLarge == nil && seen < rows && out.size < bytes && out.to < end {
 		out.to = end
 	}
 	return out, nil
 }
 
-// maxOffset is the largest that the database can hold.
+// maxOffset is the largest offset that fits in a bigint.
 const maxOffset = 1<<63 - 1

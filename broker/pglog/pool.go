@@ -14,24 +14,23 @@ import (
 // connectTimeout limits the connection attempt to each address, unless the DSN sets connect_timeout.
 const connectTimeout = 10 * time.Second
 
-// pool is the connections that one text of the DSN file gives.
+// pool is the connection pool for one version of the DSN file.
 type pool struct {
 	*pgxpool.Pool
 
-	version atomic.Int32 // of the schema, when it was last read
+	version atomic.Int32 // the schema version at the last check
 	// checkTimeout allows for an attempt at each host and for the statements.
 	checkTimeout time.Duration
 	resets       rate.Sometimes
-	// What may wait for long in the database leaves some connections to the tailers and to
-	// who looks after it: pages of history, publishes to streams that transactions hold, and
-	// retention are each in a share.
+	// History reads, publishes and retention can block for a long time. Each is limited to a share of the connections,
+	// so that some remain for tailers and health checks.
 	history, writes, upkeep share
 }
 
-// share is a part of the connections.
+// share is a semaphore that limits the connections of one kind of operation.
 type share chan struct{}
 
-// enter waits for a place in it; leave gives it back.
+// acquire waits for a slot in the share.
 func (s share) enter(ctx context.Context) error {
 	select {
 	case s <- struct{}{}:
@@ -43,14 +42,14 @@ func (s share) enter(ctx context.Context) error {
 
 func (s share) leave() { <-s }
 
-// MinConns is the least that a database can be served with: one for each share, and one.
+// MinConns is the minimum pool size: one connection for each share, and one for tailers and health checks.
 const MinConns = 4
 
 func (c *Config) shares() (history, writes, upkeep int) {
 	return max(1, c.MaxConns/4), max(1, (c.MaxConns-2)/2), 1
 }
 
-// newPool connects to nobody yet.
+// newPool creates a pool that connects on first use.
 func (c *Config) newPool(src source) (*pool, error) {
 	cfg, err := src.config()
 	if err != nil {
@@ -64,7 +63,7 @@ func (c *Config) newPool(src source) (*pool, error) {
 	// A pooler can pass on notifications for other sessions, which pgx would buffer without limit.
 	cfg.ConnConfig.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) {}
 	cfg.AfterConnect = c.prepare
-	// Without a deadline: the broker's context ends them, and statements have their own.
+	// The pool needs no deadline, because database.close closes it and each statement has its own.
 	p, err := pgxpool.NewWithConfig(context.Background(), cfg)
 	if err != nil {
 		return nil, fmt.Errorf("pglog: connections: %w", err)

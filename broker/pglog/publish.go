@@ -8,21 +8,21 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Bounds of what waits, and of what one transaction takes.
+// Limits of the publish queue and of one transaction.
 const (
 	waitingBytes = 64 << 20
 	commitBytes  = 4 << 20
 	commitAtMost = 256
 )
 
-// publisher appends what is published over QUIC. One transaction at a time: they would
-// wait for each other in the database.
+// publisher appends client publishes. It runs one transaction at a time, because concurrent ones would only wait for
+// the stream's row lock.
 type publisher struct {
 	l *Log
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	waiting []*stream.Publish
-	bytes   int // of waiting
+	bytes   int // stored size of pending
 	running bool
 	closed  bool
 }
@@ -37,7 +37,7 @@ func (p *publisher) Propose(_ *stream.Shard, pub *stream.Publish) {
 }
 
 func (p *publisher) take(pub *stream.Publish) error {
-	if err := p.l.unfit(); err != nil { // nobody waits for a database that is away
+	if err := p.l.unfit(); err != nil { // fail fast while the database is unavailable
 		return refused(err)
 	}
 	p.mu.Lock()
@@ -60,7 +60,7 @@ func (p *publisher) take(pub *stream.Publish) error {
 	return nil
 }
 
-// run commits until nothing waits.
+// run commits pending publishes until there are none.
 func (p *publisher) run() {
 	for {
 		batch := p.next()
@@ -75,7 +75,7 @@ func (p *publisher) run() {
 	}
 }
 
-// next takes what one transaction is to have; nothing: this run is over.
+// next dequeues the publishes for one transaction. If there are none, run must exit.
 func (p *publisher) next() []*stream.Publish {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +91,7 @@ func (p *publisher) next() []*stream.Publish {
 	return batch
 }
 
-// close refuses what comes from now on.
+// close rejects further publishes.
 func (p *publisher) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

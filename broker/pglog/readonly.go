@@ -18,7 +18,7 @@ func (p *pool) resetIfReadOnly(err error) bool {
 	return true
 }
 
-// wrote records whether a publish found the database read-only.
+// recordWrite records whether a publish found the database read-only.
 func (d *database) wrote(p *pool, err error) {
 	if err == nil || p.resetIfReadOnly(err) {
 		d.remember(&d.readOnly, err, "database is read-only, reconnecting", "database accepts writes again")

@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// retainEvery is how often a broker looks whether records may go; of several one does it.
+	// retainEvery is the longest interval between retention runs. If several brokers run at once, one does the work.
 	retainEvery = 30 * time.Second
-	// retainRows is how many one transaction removes.
+	// retainRows limits the records that one transaction deletes.
 	retainRows = 1000
-	// retainSeldom is how many times less often somebody looks who has nothing to remove but
-	// producers, or may not.
+	// retainIdleFactor multiplies the interval if the broker may not write, or if the stream has no retention limits
+	// and only producer state can expire.
 	retainSeldom = 20
 )
 
-// retain removes what is not to be kept, in bounded transactions, until ctx is over.
+// retain applies the retention limits periodically until ctx ends.
 func (l *Log) retain(ctx context.Context) {
 	every := min(retainEvery, 6*l.db.cfg.PollInterval)
 	said := false
@@ -32,7 +32,7 @@ func (l *Log) retain(ctx context.Context) {
 			return
 		}
 		switch {
-		case mayNot(err): // a replica may become a primary, and a role may be given more
+		case mayNot(err): // keep trying, because a replica can be promoted and a role can gain privileges
 			wait = every * retainSeldom
 			if !said && (limits.MaxBytes != 0 || limits.MaxAge != 0) {
 				l.log.Warn("skipping retention: the broker's role is not felix_owner, or the database is a replica", slog.Any("error", err))
@@ -46,12 +46,13 @@ func (l *Log) retain(ctx context.Context) {
 	}
 }
 
-// trimAll removes all that may go now. A database that cannot be used says so elsewhere.
+// trimAll deletes all expired records, in transactions of limited size. It skips an unusable database or stream, whose
+// error is reported elsewhere.
 func (l *Log) trimAll(ctx context.Context) error {
 	for {
 		p, err := l.db.ready()
-		if err != nil || l.shard.Load() == nil || l.unfit() != nil { // nothing goes of a log that may be another
-			return nil //nolint:nilerr // documented
+		if err != nil || l.shard.Load() == nil || l.unfit() != nil { // never trim a log that may have been replaced
+			return nil //nolint:nilerr // the health check reports the error
 		}
 		n, err := l.trim(ctx, p)
 		if err != nil {
@@ -59,7 +60,7 @@ func (l *Log) trimAll(ctx context.Context) error {
 		}
 		l.db.cfg.Metrics.Trimmed.Add(float64(n))
 		if n > 0 {
-			l.wake() // what is the oldest now
+			l.wake() // the tailer picks up the new oldest offset
 		}
 		if n < retainRows {
 			return nil

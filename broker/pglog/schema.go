@@ -19,10 +19,10 @@ const (
 	LatestSchemaVersion = 4
 )
 
-// migration brings the schema from the version before to its own.
+// migration upgrades the schema from the previous version.
 type migration struct {
 	version int
-	// serves is the oldest SchemaVersion whose brokers can use the schema from then on.
+	// serves is the oldest SchemaVersion whose brokers can use the resulting schema.
 	serves int
 	file   string
 	// locks is the existing table that the migration locks exclusively, if any.
@@ -45,7 +45,7 @@ var rolesSQL string
 //go:embed access/lock.sql
 var lockSQL string
 
-// sql is the text of the migration and the note that it was applied.
+// sql returns the migration's statements, followed by one that records the new version.
 func (m *migration) sql() (string, error) {
 	b, err := files.ReadFile(m.file)
 	if err != nil {
@@ -59,7 +59,7 @@ type queryer interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-// SQLSTATEs of objects that are not there.
+// SQLSTATE codes for undefined objects.
 const (
 	stateNoSchema   = "3F000"
 	stateNoTable    = "42P01"
@@ -67,8 +67,8 @@ const (
 	stateNoColumn   = "42703"
 )
 
-// versionOf is the version of a database's schema, and the oldest release that it serves;
-// 0 without a schema.
+// versionOf returns a database's schema version and the oldest SchemaVersion that it is compatible with. Both are 0 if
+// there is no schema.
 func versionOf(ctx context.Context, q queryer) (version, serves int, err error) {
 	err = q.QueryRow(ctx, "SELECT version, serves FROM felix.schema_versions ORDER BY version DESC LIMIT 1").Scan(&version, &serves)
 	switch {
@@ -80,7 +80,7 @@ func versionOf(ctx context.Context, q queryer) (version, serves int, err error) 
 	return version, serves, nil
 }
 
-// missing says that an error is about an object that a migration would bring.
+// isUndefinedObject reports whether err concerns a missing schema, table, function or column.
 func missing(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && slices.Contains([]string{stateNoSchema, stateNoTable, stateNoFunction, stateNoColumn}, e.Code)

@@ -2,24 +2,24 @@ package pglog
 
 import "github.com/jackc/pgx/v5/pgtype"
 
-// seen is how far readers know a log, and by what it is recognised: the time at which the
-// record was appended that is directly below. Two that were appended at the same offset
-// were not at the same microsecond. A seen does not change.
+// watermark records how far a log has been served, in order to detect a rollback. It identifies the log by the append
+// time of the record before mark, because two different records at one offset never have the same time in microseconds.
+// A watermark is immutable.
 type seen struct {
 	mark uint64
-	// last is that record's time; without one there is none, and never will be.
+	// last is that record's append time. If it is null and unsure is false, the offset has no record and never will.
 	last pgtype.Int8
-	// unsure: there is none now, and there may have been one.
+	// unsure is set if the offset has no record now, but retention may have removed one.
 	unsure bool
 }
 
-// firstSeen is what is known of a log that nobody has read yet.
+// initialWatermark returns the watermark of a log that has just been opened.
 func firstSeen(mark uint64, got *page) *seen {
 	return &seen{mark: mark, last: got.known, unsure: (&seen{mark: mark}).gone(got)}
 }
 
-// check says that a log is not the one that readers have seen: it ends before what they
-// know, or has another record there. A record that is gone says nothing.
+// check returns a *WentBackError if the log ends before the watermark or has a different record there. A missing record
+// is not an error, because retention may have removed it.
 func (s *seen) check(stream string, got *page) error {
 	switch {
 	case got.next < s.mark:
@@ -30,10 +30,10 @@ func (s *seen) check(stream string, got *page) error {
 	return nil
 }
 
-// gone says that retention has taken the record by which the log would be recognised.
+// trimmed reports whether retention has removed the record that identifies the log.
 func (s *seen) gone(got *page) bool { return !got.known.Valid && s.mark > 0 && got.oldest >= s.mark }
 
-// after is what is known once a page was passed on up to a mark.
+// advance returns the watermark after the page was fed to the shard up to mark.
 func (s *seen) after(got *page, mark uint64) *seen {
 	switch {
 	case got.records > 0 && mark == got.runs[len(got.runs)-1].end():

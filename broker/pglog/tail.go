@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// run opens the stream, however long that takes, and feeds its shard until ctx is over:
-// when it is woken, and at the poll interval.
+// run is the tailer. It opens the stream, retrying indefinitely, and then feeds the shard at each wake-up and poll
+// interval until ctx ends.
 func (l *Log) run(ctx context.Context) {
 	every := l.db.cfg.PollInterval
 	r := newBackoff(every)
@@ -32,7 +32,7 @@ func (l *Log) run(ctx context.Context) {
 	}
 }
 
-// step does what there is to do.
+// catchUp opens the stream if necessary and feeds all new records to the shard.
 func (l *Log) step(ctx context.Context) error {
 	p, err := l.db.ready()
 	if err != nil {
@@ -55,7 +55,7 @@ func (l *Log) step(ctx context.Context) error {
 	return nil
 }
 
-// failed has the database looked at, if an error may be its own.
+// handleReadError requests a health check if the database may have caused err, and returns the error to report.
 func (l *Log) failed(ctx context.Context, err error) error {
 	if !lasting(err) && ctx.Err() == nil {
 		l.db.suspect()
@@ -63,7 +63,7 @@ func (l *Log) failed(ctx context.Context, err error) error {
 	return explainPooler(err)
 }
 
-// lasting says that an error is about what the database has, not about reaching it.
+// isPersistent reports whether err concerns the stream's data instead of the database's availability.
 func lasting(err error) bool {
 	_, large := errors.AsType[*RecordTooLargeError](err)
 	_, behind := errors.AsType[*BehindError](err)
@@ -75,7 +75,7 @@ func isBack(err error) bool {
 	return is
 }
 
-// feed reads one page and makes it readable; more says that there may be another.
+// feed reads one page and feeds it to the shard. It reports whether more records may follow.
 func (l *Log) feed(ctx context.Context, p *pool) (more bool, err error) {
 	s, was := l.shard.Load(), l.seen.Load()
 	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
@@ -93,7 +93,7 @@ func (l *Log) feed(ctx context.Context, p *pool) (more bool, err error) {
 	}
 	l.sinkTo(got.oldest)
 	l.recordsEnd.Store(max(l.recordsEnd.Load(), got.recordsEnd))
-	if oldest := min(got.oldest, got.next); oldest > was.mark { // retention was faster: readers are told
+	if oldest := min(got.oldest, got.next); oldest > was.mark { // retention overtook the tailer, so subscribers receive a gap
 		if err := s.Jump(oldest); err != nil {
 			return false, err
 		}
@@ -112,7 +112,7 @@ func (l *Log) feed(ctx context.Context, p *pool) (more bool, err error) {
 	if got.dropped {
 		return false, ErrNoStream
 	}
-	if got.to > s.Mark() { // nothing will ever be there
+	if got.to > s.Mark() { // skipped offsets, which will never have records
 		if err := s.Feed(got.to, 0, nil); err != nil {
 			return false, err
 		}
@@ -121,9 +121,9 @@ func (l *Log) feed(ctx context.Context, p *pool) (more bool, err error) {
 	return got.to < got.next, nil
 }
 
-// isSame says that a page is of the log that readers have seen. One that has gone back is
-// trusted again once it goes on beyond what they know; what only they know by then is
-// no longer shown to others.
+// checkRollback verifies that a page belongs to the log that subscribers have read. After a rollback, the log is
+// accepted again once it reaches the watermark without a conflicting record. The tail ring is then discarded, so that
+// new subscribers do not receive records that the database has lost.
 func (l *Log) isSame(s *stream.Shard, was *seen, got *page) error {
 	err := was.check(l.cfg.Stream, got)
 	if err == nil && l.back && was.gone(got) {
@@ -141,7 +141,7 @@ func (l *Log) isSame(s *stream.Shard, was *seen, got *page) error {
 	return nil
 }
 
-// sinkTo moves the first offset that can be read.
+// advanceOldest raises the oldest readable offset.
 func (l *Log) sinkTo(oldest uint64) {
 	oldest = max(oldest, l.cfg.First)
 	if oldest > l.oldest.Load() {

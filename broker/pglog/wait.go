@@ -9,7 +9,7 @@ import (
 
 const (
 	firstBackoff = 250 * time.Millisecond
-	// maxListenBackoff bounds how long a listener stays away that failed again and again.
+	// maxListenBackoff limits the delay between the listener's reconnection attempts.
 	maxListenBackoff = 30 * time.Second
 )
 
@@ -20,12 +20,12 @@ func newBackoff(limit time.Duration) *backoff.ExponentialBackOff {
 	}
 }
 
-// jittered is d, or up to an eighth more or less.
+// jittered returns d adjusted randomly by up to an eighth.
 func jittered(d time.Duration, jitter func() float64) time.Duration {
 	return d - d/8 + time.Duration(jitter()*float64(d)/4)
 }
 
-// sleep waits for d, for a kick or for the end of ctx, which it says.
+// sleep waits until d has passed, wakeup is signaled or ctx ends. It reports whether ctx ended.
 func sleep(ctx context.Context, d time.Duration, kick <-chan struct{}) (over bool) {
 	t := time.NewTimer(d)
 	defer t.Stop()

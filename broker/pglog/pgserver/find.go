@@ -9,11 +9,11 @@ import (
 	"strconv"
 )
 
-// ErrNotInstalled says that there is no PostgreSQL on this machine.
+// ErrNotInstalled means that PostgreSQL was not found on this host.
 var ErrNotInstalled = errors.New("pgserver: PostgreSQL is not installed (initdb and postgres not found): on Debian, run hack/need.sh postgres")
 
-// Find is the folder with initdb and postgres: FELIX_POSTGRES_BIN, the newest that Debian
-// has, or one of the PATH.
+// Find returns the directory that contains initdb and postgres. It tries $FELIX_POSTGRES_BIN, Debian's installations
+// from newest to oldest, and then PATH.
 func Find() (string, error) {
 	path := ""
 	if found, err := exec.LookPath("initdb"); err == nil {
@@ -24,7 +24,7 @@ func Find() (string, error) {
 		return "", err
 	}
 	version := func(dir string) int {
-		n, _ := strconv.Atoi(filepath.Base(filepath.Dir(dir))) // 0 is the last resort
+		n, _ := strconv.Atoi(filepath.Base(filepath.Dir(dir))) // a name that is not a number sorts last
 		return n
 	}
 	slices.SortFunc(debian, func(a, b string) int { return version(b) - version(a) })
@@ -32,8 +32,8 @@ func Find() (string, error) {
 		if dir == "" {
 			continue
 		}
-		_, one := os.Stat(filepath.Join(dir, "initdb"))     //nolint:gosec // whoever starts a database for himself says where its programs are
-		_, other := os.Stat(filepath.Join(dir, "postgres")) //nolint:gosec // likewise
+		_, one := os.Stat(filepath.Join(dir, "initdb"))     //nolint:gosec // the local user chooses the directory
+		_, other := os.Stat(filepath.Join(dir, "postgres")) //nolint:gosec // the local user chooses the directory
 		if one == nil && other == nil {
 			return dir, nil
 		}

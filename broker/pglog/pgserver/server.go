@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/internal/freeport"
 )
 
-// Server is a PostgreSQL that runs, or could.
+// Server is a PostgreSQL server that can be stopped and restarted.
 type Server struct {
 	bin, dir, password string
 	port               int
@@ -29,8 +29,8 @@ type Server struct {
 	gone               chan struct{}
 }
 
-// Start makes a database in dir, which exists and is empty, and runs it. settings are
-// "name=value" of postgresql.conf.
+// Start initializes a database in dir, which must exist and be empty, and starts the server. Each setting is a
+// postgresql.conf parameter in the form name=value.
 func Start(ctx context.Context, dir string, settings ...string) (*Server, error) {
 	bin, err := Find()
 	if err != nil {
@@ -49,7 +49,7 @@ func Start(ctx context.Context, dir string, settings ...string) (*Server, error)
 	return s, s.Run(ctx)
 }
 
-// init makes the database's files.
+// init runs initdb.
 func (s *Server) init(ctx context.Context) error {
 	if err := s.as.give(s.dir); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (s *Server) init(ctx context.Context) error {
 	return s.command(ctx, "initdb", "-D", s.data(), "-U", "postgres", "-A", "scram-sha-256", "--pwfile", file, "-E", "UTF8", "--locale=C", "--no-sync")
 }
 
-// command runs one of PostgreSQL's programs to its end.
+// command runs a PostgreSQL program and waits for it.
 func (s *Server) command(ctx context.Context, name string, args ...string) error {
 	c := exec.CommandContext(ctx, filepath.Join(s.bin, name), args...) //nolint:gosec // a program of PostgreSQL, found by Find
 	c.Dir = s.dir
@@ -77,18 +77,18 @@ func (s *Server) command(ctx context.Context, name string, args ...string) error
 
 func (s *Server) data() string { return filepath.Join(s.dir, "data") }
 
-// Run starts it, and returns when it takes connections.
+// Run starts the server and waits until it accepts connections.
 func (s *Server) Run(ctx context.Context) error {
 	out, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("pgserver: %w", err)
 	}
-	defer func() { _ = out.Close() }() // the program has its own
+	defer func() { _ = out.Close() }() // the child process has its own descriptor
 	args := []string{"-D", s.data(), "-p", fmt.Sprint(s.port), "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "max_prepared_transactions=2"}
 	for _, set := range s.settings {
 		args = append(args, "-c", set)
 	}
-	c := exec.Command(filepath.Join(s.bin, "postgres"), args...) //nolint:gosec,noctx // it lives until Stop
+	c := exec.Command(filepath.Join(s.bin, "postgres"), args...) //nolint:gosec,noctx // the server runs until Stop
 	c.Dir, c.Stdout, c.Stderr = s.dir, out, out
 	s.as.apply(c)
 	if err := c.Start(); err != nil {
@@ -97,7 +97,7 @@ func (s *Server) Run(ctx context.Context) error {
 	gone := make(chan struct{})
 	s.cmd, s.gone = c, gone
 	go func() {
-		_ = c.Wait() // how it ended is in its log
+		_ = c.Wait() // the server's log records why it exited
 		close(gone)
 	}()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -117,7 +117,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// Log is the end of what it has logged.
+// Log returns the last 4 KiB of the server's log.
 func (s *Server) Log() string {
 	b, err := os.ReadFile(filepath.Join(s.dir, "log"))
 	if err != nil {
@@ -126,24 +126,24 @@ func (s *Server) Log() string {
 	return string(b[max(0, len(b)-4096):])
 }
 
-// DSN is how its superuser connects.
+// DSN returns the superuser's connection string.
 func (s *Server) DSN() string { return s.DSNFor("postgres", s.password, "postgres") }
 
-// DSNOf is how he connects to another database.
+// DSNOf returns the superuser's connection string for the given database.
 func (s *Server) DSNOf(database string) string { return s.DSNFor("postgres", s.password, database) }
 
-// DSNFor is how somebody else does.
+// DSNFor returns a connection string for the given user and database.
 func (s *Server) DSNFor(user, password, database string) string {
 	return fmt.Sprintf("postgres://%s:%s@127.0.0.1:%d/%s?sslmode=disable", user, password, s.port, database)
 }
 
-// Dir is where its files are.
+// Dir returns the directory that contains the server's files.
 func (s *Server) Dir() string { return s.dir }
 
-// PID is that of the process that all others come from.
+// PID returns the process ID of the postmaster.
 func (s *Server) PID() int { return s.cmd.Process.Pid }
 
-// Clone is a second server over a copy of the first, which follows it as a read-only replica.
+// Clone starts a streaming read-only replica of s in dir.
 func (s *Server) Clone(ctx context.Context, dir string) (*Server, error) {
 	c := &Server{bin: s.bin, dir: dir, password: s.password, as: s.as, settings: s.settings}
 	if err := c.as.give(dir); err != nil {
@@ -159,10 +159,10 @@ func (s *Server) Clone(ctx context.Context, dir string) (*Server, error) {
 	return c, c.Run(ctx)
 }
 
-// Stop ends it: connections are cut, what was committed is there at the next Run.
+// Stop performs a fast shutdown. Committed data is available after the next Run.
 func (s *Server) Stop() error { return s.end(syscall.SIGINT) }
 
-// Kill ends it as a crash does.
+// Kill performs an immediate shutdown, which simulates a crash.
 func (s *Server) Kill() error { return s.end(syscall.SIGQUIT) }
 
 func (s *Server) end(how syscall.Signal) error {

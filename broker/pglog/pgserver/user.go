@@ -12,13 +12,13 @@ import (
 	"syscall"
 )
 
-// as is whom the programs run as: nobody special, unless we are root.
+// account is the user that runs the PostgreSQL programs. A nil account is the current user.
 type as struct{ uid, gid uint32 }
 
-// whom looks for a user that PostgreSQL can run as; nil: the one that we are.
+// findAccount returns an unprivileged account if the process runs as root, and nil otherwise.
 func whom() (*as, error) {
 	if os.Getuid() != 0 {
-		return nil, nil //nolint:nilnil // documented: the one that we are
+		return nil, nil //nolint:nilnil // nil selects the current user
 	}
 	for _, name := range []string{"postgres", "nobody"} {
 		u, err := user.Lookup(name)
@@ -34,7 +34,7 @@ func whom() (*as, error) {
 	return nil, errors.New("pgserver: PostgreSQL cannot run as root, and neither user 'postgres' nor user 'nobody' exists")
 }
 
-// apply has a command run as the user, in a process group of its own.
+// apply configures a command to run as the account, in its own process group.
 func (a *as) apply(c *exec.Cmd) {
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if a != nil {
@@ -42,7 +42,7 @@ func (a *as) apply(c *exec.Cmd) {
 	}
 }
 
-// give makes a path the user's.
+// chown transfers ownership of path to the account.
 func (a *as) give(path string) error {
 	if a == nil {
 		return nil
