@@ -18,13 +18,13 @@ const publishSQL = "SELECT log_offset, outcome, expected FROM felix.publish($1, 
 func (l *Log) commit(batch []*stream.Publish) []stream.Result {
 	results := make([]stream.Result, len(batch))
 	begin := time.Now()
-	err := l.tryFor(l.db.cfg.StatementTimeout, func(ctx context.Context, c *pgxpool.Conn) error { return l.publishAll(ctx, c, batch, results) })
+	err := l.retryWrite(l.db.cfg.StatementTimeout, func(ctx context.Context, c *pgxpool.Conn) error { return l.publishAll(ctx, c, batch, results) })
 	if err != nil {
-		if !ours(err) {
-			l.db.suspect()
+		if !isRequestError(err) {
+			l.db.reportFailure()
 		}
 		for i := range results {
-			results[i] = stream.Result{Err: refused(err)}
+			results[i] = stream.Result{Err: publishError(err)}
 		}
 		return results
 	}
@@ -34,8 +34,8 @@ func (l *Log) commit(batch []*stream.Publish) []stream.Result {
 
 // retryWrite calls write until it stops failing with a lock timeout, or until timeout. felix.publish waits only a
 // second for a locked stream, so that other streams can use the connection between attempts.
-func (l *Log) tryFor(patience time.Duration, write func(context.Context, *pgxpool.Conn) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgxpool.Conn) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for {
 		err := l.write(ctx, write)
@@ -47,24 +47,24 @@ func (l *Log) tryFor(patience time.Duration, write func(context.Context, *pgxpoo
 
 // write calls do with a connection from the write share. waitCtx limits only the wait for that share. The database
 // enforces the statement timeout.
-func (l *Log) write(waiting context.Context, do func(context.Context, *pgxpool.Conn) error) error {
+func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.Conn) error) error {
 	p, err := l.db.ready()
 	if err != nil {
 		return err
 	}
-	if err := p.writes.enter(waiting); err != nil {
+	if err := p.writes.acquire(waitCtx); err != nil {
 		return fmt.Errorf("%w (%w)", errBusy, err)
 	}
-	defer p.writes.leave()
+	defer p.writes.release()
 	ctx, cancel := context.WithTimeout(context.Background(), l.db.cfg.StatementTimeout+connectTimeout)
 	defer cancel()
 	c, err := p.Acquire(ctx)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUnreached, err)
+		return fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	defer c.Release()
 	err = do(ctx, c)
-	l.db.wrote(p, err)
+	l.db.recordWrite(p, err)
 	return err
 }
 

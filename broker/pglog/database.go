@@ -13,27 +13,26 @@ import (
 
 // database is the connection pool, health state and page cache that all streams with one DSN file share.
 type database struct {
-	cfg   Config
-	file  string
-	log   *slog.Logger
-	users int // guarded by Databases.mu
+	cfg  Config
+	file string
+	log  *slog.Logger
+	refs int // guarded by Databases.mu
 
 	pool      atomic.Pointer[pool]
 	lastError atomic.Pointer[lastError] // set while the database is unusable
-	rotated   atomic.Pointer[lastError] // set while the DSN file is unusable and the previous pool stays in use
-	deaf      atomic.Pointer[lastError] // set while the listener is not connected
+	reloadErr atomic.Pointer[lastError] // set while the DSN file is unusable and the previous pool stays in use
+	listenErr atomic.Pointer[lastError] // set while the listener is not connected
 	readOnly  atomic.Pointer[lastError] // set from a publish to a read-only server until the server is writable
 	filtered  atomic.Pointer[lastError] // set while a row-level security policy may hide rows
-	looked    atomic.Bool
 
 	mu   sync.Mutex // guards logs
 	logs map[*Log]struct{}
 
-	pages *cache
-	kick  chan struct{} // requests an immediate health check
-	ear   chan struct{} // signals the listener that the pool was replaced
-	stop  context.CancelFunc
-	tasks sync.WaitGroup
+	pages       *pageCache
+	checkNow    chan struct{} // requests an immediate health check
+	poolChanged chan struct{} // signals the listener that the pool was replaced
+	stop        context.CancelFunc
+	tasks       sync.WaitGroup
 }
 
 // lastError holds an error until its cause is resolved.
@@ -43,9 +42,9 @@ func newDatabase(cfg Config, file string) *database {
 	ctx, stop := context.WithCancel(context.Background())
 	d := &database{
 		cfg: cfg, file: file, log: cfg.Log.With(slog.String("dsn_file", file)), logs: make(map[*Log]struct{}),
-		pages: newCache(cfg.CacheBytes), kick: make(chan struct{}, 1), ear: make(chan struct{}, 1), stop: stop,
+		pages: newPageCache(cfg.CacheBytes), checkNow: make(chan struct{}, 1), poolChanged: make(chan struct{}, 1), stop: stop,
 	}
-	d.lastError.Store(&lastError{errNotYet})
+	d.lastError.Store(&lastError{errNotConnected})
 	d.tasks.Go(func() { d.run(ctx) })
 	d.tasks.Go(func() { d.refreshStates(ctx) })
 	if !cfg.NoListen {
@@ -57,14 +56,13 @@ func newDatabase(cfg Config, file string) *database {
 // run checks the database until ctx ends: at each poll interval, with backoff after a failure, and on request.
 func (d *database) run(ctx context.Context) {
 	r := newBackoff(d.cfg.PollInterval)
-	files := newSourceReloader(d.file, func(src source) (*pool, error) { return d.change(ctx, src) })
+	files := newSourceReloader(d.file, func(src source) (*pool, error) { return d.switchPool(ctx, src) })
 	for {
-		err := d.look(ctx, files)
+		err := d.check(ctx, files)
 		if ctx.Err() != nil {
 			return
 		}
-		d.remember(&d.lastError, err, "database is unavailable", "database is available again")
-		d.looked.Store(true)
+		d.setError(&d.lastError, err, "database is unavailable", "database is available again")
 		wait := jittered(d.cfg.PollInterval, d.cfg.Jitter)
 		if err != nil {
 			d.cfg.Metrics.Errors.Inc()
@@ -72,51 +70,51 @@ func (d *database) run(ctx context.Context) {
 		} else {
 			r.Reset()
 		}
-		if sleep(ctx, wait, d.kick) {
+		if sleep(ctx, wait, d.checkNow) {
 			return
 		}
 	}
 }
 
 // setError stores err in slot and logs only changes. When an error clears, it wakes all tailers.
-func (d *database) remember(at *atomic.Pointer[lastError], err error, bad, good string) {
-	was := at.Load()
+func (d *database) setError(slot *atomic.Pointer[lastError], err error, failedMsg, recoveredMsg string) {
+	prev := slot.Load()
 	switch {
-	case err == nil && was != nil:
-		at.Store(nil)
-		d.log.Info(good)
+	case err == nil && prev != nil:
+		slot.Store(nil)
+		d.log.Info(recoveredMsg)
 		d.wakeAll()
-	case err != nil && (was == nil || was.err.Error() != err.Error()):
-		at.Store(&lastError{err})
-		d.log.Warn(bad, slog.Any("error", err))
+	case err != nil && (prev == nil || prev.err.Error() != err.Error()):
+		slot.Store(&lastError{err})
+		d.log.Warn(failedMsg, slog.Any("error", err))
 	}
 }
 
 // check reloads the DSN file and verifies that the database is usable.
-func (d *database) look(ctx context.Context, files *reload.Value[*pool]) error {
+func (d *database) check(ctx context.Context, files *reload.Value[*pool]) error {
 	err := files.Reload()
-	have := d.pool.Load()
-	if have == nil {
+	current := d.pool.Load()
+	if current == nil {
 		return err
 	}
 	// The previous pool may still work even if the current file does not.
-	d.remember(&d.rotated, err, "failed to reload the DSN file, using the previous connection string", "DSN file is usable again")
-	filtered, err := have.check(ctx)
+	d.setError(&d.reloadErr, err, "failed to reload the DSN file, using the previous connection string", "DSN file is usable again")
+	filtered, err := current.check(ctx)
 	if err != nil {
 		return explainPooler(err)
 	}
-	d.remember(&d.filtered, filtered.warning(), "row-level security applies to the broker's role", "row-level security no longer hides rows")
-	return d.checkWritable(ctx, have)
+	d.setError(&d.filtered, filtered.warning(), "row-level security applies to the broker's role", "row-level security no longer hides rows")
+	return d.checkWritable(ctx, current)
 }
 
 // switchPool creates a pool for src and installs it. It replaces an existing pool only if the new one passes a check.
-func (d *database) change(ctx context.Context, src source) (*pool, error) {
+func (d *database) switchPool(ctx context.Context, src source) (*pool, error) {
 	next, err := d.cfg.newPool(src)
 	if err != nil {
 		return nil, err
 	}
-	have := d.pool.Load()
-	if have != nil {
+	current := d.pool.Load()
+	if current != nil {
 		if _, err := next.check(ctx); err != nil {
 			next.Close()
 			return nil, err
@@ -124,9 +122,9 @@ func (d *database) change(ctx context.Context, src source) (*pool, error) {
 		d.log.Info("DSN file changed, using the new connection string")
 	}
 	d.pool.Store(next)
-	if have != nil {
-		d.tasks.Go(have.Close) // Close waits for connections in use
-		wake(d.ear)
+	if current != nil {
+		d.tasks.Go(current.Close) // Close waits for connections in use
+		wake(d.poolChanged)
 	}
 	return next, nil
 }
@@ -134,15 +132,15 @@ func (d *database) change(ctx context.Context, src source) (*pool, error) {
 // ready returns the pool, or an error if the database is unusable.
 func (d *database) ready() (*pool, error) {
 	if t := d.lastError.Load(); t != nil {
-		return nil, fmt.Errorf("%w: %w", errUnreached, t.err)
+		return nil, fmt.Errorf("%w: %w", errUnavailable, t.err)
 	}
 	return d.pool.Load(), nil
 }
 
 // reportFailure counts a failed operation and requests an immediate health check.
-func (d *database) suspect() {
+func (d *database) reportFailure() {
 	d.cfg.Metrics.Errors.Inc()
-	wake(d.kick)
+	wake(d.checkNow)
 }
 
 // wakeAll wakes the tailers of all streams.
@@ -182,7 +180,7 @@ func (d *database) note() string {
 	if t := d.lastError.Load(); t != nil {
 		return t.err.Error()
 	}
-	if t := d.rotated.Load(); t != nil {
+	if t := d.reloadErr.Load(); t != nil {
 		return "the updated DSN file is unusable, using the previous connection string: " + t.err.Error()
 	}
 	var notes []string
@@ -192,7 +190,7 @@ func (d *database) note() string {
 	if t := d.filtered.Load(); t != nil {
 		notes = append(notes, t.err.Error())
 	}
-	if t := d.deaf.Load(); t != nil {
+	if t := d.listenErr.Load(); t != nil {
 		notes = append(notes, "database notifications are unavailable, polling every "+d.cfg.PollInterval.String()+": "+t.err.Error())
 	}
 	return strings.Join(notes, "; ")

@@ -19,7 +19,7 @@ func New(cfg Config) *Databases {
 }
 
 // acquire returns the database of a DSN file and adds a reference to it.
-func (d *Databases) use(file string) *database {
+func (d *Databases) acquire(file string) *database {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	db := d.byFile[file]
@@ -28,15 +28,15 @@ func (d *Databases) use(file string) *database {
 		d.byFile[file] = db
 		d.cfg.Metrics.Databases.Inc()
 	}
-	db.users++
+	db.refs++
 	return db
 }
 
 // release drops a reference. If it was the last one, release closes the database and waits for its goroutines.
 func (d *Databases) release(db *database) {
 	d.mu.Lock()
-	db.users--
-	last := db.users == 0
+	db.refs--
+	last := db.refs == 0
 	if last {
 		delete(d.byFile, db.file)
 		d.cfg.Metrics.Databases.Dec()

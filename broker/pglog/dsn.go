@@ -49,7 +49,7 @@ func ReadDSN(path string) (string, error) {
 }
 
 // parseDSN parses a connection string. Its errors never include the string, which may contain a password.
-func parse(dsn string) (*pgxpool.Config, error) {
+func parseDSN(dsn string) (*pgxpool.Config, error) {
 	cfg, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
 		// pgx's own message quotes the connection string. The cause of a TLS error names at most a file.

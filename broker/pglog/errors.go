@@ -43,11 +43,11 @@ func (e *WentBackError) Error() string {
 
 // openStatement returns the SQL that an administrator runs to advance a stream to first.
 func openStatement(stream string, first uint64) string {
-	return fmt.Sprintf("SELECT felix.open_stream(%s, %d)", quoted(stream), first)
+	return fmt.Sprintf("SELECT felix.open_stream(%s, %d)", quoteLiteral(stream), first)
 }
 
 // quoteLiteral returns text as an SQL string literal.
-func quoted(text string) string {
+func quoteLiteral(text string) string {
 	text = strings.ReplaceAll(text, "'", "''")
 	if strings.Contains(text, `\`) {
 		return "E'" + strings.ReplaceAll(text, `\`, `\\`) + "'"
@@ -92,10 +92,10 @@ var (
 	ErrClosed = errors.New("pglog: closed")
 
 	// errUnavailable wraps the reason why a database is unusable. The publish was not sent.
-	errUnreached = errors.New("pglog: the database is unavailable")
+	errUnavailable = errors.New("pglog: the database is unavailable")
 
 	// errBusy means that other streams occupy the whole write share.
 	errBusy = errors.New("pglog: all publish connections are in use by other streams of the database")
 
-	errNotYet = errors.New("pglog: not connected to the database yet")
+	errNotConnected = errors.New("pglog: not connected to the database yet")
 )

@@ -14,7 +14,7 @@ const (
 	// client resubscribes.
 	historyWait = 10 * time.Second
 	// maxUnreservedFrame is the largest frame that Read returns beyond maxBytes. For a larger one, it sets Page.Need.
-	askAbove = 256 << 10
+	maxUnreservedFrame = 256 << 10
 )
 
 // history serves subscribers that are behind the tail ring.
@@ -24,7 +24,7 @@ var _ stream.Sparse = history{}
 
 // Reader implements stream.History.
 func (h history) Reader(from uint64) stream.Reader {
-	return &reader{l: h.l, next: from, wanted: context.Background()}
+	return &reader{l: h.l, next: from, ctx: context.Background()}
 }
 
 // Oldest implements stream.History.
@@ -38,15 +38,15 @@ func (h history) Close() error { return h.l.Close() }
 
 // reader reads history sequentially through the shared page cache.
 type reader struct {
-	l      *Log
-	next   uint64
-	wanted context.Context //nolint:containedctx // set by Bind; ends with the subscription
+	l    *Log
+	next uint64
+	ctx  context.Context //nolint:containedctx // set by Bind; ends with the subscription
 }
 
 var _ stream.Held = (*reader)(nil)
 
 // Bind implements stream.Held.
-func (r *reader) Bind(ctx context.Context) { r.wanted = ctx }
+func (r *reader) Bind(ctx context.Context) { r.ctx = ctx }
 
 // Release implements stream.Held. A reader has no resources between reads.
 func (r *reader) Release() {}
@@ -61,19 +61,19 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 	if start >= limit {
 		return page, nil
 	}
-	got, err := r.page(start, limit)
+	pg, err := r.page(start, limit)
 	if err != nil {
 		return page, err
 	}
 	if oldest := r.l.oldest.Load(); start < oldest {
 		return page, &seglog.TooOldError{Requested: start, Oldest: oldest}
 	}
-	if got.tooLarge != nil && got.to <= start {
-		return page, got.tooLarge
+	if pg.tooLarge != nil && pg.to <= start {
+		return page, pg.tooLarge
 	}
-	page.Next = min(got.to, limit)
-	for i := range got.runs {
-		run, at := &got.runs[i], max(start, got.runs[i].base)
+	page.Next = min(pg.to, limit)
+	for i := range pg.runs {
+		run, at := &pg.runs[i], max(start, pg.runs[i].base)
 		if run.end() <= start {
 			continue
 		}
@@ -90,7 +90,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 		}
 		if len(page.Frames) == 0 {
 			page.First, page.Skipped = at, at-start
-			if size > askAbove && size > maxBytes {
+			if size > maxUnreservedFrame && size > maxBytes {
 				page.Next, page.Need = at, size
 				return page, nil
 			}
@@ -112,46 +112,46 @@ func (r *reader) page(at, limit uint64) (*page, error) {
 	defer cancel()
 	wait := newBackoff(time.Second)
 	for {
-		got, err := r.l.db.pages.get(r.l, at, limit, func(from, below uint64) (*page, error) { return r.l.pageOf(ctx, from, below) })
+		pg, err := r.l.db.pages.get(r.l, at, limit, func(from, below uint64) (*page, error) { return r.l.loadPage(ctx, from, below) })
 		if err == nil {
-			return got, nil
+			return pg, nil
 		}
-		if r.l.over() { // the stream is closing
+		if r.l.closing() { // the stream is closing
 			return nil, seglog.ErrClosed
 		}
-		if over := sleep(r.wanted, wait.NextBackOff(), r.l.tailed); over || ctx.Err() != nil {
+		if canceled := sleep(r.ctx, wait.NextBackOff(), r.l.tailerDone); canceled || ctx.Err() != nil {
 			return nil, err
 		}
 	}
 }
 
 // loadPage reads a history page from the database.
-func (l *Log) pageOf(ctx context.Context, from, below uint64) (*page, error) {
+func (l *Log) loadPage(ctx context.Context, from, below uint64) (*page, error) {
 	p, err := l.db.ready()
 	if err != nil {
 		return nil, err
 	}
-	if t := l.lastError.Load(); t != nil && isBack(t.err) { // only the tailer clears a rollback error
+	if t := l.lastError.Load(); t != nil && isRollback(t.err) { // only the tailer clears a rollback error
 		return nil, t.err
 	}
-	if err := p.history.enter(ctx); err != nil {
+	if err := p.history.acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer p.history.leave()
-	was := l.seen.Load()
-	got, err := p.read(ctx, l.cfg.Stream, from, below, pageRows, pageBytes, was.mark)
+	defer p.history.release()
+	prev := l.watermark.Load()
+	pg, err := p.read(ctx, l.cfg.Stream, from, below, pageRows, pageBytes, prev.mark)
 	if err != nil {
-		l.db.suspect()
+		l.db.reportFailure()
 		return nil, err
 	}
 	l.db.cfg.Metrics.HistoryReads.Inc()
-	if err := was.check(l.cfg.Stream, got); err != nil {
+	if err := prev.check(l.cfg.Stream, pg); err != nil {
 		l.wake()
 		return nil, err
 	}
-	if got.next < below { // a lagging replica
-		return nil, &WentBackError{Stream: l.cfg.Stream, Seen: below, Next: got.next}
+	if pg.next < below { // a lagging replica
+		return nil, &WentBackError{Stream: l.cfg.Stream, Seen: below, Next: pg.next}
 	}
-	l.sinkTo(got.oldest)
-	return got, nil
+	l.advanceOldest(pg.oldest)
+	return pg, nil
 }

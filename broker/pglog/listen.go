@@ -14,42 +14,42 @@ import (
 // After listenerIdle without a notification, the listener pings the server, because a dead connection is otherwise not
 // detected.
 const (
-	quiet     = 30 * time.Second
-	pingAfter = 5 * time.Second
+	listenerIdle = 30 * time.Second
+	pingTimeout  = 5 * time.Second
 )
 
 // listen passes notifications to the tailers until ctx ends. After a failure it reconnects with exponential backoff,
 // and the tailers rely on polling meanwhile.
 func (d *database) listen(ctx context.Context) {
 	r := newBackoff(maxListenBackoff)
-	d.deaf.Store(&lastError{errNotYet})
+	d.listenErr.Store(&lastError{errNotConnected})
 	for {
 		p := d.pool.Load()
 		if p == nil {
-			if sleep(ctx, firstBackoff, d.ear) {
+			if sleep(ctx, firstBackoff, d.poolChanged) {
 				return
 			}
 			continue
 		}
-		err := d.hear(ctx, p, r)
+		err := d.listenOnce(ctx, p, r)
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, errOther) {
+		if errors.Is(err, errPoolChanged) {
 			continue
 		}
-		d.remember(&d.deaf, err, "database notifications are unavailable, falling back to polling", "")
-		if sleep(ctx, r.NextBackOff(), d.ear) {
+		d.setError(&d.listenErr, err, "database notifications are unavailable, falling back to polling", "")
+		if sleep(ctx, r.NextBackOff(), d.poolChanged) {
 			return
 		}
 	}
 }
 
 // errPoolChanged ends a listener connection when the pool is replaced.
-var errOther = errors.New("pglog: the DSN file has changed")
+var errPoolChanged = errors.New("pglog: the DSN file has changed")
 
 // listenOnce opens a connection and receives notifications until it fails or the pool is replaced.
-func (d *database) hear(ctx context.Context, p *pool, r backoff.BackOff) error {
+func (d *database) listenOnce(ctx context.Context, p *pool, r backoff.BackOff) error {
 	cfg := p.Config().ConnConfig
 	cfg.OnNotification = nil              // selects pgx's buffer
 	c, err := pgx.ConnectConfig(ctx, cfg) // cfg.ConnectTimeout limits the attempt at each address
@@ -57,44 +57,44 @@ func (d *database) hear(ctx context.Context, p *pool, r backoff.BackOff) error {
 		return fmt.Errorf("pglog: listen: %w", err)
 	}
 	defer func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = c.Close(closing)
+		_ = c.Close(closeCtx)
 	}()
-	starting, cancel := context.WithTimeout(ctx, p.checkTimeout)
+	startCtx, cancel := context.WithTimeout(ctx, p.checkTimeout)
 	defer cancel()
-	if err := p.probe(starting, c); err != nil {
+	if err := p.probe(startCtx, c); err != nil {
 		return fmt.Errorf("pglog: listen: %w", err)
 	}
-	if _, err := c.Exec(starting, "LISTEN felix"); err != nil {
+	if _, err := c.Exec(startCtx, "LISTEN felix"); err != nil {
 		return fmt.Errorf("pglog: listen: %w", err)
 	}
 	d.cfg.Metrics.Listeners.Inc()
 	defer d.cfg.Metrics.Listeners.Dec()
 	r.Reset()
-	d.remember(&d.deaf, nil, "", "listening for database notifications")
+	d.setError(&d.listenErr, nil, "", "listening for database notifications")
 	d.wakeAll() // notifications sent before LISTEN were missed
-	hearing, end := context.WithCancelCause(ctx)
+	listenCtx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	d.tasks.Go(func() {
 		select {
-		case <-d.ear:
-			end(errOther)
-		case <-hearing.Done():
+		case <-d.poolChanged:
+			end(errPoolChanged)
+		case <-listenCtx.Done():
 		}
 	})
 	for {
-		if err := d.hearOne(hearing, c); err != nil {
+		if err := d.receiveNotification(listenCtx, c); err != nil {
 			return err
 		}
 	}
 }
 
 // receiveNotification handles one notification, or pings the server after listenerIdle.
-func (d *database) hearOne(ctx context.Context, c *pgx.Conn) error {
-	waiting, cancel := context.WithTimeout(ctx, quiet)
+func (d *database) receiveNotification(ctx context.Context, c *pgx.Conn) error {
+	waitCtx, cancel := context.WithTimeout(ctx, listenerIdle)
 	defer cancel()
-	n, err := c.WaitForNotification(waiting)
+	n, err := c.WaitForNotification(waitCtx)
 	switch {
 	case err == nil:
 		d.cfg.Metrics.Hints.Inc()
@@ -104,8 +104,8 @@ func (d *database) hearOne(ctx context.Context, c *pgx.Conn) error {
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case waiting.Err() != nil && !c.IsClosed():
-		ping, cancel := context.WithTimeout(ctx, pingAfter)
+	case waitCtx.Err() != nil && !c.IsClosed():
+		ping, cancel := context.WithTimeout(ctx, pingTimeout)
 		defer cancel()
 		err = c.Ping(ping)
 	}

@@ -12,59 +12,59 @@ import (
 
 // Log serves one stream from a database.
 type Log struct {
-	db   *database
-	all  *Databases
-	cfg  StreamConfig
-	log  *slog.Logger
-	kick chan struct{}
+	db        *database
+	databases *Databases
+	cfg       StreamConfig
+	log       *slog.Logger
+	wakeup    chan struct{}
 
 	configuring sync.Mutex                   // orders Configure and the creation of the shard
 	settings    atomic.Pointer[StreamConfig] // for the fields that Configure changes
 	retainNow   chan struct{}
 
 	shard     atomic.Pointer[stream.Shard] // nil until the stream has been opened in the database
-	seen      atomic.Pointer[seen]         // set before shard; written only by the tailer
+	watermark atomic.Pointer[watermark]    // set before shard; written only by the tailer
 	opened    chan struct{}                // closed once shard is set
-	lastError atomic.Pointer[since]
+	lastError atomic.Pointer[streamError]
 	id        atomic.Int64 // the stream's ID in the database, or 0 if not yet known
 	oldest    atomic.Uint64
 	bytes     atomic.Int64
 	// recordsEnd is the offset after the newest record. The tailer raises it before it feeds that record.
 	recordsEnd atomic.Uint64
 
-	publisher publisher
-	state     stateStore
-	back      bool // a rollback was detected and is unresolved; used only by the tailer
+	publisher  publisher
+	state      stateStore
+	rolledBack bool // a rollback was detected and is unresolved; used only by the tailer
 
-	stop   context.CancelFunc
-	tailed chan struct{} // closed when the tailer exits
-	tasks  sync.WaitGroup
-	once   sync.Once
+	stop       context.CancelFunc
+	tailerDone chan struct{} // closed when the tailer exits
+	tasks      sync.WaitGroup
+	once       sync.Once
 }
 
 // streamError is a persistent error and the time at which the stream began to fail.
-type since struct {
-	err error
-	at  time.Time
+type streamError struct {
+	err   error
+	since time.Time
 }
 
 // Open starts serving a stream without waiting for the database. Shard returns nil until the database has been reached,
 // which has no time limit.
 func (d *Databases) Open(cfg StreamConfig) *Log {
-	db := d.use(cfg.DSNFile)
+	db := d.acquire(cfg.DSNFile)
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Log{
-		db: db, all: d, cfg: cfg, log: db.log.With(slog.String("stream", cfg.Shard.Name.String())), kick: make(chan struct{}, 1),
-		opened: make(chan struct{}), stop: stop, tailed: make(chan struct{}), retainNow: make(chan struct{}, 1),
+		db: db, databases: d, cfg: cfg, log: db.log.With(slog.String("stream", cfg.Shard.Name.String())), wakeup: make(chan struct{}, 1),
+		opened: make(chan struct{}), stop: stop, tailerDone: make(chan struct{}), retainNow: make(chan struct{}, 1),
 	}
 	l.settings.Store(&cfg)
 	l.oldest.Store(cfg.First)
 	l.publisher.l = l
-	l.state.l, l.state.turn = l, make(share, 1)
-	l.lastError.Store(&since{errNotYet, time.Now()})
+	l.state.l, l.state.transactSlot = l, make(share, 1)
+	l.lastError.Store(&streamError{errNotConnected, time.Now()})
 	db.add(l)
 	go func() {
-		defer close(l.tailed)
+		defer close(l.tailerDone)
 		l.run(ctx)
 	}()
 	l.tasks.Go(func() { l.retain(ctx) })
@@ -81,17 +81,17 @@ func (l *Log) Opened() <-chan struct{} { return l.opened }
 // error is nil if the stream is healthy.
 func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // the error is a status value and does not report a failed call
 	if t := l.lastError.Load(); t != nil {
-		return t.err, t.at
+		return t.err, t.since
 	}
 	return nil, time.Time{}
 }
 
 // writeError returns the error that prevents publishing, or nil. A transient read failure does not prevent it.
-func (l *Log) unfit() error {
+func (l *Log) writeError() error {
 	if _, err := l.db.ready(); err != nil {
 		return err
 	}
-	if t := l.lastError.Load(); t != nil && lasting(t.err) {
+	if t := l.lastError.Load(); t != nil && isPersistent(t.err) {
 		return t.err
 	}
 	return nil
@@ -101,34 +101,34 @@ func (l *Log) unfit() error {
 func (l *Log) Bytes() int64 { return l.bytes.Load() }
 
 // setError stores the tailer's latest result and logs only changes.
-func (l *Log) remember(err error) {
-	was := l.lastError.Load()
+func (l *Log) setError(err error) {
+	prev := l.lastError.Load()
 	switch {
-	case err == nil && was != nil:
+	case err == nil && prev != nil:
 		l.lastError.Store(nil)
 		l.log.Info("reading stream from the database")
-	case err != nil && was == nil:
-		l.lastError.Store(&since{err, time.Now()})
+	case err != nil && prev == nil:
+		l.lastError.Store(&streamError{err, time.Now()})
 		l.log.Warn("failed to read stream from the database", slog.Any("error", err))
-	case err != nil && was.err.Error() != err.Error():
-		l.lastError.Store(&since{err, was.at})
+	case err != nil && prev.err.Error() != err.Error():
+		l.lastError.Store(&streamError{err, prev.since})
 		l.log.Warn("failed to read stream from the database", slog.Any("error", err))
 	}
 }
 
-func (l *Log) wake() { wake(l.kick) }
+func (l *Log) wake() { wake(l.wakeup) }
 
 // Stop stops the tailer and waits for it. If the shard does not exist by then, it never will. Records that were already
 // fed remain readable.
 func (l *Log) Stop() {
 	l.stop()
-	<-l.tailed
+	<-l.tailerDone
 }
 
 // closing reports whether Stop or Close was called.
-func (l *Log) over() bool {
+func (l *Log) closing() bool {
 	select {
-	case <-l.tailed:
+	case <-l.tailerDone:
 		return true
 	default:
 		return l.publisher.isClosed()
@@ -143,8 +143,8 @@ func (l *Log) Close() error {
 		l.Stop()
 		l.tasks.Wait()
 		l.db.remove(l)
-		l.db.pages.forget(l)
-		l.all.release(l.db)
+		l.db.pages.evict(l)
+		l.databases.release(l.db)
 	})
 	return nil
 }

@@ -28,7 +28,7 @@ func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.P
 	if version < metadataSchemaVersion { // the schema may have been migrated since the last check
 		var err error
 		if version, _, err = versionOf(ctx, c); err != nil {
-			return fmt.Errorf("%w: %w", errUnreached, err)
+			return fmt.Errorf("%w: %w", errUnavailable, err)
 		}
 	}
 	if version >= metadataSchemaVersion {
@@ -80,7 +80,7 @@ func storedSize(p *stream.Publish) int {
 
 // appendAttributes adds the attributes of the run's next record. A run whose records have only a common time gets no
 // metadata, so that subscribers can share its frame unchanged.
-func (r *run) describe(a wire.Attributes) {
+func (r *run) appendAttributes(a wire.Attributes) {
 	if a.TimeMicros == r.lastAt {
 		a.TimeMicros = 0
 	} else {

@@ -72,7 +72,7 @@ func (o MigrateOptions) migrate(ctx context.Context, src source) (Migrated, erro
 		if _, err := tx.Exec(ctx, "SELECT pg_catalog.pg_advisory_xact_lock($1)", int64(migrationLock)); err != nil {
 			return err
 		}
-		from, serves, err := versionInside(ctx, tx)
+		from, serves, err := versionInTx(ctx, tx)
 		if err != nil {
 			return err
 		}
@@ -97,9 +97,9 @@ func (o MigrateOptions) migrate(ctx context.Context, src source) (Migrated, erro
 }
 
 // versionInTx is versionOf for use in a transaction, which a query on a missing table would abort.
-func versionInside(ctx context.Context, tx pgx.Tx) (version, serves int, err error) {
-	var there bool
-	if err := tx.QueryRow(ctx, "SELECT pg_catalog.to_regclass('felix.schema_versions') IS NOT NULL").Scan(&there); err != nil || !there {
+func versionInTx(ctx context.Context, tx pgx.Tx) (version, serves int, err error) {
+	var exists bool
+	if err := tx.QueryRow(ctx, "SELECT pg_catalog.to_regclass('felix.schema_versions') IS NOT NULL").Scan(&exists); err != nil || !exists {
 		return 0, 0, err
 	}
 	return versionOf(ctx, tx)
@@ -131,7 +131,7 @@ func (o MigrateOptions) statements(from int) (string, error) {
 		}
 		if table := migrations[i].locks; table != "" && from > 0 { // no other session can see a new schema
 			fmt.Fprintf(&b, "SET LOCAL felix.lock_table = %s;\nSET LOCAL felix.lock_wait = '%d ms';\n%s\n",
-				quoted(table), cmp.Or(o.LockWait, DefaultLockWait).Milliseconds(), lockSQL)
+				quoteLiteral(table), cmp.Or(o.LockWait, DefaultLockWait).Milliseconds(), lockSQL)
 		}
 		b.WriteString(text)
 		b.WriteByte('\n')

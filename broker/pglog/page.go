@@ -61,7 +61,7 @@ type page struct {
 	recordsEnd   uint64 // the offset after the stream's newest record, or 0 if it has none
 	bytes        int64
 	dropped      bool
-	known        pgtype.Int8 // append time of the record before the watermark, if it exists
+	markTime     pgtype.Int8 // append time of the record before the watermark, if it exists
 	runs         []run
 	records      int
 	size         int64
@@ -97,7 +97,7 @@ func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
 		n++
 	}
 	r := &p.runs[n-1]
-	r.describe(a)
+	r.appendAttributes(a)
 	r.records.Bytes = wire.AppendRecord(r.records.Bytes, payload)
 	r.records.Count++
 	p.records++
@@ -108,31 +108,31 @@ func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
 
 // read reads a page of [from, below), limited by rows and bytes. It also reads the append time of the record before
 // offset mark.
-func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows int, bytes int64, known uint64) (*page, error) {
+func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows int, bytes int64, mark uint64) (*page, error) {
 	out := &page{from: from, to: from}
 	sql := readSQL
 	if p.version.Load() < metadataSchemaVersion {
 		sql = readWithoutMetadataSQL
 	}
-	got, err := p.Query(ctx, sql, stream, int64(from), int64(min(below, maxOffset)), rows, bytes, int64(wire.MaxRecord), int64(known)-1)
+	result, err := p.Query(ctx, sql, stream, int64(from), int64(min(below, maxOffset)), rows, bytes, int64(wire.MaxRecord), int64(mark)-1)
 	if err != nil {
 		return nil, fmt.Errorf("pglog: read: %w", err)
 	}
-	defer got.Close()
-	found, seen := false, 0
-	for got.Next() {
+	defer result.Close()
+	found, count := false, 0
+	for result.Next() {
 		var next, recordsEnd, oldest int64
 		var offset, at, size pgtype.Int8
 		var payload, key, headers, publisher pgtype.DriverBytes
 		var version int32
-		if err := got.Scan(&out.id, &next, &recordsEnd, &oldest, &out.bytes, &out.dropped, &out.known, &offset, &at, &size, &payload,
+		if err := result.Scan(&out.id, &next, &recordsEnd, &oldest, &out.bytes, &out.dropped, &out.markTime, &offset, &at, &size, &payload,
 			&key, &headers, &publisher, &version); err != nil {
 			return nil, fmt.Errorf("pglog: read: %w", err)
 		}
 		if version >= metadataSchemaVersion {
-			got.Close()
+			result.Close()
 			p.version.Store(version)
-			return p.read(ctx, stream, from, below, rows, bytes, known)
+			return p.read(ctx, stream, from, below, rows, bytes, mark)
 		}
 		found, out.next, out.recordsEnd, out.oldest = true, uint64(next), uint64(recordsEnd), uint64(oldest)
 		if !offset.Valid || out.tooLarge != nil {
@@ -143,19 +143,19 @@ func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows
 			out.to = uint64(offset.Int64)
 			continue
 		}
-		seen++
+		count++
 		out.add(uint64(offset.Int64), wire.Attributes{
 			TimeMicros: at.Int64, Publisher: publisher, Keyed: key != nil, Key: key, Headers: wire.Headers(headers),
 		}, payload)
 	}
-	if err := got.Err(); err != nil {
+	if err := result.Err(); err != nil {
 		return nil, fmt.Errorf("pglog: read: %w", err)
 	}
 	if !found {
 		return nil, fmt.Errorf("%w (%q)", ErrNoStream, stream)
 	}
 	// If no limit was reached, the rest of the range contains no records.
-	if end := min(below, out.next); out.tooLarge == nil && seen < rows && out.size < bytes && out.to < end {
+	if end := min(below, out.next); out.tooLarge == nil && count < rows && out.size < bytes && out.to < end {
 		out.to = end
 	}
 	return out, nil

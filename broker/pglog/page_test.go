@@ -34,7 +34,7 @@ func TestPageRuns(t *testing.T) {
 
 // filled is a stream whose pages are in the cache, with holes at 70 and 71.
 func filled(upTo uint64) *Log {
-	l := &Log{db: &database{pages: newCache(1 << 20)}}
+	l := &Log{db: &database{pages: newPageCache(1 << 20)}}
 	l.publisher.l = l
 	l.publisher.closed = true // what is not in the cache is an error at once
 	p := &page{from: 0}
@@ -44,7 +44,7 @@ func filled(upTo uint64) *Log {
 		}
 	}
 	p.to = upTo
-	l.db.pages.keep(pageKey{l, 0}, p)
+	l.db.pages.put(pageKey{l, 0}, p)
 	return l
 }
 
@@ -111,12 +111,12 @@ func frames(t *testing.T, p seglog.Page, at, limit uint64) uint64 {
 
 // A large frame is asked for; what retention took, and a log that is closed, are said.
 func TestReaderRefusals(t *testing.T) {
-	l := &Log{db: &database{pages: newCache(1 << 20)}}
+	l := &Log{db: &database{pages: newPageCache(1 << 20)}}
 	l.publisher.closed = true
-	large := bytes.Repeat([]byte{1}, askAbove+1)
+	large := bytes.Repeat([]byte{1}, maxUnreservedFrame+1)
 	p := &page{}
 	p.add(0, wire.Attributes{}, large)
-	l.db.pages.keep(pageKey{l, 0}, p)
+	l.db.pages.put(pageKey{l, 0}, p)
 	r := history{l}.Reader(0)
 	got, err := r.Read(1, 100, nil)
 	if err != nil || got.Need <= len(large) || got.Next != 0 || len(got.Frames) != 0 {
@@ -134,17 +134,17 @@ func TestReaderRefusals(t *testing.T) {
 
 // The cache stays within its bound, and forgets a stream with its pages.
 func TestCache(t *testing.T) {
-	c := newCache(100)
+	c := newPageCache(100)
 	l := &Log{}
 	for i := range uint64(10) {
 		p := &page{}
 		p.add(i*pageRows, wire.Attributes{}, make([]byte, 30))
-		c.keep(pageKey{l, i * pageRows}, p)
+		c.put(pageKey{l, i * pageRows}, p)
 	}
 	if c.bytes > 100 || len(c.pages) != 3 || c.find(pageKey{l, 9 * pageRows}, 9*pageRows) == nil || c.find(pageKey{l, 0}, 0) != nil {
 		t.Errorf("%d bytes, %d pages", c.bytes, len(c.pages))
 	}
-	c.forget(l)
+	c.evict(l)
 	if c.bytes != 0 || len(c.pages)+len(c.order) != 0 {
 		t.Errorf("%d bytes, %d pages", c.bytes, len(c.pages))
 	}

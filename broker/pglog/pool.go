@@ -24,14 +24,14 @@ type pool struct {
 	resets       rate.Sometimes
 	// History reads, publishes and retention can block for a long time. Each is limited to a share of the connections,
 	// so that some remain for tailers and health checks.
-	history, writes, upkeep share
+	history, writes, retention share
 }
 
 // share is a semaphore that limits the connections of one kind of operation.
 type share chan struct{}
 
 // acquire waits for a slot in the share.
-func (s share) enter(ctx context.Context) error {
+func (s share) acquire(ctx context.Context) error {
 	select {
 	case s <- struct{}{}:
 		return nil
@@ -40,12 +40,12 @@ func (s share) enter(ctx context.Context) error {
 	}
 }
 
-func (s share) leave() { <-s }
+func (s share) release() { <-s }
 
 // MinConns is the minimum pool size: one connection for each share, and one for tailers and health checks.
 const MinConns = 4
 
-func (c *Config) shares() (history, writes, upkeep int) {
+func (c *Config) shares() (history, writes, retention int) {
 	return max(1, c.MaxConns/4), max(1, (c.MaxConns-2)/2), 1
 }
 
@@ -72,11 +72,11 @@ func (c *Config) newPool(src source) (*pool, error) {
 	for _, f := range cfg.ConnConfig.Fallbacks {
 		hosts[pgconn.FallbackConfig{Host: f.Host, Port: f.Port}] = true
 	}
-	history, writes, upkeep := c.shares()
+	history, writes, retention := c.shares()
 	return &pool{
 		Pool: p, resets: rate.Sometimes{Interval: resetEvery},
 		checkTimeout: time.Duration(len(hosts))*cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
-		history:      make(share, history), writes: make(share, writes), upkeep: make(share, upkeep),
+		history:      make(share, history), writes: make(share, writes), retention: make(share, retention),
 	}, nil
 }
 

@@ -37,14 +37,14 @@ func (p *pool) probe(ctx context.Context, c *pgx.Conn) error {
 		return err
 	}
 	token := rand.Text()
-	if _, err := p.Exec(ctx, "NOTIFY felix_probe, "+quoted(token)); err != nil {
+	if _, err := p.Exec(ctx, "NOTIFY felix_probe, "+quoteLiteral(token)); err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, probeWait)
+	waitCtx, cancel := context.WithTimeout(ctx, probeWait)
 	defer cancel()
 	for {
-		switch n, err := c.WaitForNotification(waiting); {
-		case err != nil && waiting.Err() != nil:
+		switch n, err := c.WaitForNotification(waitCtx); {
+		case err != nil && waitCtx.Err() != nil:
 			return errNoDelivery
 		case err != nil:
 			return err

@@ -10,9 +10,9 @@ import (
 
 // Limits of the publish queue and of one transaction.
 const (
-	waitingBytes = 64 << 20
-	commitBytes  = 4 << 20
-	commitAtMost = 256
+	maxPendingBytes    = 64 << 20
+	maxCommitBytes     = 4 << 20
+	maxCommitPublishes = 256
 )
 
 // publisher appends client publishes. It runs one transaction at a time, because concurrent ones would only wait for
@@ -21,7 +21,7 @@ type publisher struct {
 	l *Log
 
 	mu      sync.Mutex // guards the fields below
-	waiting []*stream.Publish
+	pending []*stream.Publish
 	bytes   int // stored size of pending
 	running bool
 	closed  bool
@@ -31,27 +31,27 @@ var _ stream.Proposer = (*publisher)(nil)
 
 // Propose implements stream.Proposer.
 func (p *publisher) Propose(_ *stream.Shard, pub *stream.Publish) {
-	if err := p.take(pub); err != nil {
+	if err := p.enqueue(pub); err != nil {
 		pub.Done(stream.Result{Err: err})
 	}
 }
 
-func (p *publisher) take(pub *stream.Publish) error {
-	if err := p.l.unfit(); err != nil { // fail fast while the database is unavailable
-		return refused(err)
+func (p *publisher) enqueue(pub *stream.Publish) error {
+	if err := p.l.writeError(); err != nil { // fail fast while the database is unavailable
+		return publishError(err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.closed:
 		return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the stream is closing", Err: stream.ErrClosed}
-	case p.bytes > 0 && p.bytes+storedSize(pub) > waitingBytes:
+	case p.bytes > 0 && p.bytes+storedSize(pub) > maxPendingBytes:
 		return &stream.Error{
 			Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "storage",
 			Message: "the database cannot keep up with the publish rate",
 		}
 	}
-	p.waiting = append(p.waiting, pub)
+	p.pending = append(p.pending, pub)
 	p.bytes += storedSize(pub)
 	if !p.running {
 		p.running = true
@@ -80,12 +80,12 @@ func (p *publisher) next() []*stream.Publish {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, bytes := 0, 0
-	for n < len(p.waiting) && n < commitAtMost && (n == 0 || bytes+storedSize(p.waiting[n]) <= commitBytes) {
-		bytes += storedSize(p.waiting[n])
+	for n < len(p.pending) && n < maxCommitPublishes && (n == 0 || bytes+storedSize(p.pending[n]) <= maxCommitBytes) {
+		bytes += storedSize(p.pending[n])
 		n++
 	}
-	batch := p.waiting[:n:n]
-	p.waiting = p.waiting[n:]
+	batch := p.pending[:n:n]
+	p.pending = p.pending[n:]
 	p.bytes -= bytes
 	p.running = n > 0
 	return batch

@@ -19,9 +19,9 @@ func (p *pool) resetIfReadOnly(err error) bool {
 }
 
 // recordWrite records whether a publish found the database read-only.
-func (d *database) wrote(p *pool, err error) {
+func (d *database) recordWrite(p *pool, err error) {
 	if err == nil || p.resetIfReadOnly(err) {
-		d.remember(&d.readOnly, err, "database is read-only, reconnecting", "database accepts writes again")
+		d.setError(&d.readOnly, err, "database is read-only, reconnecting", "database accepts writes again")
 	}
 }
 
@@ -39,7 +39,7 @@ func (d *database) checkWritable(ctx context.Context, p *pool) error {
 	if readOnly {
 		p.resets.Do(p.Reset)
 	} else {
-		d.wrote(p, nil)
+		d.recordWrite(p, nil)
 	}
 	return nil
 }

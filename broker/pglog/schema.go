@@ -37,7 +37,7 @@ var migrations = []migration{
 }
 
 //go:embed migrations/*.sql
-var files embed.FS
+var migrationFiles embed.FS
 
 //go:embed access/roles.sql
 var rolesSQL string
@@ -47,7 +47,7 @@ var lockSQL string
 
 // sql returns the migration's statements, followed by one that records the new version.
 func (m *migration) sql() (string, error) {
-	b, err := files.ReadFile(m.file)
+	b, err := migrationFiles.ReadFile(m.file)
 	if err != nil {
 		return "", fmt.Errorf("pglog: migration %d: %w", m.version, err)
 	}
@@ -72,7 +72,7 @@ const (
 func versionOf(ctx context.Context, q queryer) (version, serves int, err error) {
 	err = q.QueryRow(ctx, "SELECT version, serves FROM felix.schema_versions ORDER BY version DESC LIMIT 1").Scan(&version, &serves)
 	switch {
-	case errors.Is(err, pgx.ErrNoRows), missing(err):
+	case errors.Is(err, pgx.ErrNoRows), isUndefinedObject(err):
 		return 0, 0, nil
 	case err != nil:
 		return 0, 0, fmt.Errorf("pglog: read schema version: %w", err)
@@ -81,7 +81,7 @@ func versionOf(ctx context.Context, q queryer) (version, serves int, err error) 
 }
 
 // isUndefinedObject reports whether err concerns a missing schema, table, function or column.
-func missing(err error) bool {
+func isUndefinedObject(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && slices.Contains([]string{stateNoSchema, stateNoTable, stateNoFunction, stateNoColumn}, e.Code)
 }

@@ -34,7 +34,7 @@ func TestMigrations(t *testing.T) {
 // No text of a DSN file is in an error.
 func TestParseHidesTheDSN(t *testing.T) {
 	for _, dsn := range []string{"postgres://u:secret@h:port/x", "secret", "host=h password=secret port=secret"} {
-		if _, err := parse(dsn); err == nil || strings.Contains(err.Error(), "secret") {
+		if _, err := parseDSN(dsn); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: %v", dsn, err)
 		}
 	}

@@ -56,7 +56,7 @@ func readSource(path string) (source, error) {
 
 // config parses the connection string. The CA bundle applies if sslmode verifies the server and sslrootcert is unset.
 func (s source) config() (*pgxpool.Config, error) {
-	cfg, err := parse(s.dsn)
+	cfg, err := parseDSN(s.dsn)
 	if err != nil || s.ca == "" {
 		return cfg, err
 	}

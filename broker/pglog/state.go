@@ -24,9 +24,9 @@ const stateSchemaVersion = 4
 
 // stateStore implements shardstate.SharedStore. It caches the state and reads only the entries that have changed since.
 type stateStore struct {
-	l      *Log
-	cached atomic.Pointer[shardstate.View]
-	turn   share // limits Transact to one connection
+	l            *Log
+	cached       atomic.Pointer[shardstate.View]
+	transactSlot share // limits Transact to one connection
 
 	deriving sync.Mutex // serializes shardstate batches
 
@@ -56,10 +56,10 @@ func (s *stateStore) ReadState(ctx context.Context) (view shardstate.View, err e
 	p := s.l.db.pool.Load()
 	ctx, cancel := context.WithTimeout(ctx, s.l.db.cfg.StatementTimeout)
 	defer cancel()
-	if err := p.history.enter(ctx); err != nil {
+	if err := p.history.acquire(ctx); err != nil {
 		return view, err
 	}
-	defer p.history.leave()
+	defer p.history.release()
 	err = p.AcquireFunc(ctx, func(c *pgxpool.Conn) (err error) {
 		view, _, err = s.load(ctx, c, s.RecentState().State)
 		return err
@@ -68,11 +68,11 @@ func (s *stateStore) ReadState(ctx context.Context) (view shardstate.View, err e
 }
 
 func (s *stateStore) usable() error {
-	if s.l.over() {
+	if s.l.closing() {
 		return stateClosed()
 	}
-	if err := s.l.unfit(); err != nil {
-		return refused(err)
+	if err := s.l.writeError(); err != nil {
+		return publishError(err)
 	}
 	if s.l.db.pool.Load().version.Load() < stateSchemaVersion {
 		return stateDisabled("consumer groups and commits require a newer database schema: run 'felix postgres migrate'", nil)
@@ -98,10 +98,10 @@ func (s *stateStore) clientError(err error) error {
 		return stateDisabled("consumer groups and commits require the database role felix_owner", err)
 	case errors.Is(err, context.Canceled):
 		return err
-	case !ours(err):
-		s.l.db.suspect()
+	case !isRequestError(err):
+		s.l.db.reportFailure()
 	}
-	return refused(err)
+	return publishError(err)
 }
 
 // load brings base up to date, and returns the database's time.
@@ -163,8 +163,8 @@ func (d *database) refreshStates(ctx context.Context) {
 			if l.Shard() == nil {
 				continue
 			}
-			if _, err := l.state.ReadState(ctx); mayNot(err) {
-				wait = retainSeldom * retainEvery
+			if _, err := l.state.ReadState(ctx); isWriteDenied(err) {
+				wait = retainIdleFactor * retainEvery
 				break
 			}
 		}
@@ -177,7 +177,7 @@ func (l *Log) DeleteState(ctx context.Context) {
 	if err == nil && p.version.Load() >= stateSchemaVersion {
 		_, err = p.Exec(ctx, "SELECT felix.delete_state($1, $2)", l.id.Load(), l.state.scope())
 	}
-	if err != nil && !mayNot(err) {
+	if err != nil && !isWriteDenied(err) {
 		l.log.Warn("failed to delete the stream's state from the database", slog.Any("error", err))
 	}
 }

@@ -83,10 +83,10 @@ func (s *stateStore) runPending() {
 }
 
 func (s *stateStore) Transact(ctx context.Context, decide func(shardstate.View, time.Time) *shardstate.Command) error {
-	if err := s.turn.enter(ctx); err != nil {
-		return refused(fmt.Errorf("%w (%w)", errBusy, err))
+	if err := s.transactSlot.acquire(ctx); err != nil {
+		return publishError(fmt.Errorf("%w (%w)", errBusy, err))
 	}
-	defer s.turn.leave()
+	defer s.transactSlot.release()
 	outcomes, err := s.transact(ctx, false, func(view shardstate.View, now time.Time) []submission {
 		if c := decide(view, now); c != nil {
 			return []submission{{Command: *c}}

@@ -32,9 +32,9 @@ func Find() (string, error) {
 		if dir == "" {
 			continue
 		}
-		_, one := os.Stat(filepath.Join(dir, "initdb"))     //nolint:gosec // the local user chooses the directory
-		_, other := os.Stat(filepath.Join(dir, "postgres")) //nolint:gosec // the local user chooses the directory
-		if one == nil && other == nil {
+		_, initdbErr := os.Stat(filepath.Join(dir, "initdb"))     //nolint:gosec // the local user chooses the directory
+		_, postgresErr := os.Stat(filepath.Join(dir, "postgres")) //nolint:gosec // the local user chooses the directory
+		if initdbErr == nil && postgresErr == nil {
 			return dir, nil
 		}
 	}

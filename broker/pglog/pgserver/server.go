@@ -23,10 +23,10 @@ import (
 type Server struct {
 	bin, dir, password string
 	port               int
-	as                 *as
+	account            *account
 	settings           []string
 	cmd                *exec.Cmd
-	gone               chan struct{}
+	exited             chan struct{}
 }
 
 // Start initializes a database in dir, which must exist and be empty, and starts the server. Each setting is a
@@ -37,7 +37,7 @@ func Start(ctx context.Context, dir string, settings ...string) (*Server, error)
 		return nil, err
 	}
 	s := &Server{bin: bin, dir: dir, password: rand.Text(), settings: settings}
-	if s.as, err = whom(); err != nil {
+	if s.account, err = findAccount(); err != nil {
 		return nil, err
 	}
 	if err := s.init(ctx); err != nil {
@@ -51,14 +51,14 @@ func Start(ctx context.Context, dir string, settings ...string) (*Server, error)
 
 // init runs initdb.
 func (s *Server) init(ctx context.Context) error {
-	if err := s.as.give(s.dir); err != nil {
+	if err := s.account.chown(s.dir); err != nil {
 		return err
 	}
 	file := filepath.Join(s.dir, "password")
 	if err := os.WriteFile(file, []byte(s.password), 0o600); err != nil {
 		return fmt.Errorf("pgserver: %w", err)
 	}
-	if err := s.as.give(file); err != nil {
+	if err := s.account.chown(file); err != nil {
 		return err
 	}
 	return s.command(ctx, "initdb", "-D", s.data(), "-U", "postgres", "-A", "scram-sha-256", "--pwfile", file, "-E", "UTF8", "--locale=C", "--no-sync")
@@ -68,7 +68,7 @@ func (s *Server) init(ctx context.Context) error {
 func (s *Server) command(ctx context.Context, name string, args ...string) error {
 	c := exec.CommandContext(ctx, filepath.Join(s.bin, name), args...) //nolint:gosec // a program of PostgreSQL, found by Find
 	c.Dir = s.dir
-	s.as.apply(c)
+	s.account.apply(c)
 	if out, err := c.CombinedOutput(); err != nil {
 		return fmt.Errorf("pgserver: %s: %w: %s", name, err, strings.TrimSpace(string(out)))
 	}
@@ -90,15 +90,15 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	c := exec.Command(filepath.Join(s.bin, "postgres"), args...) //nolint:gosec,noctx // the server runs until Stop
 	c.Dir, c.Stdout, c.Stderr = s.dir, out, out
-	s.as.apply(c)
+	s.account.apply(c)
 	if err := c.Start(); err != nil {
 		return fmt.Errorf("pgserver: %w", err)
 	}
-	gone := make(chan struct{})
-	s.cmd, s.gone = c, gone
+	exited := make(chan struct{})
+	s.cmd, s.exited = c, exited
 	go func() {
 		_ = c.Wait() // the server's log records why it exited
-		close(gone)
+		close(exited)
 	}()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -108,7 +108,7 @@ func (s *Server) Run(ctx context.Context) error {
 			return conn.Close(ctx)
 		}
 		select {
-		case <-gone:
+		case <-exited:
 			return errors.New("pgserver: postgres exited: " + s.Log())
 		case <-ctx.Done():
 			return errors.Join(fmt.Errorf("pgserver: postgres is not accepting connections: %w", err), s.Kill())
@@ -145,8 +145,8 @@ func (s *Server) PID() int { return s.cmd.Process.Pid }
 
 // Clone starts a streaming read-only replica of s in dir.
 func (s *Server) Clone(ctx context.Context, dir string) (*Server, error) {
-	c := &Server{bin: s.bin, dir: dir, password: s.password, as: s.as, settings: s.settings}
-	if err := c.as.give(dir); err != nil {
+	c := &Server{bin: s.bin, dir: dir, password: s.password, account: s.account, settings: s.settings}
+	if err := c.account.chown(dir); err != nil {
 		return nil, err
 	}
 	if err := c.command(ctx, "pg_basebackup", "-d", s.DSN(), "-D", c.data(), "-R", "-X", "stream", "-c", "fast", "--no-sync"); err != nil {
@@ -160,30 +160,30 @@ func (s *Server) Clone(ctx context.Context, dir string) (*Server, error) {
 }
 
 // Stop performs a fast shutdown. Committed data is available after the next Run.
-func (s *Server) Stop() error { return s.end(syscall.SIGINT) }
+func (s *Server) Stop() error { return s.shutdown(syscall.SIGINT) }
 
 // Kill performs an immediate shutdown, which simulates a crash.
-func (s *Server) Kill() error { return s.end(syscall.SIGQUIT) }
+func (s *Server) Kill() error { return s.shutdown(syscall.SIGQUIT) }
 
-func (s *Server) end(how syscall.Signal) error {
+func (s *Server) shutdown(signal syscall.Signal) error {
 	if s.cmd == nil {
 		return nil
 	}
 	select {
-	case <-s.gone:
+	case <-s.exited:
 		return nil
 	default:
 	}
-	if err := s.cmd.Process.Signal(how); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := s.cmd.Process.Signal(signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("pgserver: %w", err)
 	}
 	select {
-	case <-s.gone:
+	case <-s.exited:
 		return nil
 	case <-time.After(20 * time.Second):
 	}
 	err := syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL)
-	<-s.gone
+	<-s.exited
 	return err
 }
 

@@ -13,10 +13,10 @@ import (
 )
 
 // account is the user that runs the PostgreSQL programs. A nil account is the current user.
-type as struct{ uid, gid uint32 }
+type account struct{ uid, gid uint32 }
 
 // findAccount returns an unprivileged account if the process runs as root, and nil otherwise.
-func whom() (*as, error) {
+func findAccount() (*account, error) {
 	if os.Getuid() != 0 {
 		return nil, nil //nolint:nilnil // nil selects the current user
 	}
@@ -28,14 +28,14 @@ func whom() (*as, error) {
 		uid, err := strconv.ParseUint(u.Uid, 10, 32)
 		gid, gerr := strconv.ParseUint(u.Gid, 10, 32)
 		if err == nil && gerr == nil {
-			return &as{uint32(uid), uint32(gid)}, nil
+			return &account{uint32(uid), uint32(gid)}, nil
 		}
 	}
 	return nil, errors.New("pgserver: PostgreSQL cannot run as root, and neither user 'postgres' nor user 'nobody' exists")
 }
 
 // apply configures a command to run as the account, in its own process group.
-func (a *as) apply(c *exec.Cmd) {
+func (a *account) apply(c *exec.Cmd) {
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if a != nil {
 		c.SysProcAttr.Credential = &syscall.Credential{Uid: a.uid, Gid: a.gid}
@@ -43,7 +43,7 @@ func (a *as) apply(c *exec.Cmd) {
 }
 
 // chown transfers ownership of path to the account.
-func (a *as) give(path string) error {
+func (a *account) chown(path string) error {
 	if a == nil {
 		return nil
 	}

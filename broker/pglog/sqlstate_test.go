@@ -36,10 +36,10 @@ func TestRefused(t *testing.T) {
 		{fmt.Errorf("%w: %w", errBusy, context.DeadlineExceeded), wire.RetryAfter, wire.CodeOverloaded},
 		{&SchemaError{Want: 1}, wire.RetryAfter, wire.CodeShardUnavailable},
 		{&WentBackError{}, wire.RetryAfter, wire.CodeShardUnavailable},
-		{fmt.Errorf("%w: %w", errUnreached, pg("57P03")), wire.RetryAfter, wire.CodeShardUnavailable},
-		{fmt.Errorf("%w: %w", errUnreached, pg("28P01")), wire.RetryAfter, wire.CodeShardUnavailable},
+		{fmt.Errorf("%w: %w", errUnavailable, pg("57P03")), wire.RetryAfter, wire.CodeShardUnavailable},
+		{fmt.Errorf("%w: %w", errUnavailable, pg("28P01")), wire.RetryAfter, wire.CodeShardUnavailable},
 	} {
-		got := refused(c.err)
+		got := publishError(c.err)
 		if got.Retry != c.retry || got.Code != c.code || errors.Is(got, stream.ErrOutcomeUnknown) != (c.retry == wire.RetryOutcomeUnknown) || !errors.Is(got, c.err) {
 			t.Errorf("%v: %v", c.err, got)
 		}

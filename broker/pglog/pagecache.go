@@ -9,7 +9,7 @@ import (
 
 // pageCache caches recently loaded history pages, so that subscribers at the same offsets share one query. Pages
 // contain only committed records and never change.
-type cache struct {
+type pageCache struct {
 	limit int64
 	loads singleflight.Group
 
@@ -24,11 +24,13 @@ type pageKey struct {
 	from uint64
 }
 
-func newCache(limit int64) *cache { return &cache{limit: limit, pages: make(map[pageKey]*page)} }
+func newPageCache(limit int64) *pageCache {
+	return &pageCache{limit: limit, pages: make(map[pageKey]*page)}
+}
 
 // get returns a page that contains offset at, which must be below limit. Pages start at multiples of pageRows, so that
 // subscribers with different start offsets share them.
-func (c *cache) get(l *Log, at, limit uint64, load func(from, below uint64) (*page, error)) (*page, error) {
+func (c *pageCache) get(l *Log, at, limit uint64, load func(from, below uint64) (*page, error)) (*page, error) {
 	aligned := at - at%pageRows
 	for _, from := range []uint64{aligned, at} {
 		if p := c.find(pageKey{l, from}, at); p != nil {
@@ -45,7 +47,7 @@ func (c *cache) get(l *Log, at, limit uint64, load func(from, below uint64) (*pa
 	}
 }
 
-func (c *cache) find(k pageKey, at uint64) *page {
+func (c *pageCache) find(k pageKey, at uint64) *page {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.pages[k]; p != nil && p.to > at {
@@ -54,12 +56,12 @@ func (c *cache) find(k pageKey, at uint64) *page {
 	return nil
 }
 
-func (c *cache) load(l *Log, from, below uint64, load func(from, below uint64) (*page, error)) (*page, error) {
+func (c *pageCache) load(l *Log, from, below uint64, load func(from, below uint64) (*page, error)) (*page, error) {
 	key := strconv.FormatUint(from, 10) + "/" + strconv.FormatUint(below, 10) + "/" + l.cfg.Stream
 	v, err, _ := c.loads.Do(key, func() (any, error) {
 		p, err := load(from, below)
 		if err == nil && p.to > from {
-			c.keep(pageKey{l, from}, p)
+			c.put(pageKey{l, from}, p)
 		}
 		return p, err
 	})
@@ -67,11 +69,11 @@ func (c *cache) load(l *Log, from, below uint64, load func(from, below uint64) (
 	return p, err
 }
 
-func (c *cache) keep(k pageKey, p *page) {
+func (c *pageCache) put(k pageKey, p *page) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if have := c.pages[k]; have != nil {
-		c.bytes -= have.size
+	if current := c.pages[k]; current != nil {
+		c.bytes -= current.size
 	} else {
 		c.order = append(c.order, k)
 	}
@@ -85,7 +87,7 @@ func (c *cache) keep(k pageKey, p *page) {
 }
 
 // evict removes all pages of a stream.
-func (c *cache) forget(l *Log) {
+func (c *pageCache) evict(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kept := c.order[:0]

@@ -26,13 +26,13 @@ func jittered(d time.Duration, jitter func() float64) time.Duration {
 }
 
 // sleep waits until d has passed, wakeup is signaled or ctx ends. It reports whether ctx ended.
-func sleep(ctx context.Context, d time.Duration, kick <-chan struct{}) (over bool) {
+func sleep(ctx context.Context, d time.Duration, wakeup <-chan struct{}) (canceled bool) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-ctx.Done():
 		return true
-	case <-kick:
+	case <-wakeup:
 	case <-t.C:
 	}
 	return false

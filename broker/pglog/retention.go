@@ -13,35 +13,35 @@ const (
 	retainRows = 1000
 	// retainIdleFactor multiplies the interval if the broker may not write, or if the stream has no retention limits
 	// and only producer state can expire.
-	retainSeldom = 20
+	retainIdleFactor = 20
 )
 
 // retain applies the retention limits periodically until ctx ends.
 func (l *Log) retain(ctx context.Context) {
-	every := min(retainEvery, 6*l.db.cfg.PollInterval)
-	said := false
-	wait := every
+	interval := min(retainEvery, 6*l.db.cfg.PollInterval)
+	warned := false
+	wait := interval
 	for !sleep(ctx, jittered(wait, l.db.cfg.Jitter), l.retainNow) {
 		limits := l.settings.Load()
-		wait = every
+		wait = interval
 		if limits.MaxBytes == 0 && limits.MaxAge == 0 {
-			wait *= retainSeldom
+			wait *= retainIdleFactor
 		}
 		err := l.trimAll(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		switch {
-		case mayNot(err): // keep trying, because a replica can be promoted and a role can gain privileges
-			wait = every * retainSeldom
-			if !said && (limits.MaxBytes != 0 || limits.MaxAge != 0) {
+		case isWriteDenied(err): // keep trying, because a replica can be promoted and a role can gain privileges
+			wait = interval * retainIdleFactor
+			if !warned && (limits.MaxBytes != 0 || limits.MaxAge != 0) {
 				l.log.Warn("skipping retention: the broker's role is not felix_owner, or the database is a replica", slog.Any("error", err))
 			}
-			said = true
+			warned = true
 		case err != nil:
 			l.log.Warn("failed to remove expired records", slog.Any("error", err))
 		default:
-			said = false
+			warned = false
 		}
 	}
 }
@@ -51,7 +51,7 @@ func (l *Log) retain(ctx context.Context) {
 func (l *Log) trimAll(ctx context.Context) error {
 	for {
 		p, err := l.db.ready()
-		if err != nil || l.shard.Load() == nil || l.unfit() != nil { // never trim a log that may have been replaced
+		if err != nil || l.shard.Load() == nil || l.writeError() != nil { // never trim a log that may have been replaced
 			return nil //nolint:nilerr // the health check reports the error
 		}
 		n, err := l.trim(ctx, p)
@@ -71,10 +71,10 @@ func (l *Log) trimAll(ctx context.Context) error {
 func (l *Log) trim(ctx context.Context, p *pool) (n int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
 	defer cancel()
-	if err := p.upkeep.enter(ctx); err != nil {
+	if err := p.retention.acquire(ctx); err != nil {
 		return 0, err
 	}
-	defer p.upkeep.leave()
+	defer p.retention.release()
 	limits := l.settings.Load()
 	var maxBytes *int64
 	var maxAge *time.Duration

@@ -34,25 +34,25 @@ func stateOf(err error) string {
 }
 
 // isWriteDenied reports whether the role lacks a privilege or the server is read-only.
-func mayNot(err error) bool {
+func isWriteDenied(err error) bool {
 	return slices.Contains([]string{stateForbidden, stateReadOnly}, stateOf(err))
 }
 
 // isRequestError reports whether err concerns one request and does not suggest that the database is unhealthy.
-func ours(err error) bool {
+func isRequestError(err error) bool {
 	s := stateOf(err)
-	return mayNot(err) || strings.HasPrefix(s, "UF") || s == stateCancelled || s == stateLock || errors.Is(err, errBusy)
+	return isWriteDenied(err) || strings.HasPrefix(s, "UF") || s == stateCancelled || s == stateLock || errors.Is(err, errBusy)
 }
 
 // publishError converts err to the error that the publisher receives. The outcome is unknown only if the statement may
 // have been committed, which is not the case when the server rejected it.
-func refused(err error) *stream.Error {
+func publishError(err error) *stream.Error {
 	out := &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "postgres", Err: err}
 	state := stateOf(err)
 	switch {
 	case errors.Is(err, errBusy):
 		out.Code, out.Message = wire.CodeOverloaded, "timed out behind publishes to other streams that are locked by long transactions; nothing was written"
-	case untouched(err):
+	case nothingSent(err):
 		out.Code, out.Message = wire.CodeShardUnavailable, "the database is unavailable; nothing was written"
 	case state == stateReadOnly:
 		out.Message = "the database is read-only, as during a failover; nothing was written"
@@ -67,7 +67,7 @@ func refused(err error) *stream.Error {
 	case state == stateCancelled, state == stateLock:
 		out.Code = wire.CodeOverloaded
 		out.Message = "timed out waiting for another transaction's lock on the stream; nothing was written"
-	case state != "" && !fatal(err):
+	case state != "" && !isConnectionFatal(err):
 		out.Message = fmt.Sprintf("the database rejected the publish (%s); nothing was written", state)
 	case state == "" && pgconn.SafeToRetry(err):
 		out.Code, out.Message = wire.CodeShardUnavailable, "the database is unavailable; nothing was written"
@@ -80,14 +80,14 @@ func refused(err error) *stream.Error {
 }
 
 // isConnectionFatal reports whether the server terminated the connection, which can happen after a commit.
-func fatal(err error) bool {
+func isConnectionFatal(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && (e.SeverityUnlocalized != "ERROR" && e.SeverityUnlocalized != "" || strings.HasPrefix(e.Code, "57P") || strings.HasPrefix(e.Code, "08"))
 }
 
 // nothingSent reports whether err occurred before the statement was sent.
-func untouched(err error) bool {
+func nothingSent(err error) bool {
 	_, schema := errors.AsType[*SchemaError](err)
 	_, connect := errors.AsType[*pgconn.ConnectError](err)
-	return schema || connect || lasting(err) || errors.Is(err, errNotYet) || errors.Is(err, ErrDSN) || errors.Is(err, errUnreached)
+	return schema || connect || isPersistent(err) || errors.Is(err, errNotConnected) || errors.Is(err, ErrDSN) || errors.Is(err, errUnavailable)
 }
