@@ -9,18 +9,17 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// TokenAuthorizer is an Authorizer over tokens.
+// TokenAuthorizer implements Authorizer with an auth.TokenVerifier.
 type TokenAuthorizer struct {
-	// Verifier checks the tokens. The audiences of an auth.Verifier should be
-	// auth.AudienceBroker and auth.AudienceControlPlane.
+	// Verifier verifies the tokens. An auth.Verifier should accept the audiences auth.AudienceBroker and
+	// auth.AudienceControlPlane.
 	Verifier auth.TokenVerifier
-	// SystemTenant is a tenant whose tokens are not confined to its own streams:
-	// their permissions alone say how far they reach. It is for an operator that
-	// looks after all tenants. Empty: there is none.
+	// SystemTenant, if set, is a tenant whose tokens may have permissions on the streams of any tenant. It is intended
+	// for administrators.
 	SystemTenant string
 }
 
-// Authorize verifies the token with the keys of the tenant that it names.
+// Authorize verifies the token with the keys of the tenant that it claims.
 func (a TokenAuthorizer) Authorize(ctx context.Context, token string) (Principal, error) {
 	p, err := a.Verifier.VerifyBearer(ctx, token)
 	if err != nil {
@@ -34,7 +33,7 @@ type tokenPrincipal struct {
 	everywhere bool
 }
 
-// ID is "tenant/subject", or the subject of a token that names no tenant.
+// ID returns "tenant/subject", or only the subject if the token has no tenant.
 func (t tokenPrincipal) ID() string {
 	if t.p.Tenant == "" {
 		return t.p.Subject
@@ -42,7 +41,7 @@ func (t tokenPrincipal) ID() string {
 	return t.p.Tenant + "/" + t.p.Subject
 }
 
-// Allows checks the tenant, unless it is the system's, and the permission.
+// Allows checks the permission and, except for the system tenant, that the stream belongs to the caller's tenant.
 func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) (bool, error) {
 	action = actionOn(s, action)
 	if t.everywhere && s.IsCache() {
@@ -55,7 +54,7 @@ func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) 
 	return d.Allowed, err
 }
 
-// AllowsEach is Allows for many streams at once.
+// AllowsEach returns the result of Allows for each name.
 func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, names []Name) ([]bool, error) {
 	if !t.p.Judged() {
 		return eachOf(ctx, t, action, names)
@@ -85,7 +84,7 @@ func (n Name) authStream() auth.Stream {
 	return auth.Stream{Tenant: n.Tenant, Namespace: n.Namespace, Name: n.CatalogName().Base()}
 }
 
-// authenticated runs next for the operator, and for callers with a good token.
+// authenticated calls next if the request has the operator's certificate or a valid token.
 func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if byCertificate(r) {
@@ -121,7 +120,7 @@ func unauthenticated(message string) *Error {
 	return &Error{Status: http.StatusUnauthorized, Code: CodeUnauthenticated, Message: message, Retry: RetryFatal}
 }
 
-// mayRead reports whether a stream is to be shown.
+// mayRead reports whether the caller may view a stream.
 func mayRead(ctx context.Context, p Principal, n Name) (bool, error) {
 	may, err := p.Allows(ctx, auth.StreamManage, n)
 	if err != nil || may {
@@ -130,12 +129,12 @@ func mayRead(ctx context.Context, p Principal, n Name) (bool, error) {
 	return p.Allows(ctx, auth.StreamSubscribe, n)
 }
 
-// manyPrincipal is a Principal that is quicker to ask for many streams at once.
+// batchPrincipal is a Principal that can authorize many streams more efficiently in one call.
 type manyPrincipal interface {
 	AllowsEach(ctx context.Context, action auth.Action, names []Name) ([]bool, error)
 }
 
-// allowsEach reports for each of the streams whether the caller may do something with it.
+// allowsEach reports for each stream whether the caller may perform action on it.
 func allowsEach(ctx context.Context, p Principal, action auth.Action, names []Name) ([]bool, error) {
 	if m, ok := p.(manyPrincipal); ok {
 		return m.AllowsEach(ctx, action, names)
@@ -154,7 +153,7 @@ func eachOf(ctx context.Context, p Principal, action auth.Action, names []Name) 
 	return may, nil
 }
 
-// mayReadEach is mayRead for many streams at once.
+// mayReadEach returns the result of mayRead for each name.
 func mayReadEach(ctx context.Context, p Principal, names []Name) ([]bool, error) {
 	may, err := allowsEach(ctx, p, auth.StreamManage, names)
 	if err != nil {
@@ -199,8 +198,8 @@ func requireManage(ctx context.Context, p Principal, n Name) error {
 	return nil
 }
 
-// requireOwning decides on the permission to say whose a stream is: permissions in Kubernetes are looked up on its owner,
-// so that whoever names one decides who may publish and read. To manage a stream is not enough for that.
+// requireSetOwner checks the permission to set a stream's owner. Kubernetes permissions are checked on the owner, so
+// setting it controls who may publish and subscribe. Permission to manage the stream is therefore not sufficient.
 func requireOwning(ctx context.Context, p Principal) error {
 	return requireClusterChange(ctx, p, "setting a stream's owner")
 }

@@ -15,18 +15,17 @@ import (
 
 // Client calls a broker's admin API. Its fields must not change while it is in use.
 type Client struct {
-	// BaseURL is scheme, host and port: "https://felix-0.felix:8443".
+	// BaseURL is the scheme, host and port, such as "https://felix-0.felix:8443".
 	BaseURL string
-	// Token is the bearer token. Readiness and liveness need none.
+	// Token is the bearer token. Readiness and Live do not need one.
 	Token string
-	// TokenSource is asked for the token of each request instead, if it is set. It may be
-	// called by several goroutines at once.
+	// TokenSource, if set, replaces Token and is called for each request. It must be safe for concurrent use.
 	TokenSource func() (string, error)
-	// HTTP does the requests. Nil: http.DefaultClient; contexts bound the time.
+	// HTTP sends the requests. Defaults to http.DefaultClient, which has no timeout other than the context's.
 	HTTP *http.Client
 }
 
-// maxAnswer bounds what is read of an answer.
+// maxResponseBytes limits how much of a response body is read.
 const maxAnswer = 64 << 20
 
 // CreateStream creates a stream. It is idempotent for the same request id or settings.
@@ -42,8 +41,7 @@ func (c *Client) Stream(ctx context.Context, name Name) (Stream, error) {
 	return st, err
 }
 
-// Streams returns all streams that the token's owner may see, or those of one
-// tenant, or of one namespace.
+// Streams returns the streams that the caller may see. An empty tenant or namespace matches all.
 func (c *Client) Streams(ctx context.Context, tenant, namespace string) ([]Stream, error) {
 	var all []Stream
 	q := url.Values{}
@@ -87,12 +85,12 @@ func (c *Client) DeleteStreamIf(ctx context.Context, name Name, only StreamCondi
 	return err
 }
 
-// SubscriptionQuery chooses and orders subscriptions. Zero: all that the token's
-// owner may see, by id.
+// SubscriptionQuery filters and orders subscriptions. The zero value selects all that the caller may see, ordered by
+// ID.
 type SubscriptionQuery struct {
-	Stream Name   // zero: of all streams
-	Sort   string // SortID, SortLag, SortDropped
-	Limit  int    // 0: as many as the broker gives
+	Stream Name   // zero selects all streams
+	Sort   string // SortID, SortLag or SortDropped
+	Limit  int    // 0 selects the broker's maximum
 	// Cluster includes the subscriptions on the other brokers of a cluster.
 	Cluster bool
 }
@@ -123,15 +121,14 @@ func (c *Client) EndSubscription(ctx context.Context, id uint64) error {
 	return err
 }
 
-// Readiness returns what readiness depends on. A broker that is not ready is not
-// an error.
+// Readiness returns the results of the readiness checks. It does not return an error for a broker that is not ready.
 func (c *Client) Readiness(ctx context.Context) (Readiness, error) {
 	var out Readiness
 	err := c.health(ctx, "/readyz", &out)
 	return out, err
 }
 
-// Live returns an error when the broker does not answer or should be restarted.
+// Live returns an error if the broker does not respond or should be restarted.
 func (c *Client) Live(ctx context.Context) error {
 	var check Check
 	if err := c.health(ctx, "/healthz", &check); err != nil {
@@ -143,7 +140,7 @@ func (c *Client) Live(ctx context.Context) error {
 	return nil
 }
 
-// health reads an answer that has the same form whether it is good or bad news.
+// health requests a probe endpoint, whose body has the same form for status 200 and 503.
 func (c *Client) health(ctx context.Context, path string, out any) error {
 	resp, err := c.send(ctx, http.MethodGet, path, nil, nil)
 	if err != nil {
@@ -160,7 +157,7 @@ func streamPath(n Name) string {
 	return "/v1/streams/" + url.PathEscape(n.Tenant) + "/" + url.PathEscape(n.Namespace) + "/" + url.PathEscape(n.Stream)
 }
 
-// do sends a request and reads the answer into out, unless it is nil.
+// do sends a request and decodes the response into out, unless out is nil.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, in, out any) (status int, err error) {
 	resp, err := c.send(ctx, method, path, q, in)
 	if err != nil {
@@ -226,8 +223,7 @@ func readAnswer(resp *http.Response, out any) error {
 	return nil
 }
 
-// answerError reads the error that a broker sent. What is not in our form came
-// from something in between.
+// responseError decodes an error response. A body that is not an Error is assumed to come from a proxy.
 func answerError(resp *http.Response) error {
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	e := &Error{}

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Cluster is the broker's cluster. An error may be an *Error or anything else,
-// which is reported as internal.
+// Cluster manages the broker's cluster. Its methods may return an *Error. Unrecognized errors are reported as internal.
 type Cluster interface {
 	ClusterStatus(ctx context.Context) (ClusterStatus, error)
 	// SetDraining starts or cancels a drain. It returns when the change is committed.

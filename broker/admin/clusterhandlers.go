@@ -25,17 +25,17 @@ type SetClusterRequest struct {
 	ClusterChange
 }
 
-// clusterResource is what permissions on the cluster are about.
+// clusterResource is the resource name in cluster permissions.
 const clusterResource = "cluster"
 
-// clusterPrincipal is a Principal that may look at the cluster or change it. Who
-// is none may do neither.
+// clusterPrincipal is a Principal that can have permission to view or change the cluster. Other principals have
+// neither.
 type clusterPrincipal interface {
 	AllowsCluster(ctx context.Context, change bool) (bool, error)
 }
 
-// AllowsCluster is for the system's tenant: tenant.manage on "cluster" changes it,
-// stream.manage on it is enough to look. Who is judged needs what the judge says.
+// AllowsCluster defers to the principal's auth.Judge if it has one. Otherwise it requires a token of the system tenant.
+// tenant.manage on "cluster" allows changes, and stream.manage on "cluster" allows viewing.
 func (t tokenPrincipal) AllowsCluster(ctx context.Context, change bool) (bool, error) {
 	if t.p.Judged() {
 		d, err := t.p.DecideCluster(ctx, change)
@@ -89,7 +89,6 @@ func (s *Server) clusterRoutes(mux router) {
 	}))
 }
 
-// clusterStatus shows the cluster.
 func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request, p Principal) error {
 	if err := s.requireCluster(r.Context(), p, false); err != nil {
 		return err
@@ -102,7 +101,6 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request, p Princip
 	return nil
 }
 
-// setCluster changes settings of the cluster.
 func (s *Server) setCluster(w http.ResponseWriter, r *http.Request, p Principal) error {
 	if err := s.requireCluster(r.Context(), p, true); err != nil {
 		return err
@@ -127,7 +125,7 @@ func (s *Server) setCluster(w http.ResponseWriter, r *http.Request, p Principal)
 	return nil
 }
 
-// changeCluster reads the body, has it done, and says so without words.
+// changeCluster returns a handler that authorizes a cluster operation, runs do, logs the result and responds with 204.
 func (s *Server) changeCluster(do func(*http.Request, *ClusterRequest) error) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		if err := s.requireCluster(r.Context(), p, true); err != nil {

@@ -7,18 +7,18 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// CatalogName is the name as the catalog has it.
+// CatalogName converts n to its catalog form.
 func (n Name) CatalogName() catalog.Name {
 	return catalog.Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}
 }
 
-// nameOf is a catalog's name as it travels.
+// nameOf converts a catalog name to its API form.
 func nameOf(n catalog.Name) Name {
 	return Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}
 }
 
-// CatalogSpec reads the settings; the error is an *Error. It checks only what
-// has no form in the catalog: the catalog validates the rest.
+// CatalogSpec converts s to its catalog form. It returns an *Error for a value that the catalog cannot represent, and
+// leaves all other validation to the catalog.
 func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 	out := catalog.StreamSpec{
 		Name: s.CatalogName(), Shards: s.Shards, Durability: catalog.Durability(s.Durability),
@@ -35,10 +35,10 @@ func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 	return out, nil
 }
 
-// CatalogOwner is the owner as the catalog has it.
+// CatalogOwner converts o to its catalog form.
 func (o Owner) CatalogOwner() catalog.Owner { return catalog.Owner(o) }
 
-// CatalogCondition is the condition as the catalog has it.
+// CatalogCondition converts c to its catalog form.
 func (c StreamCondition) CatalogCondition() catalog.Condition {
 	out := catalog.Condition{Incarnation: c.Incarnation}
 	if c.Owner != nil {
@@ -64,7 +64,7 @@ func (s *Shard) SetPlace(p catalog.ShardPlace) {
 	s.Group, s.Owner, s.Moving = p.Group, p.Owner, p.Moving
 }
 
-// CatalogChange is the change as the catalog has it.
+// CatalogChange converts c to its catalog form.
 func (c StreamChange) CatalogChange() catalog.Change {
 	out := catalog.Change{Shards: c.Shards, TailBytes: c.TailBytes, Cache: (*catalog.CacheLimits)(c.Cache), If: c.If.CatalogCondition()}
 	if c.Owner != nil {
@@ -95,7 +95,7 @@ func catalogCompression(c string) catalog.Compression {
 	return catalog.Compression(c)
 }
 
-// DropOldest is a Retention's OnFull that is the same as none: brokers leave it out.
+// DropOldest is the default of Retention.OnFull. Brokers omit it from responses.
 const DropOldest = "DropOldest"
 
 func (r Retention) catalog() catalog.Retention {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// maxFileName is how long a file's name may be, and the key of a Kubernetes Secret.
+// maxFileName is the maximum length of a Kubernetes Secret key, which is also a valid file name length.
 const maxFileName = 253
 
 // FlatDSNFile returns the name of a tenant's DSN file in a shared directory: TENANT.NAME.

@@ -15,13 +15,13 @@ import (
 // Code identifies the kind of error. Most codes are shared with the wire protocol.
 type Code string
 
-// Codes.
+// Error codes.
 const (
 	CodeUnauthenticated  Code = "unauthenticated"
 	CodeForbidden        Code = "forbidden"
 	CodeNotFound         Code = "not_found"
 	CodeInvalidRequest   Code = "invalid_request"
-	CodeAlreadyExists    Code = "already_exists" // with other settings
+	CodeAlreadyExists    Code = "already_exists" // the name exists with different settings
 	CodeConflict         Code = "conflict"       // the owner or incarnation does not match
 	CodeLimitExceeded    Code = "limit_exceeded"
 	CodeOverloaded       Code = "overloaded"
@@ -38,10 +38,10 @@ type Retry string
 
 // Retry classes.
 const (
-	RetryNow            Retry = "retry"           // nothing was changed, ask again
-	RetryAfter          Retry = "retry_after"     // nothing was changed, wait first
-	RetryOutcomeUnknown Retry = "outcome_unknown" // may have been done
-	RetryFatal          Retry = "fatal"           // will fail again
+	RetryNow            Retry = "retry"           // nothing was changed; retry immediately
+	RetryAfter          Retry = "retry_after"     // nothing was changed; retry after a delay
+	RetryOutcomeUnknown Retry = "outcome_unknown" // the request may have been applied
+	RetryFatal          Retry = "fatal"           // a retry would fail again
 )
 
 // Detail is additional information about an error.
@@ -66,17 +66,16 @@ type Error struct {
 	Detail *Detail `json:"detail,omitempty"`
 }
 
-// Error is the code and the message.
+// Error returns the code and the message.
 func (e *Error) Error() string { return fmt.Sprintf("admin: %s: %s", e.Code, e.Message) }
 
-// Is makes errors with the same code match, so that errors.Is(err,
-// &Error{Code: CodeNotFound}) works.
+// Is matches a target with the same code and no message, as in errors.Is(err, &Error{Code: CodeNotFound}).
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code && t.Message == ""
 }
 
-// status is the usual HTTP status of a code.
+// status returns the default HTTP status for the code.
 func (c Code) status() int {
 	switch c {
 	case CodeUnauthenticated:
@@ -110,11 +109,10 @@ func notFound(format string, args ...any) *Error {
 	return &Error{Code: CodeNotFound, Retry: RetryFatal, Message: fmt.Sprintf(format, args...)}
 }
 
-// diskRetryMS is how long a caller should leave a disk alone that has refused.
+// diskRetryMS is the suggested retry delay after a failed disk write.
 const diskRetryMS = 5000
 
-// toError finds the form in which an error of the broker travels. What is not
-// known is internal, and its text stays inside.
+// toError converts err to an API error. An unrecognized error becomes CodeInternal, and its text is not exposed.
 func toError(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
@@ -164,11 +162,11 @@ func toError(err error) *Error {
 	return &Error{Code: CodeInternal, Retry: RetryOutcomeUnknown, Message: "internal error, see the broker's log"}
 }
 
-// soonMS is how long a caller should leave alone what is over soon.
+// shortRetryMS is the suggested retry delay for a transient condition.
 const soonMS = 500
 
-// passing is what another attempt will get past: a name that is being deleted, a
-// placement that others were quicker to change.
+// transientError converts a catalog error that a retry can resolve, such as a deletion in progress or a concurrent
+// placement change.
 func passing(err error) (*Error, bool) {
 	for reason, is := range map[string]error{
 		"deleting": catalog.ErrDeleting, "importing": catalog.ErrImporting,
@@ -183,7 +181,7 @@ func passing(err error) (*Error, bool) {
 	return nil, false
 }
 
-// write sends the error as the answer.
+// write sends e as the response.
 func (e *Error) write(w http.ResponseWriter) {
 	status := e.Status
 	if status == 0 {

@@ -4,8 +4,7 @@ import (
 	"net/http"
 )
 
-// healthz says whether the process is worth keeping. It depends on nothing that
-// a restart would not mend.
+// healthz serves the liveness probe. It fails only for problems that a restart would fix.
 func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
 	check, status := Check{Name: "live", Ready: true}, http.StatusOK
 	if s.cfg.Liveness != nil {
@@ -17,7 +16,7 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
 	return nil
 }
 
-// readyz says whether the broker should be sent clients, and what it waits for.
+// readyz serves the readiness probe, with the result of each check.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 	out := Readiness{Ready: true, Checks: []Check{}}
 	if s.cfg.Readiness != nil {

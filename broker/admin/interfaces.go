@@ -6,17 +6,16 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// StreamReader shows streams.
+// StreamReader returns the settings and state of streams.
 type StreamReader interface {
-	// Stream returns one stream; the error of one that is not there has code
-	// CodeNotFound, or is catalog.ErrNotFound.
+	// Stream returns one stream. If it does not exist, the error has code CodeNotFound or is catalog.ErrNotFound.
 	Stream(ctx context.Context, name Name) (Stream, error)
 	// Streams returns all streams, ordered by tenant, namespace and name.
 	Streams(ctx context.Context) ([]Stream, error)
 }
 
-// StreamWriter creates, changes and removes streams. An error may be an *Error,
-// one of package catalog, or anything else, which is reported as internal.
+// StreamWriter creates, updates and deletes streams. Its methods may return an *Error or an error of package catalog.
+// Other errors are reported as internal.
 type StreamWriter interface {
 	// CreateStream creates a stream. It is idempotent for the same request id or settings.
 	CreateStream(ctx context.Context, spec StreamSpec, requestID string) (s Stream, created bool, err error)
@@ -26,19 +25,17 @@ type StreamWriter interface {
 	DeleteStreamIf(ctx context.Context, name Name, only StreamCondition) error
 }
 
-// Streams is the broker's streams.
+// Streams manages the broker's streams.
 type Streams interface {
 	StreamReader
 	StreamWriter
 }
 
-// Subscriptions is the broker's readers.
+// Subscriptions manages the broker's subscriptions.
 type Subscriptions interface {
-	// Subscriptions returns the readers of a stream, or of all streams for the
-	// zero Name, in any order.
+	// Subscriptions returns the subscriptions of a stream in any order. The zero Name selects all streams.
 	Subscriptions(ctx context.Context, of Name) ([]Subscription, error)
-	// Subscription returns one reader; the error of one that is not there has
-	// code CodeNotFound.
+	// Subscription returns one subscription. If it does not exist, the error has code CodeNotFound.
 	Subscription(ctx context.Context, id uint64) (Subscription, error)
 	// EndSubscription ends a subscription and leaves its connection open.
 	EndSubscription(ctx context.Context, id uint64) error
@@ -46,10 +43,10 @@ type Subscriptions interface {
 
 // Principal is an authenticated caller.
 type Principal interface {
-	// ID names the caller in logs.
+	// ID identifies the caller in logs.
 	ID() string
-	// Allows reports whether the caller may do something with a stream. An error
-	// means that it could not be found out.
+	// Allows reports whether the caller may perform action on a stream. An error means that the check could not
+	// complete.
 	Allows(ctx context.Context, action auth.Action, stream Name) (bool, error)
 }
 

@@ -7,9 +7,8 @@ import (
 	"sync"
 )
 
-// addressLimit closes connections of an address that has as many as it may have. The
-// port also answers health probes: who opens connections and sends nothing must not
-// take the places that those need.
+// addressLimit is a listener that limits the connections from each IP address. The port also serves health probes, so
+// idle connections from one client must not occupy every slot.
 type addressLimit struct {
 	net.Listener
 	most int
@@ -22,7 +21,7 @@ func limitAddresses(ln net.Listener, most int) *addressLimit {
 	return &addressLimit{Listener: ln, most: most, open: make(map[netip.Addr]int)}
 }
 
-// Accept waits for a connection whose address has room for it.
+// Accept returns the next connection whose address is below its limit, and closes the others.
 func (l *addressLimit) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
@@ -33,7 +32,7 @@ func (l *addressLimit) Accept() (net.Conn, error) {
 		if l.enter(addr) {
 			return &limitedConn{Conn: c, leave: sync.OnceFunc(func() { l.leave(addr) })}, nil
 		}
-		_ = c.Close() // nothing was said on it
+		_ = c.Close() // the connection was never used
 	}
 }
 
@@ -55,7 +54,7 @@ func (l *addressLimit) leave(a netip.Addr) {
 	}
 }
 
-// remoteAddr is the peer without its port; the zero address if there is none.
+// remoteAddr returns the peer's IP address, or the zero address if c is not a TCP connection.
 func remoteAddr(c net.Conn) netip.Addr {
 	if a, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		return a.AddrPort().Addr().Unmap()
@@ -68,14 +67,14 @@ type limitedConn struct {
 	leave func()
 }
 
-// Close gives the place back.
+// Close releases the connection's slot and closes it.
 func (c *limitedConn) Close() error {
 	c.leave()
 	return c.Conn.Close()
 }
 
-// unheard are connections on which no request has come yet. A shutdown waits for
-// them as if they had one, so that any stranger could hold it up.
+// unusedConns tracks connections that have not sent a request. http.Server.Shutdown waits for them as if they were
+// active, so without this an unauthenticated client could delay shutdown.
 type unheard struct {
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
@@ -84,7 +83,7 @@ type unheard struct {
 
 func newUnheard() *unheard { return &unheard{conns: make(map[net.Conn]struct{})} }
 
-// state is http.Server's ConnState.
+// track implements http.Server.ConnState.
 func (u *unheard) state(c net.Conn, s http.ConnState) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -92,18 +91,18 @@ func (u *unheard) state(c net.Conn, s http.ConnState) {
 	case s != http.StateNew:
 		delete(u.conns, c)
 	case u.closed:
-		_ = c.Close() // nobody waits for it
+		_ = c.Close() // no request is in flight
 	default:
 		u.conns[c] = struct{}{}
 	}
 }
 
-// close ends them, and those that come.
+// close closes the tracked connections and any that are accepted later.
 func (u *unheard) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closed = true
 	for c := range u.conns {
-		_ = c.Close() // nobody waits for it
+		_ = c.Close() // no request is in flight
 	}
 }

@@ -10,21 +10,20 @@ import (
 // OperatorURI is the URI SAN that grants a verified client certificate full access.
 const OperatorURI = "felix://operator"
 
-// operator may do everything, also before there are any streams, tokens or keys.
+// operator is the principal of the Kubernetes operator. It has all permissions and needs no token or signing key.
 type operator struct{}
 
-// ID names the operator in logs.
+// ID implements Principal.
 func (operator) ID() string { return OperatorURI }
 
-// Allows allows it.
+// Allows always returns true.
 func (operator) Allows(context.Context, auth.Action, Name) (bool, error) { return true, nil }
 
-// AllowsCluster allows it.
+// AllowsCluster always returns true.
 func (operator) AllowsCluster(context.Context, bool) (bool, error) { return true, nil }
 
-// byCertificate tells whether a request comes from the operator. Only what the handshake
-// has verified counts. A browser presents an installed certificate on behalf of any page, so
-// cross-origin requests do not count.
+// hasOperatorCertificate reports whether the request has a verified client certificate with OperatorURI. It returns
+// false for cross-origin requests, because a browser presents an installed certificate on behalf of any page.
 func byCertificate(r *http.Request) bool {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || crossOrigin(r) {
 		return false

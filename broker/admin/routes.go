@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// handler answers a request or returns the error to answer with.
+// handler writes a response, or returns an error for wrap to send.
 type handler func(http.ResponseWriter, *http.Request) error
 
 func (s *Server) routes() http.Handler {
@@ -65,8 +65,7 @@ func (s *Server) apiRoutes(mux router) {
 	s.clusterRoutes(mux)
 }
 
-// methods chooses a handler by method, so that a wrong method is answered like
-// any other error.
+// methods dispatches by HTTP method. Unlike http.ServeMux, it reports an unsupported method as a JSON Error.
 func (s *Server) methods(by map[string]handler) http.Handler {
 	if get := by[http.MethodGet]; get != nil {
 		by[http.MethodHead] = get
@@ -84,7 +83,7 @@ func (s *Server) methods(by map[string]handler) http.Handler {
 	})
 }
 
-// wrap bounds the body and writes the error, if there is one.
+// wrap limits the request body and sends the error that h returns, if any.
 func (s *Server) wrap(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, s.bodyLimit(r))
@@ -100,8 +99,7 @@ func (s *Server) wrap(h handler) http.Handler {
 	})
 }
 
-// readJSON reads the body into v. A field that is not known is an error: it is a
-// setting that would silently not be made.
+// readJSON decodes the body into v. It rejects unknown fields, because a setting would otherwise be ignored silently.
 func readJSON(r *http.Request, v any) error {
 	if ct := r.Header.Get("Content-Type"); ct != "" {
 		if kind, _, err := mime.ParseMediaType(ct); err != nil || kind != "application/json" {
@@ -129,11 +127,11 @@ func readJSON(r *http.Request, v any) error {
 	return invalid("body: %v", err)
 }
 
-// writeJSON writes an answer. Who has gone away does not get it.
+// writeJSON sends v as the response.
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // the status is out: there is nobody left to tell
+	_ = json.NewEncoder(w).Encode(v) // the status has been sent, so a failure cannot be reported
 }

@@ -14,10 +14,9 @@ import (
 	"golang.org/x/net/netutil"
 )
 
-// Config configures a Server. The zero value of each optional field is usable.
+// Config configures a Server.
 type Config struct {
-	// Streams, Subscriptions and Authorizer are what the server serves with.
-	// Required.
+	// Streams, Subscriptions and Authorizer are required unless HealthOnly is set.
 	Streams       Streams
 	Subscriptions Subscriptions
 	Authorizer    Authorizer
@@ -33,35 +32,31 @@ type Config struct {
 	ClusterSubscriptions ClusterSubscriptions
 	// ConsumerGroups is nil on a relay, which lists no groups.
 	ConsumerGroups ConsumerGroups
-	// HealthOnly serves /healthz, /readyz and /metrics and nothing else, for a port that
-	// probes reach without TLS. Streams, Subscriptions and Authorizer may be nil.
+	// HealthOnly serves only /healthz, /readyz and /metrics, for a port that probes reach without TLS.
 	HealthOnly bool
 	// Console serves the files under /ui/, without authentication. Optional.
 	Console http.Handler
 	// Records serves the HTTP data API. Optional.
 	Records Records
-	// Gatherer is what /metrics shows. Required.
+	// Gatherer provides the metrics for /metrics. Required.
 	Gatherer prometheus.Gatherer
-	// Readiness lists what readiness depends on. It must answer at once. Nil:
-	// always ready.
+	// Readiness returns the readiness checks and must not block. If nil, the server is always ready.
 	Readiness func(ctx context.Context) []Check
-	// Liveness is an error when the process should be restarted. Nil: it never
-	// should.
+	// Liveness, if set, returns an error when the process should be restarted.
 	Liveness func() error
 	// TLS enables HTTPS if set. A verified client certificate with OperatorURI has full access.
 	TLS *tls.Config
-	// MaxBodyBytes bounds the body of a request. 0: 1 MiB.
+	// MaxBodyBytes limits a request body. Defaults to 1 MiB.
 	MaxBodyBytes int64
-	// MaxConnections bounds connections, a quarter of it those of one address. 0: 256.
+	// MaxConnections limits open connections. One IP address may use a quarter of them. Defaults to 256.
 	MaxConnections int
-	// ShutdownTimeout is how long requests under way may still take when Serve
-	// has to end. 0: 5 s.
+	// ShutdownTimeout limits how long Serve waits for requests in flight after its context ends. Defaults to 5 s.
 	ShutdownTimeout time.Duration
 	// Log receives changes and errors. If nil, nothing is logged.
 	Log *slog.Logger
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate returns all configuration errors.
 func (c Config) Validate() error {
 	var errs []error
 	for _, required := range []struct {
@@ -83,25 +78,25 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Times of a connection: short ones, as every request and every answer is small.
+// Connection limits. The timeouts are short because most requests and responses are small.
 const (
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 10 * time.Second
 	writeTimeout      = 30 * time.Second
 	idleTimeout       = 60 * time.Second
-	maxHeaderBytes    = 96 << 10 // the longest token fits
+	maxHeaderBytes    = 96 << 10 // fits the longest token
 
-	// addressShare is the part of the connections that one address may have.
+	// addressShare divides MaxConnections to give the limit for one IP address.
 	addressShare = 4
 )
 
-// Server is the broker's HTTP server.
+// Server serves the admin API.
 type Server struct {
 	cfg     Config
 	handler http.Handler
 }
 
-// New checks the configuration and makes a Server of it.
+// New validates cfg and returns a Server.
 func New(cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -120,8 +115,8 @@ func New(cfg Config) (*Server, error) {
 // Handler returns the server's HTTP handler.
 func (s *Server) Handler() http.Handler { return s.handler }
 
-// Serve answers requests until ctx ends, lets those under way finish, and closes
-// the listener. It returns nil after an orderly end.
+// Serve serves requests until ctx ends. It then closes the listener and waits for requests in flight. It returns nil
+// after a graceful shutdown.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	srv := &http.Server{
 		Handler:           s.handler,
@@ -132,7 +127,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		MaxHeaderBytes:    maxHeaderBytes,
 		TLSConfig:         s.cfg.TLS,
 		ErrorLog:          slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
-		// Requests under way outlive ctx: they have the shutdown timeout.
+		// Requests in flight outlive ctx by up to ShutdownTimeout.
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 	}
 	unheard := newUnheard()
@@ -151,7 +146,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		return errors.Join(err, srv.Close())
 	case <-ctx.Done():
 	}
-	// The contexts of ctx are over; the end has one of its own.
+	// ctx has ended, so the shutdown needs its own context.
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.ShutdownTimeout)
 	defer cancel()
 	unheard.close()

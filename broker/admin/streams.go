@@ -30,13 +30,13 @@ type StreamList struct {
 	Next string `json:"next,omitempty"`
 }
 
-// maxPage bounds what one list answers with.
+// maxPage limits the entries in one page of a list.
 const maxPage = 1000
 
-// maxRequestID bounds what the catalog has to keep of a request.
+// maxRequestID limits the length of a request ID, which the catalog stores.
 const maxRequestID = 128
 
-// namespaceDefault is the namespace of a stream that names none.
+// namespaceDefault applies when a request specifies no namespace.
 const namespaceDefault = "default"
 
 // pathName returns the catalog entry of the stream or cache in the path.
@@ -74,7 +74,7 @@ func (s *Server) createStream(w http.ResponseWriter, r *http.Request, p Principa
 // create creates a stream or a cache.
 func (s *Server) create(w http.ResponseWriter, r *http.Request, p Principal, req CreateRequest) error {
 	if req.Spec.Namespace == "" {
-		req.Spec.Namespace = namespaceDefault // before the permission is looked up for it
+		req.Spec.Namespace = namespaceDefault // must precede the permission check
 	}
 	name := req.Spec.Name
 	if err := name.CatalogName().ValidateEntry(); err != nil {
@@ -109,7 +109,7 @@ func (s *Server) create(w http.ResponseWriter, r *http.Request, p Principal, req
 	return nil
 }
 
-// listStreams answers with a page of the streams that the caller may see.
+// listStreams responds with a page of the streams that the caller may see.
 func (s *Server) listStreams(w http.ResponseWriter, r *http.Request, p Principal) error {
 	page, err := s.listEntries(r, p, false)
 	if err == nil {
@@ -125,7 +125,7 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 	if err != nil {
 		return StreamList{}, err
 	}
-	var after Name // the zero name comes before all others
+	var after Name // the zero name sorts first
 	if text := q.Get("after"); text != "" {
 		if after, err = parseName(text); err != nil {
 			return StreamList{}, err
@@ -142,7 +142,7 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 		return n.IsCache() != caches || compareNames(n, after) <= 0 || tenant != "" && n.Tenant != tenant || namespace != "" && n.Namespace != namespace
 	})
 	for len(all) > 0 && page.Next == "" {
-		next := all[:min(len(all), limit+1)] // as many as may be needed: permissions beyond a page are not asked for
+		next := all[:min(len(all), limit+1)] // authorize only as many entries as one page can need
 		all = all[len(next):]
 		names := make([]Name, len(next))
 		for i := range next {
@@ -239,7 +239,7 @@ func (s *Server) deleteStream(w http.ResponseWriter, r *http.Request, p Principa
 	return nil
 }
 
-// limitOf reads the limit parameter; absent it is most.
+// limitOf parses the limit parameter. maxLimit is both its default and its cap.
 func limitOf(q url.Values, most int) (int, error) {
 	text := q.Get("limit")
 	if text == "" {
@@ -252,8 +252,8 @@ func limitOf(q url.Values, most int) (int, error) {
 	return min(n, most), nil
 }
 
-// compareNames is the order of lists. A page goes on behind the name that the
-// last one ended with, also when that stream is gone by now.
+// compareNames defines the order of lists. A page starts after the last name of the previous page, even if that stream
+// has been deleted.
 func compareNames(a, b Name) int {
 	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Stream, b.Stream))
 }

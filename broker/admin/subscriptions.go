@@ -11,10 +11,10 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// Orders of a list of subscriptions.
+// Sort orders for subscriptions.
 const (
 	SortID      = "id"      // oldest first; the default
-	SortLag     = "lag"     // furthest behind first
+	SortLag     = "lag"     // highest lag first
 	SortDropped = "dropped" // most records dropped first
 )
 
@@ -39,10 +39,10 @@ func (l *SubscriptionList) Rank(sort string, limit int) error {
 	return nil
 }
 
-// maxSubscriptions bounds what one list answers with.
+// maxSubscriptions limits the entries in one response.
 const maxSubscriptions = 10_000
 
-// listSubscriptions answers who reads, and who is slow.
+// listSubscriptions responds with the subscriptions of the streams that the caller may manage.
 func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Principal) error {
 	q := r.URL.Query()
 	limit, err := limitOf(q, maxSubscriptions)
@@ -89,8 +89,8 @@ func (s *Server) subscriptions(ctx context.Context, p Principal, query Subscript
 	return list, err
 }
 
-// visibleOf are those of the readers whose streams the caller may manage. Readers of
-// one stream are many: the permission is looked up once for each stream.
+// visibleSubscriptions returns the subscriptions whose streams the caller may manage. It checks each stream's
+// permission once.
 func visibleOf(ctx context.Context, p Principal, all []Subscription) ([]Subscription, error) {
 	index := make(map[Name]int)
 	var names []Name
@@ -107,7 +107,7 @@ func visibleOf(ctx context.Context, p Principal, all []Subscription) ([]Subscrip
 	return slices.DeleteFunc(slices.Clone(all), func(sub Subscription) bool { return !may[index[sub.Name]] }), nil
 }
 
-// endSubscription ends one reader. To who may not, it is as if it were not there.
+// endSubscription ends one subscription. A caller without permission receives not_found.
 func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Principal) error {
 	id, err := subscriptionID(r)
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Princ
 		}
 	}
 	if !may {
-		return noSubscription(id) // in both cases the same words
+		return noSubscription(id) // must not reveal whether the subscription exists
 	}
 	if err := s.cfg.Subscriptions.EndSubscription(r.Context(), id); err != nil {
 		return err
@@ -160,7 +160,7 @@ func orderOf(sort string) (func(a, b Subscription) int, error) {
 	return nil, invalid("sort %q: want %s, %s or %s", sort, SortID, SortLag, SortDropped)
 }
 
-// parseName reads "tenant/namespace/stream"; the error is an *Error.
+// parseName parses "tenant/namespace/stream". The error is an *Error.
 func parseName(s string) (Name, error) {
 	parts := strings.Split(s, "/")
 	if len(parts) != 3 || slices.Contains(parts, "") {

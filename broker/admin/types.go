@@ -7,10 +7,10 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// Duration is a time.Duration that is text in JSON: "1h30m".
+// Duration is a time.Duration that is encoded in JSON as a string, such as "1h30m".
 type Duration time.Duration
 
-// MarshalText writes the form of time.Duration.
+// MarshalText uses the format of time.Duration.String.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
 // UnmarshalText accepts the syntax of time.ParseDuration, and also days and weeks: "7d".
@@ -33,7 +33,7 @@ type Name struct {
 	Stream string `json:"stream"`
 }
 
-// String is "tenant/namespace/stream".
+// String returns "tenant/namespace/stream".
 func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }
 
 // Retention is a stream's retention policy. Zero means unlimited.

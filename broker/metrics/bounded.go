@@ -2,24 +2,23 @@ package metrics
 
 import "maps"
 
-// OtherStreams is the stream label of all streams that have no series of their
-// own. No stream can have this name, as a name holds slashes.
+// OtherStreams is the stream label shared by all streams without their own series. It cannot collide with a stream's
+// name, which always contains slashes.
 const OtherStreams = "(other)"
 
-// streamBook decides which streams have series of their own, and keeps their
-// counters monotonic: what is exported for a label is the sum of what its
-// streams gained from scrape to scrape while they were under it. Not safe for
-// concurrent use.
+// streamLabels decides which streams have their own series and keeps the exported counters monotonic. A label's counter
+// is the sum of the increases of its streams between scrapes, while they had that label. It is not safe for concurrent
+// use.
 type streamBook struct {
 	max  int
-	last map[string]counted // what each stream's own counters were at the last scrape
-	own  map[string]counted // exported counters of streams with series of their own
+	last map[string]counted // each stream's counters at the previous scrape
+	own  map[string]counted // exported counters of streams with their own series
 	rest counted            // exported counters of OtherStreams
 
-	restUsed bool // OtherStreams was exported once; it stays
+	restUsed bool // once exported, OtherStreams appears in every later scrape
 }
 
-// counted are a stream's counters.
+// streamCounters are the counters of one stream or label.
 type counted struct{ records, dropped uint64 }
 
 func newStreamBook(limit int) *streamBook {
@@ -34,9 +33,8 @@ type streamSeries struct {
 	lagSum, lagMax      uint64
 }
 
-// scrape turns what the streams are into what is exported, by label. A stream
-// keeps its series for as long as it exists; places that become free go to the
-// next stream that comes along.
+// scrape returns the series to export, by label. A stream keeps its own series until it is deleted. The slot then
+// passes to the next stream without one.
 func (b *streamBook) scrape(streams []StreamState) map[string]*streamSeries {
 	seen := make(map[string]counted, len(streams))
 	for _, s := range streams {
@@ -77,7 +75,7 @@ func (b *streamBook) scrape(streams []StreamState) map[string]*streamSeries {
 	return out
 }
 
-// label returns the label of a stream, giving it a place if there is one.
+// label returns a stream's label, and assigns it its own series if a slot is free.
 func (b *streamBook) label(stream string) string {
 	if _, ok := b.own[stream]; ok {
 		return stream
@@ -89,7 +87,7 @@ func (b *streamBook) label(stream string) string {
 	return stream
 }
 
-// growth is how much a counter grew; one that fell was started again from zero.
+// growth returns a counter's increase. A lower value means that the counter was reset to zero.
 func growth(before, now uint64) uint64 {
 	if now < before {
 		return now

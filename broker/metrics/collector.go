@@ -9,17 +9,17 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// CollectorConfig bounds what one scrape exports.
+// CollectorConfig limits the series that one scrape exports.
 type CollectorConfig struct {
-	// MaxSubscriptions is how many subscriptions get a series of their own: those
-	// that lag most. 0: 20. Negative: none.
+	// MaxSubscriptions limits the subscriptions with their own series, chosen by highest lag. Defaults to 20. A
+	// negative value exports none.
 	MaxSubscriptions int
-	// MaxStreams is how many streams get series of their own; the rest share the
-	// label OtherStreams. 0: 500. Negative: none.
+	// MaxStreams limits the streams with their own series. The others share the label OtherStreams. Defaults to 500. A
+	// negative value exports none.
 	MaxStreams int
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate returns all configuration errors.
 func (c CollectorConfig) Validate() error {
 	var errs []error
 	if c.MaxSubscriptions > 1000 {
@@ -76,7 +76,7 @@ type collector struct {
 	src     Source
 	maxSubs int
 
-	mu   iolock.Mutex // one scrape at a time
+	mu   iolock.Mutex // serializes scrapes
 	book *streamBook  // guarded by mu
 }
 
@@ -176,8 +176,8 @@ func flag(on bool) float64 {
 	return 0
 }
 
-// constant makes a metric, or one that reports what is wrong with it: a name
-// that is no valid label costs that line, not the broker.
+// constMetric returns a constant metric. For an invalid label value it returns an invalid metric instead of panicking,
+// so that only this series is lost.
 func constant(d *prometheus.Desc, kind prometheus.ValueType, v float64, labels []string) prometheus.Metric {
 	m, err := prometheus.NewConstMetric(d, kind, v, labels...)
 	if err != nil {
@@ -186,8 +186,8 @@ func constant(d *prometheus.Desc, kind prometheus.ValueType, v float64, labels [
 	return m
 }
 
-// readSubscriptions adds the subscriptions to the series of their streams, and
-// returns the slowest and how many there are in each state.
+// readSubscriptions adds each subscription to its stream's series. It returns the subscriptions with the highest lag
+// and the count in each state.
 func (c *collector) readSubscriptions(series map[string]*streamSeries) ([]SubscriptionState, map[string]int) {
 	states := make(map[string]int)
 	for _, s := range SubscriptionStates() {
@@ -205,7 +205,7 @@ func (c *collector) readSubscriptions(series map[string]*streamSeries) ([]Subscr
 		if of == nil {
 			of = series[OtherStreams]
 		}
-		if of == nil { // its stream went between the two readings
+		if of == nil { // the stream was created or deleted during this scrape
 			return true
 		}
 		of.subscriptions++

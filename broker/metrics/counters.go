@@ -2,18 +2,18 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// other is the label value of what is in no closed set.
+// otherLabel replaces label values outside a fixed set.
 const other = "other"
 
-// Counters is one counter per value of a closed set of label values. All of
-// them exist from the start, so that a rate is right from the first event.
+// Counters has one counter for each value in a fixed set of label values. All are exported from the start, so that
+// rates include the first event.
 type Counters[L ~string] struct {
 	byValue map[L]prometheus.Counter
 	vec     *prometheus.CounterVec
 }
 
-// With returns the counter for a label value; a value outside the set counts as
-// "other", which is exported once there was one. A hot path may keep what it returns.
+// With returns the counter for a label value. Values outside the set share the counter "other", which is exported on
+// first use. Hot paths may cache the result.
 func (c Counters[L]) With(value L) prometheus.Counter {
 	if found, ok := c.byValue[value]; ok {
 		return found

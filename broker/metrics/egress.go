@@ -2,8 +2,8 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Egress is updated by whoever reads logs for subscriptions. What is written to them
-// is counted by the engine itself and read at each scrape: see EgressTotals.
+// Egress counts log reads for subscriptions. The egress engine counts its own writes, which are reported as
+// EgressTotals.
 type Egress struct {
 	LogReads prometheus.Counter
 }

@@ -2,15 +2,15 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// ForwardResult is what a publish came to that its broker did not serve itself, or not at once.
+// ForwardResult is the result of a publish that was forwarded, or queued until its shard had an owner.
 type ForwardResult string
 
-// Results of such publishes.
+// Results of forwarded publishes.
 const (
 	ForwardWritten     ForwardResult = "written"
-	ForwardRefused     ForwardResult = "refused"     // by the shard or its broker
-	ForwardUnavailable ForwardResult = "unavailable" // nobody took it in time
-	ForwardUnknown     ForwardResult = "unknown"     // it may have been written
+	ForwardRefused     ForwardResult = "refused"     // rejected by the shard or its broker
+	ForwardUnavailable ForwardResult = "unavailable" // no broker accepted the publish in time
+	ForwardUnknown     ForwardResult = "unknown"     // the publish may have been written
 )
 
 // Forward is updated by package route.

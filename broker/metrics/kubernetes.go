@@ -2,19 +2,19 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// ReviewResult is what the Kubernetes API server said to a question.
+// ReviewResult is the result of a TokenReview or SubjectAccessReview.
 type ReviewResult string
 
 // Results of reviews.
 const (
 	ReviewAllowed ReviewResult = "allowed"
 	ReviewDenied  ReviewResult = "denied"
-	ReviewFailed  ReviewResult = "failed" // it could not be asked
+	ReviewFailed  ReviewResult = "failed" // the request to the API server failed
 )
 
 var reviewResults = []ReviewResult{ReviewAllowed, ReviewDenied, ReviewFailed}
 
-// Kubernetes is updated by package kubeauth, and Withdrawn by the server.
+// Kubernetes is updated by package kubeauth, except for Withdrawn, which the server updates.
 type Kubernetes struct {
 	Tokens    Counters[ReviewResult]
 	Access    Counters[ReviewResult]

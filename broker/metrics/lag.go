@@ -5,14 +5,13 @@ import (
 	"slices"
 )
 
-// worst keeps the subscriptions that lag most, at most max of them, the one
-// furthest behind first.
+// topLag collects up to max subscriptions with the highest lag.
 type worst struct {
 	max  int
 	subs []SubscriptionState // ordered by byLag
 }
 
-// offer takes s in if it lags more than one that is there.
+// offer inserts s if its lag is nonzero and among the highest.
 func (w *worst) offer(s SubscriptionState) {
 	if s.LagRecords == 0 || w.max == 0 {
 		return
@@ -27,8 +26,7 @@ func (w *worst) offer(s SubscriptionState) {
 	w.subs = slices.Insert(w.subs, at, s)
 }
 
-// byLag orders by lag, most first; among equals the older subscription (lower
-// id) comes first, so that the choice is the same at every scrape.
+// byLag orders by descending lag and then by ID, so that ties are resolved identically at every scrape.
 func byLag(a, b SubscriptionState) int {
 	return cmp.Or(cmp.Compare(b.LagRecords, a.LagRecords), cmp.Compare(a.ID, b.ID))
 }

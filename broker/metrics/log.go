@@ -2,20 +2,20 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// LogErrorKind is what a log could not do.
+// LogErrorKind classifies a shard log error.
 type LogErrorKind string
 
 // Kinds of log errors.
 const (
-	LogFull       LogErrorKind = "disk_full"  // an append was refused
-	LogReadOnly   LogErrorKind = "read_only"  // an append was refused
-	LogWrite      LogErrorKind = "write"      // an append was refused for another reason; nothing of it was written
-	LogPoisoned   LogErrorKind = "poisoned"   // a write or flush failed: no more appends until it is reopened
-	LogCorruption LogErrorKind = "corruption" // damage was met, by a reader or when it was opened
-	LogRead       LogErrorKind = "read"       // the disk did not give what is there
+	LogFull       LogErrorKind = "disk_full"  // an append failed because the disk is full
+	LogReadOnly   LogErrorKind = "read_only"  // an append failed because the file system is read-only
+	LogWrite      LogErrorKind = "write"      // an append failed for another reason and wrote nothing
+	LogPoisoned   LogErrorKind = "poisoned"   // a write or sync failed; appends are rejected until the log is reopened
+	LogCorruption LogErrorKind = "corruption" // a read or recovery found corrupt data
+	LogRead       LogErrorKind = "read"       // a read failed with an I/O error
 )
 
-// Log is updated by the owners of segment logs.
+// Log contains the metrics of shard logs and the write-ahead log.
 type Log struct {
 	Appends prometheus.Counter
 	Sync    prometheus.Histogram // seconds

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics is what owners of the data path update. All fields are set by New.
+// Metrics contains the metrics of each data path component. New sets all fields.
 type Metrics struct {
 	Sessions      Sessions
 	Publish       Publish
@@ -26,8 +26,8 @@ type Metrics struct {
 	build *prometheus.GaugeVec
 }
 
-// New makes the metrics and registers them. With a nil registerer they count
-// but are not served. An error means that a name is taken in this registry.
+// New creates the metrics and registers them with reg. If reg is nil, they work but are not exported. An error means
+// that a name is already registered.
 func New(reg prometheus.Registerer) (*Metrics, error) {
 	b := &builder{}
 	m := &Metrics{
@@ -55,7 +55,7 @@ func New(reg prometheus.Registerer) (*Metrics, error) {
 	return m, nil
 }
 
-// SetBuild says what is running.
+// SetBuild sets the labels of felix_build_info.
 func (m *Metrics) SetBuild(version, revision, goVersion string) {
 	m.build.Reset()
 	m.build.WithLabelValues(version, revision, goVersion).Set(1)
@@ -79,7 +79,7 @@ func register(reg prometheus.Registerer, all ...prometheus.Collector) error {
 	return errors.Join(errs...)
 }
 
-// builder makes metrics and remembers them for registration.
+// builder creates metrics and collects them for registration.
 type builder struct {
 	all []prometheus.Collector
 }
@@ -101,7 +101,7 @@ func (b *builder) gauge(name, help string) prometheus.Gauge {
 func (b *builder) seconds(name, help string) prometheus.Histogram {
 	h := prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: name, Help: help,
-		// 50 µs to 26 s: from a memory append to a disk that hangs.
+		// 50 µs to 26 s covers everything from an in-memory append to a stalled disk.
 		Buckets: prometheus.ExponentialBuckets(50e-6, 2, 20),
 	})
 	b.add(h)

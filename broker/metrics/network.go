@@ -2,14 +2,14 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Network is set once by whoever opens the UDP sockets.
+// Network is set once, when the UDP sockets are opened.
 type Network struct {
 	ReceiveBuffer       prometheus.Gauge
 	ReceiveBufferWanted prometheus.Gauge
 	SendBuffer          prometheus.Gauge
 	SendBufferWanted    prometheus.Gauge
-	SegmentOffload      prometheus.Gauge // UDP_SEGMENT on send: 0 or 1
-	ReceiveOffload      prometheus.Gauge // UDP_GRO on receive: 0 or 1
+	SegmentOffload      prometheus.Gauge // 1 if sends use UDP_SEGMENT
+	ReceiveOffload      prometheus.Gauge // 1 if receives use UDP_GRO
 }
 
 func newNetwork(b *builder) Network {

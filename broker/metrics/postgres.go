@@ -15,7 +15,7 @@ type Postgres struct {
 	Commit       prometheus.Histogram
 }
 
-// NewPostgres makes them apart from others: they count and are not served.
+// NewPostgres returns Postgres metrics that are not registered.
 func NewPostgres() *Postgres { return new(newPostgres(&builder{})) }
 
 func newPostgres(b *builder) Postgres {

@@ -6,35 +6,33 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// PublishResult is what a publish came to: PublishOK, PublishRefused, or the
-// wire's error code by name.
+// PublishResult is the result of a publish: PublishOK, PublishRefused or the name of a wire error code.
 type PublishResult string
 
 // Results of a publish that are not error codes.
 const (
 	PublishOK      PublishResult = "ok"
-	PublishRefused PublishResult = "refused" // idempotent: gap, expired, unknown producer, reused
+	PublishRefused PublishResult = "refused" // an idempotent batch failed its producer or sequence check
 )
 
-// publishResults leave out the codes that no publish is answered with: they would be
-// series that never move.
+// publishResults omits the error codes that a publish never returns, whose series would always be zero.
 var publishResults = []PublishResult{
 	PublishOK, PublishRefused,
 	"forbidden", "not_found", "invalid_request", "shard_unavailable", "overloaded", "draining", "storage",
 	"quorum_timeout", "leadership_lost", "unacknowledged",
 }
 
-// ShedReason is which bound a publish did not fit.
+// ShedReason identifies the limit that caused a publish to be rejected.
 type ShedReason string
 
 // Reasons for shedding a publish.
 const (
-	ShedProcessBytes    ShedReason = "process_bytes"    // budget of the broker
-	ShedConnectionBytes ShedReason = "connection_bytes" // budget of one connection
+	ShedProcessBytes    ShedReason = "process_bytes"    // the broker's byte budget
+	ShedConnectionBytes ShedReason = "connection_bytes" // the connection's byte budget
 	ShedPartialFrames   ShedReason = "partial_frames"   // budget for frames being received
-	ShedShardQueue      ShedReason = "shard_queue"      // queue of one shard
-	ShedReaders         ShedReason = "readers"          // onFull Block: no reader made room in time
-	ShedStreamFull      ShedReason = "stream_full"      // retention onFull RejectNew: the stream has all that it may have
+	ShedShardQueue      ShedReason = "shard_queue"      // the shard's queue limit
+	ShedReaders         ShedReason = "readers"          // a subscriber with onFull Block did not catch up in time
+	ShedStreamFull      ShedReason = "stream_full"      // the retention limit of a stream with onFull RejectNew
 )
 
 // Publish is updated by the server.
@@ -57,18 +55,18 @@ func newPublish(b *builder) Publish {
 	}
 }
 
-// Total is a counter of whole numbers that the broker itself reads too.
+// Total is an integer counter whose value the broker can also read.
 type Total struct {
 	prometheus.Counter
 
 	total atomic.Uint64
 }
 
-// Add counts v more.
+// Add increases the counter by v.
 func (t *Total) Add(v float64) {
 	t.Counter.Add(v)
 	t.total.Add(uint64(v))
 }
 
-// Total is what has been counted.
+// Total returns the sum of the values passed to Add.
 func (t *Total) Total() uint64 { return t.total.Load() }

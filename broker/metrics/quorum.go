@@ -2,17 +2,17 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// ProposalResult is what came of an entry that was proposed to a quorum group.
+// ProposalResult is the result of proposing a Raft entry.
 type ProposalResult string
 
 // Results of proposals.
 const (
 	ProposalCommitted ProposalResult = "committed"
-	ProposalRefused   ProposalResult = "refused" // nothing was appended
-	ProposalUnknown   ProposalResult = "unknown" // it may be committed yet
+	ProposalRefused   ProposalResult = "refused" // the entry was not appended
+	ProposalUnknown   ProposalResult = "unknown" // the entry may still be committed
 )
 
-// Quorum is updated by the owner of quorum groups.
+// Quorum contains the metrics of Raft groups.
 type Quorum struct {
 	Proposals   Counters[ProposalResult]
 	Commit      prometheus.Histogram // seconds
@@ -34,16 +34,15 @@ func newQuorum(b *builder) Quorum {
 	}
 }
 
-// ClusterState is a broker's part in its cluster at the moment of a scrape.
+// ClusterState is a broker's view of its cluster at the time of a scrape.
 type ClusterState struct {
-	// Leading, Following and Learning are the groups that this broker has a replica
-	// of, the metadata group included, by what it is in them.
+	// Leading, Following and Learning count this broker's replicas by role, including that of the metadata group.
 	Leading, Following, Learning int
-	Leaderless                   int    // of those: nobody is known to lead them
-	Stuck                        int    // of those: their disk or machine does not answer
-	Unapplied                    uint64 // entries that are committed and not applied, in the worst group
+	Leaderless                   int    // local replicas whose group has no known leader
+	Stuck                        int    // local replicas whose disk or state machine is stalled
+	Unapplied                    uint64 // committed entries not yet applied; the maximum across groups
 	BrokersUp, BrokersDown       int
-	Draining                     int // of all brokers
+	Draining                     int // brokers that are being drained
 	Diverged                     int // replicas of all brokers, including quarantined ones
 	RemovedData                  int // quarantined directories of this broker's removed instances that have records
 }
@@ -58,7 +57,7 @@ var (
 	brokersDesc    = desc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
 )
 
-// CollectCluster registers a collector that asks state at each scrape.
+// CollectCluster registers a collector that calls state at each scrape.
 func (m *Metrics) CollectCluster(state func() ClusterState) error {
 	return register(m.reg, clusterCollector{state})
 }

@@ -2,14 +2,14 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// RelayResult is what became of something that a relay did upstream.
+// RelayResult is the result of a publish that a relay forwarded upstream.
 type RelayResult string
 
-// Results.
+// Results of relayed publishes.
 const (
 	RelayOK      RelayResult = "ok"
-	RelayRefused RelayResult = "refused" // upstream said no
-	RelayUnknown RelayResult = "unknown" // it was sent, and no answer came
+	RelayRefused RelayResult = "refused" // the upstream rejected the publish
+	RelayUnknown RelayResult = "unknown" // the publish was sent, but no response arrived
 )
 
 var relayResults = []RelayResult{RelayOK, RelayRefused, RelayUnknown}

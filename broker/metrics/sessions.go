@@ -2,29 +2,27 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// RejectReason is why a connection or a stream of it was turned away before it
-// could do anything.
+// RejectReason identifies why a connection or QUIC stream was rejected before it served a request.
 type RejectReason string
 
-// Reasons for turning a connection away.
+// Reasons for rejecting a connection.
 const (
-	RejectConnections RejectReason = "connection_limit" // broker-wide
-	RejectAddress     RejectReason = "address_limit"    // of one remote address
-	RejectHandshake   RejectReason = "handshake"        // TLS or ALPN
-	RejectAuthTimeout RejectReason = "auth_timeout"     // did not authenticate in time
+	RejectConnections RejectReason = "connection_limit" // the broker's limit
+	RejectAddress     RejectReason = "address_limit"    // the limit for one remote address
+	RejectHandshake   RejectReason = "handshake"        // TLS or ALPN negotiation failed
+	RejectAuthTimeout RejectReason = "auth_timeout"     // the client did not authenticate in time
 	RejectAuth        RejectReason = "unauthenticated"
 	RejectDraining    RejectReason = "draining"
-	RejectProtocol    RejectReason = "protocol" // broke the protocol before authenticating
+	RejectProtocol    RejectReason = "protocol" // a protocol violation before authentication
 )
 
-// AuthResult is what a token check came to: AuthOK, or the reason of package
-// auth.
+// AuthResult is the result of a token check: AuthOK, AuthUndecided or an auth.Reason.
 type AuthResult string
 
 const (
-	// AuthOK is a token that was accepted.
+	// AuthOK means that the token was accepted.
 	AuthOK AuthResult = "ok"
-	// AuthUndecided is a token that could not be checked.
+	// AuthUndecided means that the token could not be checked.
 	AuthUndecided AuthResult = "undecided"
 )
 

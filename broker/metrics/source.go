@@ -2,73 +2,71 @@ package metrics
 
 import "time"
 
-// Source is what the broker is at the moment of a scrape. Its methods must not
-// block on readers, publishers or disks, and may call back while they hold no
-// lock that a publish needs.
+// Source provides the broker's state at each scrape. Its methods must not block on subscribers, publishers or disks,
+// and must not call yield while holding a lock that a publish needs.
 type Source interface {
-	// State reads the broker-wide gauges.
+	// State returns the broker-wide values.
 	State() State
-	// Streams calls yield for every stream until it returns false.
+	// Streams calls yield for each stream until yield returns false.
 	Streams(yield func(StreamState) bool)
-	// Subscriptions calls yield for every live subscription until it returns
-	// false.
+	// Subscriptions calls yield for each active subscription until yield returns false.
 	Subscriptions(yield func(SubscriptionState) bool)
 }
 
-// State is the broker as a whole.
+// State contains the broker-wide values of a scrape.
 type State struct {
 	Ready             bool
 	Connections       int
 	StreamsOpen       int   // QUIC streams in either direction
-	IngressBytes      int64 // admitted publishes that are not answered yet
+	IngressBytes      int64 // bytes of admitted publishes that are still in flight
 	Egress            EgressTotals
 	WAL               WALState
-	CertificateExpiry time.Time // of the one that clients are shown; zero: not known
+	CertificateExpiry time.Time // expiry of the client-facing certificate, or zero if unknown
 
 	ClockOffset  time.Duration // the host's clock minus the broker's time
 	ClockProblem string        // "skewed", "jumped", "disputed" or empty
 }
 
-// EgressTotals are counters that the egress engine keeps, since the broker started.
+// EgressTotals are the egress engine's counters since the broker started.
 type EgressTotals struct{ Bytes, Records, Writes, Wakeups uint64 }
 
-// WALState is the write-ahead log; its counters are since the broker started.
+// WALState is the state of the write-ahead log. Its counters start at zero with the broker.
 type WALState struct {
 	Bytes            int64
 	Commits, Appends uint64
-	Poisoned         bool // a write failed: nothing is appended until the broker starts again
+	Poisoned         bool // a write failed; appends are rejected until the broker restarts
 }
 
-// StreamState is one stream, all of its shards together.
+// StreamState contains the totals of a stream's shards.
 type StreamState struct {
 	Stream         string // tenant/namespace/stream
 	LogBytes       int64
 	TailBytes      int64     // bytes in tail rings
-	Records        uint64    // counter: records committed since the broker started
-	DroppedRecords uint64    // counter: records its subscriptions were not sent
-	Problems       []Problem // one for each shard that has one
+	Records        uint64    // records committed since the broker started
+	DroppedRecords uint64    // records dropped for lagging subscriptions since the broker started
+	Problems       []Problem // one entry for each affected shard
 }
 
-// Problem is what keeps a shard from serving as it should.
+// Problem identifies why a shard cannot serve normally.
 type Problem string
 
 // Problems of shards.
 const (
-	ProblemUnavailable Problem = "unavailable" // it could not be opened
-	ProblemDamaged     Problem = "damaged"     // records that were acknowledged cannot be read
-	ProblemPoisoned    Problem = "poisoned"    // a write failed: nothing is appended until it is reopened
-	ProblemFull        Problem = "disk_full"   // the last append was refused
-	ProblemReadOnly    Problem = "read_only"   // the last append was refused
-	ProblemWrite       Problem = "write"       // the last append was refused for another reason
-	ProblemDatabase    Problem = "database"    // the database of its records cannot be used
+	ProblemUnavailable Problem = "unavailable" // the shard could not be opened
+	ProblemDamaged     Problem = "damaged"     // acknowledged records cannot be read
+	ProblemPoisoned    Problem = "poisoned"    // a write failed; appends are rejected until the log is reopened
+	ProblemFull        Problem = "disk_full"   // the last append failed because the disk is full
+	ProblemReadOnly    Problem = "read_only"   // the last append failed because the file system is read-only
+	ProblemWrite       Problem = "write"       // the last append failed for another reason
+	ProblemDatabase    Problem = "database"    // the stream's PostgreSQL database is unusable
 )
 
-// Problems are the values of the problem label.
+// Problems returns the values of the problem label.
 func Problems() []Problem {
 	return []Problem{ProblemUnavailable, ProblemDamaged, ProblemPoisoned, ProblemFull, ProblemReadOnly, ProblemWrite, ProblemDatabase}
 }
 
-// SubscriptionState is one live subscription.
+// SubscriptionState is the state of one active subscription.
 type SubscriptionState struct {
 	ID         uint64
 	Stream     string // tenant/namespace/stream
@@ -76,5 +74,5 @@ type SubscriptionState struct {
 	LagRecords uint64
 }
 
-// SubscriptionStates are the values of the state label.
+// SubscriptionStates returns the values of the state label.
 func SubscriptionStates() []string { return []string{"live", "behind", "waiting", "blocked"} }

@@ -2,23 +2,23 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// EndReason is why a subscription ended.
+// EndReason identifies why a subscription ended.
 type EndReason string
 
 // Reasons for the end of a subscription.
 const (
-	EndClient     EndReason = "client"        // its reader closed the stream
-	EndConnection EndReason = "connection"    // its connection went
-	EndLagged     EndReason = "lagged"        // passed its bound, told where to resume
+	EndClient     EndReason = "client"        // the subscriber closed the stream
+	EndConnection EndReason = "connection"    // the connection was closed
+	EndLagged     EndReason = "lagged"        // the lag limit was exceeded; the subscriber received a resume offset
 	EndSlow       EndReason = "slow_consumer" // a write made no progress in time
-	EndTooOld     EndReason = "too_old"       // retention took what it needed next
+	EndTooOld     EndReason = "too_old"       // retention removed the next record
 	EndDeleted    EndReason = "stream_deleted"
 	EndAdmin      EndReason = "admin" // ended through the admin API
 	EndShutdown   EndReason = "shutdown"
-	EndStorage    EndReason = "storage"   // its log cannot be read on
-	EndMoved      EndReason = "moved"     // another broker serves the shard, told to go there
-	EndDeposed    EndReason = "deposed"   // this broker found out to lead the shard no longer
-	EndForbidden  EndReason = "forbidden" // its reader lost the permission
+	EndStorage    EndReason = "storage"   // the log could not be read
+	EndMoved      EndReason = "moved"     // the subscriber was redirected to the shard's new broker
+	EndDeposed    EndReason = "deposed"   // this broker lost leadership of the shard
+	EndForbidden  EndReason = "forbidden" // the subscriber's permission was revoked
 )
 
 // Subscriptions is updated by the server and egress.

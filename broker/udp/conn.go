@@ -8,23 +8,22 @@ import (
 	"golang.org/x/net/ipv4"
 )
 
-// Conn is a UDP socket for quic-go. See the package comment for what may be
-// called from where.
+// Conn is a UDP socket for quic-go. The package comment describes which methods may be called concurrently.
 type Conn struct {
 	c   *net.UDPConn
 	raw syscall.RawConn
 
-	batch *ipv4.PacketConn // reads without GRO
-	gro   *receiver        // nil: GRO is off
+	batch *ipv4.PacketConn // used for reads without GRO
+	gro   *receiver        // nil if GRO is disabled
 
 	large   *handshakeBuffers // nil without Options.LargeHandshakes
-	scatter *scatterReader    // likewise
+	scatter *scatterReader    // nil without Options.LargeHandshakes
 
-	// writeMsg is writeMsgUDP but in tests.
+	// writeMsg is writeMsgUDP unless a test replaces it.
 	writeMsg func(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error)
 }
 
-// quic-go looks for these.
+// quic-go detects these methods with type assertions.
 var _ interface {
 	net.PacketConn
 	SyscallConn() (syscall.RawConn, error)
@@ -35,7 +34,7 @@ var _ interface {
 	ReadBatch(ms []ipv4.Message, flags int) (int, error)
 } = (*Conn)(nil)
 
-// wrap sets the options of c. It takes c over unless it fails.
+// wrap applies the socket options. On success, the returned Conn owns c.
 func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	rc, err := c.SyscallConn()
 	if err != nil {
@@ -56,9 +55,8 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	return conn, report, nil
 }
 
-// ReadBatch fills one message for each datagram, at most len(ms) of them, and
-// waits for the first. A datagram larger than its buffers is truncated, except
-// as described at Options.LargeHandshakes. flags are used only without GRO.
+// ReadBatch waits for a datagram and reads up to len(ms) of them, one per message. A datagram larger than its buffers
+// is truncated, except as described at Options.LargeHandshakes. flags are used only without GRO.
 func (c *Conn) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 	switch {
 	case c.gro != nil:
@@ -94,10 +92,8 @@ func (c *Conn) ReadFrom(b []byte) (int, net.Addr, error) {
 	return n, addr, nil
 }
 
-// WriteMsgUDP sends b, or the train of datagrams that the control messages
-// make of it. Where the kernel refuses a train, the error is the one by which
-// quic-go knows it: it then sends the datagrams one by one and forms no more
-// trains on that connection.
+// WriteMsgUDP sends b as one datagram, or as several if oob sets UDP_SEGMENT. If the kernel rejects segmentation, the
+// error is EIO. quic-go then sends the datagrams individually and disables GSO on that connection.
 func (c *Conn) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error) {
 	n, oobn, err = c.writeMsg(b, oob, addr)
 	if err != nil && len(oob) > 0 {
@@ -106,7 +102,7 @@ func (c *Conn) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err e
 	return n, oobn, err
 }
 
-// writeMsgUDP goes through netip: with a UDPAddr each send would allocate.
+// writeMsgUDP uses a netip.AddrPort, because sending to a net.UDPAddr allocates.
 func (c *Conn) writeMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error) {
 	if ap := addr.AddrPort(); ap.Addr().IsValid() {
 		if trySend(c.raw, b, oob, ap) {
@@ -114,32 +110,32 @@ func (c *Conn) writeMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err e
 		}
 		return c.c.WriteMsgUDPAddrPort(b, oob, ap)
 	}
-	return c.c.WriteMsgUDP(b, oob, addr) // no IP: this host
+	return c.c.WriteMsgUDP(b, oob, addr) // an address without an IP means the local host
 }
 
 // WriteTo sends one datagram.
 func (c *Conn) WriteTo(b []byte, addr net.Addr) (int, error) { return c.c.WriteTo(b, addr) }
 
-// Close closes the socket and ends a read that waits.
+// Close closes the socket and unblocks pending reads.
 func (c *Conn) Close() error { return c.c.Close() }
 
-// LocalAddr is the address bound.
+// LocalAddr returns the bound address.
 func (c *Conn) LocalAddr() net.Addr { return c.c.LocalAddr() }
 
-// SetDeadline is that of net.PacketConn.
+// SetDeadline implements net.PacketConn.
 func (c *Conn) SetDeadline(t time.Time) error { return c.c.SetDeadline(t) }
 
-// SetReadDeadline is that of net.PacketConn.
+// SetReadDeadline implements net.PacketConn.
 func (c *Conn) SetReadDeadline(t time.Time) error { return c.c.SetReadDeadline(t) }
 
-// SetWriteDeadline is that of net.PacketConn.
+// SetWriteDeadline implements net.PacketConn.
 func (c *Conn) SetWriteDeadline(t time.Time) error { return c.c.SetWriteDeadline(t) }
 
-// SyscallConn gives quic-go the socket for its options.
+// SyscallConn returns the raw socket, on which quic-go sets its own options.
 func (c *Conn) SyscallConn() (syscall.RawConn, error) { return c.c.SyscallConn() }
 
-// SetReadBuffer is for quic-go, which asks again where Listen got less.
+// SetReadBuffer sets the receive buffer size. quic-go calls it if Listen obtained less than quic-go wants.
 func (c *Conn) SetReadBuffer(bytes int) error { return c.c.SetReadBuffer(bytes) }
 
-// SetWriteBuffer is for quic-go, which asks again where Listen got less.
+// SetWriteBuffer sets the send buffer size. quic-go calls it if Listen obtained less than quic-go wants.
 func (c *Conn) SetWriteBuffer(bytes int) error { return c.c.SetWriteBuffer(bytes) }

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/net/ipv4"
 )
 
-// receiver does not exist where the kernel has no UDP_GRO.
+// groReader is a placeholder on systems without UDP_GRO.
 type receiver struct{}
 
 func trySend(syscall.RawConn, []byte, []byte, netip.AddrPort) bool { return false }
@@ -25,7 +25,7 @@ func gsoEnabled(syscall.RawConn) bool { return false }
 
 func trainError(err error, _ []byte) error { return err }
 
-// setBuffers asks; what is in effect is not known.
+// setBuffers requests the buffer sizes. It returns zeros, because the effective sizes are unknown.
 func setBuffers(c *net.UDPConn, _ syscall.RawConn, o Options) (read, write int) {
 	_ = c.SetReadBuffer(o.ReadBuffer)
 	_ = c.SetWriteBuffer(o.WriteBuffer)

@@ -9,8 +9,8 @@ import (
 	"os"
 )
 
-// Listen opens a UDP socket at addr ("host:port", IPv4 or IPv6; ":0" for any).
-// Options that the kernel refuses are not errors: Report says what is on.
+// Listen opens a UDP socket at addr, an IPv4 or IPv6 host:port. Use ":0" for any address and port. Options that the
+// kernel rejects are not errors. The Report lists those in effect.
 func Listen(ctx context.Context, addr string, o Options) (*Conn, Report, error) {
 	if err := o.Validate(); err != nil {
 		return nil, Report{}, err
@@ -21,7 +21,7 @@ func Listen(ctx context.Context, addr string, o Options) (*Conn, Report, error) 
 	if o.WriteBuffer == 0 {
 		o.WriteBuffer = DefaultBuffer
 	}
-	if err := ctx.Err(); err != nil { // looking a name up may be faster than noticing that
+	if err := ctx.Err(); err != nil { // ListenPacket can succeed without checking ctx
 		return nil, Report{}, fmt.Errorf("udp: listen %s: %w", addr, err)
 	}
 	var lc net.ListenConfig
@@ -43,17 +43,17 @@ func Listen(ctx context.Context, addr string, o Options) (*Conn, Report, error) 
 	return conn, report, nil
 }
 
-// quicGoWarning is quic-go's switch for its own line about the same shortfall,
-// which goes to the standard logger and would be a second one.
+// quicGoWarning is the environment variable that disables quic-go's own warning about small buffers, which would
+// duplicate that of warn.
 const quicGoWarning = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 
-// warn says once what is missing. Without a log of ours quic-go's line stays.
+// warn logs that the buffers are too small. Without a logger, it leaves quic-go's warning enabled.
 func (o Options) warn(report Report) {
 	if o.Log == nil {
 		return
 	}
 	if _, set := os.LookupEnv(quicGoWarning); !set {
-		_ = os.Setenv(quicGoWarning, "true") // costs a second line if it fails
+		_ = os.Setenv(quicGoWarning, "true") // a failure only causes a duplicate warning
 	}
 	o.Log.Warn("UDP socket buffers are smaller than wanted; raise net.core.rmem_max and net.core.wmem_max",
 		slog.Int("wantedBytes", report.Wanted),

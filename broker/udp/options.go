@@ -5,25 +5,24 @@ import (
 	"log/slog"
 )
 
-// DefaultBuffer is asked for in each direction where Options leave it open.
+// DefaultBuffer is the default size of the receive and send buffers.
 const DefaultBuffer = 4 << 20
 
-// Options of Listen.
+// Options configures Listen.
 type Options struct {
-	// GRO asks for receiving with UDP_GRO.
+	// GRO enables UDP_GRO if the kernel supports it.
 	GRO bool
 	// LargeHandshakes lets ReadBatch deliver QUIC handshake datagrams of up to 16 KiB
 	// by replacing a message's only buffer with a larger one. Other datagrams are still
 	// truncated, possibly without MSG_TRUNC. QUIC servers set it.
 	LargeHandshakes bool
-	// ReadBuffer and WriteBuffer are the socket buffers asked for, in bytes;
-	// 0 means DefaultBuffer.
+	// ReadBuffer and WriteBuffer are the requested socket buffer sizes in bytes. They default to DefaultBuffer.
 	ReadBuffer, WriteBuffer int
-	// Log gets one line if a buffer is smaller than asked for; nil: no log.
+	// Log, if set, receives a warning when a buffer is smaller than requested.
 	Log *slog.Logger
 }
 
-// Validate reports every problem at once.
+// Validate returns all errors in the options.
 func (o Options) Validate() error {
 	var errs []error
 	if o.ReadBuffer < 0 {
@@ -35,17 +34,17 @@ func (o Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Report says what the kernel granted.
+// Report lists the socket options in effect.
 type Report struct {
-	GRO bool // datagrams are received in trains
-	GSO bool // datagrams can be sent in trains; quic-go decides the same way
-	// ReadBuffer and WriteBuffer are the sizes in effect, 0 if not known.
+	GRO bool // the kernel coalesces received datagrams
+	GSO bool // segmentation offload is available; quic-go makes the same check
+	// ReadBuffer and WriteBuffer are the effective sizes, or 0 if unknown.
 	ReadBuffer, WriteBuffer int
-	// Wanted is the larger of the sizes asked for.
+	// Wanted is the larger of the two requested sizes.
 	Wanted int
 }
 
-// short says whether a buffer is known to be smaller than asked for.
+// undersized reports whether a buffer is known to be smaller than requested.
 func (r Report) short(o Options) bool {
 	return r.ReadBuffer > 0 && r.ReadBuffer < o.ReadBuffer || r.WriteBuffer > 0 && r.WriteBuffer < o.WriteBuffer
 }

@@ -7,35 +7,32 @@ import (
 )
 
 const (
-	// PathWatchInterval is how often a PathWatch wants to look.
+	// PathWatchInterval is the intended interval between calls to PathWatch.Dead.
 	PathWatchInterval = time.Second
-	// pathPatience is how long a path may acknowledge nothing, if that is long for
-	// its round trip.
+	// A path is dead after no acknowledgement for pathTimeout or pathTimeoutRTTs round trips, whichever is longer.
 	pathPatience  = 3 * time.Second
 	patienceTrips = 8
-	// unheard is more than a sender of nothing but acknowledgements sends before it
-	// asks for one itself, and as much as two full packets.
+	// minUnackedBytes is the size of two full packets. An endpoint that sends only ACKs elicits an ACK itself before it
+	// has sent this much.
 	unheard = 2 * 1280
 )
 
-// PathWatch notices that a path no longer carries what a connection sends though
-// the peer is heard: its MTU has shrunk below the size that the connection had
-// found, or it has been cut in one direction. quic-go takes back neither a packet
-// size nor, while it hears the peer, the connection: what is to be sent would wait
-// for ever. A new connection finds the size anew.
+// PathWatch detects a path that drops a connection's outgoing packets while incoming packets still arrive. The path's
+// MTU has fallen below the discovered size, or one direction is cut. quic-go never lowers its packet size, and does not
+// time out while it receives packets, so writes would block forever. A new connection discovers the MTU again.
 //
-// The zero value is ready. It is for one connection and one goroutine.
+// The zero value is ready for use. A PathWatch serves one connection and is not safe for concurrent use.
 type PathWatch struct {
 	began    bool
-	rtt      [3]time.Duration // changes whenever something is acknowledged
+	rtt      [3]time.Duration // changes with every acknowledgement
 	sent     uint64           // bytes sent when rtt last changed
 	since    time.Time        // the last check at which no acknowledgement was due
 	received uint64           // packets received by the check after that
-	settled  bool             // received is set
+	settled  bool             // received has been recorded
 }
 
-// Dead looks at the connection's counters and says whether the path is lost. It is
-// to be called about every PathWatchInterval.
+// Dead reports whether the connection's statistics show that the path has failed. Call it about every
+// PathWatchInterval.
 func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 	rtt := [3]time.Duration{s.LatestRTT, s.SmoothedRTT, s.MeanDeviation}
 	if !w.began || rtt != w.rtt {
@@ -47,7 +44,7 @@ func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 		return false
 	}
 	if !w.settled {
-		// What the peer sends from here on would acknowledge what was sent before.
+		// On a working path, any packet that the peer sends from now on acknowledges the earlier data.
 		w.settled, w.received = true, s.PacketsReceived
 		return false
 	}

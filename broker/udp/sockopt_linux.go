@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// enableGRO is false where the kernel refuses (before 5.0).
+// enableGRO sets UDP_GRO and reports whether it succeeded. The option requires Linux 5.0.
 func enableGRO(rc syscall.RawConn) bool {
 	var serr error
 	err := rc.Control(func(fd uintptr) {
@@ -19,8 +19,7 @@ func enableGRO(rc syscall.RawConn) bool {
 	return err == nil && serr == nil
 }
 
-// gsoEnabled decides as quic-go does, to report it: quic-go makes its own
-// decision on this socket.
+// gsoEnabled repeats quic-go's own check for GSO support, for use in the Report.
 func gsoEnabled(rc syscall.RawConn) bool {
 	if off, err := strconv.ParseBool(os.Getenv("QUIC_GO_DISABLE_GSO")); err == nil && off {
 		return false
@@ -32,10 +31,8 @@ func gsoEnabled(rc syscall.RawConn) bool {
 	return err == nil && serr == nil
 }
 
-// trainError turns EINVAL for a train into EIO. Both are what kernels and
-// drivers answer that cannot send trains to this destination, at once or after
-// a change of route; quic-go falls back on EIO and gives the connection up on
-// EINVAL.
+// gsoError converts EINVAL from a segmented send to EIO. Kernels and drivers return either when they cannot segment for
+// a destination, possibly only after a route change. quic-go disables GSO on EIO, but closes the connection on EINVAL.
 func trainError(err error, oob []byte) error {
 	serr, ok := errors.AsType[*os.SyscallError](err)
 	if !ok || !errors.Is(serr.Err, unix.EINVAL) || !hasSegmentSize(oob) {
@@ -58,17 +55,16 @@ func hasSegmentSize(oob []byte) bool {
 	return false
 }
 
-// setBuffers asks for the socket buffers, past the system's limit where the
-// process may, and returns what is in effect in the unit of the request.
+// setBuffers requests the socket buffer sizes, beyond the system limit if the process has the privilege. It returns the
+// effective sizes.
 func setBuffers(c *net.UDPConn, rc syscall.RawConn, o Options) (read, write int) {
 	read = setBuffer(rc, unix.SO_RCVBUF, unix.SO_RCVBUFFORCE, o.ReadBuffer)
 	write = setBuffer(rc, unix.SO_SNDBUF, unix.SO_SNDBUFFORCE, o.WriteBuffer)
 	return read, write
 }
 
-// setBuffer returns the size in effect, 0 if it cannot be read. A larger
-// buffer than wanted is left alone. The kernel doubles what is asked for, for
-// its own overhead, and reports the doubled value.
+// setBuffer raises a buffer to wanted and returns its effective size, or 0 if that cannot be read. It never shrinks a
+// buffer. The kernel reports twice the requested size to allow for its overhead, so the value is halved.
 func setBuffer(rc syscall.RawConn, opt, force, wanted int) int {
 	size := 0
 	err := rc.Control(func(fd uintptr) {
@@ -82,7 +78,7 @@ func setBuffer(rc syscall.RawConn, opt, force, wanted int) int {
 		if size = get(); size >= wanted {
 			return
 		}
-		// Errors show in the size.
+		// Failures are visible in the resulting size.
 		if unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, force, wanted) != nil {
 			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, opt, wanted)
 		}

@@ -10,32 +10,31 @@ import (
 )
 
 const (
-	// maxTrain is what one read can return: the largest UDP payload there is.
+	// maxTrain fits the largest UDP payload, which is the most that one read returns.
 	maxTrain = 1 << 16
-	// oobSpace holds what can come with a train: segment size, ECN, packet info.
+	// oobSpace fits the control messages of one read: segment size, ECN and packet info.
 	oobSpace = 256
 )
 
-// train is what one read returned: datagrams of seg bytes, the last one
-// perhaps shorter, all from one sender and with the same control messages.
+// train is the result of one GRO read: coalesced datagrams with the same sender and control messages. Each has seg
+// bytes, except that the last may be shorter.
 type train struct {
 	data  []byte // not yet delivered
-	empty bool   // a datagram of no bytes is to be delivered
+	empty bool   // a zero-length datagram is pending
 	seg   int
-	oob   []byte // control messages to hand on
+	oob   []byte // control messages to pass on, excluding UDP_GRO
 	addr  *net.UDPAddr
 }
 
 func (t *train) done() bool { return len(t.data) == 0 && !t.empty }
 
-// load makes t the train of data with the control messages oob. The storage of
-// t.oob is used again.
+// load resets t to the result of a read. It reuses the storage of t.oob.
 func (t *train) load(data, oob []byte, addr *net.UDPAddr) {
 	t.data, t.empty, t.seg, t.addr, t.oob = data, len(data) == 0, len(data), addr, t.oob[:0]
 	for len(oob) > 0 {
 		h, body, rest, err := unix.ParseOneSocketControlMessage(oob)
 		if err != nil {
-			return // cut short by the kernel; what was whole is kept
+			return // the kernel truncated the control messages; keep the complete ones
 		}
 		if h.Level == unix.SOL_UDP && h.Type == unix.UDP_GRO {
 			if len(body) >= 4 {
@@ -63,13 +62,13 @@ func (t *train) next(m *ipv4.Message) {
 	}
 	m.NN = copy(m.OOB, t.oob)
 	if m.NN < len(t.oob) {
-		// Half a control message would be an error to its reader.
+		// A partial control message would cause a parse error.
 		m.NN = wholeMessages(m.OOB, t.oob)
 		m.Flags |= unix.MSG_CTRUNC
 	}
 }
 
-// wholeMessages is the length of the control messages of oob that fit in dst.
+// wholeMessages returns the total length of the control messages in oob that fit completely in dst.
 func wholeMessages(dst, oob []byte) int {
 	n := 0
 	for rest := oob; len(rest) > 0; {
@@ -86,7 +85,7 @@ func wholeMessages(dst, oob []byte) int {
 	return n
 }
 
-// receiver reads trains from a socket with UDP_GRO.
+// groReader reads from a socket with UDP_GRO and splits the trains.
 type receiver struct {
 	socket syscall.RawConn
 	call   *datagram
@@ -100,8 +99,8 @@ func newReceiver(socket syscall.RawConn) *receiver {
 	return &receiver{socket: socket, call: newDatagram(), buf: make([]byte, maxTrain), oob: make([]byte, oobSpace)}
 }
 
-// readBatch delivers from the train at hand, or waits for the next one. It
-// does not read a second one to fill ms: that could block.
+// readBatch delivers datagrams from the current train, and waits for a new train only if it is exhausted. It does not
+// read again to fill ms, because that could block.
 func (r *receiver) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, error) {
 	if len(ms) == 0 {
 		return 0, nil
