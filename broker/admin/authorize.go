@@ -25,12 +25,12 @@ func (a TokenAuthorizer) Authorize(ctx context.Context, token string) (Principal
 	if err != nil {
 		return nil, err
 	}
-	return tokenPrincipal{p: p, everywhere: a.SystemTenant != "" && p.Tenant == a.SystemTenant}, nil
+	return tokenPrincipal{p: p, systemTenant: a.SystemTenant != "" && p.Tenant == a.SystemTenant}, nil
 }
 
 type tokenPrincipal struct {
-	p          *auth.Principal
-	everywhere bool
+	p            *auth.Principal
+	systemTenant bool
 }
 
 // ID returns "tenant/subject", or only the subject if the token has no tenant.
@@ -44,10 +44,10 @@ func (t tokenPrincipal) ID() string {
 // Allows checks the permission and, except for the system tenant, that the stream belongs to the caller's tenant.
 func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) (bool, error) {
 	action = actionOn(s, action)
-	if t.everywhere && s.IsCache() {
+	if t.systemTenant && s.IsCache() {
 		return t.p.Allows(action, "cache:"+s.CacheName().String()), nil
 	}
-	if t.everywhere {
+	if t.systemTenant {
 		return t.p.Allows(action, auth.StreamResource(s.Tenant, s.Namespace, s.Stream)), nil
 	}
 	d, err := t.p.Decide(ctx, action, s.authStream())
@@ -57,13 +57,13 @@ func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) 
 // AllowsEach returns the result of Allows for each name.
 func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, names []Name) ([]bool, error) {
 	if !t.p.Judged() {
-		return eachOf(ctx, t, action, names)
+		return allowsOneByOne(ctx, t, action, names)
 	}
 	byAction := make(map[auth.Action][]int) // streams and caches need different actions
 	for i, n := range names {
 		byAction[actionOn(n, action)] = append(byAction[actionOn(n, action)], i)
 	}
-	may := make([]bool, len(names))
+	granted := make([]bool, len(names))
 	for action, indexes := range byAction {
 		all := make([]auth.Stream, len(indexes))
 		for j, i := range indexes {
@@ -74,10 +74,10 @@ func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, name
 			return nil, err
 		}
 		for j, i := range indexes {
-			may[i] = allowed[j]
+			granted[i] = allowed[j]
 		}
 	}
-	return may, nil
+	return granted, nil
 }
 
 func (n Name) authStream() auth.Stream {
@@ -87,7 +87,7 @@ func (n Name) authStream() auth.Stream {
 // authenticated calls next if the request has the operator's certificate or a valid token.
 func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		if byCertificate(r) {
+		if hasOperatorCertificate(r) {
 			return next(w, r, operator{})
 		}
 		token, ok := bearer(r)
@@ -122,45 +122,45 @@ func unauthenticated(message string) *Error {
 
 // mayRead reports whether the caller may view a stream.
 func mayRead(ctx context.Context, p Principal, n Name) (bool, error) {
-	may, err := p.Allows(ctx, auth.StreamManage, n)
-	if err != nil || may {
-		return may, err
+	granted, err := p.Allows(ctx, auth.StreamManage, n)
+	if err != nil || granted {
+		return granted, err
 	}
 	return p.Allows(ctx, auth.StreamSubscribe, n)
 }
 
 // batchPrincipal is a Principal that can authorize many streams more efficiently in one call.
-type manyPrincipal interface {
+type batchPrincipal interface {
 	AllowsEach(ctx context.Context, action auth.Action, names []Name) ([]bool, error)
 }
 
 // allowsEach reports for each stream whether the caller may perform action on it.
 func allowsEach(ctx context.Context, p Principal, action auth.Action, names []Name) ([]bool, error) {
-	if m, ok := p.(manyPrincipal); ok {
+	if m, ok := p.(batchPrincipal); ok {
 		return m.AllowsEach(ctx, action, names)
 	}
-	return eachOf(ctx, p, action, names)
+	return allowsOneByOne(ctx, p, action, names)
 }
 
-func eachOf(ctx context.Context, p Principal, action auth.Action, names []Name) ([]bool, error) {
-	may := make([]bool, len(names))
+func allowsOneByOne(ctx context.Context, p Principal, action auth.Action, names []Name) ([]bool, error) {
+	granted := make([]bool, len(names))
 	for i, n := range names {
 		var err error
-		if may[i], err = p.Allows(ctx, action, n); err != nil {
+		if granted[i], err = p.Allows(ctx, action, n); err != nil {
 			return nil, err
 		}
 	}
-	return may, nil
+	return granted, nil
 }
 
 // mayReadEach returns the result of mayRead for each name.
 func mayReadEach(ctx context.Context, p Principal, names []Name) ([]bool, error) {
-	may, err := allowsEach(ctx, p, auth.StreamManage, names)
+	granted, err := allowsEach(ctx, p, auth.StreamManage, names)
 	if err != nil {
 		return nil, err
 	}
 	var rest []Name
-	for i, ok := range may {
+	for i, ok := range granted {
 		if !ok {
 			rest = append(rest, names[i])
 		}
@@ -169,12 +169,12 @@ func mayReadEach(ctx context.Context, p Principal, names []Name) ([]bool, error)
 	if err != nil {
 		return nil, err
 	}
-	for i := range may {
-		if !may[i] {
-			may[i], read = read[0], read[1:]
+	for i := range granted {
+		if !granted[i] {
+			granted[i], read = read[0], read[1:]
 		}
 	}
-	return may, nil
+	return granted, nil
 }
 
 func forbidden(actions string, n Name) *Error {
@@ -188,11 +188,11 @@ func forbidden(actions string, n Name) *Error {
 }
 
 func requireManage(ctx context.Context, p Principal, n Name) error {
-	may, err := p.Allows(ctx, auth.StreamManage, n)
+	granted, err := p.Allows(ctx, auth.StreamManage, n)
 	if err != nil {
 		return err
 	}
-	if !may {
+	if !granted {
 		return forbidden(string(auth.StreamManage), n)
 	}
 	return nil
@@ -200,13 +200,13 @@ func requireManage(ctx context.Context, p Principal, n Name) error {
 
 // requireSetOwner checks the permission to set a stream's owner. Kubernetes permissions are checked on the owner, so
 // setting it controls who may publish and subscribe. Permission to manage the stream is therefore not sufficient.
-func requireOwning(ctx context.Context, p Principal) error {
+func requireSetOwner(ctx context.Context, p Principal) error {
 	return requireClusterChange(ctx, p, "setting a stream's owner")
 }
 
 func requireClusterChange(ctx context.Context, p Principal, action string) error {
-	if who, ok := p.(clusterPrincipal); ok {
-		if may, err := who.AllowsCluster(ctx, true); err != nil || may {
+	if cp, ok := p.(clusterPrincipal); ok {
+		if granted, err := cp.AllowsCluster(ctx, true); err != nil || granted {
 			return err
 		}
 	}

@@ -143,7 +143,7 @@ func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Requ
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		default:
-			return &Error{Code: CodeOverloaded, Retry: RetryAfter, Message: "too many log transfers are in progress", Detail: &Detail{RetryAfterMS: soonMS}}
+			return &Error{Code: CodeOverloaded, Retry: RetryAfter, Message: "too many log transfers are in progress", Detail: &Detail{RetryAfterMS: shortRetryMS}}
 		}
 		return next(w, r, ShardRef{Name: name, Incarnation: r.URL.Query().Get("incarnation"), Shard: uint32(shard)})
 	}
@@ -231,7 +231,7 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 		return err
 	}
 	if req.Spec.Owner != (Owner{}) {
-		if err := requireOwning(r.Context(), p); err != nil {
+		if err := requireSetOwner(r.Context(), p); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func (c *Client) readPage(ctx context.Context, shard ShardRef, part string, q ur
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, nil, answerError(resp)
+		return nil, nil, responseError(resp)
 	}
 	if ct := resp.Header.Get("Content-Type"); ct != logContentType {
 		return nil, nil, fmt.Errorf("admin: read %s: the response has content type %q, want %s", part, ct, logContentType)

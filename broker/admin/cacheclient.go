@@ -67,7 +67,7 @@ func (c *Client) UpdateCache(ctx context.Context, name CacheName, change CacheCh
 }
 
 // DeleteCache deletes a cache and its contents if it matches the condition, which may be zero.
-func (c *Client) DeleteCache(ctx context.Context, name CacheName, only StreamCondition) error {
-	_, err := c.do(ctx, http.MethodDelete, cachePath(name), nil, DeleteRequest{If: only}, nil)
+func (c *Client) DeleteCache(ctx context.Context, name CacheName, cond StreamCondition) error {
+	_, err := c.do(ctx, http.MethodDelete, cachePath(name), nil, DeleteRequest{If: cond}, nil)
 	return err
 }

@@ -26,7 +26,7 @@ type Client struct {
 }
 
 // maxResponseBytes limits how much of a response body is read.
-const maxAnswer = 64 << 20
+const maxResponseBytes = 64 << 20
 
 // CreateStream creates a stream. It is idempotent for the same request id or settings.
 func (c *Client) CreateStream(ctx context.Context, spec StreamSpec, requestID string) (st Stream, created bool, err error) {
@@ -76,10 +76,10 @@ func (c *Client) DeleteStream(ctx context.Context, name Name) error {
 }
 
 // DeleteStreamIf deletes a stream if it matches the condition. A mismatch has code CodeConflict.
-func (c *Client) DeleteStreamIf(ctx context.Context, name Name, only StreamCondition) error {
+func (c *Client) DeleteStreamIf(ctx context.Context, name Name, cond StreamCondition) error {
 	var body any
-	if only != (StreamCondition{}) {
-		body = DeleteRequest{If: only}
+	if cond != (StreamCondition{}) {
+		body = DeleteRequest{If: cond}
 	}
 	_, err := c.do(ctx, http.MethodDelete, streamPath(name), nil, body, nil)
 	return err
@@ -148,9 +148,9 @@ func (c *Client) health(ctx context.Context, path string, out any) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable {
-		return answerError(resp)
+		return responseError(resp)
 	}
-	return readAnswer(resp, out)
+	return decodeResponse(resp, out)
 }
 
 func streamPath(n Name) string {
@@ -165,12 +165,12 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, in, 
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
-		return resp.StatusCode, answerError(resp)
+		return resp.StatusCode, responseError(resp)
 	}
 	if out == nil {
 		return resp.StatusCode, nil
 	}
-	return resp.StatusCode, readAnswer(resp, out)
+	return resp.StatusCode, decodeResponse(resp, out)
 }
 
 func (c *Client) send(ctx context.Context, method, path string, q url.Values, in any) (*http.Response, error) {
@@ -216,15 +216,15 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	return resp, nil
 }
 
-func readAnswer(resp *http.Response, out any) error {
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out); err != nil {
+func decodeResponse(resp *http.Response, out any) error {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(out); err != nil {
 		return fmt.Errorf("admin: read response: %w", err)
 	}
 	return nil
 }
 
 // responseError decodes an error response. A body that is not an Error is assumed to come from a proxy.
-func answerError(resp *http.Response) error {
+func responseError(resp *http.Response) error {
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	e := &Error{}
 	if jsonErr := json.Unmarshal(data, e); err == nil && jsonErr == nil && e.Code != "" {

@@ -41,7 +41,7 @@ func (t tokenPrincipal) AllowsCluster(ctx context.Context, change bool) (bool, e
 		d, err := t.p.DecideCluster(ctx, change)
 		return d.Allowed, err
 	}
-	return t.everywhere && (t.p.Allows(auth.TenantManage, clusterResource) || !change && t.p.Allows(auth.StreamManage, clusterResource)), nil
+	return t.systemTenant && (t.p.Allows(auth.TenantManage, clusterResource) || !change && t.p.Allows(auth.StreamManage, clusterResource)), nil
 }
 
 func (s *Server) clusterRoutes(mux router) {
@@ -169,10 +169,10 @@ func (s *Server) requireCluster(ctx context.Context, p Principal, change bool) e
 }
 
 func authorizeCluster(ctx context.Context, p Principal, change bool) error {
-	who, ok := p.(clusterPrincipal)
+	cp, ok := p.(clusterPrincipal)
 	if ok {
 		var err error
-		if ok, err = who.AllowsCluster(ctx, change); err != nil {
+		if ok, err = cp.AllowsCluster(ctx, change); err != nil {
 			return err
 		}
 	}

@@ -23,13 +23,13 @@ type ClusterSubscriptions interface {
 
 func managedBy(p Principal) StreamFilter {
 	return func(ctx context.Context, names []Name) ([]Name, error) {
-		may, err := allowsEach(ctx, p, auth.StreamManage, names)
+		granted, err := allowsEach(ctx, p, auth.StreamManage, names)
 		if err != nil {
 			return nil, err
 		}
 		var allowed []Name
 		for i, name := range names {
-			if may[i] {
+			if granted[i] {
 				allowed = append(allowed, name)
 			}
 		}

@@ -19,7 +19,7 @@ func (s *Server) consoleRoutes(mux router) {
 
 // records rejects the cookies and query tokens that the data API accepts on its own listener.
 func (s *Server) records(w http.ResponseWriter, r *http.Request) {
-	operator := byCertificate(r)
+	operator := hasOperatorCertificate(r)
 	if _, ok := bearer(r); !ok && !operator {
 		unauthenticated("a bearer token is required").write(w)
 	} else if err := s.cfg.Records(w, r, operator); err != nil {

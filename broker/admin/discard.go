@@ -12,7 +12,7 @@ import (
 // A shard whose size this broker does not know is assumed to be affected.
 func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 	memory := after.Durability == string(catalog.Memory)
-	holdsMore := func(limit int64) bool {
+	exceeds := func(limit int64) bool {
 		return slices.ContainsFunc(before.Shards, func(s Shard) bool {
 			size, known := s.LogBytes, s.LogBytes > 0
 			if memory {
@@ -21,17 +21,17 @@ func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 			return !known || size > limit && s.OldestOffset < s.NextOffset
 		})
 	}
-	if limit := shardLimit(after); lowered(shardLimit(&before.Spec), limit) && holdsMore(limit) {
+	if limit := shardLimit(after); lowered(shardLimit(&before.Spec), limit) && exceeds(limit) {
 		warning := fmt.Sprintf("each shard now retains at most %d bytes; its oldest records beyond that are discarded", limit)
 		if after.Shards > before.Spec.Shards {
 			warning += fmt.Sprintf(" (the retention size is divided among %d shards)", after.Shards)
 		}
 		warnings = append(warnings, warning)
 	}
-	if age := after.Retention.MaxAge; lowered(before.Spec.Retention.MaxAge, age) && holdsMore(0) {
+	if age := after.Retention.MaxAge; lowered(before.Spec.Retention.MaxAge, age) && exceeds(0) {
 		warnings = append(warnings, fmt.Sprintf("records older than %s are discarded", time.Duration(age)))
 	}
-	if memory && shardLimit(after) == 0 && !rejectsNew(after) && (shardLimit(&before.Spec) > 0 || rejectsNew(&before.Spec)) && holdsMore(0) {
+	if memory && shardLimit(after) == 0 && !rejectsNew(after) && (shardLimit(&before.Spec) > 0 || rejectsNew(&before.Spec)) && exceeds(0) {
 		warnings = append(warnings, "each shard now retains the broker's default tail size; its oldest records beyond that are discarded")
 	}
 	return warnings

@@ -139,7 +139,7 @@ func toError(err error) *Error {
 		}
 		return out
 	}
-	if e, ok := passing(err); ok {
+	if e, ok := transientError(err); ok {
 		return e
 	}
 	switch {
@@ -163,18 +163,18 @@ func toError(err error) *Error {
 }
 
 // shortRetryMS is the suggested retry delay for a transient condition.
-const soonMS = 500
+const shortRetryMS = 500
 
 // transientError converts a catalog error that a retry can resolve, such as a deletion in progress or a concurrent
 // placement change.
-func passing(err error) (*Error, bool) {
-	for reason, is := range map[string]error{
+func transientError(err error) (*Error, bool) {
+	for reason, target := range map[string]error{
 		"deleting": catalog.ErrDeleting, "importing": catalog.ErrImporting,
 		"placement": catalog.ErrPlacement, "stale": catalog.ErrStale,
 	} {
-		if errors.Is(err, is) {
+		if errors.Is(err, target) {
 			return &Error{
-				Code: CodeRefused, Retry: RetryAfter, Message: err.Error(), Detail: &Detail{Reason: reason, RetryAfterMS: soonMS},
+				Code: CodeRefused, Retry: RetryAfter, Message: err.Error(), Detail: &Detail{Reason: reason, RetryAfterMS: shortRetryMS},
 			}, true
 		}
 	}

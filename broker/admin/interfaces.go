@@ -22,7 +22,7 @@ type StreamWriter interface {
 	UpdateStream(ctx context.Context, name Name, change StreamChange) (Stream, error)
 	DeleteStream(ctx context.Context, name Name) error
 	// DeleteStreamIf deletes a stream if it matches the condition. A mismatch has code CodeConflict.
-	DeleteStreamIf(ctx context.Context, name Name, only StreamCondition) error
+	DeleteStreamIf(ctx context.Context, name Name, cond StreamCondition) error
 }
 
 // Streams manages the broker's streams.

@@ -11,14 +11,14 @@ import (
 // idle connections from one client must not occupy every slot.
 type addressLimit struct {
 	net.Listener
-	most int
+	limit int
 
 	mu   sync.Mutex
 	open map[netip.Addr]int
 }
 
-func limitAddresses(ln net.Listener, most int) *addressLimit {
-	return &addressLimit{Listener: ln, most: most, open: make(map[netip.Addr]int)}
+func limitAddresses(ln net.Listener, limit int) *addressLimit {
+	return &addressLimit{Listener: ln, limit: limit, open: make(map[netip.Addr]int)}
 }
 
 // Accept returns the next connection whose address is below its limit, and closes the others.
@@ -29,24 +29,24 @@ func (l *addressLimit) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		addr := remoteAddr(c)
-		if l.enter(addr) {
-			return &limitedConn{Conn: c, leave: sync.OnceFunc(func() { l.leave(addr) })}, nil
+		if l.acquire(addr) {
+			return &limitedConn{Conn: c, release: sync.OnceFunc(func() { l.release(addr) })}, nil
 		}
 		_ = c.Close() // the connection was never used
 	}
 }
 
-func (l *addressLimit) enter(a netip.Addr) bool {
+func (l *addressLimit) acquire(a netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open[a] >= l.most {
+	if l.open[a] >= l.limit {
 		return false
 	}
 	l.open[a]++
 	return true
 }
 
-func (l *addressLimit) leave(a netip.Addr) {
+func (l *addressLimit) release(a netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[a]--; l.open[a] <= 0 {
@@ -64,27 +64,27 @@ func remoteAddr(c net.Conn) netip.Addr {
 
 type limitedConn struct {
 	net.Conn
-	leave func()
+	release func()
 }
 
 // Close releases the connection's slot and closes it.
 func (c *limitedConn) Close() error {
-	c.leave()
+	c.release()
 	return c.Conn.Close()
 }
 
 // unusedConns tracks connections that have not sent a request. http.Server.Shutdown waits for them as if they were
 // active, so without this an unauthenticated client could delay shutdown.
-type unheard struct {
+type unusedConns struct {
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
 	closed bool
 }
 
-func newUnheard() *unheard { return &unheard{conns: make(map[net.Conn]struct{})} }
+func newUnusedConns() *unusedConns { return &unusedConns{conns: make(map[net.Conn]struct{})} }
 
 // track implements http.Server.ConnState.
-func (u *unheard) state(c net.Conn, s http.ConnState) {
+func (u *unusedConns) track(c net.Conn, s http.ConnState) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
@@ -98,7 +98,7 @@ func (u *unheard) state(c net.Conn, s http.ConnState) {
 }
 
 // close closes the tracked connections and any that are accepted later.
-func (u *unheard) close() {
+func (u *unusedConns) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closed = true

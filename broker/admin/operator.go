@@ -24,7 +24,7 @@ func (operator) AllowsCluster(context.Context, bool) (bool, error) { return true
 
 // hasOperatorCertificate reports whether the request has a verified client certificate with OperatorURI. It returns
 // false for cross-origin requests, because a browser presents an installed certificate on behalf of any page.
-func byCertificate(r *http.Request) bool {
+func hasOperatorCertificate(r *http.Request) bool {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || crossOrigin(r) {
 		return false
 	}

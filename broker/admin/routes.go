@@ -66,13 +66,13 @@ func (s *Server) apiRoutes(mux router) {
 }
 
 // methods dispatches by HTTP method. Unlike http.ServeMux, it reports an unsupported method as a JSON Error.
-func (s *Server) methods(by map[string]handler) http.Handler {
-	if get := by[http.MethodGet]; get != nil {
-		by[http.MethodHead] = get
+func (s *Server) methods(handlers map[string]handler) http.Handler {
+	if get := handlers[http.MethodGet]; get != nil {
+		handlers[http.MethodHead] = get
 	}
-	allowed := strings.Join(slices.Sorted(maps.Keys(by)), ", ")
+	allowed := strings.Join(slices.Sorted(maps.Keys(handlers)), ", ")
 	return s.wrap(func(w http.ResponseWriter, r *http.Request) error {
-		h := by[r.Method]
+		h := handlers[r.Method]
 		if h == nil {
 			w.Header().Set("Allow", allowed)
 			e := invalid("method %s is not allowed here", r.Method)

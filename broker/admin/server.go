@@ -60,7 +60,7 @@ type Config struct {
 func (c Config) Validate() error {
 	var errs []error
 	for _, required := range []struct {
-		what    string
+		name    string
 		missing bool
 	}{
 		{"streams", c.Streams == nil && !c.HealthOnly},
@@ -69,7 +69,7 @@ func (c Config) Validate() error {
 		{"metrics gatherer", c.Gatherer == nil},
 	} {
 		if required.missing {
-			errs = append(errs, errors.New("admin: no "+required.what))
+			errs = append(errs, errors.New("admin: no "+required.name))
 		}
 	}
 	if c.MaxBodyBytes < 0 || c.MaxConnections < 0 || c.ShutdownTimeout < 0 {
@@ -130,8 +130,8 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		// Requests in flight outlive ctx by up to ShutdownTimeout.
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 	}
-	unheard := newUnheard()
-	srv.ConnState = unheard.state
+	unused := newUnusedConns()
+	srv.ConnState = unused.track
 	limited := netutil.LimitListener(limitAddresses(ln, max(1, s.cfg.MaxConnections/addressShare)), s.cfg.MaxConnections)
 	served := make(chan error, 1)
 	go func() {
@@ -149,7 +149,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	// ctx has ended, so the shutdown needs its own context.
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.ShutdownTimeout)
 	defer cancel()
-	unheard.close()
+	unused.close()
 	err := srv.Shutdown(stop)
 	if err != nil {
 		err = errors.Join(err, srv.Close())

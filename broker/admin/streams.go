@@ -84,7 +84,7 @@ func (s *Server) create(w http.ResponseWriter, r *http.Request, p Principal, req
 		return err
 	}
 	if req.Spec.Owner != (Owner{}) {
-		if err := requireOwning(r.Context(), p); err != nil {
+		if err := requireSetOwner(r.Context(), p); err != nil {
 			return err
 		}
 	}
@@ -148,12 +148,12 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 		for i := range next {
 			names[i] = next[i].Spec.Name
 		}
-		may, err := mayReadEach(r.Context(), p, names)
+		granted, err := mayReadEach(r.Context(), p, names)
 		if err != nil {
 			return StreamList{}, err
 		}
 		for i, st := range next {
-			if !may[i] {
+			if !granted[i] {
 				continue
 			}
 			if len(page.Streams) == limit {
@@ -171,11 +171,11 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, p Principal) err
 	if err != nil {
 		return err
 	}
-	may, err := mayRead(r.Context(), p, name)
+	granted, err := mayRead(r.Context(), p, name)
 	if err != nil {
 		return err
 	}
-	if !may {
+	if !granted {
 		return forbidden("stream.subscribe or stream.manage", name)
 	}
 	st, err := s.cfg.Streams.Stream(r.Context(), name)
@@ -199,7 +199,7 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 		return err
 	}
 	if change.Owner != nil {
-		if err := requireOwning(r.Context(), p); err != nil {
+		if err := requireSetOwner(r.Context(), p); err != nil {
 			return err
 		}
 	}
@@ -240,16 +240,16 @@ func (s *Server) deleteStream(w http.ResponseWriter, r *http.Request, p Principa
 }
 
 // limitOf parses the limit parameter. maxLimit is both its default and its cap.
-func limitOf(q url.Values, most int) (int, error) {
+func limitOf(q url.Values, maxLimit int) (int, error) {
 	text := q.Get("limit")
 	if text == "" {
-		return most, nil
+		return maxLimit, nil
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
-		return 0, invalid("limit %q: want a number from 1 to %d", text, most)
+		return 0, invalid("limit %q: want a number from 1 to %d", text, maxLimit)
 	}
-	return min(n, most), nil
+	return min(n, maxLimit), nil
 }
 
 // compareNames defines the order of lists. A page starts after the last name of the previous page, even if that stream

@@ -56,16 +56,16 @@ func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Pri
 	if scope != "broker" && scope != "cluster" {
 		return invalid("scope %q: want broker or cluster", scope)
 	}
-	var of Name
+	var stream Name
 	if text := q.Get("stream"); text != "" {
-		if of, err = parseName(text); err != nil {
+		if stream, err = parseName(text); err != nil {
 			return err
 		}
-		if err := requireManage(r.Context(), p, of); err != nil {
+		if err := requireManage(r.Context(), p, stream); err != nil {
 			return err
 		}
 	}
-	list, err := s.subscriptions(r.Context(), p, SubscriptionQuery{Stream: of, Sort: sort, Limit: limit, Cluster: scope == "cluster"})
+	list, err := s.subscriptions(r.Context(), p, SubscriptionQuery{Stream: stream, Sort: sort, Limit: limit, Cluster: scope == "cluster"})
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (s *Server) subscriptions(ctx context.Context, p Principal, query Subscript
 	if err != nil {
 		return list, err
 	}
-	if list.Subscriptions, err = visibleOf(ctx, p, all); err != nil {
+	if list.Subscriptions, err = visibleSubscriptions(ctx, p, all); err != nil {
 		return list, err
 	}
 	list.Total = len(list.Subscriptions)
@@ -91,7 +91,7 @@ func (s *Server) subscriptions(ctx context.Context, p Principal, query Subscript
 
 // visibleSubscriptions returns the subscriptions whose streams the caller may manage. It checks each stream's
 // permission once.
-func visibleOf(ctx context.Context, p Principal, all []Subscription) ([]Subscription, error) {
+func visibleSubscriptions(ctx context.Context, p Principal, all []Subscription) ([]Subscription, error) {
 	index := make(map[Name]int)
 	var names []Name
 	for _, sub := range all {
@@ -100,11 +100,11 @@ func visibleOf(ctx context.Context, p Principal, all []Subscription) ([]Subscrip
 			names = append(names, sub.Name)
 		}
 	}
-	may, err := allowsEach(ctx, p, auth.StreamManage, names)
+	granted, err := allowsEach(ctx, p, auth.StreamManage, names)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(sub Subscription) bool { return !may[index[sub.Name]] }), nil
+	return slices.DeleteFunc(slices.Clone(all), func(sub Subscription) bool { return !granted[index[sub.Name]] }), nil
 }
 
 // endSubscription ends one subscription. A caller without permission receives not_found.
@@ -117,13 +117,13 @@ func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Princ
 	if err != nil && toError(err).Code != CodeNotFound {
 		return err
 	}
-	may := false
+	granted := false
 	if err == nil {
-		if may, err = p.Allows(r.Context(), auth.StreamManage, sub.Name); err != nil {
+		if granted, err = p.Allows(r.Context(), auth.StreamManage, sub.Name); err != nil {
 			return err
 		}
 	}
-	if !may {
+	if !granted {
 		return noSubscription(id) // must not reveal whether the subscription exists
 	}
 	if err := s.cfg.Subscriptions.EndSubscription(r.Context(), id); err != nil {

@@ -76,15 +76,15 @@ type collector struct {
 	src     Source
 	maxSubs int
 
-	mu   iolock.Mutex // serializes scrapes
-	book *streamBook  // guarded by mu
+	mu     iolock.Mutex  // serializes scrapes
+	labels *streamLabels // guarded by mu
 }
 
 func newCollector(src Source, cfg CollectorConfig) *collector {
 	return &collector{
 		src:     src,
 		maxSubs: orDefault(cfg.MaxSubscriptions, 20),
-		book:    newStreamBook(orDefault(cfg.MaxStreams, 500)),
+		labels:  newStreamLabels(orDefault(cfg.MaxStreams, 500)),
 	}
 }
 
@@ -119,17 +119,17 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		}
 		return true
 	})
-	series := c.book.scrape(streams)
+	series := c.labels.scrape(streams)
 	slow, states := c.readSubscriptions(series)
 
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- constant(d, prometheus.GaugeValue, v, labels)
+		ch <- constMetric(d, prometheus.GaugeValue, v, labels)
 	}
 	counter := func(d *prometheus.Desc, v uint64, labels ...string) {
-		ch <- constant(d, prometheus.CounterValue, float64(v), labels)
+		ch <- constMetric(d, prometheus.CounterValue, float64(v), labels)
 	}
 	st := c.src.State()
-	gauge(readyDesc, flag(st.Ready))
+	gauge(readyDesc, boolToFloat(st.Ready))
 	gauge(connectionsDesc, float64(st.Connections))
 	gauge(openDesc, float64(st.StreamsOpen))
 	gauge(ingressDesc, float64(st.IngressBytes))
@@ -142,12 +142,12 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(clockOffsetDesc, st.ClockOffset.Seconds())
 	for _, problem := range []string{"skewed", "jumped", "disputed"} {
-		gauge(clockDesc, flag(st.ClockProblem == problem), problem)
+		gauge(clockDesc, boolToFloat(st.ClockProblem == problem), problem)
 	}
 	gauge(walBytesDesc, float64(st.WAL.Bytes))
 	counter(walCommitsDesc, st.WAL.Commits)
 	counter(walAppendsDesc, st.WAL.Appends)
-	gauge(walPoisonedDesc, flag(st.WAL.Poisoned))
+	gauge(walPoisonedDesc, boolToFloat(st.WAL.Poisoned))
 	for p, n := range problems {
 		gauge(problemsDesc, float64(n), string(p))
 	}
@@ -169,7 +169,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func flag(on bool) float64 {
+func boolToFloat(on bool) float64 {
 	if on {
 		return 1
 	}
@@ -178,7 +178,7 @@ func flag(on bool) float64 {
 
 // constMetric returns a constant metric. For an invalid label value it returns an invalid metric instead of panicking,
 // so that only this series is lost.
-func constant(d *prometheus.Desc, kind prometheus.ValueType, v float64, labels []string) prometheus.Metric {
+func constMetric(d *prometheus.Desc, kind prometheus.ValueType, v float64, labels []string) prometheus.Metric {
 	m, err := prometheus.NewConstMetric(d, kind, v, labels...)
 	if err != nil {
 		return prometheus.NewInvalidMetric(d, err)
@@ -193,24 +193,24 @@ func (c *collector) readSubscriptions(series map[string]*streamSeries) ([]Subscr
 	for _, s := range SubscriptionStates() {
 		states[s] = 0
 	}
-	slow := worst{max: c.maxSubs}
+	slow := topLag{max: c.maxSubs}
 	c.src.Subscriptions(func(s SubscriptionState) bool {
 		if _, ok := states[s.State]; ok {
 			states[s.State]++
 		} else {
-			states[other]++
+			states[otherLabel]++
 		}
 		slow.offer(s)
-		of := series[s.Stream]
-		if of == nil {
-			of = series[OtherStreams]
+		target := series[s.Stream]
+		if target == nil {
+			target = series[OtherStreams]
 		}
-		if of == nil { // the stream was created or deleted during this scrape
+		if target == nil { // the stream was created or deleted during this scrape
 			return true
 		}
-		of.subscriptions++
-		of.lagSum += s.LagRecords
-		of.lagMax = max(of.lagMax, s.LagRecords)
+		target.subscriptions++
+		target.lagSum += s.LagRecords
+		target.lagMax = max(target.lagMax, s.LagRecords)
 		return true
 	})
 	return slow.subs, states

@@ -44,7 +44,7 @@ func (c *consumerGroupCollector) Collect(ch chan<- prometheus.Metric) {
 	})
 	for _, g := range all[:min(len(all), maxGroupSeries)] {
 		for i, v := range [...]uint64{g.Lag, g.InFlight, g.DeadLetters} {
-			ch <- constant(consumerGroupDescs[i], prometheus.GaugeValue, float64(v), []string{g.Stream, g.Group, strconv.Itoa(g.Shard)})
+			ch <- constMetric(consumerGroupDescs[i], prometheus.GaugeValue, float64(v), []string{g.Stream, g.Group, strconv.Itoa(g.Shard)})
 		}
 	}
 }

@@ -3,7 +3,7 @@ package metrics
 import "github.com/prometheus/client_golang/prometheus"
 
 // otherLabel replaces label values outside a fixed set.
-const other = "other"
+const otherLabel = "other"
 
 // Counters has one counter for each value in a fixed set of label values. All are exported from the start, so that
 // rates include the first event.
@@ -18,7 +18,7 @@ func (c Counters[L]) With(value L) prometheus.Counter {
 	if found, ok := c.byValue[value]; ok {
 		return found
 	}
-	return c.vec.WithLabelValues(other)
+	return c.vec.WithLabelValues(otherLabel)
 }
 
 func counters[L ~string](b *builder, name, help, label string, values []L) Counters[L] {

@@ -6,13 +6,13 @@ import (
 )
 
 // topLag collects up to max subscriptions with the highest lag.
-type worst struct {
+type topLag struct {
 	max  int
 	subs []SubscriptionState // ordered by byLag
 }
 
 // offer inserts s if its lag is nonzero and among the highest.
-func (w *worst) offer(s SubscriptionState) {
+func (w *topLag) offer(s SubscriptionState) {
 	if s.LagRecords == 0 || w.max == 0 {
 		return
 	}

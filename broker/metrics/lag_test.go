@@ -12,7 +12,7 @@ func TestWorstAgainstSorting(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for limit := range 6 {
 		var all []SubscriptionState
-		w := worst{max: limit}
+		w := topLag{max: limit}
 		for id := range uint64(200) {
 			s := SubscriptionState{ID: id, LagRecords: rng.Uint64N(20)}
 			w.offer(s)

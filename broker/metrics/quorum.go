@@ -74,7 +74,7 @@ func (c clusterCollector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c clusterCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- constant(d, prometheus.GaugeValue, v, labels)
+		ch <- constMetric(d, prometheus.GaugeValue, v, labels)
 	}
 	s := c.state()
 	gauge(replicasDesc, float64(s.Leading), "leader")

@@ -14,7 +14,7 @@ type Conn struct {
 	raw syscall.RawConn
 
 	batch *ipv4.PacketConn // used for reads without GRO
-	gro   *receiver        // nil if GRO is disabled
+	gro   *groReader       // nil if GRO is disabled
 
 	large   *handshakeBuffers // nil without Options.LargeHandshakes
 	scatter *scatterReader    // nil without Options.LargeHandshakes
@@ -50,7 +50,7 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	report.GSO = gsoEnabled(rc)
 	if o.GRO && enableGRO(rc) {
 		report.GRO = true
-		conn.gro = newReceiver(rc)
+		conn.gro = newGROReader(rc)
 	}
 	return conn, report, nil
 }
@@ -97,7 +97,7 @@ func (c *Conn) ReadFrom(b []byte) (int, net.Addr, error) {
 func (c *Conn) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error) {
 	n, oobn, err = c.writeMsg(b, oob, addr)
 	if err != nil && len(oob) > 0 {
-		err = trainError(err, oob)
+		err = gsoError(err, oob)
 	}
 	return n, oobn, err
 }

@@ -188,7 +188,7 @@ func TestTrainError(t *testing.T) {
 		"EMSGSIZE":                       {sys(unix.EMSGSIZE), segment, unix.EMSGSIZE},
 		"not of the system":              {other, segment, other},
 	} {
-		if got := trainError(tt.err, tt.oob); !errors.Is(got, tt.want) {
+		if got := gsoError(tt.err, tt.oob); !errors.Is(got, tt.want) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

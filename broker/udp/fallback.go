@@ -11,19 +11,19 @@ import (
 )
 
 // groReader is a placeholder on systems without UDP_GRO.
-type receiver struct{}
+type groReader struct{}
 
 func trySend(syscall.RawConn, []byte, []byte, netip.AddrPort) bool { return false }
 
-func newReceiver(syscall.RawConn) *receiver { return nil }
+func newGROReader(syscall.RawConn) *groReader { return nil }
 
-func (*receiver) readBatch([]ipv4.Message, *handshakeBuffers) (int, error) { return 0, net.ErrClosed }
+func (*groReader) readBatch([]ipv4.Message, *handshakeBuffers) (int, error) { return 0, net.ErrClosed }
 
 func enableGRO(syscall.RawConn) bool { return false }
 
 func gsoEnabled(syscall.RawConn) bool { return false }
 
-func trainError(err error, _ []byte) error { return err }
+func gsoError(err error, _ []byte) error { return err }
 
 // setBuffers requests the buffer sizes. It returns zeros, because the effective sizes are unknown.
 func setBuffers(c *net.UDPConn, _ syscall.RawConn, o Options) (read, write int) {

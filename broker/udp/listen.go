@@ -37,7 +37,7 @@ func Listen(ctx context.Context, addr string, o Options) (*Conn, Report, error) 
 	if err != nil {
 		return nil, Report{}, errors.Join(fmt.Errorf("udp: listen %s: %w", addr, err), c.Close())
 	}
-	if report.short(o) {
+	if report.undersized(o) {
 		o.warn(report)
 	}
 	return conn, report, nil

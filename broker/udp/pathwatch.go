@@ -10,11 +10,11 @@ const (
 	// PathWatchInterval is the intended interval between calls to PathWatch.Dead.
 	PathWatchInterval = time.Second
 	// A path is dead after no acknowledgement for pathTimeout or pathTimeoutRTTs round trips, whichever is longer.
-	pathPatience  = 3 * time.Second
-	patienceTrips = 8
+	pathTimeout     = 3 * time.Second
+	pathTimeoutRTTs = 8
 	// minUnackedBytes is the size of two full packets. An endpoint that sends only ACKs elicits an ACK itself before it
 	// has sent this much.
-	unheard = 2 * 1280
+	minUnackedBytes = 2 * 1280
 )
 
 // PathWatch detects a path that drops a connection's outgoing packets while incoming packets still arrive. The path's
@@ -23,30 +23,30 @@ const (
 //
 // The zero value is ready for use. A PathWatch serves one connection and is not safe for concurrent use.
 type PathWatch struct {
-	began    bool
+	started  bool
 	rtt      [3]time.Duration // changes with every acknowledgement
 	sent     uint64           // bytes sent when rtt last changed
 	since    time.Time        // the last check at which no acknowledgement was due
 	received uint64           // packets received by the check after that
-	settled  bool             // received has been recorded
+	armed    bool             // received has been recorded
 }
 
 // Dead reports whether the connection's statistics show that the path has failed. Call it about every
 // PathWatchInterval.
 func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 	rtt := [3]time.Duration{s.LatestRTT, s.SmoothedRTT, s.MeanDeviation}
-	if !w.began || rtt != w.rtt {
-		*w = PathWatch{began: true, rtt: rtt, since: now, sent: s.BytesSent}
+	if !w.started || rtt != w.rtt {
+		*w = PathWatch{started: true, rtt: rtt, since: now, sent: s.BytesSent}
 		return false
 	}
-	if s.BytesSent < w.sent+unheard { // idle time does not count against the next burst
+	if s.BytesSent < w.sent+minUnackedBytes { // idle time does not count against the next burst
 		w.since = now
 		return false
 	}
-	if !w.settled {
+	if !w.armed {
 		// On a working path, any packet that the peer sends from now on acknowledges the earlier data.
-		w.settled, w.received = true, s.PacketsReceived
+		w.armed, w.received = true, s.PacketsReceived
 		return false
 	}
-	return now.Sub(w.since) >= max(pathPatience, patienceTrips*s.SmoothedRTT) && s.PacketsReceived > w.received
+	return now.Sub(w.since) >= max(pathTimeout, pathTimeoutRTTs*s.SmoothedRTT) && s.PacketsReceived > w.received
 }

@@ -33,7 +33,7 @@ func gsoEnabled(rc syscall.RawConn) bool {
 
 // gsoError converts EINVAL from a segmented send to EIO. Kernels and drivers return either when they cannot segment for
 // a destination, possibly only after a route change. quic-go disables GSO on EIO, but closes the connection on EINVAL.
-func trainError(err error, oob []byte) error {
+func gsoError(err error, oob []byte) error {
 	serr, ok := errors.AsType[*os.SyscallError](err)
 	if !ok || !errors.Is(serr.Err, unix.EINVAL) || !hasSegmentSize(oob) {
 		return err

@@ -86,7 +86,7 @@ func wholeMessages(dst, oob []byte) int {
 }
 
 // groReader reads from a socket with UDP_GRO and splits the trains.
-type receiver struct {
+type groReader struct {
 	socket syscall.RawConn
 	call   *datagram
 	buf    []byte
@@ -95,13 +95,13 @@ type receiver struct {
 	addrs  addrCache
 }
 
-func newReceiver(socket syscall.RawConn) *receiver {
-	return &receiver{socket: socket, call: newDatagram(), buf: make([]byte, maxTrain), oob: make([]byte, oobSpace)}
+func newGROReader(socket syscall.RawConn) *groReader {
+	return &groReader{socket: socket, call: newDatagram(), buf: make([]byte, maxTrain), oob: make([]byte, oobSpace)}
 }
 
 // readBatch delivers datagrams from the current train, and waits for a new train only if it is exhausted. It does not
 // read again to fill ms, because that could block.
-func (r *receiver) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, error) {
+func (r *groReader) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, error) {
 	if len(ms) == 0 {
 		return 0, nil
 	}

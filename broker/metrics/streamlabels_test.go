@@ -18,7 +18,7 @@ func records(series map[string]*streamSeries) map[string]uint64 {
 func at(name string, n uint64) StreamState { return StreamState{Stream: name, Records: n, LogBytes: 1} }
 
 func TestStreamBook(t *testing.T) {
-	b := newStreamBook(2)
+	b := newStreamLabels(2)
 	for i, step := range []struct {
 		name    string
 		streams []StreamState
@@ -40,7 +40,7 @@ func TestStreamBook(t *testing.T) {
 }
 
 func TestStreamBookAddsUpTheOthers(t *testing.T) {
-	b := newStreamBook(1)
+	b := newStreamLabels(1)
 	var streams []StreamState
 	for i := range 500 {
 		streams = append(streams, at(fmt.Sprint(i), 1))
@@ -56,7 +56,7 @@ func TestStreamBookAddsUpTheOthers(t *testing.T) {
 }
 
 func TestStreamBookWithoutPlaces(t *testing.T) {
-	got := newStreamBook(0).scrape([]StreamState{at("a", 1)})
+	got := newStreamLabels(0).scrape([]StreamState{at("a", 1)})
 	if diff := cmp.Diff(records(got), map[string]uint64{OtherStreams: 1}); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}

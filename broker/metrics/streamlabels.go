@@ -9,25 +9,25 @@ const OtherStreams = "(other)"
 // streamLabels decides which streams have their own series and keeps the exported counters monotonic. A label's counter
 // is the sum of the increases of its streams between scrapes, while they had that label. It is not safe for concurrent
 // use.
-type streamBook struct {
-	max  int
-	last map[string]counted // each stream's counters at the previous scrape
-	own  map[string]counted // exported counters of streams with their own series
-	rest counted            // exported counters of OtherStreams
+type streamLabels struct {
+	max    int
+	last   map[string]streamCounters // each stream's counters at the previous scrape
+	own    map[string]streamCounters // exported counters of streams with their own series
+	shared streamCounters            // exported counters of OtherStreams
 
-	restUsed bool // once exported, OtherStreams appears in every later scrape
+	sharedUsed bool // once exported, OtherStreams appears in every later scrape
 }
 
 // streamCounters are the counters of one stream or label.
-type counted struct{ records, dropped uint64 }
+type streamCounters struct{ records, dropped uint64 }
 
-func newStreamBook(limit int) *streamBook {
-	return &streamBook{max: limit, last: map[string]counted{}, own: map[string]counted{}}
+func newStreamLabels(limit int) *streamLabels {
+	return &streamLabels{max: limit, last: map[string]streamCounters{}, own: map[string]streamCounters{}}
 }
 
 // streamSeries are the values to export under one stream label.
 type streamSeries struct {
-	counted
+	streamCounters
 	logBytes, tailBytes int64
 	subscriptions       int
 	lagSum, lagMax      uint64
@@ -35,17 +35,17 @@ type streamSeries struct {
 
 // scrape returns the series to export, by label. A stream keeps its own series until it is deleted. The slot then
 // passes to the next stream without one.
-func (b *streamBook) scrape(streams []StreamState) map[string]*streamSeries {
-	seen := make(map[string]counted, len(streams))
+func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
+	seen := make(map[string]streamCounters, len(streams))
 	for _, s := range streams {
-		seen[s.Stream] = counted{records: s.Records, dropped: s.DroppedRecords}
+		seen[s.Stream] = streamCounters{records: s.Records, dropped: s.DroppedRecords}
 	}
-	maps.DeleteFunc(b.own, func(name string, _ counted) bool { _, ok := seen[name]; return !ok })
+	maps.DeleteFunc(b.own, func(name string, _ streamCounters) bool { _, ok := seen[name]; return !ok })
 
 	out := make(map[string]*streamSeries, min(len(streams), b.max)+1)
 	for _, s := range streams {
 		now, before := seen[s.Stream], b.last[s.Stream]
-		gained := counted{
+		gained := streamCounters{
 			records: growth(before.records, now.records),
 			dropped: growth(before.dropped, now.dropped),
 		}
@@ -58,32 +58,32 @@ func (b *streamBook) scrape(streams []StreamState) map[string]*streamSeries {
 		series.logBytes += s.LogBytes
 		series.tailBytes += s.TailBytes
 		if label == OtherStreams {
-			b.rest = b.rest.plus(gained)
-			b.restUsed = true
+			b.shared = b.shared.plus(gained)
+			b.sharedUsed = true
 			continue
 		}
 		b.own[label] = b.own[label].plus(gained)
-		series.counted = b.own[label]
+		series.streamCounters = b.own[label]
 	}
-	if b.restUsed {
+	if b.sharedUsed {
 		if out[OtherStreams] == nil {
 			out[OtherStreams] = &streamSeries{}
 		}
-		out[OtherStreams].counted = b.rest
+		out[OtherStreams].streamCounters = b.shared
 	}
 	b.last = seen
 	return out
 }
 
 // label returns a stream's label, and assigns it its own series if a slot is free.
-func (b *streamBook) label(stream string) string {
+func (b *streamLabels) label(stream string) string {
 	if _, ok := b.own[stream]; ok {
 		return stream
 	}
 	if len(b.own) >= b.max {
 		return OtherStreams
 	}
-	b.own[stream] = counted{}
+	b.own[stream] = streamCounters{}
 	return stream
 }
 
@@ -95,6 +95,6 @@ func growth(before, now uint64) uint64 {
 	return now - before
 }
 
-func (c counted) plus(d counted) counted {
-	return counted{records: c.records + d.records, dropped: c.dropped + d.dropped}
+func (c streamCounters) plus(d streamCounters) streamCounters {
+	return streamCounters{records: c.records + d.records, dropped: c.dropped + d.dropped}
 }
