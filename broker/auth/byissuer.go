@@ -17,8 +17,8 @@ type TokenVerifier interface {
 	VerifyBearer(ctx context.Context, token string) (*Principal, error)
 }
 
-// ByIssuer passes tokens whose iss claim is [Issuer] to Signed, and all others to Others. The unverified claim is used
-// only to select the verifier.
+// ByIssuer passes JWTs whose iss claim is not [Issuer] to Others, and all other tokens to Signed. The unverified claim
+// is used only to select the verifier.
 type ByIssuer struct {
 	Signed *Verifier
 	Others TokenVerifier
