@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// Ack is the binary answer to an acked publish.
+// Ack is the binary response to an acked publish.
 type Ack struct {
 	OK        bool
 	RequestID uint64
@@ -12,20 +12,20 @@ type Ack struct {
 	Code    Code
 	Retry   Retry
 
-	HasDetail    bool   // needs HasCode
-	Reason       string // empty: none
-	RetryAfterMS uint64 // 0: no suggestion
+	HasDetail    bool   // requires HasCode
+	Reason       string // empty if there is none
+	RetryAfterMS uint64 // 0 if the broker suggests no delay
 
-	HasOwner             bool // another broker wrote the batch
+	HasOwner             bool // the batch was forwarded to the shard's owner
 	OwnerNode, OwnerAddr string
 	Generation           uint64
 
 	HasOffset bool   // successful acks only
-	Offset    uint64 // of the first record; record i is at Offset+i
+	Offset    uint64 // the first record's offset; record i is at Offset+i
 }
 
-// DecodeAck reads the payload of an ack frame. An unknown code is kept as its
-// number; an unknown retry class is read as RetryFatal.
+// DecodeAck decodes the payload of an ack frame. It preserves an unknown code, and maps an unknown retry class to
+// RetryFatal.
 func DecodeAck(f Flags, payload []byte) (Ack, error) {
 	kind, err := f.Kind()
 	if err != nil {
@@ -76,9 +76,8 @@ func DecodeAck(f Flags, payload []byte) (Ack, error) {
 	return a, nil
 }
 
-// AppendAck appends the whole frame. What an ack of this status cannot carry is
-// left out: a code or detail on a success, an offset on a failure. Texts above
-// 65535 bytes are cut.
+// AppendAck appends a complete frame. It omits the code and detail of a success and the offset of a failure. It
+// truncates strings to 65535 bytes.
 func AppendAck(dst []byte, a *Ack) []byte {
 	const maxText = 1<<16 - 1
 	f := FlagAck

@@ -70,7 +70,7 @@ func (f CacheFilter) Matches(key []byte) bool {
 	return string(key) == f.Prefix
 }
 
-// Object returns what the subscription needs permission for: a stream, or keys of a cache.
+// Object returns the resource for which the subscription needs permission: a stream, or keys of a cache.
 func (m *Subscribe) Object() Target {
 	t := Target{Tenant: m.TenantID, Namespace: m.Namespace}
 	if t.Name, t.Cache = strings.CutPrefix(m.Stream, CacheLogPrefix); t.Cache {

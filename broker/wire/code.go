@@ -2,7 +2,7 @@ package wire
 
 import "strconv"
 
-// Code is the number of an error on the wire.
+// Code is a numeric error code.
 type Code uint16
 
 // Error codes.
@@ -58,7 +58,7 @@ var codes = [...]struct {
 
 func (c Code) known() bool { return c > 0 && int(c) < len(codes) }
 
-// String is the name used in JSON.
+// String returns the code's JSON name.
 func (c Code) String() string {
 	if c.known() {
 		return codes[c].name
@@ -66,8 +66,7 @@ func (c Code) String() string {
 	return "code_" + strconv.Itoa(int(c))
 }
 
-// DefaultRetry is the class a code has unless the sender knows better. An
-// unknown code is fatal.
+// DefaultRetry returns the retry class that applies unless the sender specifies one. An unknown code is fatal.
 func (c Code) DefaultRetry() Retry {
 	if c.known() {
 		return codes[c].retry
@@ -75,8 +74,7 @@ func (c Code) DefaultRetry() Retry {
 	return RetryFatal
 }
 
-// ParseCode finds a code by its name. A later release may send names that are
-// not known here: the name is then all there is.
+// ParseCode returns the code with a JSON name. It returns false for an unknown name, which a later release may send.
 func ParseCode(name string) (Code, bool) {
 	for c, v := range codes {
 		if v.name == name && name != "" {
@@ -86,16 +84,16 @@ func ParseCode(name string) (Code, bool) {
 	return 0, false
 }
 
-// Retry is the class of an error: what may be done about it.
+// Retry is an error's retry class, which specifies whether and how to retry the request.
 type Retry uint8
 
 // Retry classes.
 const (
-	RetryNow            Retry = 1 // nothing applied, send again
-	RetryAfter          Retry = 2 // nothing applied, wait first
-	RetryRedirect       Retry = 3 // nothing applied, ask another broker
+	RetryNow            Retry = 1 // not applied; retry immediately
+	RetryAfter          Retry = 2 // not applied; retry after a delay
+	RetryRedirect       Retry = 3 // not applied; retry at another broker
 	RetryOutcomeUnknown Retry = 4 // may have been applied
-	RetryFatal          Retry = 5 // will fail again
+	RetryFatal          Retry = 5 // a retry would fail too
 )
 
 var retryNames = [...]string{
@@ -108,7 +106,7 @@ var retryNames = [...]string{
 
 func (r Retry) valid() bool { return r >= RetryNow && r <= RetryFatal }
 
-// String is the name used in JSON. A value that is no class reads as fatal.
+// String returns the class's JSON name, or "fatal" for an invalid value.
 func (r Retry) String() string {
 	if r.valid() {
 		return retryNames[r]
@@ -116,7 +114,7 @@ func (r Retry) String() string {
 	return retryNames[RetryFatal]
 }
 
-// ParseRetry finds a class by its name; an unknown one is fatal.
+// ParseRetry returns the class with a JSON name, or RetryFatal if the name is unknown.
 func ParseRetry(name string) Retry {
 	for r, n := range retryNames {
 		if n == name && name != "" {

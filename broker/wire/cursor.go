@@ -7,9 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// cursor reads the fields of a binary body in order. After the first field
-// that does not fit, everything reads as zero and bad names that field. It
-// holds sub-slices only and allocates nothing.
+// cursor reads the fields of a binary body in order, without allocating. After the first truncated or invalid field,
+// bad names that field and all reads return zero.
 type cursor struct {
 	b   []byte
 	bad string
@@ -56,12 +55,12 @@ func (c *cursor) u64(field string) uint64 {
 	return 0
 }
 
-// bytes16 reads a byte string behind its u16 length.
+// bytes16 reads a byte string with a u16 length prefix.
 func (c *cursor) bytes16(field string) []byte {
 	return c.take(int(c.u16(field)), field)
 }
 
-// text16 is bytes16 for UTF-8.
+// text16 is like bytes16, but requires valid UTF-8.
 func (c *cursor) text16(field string) []byte {
 	v := c.bytes16(field)
 	if c.bad == "" && !utf8.Valid(v) {
@@ -70,8 +69,7 @@ func (c *cursor) text16(field string) []byte {
 	return v
 }
 
-// append16 appends s behind its u16 length. A longer s is a broken invariant
-// of the caller, who has checked it.
+// append16 appends s with a u16 length prefix. It panics if s is too long, which the caller must have checked.
 func append16[T ~string | ~[]byte](dst []byte, s T) []byte {
 	if len(s) > 1<<16-1 {
 		panic("wire: invariant: byte string fits its 16 bit length")
@@ -80,8 +78,8 @@ func append16[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(dst, s...)
 }
 
-// clip makes s valid UTF-8 of at most n bytes. Texts are for people: a cut one
-// is better than a frame that the peer refuses.
+// clip returns s as valid UTF-8 of at most n bytes. Truncating a human-readable string is better than sending a frame
+// that the peer rejects.
 func clip(s string, n int) string {
 	if !utf8.ValidString(s) {
 		s = strings.ToValidUTF8(s, "\uFFFD")
@@ -107,10 +105,10 @@ func (c *cursor) uvarint(field string) uint32 {
 	return uint32(v)
 }
 
-// bytesVar reads a byte string behind its uvarint length.
+// bytesVar reads a byte string with a uvarint length prefix.
 func (c *cursor) bytesVar(field string) []byte { return c.take(int(c.uvarint(field)), field) }
 
-// appendVar appends s behind its uvarint length.
+// appendVar appends s with a uvarint length prefix.
 func appendVar[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }

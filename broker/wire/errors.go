@@ -5,22 +5,20 @@ import (
 	"fmt"
 )
 
-// Sentinels. Every decoding error matches ErrMalformed with errors.Is, except
-// for TooLargeError and UnknownFlagsError, which a receiver treats differently.
+// Every decoding error matches ErrMalformed with errors.Is, except TooLargeError and UnknownFlagsError, which a
+// receiver handles differently.
 var (
-	// ErrMalformed: the bytes are not what their frame says they are. Sending
-	// them again does not help.
+	// ErrMalformed means that a frame violates the protocol. It is not retryable.
 	ErrMalformed = errors.New("malformed frame")
-	// ErrBadMagic: the peer does not speak this protocol; close the stream.
+	// ErrBadMagic means that the peer uses another protocol. The receiver must close the stream.
 	ErrBadMagic = fmt.Errorf("%w: bad magic", ErrMalformed)
-	// ErrBadVersion: the peer speaks another version; close the stream.
+	// ErrBadVersion means that the peer uses another protocol version. The receiver must close the stream.
 	ErrBadVersion = fmt.Errorf("%w: unsupported version", ErrMalformed)
-	// ErrShort: fewer bytes than the fixed part needs. On a stream that is
-	// still open it means "wait for more".
+	// ErrShort means that the input ends within a frame's fixed part. If the stream is still open, read more and retry.
 	ErrShort = fmt.Errorf("%w: not enough bytes", ErrMalformed)
 )
 
-// DecodeError says which part of a frame could not be decoded.
+// DecodeError reports which part of a frame could not be decoded.
 type DecodeError struct {
 	Part string // for example "header", "publish: key", "message subscribe"
 	Err  error
@@ -30,9 +28,8 @@ func (e *DecodeError) Error() string { return "decode " + e.Part + ": " + e.Err.
 
 func (e *DecodeError) Unwrap() error { return e.Err }
 
-// UnknownFlagsError reports flag bits that this version does not know. The
-// frame must be refused; its length is still good, so that a receiver can skip
-// the body, answer and finish the stream.
+// UnknownFlagsError reports flag bits that this version does not define. The frame must be rejected. Its length is
+// still valid, so a receiver can skip the payload, respond and close the stream.
 type UnknownFlagsError struct {
 	Flags Flags // only the unknown bits
 }
@@ -41,7 +38,7 @@ func (e *UnknownFlagsError) Error() string {
 	return fmt.Sprintf("unknown frame flags %#04x", uint16(e.Flags))
 }
 
-// FlagsError reports known flag bits in a combination that no frame has.
+// FlagsError reports an invalid combination of known flag bits.
 type FlagsError struct {
 	Flags  Flags
 	Reason string
@@ -51,11 +48,10 @@ func (e *FlagsError) Error() string {
 	return fmt.Sprintf("invalid frame flags %#04x: %s", uint16(e.Flags), e.Reason)
 }
 
-// Is makes a FlagsError match ErrMalformed.
+// Is matches ErrMalformed.
 func (e *FlagsError) Is(target error) bool { return target == ErrMalformed }
 
-// TooLargeError reports a frame whose payload is above the receiver's limit.
-// Nothing of the payload was read.
+// TooLargeError reports a frame whose payload exceeds the receiver's limit. The payload was not read.
 type TooLargeError struct {
 	Length uint32
 	Limit  uint32
@@ -65,8 +61,8 @@ func (e *TooLargeError) Error() string {
 	return fmt.Sprintf("frame payload of %d bytes is above the limit of %d", e.Length, e.Limit)
 }
 
-// RecordTooLargeError names the record of a batch that is above a limit. The
-// whole batch is to be refused; sending it again does not help.
+// RecordTooLargeError identifies a record that exceeds a size limit. The whole batch must be rejected. It is not
+// retryable.
 type RecordTooLargeError struct {
 	Index  int
 	Length int

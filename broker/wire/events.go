@@ -7,24 +7,23 @@ import (
 	"unicode/utf8"
 )
 
-// Events is a binary event batch. Byte slices are sub-slices of the payload.
-// Record i has offset Base+i: a batch never spans a hole.
+// Events is a binary event batch. Its byte slices alias the frame's payload. Offsets are consecutive, so record i has
+// offset Base+i.
 type Events struct {
-	Legacy         bool // names its subscription in front
+	Legacy         bool // the frame starts with SubscriptionID
 	SubscriptionID uint64
 
 	HasOffsets bool
 	Base       uint64
 
-	HasSkipped bool   // needs HasOffsets
-	Skipped    uint64 // offsets directly before Base that hold no event
+	HasSkipped bool   // requires HasOffsets
+	Skipped    uint64 // the number of skipped offsets immediately before Base
 
 	HasPublisher bool
 	Publisher    []byte // at most 255 bytes of UTF-8
 
-	// HasTimes changes the region: each record in Records.Bytes is then
-	// {u64 time, u32 length, payload}. Each reads both forms; Records.All and
-	// Records.CheckSizes read only the one without times.
+	// HasTimes changes the encoding of each record in Records.Bytes to {u64 time, u32 length, payload}. Events.Each reads
+	// both encodings. Records.All and Records.CheckSizes read only the encoding without times.
 	HasTimes bool
 	Records  Records
 }
@@ -32,10 +31,10 @@ type Events struct {
 // Event is one record of a batch.
 type Event struct {
 	Payload    []byte
-	TimeMicros uint64 // append time since the Unix epoch, 0 without times
+	TimeMicros uint64 // append time since the Unix epoch; 0 unless the batch has times
 }
 
-// DecodeEvents reads the payload of an event frame. It does not allocate.
+// DecodeEvents decodes the payload of an event frame. It does not allocate.
 func DecodeEvents(f Flags, payload []byte) (Events, error) {
 	kind, err := f.Kind()
 	if err != nil {
@@ -91,7 +90,7 @@ func DecodeEvents(f Flags, payload []byte) (Events, error) {
 	return e, nil
 }
 
-// Each yields the index and event of each record; payloads are sub-slices.
+// Each yields the index and event of each record. The payloads alias the batch.
 func (e Events) Each() iter.Seq2[int, Event] {
 	overhead := recordOverhead
 	if e.HasTimes {
@@ -122,9 +121,8 @@ func AppendTimedRecord(dst []byte, micros uint64, payload []byte) []byte {
 	return AppendRecord(dst, payload)
 }
 
-// AppendEvents appends the whole frame. HasSkipped without HasOffsets is left
-// out, as no peer accepts it. Records.Meta requires HasOffsets, and excludes Legacy,
-// HasPublisher and HasTimes.
+// AppendEvents appends a complete frame. It ignores HasSkipped without HasOffsets, which no peer accepts. Records.Meta
+// requires HasOffsets, and excludes Legacy, HasPublisher and HasTimes.
 func AppendEvents(dst []byte, e *Events) []byte {
 	f := FlagEvents
 	n := 4 + e.Records.Size()

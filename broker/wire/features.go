@@ -1,7 +1,7 @@
 package wire
 
-// Features is the first feature word: requests a broker serves and messages a
-// client can read. Offered words are opaque sets: test bits, never compare.
+// Features is the first word of feature bits: the requests that a broker serves, or the messages that a client can
+// read. A peer may set unknown bits, so test individual bits instead of comparing words.
 type Features uint32
 
 // Feature bits of the first word.
@@ -37,13 +37,13 @@ const (
 	FeaturePublishConditional  Features = 0x1000_0000
 	FeatureStreamRead          Features = 0x2000_0000
 	FeatureSubscribeQueue      Features = 0x4000_0000
-	FeatureExtended            Features = 0x8000_0000 // a second word follows
+	FeatureExtended            Features = 0x8000_0000 // FeaturesHi is present
 )
 
 // Has reports whether all bits of want are set.
 func (f Features) Has(want Features) bool { return f&want == want }
 
-// FeaturesHi is the second feature word, there only with FeatureExtended.
+// FeaturesHi is the second word of feature bits. It is valid only with FeatureExtended.
 type FeaturesHi uint32
 
 // Feature bits of the second word.
@@ -67,30 +67,28 @@ const (
 // Has reports whether all bits of want are set.
 func (f FeaturesHi) Has(want FeaturesHi) bool { return f&want == want }
 
-// What a broker that serves streams advertises; docs/reference/wire-protocol.md says why
-// each bit is there. A publish window is advertised on top, by the server that
-// keeps its promises (FeaturePublishPipeline, FeatureStreamPublishWindow).
+// The flags and features that a broker advertises. docs/reference/wire-protocol.md explains each bit. A server that
+// implements a publish window adds FeaturePublishPipeline and FeatureStreamPublishWindow.
 const (
-	// StandaloneFlags: one broker. No FlagAckOwner, as nothing is forwarded.
+	// StandaloneFlags omits FlagAckOwner, because a standalone broker does not forward publishes.
 	StandaloneFlags = FlagPublish | FlagEventsLegacy | FlagEvents | FlagPublishAcked | FlagAck |
 		FlagEventOffsets | FlagPublishKeyed | FlagAckCode | FlagAckDetail | FlagEventSkipped | FlagAckOffset
-	// StandaloneFeatures: one broker.
+	// StandaloneFeatures are the features of a standalone broker.
 	StandaloneFeatures = FeatureStreamShards | FeatureErrorCodes | FeatureShardMoved |
 		FeatureUnsupported | FeatureSubscriptionLagged
-	// ClusterFlags: a broker that forwards publishes.
+	// ClusterFlags are the flags of a cluster member, which forwards publishes.
 	ClusterFlags = StandaloneFlags | FlagAckOwner
-	// ClusterFeatures: a broker with others around it.
+	// ClusterFeatures are the features of a cluster member.
 	ClusterFeatures = StandaloneFeatures | FeatureTopology | FeatureRedirect | FeatureShardOwners
-	// IdempotentFlags and IdempotentFeatures are added by a broker that keeps
-	// producer state.
+	// IdempotentFlags and IdempotentFeatures are added by a broker that stores producer state.
 	IdempotentFlags    = FlagPublishIdempotent
 	IdempotentFeatures = FeatureIdempotentProducer | FeatureSequenceReused
 )
 
-// Offer is what a client said in its auth message that it understands.
+// Offer contains the capabilities that a client declared in its auth message.
 type Offer struct {
-	// Negotiated is false for a client that sent no flags: it gets "ok", never
-	// "auth_ok", and is taken to understand BaseFlags and no feature.
+	// Negotiated is false if the client sent no flags. Such a client receives "ok" instead of "auth_ok", and is assumed
+	// to support BaseFlags and no features.
 	Negotiated bool
 	Flags      Flags
 	Features   Features

@@ -1,47 +1,46 @@
 package wire
 
-// Flags are the flag bits of a frame header. A peer sets a bit only toward a
-// peer that offered or advertised it.
+// Flags are the flag bits of a frame header. A sender may set only the bits that the receiver offered or advertised.
 type Flags uint16
 
 // Flag bits. 0 means that the payload is one JSON message.
 const (
 	FlagPublish           Flags = 0x0001 // binary publish batch
-	FlagEventsLegacy      Flags = 0x0002 // event batch that names its subscription
-	FlagEvents            Flags = 0x0004 // event batch, shared form
-	FlagPublishAcked      Flags = 0x0008 // with FlagPublish: an answer is owed
-	FlagAck               Flags = 0x0010 // answer to an acked publish
+	FlagEventsLegacy      Flags = 0x0002 // event batch with a subscription ID
+	FlagEvents            Flags = 0x0004 // event batch without one, which subscribers can share
+	FlagPublishAcked      Flags = 0x0008 // with FlagPublish: the broker must respond
+	FlagAck               Flags = 0x0010 // response to an acked publish
 	FlagEventOffsets      Flags = 0x0020 // with events: base offset present
 	FlagPublishKeyed      Flags = 0x0040 // with FlagPublish: routing key present
-	FlagAckOwner          Flags = 0x0080 // with FlagAck: shard owner named
+	FlagAckOwner          Flags = 0x0080 // with FlagAck: shard owner present
 	FlagPublishIdempotent Flags = 0x0100 // with acked publish: producer id and sequence
 	FlagAckCode           Flags = 0x0200 // with failed ack: code and retry class
-	FlagAckDetail         Flags = 0x0400 // with FlagAckCode: reason and wait
-	FlagEventSkipped      Flags = 0x0800 // with FlagEventOffsets: offsets without an event
+	FlagAckDetail         Flags = 0x0400 // with FlagAckCode: reason and retry delay
+	FlagEventSkipped      Flags = 0x0800 // with FlagEventOffsets: count of skipped offsets
 	FlagAckOffset         Flags = 0x1000 // with successful ack: offset of the first record
 	FlagEventPublisher    Flags = 0x2000 // with events: publisher name
 	FlagEventTimes        Flags = 0x4000 // with events: append time of each event
 
-	// KnownFlags are all bits this package understands.
+	// KnownFlags contains every bit that this package defines.
 	KnownFlags Flags = 0x7FFF
-	// BaseFlags is what a peer that says nothing about flags understands.
+	// BaseFlags contains the flags that a peer supports if it does not negotiate.
 	BaseFlags = FlagPublish | FlagEventsLegacy | FlagEvents
 )
 
 // Has reports whether all bits of want are set.
 func (f Flags) Has(want Flags) bool { return f&want == want }
 
-// Modifiers that may stand beside each leading bit.
+// The modifier bits that each kind of frame allows.
 const (
 	publishModifiers = FlagPublishAcked | FlagPublishKeyed | FlagPublishIdempotent | FlagPublishMetadata
 	ackModifiers     = FlagAckOwner | FlagAckCode | FlagAckDetail | FlagAckOffset
 	eventModifiers   = FlagEventOffsets | FlagEventSkipped | FlagEventPublisher | FlagEventTimes
 )
 
-// Kind is what a frame is, from its flags.
+// Kind is the type of a frame's payload, as determined by its flags.
 type Kind uint8
 
-// Frame kinds. The zero value is no kind.
+// Frame kinds. The zero value is invalid.
 const (
 	KindMessage Kind = iota + 1
 	KindPublish
@@ -66,8 +65,8 @@ func (k Kind) String() string {
 	return "no kind"
 }
 
-// Kind says what a frame with these flags carries. The error is a DecodeError
-// around an UnknownFlagsError or a FlagsError.
+// Kind returns the kind of a frame with these flags. An error is a DecodeError that wraps an UnknownFlagsError or a
+// FlagsError.
 func (f Flags) Kind() (Kind, error) {
 	if unknown := f &^ KnownFlags; unknown != 0 {
 		return 0, decodeErr("flags", &UnknownFlagsError{Flags: unknown})

@@ -14,13 +14,12 @@ const (
 	HeaderLen = 12
 	// MaxPayload is the largest payload of a frame, in both directions.
 	MaxPayload = 16 << 20
-	// PreauthMaxPayload is the largest payload before a stream authenticated.
+	// PreauthMaxPayload is the largest payload on a stream that has not authenticated.
 	PreauthMaxPayload = 65536
-	// MaxRecordsBytes is the largest region of records that fits every event
-	// shape we send: base offset, skipped count and record count before it.
+	// MaxRecordsBytes is the largest record region that fits in an event frame with a base offset, a skipped count and a
+	// record count.
 	MaxRecordsBytes = MaxPayload - 20
-	// MaxRecord is the largest record we accept: alone in a frame it still
-	// fits every event shape we send.
+	// MaxRecord is the largest record. With its length prefix, it fills MaxRecordsBytes.
 	MaxRecord = MaxRecordsBytes - 4
 )
 
@@ -30,10 +29,9 @@ type Header struct {
 	Length uint32 // payload bytes
 }
 
-// ParseHeader reads the 12 bytes in front of a payload. Length is not checked
-// here: the limit is the receiver's. Errors are DecodeErrors around ErrShort,
-// ErrBadMagic, ErrBadVersion or an UnknownFlagsError; with the last one the
-// header is returned all the same, so that the payload can be skipped.
+// ParseHeader decodes the first HeaderLen bytes of b. The caller must check Length against its own limit. An error is a
+// DecodeError that wraps ErrShort, ErrBadMagic, ErrBadVersion or an UnknownFlagsError. In the last case the header is
+// returned too, so that the caller can skip the payload.
 func ParseHeader(b []byte) (Header, error) {
 	if len(b) < HeaderLen {
 		return Header{}, decodeErr("header", ErrShort)
@@ -54,7 +52,7 @@ func ParseHeader(b []byte) (Header, error) {
 // AppendHeader appends a frame header for a payload of payloadLen bytes, which
 // must be at most MaxPayload.
 func AppendHeader(dst []byte, f Flags, payloadLen int) []byte {
-	if uint64(payloadLen) > math.MaxUint32 { // a negative length too
+	if uint64(payloadLen) > math.MaxUint32 { // also true for a negative length
 		panic("wire: invariant: payload length fits the header")
 	}
 	dst = binary.BigEndian.AppendUint32(dst, Magic)
@@ -63,5 +61,5 @@ func AppendHeader(dst []byte, f Flags, payloadLen int) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(payloadLen))
 }
 
-// Kind says what the payload is.
+// Kind returns the kind of the frame. See [Flags.Kind].
 func (h Header) Kind() (Kind, error) { return h.Flags.Kind() }

@@ -40,7 +40,7 @@ func (h Headers) All() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Check reports why a record cannot have these headers.
+// Check returns an error if the headers are malformed or exceed a limit.
 func (h Headers) Check() error {
 	count, size := 0, 0
 	for c := (cursor{b: h}); len(c.b) > 0; count++ {

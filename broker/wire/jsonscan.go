@@ -8,12 +8,11 @@ import (
 	"fmt"
 )
 
-// The scanners here walk JSON that json.Valid has accepted, so that they only
-// have to find boundaries. They keep nothing and allocate nothing; encoding/json
-// would build maps and slices several times the size of a hostile frame.
+// These scanners require input that json.Valid has accepted, so they only need to find value boundaries. They do not
+// allocate, whereas encoding/json could allocate several times the size of a malicious frame.
 
-// scanObject calls field with each key (quoted, as written) and value of the
-// object at the top of b. It is false if b is no object.
+// scanObject calls field with each key, still quoted, and value of the object in b. It returns false if b is not an
+// object.
 func scanObject(b []byte, field func(key, value []byte)) bool {
 	b = skipSpace(b)
 	if len(b) == 0 || b[0] != '{' {
@@ -25,15 +24,14 @@ func scanObject(b []byte, field func(key, value []byte)) bool {
 		if len(rest) == 0 {
 			return false
 		}
-		value, rest := cutValue(skipSpace(rest[1:])) // behind the colon
+		value, rest := cutValue(skipSpace(rest[1:])) // skips the colon
 		field(key, value)
 		b = skipComma(rest)
 	}
 	return true
 }
 
-// scanArray calls element with each value of the array at the top of b, until
-// one fails.
+// scanArray calls element with each value of the array in b, and stops at the first error.
 func scanArray(b []byte, element func(value []byte) error) error {
 	b = skipSpace(b)
 	if len(b) == 0 || b[0] != '[' {
@@ -62,7 +60,7 @@ func skipComma(b []byte) []byte {
 	return b
 }
 
-// cutValue splits off the value that b starts with.
+// cutValue splits b after its first JSON value.
 func cutValue(b []byte) (value, rest []byte) {
 	depth := 0
 	for i := 0; i < len(b); i++ {
@@ -78,7 +76,7 @@ func cutValue(b []byte) (value, rest []byte) {
 			continue
 		case '}', ']':
 			depth--
-			if depth < 0 { // end of the container around a bare value
+			if depth < 0 { // the enclosing object or array ends after a number or literal
 				return b[:i], b[i:]
 			}
 		case ',', ':', ' ', '\t', '\r', '\n':
@@ -97,8 +95,7 @@ func cutValue(b []byte) (value, rest []byte) {
 	return b, nil
 }
 
-// text is what is between the quotes of a JSON string: a sub-slice, but for the
-// rare string with an escape in it.
+// stringContent returns the content of a JSON string. The result aliases v unless the string contains an escape.
 func text(v []byte) ([]byte, bool) {
 	if len(v) < 2 || v[0] != '"' {
 		return nil, false
@@ -111,13 +108,13 @@ func text(v []byte) ([]byte, bool) {
 	return []byte(s), err == nil
 }
 
-// unquote copies what text finds.
+// unquote is like stringContent, but returns a copy.
 func unquote(v []byte) (string, bool) {
 	t, ok := text(v)
 	return string(t), ok
 }
 
-// MarshalJSON is an array of base64 strings, one for each record.
+// MarshalJSON encodes the records as an array of base64 strings.
 func (r Records) MarshalJSON() ([]byte, error) {
 	b := make([]byte, 0, 2+len(r.Bytes)*4/3+int(r.Count)*4)
 	b = append(b, '[')
@@ -132,8 +129,8 @@ func (r Records) MarshalJSON() ([]byte, error) {
 	return append(b, ']'), nil
 }
 
-// UnmarshalJSON lays the payloads out as one region. The region is about as
-// large as the JSON it comes from, however many payloads there are.
+// UnmarshalJSON decodes an array of base64 strings into one record region. The allocation is proportional to the size
+// of the JSON, regardless of the number of records.
 func (r *Records) UnmarshalJSON(b []byte) error {
 	if string(b) == "null" {
 		*r = Records{}
@@ -164,7 +161,7 @@ func (r *Records) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// appendBase64 appends what the quoted base64 string v stands for.
+// appendBase64 decodes the quoted base64 string v and appends the result to dst.
 func appendBase64(dst, v []byte) ([]byte, error) {
 	encoded, ok := text(v)
 	if !ok {
@@ -177,7 +174,7 @@ func appendBase64(dst, v []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// orEmpty keeps a nil byte string from being written as null.
+// orEmpty replaces nil with an empty slice, so that it is not encoded as null.
 func orEmpty(b []byte) []byte {
 	if b == nil {
 		return []byte{}

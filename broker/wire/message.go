@@ -9,41 +9,39 @@ import (
 	"unicode/utf8"
 )
 
-// Message is a JSON message; the implementations are pointers to the structs
-// of this package.
+// Message is a JSON message. It is implemented by pointers to the structs of this package.
 //
-// In the structs, a field without omitempty or omitzero must be there when the
-// message is decoded (absent and null are the same); a pointer, or a slice
-// marked omitzero, tells "absent" from "zero"; the other optional fields mean
-// the same absent and zero. A field tagged wire:"nullable" is always written and may be null.
+// A field without omitempty or omitzero is required when the message is decoded, and null counts as absent. An optional
+// pointer, or a slice tagged omitzero, distinguishes absent from zero. Other optional fields do not. A field tagged
+// wire:"nullable" is always encoded and may be null.
 type Message interface {
-	// MessageType is the value of the "type" field.
+	// MessageType returns the value of the "type" field.
 	MessageType() string
 }
 
-// Unknown is a message of a type that is not implemented here. The stream can
-// continue: respond with UnsupportedFor.
+// Unknown is a message of a type that this package does not implement. The receiver should respond with UnsupportedFor,
+// and the stream remains usable.
 type Unknown struct {
 	Type      string  `json:"-"`
-	RequestID *uint64 `json:"request_id,omitempty"` // if it had a numeric one
+	RequestID *uint64 `json:"request_id,omitempty"` // nil unless the message had a numeric request_id
 }
 
-// MessageType is the type as received.
+// MessageType returns the type as received.
 func (m *Unknown) MessageType() string { return m.Type }
 
-// messageKind is what DecodeMessage needs to know of a type.
+// messageKind describes a registered message type.
 type messageKind struct {
 	new    func() Message
 	fields objectShape
 }
 
-// objectShape is what an object must have before it is decoded.
+// objectShape lists the requirements that a JSON object must meet before it is decoded.
 type objectShape struct {
 	required []string // JSON names
 	lists    []listShape
 }
 
-// listShape is a list of objects in an object.
+// listShape describes a field that is an array of objects.
 type listShape struct {
 	name    []byte
 	element objectShape
@@ -104,7 +102,7 @@ func NewMessage(messageType string) Message {
 	return nil
 }
 
-// shapeOf takes the required fields of a struct from its tags.
+// shapeOf derives the objectShape of a struct from its tags.
 func shapeOf(t reflect.Type) objectShape {
 	var s objectShape
 	for f := range t.Fields() {
@@ -124,10 +122,9 @@ func shapeOf(t reflect.Type) objectShape {
 	return s
 }
 
-// DecodeMessage reads the payload of a frame without flags. A type that is not
-// implemented here gives an *Unknown and no error; anything that is not one
-// UTF-8 JSON object with its required fields gives a *DecodeError. The result
-// does not refer to payload.
+// DecodeMessage decodes the payload of a frame without flags. For an unimplemented type it returns an *Unknown and no
+// error. It returns a *DecodeError unless the payload is one UTF-8 JSON object with all required fields. The result
+// does not alias payload.
 func DecodeMessage(payload []byte) (Message, error) {
 	if !utf8.Valid(payload) {
 		return nil, malformed("message", "not UTF-8")
@@ -162,16 +159,16 @@ func DecodeMessage(payload []byte) (Message, error) {
 	}
 	m := kind.new()
 	if err := json.Unmarshal(payload, m); err != nil {
-		// Errors quote what they do not like, which may be the whole frame.
+		// The error may quote the invalid input, which can be as large as the frame.
 		return nil, malformed("message "+typ, clip(err.Error(), 200))
 	}
 	return m, nil
 }
 
-// check reports a required field that is absent or null. It also is what keeps
-// a list of thousands of empty objects from being decoded into as many structs.
+// check returns an error if a required field is absent or null. This also prevents an array of thousands of empty
+// objects from being decoded into as many structs.
 func (s objectShape) check(object []byte) error {
-	var found uint64 // bit i: required[i]
+	var found uint64 // bit i is set if required[i] is present
 	var bad error
 	isObject := scanObject(object, func(key, value []byte) {
 		if bad != nil || string(value) == "null" {
@@ -184,7 +181,7 @@ func (s objectShape) check(object []byte) error {
 			}
 		}
 		for _, l := range s.lists {
-			// encoding/json does not look at case either.
+			// encoding/json also matches names case-insensitively.
 			if bad == nil && bytes.EqualFold(name, l.name) {
 				bad = scanArray(value, l.element.check)
 			}
@@ -201,12 +198,10 @@ func (s objectShape) check(object []byte) error {
 	return bad
 }
 
-// defaulter is a message with byte strings or lists in which nil means empty
-// and must not be written as null.
+// defaulter is implemented by messages with nil slices that must be encoded as empty instead of null.
 type defaulter interface{ withDefaults() Message }
 
-// AppendMessage appends the whole frame, the type first and then the fields in
-// the order of the struct.
+// AppendMessage appends a complete frame. The type is encoded first, followed by the fields in struct order.
 func AppendMessage(dst []byte, m Message) []byte {
 	var v any = m
 	if d, ok := m.(defaulter); ok {
@@ -214,7 +209,7 @@ func AppendMessage(dst []byte, m Message) []byte {
 	}
 	fields, err := json.Marshal(v)
 	if err != nil || len(fields) < 2 || fields[0] != '{' {
-		// Only a foreign implementation of Message comes here.
+		// Only a Message implemented outside this package can fail to encode.
 		panic("wire: invariant: a message encodes as an object: " + m.MessageType())
 	}
 	typ, err := json.Marshal(m.MessageType())

@@ -11,11 +11,11 @@ type Auth struct {
 	ClientFeaturesHi FeaturesHi `json:"client_features_hi,omitempty"`
 }
 
-// MessageType is "auth".
+// MessageType returns "auth".
 func (*Auth) MessageType() string { return "auth" }
 
-// Offer is what the client said it understands. Features count without flags
-// only for the decision whether an error may carry a code.
+// Offer returns the capabilities that the client declared. It ignores features if the client sent no flags. Such
+// features only determine whether an error may include a code.
 func (m *Auth) Offer() Offer {
 	if m.ClientFlags == nil {
 		return Offer{Flags: BaseFlags}
@@ -27,32 +27,31 @@ func (m *Auth) Offer() Offer {
 	return o
 }
 
-// OK answers an auth without an offer.
+// OK is the response to an Auth without flags.
 type OK struct{}
 
-// MessageType is "ok".
+// MessageType returns "ok".
 func (*OK) MessageType() string { return "ok" }
 
-// AuthOK answers an auth with an offer.
+// AuthOK is the response to an Auth with flags.
 type AuthOK struct {
 	ServerFlags      Flags      `json:"server_flags"`
 	ServerFeatures   Features   `json:"server_features,omitempty"`
-	ServerFeaturesHi FeaturesHi `json:"server_features_hi,omitempty"` // needs FeatureExtended on both sides
+	ServerFeaturesHi FeaturesHi `json:"server_features_hi,omitempty"` // requires FeatureExtended on both sides
 	ListenerPorts    []uint16   `json:"listener_ports,omitempty"`
 	PublishWindow    *uint32    `json:"publish_window,omitempty"`
 }
 
-// MessageType is "auth_ok".
+// MessageType returns "auth_ok".
 func (*AuthOK) MessageType() string { return "auth_ok" }
 
-// ErrorDetail is what more is known of an error.
+// ErrorDetail contains an error's optional reason and retry delay.
 type ErrorDetail struct {
 	Reason       string `json:"reason,omitempty"`
 	RetryAfterMS uint64 `json:"retry_after_ms,omitempty"`
 }
 
-// ErrorMsg is a failure. Code, Retry and Detail only go to a client that
-// offered FeatureErrorCodes.
+// ErrorMsg reports a failure. Code, Retry and Detail are sent only to a client that offered FeatureErrorCodes.
 type ErrorMsg struct {
 	Message string       `json:"message"`
 	Code    string       `json:"code,omitempty"`
@@ -60,21 +59,21 @@ type ErrorMsg struct {
 	Detail  *ErrorDetail `json:"detail,omitempty"`
 }
 
-// MessageType is "error".
+// MessageType returns "error".
 func (*ErrorMsg) MessageType() string { return "error" }
 
-// Unsupported answers a request that is not served; the stream goes on.
+// Unsupported is the response to a request that the broker does not implement. The stream remains usable.
 type Unsupported struct {
 	RequestType string  `json:"request_type"`
 	Extension   string  `json:"extension,omitempty"`
 	RequestID   *uint64 `json:"request_id,omitempty"`
 }
 
-// MessageType is "unsupported".
+// MessageType returns "unsupported".
 func (*Unsupported) MessageType() string { return "unsupported" }
 
-// UnsupportedFor is the answer to an *Unknown, an *Extension or any other
-// request that is not served. Names are cut to a length that fits every frame.
+// UnsupportedFor returns the response to an *Unknown, an *Extension or another unimplemented request. It truncates
+// names, so that the response always fits in a frame.
 func UnsupportedFor(m Message) *Unsupported {
 	const maxName = 1024
 	u := &Unsupported{RequestType: clip(m.MessageType(), maxName)}
@@ -87,14 +86,14 @@ func UnsupportedFor(m Message) *Unsupported {
 	return u
 }
 
-// Extension is a request outside of the protocol.
+// Extension is a request that the protocol does not define.
 type Extension struct {
 	Name      string          `json:"name"`
 	RequestID *uint64         `json:"request_id,omitempty"`
 	Body      json.RawMessage `json:"body,omitempty"`
 }
 
-// MessageType is "extension".
+// MessageType returns "extension".
 func (*Extension) MessageType() string { return "extension" }
 
 func (m *Extension) withDefaults() Message {

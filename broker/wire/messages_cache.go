@@ -43,7 +43,7 @@ type CachePut struct {
 	TTLMillis *uint64 `json:"ttl_ms" wire:"nullable"`
 }
 
-// MessageType is "cache_put".
+// MessageType returns "cache_put".
 func (*CachePut) MessageType() string { return "cache_put" }
 
 // Target implements ShardRequest.
@@ -57,7 +57,7 @@ type CacheGet struct {
 	RequestID *uint64 `json:"request_id,omitempty"`
 }
 
-// MessageType is "cache_get".
+// MessageType returns "cache_get".
 func (*CacheGet) MessageType() string { return "cache_get" }
 
 // Target implements ShardRequest.
@@ -71,7 +71,7 @@ type CacheDelete struct {
 	RequestID *uint64 `json:"request_id,omitempty"`
 }
 
-// MessageType is "cache_delete".
+// MessageType returns "cache_delete".
 func (*CacheDelete) MessageType() string { return "cache_delete" }
 
 // Target implements ShardRequest.
@@ -88,7 +88,7 @@ type CacheValue struct {
 	RequestID       *uint64 `json:"request_id,omitempty"`
 }
 
-// MessageType is "cache_value".
+// MessageType returns "cache_value".
 func (*CacheValue) MessageType() string { return "cache_value" }
 
 // CachePutIf sets a key if a condition holds. The response is CacheConditionResult.
@@ -102,7 +102,7 @@ type CachePutIf struct {
 	RequestID uint64         `json:"request_id"`
 }
 
-// MessageType is "cache_put_if".
+// MessageType returns "cache_put_if".
 func (*CachePutIf) MessageType() string { return "cache_put_if" }
 
 // Target implements ShardRequest.
@@ -117,7 +117,7 @@ type CacheDeleteIf struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "cache_delete_if".
+// MessageType returns "cache_delete_if".
 func (*CacheDeleteIf) MessageType() string { return "cache_delete_if" }
 
 // Target implements ShardRequest.
@@ -130,7 +130,7 @@ type CacheConditionResult struct {
 	RequestID uint64  `json:"request_id"`
 }
 
-// MessageType is "cache_condition_result".
+// MessageType returns "cache_condition_result".
 func (*CacheConditionResult) MessageType() string { return "cache_condition_result" }
 
 // CounterAdd adds to a counter. The response is CounterValue.
@@ -142,7 +142,7 @@ type CounterAdd struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "counter_add".
+// MessageType returns "counter_add".
 func (*CounterAdd) MessageType() string { return "counter_add" }
 
 // Target implements ShardRequest.
@@ -156,7 +156,7 @@ type CounterGet struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "counter_get".
+// MessageType returns "counter_get".
 func (*CounterGet) MessageType() string { return "counter_get" }
 
 // Target implements ShardRequest.
@@ -168,17 +168,17 @@ type CounterValue struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "counter_value".
+// MessageType returns "counter_value".
 func (*CounterValue) MessageType() string { return "counter_value" }
 
-// CacheShards asks for a cache's shard count. The response is CacheShardsView.
+// CacheShards requests a cache's shard count. The response is CacheShardsView.
 type CacheShards struct {
 	CacheRef
 
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "cache_shards".
+// MessageType returns "cache_shards".
 func (*CacheShards) MessageType() string { return "cache_shards" }
 
 // CacheShardsView is a shard count, which is 0 for an unknown cache.
@@ -187,7 +187,7 @@ type CacheShardsView struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "cache_shards_view".
+// MessageType returns "cache_shards_view".
 func (*CacheShardsView) MessageType() string { return "cache_shards_view" }
 
 func (m *CachePut) withDefaults() Message {
@@ -225,7 +225,7 @@ func (c CacheCondition) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, `{"version":%d}`, *c.Version), nil
 }
 
-// UnmarshalJSON reads what MarshalJSON writes.
+// UnmarshalJSON decodes the output of MarshalJSON.
 func (c *CacheCondition) UnmarshalJSON(b []byte) error {
 	type object CacheCondition
 	*c = CacheCondition{}

@@ -1,9 +1,9 @@
 package wire
 
-// Topology asks for the brokers of the cluster.
+// Topology requests the list of the cluster's brokers.
 type Topology struct{}
 
-// MessageType is "topology".
+// MessageType returns "topology".
 func (*Topology) MessageType() string { return "topology" }
 
 // Broker is one broker of a cluster. Addr is host:port of its client listener.
@@ -17,7 +17,7 @@ type TopologyView struct {
 	Brokers []Broker `json:"brokers"`
 }
 
-// MessageType is "topology_view".
+// MessageType returns "topology_view".
 func (*TopologyView) MessageType() string { return "topology_view" }
 
 func (m *TopologyView) withDefaults() Message {
@@ -28,37 +28,37 @@ func (m *TopologyView) withDefaults() Message {
 	return &c
 }
 
-// StreamShards asks how many shards a stream has.
+// StreamShards requests a stream's shard count and routing.
 type StreamShards struct {
 	TenantID  string `json:"tenant_id"`
 	Namespace string `json:"namespace"`
 	Stream    string `json:"stream"`
 	RequestID uint64 `json:"request_id"`
-	// Details asks for StreamDetails as well, and Via names the relays that the question
-	// has come through. Relays send them, clients do not.
+	// Details also requests StreamDetails. Via lists the relays that the request has passed through. Only relays set
+	// these fields.
 	Details bool     `json:"details,omitempty"`
 	Via     []string `json:"via,omitempty"`
 }
 
-// MessageType is "stream_shards".
+// MessageType returns "stream_shards".
 func (*StreamShards) MessageType() string { return "stream_shards" }
 
-// StreamShardsView answers StreamShards. 0 shards: unknown here.
+// StreamShardsView is the response to StreamShards. Shards is 0 if the broker does not know the stream.
 type StreamShardsView struct {
 	Shards    uint32  `json:"shards"`
 	RequestID uint64  `json:"request_id"`
 	Routing   Routing `json:"routing,omitempty"`
-	// Details is there if it was asked for, of a stream that is known.
+	// Details is set if it was requested and the stream exists.
 	Details *StreamDetails `json:"details,omitempty"`
 }
 
-// StreamDetails is what a relay needs to serve a stream as its brokers do.
+// StreamDetails contains the settings that a relay needs to serve a stream like its upstream.
 type StreamDetails struct {
-	// Object, in ObjectNamespace, is the FelixStream that permissions are looked up on.
+	// ObjectNamespace and Object name the FelixStream against which permissions are checked.
 	ObjectNamespace string `json:"object_namespace,omitempty"`
 	Object          string `json:"object,omitempty"`
-	// OnFull is what happens to readers that lag behind. QueueEntries and QueueBytes are
-	// the bounds of the lag that the stream itself has; 0: none of its own.
+	// OnFull is the policy for slow subscribers. QueueEntries and QueueBytes are the stream's limits on subscriber lag,
+	// or 0 if it sets none.
 	OnFull       string `json:"on_full,omitempty"`
 	QueueEntries int    `json:"queue_entries,omitempty"`
 	QueueBytes   int64  `json:"queue_bytes,omitempty"`
@@ -68,7 +68,7 @@ type StreamDetails struct {
 	Compress bool `json:"compress,omitempty"`
 }
 
-// MessageType is "stream_shards_view".
+// MessageType returns "stream_shards_view".
 func (*StreamShardsView) MessageType() string { return "stream_shards_view" }
 
 // Kinds of a ShardOwners request.
@@ -77,7 +77,7 @@ const (
 	OwnersOfCache  = "cache"
 )
 
-// ShardOwners asks which broker leads each shard.
+// ShardOwners requests the leader of each shard.
 type ShardOwners struct {
 	TenantID  string `json:"tenant_id"`
 	Namespace string `json:"namespace"`
@@ -86,11 +86,11 @@ type ShardOwners struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "shard_owners".
+// MessageType returns "shard_owners".
 func (*ShardOwners) MessageType() string { return "shard_owners" }
 
-// ShardOwner is the leader of one shard. Without a cluster NodeID is empty;
-// without a leader Unavailable says why.
+// ShardOwner identifies the leader of one shard. NodeID is empty on a standalone broker. If there is no leader,
+// Unavailable gives the reason.
 type ShardOwner struct {
 	Shard       uint32 `json:"shard"`
 	NodeID      string `json:"node_id,omitempty"`
@@ -99,14 +99,14 @@ type ShardOwner struct {
 	Unavailable string `json:"unavailable,omitempty"`
 }
 
-// ShardOwnersView answers ShardOwners, one entry for each shard in order. An
-// unknown name has an empty list.
+// ShardOwnersView is the response to ShardOwners, with one entry per shard in order. The list is empty for an unknown
+// name.
 type ShardOwnersView struct {
 	Owners    []ShardOwner `json:"owners"`
 	RequestID uint64       `json:"request_id"`
 }
 
-// MessageType is "shard_owners_view".
+// MessageType returns "shard_owners_view".
 func (*ShardOwnersView) MessageType() string { return "shard_owners_view" }
 
 func (m *ShardOwnersView) withDefaults() Message {

@@ -45,7 +45,7 @@ type Commit struct {
 	RequestID      uint64        `json:"request_id"`
 }
 
-// MessageType is "commit".
+// MessageType returns "commit".
 func (*Commit) MessageType() string { return "commit" }
 
 // Target implements ShardRequest.
@@ -63,7 +63,7 @@ type CommitOK struct {
 	Offset    uint64 `json:"offset"`
 }
 
-// MessageType is "commit_ok".
+// MessageType returns "commit_ok".
 func (*CommitOK) MessageType() string { return "commit_ok" }
 
 // StateGet reads one key of a shard's state. It requires FeatureAtomicCommit.
@@ -76,7 +76,7 @@ type StateGet struct {
 	RequestID uint64  `json:"request_id"`
 }
 
-// MessageType is "state_get".
+// MessageType returns "state_get".
 func (*StateGet) MessageType() string { return "state_get" }
 
 // Target implements ShardRequest.
@@ -102,7 +102,7 @@ type StateValue struct {
 	AsOf    *uint64 `json:"as_of,omitempty"`
 }
 
-// MessageType is "state_value".
+// MessageType returns "state_value".
 func (*StateValue) MessageType() string { return "state_value" }
 
 // PublishIf appends records only if the first one receives ExpectedOffset. It requires FeaturePublishConditional.
@@ -116,7 +116,7 @@ type PublishIf struct {
 	RequestID      uint64  `json:"request_id"`
 }
 
-// MessageType is "publish_if".
+// MessageType returns "publish_if".
 func (*PublishIf) MessageType() string { return "publish_if" }
 
 // Target implements ShardRequest.
@@ -135,7 +135,7 @@ type TrimBefore struct {
 	RequestID     uint64 `json:"request_id"`
 }
 
-// MessageType is "trim_before".
+// MessageType returns "trim_before".
 func (*TrimBefore) MessageType() string { return "trim_before" }
 
 // Target implements ShardRequest.
@@ -149,5 +149,5 @@ type TrimOK struct {
 	Oldest uint64  `json:"oldest"`
 }
 
-// MessageType is "trim_ok".
+// MessageType returns "trim_ok".
 func (*TrimOK) MessageType() string { return "trim_ok" }

@@ -93,7 +93,7 @@ type GroupPoll struct {
 	RequestID   uint64 `json:"request_id"`
 }
 
-// MessageType is "group_poll".
+// MessageType returns "group_poll".
 func (*GroupPoll) MessageType() string { return "group_poll" }
 
 // Target implements ShardRequest.
@@ -110,7 +110,7 @@ type GroupAck struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_ack".
+// MessageType returns "group_ack".
 func (*GroupAck) MessageType() string { return "group_ack" }
 
 // Target implements ShardRequest.
@@ -125,7 +125,7 @@ type GroupNack struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_nack".
+// MessageType returns "group_nack".
 func (*GroupNack) MessageType() string { return "group_nack" }
 
 // Target implements ShardRequest.
@@ -140,7 +140,7 @@ type GroupExtend struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_extend".
+// MessageType returns "group_extend".
 func (*GroupExtend) MessageType() string { return "group_extend" }
 
 // Target implements ShardRequest.
@@ -153,7 +153,7 @@ type GroupSettle struct {
 	RequestID uint64       `json:"request_id"`
 }
 
-// MessageType is "group_settle".
+// MessageType returns "group_settle".
 func (*GroupSettle) MessageType() string { return "group_settle" }
 
 // Target implements ShardRequest.
@@ -166,7 +166,7 @@ type GroupDeadLetter struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_dead_letter".
+// MessageType returns "group_dead_letter".
 func (*GroupDeadLetter) MessageType() string { return "group_dead_letter" }
 
 // Target implements ShardRequest.
@@ -179,7 +179,7 @@ type GroupDiscard struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_discard".
+// MessageType returns "group_discard".
 func (*GroupDiscard) MessageType() string { return "group_discard" }
 
 // Target implements ShardRequest.
@@ -192,7 +192,7 @@ type GroupRedrive struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_redrive".
+// MessageType returns "group_redrive".
 func (*GroupRedrive) MessageType() string { return "group_redrive" }
 
 // Target implements ShardRequest.
@@ -204,7 +204,7 @@ type GroupDeadLetters struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_dead_letters".
+// MessageType returns "group_dead_letters".
 func (*GroupDeadLetters) MessageType() string { return "group_dead_letters" }
 
 // Target implements ShardRequest.
@@ -218,7 +218,7 @@ type GroupSeek struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_seek".
+// MessageType returns "group_seek".
 func (*GroupSeek) MessageType() string { return "group_seek" }
 
 // Target implements ShardRequest.
@@ -230,7 +230,7 @@ type GroupDescribe struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_describe".
+// MessageType returns "group_describe".
 func (*GroupDescribe) MessageType() string { return "group_describe" }
 
 // Target implements ShardRequest.
@@ -242,7 +242,7 @@ type GroupDelete struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_delete".
+// MessageType returns "group_delete".
 func (*GroupDelete) MessageType() string { return "group_delete" }
 
 // Target implements ShardRequest.
@@ -251,11 +251,11 @@ func (m *GroupDelete) Target() Target { return m.groupTarget(false) }
 // GroupRecords has the claimed records in offset order.
 type GroupRecords struct {
 	Records   []GroupRecord `json:"records"`
-	Packed    []byte        `json:"packed,omitempty"` // replaces Records if the poll asked for it
+	Packed    []byte        `json:"packed,omitempty"` // replaces Records if the poll requested it
 	RequestID uint64        `json:"request_id"`
 }
 
-// MessageType is "group_records".
+// MessageType returns "group_records".
 func (*GroupRecords) MessageType() string { return "group_records" }
 
 func (m *GroupRecords) withDefaults() Message {
@@ -271,7 +271,7 @@ type GroupExtended struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_extended".
+// MessageType returns "group_extended".
 func (*GroupExtended) MessageType() string { return "group_extended" }
 
 // GroupSettled lists the offsets of a GroupSettle whose claims were stale. All others were applied.
@@ -280,7 +280,7 @@ type GroupSettled struct {
 	RequestID uint64   `json:"request_id"`
 }
 
-// MessageType is "group_settled".
+// MessageType returns "group_settled".
 func (*GroupSettled) MessageType() string { return "group_settled" }
 
 // GroupDeadLetterList has the offsets of the dead letters in ascending order.
@@ -289,7 +289,7 @@ type GroupDeadLetterList struct {
 	RequestID uint64   `json:"request_id"`
 }
 
-// MessageType is "group_dead_letter_list".
+// MessageType returns "group_dead_letter_list".
 func (*GroupDeadLetterList) MessageType() string { return "group_dead_letter_list" }
 
 func (m *GroupDeadLetterList) withDefaults() Message {
@@ -306,7 +306,7 @@ type GroupPosition struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_position".
+// MessageType returns "group_position".
 func (*GroupPosition) MessageType() string { return "group_position" }
 
 // GroupInfo reports a group's progress. Committed is nil if the group does not exist.
@@ -321,7 +321,7 @@ type GroupInfo struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_info".
+// MessageType returns "group_info".
 func (*GroupInfo) MessageType() string { return "group_info" }
 
 // GroupDeleted reports whether the deleted group existed.
@@ -330,5 +330,5 @@ type GroupDeleted struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "group_deleted".
+// MessageType returns "group_deleted".
 func (*GroupDeleted) MessageType() string { return "group_deleted" }

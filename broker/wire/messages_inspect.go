@@ -17,7 +17,7 @@ type ShardInspect struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "shard_inspect".
+// MessageType returns "shard_inspect".
 func (*ShardInspect) MessageType() string { return "shard_inspect" }
 
 // ShardInspectInfo is the response to ShardInspect.
@@ -26,7 +26,7 @@ type ShardInspectInfo struct {
 	RequestID uint64    `json:"request_id"`
 }
 
-// MessageType is "shard_inspect_info".
+// MessageType returns "shard_inspect_info".
 func (*ShardInspectInfo) MessageType() string { return "shard_inspect_info" }
 
 // ShardView is one broker's view of a shard.
@@ -70,7 +70,7 @@ type SubscriptionsList struct {
 	RequestID uint64              `json:"request_id"`
 }
 
-// MessageType is "subscriptions_list".
+// MessageType returns "subscriptions_list".
 func (*SubscriptionsList) MessageType() string { return "subscriptions_list" }
 
 // SubscriptionFilter selects the subscriptions that match all of its set fields.
@@ -116,7 +116,7 @@ type SubscriptionsListInfo struct {
 	RequestID     uint64              `json:"request_id"`
 }
 
-// MessageType is "subscriptions_list_info".
+// MessageType returns "subscriptions_list_info".
 func (*SubscriptionsListInfo) MessageType() string { return "subscriptions_list_info" }
 
 func (m *SubscriptionsListInfo) withDefaults() Message {

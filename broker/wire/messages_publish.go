@@ -5,19 +5,19 @@ import (
 	"fmt"
 )
 
-// PublishJSON is a publish of one record as JSON. Ack AckNone: no answer.
+// PublishJSON publishes one record as JSON. There is no response if Ack is AckNone.
 type PublishJSON struct {
 	TenantID  string  `json:"tenant_id"`
 	Namespace string  `json:"namespace"`
 	Stream    string  `json:"stream"`
 	Payload   []byte  `json:"payload"`
-	Key       []byte  `json:"key,omitzero"`    // nil: no key
+	Key       []byte  `json:"key,omitzero"`    // nil if there is no key
 	Shard     *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
 	RequestID *uint64 `json:"request_id,omitempty"`
 	Ack       AckMode `json:"ack,omitempty"`
 }
 
-// MessageType is "publish".
+// MessageType returns "publish".
 func (*PublishJSON) MessageType() string { return "publish" }
 
 func (m *PublishJSON) withDefaults() Message {
@@ -26,31 +26,31 @@ func (m *PublishJSON) withDefaults() Message {
 	return &c
 }
 
-// PublishBatchJSON is a publish of several records as JSON.
+// PublishBatchJSON publishes a batch of records as JSON.
 type PublishBatchJSON struct {
 	TenantID  string  `json:"tenant_id"`
 	Namespace string  `json:"namespace"`
 	Stream    string  `json:"stream"`
 	Records   Records `json:"payloads"`
-	Key       []byte  `json:"key,omitzero"`    // nil: no key
+	Key       []byte  `json:"key,omitzero"`    // nil if there is no key
 	Shard     *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
 	RequestID *uint64 `json:"request_id,omitempty"`
 	Ack       AckMode `json:"ack,omitempty"`
 }
 
-// MessageType is "publish_batch".
+// MessageType returns "publish_batch".
 func (*PublishBatchJSON) MessageType() string { return "publish_batch" }
 
-// PublishOK answers a JSON or idempotent publish.
+// PublishOK acknowledges a JSON or idempotent publish.
 type PublishOK struct {
 	RequestID uint64  `json:"request_id"`
-	Offset    *uint64 `json:"offset,omitempty"` // only to a client that offered FlagAckOffset
+	Offset    *uint64 `json:"offset,omitempty"` // sent if the client offered FlagAckOffset
 }
 
-// MessageType is "publish_ok".
+// MessageType returns "publish_ok".
 func (*PublishOK) MessageType() string { return "publish_ok" }
 
-// PublishError answers a JSON or idempotent publish that failed.
+// PublishError reports that a JSON or idempotent publish failed.
 type PublishError struct {
 	RequestID uint64       `json:"request_id"`
 	Message   string       `json:"message"`
@@ -59,7 +59,7 @@ type PublishError struct {
 	Detail    *ErrorDetail `json:"detail,omitempty"`
 }
 
-// MessageType is "publish_error".
+// MessageType returns "publish_error".
 func (*PublishError) MessageType() string { return "publish_error" }
 
 // PinShards sets the shard count and routing by which the broker maps the keys of all later publishes on the same QUIC
@@ -72,14 +72,14 @@ type PinShards struct {
 	Routing   Routing `json:"routing,omitempty"`
 }
 
-// MessageType is "pin_shards".
+// MessageType returns "pin_shards".
 func (*PinShards) MessageType() string { return "pin_shards" }
 
 // PublishWidth declares the shard count and routing by which a client numbers its following idempotent batches for one
 // stream. It requires FeatureHiPublishWidth.
 type PublishWidth PinShards
 
-// MessageType is "publish_width".
+// MessageType returns "publish_width".
 func (*PublishWidth) MessageType() string { return "publish_width" }
 
 // ShardsChanged reports the current shards of the stream that the last PinShards named.
@@ -88,27 +88,27 @@ type ShardsChanged struct {
 	Routing Routing `json:"routing,omitempty"`
 }
 
-// MessageType is "shards_changed".
+// MessageType returns "shards_changed".
 func (*ShardsChanged) MessageType() string { return "shards_changed" }
 
 // ReasonShardsMismatch is the error reason for a publish whose pinned shards the stream does not have.
 const ReasonShardsMismatch = "shards_mismatch"
 
-// ProducerInit asks for a producer id.
+// ProducerInit requests a producer ID.
 type ProducerInit struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "producer_init".
+// MessageType returns "producer_init".
 func (*ProducerInit) MessageType() string { return "producer_init" }
 
-// ProducerInitOK gives a producer id: 64 random bits.
+// ProducerInitOK is the response to ProducerInit. The ID consists of 64 random bits.
 type ProducerInitOK struct {
 	RequestID  uint64 `json:"request_id"`
 	ProducerID uint64 `json:"producer_id"`
 }
 
-// MessageType is "producer_init_ok".
+// MessageType returns "producer_init_ok".
 func (*ProducerInitOK) MessageType() string { return "producer_init_ok" }
 
 // PublishIdempotent is an idempotent publish as JSON.
@@ -117,48 +117,48 @@ type PublishIdempotent struct {
 	Namespace  string  `json:"namespace"`
 	Stream     string  `json:"stream"`
 	Records    Records `json:"payloads"`
-	Key        []byte  `json:"key,omitzero"`    // nil: no key
+	Key        []byte  `json:"key,omitzero"`    // nil if there is no key
 	Shard      *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
 	RequestID  uint64  `json:"request_id"`
 	ProducerID uint64  `json:"producer_id"`
 	Sequence   uint64  `json:"sequence"`
 }
 
-// MessageType is "publish_idempotent".
+// MessageType returns "publish_idempotent".
 func (*PublishIdempotent) MessageType() string { return "publish_idempotent" }
 
-// PublishRefused answers an idempotent publish that the producer state, or the
-// lack of leadership, does not allow.
+// PublishRefused rejects an idempotent or conditional publish, because of the producer's state, the shard's offset or a
+// leader change.
 type PublishRefused struct {
 	RequestID uint64        `json:"request_id"`
 	Reason    RefusedReason `json:"reason"`
 	Message   string        `json:"message"`
 }
 
-// MessageType is "publish_refused".
+// MessageType returns "publish_refused".
 func (*PublishRefused) MessageType() string { return "publish_refused" }
 
-// RefusedKind is why an idempotent publish was refused.
+// RefusedKind is the reason code of a PublishRefused.
 type RefusedKind string
 
-// Kinds of refusal. A peer may send others.
+// The known values of RefusedKind. A peer may send others.
 const (
 	RefusedGap       RefusedKind = "sequence_gap"     // Expected is set
-	RefusedExpired   RefusedKind = "sequence_expired" // below the remembered window
-	RefusedReused    RefusedKind = "sequence_reused"  // only to a client that offered FeatureSequenceReused
+	RefusedExpired   RefusedKind = "sequence_expired" // older than the deduplication window
+	RefusedReused    RefusedKind = "sequence_reused"  // sent if the client offered FeatureSequenceReused
 	RefusedUnknown   RefusedKind = "unknown_producer"
-	RefusedNotLeader RefusedKind = "not_leader" // NodeID and perhaps Addr are set
+	RefusedNotLeader RefusedKind = "not_leader" // NodeID is set, and Addr if it is known
 
 	// RefusedOffsetMismatch rejects a conditional write. Expected is the shard's next offset.
 	RefusedOffsetMismatch RefusedKind = "offset_mismatch"
 )
 
-// RefusedReason is a refusal with its data.
+// RefusedReason is a RefusedKind with its associated data.
 type RefusedReason struct {
 	Kind     RefusedKind
-	Expected uint64 // next sequence, for RefusedGap
-	NodeID   string // leader, for RefusedNotLeader
-	Addr     string // its client address, empty if not known
+	Expected uint64 // the next sequence number for RefusedGap, or the next offset for RefusedOffsetMismatch
+	NodeID   string // the leader, for RefusedNotLeader
+	Addr     string // the leader's client address, or empty if it is unknown
 }
 
 type refusedGap struct {
@@ -174,7 +174,7 @@ type refusedNotLeader struct {
 	Addr   string `json:"addr,omitempty"`
 }
 
-// MarshalJSON is a string, or an object with one key for a kind with data.
+// MarshalJSON encodes the reason as a string or, if its kind has data, as an object with one key.
 func (r RefusedReason) MarshalJSON() ([]byte, error) {
 	switch r.Kind {
 	case RefusedGap:
@@ -188,7 +188,7 @@ func (r RefusedReason) MarshalJSON() ([]byte, error) {
 	return json.Marshal(string(r.Kind))
 }
 
-// UnmarshalJSON reads both forms. The data of an unknown kind is dropped.
+// UnmarshalJSON decodes both forms. It discards the data of an unknown kind.
 func (r *RefusedReason) UnmarshalJSON(b []byte) error {
 	kind, data, err := enumCase(b)
 	if err != nil {
@@ -213,8 +213,8 @@ func (r *RefusedReason) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// enumCase reads an enumeration: a string, or an object with one key, whose
-// value is the data. Without data it is null.
+// enumCase decodes a tagged union, which is a string or an object with one key whose value is the data. For a string,
+// data is the JSON null.
 func enumCase(b []byte) (name string, data []byte, err error) {
 	if s, ok := unquote(b); ok {
 		return s, []byte("null"), nil

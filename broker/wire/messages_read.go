@@ -25,7 +25,7 @@ type StreamRead struct {
 	RequestID  uint64  `json:"request_id"`
 }
 
-// MessageType is "stream_read".
+// MessageType returns "stream_read".
 func (*StreamRead) MessageType() string { return "stream_read" }
 
 // Target implements ShardRequest.
@@ -46,14 +46,14 @@ type StreamRecord struct {
 	Headers         Headers `json:"headers,omitempty"`
 }
 
-// StreamRecords answers StreamRead.
+// StreamRecords is the response to StreamRead.
 type StreamRecords struct {
 	Records    []StreamRecord `json:"records"`
 	NextOffset uint64         `json:"next_offset"`
 	RequestID  uint64         `json:"request_id"`
 }
 
-// MessageType is "stream_records".
+// MessageType returns "stream_records".
 func (*StreamRecords) MessageType() string { return "stream_records" }
 
 func (m *StreamRecords) withDefaults() Message {
@@ -74,7 +74,7 @@ type OffsetForTime struct {
 	RequestID uint64 `json:"request_id"`
 }
 
-// MessageType is "offset_for_time".
+// MessageType returns "offset_for_time".
 func (*OffsetForTime) MessageType() string { return "offset_for_time" }
 
 // Target implements ShardRequest.
@@ -84,11 +84,11 @@ func (m *OffsetForTime) Target() Target {
 	return t
 }
 
-// OffsetValue answers OffsetForTime. Offset is nil if there is no such record.
+// OffsetValue is the response to OffsetForTime. Offset is nil if there is no such record.
 type OffsetValue struct {
 	Offset    *uint64 `json:"offset,omitempty"`
 	RequestID uint64  `json:"request_id"`
 }
 
-// MessageType is "offset_value".
+// MessageType returns "offset_value".
 func (*OffsetValue) MessageType() string { return "offset_value" }

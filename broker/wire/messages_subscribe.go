@@ -1,14 +1,14 @@
 package wire
 
-// Subscribe asks for the events of one shard.
+// Subscribe requests the events of one shard.
 type Subscribe struct {
 	TenantID       string  `json:"tenant_id"`
 	Namespace      string  `json:"namespace"`
 	Stream         string  `json:"stream"`
 	SubscriptionID *uint64 `json:"subscription_id,omitempty"`
-	Start          *Start  `json:"start,omitempty"`          // nil: latest
-	Shard          *uint32 `json:"shard,omitempty"`          // nil: 0
-	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"` // needs FeatureSubscribeQueue
+	Start          *Start  `json:"start,omitempty"`          // defaults to latest
+	Shard          *uint32 `json:"shard,omitempty"`          // defaults to 0
+	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"` // requires FeatureSubscribeQueue
 	// ProxyFor is the node id of a broker that the client cannot reach. If that broker leads the shard, the receiver
 	// proxies the subscription instead of redirecting it. It requires FeatureHiProxy.
 	ProxyFor string `json:"proxy_for,omitempty"`
@@ -18,28 +18,27 @@ type Subscribe struct {
 	Metadata bool `json:"metadata,omitempty"`
 }
 
-// MessageType is "subscribe".
+// MessageType returns "subscribe".
 func (*Subscribe) MessageType() string { return "subscribe" }
 
-// Subscribed answers a subscribe. The offsets are there when the stream has a
-// log and the client offered FlagEventOffsets.
+// Subscribed confirms a Subscribe. The offsets are set if the stream has a log and the client offered FlagEventOffsets.
 type Subscribed struct {
 	SubscriptionID uint64  `json:"subscription_id"`
 	StartOffset    *uint64 `json:"start_offset,omitempty"` // first offset delivered
-	LiveOffset     *uint64 `json:"live_offset,omitempty"`  // readable end at registration
+	LiveOffset     *uint64 `json:"live_offset,omitempty"`  // committed mark when the subscription started
 	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"`
 }
 
-// MessageType is "subscribed".
+// MessageType returns "subscribed".
 func (*Subscribed) MessageType() string { return "subscribed" }
 
 // Reasons of a SubscribeCursorError.
 const (
-	CursorTooOld   = "too_old"   // below retention; available is the oldest offset
-	CursorInFuture = "in_future" // past the end; available is the end
+	CursorTooOld   = "too_old"   // no longer retained; Available is the oldest offset
+	CursorInFuture = "in_future" // past the end; Available is the end offset
 )
 
-// SubscribeCursorError answers a subscribe at an offset that is not there.
+// SubscribeCursorError rejects a request for an offset that is out of range.
 type SubscribeCursorError struct {
 	Reason    string `json:"reason"`
 	Requested uint64 `json:"requested"`
@@ -48,7 +47,7 @@ type SubscribeCursorError struct {
 	TrimHeaders *[]byte `json:"trim_headers,omitempty"`
 }
 
-// MessageType is "subscribe_cursor_error".
+// MessageType returns "subscribe_cursor_error".
 func (*SubscribeCursorError) MessageType() string { return "subscribe_cursor_error" }
 
 // EventStreamHello is the first frame of every event stream.
@@ -56,7 +55,7 @@ type EventStreamHello struct {
 	SubscriptionID uint64 `json:"subscription_id"`
 }
 
-// MessageType is "event_stream_hello".
+// MessageType returns "event_stream_hello".
 func (*EventStreamHello) MessageType() string { return "event_stream_hello" }
 
 // EventJSON is one event as JSON.
@@ -68,7 +67,7 @@ type EventJSON struct {
 	Offset    *uint64 `json:"offset,omitempty"`
 }
 
-// MessageType is "event".
+// MessageType returns "event".
 func (*EventJSON) MessageType() string { return "event" }
 
 func (m *EventJSON) withDefaults() Message {
@@ -86,21 +85,21 @@ type EventBatchJSON struct {
 	BaseOffset *uint64 `json:"base_offset,omitempty"`
 }
 
-// MessageType is "event_batch".
+// MessageType returns "event_batch".
 func (*EventBatchJSON) MessageType() string { return "event_batch" }
 
-// SubscriptionLagged is the last frame of an event stream whose records were
-// dropped; the client resumes at ResumeFrom. Only if offered.
+// SubscriptionLagged is the last frame of a slow subscriber's event stream. The client resumes at ResumeFrom. It
+// requires FeatureSubscriptionLagged.
 type SubscriptionLagged struct {
 	SubscriptionID uint64 `json:"subscription_id"`
 	ResumeFrom     uint64 `json:"resume_from"`
 }
 
-// MessageType is "subscription_lagged".
+// MessageType returns "subscription_lagged".
 func (*SubscriptionLagged) MessageType() string { return "subscription_lagged" }
 
-// ShardMoved is the last frame of an event stream whose shard is served by
-// another broker from now on. Only if offered.
+// ShardMoved is the last frame of an event stream whose shard has moved to another broker. It requires
+// FeatureShardMoved.
 type ShardMoved struct {
 	SubscriptionID uint64  `json:"subscription_id"`
 	ResumeFrom     *uint64 `json:"resume_from,omitempty"`
@@ -109,7 +108,7 @@ type ShardMoved struct {
 	Generation     uint64  `json:"generation"`
 }
 
-// MessageType is "shard_moved".
+// MessageType returns "shard_moved".
 func (*ShardMoved) MessageType() string { return "shard_moved" }
 
 // StreamDeleted is the last frame of an event stream whose stream was deleted. It
@@ -118,16 +117,15 @@ type StreamDeleted struct {
 	SubscriptionID uint64 `json:"subscription_id"`
 }
 
-// MessageType is "stream_deleted".
+// MessageType returns "stream_deleted".
 func (*StreamDeleted) MessageType() string { return "stream_deleted" }
 
-// NotLeader sends the client of a request to the broker that leads the shard.
-// Only if the client offered FeatureRedirect.
+// NotLeader redirects a request to the shard's leader. It requires FeatureRedirect.
 type NotLeader struct {
 	NodeID     string `json:"node_id"`
 	Addr       string `json:"addr,omitempty"`
 	Generation uint64 `json:"generation"`
 }
 
-// MessageType is "not_leader".
+// MessageType returns "not_leader".
 func (*NotLeader) MessageType() string { return "not_leader" }

@@ -9,7 +9,7 @@ var _ = register(
 	func() Message { return new(CachePage) },
 )
 
-// CacheWatch asks for the changes of a key, or of a prefix in one shard.
+// CacheWatch subscribes to the changes of a key, or of a prefix in one shard.
 type CacheWatch struct {
 	CacheRef
 
@@ -20,7 +20,7 @@ type CacheWatch struct {
 	Retained   bool    `json:"retained,omitempty"`
 }
 
-// MessageType is "cache_watch".
+// MessageType returns "cache_watch".
 func (*CacheWatch) MessageType() string { return "cache_watch" }
 
 // CacheWatchStarted confirms a CacheWatch. Resnapshot means that current values replace the requested history.
@@ -31,7 +31,7 @@ type CacheWatchStarted struct {
 	RetainedCount  *uint64 `json:"retained_count,omitempty"`
 }
 
-// MessageType is "cache_watch_started".
+// MessageType returns "cache_watch_started".
 func (*CacheWatchStarted) MessageType() string { return "cache_watch_started" }
 
 // CacheEvent is a change or a current value. Value is nil for a delete.
@@ -42,7 +42,7 @@ type CacheEvent struct {
 	ExpiresAtMillis uint64 `json:"expires_at_millis,omitempty"`
 }
 
-// MessageType is "cache_event".
+// MessageType returns "cache_event".
 func (*CacheEvent) MessageType() string { return "cache_event" }
 
 // CacheWatchLagged ends a watch that fell too far behind.
@@ -50,7 +50,7 @@ type CacheWatchLagged struct {
 	ResumeFrom uint64 `json:"resume_from"`
 }
 
-// MessageType is "cache_watch_lagged".
+// MessageType returns "cache_watch_lagged".
 func (*CacheWatchLagged) MessageType() string { return "cache_watch_lagged" }
 
 // CacheScan reads a page of a shard's snapshot, in key order. Without Cursor it takes a new snapshot.
@@ -64,7 +64,7 @@ type CacheScan struct {
 	RequestID uint64       `json:"request_id"`
 }
 
-// MessageType is "cache_scan".
+// MessageType returns "cache_scan".
 func (*CacheScan) MessageType() string { return "cache_scan" }
 
 // CachePage is part of a snapshot of the changes below Offset. Only the first page has Total, the
@@ -77,7 +77,7 @@ type CachePage struct {
 	RequestID uint64       `json:"request_id"`
 }
 
-// MessageType is "cache_page".
+// MessageType returns "cache_page".
 func (*CachePage) MessageType() string { return "cache_page" }
 
 // Target implements ShardRequest.

@@ -29,7 +29,7 @@ const (
 type Attributes struct {
 	TimeMicros int64  // append time since the Unix epoch; 0 if it is unknown
 	Publisher  []byte // empty if it was not recorded
-	Keyed      bool   // an empty key is a key
+	Keyed      bool   // distinguishes an empty key from no key
 	Key        []byte
 	Headers    Headers
 	// Private is stored by the broker for its own use, and never sent to or accepted from a client.
@@ -124,7 +124,7 @@ func (m Metadata) AppendPublic(from Metadata) Metadata {
 	return m
 }
 
-// OnlyTime returns the time of the records, if one time is all that m holds.
+// OnlyTime returns the time of the records, if m contains a single time and nothing else.
 func (m Metadata) OnlyTime() (micros int64, ok bool) {
 	if len(m) == 0 {
 		return 0, false
@@ -146,7 +146,7 @@ func (m Metadata) HasHeaders() bool {
 	return false
 }
 
-// run reads a run into a, which holds the attributes of the previous run.
+// run decodes a run into a, which must contain the attributes of the previous run.
 func (c *cursor) run(a *Attributes) (count uint32, fields byte) {
 	if fields = c.u8("fields"); fields&^runFields != 0 {
 		c.bad = "fields"
@@ -191,7 +191,7 @@ func (m Metadata) check(count uint32) error {
 	return nil
 }
 
-// CheckMetadata reports why a client may not publish the metadata of r.
+// CheckMetadata returns an error if a client may not publish the metadata of r.
 func (r Records) CheckMetadata() error {
 	if len(r.Meta) == 0 {
 		return nil
@@ -224,7 +224,7 @@ func (r Records) CheckMetadata() error {
 // AttributeReader returns the attributes of a batch's records in order.
 type AttributeReader struct {
 	c       cursor
-	left    uint32 // records of the current run
+	left    uint32 // remaining records of the current run
 	current Attributes
 }
 

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// The ring, the log and the wire share two whole-frame layouts, so that bytes
-// are laid out once:
+// The sizes of the fixed parts of two frame layouts. The tail ring, the log and the wire share these layouts, so that a
+// batch is encoded only once:
 //
 //	offset frame (flags 0x0024): header | u64 base | u32 count | records
 //	plain frame  (flags 0x0004): header | u32 count | records
@@ -20,8 +20,7 @@ const (
 	plainFrameFlags  = FlagEvents
 )
 
-// BeginOffsetFrame appends everything of an offset frame but its records; the
-// caller appends recordBytes of them.
+// BeginOffsetFrame appends the fixed part of an offset frame. The caller must then append recordBytes bytes of records.
 func BeginOffsetFrame(dst []byte, base uint64, count uint32, recordBytes int) []byte {
 	dst = AppendHeader(dst, offsetFrameFlags, OffsetFrameOverhead-HeaderLen+recordBytes)
 	dst = binary.BigEndian.AppendUint64(dst, base)
@@ -55,25 +54,23 @@ func FrameRecords(offsetFrame []byte) (Records, error) {
 	return ParseRegion(fi.Count, offsetFrame[OffsetFrameOverhead:], fi.HasMetadata)
 }
 
-// BeginPlainFrame appends everything of a plain frame but its records; the
-// caller appends recordBytes of them.
+// BeginPlainFrame appends the fixed part of a plain frame. The caller must then append recordBytes bytes of records.
 func BeginPlainFrame(dst []byte, count uint32, recordBytes int) []byte {
 	dst = AppendHeader(dst, plainFrameFlags, PlainFrameOverhead-HeaderLen+recordBytes)
 	return binary.BigEndian.AppendUint32(dst, count)
 }
 
-// FrameInfo describes a frame from its first bytes.
+// FrameInfo is the decoded fixed part of a frame.
 type FrameInfo struct {
 	Base  uint64 // 0 for a plain frame
 	Count uint32 // at least 1
-	Size  int    // of the whole frame
+	Size  int    // length of the whole frame
 
 	HasMetadata bool
 }
 
-// PeekOffsetFrame reads the fixed part of the offset frame that b starts with.
-// It does not look at the records, and b may end before the frame does: the
-// caller compares Size with what it has.
+// PeekOffsetFrame decodes the fixed part of the offset frame at the start of b. It does not validate the records. b may
+// be shorter than the frame, so the caller must compare Size with len(b).
 func PeekOffsetFrame(b []byte) (FrameInfo, error) {
 	if len(b) < OffsetFrameOverhead {
 		return FrameInfo{}, decodeErr("offset frame", ErrShort)
@@ -97,8 +94,7 @@ func PeekPlainFrame(b []byte) (FrameInfo, error) {
 	return peekFrame(b, plainFrameFlags, PlainFrameOverhead)
 }
 
-// peekFrame checks header and count of a frame whose count is the last field
-// of its fixed part.
+// peekFrame validates a frame's header and record count. The count is the last field of the fixed part.
 func peekFrame(b []byte, want Flags, overhead int) (FrameInfo, error) {
 	h, err := ParseHeader(b)
 	if err != nil {
@@ -119,8 +115,8 @@ func peekFrame(b []byte, want Flags, overhead int) (FrameInfo, error) {
 	return FrameInfo{Count: count, Size: HeaderLen + int(h.Length), HasMetadata: hasMetadata}, nil
 }
 
-// AppendWithSkip appends the offset frame in its form with skipped offsets
-// (flags 0x0824). offsetFrame must be one whole frame without metadata.
+// AppendWithSkip appends a copy of offsetFrame that includes a count of skipped offsets (flags 0x0824). offsetFrame
+// must be one whole frame without metadata.
 func AppendWithSkip(dst, offsetFrame []byte, skipped uint64) []byte {
 	mustBeOffsetFrame(offsetFrame)
 	dst = AppendHeader(dst, offsetFrameFlags|FlagEventSkipped, len(offsetFrame)-HeaderLen+8)
@@ -137,9 +133,8 @@ func AppendAsPlain(dst, offsetFrame []byte) []byte {
 	return append(dst, offsetFrame[HeaderLen+8:]...)
 }
 
-// AppendFrom appends the part of the offset frame from offset from on: the
-// whole frame if it begins there or later. It is an error if the frame ends
-// before from, or is not a whole, well formed frame.
+// AppendFrom appends a frame with the records of offsetFrame at or after the offset from. It returns an error if there
+// are none, or if offsetFrame is not one whole, well-formed frame.
 func AppendFrom(dst, offsetFrame []byte, from uint64) ([]byte, error) {
 	fi, err := PeekOffsetFrame(offsetFrame)
 	if err != nil {
@@ -160,8 +155,8 @@ func AppendFrom(dst, offsetFrame []byte, from uint64) ([]byte, error) {
 	return AppendOffsetFrame(dst, from, r.Slice(uint32(from-fi.Base), r.Count)), nil
 }
 
-// mustBeOffsetFrame guards the functions that cannot report an error: their
-// frames come from our own ring and log, which checked them.
+// mustBeOffsetFrame panics unless b is one whole offset frame without metadata. Its callers receive frames that the
+// tail ring or the log has already validated.
 func mustBeOffsetFrame(b []byte) {
 	if len(b) < OffsetFrameOverhead || Flags(binary.BigEndian.Uint16(b[6:])) != offsetFrameFlags ||
 		uint64(binary.BigEndian.Uint32(b[8:]))+HeaderLen != uint64(len(b)) {

@@ -6,8 +6,8 @@ import (
 	"math"
 )
 
-// AckMode says how a publish wants to be answered. Whatever the mode, an acked
-// publish gets exactly one answer.
+// AckMode is the acknowledgement mode that a publish requests. An acked publish receives exactly one response in either
+// mode.
 type AckMode uint8
 
 // Ack modes. AckNone exists in JSON only.
@@ -29,10 +29,10 @@ func (m AckMode) String() string {
 	return fmt.Sprintf("ack_mode_%d", uint8(m))
 }
 
-// MarshalText is the JSON form.
+// MarshalText returns the mode's JSON name.
 func (m AckMode) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
 
-// UnmarshalText reads the JSON form.
+// UnmarshalText parses a mode's JSON name.
 func (m *AckMode) UnmarshalText(b []byte) error {
 	switch string(b) {
 	case "none":
@@ -47,27 +47,25 @@ func (m *AckMode) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Publish is a binary publish batch. All byte slices are sub-slices of the
-// frame's payload. Records may be empty: an acked publish of nothing still gets
-// its answer.
+// Publish is a binary publish batch. Its byte slices alias the frame's payload. An acked publish receives a response
+// even if Records is empty.
 type Publish struct {
 	Acked     bool
 	RequestID uint64
 	AckMode   AckMode
 
-	Idempotent           bool // needs Acked
+	Idempotent           bool // requires Acked
 	ProducerID, Sequence uint64
 
-	Keyed bool // an empty key is a key
+	Keyed bool // distinguishes an empty key from no key
 	Key   []byte
 
 	Tenant, Namespace, Stream []byte
 	Records                   Records
 }
 
-// DecodePublish reads the payload of a publish frame. It does not allocate. On
-// an error behind the request id, Acked and RequestID are filled all the same,
-// so that a failed ack can be sent.
+// DecodePublish decodes the payload of a publish frame. It does not allocate. If an error occurs after the request ID,
+// the result still has Acked and RequestID set, so that the caller can send a failed ack.
 func DecodePublish(f Flags, payload []byte) (Publish, error) {
 	kind, err := f.Kind()
 	if err != nil {
@@ -111,14 +109,14 @@ func DecodePublish(f Flags, payload []byte) (Publish, error) {
 	return p, nil
 }
 
-// failedPublish keeps what is needed to answer.
+// failedPublish returns the fields of p that a failed ack needs.
 func failedPublish(p Publish) Publish {
 	return Publish{Acked: p.Acked, RequestID: p.RequestID}
 }
 
 func publishErr(field string) error { return malformed("publish", "bad "+field) }
 
-// flags of the frame that carries p.
+// flags returns the header flags for p.
 func (p *Publish) flags() Flags {
 	f := FlagPublish
 	if p.Acked {
@@ -136,7 +134,7 @@ func (p *Publish) flags() Flags {
 	return f
 }
 
-// payloadLen is the size of the frame's payload.
+// payloadLen returns the size of the frame's payload.
 func (p *Publish) payloadLen() int {
 	n := 6 + len(p.Tenant) + len(p.Namespace) + len(p.Stream) + 4 + p.Records.Size()
 	if p.Acked {
@@ -151,9 +149,8 @@ func (p *Publish) payloadLen() int {
 	return n
 }
 
-// Check reports why p cannot be sent: a name or key above 65535 bytes, an
-// impossible combination, a frame above MaxPayload. AppendPublish needs a p
-// that passes.
+// Check returns an error if p cannot be encoded: a name or key exceeds 65535 bytes, the options conflict, or the frame
+// exceeds MaxPayload.
 func (p *Publish) Check() error {
 	const maxLen = 1<<16 - 1
 	switch {

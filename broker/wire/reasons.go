@@ -1,7 +1,7 @@
 package wire
 
-// Reasons for an unauthenticated error that ends an authenticated stream. The broker has answered every publish that it
-// accepted before it sends the error, so unanswered publishes were not stored.
+// Reasons for an unauthenticated error that ends an authenticated stream. The broker responds to every publish that it
+// accepted before it sends the error, so unacknowledged publishes were not stored.
 const (
 	ReasonTokenExpired = "token_expired"
 	ReasonKeyRemoved   = "key_removed"

@@ -10,15 +10,14 @@ const (
 	timedRecordOverhead = 12 // u64 time, u32 length
 )
 
-// Records is a region of Count records, each a u32 length and its payload. The
-// bytes are the same in a publish and in an event frame without times.
+// Records is a record region: Count records, each encoded as a u32 length and a payload. The encoding is the same in a
+// publish frame and in an event frame without times.
 //
-// A Records made by ParseRecords, RecordsOf or a decoder is well formed: Count
-// is what Bytes holds.
+// A Records returned by ParseRecords, RecordsOf or a decoder is well formed, so Bytes contains exactly Count records.
 type Records struct {
 	Count uint32
 	Bytes []byte
-	// Meta holds the attributes of the records. It is not part of the JSON form.
+	// Meta contains the attributes of the records. It is not part of the JSON form.
 	Meta Metadata
 }
 
@@ -30,7 +29,7 @@ func (r Records) Size() int {
 	return recordOverhead + len(r.Meta) + len(r.Bytes)
 }
 
-// AppendRegion appends the metadata behind its u32 length, if there is any, and then the records.
+// AppendRegion appends the metadata, if any, with a u32 length prefix, and then the records.
 func (r Records) AppendRegion(dst []byte) []byte {
 	if len(r.Meta) > 0 {
 		dst = AppendRecord(dst, r.Meta)
@@ -80,8 +79,8 @@ func ParseRecords(count uint32, b []byte) (Records, error) {
 	return Records{Count: count, Bytes: b}, nil
 }
 
-// checkRecords walks count records whose payload length is the last 4 of
-// overhead bytes.
+// checkRecords verifies that b contains exactly count records. Each has a prefix of overhead bytes that ends with its
+// u32 length.
 func checkRecords(count uint32, b []byte, overhead int) error {
 	if uint64(count)*uint64(overhead) > uint64(len(b)) {
 		return malformed("records", "record count exceeds the remaining bytes")
@@ -103,7 +102,7 @@ func checkRecords(count uint32, b []byte, overhead int) error {
 	return nil
 }
 
-// RecordsOf lays payloads out as a region.
+// RecordsOf encodes payloads as a record region.
 func RecordsOf(payloads ...[]byte) Records {
 	n := 0
 	for _, p := range payloads {
@@ -136,7 +135,7 @@ func (r Records) All() iter.Seq2[int, []byte] {
 	}
 }
 
-// PayloadBytes is the sum of the payload lengths.
+// PayloadBytes returns the sum of the payload lengths.
 func (r Records) PayloadBytes() int { return len(r.Bytes) - recordOverhead*int(r.Count) }
 
 // CheckSizes returns a RecordTooLargeError for the first record above limit.
@@ -152,7 +151,7 @@ func (r Records) CheckSizes(limit int) error {
 	return nil
 }
 
-// cutRecord splits the first record off; ok is false where none is whole.
+// cutRecord splits b after its first record. ok is false if that record is incomplete.
 func cutRecord(b []byte, overhead int) (payload, rest []byte, ok bool) {
 	if len(b) < overhead {
 		return nil, nil, false

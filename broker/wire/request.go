@@ -8,7 +8,7 @@ const MaxWait = 30 * time.Second
 // ShardRequest is a request that the leader of one shard serves.
 type ShardRequest interface {
 	Message
-	// Target returns what is needed to authorize, route and retry the request.
+	// Target returns the information needed to authorize, route and retry the request.
 	Target() Target
 }
 
@@ -86,21 +86,22 @@ type CacheOK struct {
 	Version *uint64 `json:"version,omitempty"`
 }
 
-// MessageType is "cache_ok".
+// MessageType returns "cache_ok".
 func (*CacheOK) MessageType() string { return "cache_ok" }
 
 // Multiplex switches a stream to concurrent shard requests. It has no response and requires FeatureHiMultiplex.
 type Multiplex struct{}
 
-// MessageType is "multiplex".
+// MessageType returns "multiplex".
 func (*Multiplex) MessageType() string { return "multiplex" }
 
-// ShardRedirect replaces NotLeader on a multiplexed stream. It includes what a client needs to route other keys.
+// ShardRedirect replaces NotLeader on a multiplexed stream. It includes the shard count and routing, so that a client
+// can route other keys.
 type ShardRedirect struct {
 	Addr    string  `json:"addr"`
 	Shards  uint32  `json:"shards"`
 	Routing Routing `json:"routing,omitempty"`
 }
 
-// MessageType is "shard_redirect".
+// MessageType returns "shard_redirect".
 func (*ShardRedirect) MessageType() string { return "shard_redirect" }

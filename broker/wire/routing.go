@@ -2,10 +2,10 @@ package wire
 
 import "fmt"
 
-// Routing is how a key chooses its shard. A stream's routing never changes.
+// Routing is the method that maps keys to shards. A stream's routing never changes.
 type Routing uint8
 
-// Routings. Modulo is the zero value and the default.
+// Routing methods. RoutingModulo is the default.
 const (
 	RoutingModulo Routing = iota
 	RoutingJump
@@ -21,11 +21,11 @@ func (r Routing) String() string {
 	return fmt.Sprintf("routing_%d", uint8(r))
 }
 
-// MarshalText is the JSON form.
+// MarshalText returns the method's JSON name.
 func (r Routing) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
-// UnmarshalText reads the JSON form. An unknown routing is refused: guessing
-// would send keys to wrong shards.
+// UnmarshalText parses a method's JSON name. It rejects an unknown method, because a fallback would send keys to the
+// wrong shards.
 func (r *Routing) UnmarshalText(b []byte) error {
 	switch string(b) {
 	case "modulo":
@@ -38,8 +38,7 @@ func (r *Routing) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// ShardOf chooses the shard of a key. Without a key, or with one shard, it is
-// 0. An empty key is a key.
+// ShardOf returns the shard of a key, which may be empty. It returns 0 if keyed is false.
 func ShardOf(key []byte, keyed bool, shards uint32, routing Routing) uint32 {
 	if !keyed || shards <= 1 {
 		return 0
@@ -60,7 +59,7 @@ func fnv1a64(key []byte) uint64 {
 	return h
 }
 
-// finalize spreads the hash: the low bits of FNV alone are poor.
+// finalize mixes the bits of a hash, because the low bits of FNV are poorly distributed.
 func finalize(h uint64) uint64 {
 	h ^= h >> 30
 	h *= 0xbf58476d1ce4e5b9

@@ -5,23 +5,23 @@ import (
 	"fmt"
 )
 
-// StartKind says where a subscription begins.
+// StartKind is the kind of a start position.
 type StartKind uint8
 
-// Kinds of start. Latest is the zero value, as for an absent start.
+// Kinds of start position. StartLatest is the default.
 const (
-	StartLatest   StartKind = iota // only what comes later
+	StartLatest   StartKind = iota // only new records
 	StartEarliest                  // the oldest record retained
 	StartOffset                    // exactly at Start.Offset
 )
 
-// Start is where a subscription begins.
+// Start is the start position of a subscription or consumer group.
 type Start struct {
 	Kind   StartKind
 	Offset uint64 // for StartOffset
 }
 
-// StartAt begins exactly at an offset.
+// StartAt returns the start position at an offset.
 func StartAt(offset uint64) Start { return Start{Kind: StartOffset, Offset: offset} }
 
 func (s Start) String() string {
@@ -39,7 +39,7 @@ type startOffset struct {
 	Offset uint64 `json:"offset"`
 }
 
-// MarshalJSON is "latest", "earliest" or {"offset":n}.
+// MarshalJSON encodes s as "latest", "earliest" or {"offset":n}.
 func (s Start) MarshalJSON() ([]byte, error) {
 	if s.Kind == StartOffset {
 		return json.Marshal(startOffset{Offset: s.Offset})
@@ -47,7 +47,7 @@ func (s Start) MarshalJSON() ([]byte, error) {
 	return json.Marshal(s.String())
 }
 
-// UnmarshalJSON reads the three forms; anything else is refused.
+// UnmarshalJSON decodes the output of MarshalJSON, and rejects anything else.
 func (s *Start) UnmarshalJSON(b []byte) error {
 	name, data, err := enumCase(b)
 	if err != nil {

@@ -11,23 +11,22 @@ import (
 )
 
 const (
-	// defaultBuffer is small: a connection has dozens of idle streams.
+	// defaultBuffer is small, because a connection can have dozens of idle streams.
 	defaultBuffer = 4 << 10
-	// firstStep is what a payload may occupy before any of it has arrived: with
-	// thousands of streams that announce one and send nothing, it adds up.
+	// initialPayloadSize limits the allocation for a payload before any of it has arrived. Thousands of streams could
+	// each declare a payload and never send it.
 	firstStep = 8 << 10
 )
 
-// Reader reads frames: Next for a header, then Payload or Skip for what is
-// behind it.
+// Reader reads frames from a byte stream. Call Next for a header, and then Payload or Skip.
 type Reader struct {
 	r     *bufio.Reader
 	limit uint32
 	head  [wire.HeaderLen]byte
 }
 
-// NewReader reads from r with a buffer of bufSize bytes; 0 means 4 KiB. The
-// limit begins at wire.PreauthMaxPayload.
+// NewReader returns a Reader with a buffer of bufSize bytes, or 4 KiB if bufSize is 0. The initial payload limit is
+// wire.PreauthMaxPayload.
 func NewReader(r io.Reader, bufSize int) *Reader {
 	if bufSize <= 0 {
 		bufSize = defaultBuffer
@@ -35,19 +34,17 @@ func NewReader(r io.Reader, bufSize int) *Reader {
 	return &Reader{r: bufio.NewReaderSize(r, bufSize), limit: wire.PreauthMaxPayload}
 }
 
-// SetLimit sets the largest payload that Next accepts: at most and usually
-// wire.MaxPayload once a stream has authenticated, and for a client at once.
+// SetLimit sets the largest payload that Next accepts, up to wire.MaxPayload. A broker raises the limit after a stream
+// has authenticated. A client can raise it immediately.
 func (r *Reader) SetLimit(n int) { r.limit = uint32(max(0, min(n, wire.MaxPayload))) }
 
-// Next reads a header. The errors are:
+// Next reads a frame header. It returns these errors:
 //
-//   - io.EOF at the end of the stream between two frames;
-//   - *wire.TooLargeError: the payload is above the limit and was not read; the
-//     stream cannot be used any more;
-//   - *wire.UnknownFlagsError (in a *wire.DecodeError), with the header filled:
-//     Skip gets to the next frame;
-//   - wire.ErrBadMagic, wire.ErrBadVersion: not this protocol;
-//   - what the stream returned.
+//   - io.EOF if the stream ends between frames.
+//   - *wire.TooLargeError if the payload exceeds the limit. The payload is unread and the stream is unusable.
+//   - *wire.UnknownFlagsError, wrapped in a *wire.DecodeError. The header is valid, and Skip advances to the next frame.
+//   - wire.ErrBadMagic or wire.ErrBadVersion if the peer uses another protocol or version.
+//   - Any error from the underlying reader, wrapped.
 func (r *Reader) Next() (wire.Header, error) {
 	if _, err := io.ReadFull(r.r, r.head[:]); err != nil {
 		if errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -59,7 +56,7 @@ func (r *Reader) Next() (wire.Header, error) {
 	if errors.Is(err, wire.ErrMalformed) {
 		return h, err
 	}
-	// Before the flags: a frame that is too long cannot be skipped either.
+	// This takes precedence over unknown flags, because an oversized frame must not be skipped.
 	if h.Length > r.limit {
 		return h, &wire.TooLargeError{Length: h.Length, Limit: r.limit}
 	}
@@ -90,9 +87,8 @@ func (r *Reader) BufferedPayload(h wire.Header) ([]byte, bool) {
 	return b, true
 }
 
-// Payload reads the payload of the frame whose header Next just returned. The
-// result uses the memory of into where it is large enough; more is allocated
-// as bytes arrive.
+// Payload reads the payload of the frame whose header Next just returned. It reuses into if that is large enough, and
+// otherwise grows the buffer as bytes arrive.
 func (r *Reader) Payload(h wire.Header, into []byte) ([]byte, error) {
 	length := int(h.Length)
 	b := into[:0]
@@ -107,7 +103,7 @@ func (r *Reader) Payload(h wire.Header, into []byte) ([]byte, error) {
 	return b, nil
 }
 
-// Skip reads over the payload of the frame whose header Next just returned.
+// Skip discards the payload of the frame whose header Next just returned.
 func (r *Reader) Skip(h wire.Header) error {
 	if _, err := io.CopyN(io.Discard, r.r, int64(h.Length)); err != nil {
 		return payloadErr(err)
@@ -115,7 +111,7 @@ func (r *Reader) Skip(h wire.Header) error {
 	return nil
 }
 
-// payloadErr: within a frame every end is unexpected.
+// payloadErr wraps a read error. Within a frame, io.EOF becomes io.ErrUnexpectedEOF.
 func payloadErr(err error) error {
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
