@@ -38,8 +38,8 @@ func DecodeAck(f Flags, payload []byte) (Ack, error) {
 	status := c.u8("status")
 	a := Ack{OK: status == 0, RequestID: c.u64("request id"), Message: string(c.text16("message"))}
 	switch {
-	case c.bad == "" && status > 1:
-		c.bad = "status"
+	case c.invalidField == "" && status > 1:
+		c.invalidField = "status"
 	case a.OK && f.Has(FlagAckCode):
 		return Ack{}, malformed("ack", "code on a successful ack")
 	case !a.OK && f.Has(FlagAckOffset):
@@ -67,8 +67,8 @@ func DecodeAck(f Flags, payload []byte) (Ack, error) {
 		a.HasOffset = true
 		a.Offset = c.u64("offset")
 	}
-	if c.bad != "" {
-		return Ack{}, malformed("ack", "bad "+c.bad)
+	if c.invalidField != "" {
+		return Ack{}, malformed("ack", "bad "+c.invalidField)
 	}
 	if len(c.b) != 0 {
 		return Ack{}, malformed("ack", "bytes left over")

@@ -8,18 +8,18 @@ import (
 )
 
 // cursor reads the fields of a binary body in order, without allocating. After the first truncated or invalid field,
-// bad names that field and all reads return zero.
+// invalidField names that field and all reads return zero.
 type cursor struct {
-	b   []byte
-	bad string
+	b            []byte
+	invalidField string
 }
 
 func (c *cursor) take(n int, field string) []byte {
-	if c.bad != "" {
+	if c.invalidField != "" {
 		return nil
 	}
 	if n > len(c.b) {
-		c.bad = field
+		c.invalidField = field
 		return nil
 	}
 	v := c.b[:n:n]
@@ -63,8 +63,8 @@ func (c *cursor) bytes16(field string) []byte {
 // text16 is like bytes16, but requires valid UTF-8.
 func (c *cursor) text16(field string) []byte {
 	v := c.bytes16(field)
-	if c.bad == "" && !utf8.Valid(v) {
-		c.bad = field
+	if c.invalidField == "" && !utf8.Valid(v) {
+		c.invalidField = field
 	}
 	return v
 }
@@ -96,8 +96,8 @@ func clip(s string, n int) string {
 // uvarint reads an unsigned LEB128 number of at most 31 bits.
 func (c *cursor) uvarint(field string) uint32 {
 	v, n := binary.Uvarint(c.b)
-	if c.bad == "" && (n <= 0 || v > math.MaxInt32) {
-		c.bad = field
+	if c.invalidField == "" && (n <= 0 || v > math.MaxInt32) {
+		c.invalidField = field
 	}
 	if c.take(n, field) == nil {
 		return 0

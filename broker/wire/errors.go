@@ -75,6 +75,6 @@ func (e *RecordTooLargeError) Error() string {
 
 func decodeErr(part string, err error) error { return &DecodeError{Part: part, Err: err} }
 
-func malformed(part, what string) error {
-	return &DecodeError{Part: part, Err: fmt.Errorf("%w: %s", ErrMalformed, what)}
+func malformed(part, problem string) error {
+	return &DecodeError{Part: part, Err: fmt.Errorf("%w: %s", ErrMalformed, problem)}
 }

@@ -60,8 +60,8 @@ func DecodeEvents(f Flags, payload []byte) (Events, error) {
 	if f.Has(FlagEventPublisher) {
 		e.HasPublisher = true
 		e.Publisher = c.take(int(c.u8("publisher")), "publisher")
-		if c.bad == "" && !utf8.Valid(e.Publisher) {
-			c.bad = "publisher"
+		if c.invalidField == "" && !utf8.Valid(e.Publisher) {
+			c.invalidField = "publisher"
 		}
 	}
 	e.Records.Count = c.u32("count")
@@ -72,8 +72,8 @@ func DecodeEvents(f Flags, payload []byte) (Events, error) {
 		overhead = timedRecordOverhead
 	}
 	switch {
-	case c.bad != "":
-		return Events{}, malformed("events", "bad "+c.bad)
+	case c.invalidField != "":
+		return Events{}, malformed("events", "bad "+c.invalidField)
 	case e.Base > math.MaxUint64-uint64(e.Records.Count):
 		return Events{}, malformed("events", "offsets overflow 64 bits")
 	case e.Skipped > e.Base:

@@ -33,7 +33,7 @@ func (h Headers) All() iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		for c := (cursor{b: h}); len(c.b) > 0; {
 			name, value := c.bytesVar("name"), c.bytesVar("value")
-			if c.bad != "" || !yield(name, value) {
+			if c.invalidField != "" || !yield(name, value) {
 				return
 			}
 		}
@@ -46,8 +46,8 @@ func (h Headers) Check() error {
 	for c := (cursor{b: h}); len(c.b) > 0; count++ {
 		name, value := c.bytesVar("name"), c.bytesVar("value")
 		switch {
-		case c.bad != "":
-			return malformed("headers", "bad "+c.bad)
+		case c.invalidField != "":
+			return malformed("headers", "bad "+c.invalidField)
 		case len(name) == 0 || !utf8.Valid(name):
 			return errors.New("a header name must be non-empty UTF-8")
 		case len(name) > MaxHeaderName:

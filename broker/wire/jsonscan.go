@@ -96,7 +96,7 @@ func cutValue(b []byte) (value, rest []byte) {
 }
 
 // stringContent returns the content of a JSON string. The result aliases v unless the string contains an escape.
-func text(v []byte) ([]byte, bool) {
+func stringContent(v []byte) ([]byte, bool) {
 	if len(v) < 2 || v[0] != '"' {
 		return nil, false
 	}
@@ -110,7 +110,7 @@ func text(v []byte) ([]byte, bool) {
 
 // unquote is like stringContent, but returns a copy.
 func unquote(v []byte) (string, bool) {
-	t, ok := text(v)
+	t, ok := stringContent(v)
 	return string(t), ok
 }
 
@@ -163,7 +163,7 @@ func (r *Records) UnmarshalJSON(b []byte) error {
 
 // appendBase64 decodes the quoted base64 string v and appends the result to dst.
 func appendBase64(dst, v []byte) ([]byte, error) {
-	encoded, ok := text(v)
+	encoded, ok := stringContent(v)
 	if !ok {
 		return dst, fmt.Errorf("%w: a payload is not a string", ErrMalformed)
 	}

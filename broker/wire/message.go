@@ -87,8 +87,8 @@ var _ = register(
 )
 
 // register adds message types. Call it from a package-level variable declaration.
-func register(news ...func() Message) struct{} { //nolint:unparam // the result allows a call at package level
-	for _, n := range news {
+func register(constructors ...func() Message) struct{} { //nolint:unparam // the result allows a call at package level
+	for _, n := range constructors {
 		messageKinds[n().MessageType()] = messageKind{new: n, fields: shapeOf(reflect.TypeOf(n()).Elem())}
 	}
 	return struct{}{}
@@ -136,7 +136,7 @@ func DecodeMessage(payload []byte) (Message, error) {
 	var hasType bool
 	var requestID []byte
 	isObject := scanObject(payload, func(key, value []byte) {
-		switch name, _ := text(key); string(name) {
+		switch name, _ := stringContent(key); string(name) {
 		case "type":
 			typ, hasType = unquote(value)
 		case "request_id":
@@ -169,12 +169,12 @@ func DecodeMessage(payload []byte) (Message, error) {
 // objects from being decoded into as many structs.
 func (s objectShape) check(object []byte) error {
 	var found uint64 // bit i is set if required[i] is present
-	var bad error
+	var listErr error
 	isObject := scanObject(object, func(key, value []byte) {
-		if bad != nil || string(value) == "null" {
+		if listErr != nil || string(value) == "null" {
 			return
 		}
-		name, _ := text(key)
+		name, _ := stringContent(key)
 		for i, r := range s.required {
 			if string(name) == r {
 				found |= 1 << i
@@ -182,8 +182,8 @@ func (s objectShape) check(object []byte) error {
 		}
 		for _, l := range s.lists {
 			// encoding/json also matches names case-insensitively.
-			if bad == nil && bytes.EqualFold(name, l.name) {
-				bad = scanArray(value, l.element.check)
+			if listErr == nil && bytes.EqualFold(name, l.name) {
+				listErr = scanArray(value, l.element.check)
 			}
 		}
 	})
@@ -195,7 +195,7 @@ func (s objectShape) check(object []byte) error {
 			return fmt.Errorf("%w: no %s", ErrMalformed, r)
 		}
 	}
-	return bad
+	return listErr
 }
 
 // defaulter is implemented by messages with nil slices that must be encoded as empty instead of null.

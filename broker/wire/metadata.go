@@ -117,7 +117,7 @@ func (m Metadata) Join(r Records) Metadata {
 // AppendPublic adds the runs of from without their private fields.
 func (m Metadata) AppendPublic(from Metadata) Metadata {
 	var a Attributes
-	for c := (cursor{b: from}); len(c.b) > 0 && c.bad == ""; {
+	for c := (cursor{b: from}); len(c.b) > 0 && c.invalidField == ""; {
 		n, fields := c.run(&a)
 		m = m.appendRun(n, fields&^runPrivate, &a)
 	}
@@ -138,7 +138,7 @@ func (m Metadata) OnlyTime() (micros int64, ok bool) {
 // HasHeaders reports whether any record has headers.
 func (m Metadata) HasHeaders() bool {
 	var a Attributes
-	for c := (cursor{b: m}); len(c.b) > 0 && c.bad == ""; {
+	for c := (cursor{b: m}); len(c.b) > 0 && c.invalidField == ""; {
 		if c.run(&a); len(a.Headers) > 0 {
 			return true
 		}
@@ -149,7 +149,7 @@ func (m Metadata) HasHeaders() bool {
 // run decodes a run into a, which must contain the attributes of the previous run.
 func (c *cursor) run(a *Attributes) (count uint32, fields byte) {
 	if fields = c.u8("fields"); fields&^runFields != 0 {
-		c.bad = "fields"
+		c.invalidField = "fields"
 	}
 	count = c.uvarint("count")
 	a.Keyed, a.Key, a.Headers, a.Private = fields&runKey != 0, nil, nil, nil
@@ -178,10 +178,10 @@ func (m Metadata) check(count uint32) error {
 	for c := (cursor{b: m}); len(c.b) > 0; {
 		n, fields := c.run(&a)
 		if fields&runPublisher != 0 && (len(a.Publisher) > MaxPublisher || !utf8.Valid(a.Publisher)) {
-			c.bad = "publisher"
+			c.invalidField = "publisher"
 		}
-		if c.bad != "" {
-			return malformed("metadata", "bad "+c.bad)
+		if c.invalidField != "" {
+			return malformed("metadata", "bad "+c.invalidField)
 		}
 		total += uint64(n)
 	}
@@ -201,8 +201,8 @@ func (r Records) CheckMetadata() error {
 	for c := (cursor{b: r.Meta}); len(c.b) > 0; {
 		n, fields := c.run(&a)
 		switch {
-		case c.bad != "":
-			return malformed("metadata", "bad "+c.bad)
+		case c.invalidField != "":
+			return malformed("metadata", "bad "+c.invalidField)
 		case fields&runPrivate != 0:
 			return malformed("metadata", "bad fields")
 		case fields&(runTime|runPublisher) != 0:
@@ -235,7 +235,7 @@ func (m Metadata) Reader(micros int64) AttributeReader {
 
 // Next returns the attributes of the next record. They alias the metadata.
 func (r *AttributeReader) Next() Attributes {
-	for r.left == 0 && len(r.c.b) > 0 && r.c.bad == "" {
+	for r.left == 0 && len(r.c.b) > 0 && r.c.invalidField == "" {
 		r.left, _ = r.c.run(&r.current)
 	}
 	r.left--
@@ -247,7 +247,7 @@ func (m Metadata) slice(from, to uint32) Metadata {
 	var out Metadata
 	var a Attributes
 	var set byte // fields set since the last run of out
-	for c, at := (cursor{b: m}), uint32(0); len(c.b) > 0 && c.bad == "" && at < to; {
+	for c, at := (cursor{b: m}), uint32(0); len(c.b) > 0 && c.invalidField == "" && at < to; {
 		n, fields := c.run(&a)
 		set |= fields
 		if lo, hi := max(at, from), min(at+n, to); lo < hi {

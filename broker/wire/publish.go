@@ -78,13 +78,13 @@ func DecodePublish(f Flags, payload []byte) (Publish, error) {
 	c := cursor{b: payload}
 	if f.Has(FlagPublishAcked) {
 		p.RequestID = c.u64("request id")
-		if c.bad != "" {
-			return Publish{}, publishErr(c.bad)
+		if c.invalidField != "" {
+			return Publish{}, publishErr(c.invalidField)
 		}
 		p.Acked = true
 		p.AckMode = AckMode(c.u8("ack mode"))
-		if c.bad == "" && p.AckMode != AckPerMessage && p.AckMode != AckPerBatch {
-			c.bad = "ack mode"
+		if c.invalidField == "" && p.AckMode != AckPerMessage && p.AckMode != AckPerBatch {
+			c.invalidField = "ack mode"
 		}
 	}
 	if f.Has(FlagPublishIdempotent) {
@@ -100,8 +100,8 @@ func DecodePublish(f Flags, payload []byte) (Publish, error) {
 	p.Namespace = c.text16("namespace")
 	p.Stream = c.text16("stream")
 	count := c.u32("count")
-	if c.bad != "" {
-		return failedPublish(p), publishErr(c.bad)
+	if c.invalidField != "" {
+		return failedPublish(p), publishErr(c.invalidField)
 	}
 	if p.Records, err = ParseRegion(count, c.b, f.Has(FlagPublishMetadata)); err != nil {
 		return failedPublish(p), err

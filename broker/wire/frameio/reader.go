@@ -15,7 +15,7 @@ const (
 	defaultBuffer = 4 << 10
 	// initialPayloadSize limits the allocation for a payload before any of it has arrived. Thousands of streams could
 	// each declare a payload and never send it.
-	firstStep = 8 << 10
+	initialPayloadSize = 8 << 10
 )
 
 // Reader reads frames from a byte stream. Call Next for a header, and then Payload or Skip.
@@ -92,7 +92,7 @@ func (r *Reader) BufferedPayload(h wire.Header) ([]byte, bool) {
 func (r *Reader) Payload(h wire.Header, into []byte) ([]byte, error) {
 	length := int(h.Length)
 	b := into[:0]
-	for step := max(cap(b), firstStep); len(b) < length; step = 2 * len(b) {
+	for step := max(cap(b), initialPayloadSize); len(b) < length; step = 2 * len(b) {
 		have := len(b)
 		want := min(length, step)
 		b = slices.Grow(b, want-have)[:want]
