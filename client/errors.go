@@ -94,7 +94,7 @@ type CursorError struct {
 	Reason    string
 	Requested uint64
 	Available uint64
-	// TrimHeaders holds the Headers of the shard's newest Trim, if Reason is "too_old".
+	// TrimHeaders contains the Headers of the shard's newest Trim, if Reason is "too_old".
 	TrimHeaders string
 }
 

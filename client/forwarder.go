@@ -41,7 +41,7 @@ type Forwarder struct {
 	client                  *Client
 	stream                  Stream
 	tenant, namespace, name []byte
-	wake                    chan struct{} // cap 1
+	wake                    chan struct{} // capacity 1
 
 	mu sync.Mutex
 	// mu guards the remaining fields.

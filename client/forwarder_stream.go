@@ -111,7 +111,7 @@ func (f *Forwarder) write(st *publishStream) error {
 		}
 		if out = f.encodeQueued(out[:0], st.hasMetadata); len(out) > 0 {
 			lastWrite = time.Now()
-			_ = st.s.SetWriteDeadline(lastWrite.Add(timeout)) // fails only on a stream that is closed already
+			_ = st.s.SetWriteDeadline(lastWrite.Add(timeout)) // fails only if the stream is closed
 			if _, err := st.s.Write(out); err != nil {
 				// A broker that stops reading may have sent the reason.
 				_ = st.s.SetReadDeadline(time.Now().Add(finalErrorTimeout))

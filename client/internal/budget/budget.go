@@ -3,7 +3,7 @@ package budget
 // Budget is a FIFO semaphore for bytes and records. It is not safe for concurrent use; the publisher's lock guards it.
 type Budget struct {
 	MaxBytes, MaxRecords int
-	bytes, records       int // in use
+	bytes, records       int // currently acquired
 	waiting              []*Waiter
 }
 

@@ -37,7 +37,7 @@ type Matcher struct {
 
 // rendezvous passes one stream to one request.
 type rendezvous struct {
-	stream chan *Stream  // cap 1
+	stream chan *Stream  // capacity 1
 	taken  chan struct{} // closed when the request has received the stream
 	// abandoned is set if the request stopped waiting, so that a late stream is rejected. Guarded by Matcher.mu.
 	abandoned bool
