@@ -112,9 +112,9 @@ type Log struct {
 
 	syncs           atomic.Uint64
 	syncNanos       atomic.Int64
-	appendedBytes   atomic.Int64 // bytes
+	appendedBytes   atomic.Int64
 	appends         atomic.Uint64
-	trimmedSegments atomic.Uint64 // segments
+	trimmedSegments atomic.Uint64
 	corruptReads    atomic.Uint64 // reads that ended in a CorruptionError
 }
 

@@ -14,7 +14,7 @@ type file struct {
 	reader     vfs.File
 	writer     vfs.File // may be the same handle as reader; nil if this process has not opened the file for writing
 	seed       uint32
-	firstBatch uint64 // number of its first batch
+	firstBatch uint64
 
 	end  atomic.Int64 // position after the last synced batch
 	size int64        // file size, including preallocated space; owned by the committer
