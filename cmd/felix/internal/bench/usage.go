@@ -12,7 +12,7 @@ import (
 
 // usage is a process's cumulative CPU usage and current memory usage.
 type usage struct {
-	// RestartedAt is when the broker was ready again, in Unix microseconds. Only momentRestart sets it.
+	// RestartedAt is when the broker was ready again, in Unix microseconds. Only sampleRestart sets it.
 	RestartedAt int64 `json:"restarted_at,omitempty"`
 
 	CPU         float64 `json:"cpu_s"`
