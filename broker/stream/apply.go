@@ -9,13 +9,10 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// Apply appends what the replicas agreed on, in their order, and says for each batch
-// what came of it; results has room for that. term and at (microseconds) are the same
-// on every replica. What the log holds already is not written again. After an error
-// nothing has changed, and the call is to be made again. One goroutine at a time
-// applies.
-//
-// The first record of a term, unless it is the first of all, is a hidden one.
+// Apply appends committed batches to a replica and stores their outcomes in results, which must be at least as long.
+// term and at (Unix microseconds) must be the same on every replica. Records that the log already contains are not
+// written again. A generation-start record precedes the first record of each term, except the shard's first record.
+// After an error nothing has changed, and the caller must repeat the call. Calls must not overlap.
 func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) error {
 	r, ok := s.store.(*replicaShard)
 	if !ok {
@@ -38,7 +35,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		return nil
 	}
 	ring := r.serving.Load()
-	if ring && r.staging.end != r.next { // what came meanwhile is not in the ring
+	if ring && r.staging.end != r.next { // the ring lacks the records applied while this replica was a follower
 		s.tail.clear()
 		r.staging = staging{end: r.next, at: s.tail.position()}
 	}
@@ -57,7 +54,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		return err
 	}
 	r.producers.keep()
-	clear(r.publishes) // they hold on to the records
+	clear(r.publishes) // release the references to the records
 	r.term = term
 	for _, f := range c.frames {
 		s.tail.show(f.c, f.upTo, f.entries)
@@ -67,8 +64,8 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	return nil
 }
 
-// admitBatches answers batches that were sent again, refuses wrong ones and gives the
-// others their offsets: they are the write group's publishes.
+// admitBatches executes commands, deduplicates and validates batches, and adds the accepted ones to g with their
+// offsets.
 func (r *replicaShard) admitBatches(c *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
 	if cap(r.publishes) < len(batches)+1 {
 		r.publishes = make([]Publish, len(batches)+1)
@@ -126,8 +123,8 @@ func (r *replicaShard) admitBatches(c *writeGroup, term uint64, at int64, batche
 	}
 }
 
-// appendNew writes those records that the log does not hold yet: after a restart the
-// replicas' log is read again from a place before the end of the shard's own.
+// appendNew appends the records that the log does not contain yet. After a restart, the Raft log is replayed from a
+// point before the end of the shard's log.
 func (r *replicaShard) appendNew(records []seglog.Record) error {
 	records, err := seglog.RecordsFrom(records, r.log.Next())
 	if err != nil {

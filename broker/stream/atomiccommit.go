@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// The limits of commits.
+// Limits of an atomic commit.
 const (
 	MaxCommitChanges   = 1024
 	MaxStateKeyBytes   = 1 << 10

@@ -10,17 +10,17 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// blockedRetry is when a publish that was refused for a reader may come again.
+// blockedRetryAfter is the retry delay of a publish that was rejected because a subscriber blocked it.
 const blockedRetry = 250 * time.Millisecond
 
-// blockers are the subscriptions whose lag makes publishers wait.
+// blockers is the set of subscriptions that apply backpressure to publishers under the Block policy.
 type blockers struct {
 	count   atomic.Int32
-	waiting atomic.Bool   // the sequencer waits for one of them
-	moved   chan struct{} // capacity 1
+	waiting atomic.Bool   // the writer is waiting for a subscription to advance
+	moved   chan struct{} // wakes the waiting writer; capacity 1
 
 	mu   sync.Mutex
-	subs map[*Subscription]time.Time // since when it has held the sequencer up; zero: it does not
+	subs map[*Subscription]time.Time // when each began to block the writer; zero if it is not blocking
 }
 
 func (b *blockers) any() bool { return b.count.Load() > 0 }
@@ -50,7 +50,7 @@ func (b *blockers) remove(s *Subscription) {
 	b.signal()
 }
 
-// signal lets a waiting sequencer look again.
+// signal wakes the writer, if it is waiting, to check the subscriptions again.
 func (b *blockers) signal() {
 	if b.waiting.Load() {
 		select {
@@ -60,8 +60,7 @@ func (b *blockers) signal() {
 	}
 }
 
-// oldest is the position that a memory shard's ring must keep batches from: what a
-// blocking subscription still needs is not evicted.
+// minPosition returns the position of the slowest blocker. A memory shard's ring must retain the batches from there on.
 func (b *blockers) oldest() (at position) {
 	at = position{math.MaxUint64, math.MaxUint64}
 	b.mu.Lock()
@@ -74,8 +73,8 @@ func (b *blockers) oldest() (at position) {
 	return at
 }
 
-// full finds a subscription without room behind what is staged, and ends those that
-// had none for limit. It returns when the next one's time is up.
+// findFull reports whether any subscription's queue is full, counting batches up to staged, and returns the earliest
+// time at which one times out. It removes and flags the subscriptions that have been full for limit.
 func (b *blockers) full(staged, committed position, now time.Time, limit time.Duration) (deadline time.Time, held bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,7 +84,7 @@ func (b *blockers) full(staged, committed position, now time.Time, limit time.Du
 			b.subs[s] = time.Time{}
 			continue
 		}
-		if since.IsZero() || committed.minus(at) == (position{}) { // the log keeps it waiting
+		if since.IsZero() || committed.minus(at) == (position{}) { // time spent waiting for a commit does not count
 			since = now
 			b.subs[s] = now
 		}
@@ -102,10 +101,9 @@ func (b *blockers) full(staged, committed position, now time.Time, limit time.Du
 	return deadline, held
 }
 
-// waitForRoom is OnFull: Block. It waits until no blocking subscription is full,
-// ends the ones that stay full for the block timeout, and gives up for the publishes
-// at hand when the first, handed in since then, has waited for the publish wait: those
-// publishers are told and nothing was written.
+// waitForBlockers implements the Block policy. It waits until no subscription's queue is full, and times out those that
+// stay full for BlockTimeout. If PublishWait has passed since the oldest publish was queued, it counts the publishes as
+// blocked and returns the error to reject them with.
 func (s *Shard) waitForRoom(since time.Time, publishes int) error {
 	if !s.blockers.any() {
 		return nil
@@ -113,9 +111,9 @@ func (s *Shard) waitForRoom(since time.Time, publishes int) error {
 	b := &s.blockers
 	b.waiting.Store(true)
 	defer b.waiting.Store(false)
-	for s.refusing() == nil { // else append says why
+	for s.refusing() == nil { // if the log has failed, the append reports the error
 		now := s.cfg.Now()
-		if since.IsZero() { // the subscription is newer than the publish
+		if since.IsZero() { // the subscription was created after the publish was queued
 			since = now
 		}
 		deadline, full := b.full(s.writer.pendingEnd(), s.tail.position(), now, s.cfg.BlockTimeout)
@@ -140,9 +138,8 @@ func (s *Shard) waitForRoom(since time.Time, publishes int) error {
 	return nil
 }
 
-// AwaitRoom is OnFull: Block where it is not publishers that are held up but who feeds
-// a mirror: it waits until no blocking reader is full, and ends those that stay so for
-// the block timeout. The feeding goroutine's.
+// AwaitRoom implements the Block policy for a mirror. It waits until no subscription's queue is full, and times out
+// those that stay full for BlockTimeout. Only the goroutine that calls Feed may call it.
 func (s *Shard) AwaitRoom(ctx context.Context) error {
 	if !s.blockers.any() {
 		return nil
@@ -162,8 +159,7 @@ func (s *Shard) AwaitRoom(ctx context.Context) error {
 	}
 }
 
-// wait waits until a subscription has moved or the time is up, and says whether over was
-// closed before.
+// wait blocks until a subscription advances, the timeout expires or cancel is closed. It returns true in the last case.
 func (b *blockers) wait(within time.Duration, over <-chan struct{}) bool {
 	timer := time.NewTimer(within)
 	defer timer.Stop()

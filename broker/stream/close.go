@@ -7,11 +7,9 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Close ends a shard: publishes are refused, what was accepted is finished as long
-// as ctx lasts, and subscriptions are told: they deliver what is committed, then
-// end with reason. When ctx is over, what was not yet given to the log is refused,
-// and what was is answered when the log commits or is closed. Close waits for the
-// shard's own goroutines, so for an append under way, not for readers.
+// Close rejects new publishes and finishes the accepted ones. Subscriptions then end with reason, as in
+// [Subscription.Stop]. If ctx ends first, queued publishes are rejected, and those already in the log complete when the
+// log commits or closes. Close waits for the shard's goroutines, including a running append, but not for subscribers.
 func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 	var err error
 	s.once.Do(func() {
@@ -45,15 +43,14 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 			p.Done(Result{Err: closedError(reason)})
 		}
 		s.retention.stop()
-		s.tasks.Wait() // nothing runs and nothing waits, so that nobody starts another
+		s.tasks.Wait() // the queue is closed and empty, so no new task can start
 		s.endSubscriptions(reason)
 	})
 	return err
 }
 
-// CloseLog closes the shard's log once its readers are gone. The ring goes as well:
-// publishers remember where they wrote to, for as long as they are connected. A reader
-// that is left keeps it.
+// CloseLog closes the shard's log or history. Call it after the subscriptions have ended. Unless one remains, it also
+// frees the tail ring, because publisher sessions can reference the shard for as long as they are connected.
 func (s *Shard) CloseLog() error {
 	if s.Info().Subscriptions == 0 {
 		s.forget()
@@ -64,12 +61,11 @@ func (s *Shard) CloseLog() error {
 	return nil
 }
 
-// forget gives the ring's memory back.
 func (s *Shard) forget() {
 	s.tail.clear()
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	if !s.queue.running { // else the sequencer has it, which Close could not wait for
+	if !s.queue.running { // a running sequencer still owns the chunk
 		s.writer.releaseChunk()
 	}
 }

@@ -33,7 +33,7 @@ type commandQueue struct {
 	waiting []*Publish
 	bytes   int
 	running bool
-	// wanted stops the sequencer once it has taken ahead more publishes.
+	// While preempting is set, the sequencer stops after it has dequeued publishesAhead more publishes.
 	wanted bool
 	ahead  int
 }
@@ -119,7 +119,7 @@ func (w *sequencer) runCommands() {
 	}
 }
 
-// awaitTurn takes the sequencer's role after the publishes that are waiting now.
+// preempt makes the caller the sequencer after the publishes that are queued now have been written.
 func (w *sequencer) awaitTurn() error {
 	q := &w.shard.queue
 	q.mu.Lock()
@@ -204,7 +204,7 @@ func (w *sequencer) commitChanges(batch *shardstate.Batch) error {
 	return nil
 }
 
-// becomeSequencer waits until no write is in flight and takes the sequencer's role.
+// becomeSequencer waits until the sequencer is idle and no write is in flight, then sets queue.running for the caller.
 func (w *sequencer) becomeSequencer(ctx context.Context) error {
 	q := &w.shard.queue
 	stop := context.AfterFunc(ctx, w.shard.wakeIdleWaiters)

@@ -19,10 +19,10 @@ func (s compressedShape) Append(dst []byte, f *Frame) ([]byte, error) {
 	return framezip.Append(dst, frames)
 }
 
-// SetCompression changes Config.Compress. Running subscriptions follow with their next piece.
+// SetCompression changes Config.Compress. Running subscriptions apply it from their next piece.
 func (s *Shard) SetCompression(on bool) { s.compress.Store(on) }
 
-// followCompression switches to the shape that the shard's setting calls for, and reports whether it is compressed.
+// syncCompression selects the shape that matches the shard's setting, and reports whether it is compressed.
 func (s *Subscription) followCompression() bool {
 	want := s.opts.Compressed && s.shard.compress.Load()
 	if want == s.compressed {

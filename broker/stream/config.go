@@ -9,49 +9,45 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Config is what one shard is opened with. Zero values are the documented defaults.
+// Config configures one shard. Zero values select the documented defaults.
 type Config struct {
 	Name  Name
 	Shard uint32
-	// TailBytes bounds the ring of newest batches (64 MiB).
+	// TailBytes limits the size of the tail ring. The default is 64 MiB.
 	TailBytes int64
-	// Queue bounds the lag of a subscription (4096 entries, 128 MiB, DropNew). Of a
-	// memory shard under Block it is at most TailBytes, because the ring then keeps
-	// what a reader still needs.
+	// Queue limits the lag of each subscription. The default is 4096 entries, 128 MiB and DropNew. For a memory shard
+	// under Block, Queue.Bytes is capped at TailBytes, because the ring must retain the undelivered records.
 	Queue Queue
-	// BlockTimeout is how long a subscription may hold publishers up under Block
-	// before it is ended as lagged (30 s).
+	// BlockTimeout is how long a subscription may block publishers before it is treated as lagged. The default is 30 s.
 	BlockTimeout time.Duration
-	// PublishWait is how long one publish is held up under Block before it is
-	// refused; it is below every client's patience (10 s).
+	// PublishWait is how long a publish may be blocked before it fails. The default, 10 s, is below the client
+	// timeouts.
 	PublishWait time.Duration
-	// PollInterval bounds what a lost wake-up costs (5 s).
+	// PollInterval limits the delay that a lost wake-up can cause. The default is 5 s.
 	PollInterval time.Duration
-	// BatchEvents and BatchBytes bound the frame that small publishes share (64, 256 KiB).
+	// BatchEvents and BatchBytes limit a frame that merges small publishes. The defaults are 64 and 256 KiB.
 	BatchEvents int
 	BatchBytes  int
-	// MaxBytes is for a shard that keeps what it has: a publish beyond it is refused, and
-	// of a memory shard's ring nothing goes. 0: none is. A replica's proposer sees to it.
+	// MaxBytes, if not 0, is the size at which the shard rejects publishes. A memory shard's ring then evicts nothing
+	// for size. For a replica, the Proposer enforces the limit.
 	MaxBytes int64
 	// MaxAge is the age at which records leave the ring of a memory shard or a mirror; 0: never.
 	// A mirror then reads them from its history. Other shards follow their log, see Shard.Retain.
 	MaxAge time.Duration
 	// Compress sends compressed frames to the subscriptions that can read them.
 	Compress bool
-	// Expire, with MaxBytes, removes what the log need not keep any more; nil: there is
-	// no such thing. It is called between two Appends.
+	// Expire, if set, removes expired records from the log. It is called between appends when a write would exceed
+	// MaxBytes.
 	Expire func()
-	// First is the first offset of a memory shard: above all that was ever used
-	// under its name.
+	// First is the first offset of a memory shard. It must exceed every offset ever assigned under the shard's name.
 	First uint64
-	// Reserve, for memory shards, makes sure that offsets below upTo are never used
-	// again, however the broker ends, and gives the mark up to which that now holds.
-	// It is called before the first offset at a mark is handed out.
+	// Reserve durably records that a memory shard's offsets below upTo must never be reused, even after a crash. It
+	// returns the end of the reserved range, and is called again before an offset beyond that range is assigned.
 	Reserve func(upTo uint64) (mark uint64, err error)
 	// StateEnabled reports whether a shard without state may accept commands. Nil means that it may.
 	StateEnabled func() bool
 
-	// Clock dates and expires records. If it is nil, Now does.
+	// Clock timestamps and expires records. If it is nil, Now is used.
 	Clock Clock
 	// Now measures intervals, and Jitter returns a random number in [0,1).
 	Now    func() time.Time
@@ -91,13 +87,13 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// WithDefaults is the configuration with what is not set filled in.
+// WithDefaults returns c with the defaults applied to unset fields.
 func (c Config) WithDefaults() Config {
 	c.setDefaults()
 	return c
 }
 
-// Validate reports every problem of c at once.
+// Validate returns an error that lists every invalid field.
 func (c *Config) Validate() error {
 	var errs []error
 	bad := func(what string, v any) { errs = append(errs, fmt.Errorf("stream: %s: %v is out of range", what, v)) }

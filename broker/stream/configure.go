@@ -2,9 +2,8 @@ package stream
 
 import "time"
 
-// Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge and Compress of cfg to the open shard and its
-// subscriptions. It ignores the other fields, which are not settings of a stream. After an
-// error nothing has changed.
+// Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge and Compress of cfg to the open shard and its subscriptions.
+// It ignores the other fields, which are not stream settings. After an error nothing has changed.
 func (s *Shard) Reconfigure(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err

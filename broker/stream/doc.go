@@ -1,28 +1,29 @@
-// Package stream implements a shard: an ordered log with contiguous offsets, its committed
-// mark (high watermark), the tail ring shared by live subscribers, and its subscriptions.
+// Package stream implements a shard: an ordered log with its committed mark (high watermark), a tail ring that caches
+// the newest batches as encoded frames, and its subscriptions. The package does no network or file I/O. Records are
+// stored in a [Log], and [Subscription.Next] returns frames for package egress to write.
 //
-// The package does no network or file I/O. Records arrive as the byte region of a publish
-// and are stored in a [Log]. [Subscription.Next] returns encoded frames for package egress
-// to write.
+// # Kinds of shard
 //
-// # Data flow
+// [Shard] has the state that all kinds share. It delegates to a writer and a store, which are chosen when it opens.
 //
-//	Publish -> queue -> sequencer: form a write group, deduplicate, encode into the tail ring (not yet visible)
-//	        -> Log.Append -> commit: expose the ring bytes, advance the mark, wake watchers, call Done
+//   - Memory and durable shards ([Open]) order publishes with a sequencer. The sequencer forms a write group,
+//     deduplicates it, stages it in the ring and appends it to the log, if there is one. The commit then exposes the
+//     staged bytes, advances the committed mark, wakes the watchers and calls Publish.Done, in that order.
+//   - A replica ([OpenReplica]) passes publishes to a [Proposer] and receives committed entries through [Shard.Apply].
+//     It fills the ring and accepts subscriptions only while it is the leader.
+//   - A mirror ([OpenMirror]) receives records that are stored in a database or on another broker through [Shard.Feed].
 //
 // # Invariants
 //
-//   - A shard runs one sequencer at a time, so offsets are contiguous and assigned in queue
-//     order.
-//   - mark <= next. Subscribers never pass the committed mark, and ring bytes beyond it are
-//     not visible.
-//   - Offsets are never reused under a name: a recreated stream starts above its
-//     predecessor.
-//   - Ring bytes below chunk.visible are immutable, so any number of subscribers can share
-//     them.
-//   - A subscription's cursor moves only in Advance, after the bytes have been written.
+//   - One goroutine at a time appends to a shard, so offsets are assigned in queue order.
+//   - Subscribers never pass the committed mark, which never passes the next offset to assign.
+//   - Offsets are never reused under a name. A recreated stream starts above its predecessor.
+//   - Ring bytes below chunk.visible are immutable, so any number of subscribers can share them without a lock.
+//   - A subscription's cursor passes a delivered record only in Advance, after the bytes have been written.
 //   - Publish.Done is called exactly once for every publish, including on failure.
-//   - A replica (OpenReplica) has no sequencer. Publishes go to its Proposer, and Apply
-//     appends committed entries from a single goroutine. A replica fills the ring and
-//     accepts subscriptions only while it is the leader.
+//
+// # Concurrency
+//
+// An idle shard has no goroutine. The publisher that finds the sequencer idle runs it, and the log's callback commits.
+// docs/internals/locks.md gives the lock order.
 package stream

@@ -46,13 +46,13 @@ func (d *durableShard) reserve(uint64) error  { return nil }
 func (d *durableShard) acceptsCommands() bool { return d.stateLog != nil }
 
 func (d *durableShard) write(c *writeGroup, from uint64, before staging) {
-	c.users.Add(1) // it may be answered before the log has done reading it
+	c.users.Add(1) // the commit can release the group before the log has finished reading it
 	defer c.release()
 	c.appended = time.Now()
 	d.shard.queue.addInFlight(c)
 	if err := d.appendToLog(c, from); err != nil {
 		failure := d.appendFailed(err)
-		if d.shard.queue.remove(c) { // else the log was poisoned and the write group is answered
+		if d.shard.queue.remove(c) { // otherwise the log was poisoned, which has failed the group
 			d.unstage(from, before)
 			c.fail(failure)
 		}
@@ -93,8 +93,7 @@ func (d *durableShard) appendFailed(err error) *Error {
 	return failure
 }
 
-// logCommitted is the log's callback: everything below next is committed, or, with
-// an error, nothing more ever will be.
+// logCommitted is the log's callback. It commits the write groups below next. An error means that the log is poisoned.
 func (d *durableShard) logCommitted(next uint64, err error) {
 	if err != nil {
 		d.poison(err)
@@ -119,13 +118,12 @@ func (d *durableShard) logCommitted(next uint64, err error) {
 	d.commit(done...)
 	clear(done)
 	d.done = done
-	if start { // not here: the log's goroutine must be free for what an append waits for
+	if start { // use a new goroutine, because an append can wait for the log's goroutine
 		d.shard.tasks.Go(d.drain)
 	}
 }
 
-// poison fails what is in flight and refuses what comes: the log could not make it
-// durable, and nobody knows what is on the disk.
+// poison fails the write groups in flight and rejects all later writes, because the contents of the disk are unknown.
 func (d *durableShard) poison(err error) {
 	failure := commitError(err)
 	d.shard.failed.Store(failure)

@@ -5,34 +5,33 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// EndReason says why a subscription is over.
+// EndReason is the reason why a subscription ended.
 type EndReason uint8
 
 const (
-	// EndCancelled is the client's own doing, or its connection's end.
+	// EndCancelled means that the client unsubscribed or its connection closed.
 	EndCancelled EndReason = iota + 1
-	// EndLagged passed the lag bound: everything below Next was delivered.
+	// EndLagged means that the subscription exceeded its lag limit. All records below End.Next were delivered.
 	EndLagged
-	// EndTooOld wants what retention has taken.
+	// EndTooOld means that retention removed the next record.
 	EndTooOld
-	// EndCorrupt met damage in the log, after everything before it.
+	// EndCorrupt means that the next record is corrupt in the log. All earlier records were delivered.
 	EndCorrupt
-	// EndDeleted belongs to a stream that was deleted; the rest was delivered.
+	// EndDeleted means that the stream was deleted. Its remaining records were delivered.
 	EndDeleted
-	// EndShutdown belongs to a shard that this broker serves no longer.
+	// EndShutdown means that this broker stopped serving the shard.
 	EndShutdown
-	// EndRemoved was ended by an operator.
+	// EndRemoved means that an administrator ended the subscription.
 	EndRemoved
-	// EndSlow made no progress for the slow-consumer timeout.
+	// EndSlow means that a write made no progress for the slow-consumer timeout.
 	EndSlow
-	// EndFailed met an error of the broker's own.
+	// EndFailed means that the broker had an internal error.
 	EndFailed
-	// EndMoved belongs to a shard that another broker serves from now on, in an orderly
-	// way: what was committed was delivered, End.Moved says where to go.
+	// EndMoved means that the shard was transferred to the broker in End.Moved. See Shard.Unlead.
 	EndMoved
-	// EndDeposed belongs to a shard that this broker found out to lead no longer.
+	// EndDeposed means that this broker discovered that it no longer leads the shard.
 	EndDeposed
-	// EndForbidden lost the permission to read: it ends at once, like EndRemoved.
+	// EndForbidden means that the subscriber lost its permission. The subscription ends immediately.
 	EndForbidden
 	// EndShardsAdded means that the stream gained shards that the client would not read.
 	EndShardsAdded
@@ -42,23 +41,22 @@ func (r EndReason) String() string {
 	return [...]string{"none", "cancelled", "lagged", "too_old", "corrupt", "deleted", "shutdown", "removed", "slow", "failed", "moved", "deposed", "forbidden", "shards_added"}[min(r, EndShardsAdded)]
 }
 
-// End is why and where a subscription ended; Next is the first offset that did not
-// reach its stream.
+// End describes why and where a subscription ended. Next is the first offset that was not written to the client.
 type End struct {
 	Reason EndReason
 	Next   uint64
 	Err    error
-	Moved  *Moved // with EndMoved
+	Moved  *Moved // set with EndMoved
 }
 
-// Moved says which broker serves a shard now; Generation grows with each change.
+// Moved identifies the broker that now serves a shard. Generation increases with each change of broker.
 type Moved struct {
 	NodeID, Addr string
 	Generation   uint64
 }
 
-// Stop asks the feeder to end. With EndDeleted, EndShutdown and EndMoved it first delivers
-// what is committed. The first reason wins.
+// Stop asks the feeder to end the subscription. With EndDeleted, EndShutdown and EndMoved, the feeder first delivers
+// the committed records. Only the first call has an effect.
 func (s *Subscription) Stop(reason EndReason) { s.StopWithError(reason, nil) }
 
 // StopError returns the error to send to a subscriber that ended for reason, or nil if there is none.
@@ -81,16 +79,14 @@ func (s *Subscription) StopWithError(reason EndReason, m *wire.ErrorMsg) {
 	})
 }
 
-// OnStop is called once with the reason, from Stop, so that a reader that waits, or
-// has a write under way, hears of it. It is set before the subscription has a feeder.
+// OnStop sets a function that the first Stop calls, to interrupt a parked or writing feeder. Set it before the feeder
+// starts.
 func (s *Subscription) OnStop(f func(EndReason)) { s.onStop.Store(&f) }
 
-// AtOnce says whether an end does not wait for what is committed, nor for a write that
-// makes no progress.
+// AtOnce reports whether r ends a subscription without waiting for committed records or for a stalled write.
 func (r EndReason) AtOnce() bool { return r == EndRemoved || r == EndForbidden }
 
-// Removed is why somebody has ended it at once, what is left is not delivered; 0: nobody
-// has.
+// Removed returns the reason passed to Stop if it ends the subscription immediately (see AtOnce), and otherwise 0.
 func (s *Subscription) Removed() EndReason {
 	if r := EndReason(s.stopped.Load()); r.AtOnce() {
 		return r
@@ -98,13 +94,13 @@ func (s *Subscription) Removed() EndReason {
 	return 0
 }
 
-// checkEnd says whether Next has nothing more to look for.
+// checkEnd reports whether the subscription has ended. It also applies expiry and a block timeout to the cursor.
 func (s *Subscription) checkEnd() (Status, bool) {
 	if s.end.Reason != 0 {
 		return Ended, true
 	}
 	switch r := EndReason(s.stopped.Load()); r {
-	case 0, EndDeleted, EndShutdown, EndMoved: // what is committed is delivered first
+	case 0, EndDeleted, EndShutdown, EndMoved: // committed records are delivered first
 	default:
 		return s.ended(r, nil), true
 	}
@@ -127,12 +123,12 @@ func (s *Subscription) ended(r EndReason, err error) Status {
 		if r == EndMoved {
 			s.end.Moved = s.moved.Load()
 		}
-		if s.queue.Load().OnFull == Block { // its client is yet to be told, which publishers need not wait for
+		if s.queue.Load().OnFull == Block { // publishers need not wait while the client is notified
 			s.shard.blockers.remove(s)
 		}
 	}
 	return Ended
 }
 
-// End is why Next said Ended.
+// End describes the end of the subscription after Next has returned Ended.
 func (s *Subscription) End() End { return s.end }

@@ -8,33 +8,30 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// diskRetry is when what the log has refused may come again.
+// storageRetryAfter is the retry delay of a request that failed because of the log.
 const diskRetry = time.Second
 
-// ErrClosed is the cause of errors from a shard that serves no longer.
+// ErrClosed is the cause of errors from a closed shard.
 var ErrClosed = errors.New("stream: shard is closed")
 
-// ErrNotLeader is the cause of refusals by a replica that does not lead, or does not
-// serve yet: nothing was written, another broker may take it, or this one in a moment.
+// ErrNotLeader is the cause of errors from a replica that is not the leader or is not serving yet. Nothing was written,
+// and the request can be retried.
 var ErrNotLeader = errors.New("stream: this replica does not lead the shard")
 
-// ErrOutcomeUnknown is the cause of errors about publishes that were handed to the
-// replicas and may or may not be committed. An idempotent publish may be sent again.
+// ErrOutcomeUnknown is the cause of errors for writes that may have been committed. An idempotent publish can be
+// retried.
 var ErrOutcomeUnknown = errors.New("stream: the outcome of the write is unknown")
 
-// ErrNoRoom is what Apply says of a batch that the leader had no room for, and that was not
-// written before.
+// ErrNoRoom is the result of Apply for a batch that has NoRoom set and is not a duplicate.
 var ErrNoRoom = errors.New("stream: the shard is full")
 
-// ReasonSubscriberBlocking is the Reason of a publish that a reader under Block left
-// no room for.
+// ReasonSubscriberBlocking is the Reason of a publish that timed out waiting for a subscriber under the Block policy.
 const ReasonSubscriberBlocking = "subscriber_blocking"
 
-// ReasonStreamFull is the Reason of a publish that there is no room for: the shard keeps
-// what it has.
+// ReasonStreamFull is the Reason of a publish that would exceed Config.MaxBytes.
 const ReasonStreamFull = "stream_full"
 
-// Error is a refusal with the code and the retry class that a client is told.
+// Error is a rejection with the code and retry class to send to the client.
 type Error struct {
 	Code       wire.Code
 	Retry      wire.Retry
@@ -51,7 +48,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("stream: %s: %s (%s)", e.Code, e.Message, e.Retry)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
 // MetadataError rejects a publish because of its keys or headers.
@@ -59,17 +56,17 @@ func MetadataError(code wire.Code, cause string) *Error {
 	return &Error{Code: code, Retry: wire.RetryFatal, Reason: wire.ReasonRecordMetadata, Message: cause + "; nothing was written"}
 }
 
-// CursorReason says on which side of the retained log a wanted offset lies.
+// CursorReason specifies on which side of the retained log a requested offset lies.
 type CursorReason string
 
 const (
-	// TooOld is an offset that retention has taken.
+	// TooOld means that retention has removed the offset.
 	TooOld CursorReason = "too_old"
-	// InFuture is an offset past the readable end.
+	// InFuture means that the offset is beyond the committed mark.
 	InFuture CursorReason = "in_future"
 )
 
-// CursorError refuses a start offset; Available is the nearest one that would be taken.
+// CursorError rejects a start offset. Available is the nearest valid offset.
 type CursorError struct {
 	Reason               CursorReason
 	Requested, Available uint64
@@ -89,25 +86,25 @@ func (e *CursorError) Error() string {
 	return fmt.Sprintf("stream: offset %d is %s: the nearest available is %d", e.Requested, e.Reason, e.Available)
 }
 
-// Refusal says why an idempotent publish was not appended.
+// Refusal is the reason why an idempotent publish was rejected.
 type Refusal string
 
 const (
-	// SequenceGap is a sequence above the next expected one.
+	// SequenceGap means that the sequence number is above the next expected one.
 	SequenceGap Refusal = "sequence_gap"
-	// SequenceExpired is a sequence below the remembered window.
+	// SequenceExpired means that the sequence number is below the deduplication window.
 	SequenceExpired Refusal = "sequence_expired"
-	// SequenceReused is a remembered sequence with other bytes.
+	// SequenceReused means that the sequence number was already used for different records.
 	SequenceReused Refusal = "sequence_reused"
-	// UnknownProducer is a producer that this shard has not seen, not starting at 0.
+	// UnknownProducer means that the shard does not know the producer and the sequence number is not 0.
 	UnknownProducer Refusal = "unknown_producer"
 )
 
-// RefusedError refuses one idempotent publish. Nothing was appended for it.
+// RefusedError rejects an idempotent publish. Nothing was appended.
 type RefusedError struct {
 	Reason   Refusal
-	Expected uint64 // with SequenceGap
-	Offset   uint64 // with SequenceReused: where the first use of the sequence was written
+	Expected uint64 // with SequenceGap, the next expected sequence number
+	Offset   uint64 // with SequenceReused, the offset of the original batch
 }
 
 func (e *RefusedError) Error() string {

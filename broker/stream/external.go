@@ -6,15 +6,15 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// external is the state of a shard whose records are ordered elsewhere: by a Raft group for a
-// replica, or by a database or an upstream broker for a mirror.
+// externalWriter is the writer of a shard whose records are ordered elsewhere: by a Raft group for a replica, or by a
+// database or an upstream broker for a mirror.
 type external struct {
 	appender
 	proposer Proposer
-	paced    bool // publishers wait for subscribers at the source
+	paced    bool // see Mirrored.Paced
 
 	firstReadable atomic.Uint64
-	serving       atomic.Bool // records go into the tail ring
+	serving       atomic.Bool // new records are staged in the tail ring
 	flight        struct{ entries, bytes atomic.Int64 }
 	sealed        bool // used only by the goroutine that applies or feeds
 }
@@ -41,8 +41,7 @@ func (e *external) submit(p *Publish) {
 	}
 }
 
-// publish gives a publish to the proposer: at once, or behind others that wait for a
-// reader's room.
+// publish proposes p immediately, or queues it if a subscriber can block it or earlier publishes are queued.
 func (e *external) publish(p *Publish) {
 	q := &e.shard.queue
 	q.mu.Lock()
@@ -67,7 +66,7 @@ func (e *external) publish(p *Publish) {
 	}
 }
 
-// drain proposes what waits, as readers under Block leave room for it.
+// drain proposes the queued publishes as blocking subscribers permit.
 func (e *external) drain() {
 	q := &e.shard.queue
 	for {
@@ -91,8 +90,7 @@ func (e *external) drain() {
 	}
 }
 
-// count has a publish count as lag of blocking readers until it is answered: nobody
-// sees it in the ring before.
+// trackInFlight counts p toward the lag of blocking subscribers until it completes, because it is not in the ring yet.
 func (e *external) count(p *Publish) *Publish {
 	done, bytes := p.Done, int64(p.Records.Size()+wire.OffsetFrameOverhead)
 	e.flight.entries.Add(1)

@@ -12,7 +12,7 @@ import (
 // ErrImportOffset reports imported records that do not continue the shard.
 var ErrImportOffset = errors.New("stream: the imported records do not continue the log")
 
-// Import is a write that dictates its offsets and times, as a restore does. It is idempotent.
+// Import is a write with predetermined offsets and times, such as a restore. It is idempotent.
 type Import struct {
 	// Records are valid and contiguous. Those that the shard already has are ignored. They bypass
 	// the tail ring, so the shard must not have served publishes yet.
@@ -23,7 +23,7 @@ type Import struct {
 	TimeMicros int64
 }
 
-// from returns the records to append to a shard that ends at next.
+// recordsFrom returns the records to append to a shard that ends at next.
 func (in Import) from(next uint64) ([]seglog.Record, error) {
 	records, err := seglog.RecordsFrom(slices.Clone(in.Records), next)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) 
 	}
 	done := make(chan Result, 1)
 	d.appendImport(in, func(r Result) { done <- r })
-	d.begin() // takes the publishes that arrived meanwhile and releases the role
+	d.begin() // writes the publishes that arrived meanwhile and clears queue.running
 	select {
 	case r := <-done:
 		return r.Offset, r.Err
@@ -110,7 +110,7 @@ func (d *durableShard) appendImport(in Import, done func(Result)) {
 	}
 }
 
-// imported advances the sequencer's state past records that are now in the log.
+// imported advances the appender past records that are now in the log.
 func (a *appender) imported(records []seglog.Record) {
 	for _, r := range records {
 		a.producers.replay(r)

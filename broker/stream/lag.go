@@ -1,18 +1,18 @@
 package stream
 
-// OnFull says what happens when a subscription's lag passes its bound.
+// OnFull is the policy for a subscription that reaches its lag limit.
 type OnFull uint8
 
 const (
-	// DropNew drops what arrives beyond the bound for that subscription.
+	// DropNew drops the subscription's records beyond the limit.
 	DropNew OnFull = iota
-	// Block makes publishers wait for room, for a bounded time.
+	// Block makes publishers wait for the subscription, for a limited time.
 	Block
-	// CatchUp lets the subscription go on from the log at its own pace.
+	// CatchUp lets the subscription continue from the log at its own pace.
 	CatchUp
 )
 
-// String is the name used in the catalog and on the command line.
+// String returns the name used in the catalog and on the command line.
 func (o OnFull) String() string {
 	switch o {
 	case DropNew:
@@ -25,7 +25,7 @@ func (o OnFull) String() string {
 	return "Unknown"
 }
 
-// ParseOnFull reads the name of a policy.
+// ParseOnFull returns the policy with the given name, and whether there is one.
 func ParseOnFull(s string) (OnFull, bool) {
 	for _, o := range []OnFull{DropNew, Block, CatchUp} {
 		if o.String() == s {
@@ -35,8 +35,7 @@ func ParseOnFull(s string) (OnFull, bool) {
 	return 0, false
 }
 
-// Queue bounds a subscription's lag: the batches between its cursor and the
-// committed tail, in entries and in bytes, whichever is reached first.
+// Queue limits a subscription's lag, which is the number and size of the committed batches after its cursor.
 type Queue struct {
 	Entries int
 	Bytes   int64
@@ -51,16 +50,16 @@ func (q Queue) full(lag position) bool {
 	return lag.entries >= uint64(q.Entries) || lag.bytes >= uint64(q.Bytes)
 }
 
-// bound is the last position that a reader standing at p is still owed.
+// limitFrom returns the position at which the queue of a subscription at p is full.
 func (q Queue) bound(p position) position { return p.plus(q.Entries, int(q.Bytes)) }
 
-// fill is the share of the bound that a lag has come to; it is at most 1.
+// fill returns lag as a fraction of the limit, at most 1.
 func (q Queue) fill(lag position) float64 {
 	return min(1, max(float64(lag.entries)/max(float64(q.Entries), 1), float64(lag.bytes)/max(float64(q.Bytes), 1)))
 }
 
-// QueueFill adds up how full the queues of the shard's subscriptions are, each from 0 to
-// 1, and says how many there are. What a reader of history is behind is not in a queue.
+// QueueFill returns the sum of the subscriptions' queue utilization, each from 0 to 1, and the number of subscriptions.
+// A subscription that is still reading history counts as empty.
 func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
@@ -72,7 +71,7 @@ func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 	return filled, len(s.subs.byID)
 }
 
-// arm makes the lag bound count, from a position on.
+// armLagLimit starts enforcing the lag limit, with the cursor at the given position.
 func (s *Subscription) arm(at position) {
 	if s.armed.Load() {
 		return
@@ -84,38 +83,36 @@ func (s *Subscription) arm(at position) {
 	}
 }
 
-// checkLag holds the lag against the bound, when the cursor has just moved over what
-// was written. While that write was under way its piece had left the queue and the
-// rest stood still, so looking now gives the verdict that every commit would have.
+// checkLag compares the lag with the limit after a write. The cursor cannot move during a write, so checking now gives
+// the same result as checking at every commit.
 func (s *Subscription) checkLag() {
 	if s.queue.Load().OnFull == CatchUp || s.over {
 		return
 	}
 	lag := s.shard.tail.position().minus(s.position())
 	if !s.armed.Load() {
-		// History below live is paced by the reader; the bound counts from the moment
-		// it has caught up.
+		// The subscriber paces history reads, so the limit applies only after it has caught up.
 		if s.cur.c != nil && s.next.Load() >= s.live && !s.queue.Load().exceeded(lag) {
 			s.arm(s.position())
 		}
 		return
 	}
 	if s.queue.Load().OnFull == Block {
-		return // the sequencer looks after it
+		return // the writer enforces the limit
 	}
 	if s.queue.Load().exceeded(lag) {
 		s.over, s.limit = true, s.queue.Load().bound(s.position())
 	}
 }
 
-// owed says whether a piece is within what an overflown subscription still gets.
+// withinLimit reports whether a piece of this size may be delivered. After an overflow, only the queued batches may.
 func (s *Subscription) owed(entries, bytes int) bool {
 	to := s.position().plus(entries, bytes)
 	return !s.over || (to.entries <= s.limit.entries && to.bytes <= s.limit.bytes)
 }
 
-// lose is where the bound, or a memory stream's ring, ends: the cursor's offset is
-// the first that is not delivered.
+// dropBacklog drops the records from the cursor to the committed mark, after the lag limit or a memory shard's ring was
+// exceeded.
 func (s *Subscription) lose() {
 	next := s.next.Load()
 	mark := s.readable()
@@ -123,12 +120,11 @@ func (s *Subscription) lose() {
 	s.dropped.Add(missed)
 	s.shard.dropped.Add(missed)
 	if s.Lagged() {
-		s.hand(State(s.state.Load())) // the notice is a write as well, and may take as long
+		s.hand(State(s.state.Load())) // writing the notice can block like any other write
 		s.ended(EndLagged, nil)
 		return
 	}
-	// The client cannot be told: it goes on at the tail, and the jump in offsets is
-	// the drop.
+	// The client does not support the lag notice. It continues at the tail and sees a jump in offsets.
 	s.over, s.into, s.skip, s.rest = false, false, 0, nil
 	s.cur = cursor{}
 	s.next.Store(mark)

@@ -1,19 +1,18 @@
 package stream
 
-// Lead lets subscriptions in. The mark then includes all that was committed before:
-// the caller has seen to it.
+// Lead makes a replica accept subscriptions. The caller must first have applied all previously committed entries.
 func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	if e := s.external(); !e.serving.Load() {
-		s.tail.clear() // what was left in it does not end where the log does
+		s.tail.clear() // its contents do not end where the log ends
 		e.serving.Store(true)
 	}
 	s.state.epoch.Add(1)
 	s.subs.leads = true
 }
 
-// Pause lets no more subscriptions in, and keeps those that are here. Lead undoes it.
+// Pause rejects new subscriptions and retains the existing ones. Lead reverses it.
 func (s *Shard) Pause() {
 	defer s.watchers.wake()
 	s.subs.mu.Lock()
@@ -21,14 +20,13 @@ func (s *Shard) Pause() {
 	_, s.subs.leads = s.writer.(*sequencer) // a shard with its own sequencer always leads
 }
 
-// Unlead lets no more subscriptions in and ends those that are here: with EndMoved
-// once they have what is committed now, or at once if they read history; with
-// EndDeposed where they stand.
+// Unlead rejects new subscriptions and ends the existing ones. With EndMoved, a live subscription first receives the
+// records committed so far. A subscription that is reading history, or any with EndDeposed, ends at its cursor.
 func (s *Shard) Unlead(reason EndReason, to *Moved) {
 	s.Spread(reason, []*Moved{to})
 }
 
-// Spread is Unlead to several brokers, readers in turn.
+// Spread is like Unlead, but assigns the subscribers to several brokers round-robin.
 func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	s.subs.mu.Lock()
 	s.subs.leads = false
@@ -43,8 +41,8 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 		sub.moved.Store(to[len(all)%len(to)])
 		all = append(all, sub)
 	}
-	// Only now: whoever stands at the ring's end takes what lies between it and what he
-	// may read for hidden.
+	// Stop filling the ring only after setting endOffset. A subscription at the end of the ring treats the offsets up
+	// to its read limit as skipped.
 	served := s.external().serving.Swap(false)
 	s.subs.mu.Unlock()
 	for _, sub := range all {
@@ -55,12 +53,12 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	}
 }
 
-// Leads says whether subscriptions are taken.
+// Leads reports whether the shard accepts subscriptions as the leader.
 func (s *Shard) Leads() bool {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	return s.subs.leads
 }
 
-// readable is the mark, or what a reader that is being ended still gets.
+// readLimit returns the committed mark, or the offset at which Unlead ends the subscription if that is lower.
 func (s *Subscription) readable() uint64 { return min(s.shard.mark.Load(), s.until.Load()) }

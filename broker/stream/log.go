@@ -7,13 +7,12 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Log is what a shard needs of the thing that keeps its records. A shard without
-// one is a memory stream; Segments makes one of a segmented log.
+// Log stores the records of a durable shard or a replica. Segments adapts a segmented log to it.
 type Log interface {
-	// Append takes one write group. It returns before the write group is committed; the log
-	// reports commits through the callback it was opened with, in order.
+	// Append writes one write group. It does not wait for the commit, which the log reports in order through
+	// Hooks.Committed.
 	Append(records []seglog.Record) error
-	// Reader reads on from an offset; it belongs to one goroutine and needs no close.
+	// Reader returns a reader that starts at from. The reader is not safe for concurrent use and needs no closing.
 	Reader(from uint64) Reader
 	Next() uint64
 	Oldest() uint64
@@ -27,7 +26,7 @@ type Reader interface {
 	Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
 }
 
-// Segments is the Log of a segmented log on this broker's disk.
+// Segments returns l as a Log.
 func Segments(l *seglog.Log) Log { return segments{l} }
 
 type segments struct{ *seglog.Log }
@@ -38,9 +37,8 @@ func (s segments) Reader(from uint64) Reader {
 	return c
 }
 
-// appendError says what a failed append means to the publishers in it: nothing of
-// it was written, so that sending again is safe, unless the log is poisoned. Then
-// nobody knows what the failed write left on the disk.
+// appendError converts the error of an append into one for publishers. Nothing was written and a retry is safe, unless
+// the log is poisoned or reports an unknown outcome.
 func appendError(err error) *Error {
 	switch {
 	case errors.Is(err, ErrOutcomeUnknown):
@@ -62,12 +60,12 @@ func DiskFull(cause error) *Error {
 	return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the disk is full; nothing was written", Err: cause}
 }
 
-// commitError is for publishes that may have been written but are not committed.
+// commitError returns the error for publishes that may have been written but are not committed.
 func commitError(err error) *Error {
 	return &Error{Code: wire.CodeStorage, Retry: wire.RetryOutcomeUnknown, Message: "the write could not be confirmed", Err: err}
 }
 
-// Hooks are what a log calls: the shard's side of seglog.Config.
+// Hooks are the shard's callbacks, to be set in seglog.Config.
 type Hooks struct {
 	Committed     func(next uint64, err error)
 	OnRecover     func(seglog.Record)

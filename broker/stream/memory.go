@@ -62,7 +62,7 @@ func (m *memoryShard) write(c *writeGroup, _ uint64, _ staging) {
 	m.commit(c)
 }
 
-// adaptConfig adapts cfg to a ring that has the only copy of the records, and returns the ring's keep function.
+// adaptConfig adjusts cfg for a ring that has the only copy of the records, and returns the ring's retainFrom function.
 func (m *memoryShard) adaptConfig(cfg *Config) (keep func() position, err error) {
 	switch cfg.Queue.OnFull {
 	case CatchUp:
@@ -73,7 +73,7 @@ func (m *memoryShard) adaptConfig(cfg *Config) (keep func() position, err error)
 	case DropNew:
 	}
 	if cfg.MaxBytes > 0 {
-		keep = func() position { return position{} } // everything
+		keep = func() position { return position{} } // retain every batch
 	}
 	return keep, nil
 }

@@ -9,26 +9,23 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Mirrored is what makes a shard a mirror: its records are kept somewhere else, a
-// database or another broker, and have their offsets from there.
+// Mirrored configures a mirror: a shard whose records are stored, and given offsets, by a database or another broker.
 type Mirrored struct {
-	// Proposer takes publishes to where the records are.
+	// Proposer forwards publishes to the source.
 	Proposer Proposer
-	// History reads what is not in the ring any more, or never was.
+	// History reads the records that are not in the tail ring.
 	History History
-	// Next is the offset after the newest record that can be read there now.
+	// Next is the source's current committed mark.
 	Next uint64
-	// Paced says that who feeds waits for room first (AwaitRoom), and that publishers so
-	// wait where the records are: here they need not.
+	// Paced means that the feeding goroutine calls AwaitRoom, so the source blocks publishers and the mirror need not.
 	Paced bool
 }
 
-// History is the place where a mirror's records are.
+// History provides the records that precede the tail ring.
 type History interface {
-	// Reader reads on from an offset, below a limit that is never beyond the mirror's
-	// mark; it belongs to one goroutine and needs no close.
+	// Reader is like Log.Reader. The limit of a read never exceeds the shard's committed mark.
 	Reader(from uint64) Reader
-	// Oldest is the first offset that can be read. It answers at once.
+	// Oldest returns the first readable offset. It must not block.
 	Oldest() uint64
 	Close() error
 }
@@ -49,19 +46,16 @@ func (s *Shard) recordsEnd(mark uint64) uint64 {
 	return mark
 }
 
-// Held is a Reader that holds something that must be given back, and may wait for
-// longer than a disk takes.
+// Held is a Reader that acquires resources, such as a connection, and can block for longer than a disk read.
 type Held interface {
 	Reader
-	// Bind comes before the first Read: a Read returns when ctx ends, which it does as
-	// soon as nobody wants what it reads.
+	// Bind is called before the first Read. Read must return when ctx ends, which means that its result is not needed.
 	Bind(ctx context.Context)
-	// Release gives up what is held until the next Read. The reader's goroutine calls it,
-	// or, once ctx is over, any.
+	// Release frees the resources until the next Read. Only the reading goroutine calls it, unless ctx has ended.
 	Release()
 }
 
-// Holds says whether a reader at offset needs no history.
+// Holds reports whether a subscriber can start at offset without reading history.
 func (s *Shard) Holds(offset uint64) bool {
 	if offset >= s.Mark() {
 		return true
@@ -70,7 +64,7 @@ func (s *Shard) Holds(offset uint64) bool {
 	return ok && offset >= s.expired.Load()
 }
 
-// ErrFedAlready refuses records that are below the mirror's mark: readers have passed it.
+// ErrFedAlready rejects records below a mirror's committed mark, which subscribers may have passed.
 var ErrFedAlready = errors.New("stream: a mirror received duplicate records")
 
 var errNotMirror = errors.New("stream: the shard is not a mirror")
@@ -90,8 +84,8 @@ func (m *mirrorShard) oldest() uint64 {
 	return max(m.firstReadable.Load(), m.source.Oldest(), m.shard.trimmed())
 }
 
-// OpenMirror makes a shard whose records come through Feed. It takes subscriptions at
-// once: what lies below m.Next is read from the history.
+// OpenMirror opens a shard whose records arrive through Feed. It accepts subscriptions immediately, and reads offsets
+// below m.Next from the history.
 func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	if m.Proposer == nil || m.History == nil {
 		return nil, errors.New("stream: a mirror needs a proposer and a history")
@@ -113,10 +107,9 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	return s, nil
 }
 
-// Feed makes records readable that are committed where they are kept: batches, the
-// first one at base, one directly after the other. Offsets between the mark and base
-// are hidden from then on, so that base must only leave out what is never delivered;
-// after anything else Jump comes first. One goroutine at a time feeds.
+// Feed adds consecutive batches that the source has committed. The first starts at base, and at is their time in Unix
+// microseconds. Offsets between the committed mark and base are treated as skipped, so the caller must call Jump first
+// if they contain deliverable records. Calls must not overlap.
 func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	m, ok := s.store.(*mirrorShard)
 	if !ok {
@@ -145,9 +138,8 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	return nil
 }
 
-// Jump moves the mark to next, where what is fed goes on. Readers get what lies between
-// from the history. It is how a mirror takes up again that lost touch with its records.
-// The feeding goroutine's.
+// Jump advances the committed mark to next, for example after the mirror lost its connection. Subscribers read the
+// records in between from the history. Only the goroutine that calls Feed may call it.
 func (s *Shard) Jump(next uint64) error {
 	m, ok := s.store.(*mirrorShard)
 	if !ok {
@@ -156,7 +148,7 @@ func (s *Shard) Jump(next uint64) error {
 	if next < m.next {
 		return fmt.Errorf("%w: %s shard %d is at offset %d and cannot rewind to %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, m.next, next)
 	}
-	s.tail.clear()   // before the mark moves: at the ring's end a reader takes what follows for hidden
+	s.tail.clear()   // before the mark moves, or a subscription at the ring's end would skip the records in between
 	s.shapes.clear() // a restored database may hold other records at the same offsets
 	m.next = next
 	m.staging = staging{end: next, at: s.tail.position()}
@@ -168,8 +160,7 @@ func (s *Shard) Jump(next uint64) error {
 // RingBytes returns the memory of the ring and of its encodings in other shapes.
 func (s *Shard) RingBytes() int64 { return s.tail.bytes() + s.shapes.bytes.Load() }
 
-// TrimRing has the ring of a mirror hold at most limit bytes for now, or little more:
-// what was in it is read from the history.
+// TrimRing shrinks a mirror's ring to about limit bytes, once. Subscribers read evicted records from the history.
 func (s *Shard) TrimRing(limit int64) {
 	if s.RingBytes() > limit && s.shapes.bytes.Load() > limit/shapeShare {
 		s.shapes.clear()

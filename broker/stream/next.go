@@ -6,27 +6,25 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Status is the answer of Next.
+// Status is the result of Subscription.Next.
 type Status uint8
 
 const (
-	// Ready comes with a piece to write.
+	// Ready means that a piece was returned.
 	Ready Status = iota
-	// Idle has nothing to write until Changed.
+	// Idle means that there is nothing to write until Changed returns true.
 	Idle
-	// Ended is over: see Subscription.End.
+	// Ended means that the subscription has ended. See Subscription.End.
 	Ended
-	// Large needs memory of its own for the next frame, much of it: call Next again
-	// with that many pageBytes, see Subscription.Need.
+	// Large means that the next frame needs a large private buffer. Call Next again with Need as pageBytes.
 	Large
 )
 
-// largePiece is how much memory of its own a reader takes for a frame without asking.
+// largeFrameBytes is the largest private buffer that a subscription allocates without returning Large.
 const largePiece = 256 << 10
 
-// Next gives the next piece of at most maxBytes, or one whole frame if that is
-// larger. pageBytes bounds what is read from the log at once, and what a frame in
-// another form takes, unless that is small.
+// Next returns the next piece, which has at most maxBytes unless it is a single frame. pageBytes limits a read from the
+// log, and a private copy of a frame that exceeds largeFrameBytes.
 func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 	s.need, s.own = 0, max(pageBytes, largePiece)
 	for {
@@ -37,13 +35,13 @@ func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 			return Piece{}, Large
 		}
 		if len(s.rest) > 0 {
-			if p, ok := s.piece(s.rest, math.MaxUint64, maxBytes); ok { // a page ends below the mark
+			if p, ok := s.piece(s.rest, math.MaxUint64, maxBytes); ok { // a page never extends beyond the mark
 				s.hand(Behind)
 				return p, Ready
 			}
 			continue
 		}
-		mark := s.readable() // before visible: what it covers is visible then
+		mark := s.readable() // load before chunk.visible, so that all frames below the mark are visible
 		if s.cur.c != nil {
 			if p, st, ok := s.fromRing(mark, maxBytes); ok {
 				return p, st
@@ -62,15 +60,14 @@ func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 	}
 }
 
-// Need is how many pageBytes Next takes after it said Large.
+// Need returns the pageBytes that Next requires after it has returned Large.
 func (s *Subscription) Need() int { return s.need }
 
-// Direct gives all that is there if it lies in the ring and is at most maxBytes. It
-// is for whoever serves an idle subscription in its feeder's stead; it never reads
-// the log.
+// Direct returns the next piece if it is in the ring and has at most maxBytes. It never reads the log. It lets another
+// goroutine serve an idle subscription without waking the feeder.
 func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
 	if s.stopped.Load() != 0 || s.overflow.Load() || s.over || s.next.Load() >= s.readable() {
-		return Piece{}, false // of a mirror a reader may be ahead, whose place is not in the ring yet
+		return Piece{}, false // on a mirror, the cursor can be ahead of the ring
 	}
 	if s.cur.c == nil && !s.enterRing() {
 		return Piece{}, false
@@ -82,10 +79,10 @@ func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
 	return p, status == Ready && len(p.Bytes) <= maxBytes
 }
 
-// fromRing continues in the ring; ok is false when Next must look again.
+// nextFromRing returns the next piece or status from the ring, or false if Next must try again.
 func (s *Subscription) fromRing(mark uint64, maxBytes int) (Piece, Status, bool) {
 	c := s.cur.c
-	after := c.next.Load() // before visible: once it is set, visible is final
+	after := c.next.Load() // load before visible, which is final once next is set
 	vis := int(c.visible.Load())
 	if s.cur.at < vis && !beyond(c.buf[s.cur.at:vis], mark) {
 		p, ok := s.piece(c.buf[s.cur.at:vis], mark, maxBytes)
@@ -95,7 +92,7 @@ func (s *Subscription) fromRing(mark uint64, maxBytes int) (Piece, Status, bool)
 		return p, Ready, ok
 	}
 	switch {
-	case s.cur.at < vis: // shown by a commit that has not moved the mark yet
+	case s.cur.at < vis: // a commit has exposed the frame but not yet advanced the mark
 		s.pass(mark)
 		return Piece{}, s.idle(mark), true
 	case after != nil:
@@ -103,19 +100,19 @@ func (s *Subscription) fromRing(mark uint64, maxBytes int) (Piece, Status, bool)
 	case c.evicted.Load():
 		s.cur = cursor{}
 	default:
-		s.pass(mark) // what lies between is hidden
+		s.pass(mark) // the offsets up to the mark have no deliverable records
 		return Piece{}, s.idle(mark), true
 	}
 	return Piece{}, 0, false
 }
 
-// beyond says whether the frame that b starts with is not below the mark.
+// startsAtOrAfter reports whether the first frame of b starts at or after mark.
 func beyond(b []byte, mark uint64) bool {
 	f, err := wire.PeekOffsetFrame(b)
-	return err == nil && f.Base >= mark // of an error piece takes care
+	return err == nil && f.Base >= mark // nextPiece reports an error
 }
 
-// enterRing goes live if the cursor is inside the ring.
+// enterRing switches to reading from the ring, and reports whether the ring contains the cursor's offset.
 func (s *Subscription) enterRing() bool {
 	cur, pos, into, ok := s.shard.tail.seek(s.next.Load())
 	if !ok || s.next.Load() < s.shard.expired.Load() {
@@ -127,7 +124,7 @@ func (s *Subscription) enterRing() bool {
 	return true
 }
 
-// pass moves over hidden offsets up to to.
+// skipTo advances the cursor over offsets that have no deliverable records.
 func (s *Subscription) pass(to uint64) {
 	if n := s.next.Load(); to > n {
 		s.skip += to - n
@@ -135,13 +132,13 @@ func (s *Subscription) pass(to uint64) {
 	}
 }
 
-// hand notes that a piece is handed out.
+// beginWrite records the state and the time at which a piece was returned for writing.
 func (s *Subscription) hand(st State) {
 	s.state.Store(uint32(st))
 	s.handed.Store(int64(s.shard.cfg.Now().Sub(s.since)) + 1)
 }
 
-// Advance moves the cursor over a piece that has reached the QUIC stream.
+// Advance moves the cursor past a piece that has been written to the transport.
 func (s *Subscription) Advance(p Piece) {
 	s.handed.Store(0)
 	s.next.Store(p.Next)
@@ -167,7 +164,7 @@ func (s *Subscription) idle(mark uint64) Status {
 	}
 	s.idleAt = mark
 	s.state.Store(uint32(Waiting))
-	if s.over { // it got everything after all
+	if s.over { // no records arrived beyond the limit, so none are dropped
 		s.over = false
 		if s.queue.Load().OnFull == Block {
 			s.shard.blockers.add(s)
@@ -180,8 +177,8 @@ func (s *Subscription) idle(mark uint64) Status {
 	return Idle
 }
 
-// Changed says whether Next may have something after it said Idle. Read after the
-// feeder has made itself wakeable, it closes the gap between the two.
+// Changed reports whether Next may return a new result after Idle. The feeder calls it after it has registered for
+// wake-ups, so that it cannot miss a concurrent commit.
 func (s *Subscription) Changed() bool {
 	return s.readable() != s.idleAt || s.stopped.Load() != 0 || s.overflow.Load()
 }

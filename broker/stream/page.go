@@ -9,26 +9,24 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// pages are the buffers of readers of history. A reader holds one only while it is
-// behind; larger ones, for a frame that is larger, are not kept.
+// pagePool recycles history buffers of up to maxPooledPageBytes. A subscription has one only while it reads history.
 var pages sync.Pool
 
 const (
 	keptPage = 512 << 10
-	keptConv = 64 << 10 // of a reader that waits; a piece is smaller
+	keptConv = 64 << 10 // retained by an idle subscription; larger than a normal piece
 )
 
-// readPage reads the next page of history. It says failed with the status to give
-// when there is none.
+// readPage reads the next page of history. If the subscription ends instead, it returns the status and true.
 func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	history, ok := s.shard.store.history()
-	if !ok { // the ring was all there was
+	if !ok { // a memory shard has only the ring
 		if st, over := s.checkEnd(); over { // the record has just expired
 			return st, true
 		}
 		if _, ok := s.shard.tail.oldest(); ok {
 			s.lose()
-		} else { // as the mark was looked at before, what is below it is hidden
+		} else { // the ring was empty after mark was loaded, so the offsets below mark have no records
 			s.pass(mark)
 		}
 		return 0, false
@@ -38,8 +36,8 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 			s.page = *b
 		}
 	}
-	// One grant covers both a large page and its re-encoded copy. A feeder that waited for a second
-	// grant would keep the page outside every limit.
+	// One memory reservation covers both a large page and its re-encoded copy. A feeder that waited for a second
+	// reservation would keep the page outside every limit.
 	copies := 1
 	if !s.opts.Offsets || s.opts.Shape != nil || s.needsOwnPiece() {
 		copies = 2
@@ -49,7 +47,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	}
 	p, err := s.reader(history).Read(mark, pageBytes, s.page)
 	if err != nil {
-		if s.unread() { // what was waited for
+		if s.unread() { // the cancellation caused the error
 			return s.ended(max(EndReason(s.stopped.Load()), EndCancelled), nil), true
 		}
 		var old *seglog.TooOldError
@@ -92,7 +90,7 @@ func stripMetadata(frames []byte) []byte {
 	}
 	r, err := wire.FrameRecords(frames[:f.Size])
 	if err != nil {
-		return frames // piece reports it
+		return frames // nextPiece reports the error
 	}
 	r.Meta = nil
 	return append(wire.AppendOffsetFrame(frames[:0], f.Base, r), frames[f.Size:]...)
@@ -100,7 +98,7 @@ func stripMetadata(frames []byte) []byte {
 
 var errEmptyPage = errors.New("stream: the log returned an empty page below the committed mark")
 
-// dropLarge gives up the memory that a large frame took, once that is written.
+// dropLarge frees the buffers of a large frame after it has been written.
 func (s *Subscription) dropLarge() {
 	if len(s.rest) == 0 && cap(s.page) > keptPage {
 		s.page, s.rest = nil, nil
@@ -110,7 +108,7 @@ func (s *Subscription) dropLarge() {
 	}
 }
 
-// HoldsLarge says whether the memory that Need told of is still in use.
+// HoldsLarge reports whether the memory requested through Need is still in use.
 func (s *Subscription) HoldsLarge() bool { return cap(s.page) > keptPage || cap(s.conv) > keptPage }
 
 func (s *Subscription) releasePage() {
@@ -125,27 +123,26 @@ func (s *Subscription) releasePage() {
 	s.page, s.rest = nil, nil
 }
 
-// bindReader prepares a reader of a mirror for a history that is held.
+// initReadContext makes reads of a remote history cancellable.
 func (s *Subscription) bindReader() {
 	if s.shard.store.remote() {
 		s.wanted, s.unwanted = context.WithCancel(context.Background())
 	}
 }
 
-// endReader ends a Read under way, but for readers who are still to get all there is.
+// cancelHistoryRead interrupts reads of a remote history, unless the subscription must still deliver a deleted stream.
 func (s *Subscription) endReader(why EndReason) {
 	if s.unwanted != nil && why != EndDeleted {
 		s.unwanted()
 	}
 }
 
-// Abandon says that what is read does not reach anybody any more.
+// Abandon cancels history reads because their records can no longer be delivered.
 func (s *Subscription) Abandon() { s.endReader(EndCancelled) }
 
-// unread says that nobody wants what is read of a mirror's history.
 func (s *Subscription) unread() bool { return s.wanted != nil && s.wanted.Err() != nil }
 
-// reader is the one of history from the cursor on.
+// historyReader returns the subscription's reader, positioned at the cursor.
 func (s *Subscription) reader(history History) Reader {
 	if s.log == nil {
 		s.log = history.Reader(s.next.Load())
@@ -157,7 +154,6 @@ func (s *Subscription) reader(history History) Reader {
 	return s.log
 }
 
-// releaseReader gives up what a reader of history holds.
 func (s *Subscription) releaseReader() {
 	if h, ok := s.log.(Held); ok {
 		h.Release()

@@ -3,8 +3,8 @@ package stream
 // batchHeadroom is the factor by which a delayed batch stays below the lag limit and the size of the tail ring.
 const batchHeadroom = 4
 
-// HasPartialBatch reports whether records are pending that may wait for more: they fill neither a batch nor maxBytes,
-// and delaying them cannot block a publisher or bring the subscription near its lag limit. Only the feeder may call it.
+// HasPartialBatch reports whether the pending records may wait for more. They must fill neither a batch nor maxBytes,
+// and a delay must not block a publisher or bring the subscription near its lag limit. Only the feeder may call it.
 func (s *Subscription) HasPartialBatch(maxBytes int) bool {
 	cfg, queue := &s.shard.cfg, s.queue.Load()
 	next, mark := s.next.Load(), s.readable()

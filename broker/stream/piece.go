@@ -4,18 +4,18 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Piece is what a reader writes next: whole frames, in one Write. Bytes are shared
-// and valid until Next is called again. They are empty if the Shape omitted every record.
+// Piece is a sequence of whole frames that a feeder sends in one write. Bytes is shared and is valid until the next
+// call of Next. It is empty if the Shape omitted every record.
 type Piece struct {
 	Bytes   []byte
-	Next    uint64 // offset after it
+	Next    uint64 // offset after the piece
 	Records int
 
-	size    int // in the source, which may have another shape
+	size    int // stored size, which can differ from len(Bytes)
 	entries int
 }
 
-// piece cuts whole frames below the mark off b, which starts at the cursor.
+// nextPiece returns whole frames below mark from b, which starts at the cursor, or false if Next must try again.
 func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) {
 	first, err := wire.PeekOffsetFrame(b)
 	if err != nil {
@@ -58,23 +58,23 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 	return p, true
 }
 
-// continues reports whether the frame f may be added to p.
+// canExtend reports whether the frame f may be added to p.
 func (s *Subscription) continues(p *Piece, f wire.FrameInfo, maxBytes int) bool {
 	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.owed(p.entries+1, p.size+f.Size)
 }
 
-// needsOwnPiece reports whether the next frame must be rewritten, because the cursor is inside it or
-// skipped offsets precede it.
+// needsOwnPiece reports whether the next frame must be rewritten because the cursor is inside it or skipped offsets
+// precede it.
 func (s *Subscription) needsOwnPiece() bool {
 	return s.into || (s.skip > 0 && s.opts.Skips && s.opts.Offsets)
 }
 
-// wants says that a copy of a frame needs more memory than the reader may take.
+// exceedsBudget reports whether copying a frame of this size exceeds the memory budget, and if so sets needBytes.
 func (s *Subscription) wants(size int) bool {
 	if size <= largePiece {
 		return false
 	}
-	if len(s.rest) > 0 { // beside the page
+	if len(s.rest) > 0 { // the page stays allocated too
 		size += len(s.page)
 	}
 	if size <= s.own {
@@ -84,8 +84,7 @@ func (s *Subscription) wants(size int) bool {
 	return true
 }
 
-// alone is a piece of one frame that cannot go out as it stands: it is entered in
-// its middle, or it reports hidden offsets.
+// rewrittenPiece returns one frame, cut at the cursor or with a count of the skipped offsets before it.
 func (s *Subscription) alone(frame []byte, f wire.FrameInfo) (Piece, bool) {
 	p := Piece{size: len(frame), entries: 1, Next: f.Base + uint64(f.Count), Records: int(f.Count)}
 	out := frame
@@ -109,7 +108,7 @@ func (s *Subscription) alone(frame []byte, f wire.FrameInfo) (Piece, bool) {
 	return p, true
 }
 
-// plain converts frames for a client that reads no offsets.
+// withoutOffsets converts frames for a client that did not negotiate offsets.
 func (s *Subscription) plain(frames []byte) []byte {
 	s.conv = s.conv[:0]
 	for len(frames) > 0 {

@@ -27,7 +27,7 @@ func (s *Shard) PinLog(offset uint64, extraBytes int64) {
 	}
 }
 
-// LogPin returns the arguments of the last PinLog. A replica's owner enforces them.
+// LogPin returns the arguments of the last PinLog. For a replica, package replica enforces them.
 func (s *Shard) LogPin() (offset uint64, extraBytes int64) {
 	return s.retention.pin.offset.Load(), s.retention.pin.extraBytes.Load()
 }

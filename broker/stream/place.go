@@ -6,24 +6,21 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Place is where the records of a shard go and come from, as one broker sees it. A
-// *Shard is a place that is always here. Values are compared, and one stands for the
-// same shard for as long as that exists.
+// Place is a broker's handle to a shard, which may be local or remote. A *Shard is a Place that is always local. Values
+// are comparable, and a value identifies the same shard for the shard's lifetime.
 type Place interface {
-	// Publish takes a batch as Shard.Publish does, wherever the shard is: Done is called
-	// exactly once.
+	// Publish is like Shard.Publish, and forwards the batch if the shard is remote. Done is called exactly once.
 	Publish(*Publish)
-	// Here gives the shard if this broker serves it, and else who does. One of the two
-	// is nil.
+	// Here returns the shard if this broker serves it, and otherwise its location. Exactly one result is nil.
 	Here() (*Shard, *Elsewhere)
-	// Generation counts the changes of who serves the shard; 0 outside of a cluster.
+	// Generation increases when the shard's leader or owner changes. It is 0 outside a cluster.
 	Generation() uint64
 }
 
-// Elsewhere says who serves a shard that this broker does not serve.
+// Elsewhere is the location of a shard that this broker does not serve.
 type Elsewhere struct {
-	// NodeID and Addr, its address for clients, are set together: nobody is named by
-	// guess. Empty: Reason says why there is nobody, for now.
+	// NodeID and its client address Addr are set together, and only if the serving broker is known. Otherwise see
+	// Reason.
 	NodeID, Addr string
 	Generation   uint64
 	Reason       string
@@ -39,41 +36,40 @@ func LostShardError() *Error {
 	}
 }
 
-// Reasons why nobody serves a shard for the moment.
+// Reasons why a shard is temporarily unavailable.
 const (
-	// ReasonNotReady is a leader that cannot say yet what is readable, or none yet.
+	// ReasonNotReady means that there is no leader yet, or that the leader does not know the committed mark yet.
 	ReasonNotReady = "not_ready"
-	// ReasonNotAssigned is a shard that was not given to anybody yet.
+	// ReasonNotAssigned means that the shard has not been assigned to a broker yet.
 	ReasonNotAssigned = "not_assigned"
-	// ReasonOwnerUnavailable is a shard whose broker is away.
+	// ReasonOwnerUnavailable means that the shard's owner is down.
 	ReasonOwnerUnavailable = "owner_unavailable"
-	// ReasonMoving is a shard on its way from one broker to another.
+	// ReasonMoving means that the shard is being transferred to another broker.
 	ReasonMoving = "moving"
 )
 
-// Owner is another broker that has written a batch.
+// Owner identifies the remote broker that wrote a forwarded batch.
 type Owner struct {
-	NodeID, Addr string // Addr is for clients; empty: not known
+	NodeID, Addr string // Addr is the client address, or empty if it is unknown
 	Generation   uint64
 }
 
-// Here is the shard itself.
+// Here implements Place. It always returns s.
 func (s *Shard) Here() (*Shard, *Elsewhere) { return s, nil }
 
-// Generation is 0: the shard is not known to be one of a cluster's.
+// Generation implements Place. It returns 0, because a Shard knows nothing of the cluster.
 func (s *Shard) Generation() uint64 { return 0 }
 
-// Preparer is a place whose shard has to ask somewhere else before a reader begins.
+// Preparer is a Place that must contact the shard's source before a subscription starts.
 type Preparer interface {
-	// Prepare makes a shard that is here ready for a reader who wants to begin at start,
-	// and says where that is. It waits as long as ctx; an error is a *CursorError or a
-	// *Error.
+	// Prepare readies the local shard for a subscription and resolves start. It blocks at most until ctx ends. An error
+	// is a *CursorError or an *Error.
 	Prepare(ctx context.Context, start wire.Start) (Prepared, error)
 }
 
-// Prepared is where a reader begins.
+// Prepared is the resolved start of a subscription.
 type Prepared struct {
 	Offset uint64
-	// Live is the readable end where the records are, perhaps beyond what has come here.
+	// Live is the source's committed mark, which can be ahead of the local one.
 	Live uint64
 }

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// rememberedBatches is how far back a producer's re-sent batch is recognised.
+	// dedupWindow is the number of recent batches per producer whose retries are recognized.
 	rememberedBatches = 64
-	// maxProducers bounds a shard's memory of producers; the longest silent goes first.
+	// maxProducers limits the producers that a shard tracks. The least recently active one is evicted first.
 	maxProducers = 4096
 
 	producersVersion = 1
@@ -24,7 +24,7 @@ const (
 
 var errProducersState = errors.New("stream: idempotent producers: state cannot be read")
 
-// batchMark is what is remembered of one idempotent batch.
+// batchInfo identifies a written idempotent batch.
 type batchMark struct {
 	offset uint64
 	count  uint32
@@ -33,21 +33,19 @@ type batchMark struct {
 
 func (b batchMark) end() uint64 { return b.offset + uint64(b.count) }
 
-// producer is one producer's place in a shard: next is the sequence expected, and
-// batches holds the last ones, oldest first, so that batches[i] has sequence
-// next-len(batches)+i.
+// producer is the state of one idempotent producer in a shard. next is the expected sequence number. batches lists the
+// latest batches, oldest first, so that batches[i] has the sequence number next-len(batches)+i.
 type producer struct {
 	next    uint64
 	batches []batchMark
-	used    uint64 // offset of the last batch: orders producers by silence
+	used    uint64 // offset of the latest batch, which orders producers for eviction
 }
 
-// producers answers "was this batch written already?". It has no lock: the
-// sequencer owns it, and recovery before there is a sequencer.
+// producers deduplicates idempotent batches. It has no lock: the appender owns it, or recovery while the log opens.
 type producers struct {
 	byID    map[uint64]*producer
-	pending []pendingBatch // of the write group under way, not yet in the log
-	changes uint64         // of byID
+	pending []pendingBatch // batches of the current write group, which are not in the log yet
+	changes uint64         // incremented when a batch is recorded in byID
 }
 
 type pendingBatch struct {
@@ -59,8 +57,7 @@ func newProducers() *producers { return &producers{byID: make(map[uint64]*produc
 
 func digestOf(r wire.Records) uint64 { return xxhash.Sum64(r.Bytes) ^ uint64(r.Count)<<32 }
 
-// check says what to do with p: append it (nil, nil), answer it with an earlier
-// batch, or refuse it.
+// check returns the original batch if p is a duplicate, an error if p must be rejected, and neither if p is new.
 func (ps *producers) check(p *Publish) (*batchMark, error) {
 	for i := len(ps.pending) - 1; i >= 0; i-- {
 		k := &ps.pending[i]
@@ -103,12 +100,12 @@ func (b *batchMark) match(p *Publish) (*batchMark, error) {
 	return b, nil
 }
 
-// hold notes a batch of the write group under way; keep or forget follows.
+// addPending records a batch of the current write group. commitPending or discardPending must follow.
 func (ps *producers) hold(p *Publish) {
 	ps.pending = append(ps.pending, pendingBatch{p.Producer, p.Sequence, batchMark{p.offset, p.Records.Count, p.digest}})
 }
 
-// keep makes the held batches part of the state: they are in the log.
+// commitPending adds the pending batches to the state after they have been appended.
 func (ps *producers) keep() {
 	for _, k := range ps.pending {
 		ps.record(k.id, k.sequence, k.mark)
@@ -116,10 +113,10 @@ func (ps *producers) keep() {
 	ps.pending = ps.pending[:0]
 }
 
-// forget drops the held batches: their append failed.
+// discardPending drops the pending batches after their append has failed.
 func (ps *producers) forget() { ps.pending = ps.pending[:0] }
 
-// record is idempotent, so that recovery may see a batch twice.
+// record adds a batch to the state. It is idempotent, because recovery can report a batch twice.
 func (ps *producers) record(id, sequence uint64, b batchMark) {
 	k := ps.byID[id]
 	if k == nil {
@@ -133,7 +130,7 @@ func (ps *producers) record(id, sequence uint64, b batchMark) {
 		return
 	}
 	ps.changes++
-	if sequence > k.next { // an older part of the log is gone
+	if sequence > k.next { // the batches in between are no longer in the log
 		k.batches = k.batches[:0]
 	}
 	if len(k.batches) == rememberedBatches {
@@ -144,7 +141,7 @@ func (ps *producers) record(id, sequence uint64, b batchMark) {
 	k.used = b.offset
 }
 
-// replay remembers a record of the log if it is an idempotent batch.
+// replay records r if it is an idempotent batch.
 func (ps *producers) replay(r seglog.Record) {
 	if !r.HasProducer {
 		return
@@ -167,7 +164,7 @@ func (ps *producers) evict() {
 	delete(ps.byID, victim)
 }
 
-// snapshot encodes the state without the write group under way: the same state as the same bytes.
+// snapshot encodes the state deterministically, without the pending batches.
 func (ps *producers) snapshot() []byte {
 	b := binary.LittleEndian.AppendUint32([]byte{producersVersion}, uint32(len(ps.byID)))
 	for _, id := range slices.Sorted(maps.Keys(ps.byID)) {
@@ -184,7 +181,7 @@ func (ps *producers) snapshot() []byte {
 	return b
 }
 
-// restore replaces the state by a snapshot.
+// restore replaces the state with a snapshot.
 func (ps *producers) restore(b []byte) error {
 	const entry, batch = 17, 20
 	if len(b) < 5 || b[0] != producersVersion {

@@ -7,35 +7,35 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// Publish is one publisher's batch on its way into a shard.
+// Publish is a request to append one batch to a shard.
 type Publish struct {
-	// Records is at least one record; it stays untouched and readable until Done is called.
+	// Records has at least one record. The caller must not modify or free it until Done is called.
 	Records wire.Records
-	// Key is the one that has led here, if Keyed, and stays readable as long.
+	// Key is the routing key, if Keyed is set. It must stay valid until Done is called.
 	Keyed bool
 	Key   []byte
-	// PinnedShards is the shard count that the publisher maps keys by, or 0 if it left that to the broker.
+	// PinnedShards is the shard count by which the publisher maps keys, or 0 if the broker chooses.
 	PinnedShards uint32
 	// Shard is set if the publisher chose the shard by number.
 	Shard *uint32
-	// With HasProducer the batch is answered once per (Producer, Sequence).
+	// If HasProducer is set, the batch is deduplicated by Producer and Sequence.
 	HasProducer        bool
 	Producer, Sequence uint64
-	// Done is called exactly once, possibly before Shard.Publish returns, from
-	// whichever goroutine commits. It must neither block nor call the shard.
+	// Done is called exactly once, on any goroutine, possibly before Shard.Publish returns. It must not block or call
+	// the shard.
 	Done func(Result)
 
 	// Command is set by Submit. Records then holds the command's data, for accounting.
 	Command *shardstate.Command
 
-	hidden bool      // a generation start: takes one offset, is never delivered
-	digest uint64    // of Records, with HasProducer
-	offset uint64    // of the first record, once sequenced
-	since  time.Time // when it was handed in, if a reader may hold it up
+	hidden bool      // a control record, which takes one offset and is never delivered
+	digest uint64    // hash of Records, if HasProducer is set
+	offset uint64    // offset of the first record, once assigned
+	since  time.Time // set only if a subscriber can block the publish
 }
 
-// Result is the outcome of one Publish: the offset of its first record, or a
-// *Error or *RefusedError. Owner is who wrote it, if it was another broker.
+// Result is the outcome of a Publish: the offset of its first record, or an *Error or *RefusedError. Owner is set if
+// another broker wrote the batch.
 type Result struct {
 	Offset uint64
 	Err    error

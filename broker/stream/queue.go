@@ -3,34 +3,34 @@ package stream
 import "sync"
 
 const (
-	// writeGroupPublishes and writeGroupBytes bound what one append takes.
+	// maxGroupPublishes and maxGroupBytes limit a write group.
 	writeGroupPublishes = 64
 	writeGroupBytes     = 1 << 20
-	// holdBytes is how much is worth writing while an earlier write group is still being
-	// synced; less waits for that sync and then shares the next one.
+	// eagerWriteBytes is the queue size that is written even during a sync. A smaller queue waits and shares the next
+	// sync.
 	holdBytes = 256 << 10
 )
 
-// queue is what publishers handed in and the sequencer has not taken.
+// queue tracks a shard's publishes from their arrival until they are committed or proposed.
 type queue struct {
 	mu       sync.Mutex
 	idle     sync.Cond // signalled when running or inflight changes
 	waiting  []*Publish
 	bytes    int
 	running  bool
-	closed   error         // non-nil: refuse
-	inflight []*writeGroup // appended, not committed; oldest first
+	closed   error         // if set, new publishes fail with this error
+	inflight []*writeGroup // appended but not committed; oldest first
 }
 
-// holds says that what waits is better written together after the sync under way.
-// The caller holds queue.mu.
+// shouldDefer reports whether the queued publishes must wait for a command, a sync in progress or the commit delay. The
+// caller holds queue.mu.
 func (w *sequencer) holds() bool {
 	q := &w.shard.queue
 	return w.commands.wanted && w.commands.ahead <= 0 ||
 		(len(q.inflight) > 0 || w.delay.Active() && !w.commands.wanted) && len(q.waiting) < writeGroupPublishes && q.bytes < holdBytes
 }
 
-// startLocked reports whether the caller has become the sequencer. The caller holds queue.mu.
+// tryStartLocked reports whether the caller has become the sequencer. The caller holds queue.mu.
 func (w *sequencer) startLocked() bool {
 	q := &w.shard.queue
 	start := !q.running && len(q.waiting) > 0 && !w.holds()
@@ -38,7 +38,7 @@ func (w *sequencer) startLocked() bool {
 	return start
 }
 
-// take cuts the next write group off the queue. The caller holds mu.
+// nextGroup dequeues the next write group. The caller holds mu.
 func (q *queue) take() *writeGroup {
 	n, bytes := 0, 0
 	for n < len(q.waiting) && n < writeGroupPublishes && (n == 0 || bytes+q.waiting[n].Records.Size() <= writeGroupBytes) {
@@ -60,7 +60,7 @@ func (q *queue) addInFlight(c *writeGroup) {
 	q.inflight = append(q.inflight, c)
 }
 
-// remove takes back a write group that the log refused.
+// removeInFlight removes the newest write group after its append failed, and reports whether it was still in flight.
 func (q *queue) remove(c *writeGroup) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

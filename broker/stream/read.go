@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// readPageBytes is the most that Read takes from the log at once, unless one batch is larger.
+// readPageBytes limits each read from the log in Read, unless a single batch is larger.
 const readPageBytes = 256 << 10
 
 // ReadOptions selects a page of records. A zero limit is no limit.
@@ -114,7 +114,7 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 			h.Bind(ctx)
 		}
 	}
-	// The records keep the page alive, so a read of a few records takes a small one.
+	// The returned records reference the page, so a read of few records uses a small page.
 	wanted := min(r.end-r.next, uint64(r.maxRecords-len(r.records)), readPageBytes)
 	size := min(r.bytesLeft, int(wanted)<<10, readPageBytes)
 	r.log.Seek(r.next)
@@ -135,7 +135,7 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 	return nil
 }
 
-// take adds the records of stored frames until the page is full.
+// addFrames adds the records of stored frames until the page is full.
 func (r *pageReader) take(frames []byte, timeAt func(base uint64) int64) error {
 	if r.records == nil {
 		r.records = make([]Record, 0, min(r.end-r.next, uint64(r.maxRecords), 1024))
@@ -159,7 +159,7 @@ func (r *pageReader) take(frames []byte, timeAt func(base uint64) int64) error {
 	return nil
 }
 
-// add reports whether the page can take more records after this one.
+// add appends record if it fits, and reports whether the page can accept more.
 func (r *pageReader) add(record *Record) bool {
 	r.next = min(record.Offset, r.end)
 	fits := r.next < r.end && (len(r.records) == 0 || record.Size() <= r.bytesLeft)
@@ -191,7 +191,7 @@ func (s *Shard) readError(offset uint64, err error) error {
 	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log cannot be read at the moment", Err: err}
 }
 
-// noteCorruption records that the log is corrupt at offset, and has a replica repaired.
+// noteCorruption records that the log is corrupt at offset, and requests a repair if the shard is a replica.
 func (s *Shard) noteCorruption(offset uint64, err error) *corruption {
 	c := &corruption{offset, err}
 	s.damaged.Store(c)

@@ -10,44 +10,42 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// Proposer takes the publishes of a replicated shard on their way to the replicas.
+// Proposer submits the publishes of a replica to its Raft group, or those of a mirror to its source.
 type Proposer interface {
-	// Propose never blocks. It calls p.Done exactly once: with what [Shard.Apply] said
-	// of it, with a refusal, or with an error that wraps ErrOutcomeUnknown.
+	// Propose must not block. It calls p.Done exactly once, with the result of the write (see [Shard.Apply]), a
+	// rejection, or an error that wraps ErrOutcomeUnknown.
 	Propose(s *Shard, p *Publish)
 }
 
-// Replicated is what makes a shard a replica.
+// Replicated configures a replica.
 type Replicated struct {
 	Proposer Proposer
-	// Log holds what was applied, perhaps more than State knows of: that is then
-	// applied again and skipped.
+	// Log stores the applied records. It may extend beyond State.Next, in which case Apply skips the records that it
+	// has.
 	Log Log
-	// State is where the shard stands. Of a new shard only First and Next are set, equal.
+	// State is the initial state. For a new shard, only First and Next are set, to the same offset.
 	State ReplicaState
-	// Damaged is told when a reader meets damage in the log. It must not block. nil: nobody is.
+	// Damaged, if set, is called when a read finds corruption in the log. It must not block.
 	Damaged func(error)
 }
 
-// ReplicaState is what a replica knows beside its log: the same on all replicas that
-// have applied the same.
+// ReplicaState is a replica's state apart from its log. It is identical on replicas that have applied the same entries.
 type ReplicaState struct {
-	First     uint64 // offset of the first record ever
+	First     uint64 // the shard's first offset at creation
 	Next      uint64
-	Oldest    uint64 // readers are told that older ones are gone
-	Term      uint64 // of the newest record; 0: there is none
-	Sealed    bool   // nothing is appended any more
-	Producers []byte // what is remembered of idempotent producers; nil: nothing
+	Oldest    uint64 // first readable offset
+	Term      uint64 // Raft term of the newest record, or 0 if there is none
+	Sealed    bool   // the shard rejects all further writes
+	Producers []byte // encoded idempotent producer state, or nil if there is none
 	Tables    *shardstate.State
 }
 
-// Batch is one publish as the replicas agreed on it.
+// Batch is one publish or command of a committed Raft entry.
 type Batch struct {
 	Records            wire.Records
 	HasProducer        bool
 	Producer, Sequence uint64
-	// NoRoom says that the leader has no room for it: it is answered if it was written
-	// before, and else refused with ErrNoRoom.
+	// NoRoom means that the leader found the shard full. The batch fails with ErrNoRoom unless it is a duplicate.
 	NoRoom  bool
 	Command shardstate.Command
 }
@@ -63,15 +61,14 @@ type replicaShard struct {
 
 	first     uint64
 	term      uint64
-	publishes []Publish // scratch of Apply
-	encoded   []byte    // the producers as of encodedAt changes; never changed
+	publishes []Publish // scratch space of Apply
+	encoded   []byte    // snapshot of the producers at encodedVersion; immutable
 	encodedAt uint64
 }
 
 var errNotReplica = errors.New("stream: the shard is not a replica")
 
-// OpenReplica makes a shard whose order is decided elsewhere: publishes go to the
-// proposer, records come through Apply. It does not lead.
+// OpenReplica opens a replica as a follower. It passes publishes to the proposer and receives records through Apply.
 func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -100,7 +97,7 @@ func (r *replicaShard) confirmLeader(ctx context.Context) error {
 	return notLeading()
 }
 
-// State is the shard as of the last Apply. The applying goroutine's.
+// State returns the state as of the last Apply. Only the goroutine that calls Apply may call it.
 func (s *Shard) State() ReplicaState {
 	e := s.external()
 	st := ReplicaState{First: s.cfg.First, Next: e.next, Oldest: e.firstReadable.Load(), Sealed: e.sealed}
@@ -110,8 +107,7 @@ func (s *Shard) State() ReplicaState {
 	return st
 }
 
-// encode gives the bytes of before while nothing has changed: snapshots of a group take
-// all shards, of which few have.
+// encodeProducers caches its result, because a Raft snapshot covers all shards of a group and few of them have changed.
 func (r *replicaShard) encode() []byte {
 	ps := r.producers
 	if len(ps.byID) == 0 {
@@ -123,8 +119,8 @@ func (r *replicaShard) encode() []byte {
 	return r.encoded
 }
 
-// Restore puts the shard where another replica stands. What lies between State.Oldest
-// and State.Next is to be in the log before anybody reads. The applying goroutine's.
+// Restore replaces a replica's state with st. The log must contain the records from st.Oldest to st.Next before they
+// are read. Only the goroutine that calls Apply may call it.
 func (s *Shard) Restore(st ReplicaState) error {
 	r, ok := s.store.(*replicaShard)
 	if !ok {
@@ -152,8 +148,8 @@ func (s *Shard) Restore(st ReplicaState) error {
 	return nil
 }
 
-// Seal refuses all later batches, ends readers with EndDeleted behind what is there,
-// and gives the end. The applying goroutine's.
+// Seal rejects all later batches and returns the shard's final end offset. Subscriptions deliver the remaining records
+// and end with EndDeleted. Only the goroutine that calls Apply may call it.
 func (s *Shard) Seal() (end uint64) {
 	e := s.external()
 	e.sealed = true
@@ -161,16 +157,15 @@ func (s *Shard) Seal() (end uint64) {
 	return e.next
 }
 
-// TrimBefore moves the first offset that can be read. The applying goroutine's.
+// TrimBefore raises the first readable offset. Only the goroutine that calls Apply may call it.
 func (s *Shard) TrimBefore(oldest uint64) {
 	e := s.external()
 	e.firstReadable.Store(max(e.firstReadable.Load(), min(oldest, e.next)))
 }
 
-// Repaired says that the log can be read again where Damaged had said it cannot.
+// Repaired clears the corruption that was reported through Replicated.Damaged.
 func (s *Shard) Repaired() { s.damaged.Store(nil) }
 
-// notLeading refuses what only the leader takes.
 func notLeading() *Error {
 	return &Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonMoving,

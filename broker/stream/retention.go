@@ -44,17 +44,16 @@ func (r *retention) schedule(wait time.Duration, check func()) {
 	}
 }
 
-// appended schedules a check, so that a shard that goes quiet ends up within its size limit.
-// It does not wait for a check in progress.
+// appended schedules a check, so that a shard that becomes idle ends up within its size limit. It never blocks.
 func (r *retention) appended() {
 	if r.onAppend.Load() && r.onAppend.Swap(false) {
 		r.timer.Reset(minRetentionWait) // set before onAppend, and never replaced
 	}
 }
 
-// Retain sets the limits of an unreplicated shard and enforces them until Close. log is the
-// shard's own log. Oldest reflects the limits when Retain returns, and space is freed in the
-// background. failed receives the first error of each run of failed checks.
+// Retain sets the limits of a durable shard, whose own log is log, and enforces them until Close. Oldest reflects the
+// limits when Retain returns, and space is freed in the background. failed receives the first error of each run of
+// failed checks. Retain has no effect on other kinds of shard.
 func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(error)) {
 	d, ok := s.store.(*durableShard)
 	if !ok {
@@ -155,9 +154,9 @@ func (r *retention) stop() {
 	}
 }
 
-// ExpireTail stops the tail ring from serving records below offset and releases their
-// chunks. Subscriptions that still need them end with EndTooOld. It is for the age limit
-// only: the ring may outlast the log's size limit. Calls must not overlap.
+// ExpireTail stops the tail ring from serving records below offset and releases their chunks. Subscriptions that still
+// need them end with EndTooOld. It is for the age limit only, because the ring may outlast the log's size limit. Calls
+// must not overlap.
 func (s *Shard) ExpireTail(offset uint64) {
 	s.expireBefore(min(offset, s.Oldest(), s.Mark()))
 }

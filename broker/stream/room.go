@@ -8,14 +8,13 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// fullRetry is when a publish to a full shard may come again: room comes with age, or with
-// somebody who makes it.
+// fullRetryAfter is the retry delay of a publish to a full shard. Only expiry or an administrator frees space.
 const fullRetry = 5 * time.Second
 
-// Room is what a batch takes of a shard's MaxBytes, or little less.
+// Room returns the bytes that the batch counts against Config.MaxBytes. Its stored size can be slightly larger.
 func (p *Publish) Room() int64 { return int64(p.Records.Size() + wire.OffsetFrameOverhead) }
 
-// NoRoom refuses a publish to a shard that has all the bytes that it may have.
+// NoRoom returns the error for a publish to a shard that has reached maxBytes.
 func NoRoom(maxBytes int64) *Error {
 	return &Error{
 		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: fullRetry, Reason: ReasonStreamFull,
@@ -24,8 +23,7 @@ func NoRoom(maxBytes int64) *Error {
 	}
 }
 
-// room is how many bytes the write group at hand may add. What is too old is removed first, if
-// there is not enough for all of it. The sequencer's.
+// freeBytes returns the capacity left below maxBytes. If the publishes do not fit, it first removes expired records.
 func (w *sequencer) room(publishes []*Publish, maxBytes int64) int64 {
 	if maxBytes == 0 {
 		return math.MaxInt64

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// inlineWriteGroups bounds how long a publisher's goroutine sequences for others.
+// maxInlineWriteGroups limits the write groups that a publisher's goroutine sequences before it hands off.
 const inlineWriteGroups = 16
 
 // sequencer is the writer of a memory or durable shard. It has no goroutine of its own: the goroutine
@@ -42,7 +42,7 @@ type localStore interface {
 	reclaimTrimmed()
 }
 
-// start makes w the writer of its shard, whose next offset is next.
+// attach makes w the writer of its shard, whose next offset is next.
 func (w *sequencer) start(store localStore, next uint64, to destination) {
 	s := w.shard
 	w.store, w.stageTo, w.next, w.staging.end = store, to, next, next
@@ -81,7 +81,8 @@ func (w *sequencer) publish(p *Publish) {
 	}
 }
 
-// begin runs the sequencer on this goroutine, or on one of its own where it may wait.
+// run runs the sequencer on this goroutine, or on a new one if a subscriber can block it. The caller has set
+// queue.running.
 func (w *sequencer) begin() {
 	if w.shard.blockers.any() {
 		w.shard.tasks.Go(w.drain)
@@ -90,9 +91,8 @@ func (w *sequencer) begin() {
 	w.sequence(true)
 }
 
-// sequence is the sequencer: one at a time, while there is something to take. A
-// publisher's goroutine (inline) does it for a bounded time and never waits in it:
-// a blocking subscription that is newer than the look at the blockers cannot be full.
+// sequence writes queued publishes until none is ready, then clears queue.running. On a publisher's goroutine (inline)
+// it never waits for subscribers. That is safe, because a blocker that was added after the check cannot be full yet.
 func (w *sequencer) sequence(inline bool) {
 	q := &w.shard.queue
 	for n := 0; ; n++ {
@@ -120,8 +120,7 @@ func (w *sequencer) sequence(inline bool) {
 	}
 }
 
-// append encodes a write group into the ring, gives it to the log and, for a memory
-// stream, commits it. A write group that the log refuses leaves nothing behind.
+// append admits, stages and writes a write group. If the write fails, the shard's state is unchanged.
 func (w *sequencer) append(c *writeGroup) {
 	if err := w.shard.refusing(); err != nil {
 		c.fail(err)
@@ -157,9 +156,8 @@ func (w *sequencer) unstage(from uint64, place staging) {
 	w.next, w.staging = from, place
 }
 
-// admitProducers assigns offsets, answers re-sent idempotent batches and refuses
-// wrong ones and those without room; what is left in the write group is to be appended and
-// ends at end.
+// admit completes or defers duplicates, and rejects publishes that are out of sequence or exceed MaxBytes. It assigns
+// offsets to the others, which remain in g, and returns the offset after them.
 func (w *sequencer) admitProducers(c *writeGroup) (end uint64) {
 	maxBytes := w.shard.maxBytes.Load()
 	room := w.room(c.publishes, maxBytes)
@@ -193,10 +191,10 @@ func (w *sequencer) admitProducers(c *writeGroup) (end uint64) {
 	return next
 }
 
-// echo answers a re-sent batch when the first one is committed.
+// ackDuplicate acknowledges a retried batch once the original, first, is committed.
 func (w *sequencer) echo(c *writeGroup, p *Publish, first batchMark) {
 	p.offset = first.offset
-	if first.offset >= w.next { // of this very write group
+	if first.offset >= w.next { // the original is in this write group
 		c.echoes = append(c.echoes, p)
 		return
 	}
@@ -213,14 +211,14 @@ func (w *sequencer) echo(c *writeGroup, p *Publish, first batchMark) {
 		}
 	}
 	w.shard.queue.mu.Unlock()
-	if err := w.shard.refusing(); err != nil { // its commit failed
+	if err := w.shard.refusing(); err != nil { // the original's commit failed
 		p.Done(Result{Err: err})
 		return
 	}
 	p.Done(Result{Offset: p.offset})
 }
 
-// commit makes write groups readable, wakes who waits for them, and answers.
+// commit makes write groups readable, wakes the subscribers and acknowledges the publishes.
 func (w *sequencer) commit(cs ...*writeGroup) {
 	if len(cs) == 0 {
 		return

@@ -21,7 +21,7 @@ type expandingShape interface {
 	EncodedSize(r Record) int
 }
 
-// fitting returns how many records of f, at least one, can be encoded in about limit bytes.
+// recordsThatFit returns how many records of f, at least one, can be encoded in about limit bytes.
 func fitting(shape expandingShape, f *Frame, limit int) (n uint32) {
 	for r := range f.All() {
 		if limit -= shape.EncodedSize(r); limit < 0 {
@@ -69,7 +69,7 @@ func (o *SubscribeOptions) EffectiveShape() Shape {
 	return EventShape{Offsets: o.Offsets}
 }
 
-// shapedPiece is piece for frames that are not delivered as they are stored.
+// shapedPiece is nextPiece for frames that are not delivered as they are stored.
 func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxBytes int) (Piece, bool) {
 	if s.wants(f.Size) { // a stalled subscriber pins the encoding after the cache has dropped it
 		return Piece{}, false

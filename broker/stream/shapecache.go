@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// shapeShare is the tail ring's limit divided by the limit of all shape caches of a shard.
+	// shapeCacheDivisor is the tail ring's limit divided by the limit of all shape caches of a shard.
 	shapeShare = 4
-	// blockEntries limits the encodings in a block, which may all be empty.
+	// maxBlockEntries limits the encodings in a block, which may all be empty.
 	blockEntries = 256
 	// entryBytes is the approximate size of an encoding's index entries.
 	entryBytes = 96
@@ -20,7 +20,7 @@ const (
 
 // shapeCaches holds a cache for each shape that a shard's subscriptions use.
 type shapeCaches struct {
-	bytes  atomic.Int64 // of all caches
+	bytes  atomic.Int64 // total size of all caches
 	shared atomic.Int64 // caches with several subscriptions, which divide the limit
 
 	mu      sync.Mutex // guards byShape and changes of shapeCache.users
@@ -101,7 +101,6 @@ func (cs *shapeCaches) release(c *shapeCache) {
 	}
 }
 
-// clear drops every encoding.
 func (cs *shapeCaches) clear() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -127,8 +126,8 @@ func (c *shapeCache) find(key span, previous encoding) (encoding, bool) {
 	return e, ok
 }
 
-// add encodes f and stores the result. limit is for all caches of the shard, each of which may
-// exceed it by one block of at most largestChunk bytes. The caller holds mu.
+// add encodes f and stores the result. limit is for all caches of the shard, each of which may exceed it by one block
+// of at most maxChunkBytes. The caller holds mu.
 func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	scratch := bufpool.Take(min(2*f.Records.Size()+smallChunk, wire.MaxPayload))
 	defer scratch.Give()

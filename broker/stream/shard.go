@@ -8,17 +8,16 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Shard is one ordered log of a stream and everyone who reads it. All methods may
-// be called from any goroutine.
+// Shard is one ordered log of a stream, with its subscriptions. Its methods are safe for concurrent use unless noted.
 type Shard struct {
 	cfg Config
 	// writer and store depend on the kind of shard and are constant once it is open.
 	writer writer
 	store  store
 
-	mark    atomic.Uint64              // committed: readers stop here
-	failed  atomic.Pointer[Error]      // the log is poisoned
-	damaged atomic.Pointer[corruption] // the last place where the log could not be read
+	mark    atomic.Uint64              // the committed mark
+	failed  atomic.Pointer[Error]      // set once the log is poisoned
+	damaged atomic.Pointer[corruption] // the latest corruption that a read found
 	tail    *tail
 	shapes  shapeCaches
 
@@ -33,15 +32,15 @@ type Shard struct {
 
 	watchers watchers
 	blockers blockers
-	blocked  atomic.Uint64 // publishes refused because a reader blocked them
-	dropped  atomic.Uint64 // records that readers were not sent, those of before included
+	blocked  atomic.Uint64 // publishes rejected because a subscriber blocked them
+	dropped  atomic.Uint64 // records dropped for all subscriptions, including ended ones
 
 	subs struct {
 		mu    sync.Mutex
 		byID  map[uint64]*Subscription
 		queue Queue     // the current Config.Queue
-		end   EndReason // non-zero: no new ones
-		// leads says that a replica takes new ones.
+		end   EndReason // if set, new subscriptions are rejected
+		// leading is false while a replica or mirror rejects new subscriptions because it is not the leader.
 		leads bool
 	}
 
@@ -50,8 +49,7 @@ type Shard struct {
 	tasks   sync.WaitGroup
 }
 
-// Open makes a shard over the log that openLog opens with the shard's hooks; a nil
-// openLog makes a memory shard.
+// Open opens a durable shard on the log that openLog returns, or a memory shard if openLog is nil.
 func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -77,13 +75,13 @@ func newShard(cfg Config) *Shard {
 // control limits the size of the queue. p.Done is called exactly once.
 func (s *Shard) Publish(p *Publish) { s.writer.publish(p) }
 
-// StartGeneration appends a generation-start record: it takes one offset, is never
-// delivered, and shows as skipped_before. done is called like Publish.Done.
+// StartGeneration appends a generation-start record, which takes one offset and is reported to subscribers only in
+// skipped_before. done is called like Publish.Done.
 func (s *Shard) StartGeneration(body []byte, done func(Result)) {
 	s.Publish(&Publish{hidden: true, Records: wire.Records{Count: 1, Bytes: body}, Done: done})
 }
 
-// refusing says why nothing may be appended, or nil.
+// writeError returns the error for new writes if the log is poisoned, and otherwise nil.
 func (s *Shard) refusing() error {
 	if e := s.failed.Load(); e != nil {
 		return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log failed and must be reopened; nothing was written", Err: e.Err}
@@ -91,27 +89,26 @@ func (s *Shard) refusing() error {
 	return nil
 }
 
-// Mark is the committed mark: the offset after the last readable record.
+// Mark returns the committed mark, which is the offset after the last readable record.
 func (s *Shard) Mark() uint64 { return s.mark.Load() }
 
-// Written is the offset after the last record that was written, committed or not: what
-// lies below may have been or may yet be told to a publisher.
+// Written returns the offset after the last written record, committed or not. Any lower offset may be acknowledged.
 func (s *Shard) Written() uint64 { return s.store.written() }
 
-// Oldest is the first offset that can still be read.
+// Oldest returns the first readable offset.
 func (s *Shard) Oldest() uint64 { return s.store.oldest() }
 
-// ShardInfo is a shard at a glance.
+// ShardInfo summarizes a shard's state.
 type ShardInfo struct {
 	Oldest, Mark        uint64
 	LogBytes, TailBytes int64
 	Subscriptions       int
-	Blocked             uint64 // publishes refused because a subscriber blocked them
-	Dropped             uint64 // records that subscriptions were not sent, since it was opened
-	Err                 error  // the log is poisoned
+	Blocked             uint64 // publishes rejected because a subscriber blocked them
+	Dropped             uint64 // records dropped for subscriptions since the shard was opened
+	Err                 error  // set if the log is poisoned
 }
 
-// Info describes the shard.
+// Info returns a summary of the shard.
 func (s *Shard) Info() ShardInfo {
 	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blocked.Load(), Dropped: s.dropped.Load()}
 	i.LogBytes = s.store.logStats().Bytes

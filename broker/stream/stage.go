@@ -5,11 +5,10 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// staging is where the next frame goes: the ring's end as the sequencer sees it,
-// ahead of what readers see.
+// stagingCursor is the end of the ring including staged frames, which subscribers cannot see yet.
 type staging struct {
 	c   *chunk
-	n   int    // bytes staged in c
+	n   int    // bytes staged in chunk
 	end uint64 // offset after the last staged record
 	at  position
 }
@@ -33,16 +32,15 @@ const (
 
 func (a *appender) releaseChunk() { a.staging.c = nil }
 
-// stage encodes all publishes of c as frames with the append time now.
+// stage encodes all publishes of g as frames with the append time now.
 func (a *appender) stage(c *writeGroup, now int64, to destination) {
 	for i := 0; i < len(c.publishes); {
 		i = a.stageFrame(c, i, now, to)
 	}
 }
 
-// stageFrame encodes one frame from publish i on: as many small plain publishes as the
-// batch bounds allow, or one idempotent publish, whose record must stay its own. Without
-// ring the frame goes to the log only.
+// stageFrame encodes one frame that starts with publish i, and returns the index of the next publish. It merges small
+// publishes up to the batch limits. An idempotent publish needs its own log record, so it is never merged.
 func (a *appender) stageFrame(c *writeGroup, i int, now int64, to destination) (after int) {
 	first := c.publishes[i]
 	if first.hidden {

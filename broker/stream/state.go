@@ -23,7 +23,7 @@ type committedState struct {
 	mu      sync.RWMutex // makes current and the committed mark change together
 	current atomic.Pointer[shardstate.State]
 	epoch   atomic.Uint64
-	store   atomic.Pointer[shardstate.Store] // of a mirror
+	store   atomic.Pointer[shardstate.Store] // set only for a mirror
 }
 
 // LeaderConfirmer is a Proposer that supports linearizable reads.
@@ -98,7 +98,7 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 		s.StateStore().Submit(c, func(result any, err error) { done(Result{Value: result, Err: err}) })
 	case s.store.remote():
 		done(Result{Err: notDurable()})
-	case !c.Machine.Registered(): // it would stop every replica
+	case !c.Machine.Registered(): // an unknown machine would halt every replica
 		done(Result{Err: invalidRequest("", "unknown state machine %d", c.Machine)})
 	case s.Tables().Revision() == 0 && s.cfg.StateEnabled != nil && !s.cfg.StateEnabled():
 		done(Result{Err: &Error{
@@ -173,7 +173,7 @@ func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.In
 	return Result{Value: out.Result, Err: out.Err}
 }
 
-// advance moves the committed mark, together with the state of batch unless that is nil.
+// advanceMark moves the committed mark, together with the state of batch unless that is nil.
 func (s *Shard) advance(mark uint64, batch *shardstate.Batch) {
 	if batch == nil || len(batch.Changes()) == 0 {
 		s.mark.Store(mark)

@@ -2,21 +2,21 @@ package stream
 
 import "felix.dev/felix/broker/wire"
 
-// Durability says what acknowledged means for a stream.
+// Durability specifies where a stream's records are stored when they are acknowledged.
 type Durability uint8
 
 const (
-	// Memory streams live in the tail ring only.
+	// Memory streams store records only in the tail ring.
 	Memory Durability = iota + 1
-	// Durable streams acknowledge what is on their broker's disk.
+	// Durable streams acknowledge records that are on their broker's disk.
 	Durable
-	// Quorum streams acknowledge what is on the disks of a majority of their brokers.
+	// Quorum streams acknowledge records that are on the disks of a majority of their replicas.
 	Quorum
-	// Postgres streams acknowledge what their database has committed.
+	// Postgres streams acknowledge records that their database has committed.
 	Postgres
 )
 
-// String is the name used in the catalog and on the command line.
+// String returns the name used in the catalog and on the command line.
 func (d Durability) String() string {
 	switch d {
 	case Memory:
@@ -31,7 +31,7 @@ func (d Durability) String() string {
 	return "Unknown"
 }
 
-// Stream is a name and its shards, each in its place.
+// Stream is a named set of shards.
 type Stream struct {
 	Name        Name
 	Incarnation string // differs for each stream ever created under the name
@@ -40,15 +40,15 @@ type Stream struct {
 	places      []Place
 }
 
-// NewStream puts the places of shards under a name; their order is their number.
+// NewStream returns a stream whose shards are places, indexed by shard number.
 func NewStream(n Name, incarnation string, d Durability, r wire.Routing, places []Place) *Stream {
 	return &Stream{Name: n, Incarnation: incarnation, Durability: d, Routing: r, places: places}
 }
 
-// Places are those of all shards in order. The caller must not change the slice.
+// Places returns the handles of all shards in order. The caller must not modify the slice.
 func (s *Stream) Places() []Place { return s.places }
 
-// Place is that of the shard of that number.
+// Place returns the handle of shard i, and whether the shard exists.
 func (s *Stream) Place(i uint32) (Place, bool) {
 	if int64(i) >= int64(len(s.places)) {
 		return nil, false

@@ -8,29 +8,26 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// SubscribeOptions is what a reader asks for and what its client can read.
+// SubscribeOptions specifies a subscription and the features that its client supports.
 type SubscribeOptions struct {
 	ID    uint64 // unique in the process
 	Start wire.Start
-	// What the client offered: frames with offsets, with skipped_before, and the
-	// subscription_lagged and shard_moved notices.
+	// These report client support for frame offsets, skipped_before, subscription_lagged and shard_moved.
 	Offsets, Skips, Lagged, Moved bool
-	QueueEntries                  int // 0: the shard's
+	QueueEntries                  int // 0 selects the shard's limit
 	// Shape encodes the batches. If it is nil, the subscription gets event frames without metadata.
 	Shape Shape
 	// Compressed is set if the client reads compressed event frames.
 	Compressed bool
 	// Deleted is set if the client offered the stream_deleted notice.
 	Deleted bool
-	// Live is the readable end if that is known to be beyond the shard's mark, which
-	// only a mirror's can be: a reader may begin up to there.
+	// Live is the source's committed mark, which can be ahead of a mirror's. A subscription may start at up to Live.
 	Live uint64
-	// Conn and Principal are labels for people who ask who is slow.
+	// Conn and Principal identify the subscriber in SubscriptionInfo.
 	Conn, Principal string
 }
 
-// Subscribe registers a reader. The live position is taken before any history is
-// read, so nothing falls between the two.
+// Subscribe registers a subscription. It fixes the live offset before any history is read, so no record is missed.
 func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	sub := &Subscription{shard: s, opts: o, since: s.cfg.Now()}
 	s.subs.mu.Lock()
@@ -71,9 +68,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		sub.encodings = s.shapes.acquire(o.Shape)
 	}
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
-		at := s.tail.position() // not before mark, but perhaps behind a commit under way
+		at := s.tail.position() // at or after mark, because a commit may be in progress
 		if !s.hasHistory() && sub.queue.Load().OnFull == Block {
-			if _, exact, _, ok := s.tail.seek(start); ok { // what it needs must be kept from now on
+			if _, exact, _, ok := s.tail.seek(start); ok { // the ring must retain every batch from start on
 				at = exact
 			}
 		}
@@ -82,7 +79,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	return sub, nil
 }
 
-// resolve turns a wanted start into an offset that can be read, given the readable end.
+// resolveStart converts a requested start into a readable offset, given the committed mark.
 func (s *Shard) resolve(w wire.Start, mark uint64) (uint64, error) {
 	switch w.Kind {
 	case wire.StartEarliest:
@@ -109,8 +106,7 @@ type corruption struct {
 	err    error
 }
 
-// refusal is for readers that would begin at the damage: those who were ended there
-// come back to it, and would for ever.
+// clientError is fatal, because a subscriber that ended at the corruption would otherwise resume there forever.
 func (d *corruption) refusal() *Error {
 	return &Error{
 		Code: wire.CodeStorage, Retry: wire.RetryFatal, Err: d.err,
@@ -127,7 +123,7 @@ func (s *Shard) unregister(sub *Subscription) {
 	s.blockers.remove(sub)
 }
 
-// endSubscriptions lets no new reader in and tells those that are here.
+// endSubscriptions rejects new subscriptions and stops the existing ones.
 func (s *Shard) endSubscriptions(reason EndReason) {
 	s.subs.mu.Lock()
 	s.subs.end = reason
@@ -142,8 +138,7 @@ func (s *Shard) endSubscriptions(reason EndReason) {
 	s.watchers.wake()
 }
 
-// End ends the subscription with that id, as its client were told nothing; false if
-// there is none here.
+// End stops the subscription with the given id with EndRemoved, and reports whether it exists.
 func (s *Shard) End(id uint64) bool {
 	s.subs.mu.Lock()
 	sub := s.subs.byID[id]
@@ -154,7 +149,7 @@ func (s *Shard) End(id uint64) bool {
 	return sub != nil
 }
 
-// Subscriptions describes all readers, in the order of their ids.
+// Subscriptions describes all subscriptions, ordered by id.
 func (s *Shard) Subscriptions() []SubscriptionInfo {
 	s.subs.mu.Lock()
 	all := make([]SubscriptionInfo, 0, len(s.subs.byID))

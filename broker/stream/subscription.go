@@ -10,31 +10,29 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// State is what a subscription is doing.
+// State is the current activity of a subscription.
 type State uint32
 
 const (
-	// Waiting has nothing to send.
+	// Waiting means that there is nothing to send.
 	Waiting State = iota
-	// Live writes from the tail ring.
+	// Live means that the subscription reads from the tail ring.
 	Live
-	// Behind writes from the log.
+	// Behind means that the subscription reads history.
 	Behind
-	// Blocked has had a write under way for a while.
+	// Blocked means that a write has been in progress for more than a second.
 	Blocked
 )
 
-// blockedAfter is how long a write is under way before its subscription is called
-// blocked.
+// blockedThreshold is the duration of a write after which its subscription is reported as Blocked.
 const blockedAfter = time.Second
 
 func (s State) String() string {
 	return [...]string{"waiting", "live", "behind", "blocked"}[min(s, Blocked)]
 }
 
-// Subscription is a cursor: next is the first offset its client has not been sent.
-// Next, Direct, Advance, Changed and End belong to one goroutine at a time, its feeder's
-// or one that serves it meanwhile; the rest may be called from anywhere.
+// Subscription is a subscriber's cursor in a shard. Next, Direct, Advance, Changed and End must be called by one
+// goroutine at a time, normally the feeder. The other methods are safe for concurrent use.
 type Subscription struct {
 	shard *Shard
 	opts  SubscribeOptions
@@ -43,72 +41,72 @@ type Subscription struct {
 	live  uint64
 	since time.Time
 
-	next      atomic.Uint64 // moves only after the bytes before it are out
-	entries   atomic.Uint64 // with bytes: the cursor's position, once placed
+	next      atomic.Uint64 // first offset not yet sent; advances only after a write
+	entries   atomic.Uint64 // entries and bytes are the cursor's position, if positioned is set
 	bytes     atomic.Uint64
-	placed    atomic.Bool // its position is known: it was in the ring once
-	armed     atomic.Bool // the lag bound counts
-	overflow  atomic.Bool // a blocked sequencer gave it up
+	placed    atomic.Bool // set once the cursor has been in the ring
+	armed     atomic.Bool // the lag limit is enforced
+	overflow  atomic.Bool // set by the writer after BlockTimeout
 	delivered atomic.Uint64
 	dropped   atomic.Uint64
 	state     atomic.Uint32 // Waiting, Live or Behind
-	handed    atomic.Int64  // when the piece under way was handed out, as 1 + the nanoseconds after since; 0: none is
+	handed    atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none
 
 	stopOnce  sync.Once
-	stopped   atomic.Uint32 // EndReason
+	stopped   atomic.Uint32 // an EndReason, or 0
 	onStop    atomic.Pointer[func(EndReason)]
-	until     atomic.Uint64 // what lies there or beyond is not delivered any more
+	until     atomic.Uint64 // records from this offset on are not delivered
 	moved     atomic.Pointer[Moved]
 	lastFrame atomic.Pointer[wire.ErrorMsg]
-	// wanted ends when nobody wants what a reader of history waits for; only of a mirror.
+	// readCtx ends when history reads are no longer needed. It is nil unless the shard is a mirror.
 	wanted   context.Context
 	unwanted context.CancelFunc
 
-	// The feeder's own.
-	cur    cursor // in the ring; c is nil while behind
-	rest   []byte // of a page that was read from the log
-	page   []byte // the buffer under rest
-	log    Reader // where it reads on in the log
-	conv   []byte // a frame in another form
-	own    int    // bytes that page and conv may take
-	need   int    // bytes that they would have to take
-	into   bool   // the next frame is entered in its middle
-	skip   uint64 // hidden offsets passed and not yet reported
-	idleAt uint64 // the mark when Next said Idle
-	over   bool   // the bound was passed: limit is what is still owed
+	// The remaining fields belong to the feeder.
+	cur    cursor // position in the ring; its chunk is nil while reading history
+	rest   []byte // remainder of the current history page
+	page   []byte // the buffer that backs unsent
+	log    Reader // nil until the first history read
+	conv   []byte // buffer for converted frames
+	own    int    // bytes that page and scratch may use
+	need   int    // bytes required for the next frame, if they exceed budget
+	into   bool   // the cursor is inside the next frame
+	skip   uint64 // skipped offsets not yet reported to the client
+	idleAt uint64 // the committed mark when Next returned Idle
+	over   bool   // the lag limit was exceeded, so delivery stops at deliverUntil
 	limit  position
 	end    End
 
-	times      seglog.Times // of the frames in rest
+	times      seglog.Times // append times of the frames in unsent
 	encodings  *shapeCache  // nil until a batch needs encoding
 	compressed bool         // encodings has a compressedShape
 }
 
-// ID is the process-wide id.
+// ID returns the subscription's id, which is unique in the process.
 func (s *Subscription) ID() uint64 { return s.opts.ID }
 
-// StartOffset is the first offset it delivers.
+// StartOffset returns the offset at which the subscription started.
 func (s *Subscription) StartOffset() uint64 { return s.start }
 
-// LiveOffset is the readable end when it was registered: below it is history.
+// LiveOffset returns the committed mark at the time of Subscribe. Records below it are history.
 func (s *Subscription) LiveOffset() uint64 { return s.live }
 
-// Lagged says that the client reads the lag notice.
+// Lagged reports whether the client accepts the subscription_lagged notice.
 func (s *Subscription) Lagged() bool { return s.opts.Lagged && s.opts.Offsets }
 
-// TellMoved says that the client reads the notice of a shard that has moved.
+// TellMoved reports whether the client accepts the shard_moved notice.
 func (s *Subscription) TellMoved() bool { return s.opts.Moved }
 
 // TellDeleted reports whether the client accepts the stream_deleted notice.
 func (s *Subscription) TellDeleted() bool { return s.opts.Deleted }
 
-// Shard is what it reads.
+// Shard returns the subscription's shard.
 func (s *Subscription) Shard() *Shard { return s.shard }
 
-// Close unregisters. The feeder calls it last; it is safe to call twice.
+// Close unregisters the subscription and frees its buffers. The feeder calls it last. It is idempotent.
 func (s *Subscription) Close() {
 	s.Stop(EndCancelled)
-	s.endReader(EndCancelled) // also of one that was stopped before and was to read on
+	s.endReader(EndCancelled) // an earlier Stop may have left history reads enabled
 	s.shard.unregister(s)
 	s.releasePage()
 	if s.encodings != nil {
@@ -117,8 +115,7 @@ func (s *Subscription) Close() {
 	}
 }
 
-// doing is what the subscription is at, for people. A piece that was handed out a
-// while ago and is not written yet is a reader that does not read.
+// currentState returns the state to report in SubscriptionInfo.
 func (s *Subscription) doing() State {
 	if h := s.handed.Load(); h != 0 && s.shard.cfg.Now().Sub(s.since)-time.Duration(h-1) > blockedAfter {
 		return Blocked
@@ -126,7 +123,6 @@ func (s *Subscription) doing() State {
 	return State(s.state.Load())
 }
 
-// place says where among the batches the cursor is.
 func (s *Subscription) place(at position) {
 	s.entries.Store(at.entries)
 	s.bytes.Store(at.bytes)
@@ -152,7 +148,7 @@ func (s *Subscription) Info() SubscriptionInfo {
 	return i
 }
 
-// SubscriptionInfo is a reader at a glance.
+// SubscriptionInfo summarizes a subscription's state.
 type SubscriptionInfo struct {
 	ID              uint64
 	Stream          Name
@@ -161,11 +157,11 @@ type SubscriptionInfo struct {
 	State           State
 	OnFull          OnFull
 	QueueEntries    int    // the limit of LagEntries
-	Next            uint64 // first offset that its client was not sent
+	Next            uint64 // first offset not yet sent to the client
 	Live, Mark      uint64
-	// LagRecords counts offsets; LagEntries and LagBytes are what the queue bound is
-	// held against, 0 until it has come to the ring: of history nobody counts them.
+	// LagRecords counts offsets. LagEntries and LagBytes are compared with the queue limit, and are 0 until the
+	// subscription has reached the ring.
 	LagRecords, LagEntries, LagBytes uint64
-	Delivered, Dropped               uint64 // records
+	Delivered, Dropped               uint64 // counts of records
 	Since                            time.Time
 }

@@ -14,61 +14,58 @@ import (
 
 const (
 	firstChunk = 16 << 10
-	// smallChunk is the smallest first chunk of a ring with capacity for many, so that a shard
-	// with few records costs little memory.
+	// minChunkBytes is the smallest first chunk of a large ring. It keeps a shard with few records small.
 	smallChunk = 512
-	// largestChunk bounds what one stalled reader can pin: the chunk that it is writing.
+	// maxChunkBytes limits the memory that a stalled subscriber pins, which is the chunk that it is writing.
 	largestChunk = 256 << 10
 )
 
-// position counts batches and bytes since the shard was opened. The difference of
-// two positions is a lag.
+// position counts the batches and bytes since the shard was opened. The difference of two positions is a lag.
 type position struct{ entries, bytes uint64 }
 
 func (p position) plus(entries, bytes int) position {
 	return position{p.entries + uint64(entries), p.bytes + uint64(bytes)}
 }
 
-// chunk is a contiguous run of whole frames whose records have dense offsets.
+// chunk is a sequence of whole frames with contiguous offsets.
 type chunk struct {
-	from uint64   // offset after the last record before it: what lies between is hidden
+	from uint64   // offset after the preceding record; offsets from here to base are skipped
 	base uint64   // offset of the first record
-	at   position // where the first frame stands
-	buf  []byte   // written by the ring's owner beyond visible only
+	at   position // position of the first frame
+	buf  []byte   // the appender writes only beyond visible
 
-	visible atomic.Int64          // committed bytes; what readers may see
-	next    atomic.Pointer[chunk] // set after visible is final; cut when evicted
-	evicted atomic.Bool           // set before next is cut
+	visible atomic.Int64          // number of committed bytes, which subscribers may read
+	next    atomic.Pointer[chunk] // set after visible is final; cleared on eviction
+	evicted atomic.Bool           // set before next is cleared
 
 	times    seglog.Times // guarded by tail.mu
-	arrivals []arrival    // of a timed ring; guarded by tail.mu
+	arrivals []arrival    // used only in a timed ring; guarded by tail.mu
 
-	staged int // bytes written; owner only
+	staged int // number of bytes written; owned by the appender
 }
 
-// tail is the ring of a shard's newest batches, encoded once as wire frames with
-// offsets. The sequencer stages, the committer shows; readers are lock-free once
-// they hold a chunk. Readers that want another shape share a shapeCache.
+// tail is the ring of a shard's newest batches, encoded once as wire frames with offsets. The appender stages frames,
+// and the commit exposes them. A subscriber needs no lock to read a chunk. Other encodings are in a shapeCache.
 type tail struct {
 	timed   bool          // chunks record their arrivals; constant once the shard is open
 	removed atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
 
 	mu     sync.RWMutex // guards the following four fields
 	limit  int64
-	keep   func() position // batches from there on are not evicted; nil: all may be
-	chunks []*chunk        // oldest first, never empty once the first batch is staged
-	held   int64           // capacity of chunks
+	keep   func() position // returns the first position that must not be evicted; may be nil
+	chunks []*chunk        // oldest first
+	held   int64           // total capacity of chunks
 
-	counts struct{ entries, bytes atomic.Uint64 } // committed
+	counts struct{ entries, bytes atomic.Uint64 } // position of the committed end
 }
 
-// position is where the committed end stands.
+// position returns the position after the last committed batch.
 func (t *tail) position() position {
 	return position{t.counts.entries.Load(), t.counts.bytes.Load()}
 }
 
-// room gives n writable bytes for the frame whose first record is at base, in the
-// newest chunk if it continues there and fits, else in a new one.
+// alloc returns n writable bytes for a frame that starts at base. It starts a new chunk unless the frame fits the
+// newest one and continues its offsets.
 func (t *tail) room(base uint64, n int, s staging, arrived, appended int64) (*chunk, []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +97,7 @@ func (t *tail) room(base uint64, n int, s staging, arrived, appended int64) (*ch
 	return last, b
 }
 
-// unstage takes back what was staged in c beyond to; nothing of it was visible.
+// unstage discards the frames staged after byte to of c. None of them is visible yet.
 func (t *tail) unstage(c *chunk, to int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,14 +113,14 @@ func (t *tail) unstage(c *chunk, to int) {
 	}
 }
 
-// drop removes chunk i, which no reader has seen. The caller holds mu.
+// drop removes the newest chunk, i, which no subscriber has seen. The caller holds mu.
 func (t *tail) drop(i int) {
 	t.held -= int64(len(t.chunks[i].buf))
 	t.chunks[i] = nil
 	t.chunks = t.chunks[:i]
 }
 
-// show makes c's bytes up to n readable.
+// expose makes the first n bytes of c readable. entries is the number of frames that this adds.
 func (t *tail) show(c *chunk, n int, entries int) {
 	grown := n - int(c.visible.Load())
 	first := c.visible.Load() == 0
@@ -135,7 +132,7 @@ func (t *tail) show(c *chunk, n int, entries int) {
 	t.counts.bytes.Add(uint64(grown))
 }
 
-// link lets readers of the chunk before c go on into c, and evicts old chunks.
+// link makes c the successor of the preceding chunk, and evicts old chunks.
 func (t *tail) link(c *chunk) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -148,8 +145,8 @@ func (t *tail) link(c *chunk) {
 	t.evict(t.limit, c, t.keep)
 }
 
-// evict takes the oldest chunks out until the rest is within limit, but none from upTo
-// on, or whose successor is not readable yet. The caller holds mu.
+// evict removes the oldest chunks until the ring is within limit. It stops at upTo, at the position that needed
+// returns, and at a chunk whose successor is not visible yet. The caller holds mu.
 func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 	if t.held <= limit {
 		return
@@ -175,7 +172,7 @@ func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 	}
 }
 
-// configure replaces limit and keep, and evicts accordingly.
+// configure replaces limit and retainFrom, and evicts accordingly.
 func (t *tail) configure(limit int64, keep func() position) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -183,7 +180,7 @@ func (t *tail) configure(limit int64, keep func() position) {
 	t.evict(limit, nil, keep)
 }
 
-// trim takes out what is beyond limit, now.
+// trim evicts chunks down to limit without changing the ring's own limit.
 func (t *tail) trim(limit int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -203,7 +200,7 @@ func (t *tail) evictBefore(offset uint64) {
 	t.removed.Store(max(t.removed.Load(), at.bytes))
 }
 
-// clear empties the ring. Who stages in a chunk of it begins another.
+// clear empties the ring. The appender's next frame starts a new chunk.
 func (t *tail) clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -214,8 +211,7 @@ func (t *tail) clear() {
 	t.chunks, t.held = nil, 0
 }
 
-// oldest is the first offset that can be read from the ring, be it hidden; ok is
-// false while nothing is visible.
+// oldest returns the first offset that the ring covers, which may be a skipped one, or false if nothing is visible.
 func (t *tail) oldest() (uint64, bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -245,13 +241,13 @@ func (t *tail) shapeLimit() int64 {
 	return t.limit / shapeShare
 }
 
-// cursor is a reader's place in a ring: a frame boundary in a chunk.
+// cursor is a subscription's location in the ring, always at a frame boundary.
 type cursor struct {
 	c  *chunk
 	at int
 }
 
-// find gives the chunk that offset belongs to, nil if it lies before the ring.
+// find returns the chunk that covers offset, or nil if offset precedes the ring.
 func (t *tail) find(offset uint64) *chunk {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -265,8 +261,8 @@ func (t *tail) find(offset uint64) *chunk {
 	return t.chunks[n-1]
 }
 
-// seek finds the frame that holds offset, or the first one after it when the
-// offset lies in a hole. into is how many of the frame's records lie before offset.
+// seek finds the frame that contains offset, or the next frame if offset is skipped. preceding is the number of the
+// frame's records before offset.
 func (t *tail) seek(offset uint64) (cur cursor, pos position, into uint32, ok bool) {
 	c := t.find(offset)
 	if c == nil {

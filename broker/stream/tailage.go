@@ -9,7 +9,7 @@ type arrival struct {
 	second int64 // Unix time
 }
 
-// noteArrival dates the records from offset on. The caller holds tail.mu.
+// noteArrival records the arrival time of the records from offset on. The caller holds tail.mu.
 func (c *chunk) noteArrival(offset uint64, micros int64) {
 	second := micros / 1e6
 	if n := len(c.arrivals); n == 0 || c.arrivals[n-1].second != second {
@@ -47,7 +47,7 @@ func (s *Shard) checkTailAge() {
 	if r.stopped || maxAge == 0 {
 		return
 	}
-	mark := s.Mark() // before the scan, which then sees every record below it
+	mark := s.Mark() // load before the scan, so that the scan sees every record below it
 	offset, wait, ok := s.tail.firstAfter(s.clock().Cutoff(maxAge))
 	if !ok {
 		offset, wait = mark, maxAge

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Waker is told that a shard has moved. Wake must not block and may be called from
-// any goroutine; a lane's group of parked feeders is one. It is comparable.
+// Waker is notified when a shard's committed mark advances. Wake must not block and may be called from any goroutine.
+// Implementations must be comparable.
 type Waker interface{ Wake() }
 
-// watchers is who is told of a commit. Reading the list costs one atomic load.
+// watchers is the copy-on-write list of a shard's Wakers. Reading it costs one atomic load.
 type watchers struct {
 	list atomic.Pointer[[]Waker]
 
-	mu    sync.Mutex // guards changes of list, timer and seen
+	mu    sync.Mutex // guards changes of list, timer and polledMark
 	timer *time.Timer
 	seen  uint64
 }
@@ -28,8 +28,7 @@ func (w *watchers) wake() {
 	}
 }
 
-// Watch has w woken at every commit, and at least every poll interval while the
-// shard moves: a lost wake-up costs that interval and nothing else.
+// Watch wakes w at every commit. A periodic poll repeats the wake-up, so a lost one delays w by about PollInterval.
 func (s *Shard) Watch(w Waker) {
 	k := &s.watchers
 	k.mu.Lock()
@@ -41,7 +40,7 @@ func (s *Shard) Watch(w Waker) {
 	}
 }
 
-// Unwatch undoes one Watch.
+// Unwatch reverses one call of Watch.
 func (s *Shard) Unwatch(w Waker) {
 	k := &s.watchers
 	k.mu.Lock()
@@ -65,8 +64,7 @@ func (w *watchers) load() []Waker {
 
 func (w *watchers) store(l []Waker) { w.list.Store(&l) }
 
-// poll is the slow, jittered second chance of every wake-up: one timer a shard,
-// none while nobody watches, and no work while the shard does not move.
+// poll wakes the watchers if the committed mark has changed since the last poll. It runs only while there are watchers.
 func (s *Shard) poll() {
 	k := &s.watchers
 	k.mu.Lock()
@@ -82,8 +80,7 @@ func (s *Shard) poll() {
 	}
 }
 
-// pollDelay is the poll interval with a quarter of jitter, so that shards opened
-// together do not poll together.
+// pollDelay returns PollInterval with ±12.5% jitter, so that shards opened together do not poll together.
 func (s *Shard) pollDelay() time.Duration {
 	d := s.cfg.PollInterval
 	return d - d/8 + time.Duration(s.cfg.Jitter()*float64(d)/4)

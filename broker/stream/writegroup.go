@@ -10,22 +10,21 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// writeGroup is the unit of group commit: the publishes of one log append, encoded as
-// frames.
+// writeGroup is the unit of group commit: the publishes of one log append, encoded as frames.
 type writeGroup struct {
-	users     atomic.Int32 // the sequencer while it appends, and who answers; the last one releases
+	users     atomic.Int32 // held by the sequencer during the append, and by the goroutine that completes the group
 	publishes []*Publish
-	echoes    []*Publish // re-sent batches, answered with the first one's commit
+	echoes    []*Publish // retried batches, acknowledged when this group commits
 	frames    []staged
 	end       uint64
 	appended  time.Time         // when it was passed to the log; zero for an import
-	batch     *shardstate.Batch // of the commands in the write group, if any
+	batch     *shardstate.Batch // state changes of the group's commands, if any
 	records   []seglog.Record
-	buf       []byte        // of frames that do not go into the ring
-	meta      wire.Metadata // scratch of joinMetadata
+	buf       []byte        // backs the frames that bypass the ring
+	meta      wire.Metadata // scratch space of joinMetadata
 }
 
-// staged is how far a chunk goes once the write group is committed.
+// stagedRange is the part of a chunk that becomes visible when a write group commits.
 type staged struct {
 	c       *chunk
 	upTo    int
@@ -34,7 +33,7 @@ type staged struct {
 
 var writeGroups sync.Pool
 
-// keptWriteGroup bounds the memory that a write group keeps for frames.
+// maxPooledFrameBytes limits the frame buffer that a pooled write group retains.
 const keptWriteGroup = 1 << 20
 
 func newWriteGroup() *writeGroup {
@@ -46,17 +45,17 @@ func newWriteGroup() *writeGroup {
 	return c
 }
 
-// room gives n writable bytes that stay until the write group is released.
+// alloc returns n writable bytes that are valid until the write group is released.
 func (c *writeGroup) room(n int) []byte {
 	if len(c.buf)+n > cap(c.buf) {
-		c.buf = make([]byte, 0, max(n, min(2*cap(c.buf), keptWriteGroup), 16<<10)) // frames before stay where they are
+		c.buf = make([]byte, 0, max(n, min(2*cap(c.buf), keptWriteGroup), 16<<10)) // earlier frames still reference the old buffer
 	}
 	at := len(c.buf)
 	c.buf = c.buf[:at+n]
 	return c.buf[at : at : at+n]
 }
 
-// release is called by each user of a write group; the last one gives it back.
+// release drops a reference. The last call returns the write group to the pool.
 func (c *writeGroup) release() {
 	if c.users.Add(-1) > 0 {
 		return
@@ -73,7 +72,7 @@ func (c *writeGroup) release() {
 	writeGroups.Put(c)
 }
 
-// fail answers every publish of a write group with an error, and is done with it.
+// fail completes every publish of the write group with err, and releases the group.
 func (c *writeGroup) fail(err error) {
 	for _, p := range c.publishes {
 		p.Done(Result{Err: err})
