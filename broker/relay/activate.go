@@ -13,27 +13,26 @@ import (
 )
 
 const (
-	// nearby is how far below the readable end the first reader may be for the shard to
-	// begin where he does.
+	// maxBackfillDistance is the furthest below upstream's committed mark that a feed starts for its first subscriber.
 	nearby = 64 << 10
-	// maxBackfillBytes is the most that a shard begins with from below the readable end.
+	// maxBackfillBytes limits the records that a new feed fetches from below upstream's committed mark.
 	maxBackfillBytes = 8 << 20
-	// attachTries bounds how often retention may be faster than a subscription.
+	// maxSubscribeAttempts limits the attempts to subscribe at an offset that retention keeps removing.
 	attachTries = 3
 )
 
-// feeding is the time during which a shard has an upstream subscription.
+// feedState tracks the goroutine that feeds a shard's mirror from an upstream subscription.
 type feeding struct {
 	ready chan struct{}
-	err   error // set before ready is closed: it did not come to it
+	err   error // why the feed could not start; set before ready is closed
 	stop  context.CancelFunc
-	// over says that it was stopped, guarded by shard.mu, and done is closed when it has ended.
+	// stopped is guarded by shard.mu. done is closed when the goroutine has ended.
 	over bool
 	done chan struct{}
 }
 
-// feed makes sure that the shard is fed, and waits until that has begun. wanted is where
-// a reader wants to begin, if he says so.
+// ensureFeed starts the shard's feed if necessary and waits until it is ready. wanted is a subscriber's start offset,
+// or nil.
 func (k *shard) feed(ctx context.Context, wanted *uint64) error {
 	for {
 		f, over, err := k.fed(wanted)
@@ -55,7 +54,7 @@ func (k *shard) feed(ctx context.Context, wanted *uint64) error {
 	}
 }
 
-// fed returns the shard's upstream feed, starting one if necessary, and whether it was stopped.
+// currentFeed returns the shard's feed, starting one if necessary, and whether it was stopped.
 func (k *shard) fed(wanted *uint64) (_ *feeding, over bool, _ error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,7 +70,7 @@ func (k *shard) fed(wanted *uint64) (_ *feeding, over bool, _ error) {
 	return k.feeding, k.feeding.over, nil
 }
 
-// stopFeeding ends the upstream subscription, if there is one.
+// stopFeed ends the upstream subscription, if there is one.
 func (k *shard) stopFeeding() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -81,7 +80,7 @@ func (k *shard) stopFeeding() {
 	}
 }
 
-// run feeds the shard until ctx ends or the stream is over.
+// runFeed feeds the mirror until ctx ends or the stream is retired.
 func (k *shard) run(ctx context.Context, f *feeding, wanted *uint64) {
 	defer f.stop()
 	sub, err := k.attach(ctx, wanted)
@@ -101,14 +100,13 @@ func (k *shard) run(ctx context.Context, f *feeding, wanted *uint64) {
 	close(f.done)
 }
 
-// gaugeLive counts an upstream subscription until what it returns is called.
+// countFeed counts an upstream subscription in the metrics until the returned function is called.
 func (r *Relay) gaugeLive() func() {
 	r.cfg.Metrics.Relay.Live.Inc()
 	return r.cfg.Metrics.Relay.Live.Dec
 }
 
-// attach begins the upstream subscription: some records below the readable end, or where
-// the mirror stands if it is not further back than that.
+// attach opens the upstream subscription at the offset that feedStart chooses, and moves the mirror there.
 func (k *shard) attach(ctx context.Context, wanted *uint64) (*client.Subscription, error) {
 	sub, err := k.subscribe(ctx, client.Latest())
 	if err != nil {
@@ -137,8 +135,8 @@ func (k *shard) attach(ctx context.Context, wanted *uint64) (*client.Subscriptio
 	return sub, nil
 }
 
-// attachAhead is attach for a mirror that has more than upstream says there is. A relay
-// upstream may not have heard of all yet; whoever keeps the records has lost some.
+// attachAhead is attach for a mirror that is ahead of upstream's committed mark. An upstream relay may only be lagging.
+// If upstream rejects the offset, it has lost records.
 func (k *shard) attachAhead(ctx context.Context, mark, end uint64) (*client.Subscription, error) {
 	sub, err := k.subscribe(ctx, client.At(mark))
 	if isCursor(err) {
@@ -147,14 +145,13 @@ func (k *shard) attachAhead(ctx context.Context, mark, end uint64) (*client.Subs
 	return sub, err
 }
 
-// backfillBytes bounds what is fetched from below the readable end: records may be large,
-// and those who want the newest wait for it.
+// backfillBytes returns the backfill limit. Records can be large, and live subscribers wait for the backfill.
 func (k *shard) backfillBytes() int64 {
 	return min(maxBackfillBytes, cmp.Or(k.stream.relay.cfg.Shard.TailBytes, maxBackfillBytes)/2)
 }
 
-// subscribeFrom begins at an offset, or as soon behind it as is kept: at the end, if
-// retention is always faster.
+// subscribeFrom subscribes at from or at the oldest retained offset after it, and returns the start offset. It falls
+// back to the latest offset if retention keeps overtaking it.
 func (k *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.Subscription, uint64, error) {
 	for range attachTries {
 		sub, err := k.subscribe(ctx, client.At(from))
@@ -173,7 +170,7 @@ func (k *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.Su
 	return sub, sub.StartOffset(), nil
 }
 
-// begin is where a shard begins to be fed.
+// feedStart returns the offset at which a feed starts: a backfill below end, but not below the mirror's committed mark.
 func (k *shard) begin(end uint64, wanted *uint64) uint64 {
 	back := min(end, uint64(k.stream.relay.cfg.Backfill))
 	from := end - back
@@ -183,7 +180,7 @@ func (k *shard) begin(end uint64, wanted *uint64) uint64 {
 	return max(from, min(k.mirror.Mark(), end))
 }
 
-// jump moves the mirror to where it is fed from now on. The feeding goroutine's.
+// jump advances the mirror to the offset at which the feed continues. Only the feed's goroutine may call it.
 func (k *shard) jump(to uint64) {
 	mark := k.mirror.Mark()
 	if to <= mark {
@@ -194,7 +191,7 @@ func (k *shard) jump(to uint64) {
 	}
 }
 
-// behind is for a mirror that has more than upstream: that has lost records.
+// handleUpstreamLoss retires the stream because upstream has lost records that the mirror received.
 func (k *shard) behind(mark, end uint64) error {
 	k.stream.relay.cfg.Log.Error("upstream has lost records that the relay already received", slog.String("stream", k.stream.Name.String()),
 		slog.Int("shard", int(k.index)), slog.Uint64("relay", mark), slog.Uint64("upstream", end))
@@ -205,7 +202,7 @@ func (k *shard) behind(mark, end uint64) error {
 	}
 }
 
-// subscribe begins a subscription upstream.
+// subscribe opens an upstream subscription to the shard.
 func (k *shard) subscribe(ctx context.Context, start client.Start) (*client.Subscription, error) {
 	r := k.stream.relay
 	c, err := r.client(ctx, k.stream.Name.Tenant)

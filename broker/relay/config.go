@@ -12,37 +12,33 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Config is what a Relay is made with. Zero values are the defaults in brackets.
+// Config configures a Relay. Zero values select the documented defaults.
 type Config struct {
-	// Client is how upstream is reached for a tenant; an error says that it cannot be.
-	// Required.
+	// Client returns the configuration of a tenant's upstream client, or an error if it has none. It is required.
 	Client func(tenant string) (client.Config, error)
-	// Self names this relay among all that there are, so that those that are each other's
-	// upstream find out. Required.
+	// Self is a unique id of this relay, which is used to detect loops of relays. It is required.
 	Self string
-	// Shard is what all shards have in common.
+	// Shard is the base configuration of every mirror.
 	Shard stream.Config
-	// Gone is told of a stream that is not served any more, before its readers are. It
-	// must not block. Required.
+	// Gone is called when a stream is retired, before its subscriptions end. It must not block. It is required.
 	Gone func(*Stream)
-	// Grown is called after shards were added to a stream. It must not block. If it is nil,
-	// the stream is closed instead, and reopened on its next use.
+	// Grown is called after shards were added to a stream. It must not block. If it is nil, the stream is closed
+	// instead, and reopened on its next use.
 	Grown func(*Stream)
 
-	// IdleTimeout is how long what nobody uses is kept (1 min).
+	// IdleTimeout is how long an unused feed, stream or upstream client stays open. The default is 1 minute.
 	IdleTimeout time.Duration
-	// HistoryReaders bounds how many readers read from upstream themselves at a time (256).
+	// HistoryReaders limits the subscribers that read history from upstream concurrently. The default is 256.
 	HistoryReaders int
-	// Backfill is how many records below the readable end a shard begins with, so that
-	// readers who come from another relay find their place in the ring (4096).
+	// Backfill is the number of records below upstream's committed mark with which a feed starts, so that subscribers
+	// from another relay find their offset in the ring. The default is 4096.
 	Backfill int
-	// RingBytes bounds what the rings of all shards hold together, looked at each second
-	// (4 GiB).
+	// RingBytes limits the total size of all tail rings, and is enforced once a second. The default is 4 GiB.
 	RingBytes int64
-	// MaxStreams bounds the streams that are open at a time (10000).
+	// MaxStreams limits the open streams. The default is 10000.
 	MaxStreams int
 
-	// Metrics to update; nil: they count for nobody. Log; nil: none.
+	// Metrics and Log may be nil, which discards their output.
 	Metrics *metrics.Metrics
 	Log     *slog.Logger
 }
@@ -56,7 +52,7 @@ const (
 	DefaultRingBytes      = 4 << 30
 )
 
-// Validate reports every problem at once.
+// Validate returns an error that lists every invalid field.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Client == nil || c.Gone == nil || c.Self == "" {

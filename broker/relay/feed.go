@@ -15,15 +15,13 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Waits between attempts to have an upstream subscription back, beyond those that the
-// client itself makes.
+// Backoff limits for resubscribing after the upstream client has given up its own retries.
 const (
 	firstAgain = 200 * time.Millisecond
 	lastAgain  = 5 * time.Second
 )
 
-// follow feeds the mirror from an upstream subscription, and from the next one when that
-// is lost, until ctx ends or the stream is over.
+// follow feeds the mirror from sub, and resubscribes after errors, until ctx ends or the stream is retired.
 func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 	again := firstAgain
 	for {
@@ -35,7 +33,7 @@ func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 		if err == nil {
 			continue
 		}
-		_ = sub.Close() // it only says that it is closed
+		_ = sub.Close() // the subscription is discarded either way
 		if errors.Is(err, errBackfilled) {
 			var from uint64
 			if sub, from, err = k.subscribeFrom(ctx, k.backfill.to, math.MaxUint64); err == nil {
@@ -50,7 +48,7 @@ func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 			}
 			k.stream.relay.cfg.Log.Warn("upstream subscription lost; retrying", slog.String("stream", k.stream.Name.String()),
 				slog.Int("shard", int(k.index)), slog.Uint64("position", k.mirror.Mark()), slog.Any("error", err))
-			if !sleep(ctx, again/2+rand.N(again/2)) { //nolint:gosec // not all streams of a broker at once: nothing secret
+			if !sleep(ctx, again/2+rand.N(again/2)) { //nolint:gosec // retry jitter needs no secure source
 				return
 			}
 			again = min(2*again, lastAgain)
@@ -61,12 +59,11 @@ func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 	}
 }
 
-// errBackfilled ends a feed that has fetched enough of what is older than the readers
-// who want the newest: it goes on there, and others read what lies between upstream.
+// errBackfilled ends a backfill at its byte limit. The feed skips to the live records, and the rest is read as history.
 var errBackfilled = errors.New("relay: backfill is complete")
 
-// final ends the stream here if going on does not lead anywhere; it says whether it did.
-// Readers then ask for themselves, and hear what upstream says of their position.
+// retireIfFatal reports whether err ends the feed permanently. Unless the client was closed, it then retires the
+// stream, so that subscribers resubscribe and upstream validates their offsets.
 func (k *shard) final(err error) bool {
 	refused, _ := errors.AsType[*client.Error](err)
 	switch {
@@ -88,7 +85,7 @@ func isCursor(err error) bool {
 	return ok
 }
 
-// take feeds frames, as many at a time as lie together.
+// feedFrames passes frames to the mirror, with one call for each run of contiguous offsets.
 func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 	m := &k.stream.relay.cfg.Metrics.Relay
 	now := time.Now().UnixMicro()
@@ -118,7 +115,7 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 			if err := flush(); err != nil {
 				return err
 			}
-			if f.Gap > 0 { // upstream has left something out: readers get it from there, if it is kept
+			if f.Gap > 0 { // upstream dropped records; subscribers read them as history if they are retained
 				k.jump(f.Base)
 			} else if f.Skipped >= seglog.MinGap { // the gap of a restore must not count as records
 				k.jumped.Add(f.Skipped)
@@ -134,7 +131,7 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 	return flush()
 }
 
-// sleep waits; false: ctx was over first.
+// sleep waits for d, and returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -118,7 +118,7 @@ func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
 	return s.refreshed.Load()
 }
 
-// refreshWait limits how long a slow upstream delays the description of an open stream.
+// maxRefreshWait limits how long a slow upstream delays the description of an open stream.
 const refreshWait = 250 * time.Millisecond
 
 // awaitRefresh brings the stream up to date if upstream responds promptly.

@@ -13,23 +13,22 @@ import (
 	"felix.dev/felix/client"
 )
 
-// askAbove is the largest frame that a reader takes without being asked.
+// largeFrameBytes is the largest frame that Read returns in excess of maxBytes. For a larger one it sets Page.Need.
 const askAbove = 256 << 10
 
-// held is an upstream subscription of one reader.
+// historySub is an upstream subscription that reads history for one subscriber.
 type held struct {
 	slots  *historySlots
 	slot   *historySlot
 	sub    *client.Subscription
-	next   uint64 // where what it gives begins
+	next   uint64 // offset at which the next page starts
 	frames []client.Frame
 	since  time.Time
 }
 
 func (h *held) close() { h.slots.end(h.slot) }
 
-// Oldest implements stream.History. What is kept upstream is for upstream to say, when a
-// reader begins.
+// Oldest implements stream.History. It returns 0, because upstream validates the start offset in Prepare.
 func (k *shard) Oldest() uint64 { return 0 }
 
 // Close implements stream.History.
@@ -40,12 +39,12 @@ func (k *shard) Reader(from uint64) stream.Reader {
 	return &reader{shard: k, next: from, ctx: k.stream.relay.life}
 }
 
-// reader reads what is older than the ring, for one reader.
+// historyReader reads the records that precede the ring, for one subscriber.
 type reader struct {
 	shard *shard
-	ctx   context.Context // of the reader who waits
+	ctx   context.Context // ends when the subscriber no longer needs the records
 	next  uint64
-	h     *held // nil: between reads
+	h     *held // nil while the reader has no upstream subscription
 }
 
 var _ stream.Held = (*reader)(nil)
@@ -73,7 +72,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 	defer h.slots.rest(h.slot)
 	if len(h.frames) == 0 {
 		frames, err := h.sub.NextFrames(r.ctx)
-		if err == io.EOF { //nolint:errorlint // deleted, and this was all; a wrapped one is a lost connection
+		if err == io.EOF { //nolint:errorlint // the stream was deleted; a wrapped EOF is a lost connection
 			h.next = limit
 			return seglog.Page{Next: limit}, nil
 		}
@@ -86,7 +85,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 	return h.page(limit, maxBytes, buf)
 }
 
-// open makes sure that there is a subscription that goes on at the right place.
+// open ensures that the reader has an upstream subscription at its offset.
 func (r *reader) open() error {
 	if r.h != nil && r.h.next != r.next {
 		r.Release()
@@ -102,8 +101,8 @@ func (r *reader) open() error {
 	return err
 }
 
-// failed is what a reader is told: that what he needs is gone, or that it cannot be read
-// here any more, upon which he resumes and hears why. It is no damage.
+// readError converts an upstream error into a TooOldError or seglog.ErrClosed, never into corruption. After ErrClosed
+// the subscriber resubscribes and receives the actual cause.
 func (r *reader) failed(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok && c.Reason == wire.CursorTooOld {
 		return &seglog.TooOldError{Requested: c.Requested, Oldest: c.Available}
@@ -111,10 +110,10 @@ func (r *reader) failed(err error) error {
 	return fmt.Errorf("relay: read upstream history: %w: %w", seglog.ErrClosed, err)
 }
 
-// errHole is a history with records missing: the reader is sent back to ask for himself.
+// errHistoryGap reports that upstream dropped records from a history read. The subscriber must resubscribe.
 var errHole = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)
 
-// page takes frames below limit.
+// nextPage moves the received frames below limit into a page.
 func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	out := seglog.Page{Frames: buf[:0], Next: h.next}
 	for len(h.frames) > 0 {
@@ -124,7 +123,7 @@ func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
 		}
 		if f.Base >= limit {
 			if out.Records == 0 {
-				h.next, out.Next = limit, limit // what lies between is hidden
+				h.next, out.Next = limit, limit // the offsets in between have no records
 			}
 			break
 		}
@@ -157,7 +156,7 @@ func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
 	return out, nil
 }
 
-// split cuts the first n records off.
+// split returns the first n records of r and the remainder.
 func split(r wire.Records, n uint64) (first, rest wire.Records) {
 	if uint64(r.Count) <= n {
 		return r, wire.Records{}

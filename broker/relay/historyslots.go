@@ -9,38 +9,37 @@ import (
 )
 
 const (
-	// slotIdleTime is how long a reader may do something else, like write to a slow client,
-	// before somebody who waits has his turn.
+	// slotIdleTime is how long a slot may be idle, for example during a write to a slow client, while others wait.
 	slotIdleTime = time.Second
-	// slotMaxTime is how long one may read while others wait.
+	// slotMaxTime is how long a subscriber may use a slot while others wait.
 	slotMaxTime = 5 * time.Second
-	// overtakeEvery is how often who waits looks for somebody whose turn he may have.
+	// preemptInterval is how often a waiter checks for an idle slot to preempt.
 	overtakeEvery = 250 * time.Millisecond
 )
 
-// historySlots limits concurrent history reads. A free slot goes to the tenant that holds
-// the fewest, in arrival order within that tenant. A subscriber that stops reading loses
-// its slot and must queue again, so that it cannot block the others.
+// historySlots limits concurrent history reads. A free slot is granted to the tenant that has the fewest, in arrival
+// order. A subscriber that stops reading loses its slot and must queue again, so that it cannot block the others.
 type historySlots struct {
+	// mu guards all fields.
 	mu    sync.Mutex
-	free  int                       // guarded by mu
-	queue []waiting                 // guarded by mu; in the order in which they came
-	held  map[*historySlot]struct{} // guarded by mu
-	of    map[string]int            // guarded by mu; by tenant, those included that are about to begin
+	free  int
+	queue []waiting // in arrival order
+	held  map[*historySlot]struct{}
+	of    map[string]int // slots by tenant, including those granted but not yet activated
 }
 
-// waiting is who waits for a turn.
+// slotWaiter is a queued request for a slot.
 type waiting struct {
 	tenant string
-	slot   chan struct{} // cap 1
+	slot   chan struct{} // capacity 1
 }
 
 // historySlot is an acquired slot.
 type historySlot struct {
 	tenant string
-	stop   func()    // gives up what is read
-	began  time.Time // guarded by historySlots.mu, like all that follows
-	rests  time.Time // since when nothing is read; zero: it is
+	stop   func()    // closes the upstream subscription
+	began  time.Time // historySlots.mu guards this and the following fields
+	rests  time.Time // zero during a read
 	over   bool
 }
 
@@ -48,7 +47,7 @@ func newHistorySlots(n int) *historySlots {
 	return &historySlots{free: n, held: make(map[*historySlot]struct{}), of: make(map[string]int)}
 }
 
-// wait waits for a turn of a tenant, which begin or pass ends.
+// acquire waits for a slot. After success the caller must call activate or releaseUnused.
 func (t *historySlots) wait(ctx context.Context, tenant string) error {
 	mine := make(chan struct{}, 1)
 	t.mu.Lock()
@@ -70,7 +69,7 @@ func (t *historySlots) wait(ctx context.Context, tenant string) error {
 	}
 }
 
-// giveUp ends a wait. A turn that came at the same moment is passed on.
+// cancelWait removes a waiter, or frees its slot if one was granted concurrently.
 func (t *historySlots) giveUp(tenant string, mine chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -81,7 +80,7 @@ func (t *historySlots) giveUp(tenant string, mine chan struct{}) {
 	t.back(tenant)
 }
 
-// grant gives the turns that are free to who is next. The caller holds mu.
+// grant assigns the free slots to waiters. The caller holds mu.
 func (t *historySlots) grant() {
 	for t.free > 0 && len(t.queue) > 0 {
 		next := 0
@@ -97,7 +96,7 @@ func (t *historySlots) grant() {
 	}
 }
 
-// back takes a turn back. The caller holds mu.
+// freeLocked frees one of a tenant's slots. The caller holds mu.
 func (t *historySlots) back(tenant string) {
 	if t.of[tenant]--; t.of[tenant] == 0 {
 		delete(t.of, tenant)
@@ -106,14 +105,14 @@ func (t *historySlots) back(tenant string) {
 	t.grant()
 }
 
-// pass gives back a turn that nobody has begun.
+// releaseUnused frees a slot that was acquired but not activated.
 func (t *historySlots) pass(tenant string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.back(tenant)
 }
 
-// begin is the beginning of a turn that was waited for.
+// activate starts the use of an acquired slot. stop is called when the slot is released or preempted.
 func (t *historySlots) begin(tenant string, stop func()) *historySlot {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +121,7 @@ func (t *historySlots) begin(tenant string, stop func()) *historySlot {
 	return mine
 }
 
-// read says whether it is still his turn who wants to read.
+// markBusy records the start of a read, and reports whether the caller still has the slot.
 func (t *historySlots) read(mine *historySlot) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -130,7 +129,7 @@ func (t *historySlots) read(mine *historySlot) bool {
 	return !mine.over
 }
 
-// rest says that nothing is read for now.
+// markIdle records the end of a read. It releases the slot after slotMaxTime if others are waiting.
 func (t *historySlots) rest(mine *historySlot) {
 	t.mu.Lock()
 	now := time.Now()
@@ -142,7 +141,7 @@ func (t *historySlots) rest(mine *historySlot) {
 	}
 }
 
-// end ends a turn, if it is not over.
+// release frees the slot and calls its stop function. It is idempotent.
 func (t *historySlots) end(mine *historySlot) {
 	t.mu.Lock()
 	was := mine.over
@@ -155,14 +154,14 @@ func (t *historySlots) end(mine *historySlot) {
 	}
 }
 
-// finish is end, with mu held and without the stop.
+// releaseLocked frees the slot without calling stop. The caller holds mu.
 func (t *historySlots) finish(mine *historySlot) {
 	mine.over = true
 	delete(t.held, mine)
 	t.back(mine.tenant)
 }
 
-// overtake ends the turn of who has rested for the longest time, if that is long.
+// preemptIdle releases the slot that has been idle longest, if that is at least slotIdleTime and there is a waiter.
 func (t *historySlots) overtake(now time.Time) {
 	var last *historySlot
 	t.mu.Lock()

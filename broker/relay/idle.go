@@ -9,10 +9,10 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// askedFor is how long upstream's word on the shards of a stream is believed.
+// refreshInterval is how often an open stream is checked against upstream.
 const askedFor = 30 * time.Second
 
-// lookAfter is the keeper's loop: what nobody uses goes.
+// maintain periodically trims rings, refreshes streams and closes idle resources, until the relay closes.
 func (r *Relay) lookAfter() {
 	tick := time.NewTicker(max(min(r.cfg.IdleTimeout/4, 5*time.Second), 10*time.Millisecond))
 	defer tick.Stop()
@@ -40,7 +40,7 @@ func (r *Relay) lookAfter() {
 	}
 }
 
-// keep looks after one stream, and says whether it stays.
+// checkActive stops the stream's idle feeds and reports whether a shard is in use. If none is, it retires the stream.
 func (s *Stream) keep(now time.Time) bool {
 	idle := true
 	for _, k := range s.shards() {
@@ -55,29 +55,27 @@ func (s *Stream) keep(now time.Time) bool {
 		}
 	}
 	if idle {
-		s.retire(stream.EndMoved, "idle timeout") // there are no readers; who publishes next comes anew
+		s.retire(stream.EndMoved, "idle timeout") // there are no subscribers, and the next publish reopens the stream
 	}
 	return !idle
 }
 
-// feedAgain begins to feed a shard with readers whose feed has ended: a reader came at
-// the moment at which it did.
+// restartFeed starts a feed for a shard that has subscribers but no feed, because one subscribed while it was stopping.
 func (k *shard) feedAgain() {
 	k.mu.Lock()
 	fed := k.feeding != nil
 	k.mu.Unlock()
 	if !fed {
 		over, cancel := context.WithCancel(context.Background())
-		cancel() // begun, and not waited for
+		cancel() // start the feed without waiting for it
 		_ = k.feed(over, nil)
 	}
 }
 
-// askedAtOnce is how many streams upstream is asked for again at a time.
 const askedAtOnce = 8
 
-// askAgain looks whether streams are what they were upstream, some at a time: those that
-// were opened together would be asked for together for ever.
+// refreshStreams refreshes streams in the background with limited concurrency, because streams that were opened
+// together are always due together.
 func (r *Relay) askAgain(due []*Stream, now time.Time) {
 	if len(due) == 0 || !r.askingAgain.CompareAndSwap(false, true) {
 		return
@@ -92,15 +90,15 @@ func (r *Relay) askAgain(due []*Stream, now time.Time) {
 		for _, s := range due {
 			g.Go(func() error { s.Refresh(); return nil })
 		}
-		_ = g.Wait() // there are no errors
+		_ = g.Wait() // the tasks return no errors
 	})
 	if !begun {
 		r.askingAgain.Store(false)
 	}
 }
 
-// Refresh has upstream say again what the stream is, and ends it here if that is another one
-// than was opened. It is done every half minute anyhow.
+// Refresh fetches the stream's description from upstream and applies new settings and added shards. It retires the
+// stream if the description is incompatible. The relay also calls it every 30 s.
 func (s *Stream) Refresh() {
 	r := s.relay
 	ctx, cancel := context.WithTimeout(r.life, openWait)

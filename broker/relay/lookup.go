@@ -13,24 +13,23 @@ import (
 )
 
 const (
-	// openAge is how old upstream's word on a stream may be for it to be opened.
+	// descriptionTTL is the maximum age of a cached description that is used to open or describe a stream.
 	openAge = time.Second
-	// objectAge is how old it may be to say whose a stream is that is not open.
+	// ownerTTL is the maximum age of a cached description that is used to find the FelixStream of an unopened stream.
 	objectAge = 30 * time.Second
-	// unknownFor is how long upstream is not asked again for a stream that it has refused.
+	// negativeTTL is how long a failed lookup is cached.
 	unknownFor = time.Second
 
-	// maxKnown bounds what is remembered of streams, maxAsking how many upstream is asked
-	// for at a time, and maxAskingTenant how many of these are one tenant's.
+	// Limits on cached lookups, on lookups in flight, and on one tenant's lookups in flight.
 	maxKnown        = 16384
 	maxAsking       = 256
 	maxAskingTenant = 64
 )
 
-// lookup is upstream's word on a stream: on its way, or given.
+// lookup is a request for a stream's description from upstream, and caches its result.
 type lookup struct {
 	done chan struct{}
-	d    client.Description // what follows is set before done is closed
+	d    client.Description // this and the following fields are set before done is closed
 	err  error
 	at   time.Time
 }
@@ -44,7 +43,7 @@ func (l *lookup) given() bool {
 	}
 }
 
-// fresh says that it will do for who wants it to be no older than age.
+// fresh reports whether the lookup is in flight or its result is younger than age.
 func (l *lookup) fresh(now time.Time, age time.Duration) bool {
 	if l.given() && l.err != nil {
 		age = min(age, unknownFor)
@@ -52,12 +51,12 @@ func (l *lookup) fresh(now time.Time, age time.Duration) bool {
 	return !l.given() || now.Sub(l.at) < age
 }
 
-// look has upstream say what it knows of a stream, unless it has just done so. It does
-// not open it: who asks need not be one who may use it. An error is a *stream.Error.
+// describeCached returns upstream's description of a stream, from the cache if it is younger than age. It does not open
+// the stream, because the caller may not be authorized yet. An error is a *stream.Error.
 func (r *Relay) look(ctx context.Context, name stream.Name, age time.Duration, via []string) (client.Description, error) {
 	r.mu.Lock()
 	l := r.known[name]
-	// Who comes through other relays does not wait for a question that may be waiting for them.
+	// A relayed request must not join a lookup in flight, which could be waiting for that request in a loop of relays.
 	if l == nil || !l.fresh(time.Now(), age) || len(via) > 0 && !l.given() {
 		if err := r.mayAsk(name.Tenant); err != nil {
 			r.mu.Unlock()
@@ -78,7 +77,7 @@ func (r *Relay) look(ctx context.Context, name stream.Name, age time.Duration, v
 	}
 }
 
-// mayAsk says whether one more question may be asked; nil: it may. The caller holds mu.
+// admitLookup returns an error if the relay is closed or has too many lookups in flight. The caller holds mu.
 func (r *Relay) mayAsk(tenant string) error {
 	if r.closed {
 		return closing()
@@ -92,10 +91,10 @@ func (r *Relay) mayAsk(tenant string) error {
 	}
 }
 
-// remember keeps a question for its answer. The caller holds mu.
+// cacheLookup stores l, and evicts a finished lookup if the cache is full. The caller holds mu.
 func (r *Relay) remember(name stream.Name, l *lookup) {
 	if len(r.known) >= maxKnown {
-		for other, l := range r.known { // any: it is only asked for again
+		for other, l := range r.known { // an arbitrary victim costs only another lookup
 			if l.given() {
 				delete(r.known, other)
 				break
@@ -105,7 +104,7 @@ func (r *Relay) remember(name stream.Name, l *lookup) {
 	r.known[name] = l
 }
 
-// lookUp asks.
+// runLookup sends the request and completes l.
 func (r *Relay) lookUp(name stream.Name, l *lookup, via []string) {
 	ctx, cancel := context.WithTimeout(r.life, openWait)
 	defer cancel()
@@ -126,7 +125,7 @@ func (r *Relay) lookUp(name stream.Name, l *lookup, via []string) {
 	close(l.done)
 }
 
-// dropKnown forgets what is too old to be of use. What is open is known by itself.
+// expireLookups removes outdated lookups from the cache. An open stream stores its own description.
 func (r *Relay) dropKnown(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,9 +136,8 @@ func (r *Relay) dropKnown(now time.Time) {
 	}
 }
 
-// Describe is what upstream says of a stream, or has said, if it is open. via are the
-// relays that it is asked through. It waits a few seconds at most; an error is a
-// *stream.Error.
+// Describe returns upstream's description of a stream, which may be cached. via lists the relays that the request has
+// passed through. It waits for a few seconds at most. An error is a *stream.Error.
 func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (client.Description, error) {
 	if s := r.opened(name); s != nil {
 		s.awaitRefresh(ctx) // clients map keys and discover shards by the result
@@ -150,9 +148,8 @@ func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (c
 	return r.look(ctx, name, openAge, via)
 }
 
-// Object names the FelixStream that permissions on a stream are looked up on: upstream's
-// answer, so that a client may the same here and there. Of a stream that is open it is
-// known; for another one this waits. An error is a *stream.Error.
+// Object returns the FelixStream on which upstream checks a stream's permissions, so that a client has the same
+// permissions on the relay. It contacts upstream only if the stream is not open. An error is a *stream.Error.
 func (r *Relay) Object(ctx context.Context, name stream.Name) (namespace, object string, err error) {
 	var details *wire.StreamDetails
 	if s := r.opened(name); s != nil {
@@ -164,7 +161,7 @@ func (r *Relay) Object(ctx context.Context, name stream.Name) (namespace, object
 		}
 		details = d.Details
 	}
-	if details == nil || details.Object == "" { // upstream is older, or knows no such stream
+	if details == nil || details.Object == "" { // upstream predates this field or does not know the stream
 		return name.Tenant, strings.TrimPrefix(name.Stream, wire.CacheLogPrefix), nil
 	}
 	return details.ObjectNamespace, details.Object, nil

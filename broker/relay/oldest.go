@@ -10,10 +10,10 @@ import (
 	"felix.dev/felix/client"
 )
 
-// oldestWait limits how long a slow or unreachable upstream delays a subscriber whose records are in the tail ring.
+// oldestTimeout limits how long a slow or unreachable upstream delays a subscriber whose records are in the tail ring.
 const oldestWait = 2 * time.Second
 
-// refreshOldest updates k.oldest with a request that starts after the call, so that the result reflects every
+// refreshOldest updates sh.oldest with a request that starts after the call, so that the result reflects every
 // acknowledged trim. Upstream does not announce trims. Concurrent calls share a request.
 func (k *shard) refreshOldest(ctx context.Context) {
 	if strings.HasPrefix(k.stream.Name.Stream, wire.CacheLogPrefix) { // a cache cannot be trimmed

@@ -11,11 +11,10 @@ import (
 	"felix.dev/felix/client"
 )
 
-// parkedFor is how long a history waits for the reader whom it was begun for.
+// parkTimeout is how long a history subscription that Prepare opened waits for its subscriber.
 const parkedFor = 10 * time.Second
 
-// Prepare implements stream.Preparer: the shard is fed, and what the reader is told of
-// his start is what upstream says.
+// Prepare implements stream.Preparer. It starts the feed and resolves start as upstream would.
 func (k *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared, error) {
 	k.use()
 	var wanted *uint64
@@ -28,7 +27,7 @@ func (k *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared,
 	defer k.use()
 	switch end := k.knownEnd(); start.Kind {
 	case wire.StartEarliest:
-		if k.serves(ctx, 0) { // then it was there when the shard began to be fed
+		if k.serves(ctx, 0) { // upstream still retains offset 0
 			return stream.Prepared{Live: end}, nil
 		}
 		return k.ask(ctx, client.Earliest())
@@ -43,8 +42,8 @@ func (k *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared,
 	}
 }
 
-// ask has upstream judge a start. If it lies below what is here, the history that this
-// begins is kept for the reader.
+// resolveUpstream resolves start by subscribing upstream. If start precedes the ring, it parks the subscription for
+// reuse.
 func (k *shard) ask(ctx context.Context, start client.Start) (stream.Prepared, error) {
 	h, err := k.openHistory(ctx, start)
 	if err != nil {
@@ -68,7 +67,7 @@ func (k *shard) park(h *held) {
 	k.parked = append(k.parked, h)
 }
 
-// unpark gives the history that was begun for a reader at an offset; nil: there is none.
+// unpark removes and returns a parked subscription at offset, or nil if there is none.
 func (k *shard) unpark(offset uint64) *held {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -81,7 +80,7 @@ func (k *shard) unpark(offset uint64) *held {
 	return nil
 }
 
-// dropParked closes histories that nobody has come for.
+// dropParked closes the subscriptions that were parked no later than before.
 func (k *shard) dropParked(before time.Time) {
 	var late []*held
 	k.mu.Lock()
@@ -98,7 +97,7 @@ func (k *shard) dropParked(before time.Time) {
 	}
 }
 
-// openHistory begins an upstream subscription for one reader, when it is his turn.
+// openHistory waits for a history slot and opens an upstream subscription for one subscriber.
 func (k *shard) openHistory(ctx context.Context, start client.Start) (*held, error) {
 	r, tenant := k.stream.relay, k.stream.Name.Tenant
 	if err := r.slots.wait(ctx, tenant); err != nil {
@@ -111,7 +110,7 @@ func (k *shard) openHistory(ctx context.Context, start client.Start) (*held, err
 	}
 	r.cfg.Metrics.Relay.History.Inc()
 	slot := r.slots.begin(tenant, func() {
-		_ = sub.Close() // it only says that it is closed
+		_ = sub.Close() // the subscription is discarded either way
 		r.cfg.Metrics.Relay.History.Dec()
 	})
 	return &held{slots: r.slots, slot: slot, sub: sub, next: sub.StartOffset()}, nil

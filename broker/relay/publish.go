@@ -15,7 +15,7 @@ func (k *shard) Publish(p *stream.Publish) {
 	k.mirror.Publish(p)
 }
 
-// Propose implements stream.Proposer: the batch goes upstream as it is.
+// Propose implements stream.Proposer. It forwards the batch upstream unchanged.
 func (k *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 	k.inFlight.Add(1)
 	k.forwarder.Send(&client.Forward{
@@ -52,7 +52,7 @@ func isRefused(err error) bool {
 	return ok
 }
 
-// published is what upstream said of a publish, as a publisher here is told.
+// publishError converts upstream's error for a publish into the error for the local publisher.
 func published(err error) error {
 	if e, ok := errors.AsType[*client.RefusedError](err); ok {
 		return &stream.RefusedError{Reason: stream.Refusal(e.Reason), Expected: e.Expected}

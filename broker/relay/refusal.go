@@ -9,17 +9,16 @@ import (
 	"felix.dev/felix/client"
 )
 
-// ReasonUpstream is the Reason of a refusal because upstream cannot be reached.
+// ReasonUpstream is the Reason of an error that is caused by an unreachable upstream.
 const ReasonUpstream = "upstream_unavailable"
 
-// reasonForbidden is that of one because the relay itself may not.
+// reasonForbidden is the Reason of an error that is caused by the relay's own lack of upstream permissions.
 const reasonForbidden = "upstream_forbidden"
 
-// errHistoryFull is a reader of history whose turn did not come.
+// errHistoryFull reports that a wait for a history slot was cancelled or timed out.
 var errHistoryFull = errors.New("relay: all history slots are in use")
 
-// refusal is what clients are told of an error of upstream: what it said itself, if it
-// did. Of type *stream.CursorError or *stream.Error.
+// clientError converts an upstream error into a *stream.CursorError, *stream.TrimmedError or *stream.Error.
 func refusal(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok {
 		cursor := &stream.CursorError{Reason: stream.CursorReason(c.Reason), Requested: c.Requested, Available: c.Available}
@@ -46,17 +45,16 @@ func asError(err error) *stream.Error {
 		return unreachable(err)
 	}
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
-	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // the relay may not, whatever the client may
+	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // this concerns the relay's credentials, not the client's
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, reasonForbidden, time.Second
 		out.Message = "upstream denied the relay access to the stream; the relay's own ServiceAccount or token needs the publish or subscribe permission on it"
 	}
-	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // a broker of upstream, not this one
+	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // this concerns an upstream broker, not the relay
 		out.Code, out.Retry, out.Reason = wire.CodeShardUnavailable, wire.RetryNow, stream.ReasonMoving
 	}
 	return out
 }
 
-// unreachable is a refusal because upstream does not answer.
 func unreachable(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonUpstream,
@@ -64,7 +62,6 @@ func unreachable(err error) *stream.Error {
 	}
 }
 
-// closing is a refusal because the relay is shutting down.
 func closing() *stream.Error {
 	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the relay is shutting down"}
 }

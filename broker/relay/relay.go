@@ -11,38 +11,39 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// openWait bounds what a stream is waited for that is not open yet.
+// openTimeout limits the upstream requests that open or describe a stream.
 const openWait = 5 * time.Second
 
-// Relay serves streams of upstream. Its methods may be called from any goroutine.
+// Relay serves the streams of an upstream. Its methods are safe for concurrent use.
 type Relay struct {
 	cfg   Config
-	slots *historySlots // of readers of history
+	slots *historySlots
 
-	life  context.Context // ends with Close
+	life  context.Context // cancelled by Close
 	end   context.CancelFunc
 	tasks sync.WaitGroup
 
+	// mu guards the fields in this group.
 	mu        sync.Mutex
-	closed    bool                     // guarded by mu: nothing is opened any more
-	upstreams map[string]*upstream     // guarded by mu; by tenant
-	streams   map[stream.Name]*opening // guarded by mu
-	tenants   map[string]int           // guarded by mu; open streams and forwarded requests by tenant
-	known     map[stream.Name]*lookup  // guarded by mu; of open streams and others
-	asking    int                      // guarded by mu; questions under way
-	askingOf  map[string]int           // guarded by mu; the same by tenant
+	closed    bool                 // no more streams or clients are opened
+	upstreams map[string]*upstream // by tenant
+	streams   map[stream.Name]*opening
+	tenants   map[string]int          // open streams and forwarded requests by tenant
+	known     map[stream.Name]*lookup // cached and in-flight lookups
+	asking    int
+	askingOf  map[string]int // lookups in flight by tenant
 
-	askingAgain atomic.Bool // upstream is being asked for what is open
+	askingAgain atomic.Bool // refreshStreams is running
 }
 
-// opening is a stream that somebody asked for: on its way, or open.
+// streamEntry is a stream that is being opened or is open.
 type opening struct {
 	done   chan struct{}
-	stream *Stream // what follows is set before done is closed
-	err    error   // why there is no stream
+	stream *Stream // stream or err is set before done is closed
+	err    error
 }
 
-// New makes a relay. It asks nobody anything before a stream is opened.
+// New returns a relay. It does not contact upstream until a request needs it.
 func New(cfg Config) (*Relay, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -60,8 +61,7 @@ func New(cfg Config) (*Relay, error) {
 	return r, nil
 }
 
-// Open gives a stream, and asks upstream for it if it is not open. It waits a few
-// seconds at most; an error is a *stream.Error.
+// Open returns a stream, and opens it if necessary. It waits for a few seconds at most. An error is a *stream.Error.
 func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 	r.mu.Lock()
 	o := r.streams[name]
@@ -91,7 +91,7 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 	}
 }
 
-// open asks upstream. What it refuses takes no stream's place.
+// open completes o. A stream that fails to open is removed, so that it does not count toward MaxStreams.
 func (r *Relay) open(name stream.Name, o *opening) {
 	ctx, cancel := context.WithTimeout(r.life, openWait)
 	defer cancel()
@@ -112,7 +112,7 @@ func (r *Relay) open(name stream.Name, o *opening) {
 	r.cfg.Metrics.Relay.Streams.Inc()
 }
 
-// drop takes a stream out of the list. The caller holds mu.
+// removeLocked removes a stream's entry. The caller holds mu.
 func (r *Relay) drop(name stream.Name) {
 	delete(r.streams, name)
 	if r.tenants[name.Tenant]--; r.tenants[name.Tenant] == 0 {
@@ -120,7 +120,7 @@ func (r *Relay) drop(name stream.Name) {
 	}
 }
 
-// forget takes a stream out of the list, so that it is asked for anew.
+// remove removes the entry and the cached lookup of s, so that the next Open contacts upstream.
 func (r *Relay) forget(s *Stream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,7 +130,7 @@ func (r *Relay) forget(s *Stream) {
 	}
 }
 
-// opened is a stream that is open; nil: it is not.
+// findOpen returns the named stream, or nil if it is not open.
 func (r *Relay) opened(name stream.Name) *Stream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,7 +146,7 @@ func (r *Relay) opened(name stream.Name) *Stream {
 	}
 }
 
-// begin runs a task of the relay's own, unless that is over.
+// spawn runs task in a goroutine that Close waits for. It returns false if the relay is closed.
 func (r *Relay) begin(task func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -157,7 +157,6 @@ func (r *Relay) begin(task func()) bool {
 	return !over
 }
 
-// all are the streams that are open.
 func (r *Relay) all() []*Stream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,8 +173,8 @@ func (r *Relay) all() []*Stream {
 	return out
 }
 
-// Drain ends the readers of all streams: with the places that they may go on at, if some
-// are known. Nothing is opened any more.
+// Drain stops opening streams and ends all subscriptions. If to is not empty, it redirects the subscribers to those
+// brokers.
 func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 	r.mu.Lock()
 	r.closed = true
@@ -185,13 +184,12 @@ func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 			if len(to) > 0 {
 				k.mirror.Spread(stream.EndMoved, to)
 			}
-			_ = k.mirror.Close(ctx, stream.EndShutdown) // nothing is unconfirmed in a mirror's queue
+			_ = k.mirror.Close(ctx, stream.EndShutdown) // a mirror has no unconfirmed appends to report
 		}
 	}
 }
 
-// Close gives everything back and waits for the relay's goroutines. Publishes without an
-// answer get one.
+// Close releases all resources, completes the publishes in flight and waits for the relay's goroutines.
 func (r *Relay) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -201,7 +199,7 @@ func (r *Relay) Close() {
 	r.mu.Unlock()
 	for _, s := range r.all() {
 		for _, k := range s.shards() {
-			_ = k.mirror.CloseLog() // a history has nothing to close
+			_ = k.mirror.CloseLog() // shard.Close cannot fail
 		}
 	}
 	for _, u := range upstreams {
@@ -210,8 +208,7 @@ func (r *Relay) Close() {
 	r.tasks.Wait()
 }
 
-// Trouble says for which tenants upstream cannot be reached, and why, as far as somebody
-// has asked for them.
+// Trouble returns the connection error of each tenant whose upstream client cannot reach upstream.
 func (r *Relay) Trouble() map[string]error {
 	out := map[string]error{}
 	r.mu.Lock()

@@ -6,8 +6,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// trimRings takes from the largest rings what all hold together beyond their bound.
-// Their readers read on upstream.
+// trimRings shrinks the largest rings until the total is within Config.RingBytes. Evicted records are read as history.
 func (r *Relay) trimRings() {
 	var mirrors []*stream.Shard
 	var sizes []int64
@@ -29,8 +28,7 @@ func (r *Relay) trimRings() {
 	}
 }
 
-// level is the largest size that all may have who have more, so that they have total
-// together.
+// fairShare returns the largest cap on sizes that keeps their sum within total.
 func level(sizes []int64, total int64) int64 {
 	sorted := slices.Sorted(slices.Values(sizes))
 	for i, n := range sorted {

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// confirmedFor is how long an offset counts as retained after upstream accepted it.
+// confirmationTTL is how long an offset counts as retained after upstream accepted it.
 const confirmedFor = 5 * time.Second
 
 // maxAge returns the stream's age limit, or 0.

@@ -9,8 +9,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// shard is one shard of a stream: a place for the server, and to its mirror both the
-// proposer and the history.
+// shard is one relayed shard. It is a stream.Place for the server, and the Proposer and History of its mirror.
 type shard struct {
 	stream    *Stream
 	index     uint32
@@ -20,21 +19,21 @@ type shard struct {
 	opened   time.Time
 	used     atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after opened
 	inFlight atomic.Int64  // publishes that upstream has not acknowledged
-	jumped   atomic.Uint64 // offsets that the mirror has passed over
-	live     atomic.Uint64 // the readable end upstream, as far as is known
+	jumped   atomic.Uint64 // offsets that the mirror passed without receiving them
+	live     atomic.Uint64 // the highest committed mark that upstream has reported
 
 	oldest    atomic.Uint64 // upstream's oldest offset, as of the last check
 	liveFrom  atomic.Uint64 // earlier records were published before the feed subscribed
 	confirmed atomic.Pointer[confirmation]
 
-	backfill struct { // the feeding goroutine's
-		to   uint64 // where the readable end was when the feed began
-		left int64  // what may still be fetched below that
+	backfill struct { // owned by the feed's goroutine
+		to   uint64 // upstream's committed mark when the feed started
+		left int64  // bytes that may still be fetched below to
 	}
 
 	mu      sync.Mutex
-	feeding *feeding // guarded by mu; nil: nobody reads
-	parked  []*held  // guarded by mu; histories for readers that are about to begin
+	feeding *feeding // guarded by mu; nil if no feed is running
+	parked  []*held  // guarded by mu; opened by Prepare and not yet used
 
 	checking  bool          // guarded by mu; checkOldest is running
 	nextCheck chan struct{} // guarded by mu; closed after the next check of oldest, or nil if no subscriber waits for one
@@ -47,7 +46,7 @@ var (
 	_ stream.History  = (*shard)(nil)
 )
 
-// Here implements stream.Place: a relay serves whatever it has opened.
+// Here implements stream.Place. The shard is local until its stream is retired.
 func (k *shard) Here() (*stream.Shard, *stream.Elsewhere) {
 	if k.stream.Retired() {
 		return nil, &stream.Elsewhere{Reason: stream.ReasonMoving}
@@ -58,18 +57,18 @@ func (k *shard) Here() (*stream.Shard, *stream.Elsewhere) {
 // Generation implements stream.Place.
 func (k *shard) Generation() uint64 { return 0 }
 
-// use notes that the shard is not idle.
+// touch resets the shard's idle time.
 func (k *shard) use() { k.used.Store(int64(time.Since(k.opened))) }
 
-// idle says whether nobody has used the shard for a while.
+// idle reports whether the shard has no subscriptions or publishes and has been unused for longer than within.
 func (k *shard) idle(now time.Time, within time.Duration) bool {
 	return k.mirror.Info().Subscriptions == 0 && k.inFlight.Load() == 0 && now.Sub(k.opened)-time.Duration(k.used.Load()) > within
 }
 
-// knownEnd is the readable end upstream as far as is known.
+// knownMark returns upstream's committed mark as far as the relay knows it.
 func (k *shard) knownEnd() uint64 { return max(k.live.Load(), k.mirror.Mark()) }
 
-// learnEnd notes that upstream has records up to there.
+// observeMark records a committed mark that upstream reported.
 func (k *shard) learnEnd(end uint64) {
 	for {
 		old := k.live.Load()

@@ -13,23 +13,23 @@ import (
 )
 
 const (
-	// readersWait is how long the readers of a stream that is over may take to come to its end.
+	// drainTimeout limits how long a retired stream waits for its subscribers to finish.
 	readersWait = 30 * time.Second
 	readersPoll = 20 * time.Millisecond
 )
 
-// Stream is a stream of upstream that is open here.
+// Stream is an upstream stream that is open on the relay.
 type Stream struct {
 	Name    stream.Name
 	Routing wire.Routing
 
 	relay   *Relay
-	details atomic.Pointer[wire.StreamDetails] // nil: upstream is too old to say
-	asked   time.Time                          // when upstream was last asked for it; the keeper's
+	details atomic.Pointer[wire.StreamDetails] // nil if upstream's version does not send details
+	asked   time.Time                          // time of the last periodic refresh; owned by Relay.maintain
 	once    iolock.Once
-	retired chan struct{} // closed when it is not served any more
+	retired chan struct{} // closed when the relay stops serving the stream
 
-	opened    atomic.Pointer[[]*shard]  // replaced under growing
+	opened    atomic.Pointer[[]*shard]  // replaced under growMu
 	growing   iolock.Mutex              // also held to close retired, so that a retired stream gains no shards
 	grown     atomic.Pointer[time.Time] // when shards were last added; nil if never
 	refreshed atomic.Pointer[refresh]
@@ -37,7 +37,7 @@ type Stream struct {
 	incarnation atomic.Pointer[string] // set by the first Relay.Mirror
 }
 
-// Places are those of its shards, in order.
+// Places returns the handles of the stream's shards in order.
 func (s *Stream) Places() []stream.Place {
 	shards := s.shards()
 	out := make([]stream.Place, len(shards))
@@ -47,7 +47,7 @@ func (s *Stream) Places() []stream.Place {
 	return out
 }
 
-// Mirrors are its shards as they are read here, in order.
+// Mirrors returns the mirrors of the stream's shards in order.
 func (s *Stream) Mirrors() []*stream.Shard {
 	shards := s.shards()
 	out := make([]*stream.Shard, len(shards))
@@ -57,10 +57,10 @@ func (s *Stream) Mirrors() []*stream.Shard {
 	return out
 }
 
-// Hidden counts the offsets of a shard that were passed over, not received.
+// Hidden returns the number of offsets that a shard's mirror passed without receiving them.
 func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].jumped.Load() }
 
-// ask finds a stream upstream and makes what is served of it.
+// newStream looks up a stream upstream and opens its shards.
 func (r *Relay) ask(ctx context.Context, name stream.Name) (*Stream, error) {
 	d, err := r.look(ctx, name, openAge, nil)
 	if err != nil {
@@ -78,9 +78,8 @@ func (r *Relay) ask(ctx context.Context, name stream.Name) (*Stream, error) {
 	return s, nil
 }
 
-// queueOf bounds how far readers may lag behind: what the stream has set counts here as
-// it does upstream. That readers hold publishers up is upstream's to say alone: it is
-// there that publishers wait.
+// queueOf applies upstream's lag limits and its Block or CatchUp policy to the relay's own settings. Block must come
+// from upstream, because publishers wait there.
 func queueOf(own stream.Queue, d *wire.StreamDetails) stream.Queue {
 	if d == nil {
 		return own
@@ -92,17 +91,17 @@ func queueOf(own stream.Queue, d *wire.StreamDetails) stream.Queue {
 	return own
 }
 
-// discard gives up a stream that nobody has used.
+// discard closes the stream's shards without waiting for subscribers.
 func (s *Stream) discard() { discardShards(s.shards()) }
 
 func discardShards(shards []*shard) {
 	for _, k := range shards {
-		_ = k.mirror.CloseLog() // a history has nothing to close
+		_ = k.mirror.CloseLog() // shard.Close cannot fail
 		k.forwarder.Close()
 	}
 }
 
-// retire ends a stream here: whoever asks for it next asks upstream.
+// retire stops serving the stream and ends its subscriptions with reason. The next request reopens it from upstream.
 func (s *Stream) retire(reason stream.EndReason, why string) {
 	s.once.Do(func() {
 		r := s.relay
@@ -119,13 +118,13 @@ func (s *Stream) retire(reason stream.EndReason, why string) {
 	})
 }
 
-// close ends the shards of a stream and waits for their readers.
+// close closes the stream's shards and waits for their subscribers.
 func (s *Stream) close(reason stream.EndReason) {
 	ctx, cancel := context.WithTimeout(s.relay.life, readersWait)
 	defer cancel()
 	for _, k := range s.shards() {
 		k.stopFeeding()
-		_ = k.mirror.Close(ctx, reason) // nothing is unconfirmed in a mirror's queue
+		_ = k.mirror.Close(ctx, reason) // a mirror has no unconfirmed appends to report
 	}
 	tick := time.NewTicker(readersPoll)
 	defer tick.Stop()
@@ -136,12 +135,12 @@ func (s *Stream) close(reason stream.EndReason) {
 			case <-ctx.Done():
 			}
 		}
-		_ = k.mirror.CloseLog() // a history has nothing to close
+		_ = k.mirror.CloseLog() // shard.Close cannot fail
 		k.forwarder.Close()
 	}
 }
 
-// Retired says that it is not served any more.
+// Retired reports whether the relay has stopped serving the stream.
 func (s *Stream) Retired() bool {
 	select {
 	case <-s.retired:

@@ -11,22 +11,21 @@ import (
 	"felix.dev/felix/client"
 )
 
-// dialAgain is how long an attempt to reach upstream that failed answers for others.
+// redialDelay is how long the error of a failed dial is returned without another attempt.
 const dialAgain = 500 * time.Millisecond
 
-// upstream is the way there for one tenant. What is in it belongs to whoever has the
-// turn.
+// upstream is one tenant's client of the upstream. sem guards client and the fields after it.
 type upstream struct {
 	tenant string
-	turn   chan struct{} // cap 1
-	used   time.Time     // when somebody last wanted it; guarded by Relay.mu
+	turn   chan struct{} // capacity 1; a lock whose wait can be cancelled
+	used   time.Time     // guarded by Relay.mu
 	c      *client.Client
 	failed time.Time
 	err    error
 	closed bool
 }
 
-// client is upstream for a tenant, connected.
+// client returns the tenant's upstream client, and dials if necessary.
 func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, error) {
 	u := r.upstream(tenant)
 	if u == nil {
@@ -64,10 +63,10 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	return u.c, nil
 }
 
-// errNoConnection is a client that has lost its brokers, and looks for them.
+// errNoConnection reports that a client has lost all its connections and is reconnecting.
 var errNoConnection = errors.New("relay: no connection to upstream")
 
-// trouble says why upstream cannot be used; nil: it can, or somebody is finding out.
+// connectionError returns the reason why upstream is unusable, or nil if it is usable or a dial is in progress.
 func (u *upstream) trouble() error {
 	select {
 	case u.turn <- struct{}{}:
@@ -81,24 +80,24 @@ func (u *upstream) trouble() error {
 	return u.err
 }
 
-// close ends the client.
 func (u *upstream) close() {
 	u.turn <- struct{}{}
 	defer func() { <-u.turn }()
 	u.closed = true
 	if u.c != nil {
-		_ = u.c.Close() // what it says is said to those who use it
+		_ = u.c.Close() // requests in flight receive their own errors
 	}
 }
 
-// maxStrangers bounds the tenants that have a client and no stream open: whoever comes
-// with a token may name tenants.
+// maxIdleClients limits the clients of tenants without an open stream, because any caller with a token can name
+// tenants.
 const maxStrangers = 64
 
-// errGivenUp is a client that was closed because others were in more need of one.
+// errClientEvicted reports that a tenant's client was closed while a request was waiting for it.
 var errGivenUp = errors.New("relay: the connection was abandoned")
 
-// upstream is the way there for a tenant; nil: the relay is closed.
+// upstream returns the tenant's entry, creating it if necessary. It returns nil if there is none and the relay is
+// closed.
 func (r *Relay) upstream(tenant string) *upstream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,8 +113,7 @@ func (r *Relay) upstream(tenant string) *upstream {
 	return u
 }
 
-// makeRoom gives a client up if as many tenants as may have one for nothing: that of who
-// has not been heard of for the longest time. The caller holds mu.
+// evictIdleClient closes the least recently used idle client if there are maxIdleClients of them. The caller holds mu.
 func (r *Relay) makeRoom() {
 	strangers := 0
 	var last *upstream
@@ -134,7 +132,7 @@ func (r *Relay) makeRoom() {
 	}
 }
 
-// dropUnused closes the clients of tenants that have been without streams for a while.
+// closeIdleClients closes the clients of tenants that have no open stream and have been unused for IdleTimeout.
 func (r *Relay) dropUnused(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,7 +144,7 @@ func (r *Relay) dropUnused(now time.Time) {
 	}
 }
 
-// upstreamName is a stream as its tenant's client names it.
+// upstreamName returns a stream's name without its tenant, which the client implies.
 func upstreamName(n stream.Name) client.Stream {
 	return client.Stream{Namespace: n.Namespace, Name: n.Stream}
 }
