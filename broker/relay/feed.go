@@ -17,18 +17,18 @@ import (
 
 // Backoff limits for resubscribing after the upstream client has given up its own retries.
 const (
-	firstAgain = 200 * time.Millisecond
-	lastAgain  = 5 * time.Second
+	minRetryDelay = 200 * time.Millisecond
+	maxRetryDelay = 5 * time.Second
 )
 
 // follow feeds the mirror from sub, and resubscribes after errors, until ctx ends or the stream is retired.
-func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
-	again := firstAgain
+func (sh *shard) follow(ctx context.Context, sub *client.Subscription) {
+	delay := minRetryDelay
 	for {
 		frames, err := sub.NextFrames(ctx)
 		if err == nil {
-			err = k.take(ctx, frames)
-			again = firstAgain
+			err = sh.feedFrames(ctx, frames)
+			delay = minRetryDelay
 		}
 		if err == nil {
 			continue
@@ -36,26 +36,26 @@ func (k *shard) follow(ctx context.Context, sub *client.Subscription) {
 		_ = sub.Close() // the subscription is discarded either way
 		if errors.Is(err, errBackfilled) {
 			var from uint64
-			if sub, from, err = k.subscribeFrom(ctx, k.backfill.to, math.MaxUint64); err == nil {
-				k.jump(from)
-				k.learnEnd(sub.LiveOffset())
+			if sub, from, err = sh.subscribeFrom(ctx, sh.backfill.to, math.MaxUint64); err == nil {
+				sh.jump(from)
+				sh.observeMark(sub.LiveOffset())
 				continue
 			}
 		}
 		for err != nil {
-			if ctx.Err() != nil || k.final(err) {
+			if ctx.Err() != nil || sh.retireIfFatal(err) {
 				return
 			}
-			k.stream.relay.cfg.Log.Warn("upstream subscription lost; retrying", slog.String("stream", k.stream.Name.String()),
-				slog.Int("shard", int(k.index)), slog.Uint64("position", k.mirror.Mark()), slog.Any("error", err))
-			if !sleep(ctx, again/2+rand.N(again/2)) { //nolint:gosec // retry jitter needs no secure source
+			sh.stream.relay.cfg.Log.Warn("upstream subscription lost; retrying", slog.String("stream", sh.stream.Name.String()),
+				slog.Int("shard", int(sh.index)), slog.Uint64("position", sh.mirror.Mark()), slog.Any("error", err))
+			if !sleep(ctx, delay/2+rand.N(delay/2)) { //nolint:gosec // retry jitter needs no secure source
 				return
 			}
-			again = min(2*again, lastAgain)
-			sub, err = k.subscribe(ctx, client.At(k.mirror.Mark()))
+			delay = min(2*delay, maxRetryDelay)
+			sub, err = sh.subscribe(ctx, client.At(sh.mirror.Mark()))
 		}
-		k.learnEnd(sub.LiveOffset())
-		k.liveFrom.Store(sub.LiveOffset())
+		sh.observeMark(sub.LiveOffset())
+		sh.liveFrom.Store(sub.LiveOffset())
 	}
 }
 
@@ -64,30 +64,30 @@ var errBackfilled = errors.New("relay: backfill is complete")
 
 // retireIfFatal reports whether err ends the feed permanently. Unless the client was closed, it then retires the
 // stream, so that subscribers resubscribe and upstream validates their offsets.
-func (k *shard) final(err error) bool {
+func (sh *shard) retireIfFatal(err error) bool {
 	refused, _ := errors.AsType[*client.Error](err)
 	switch {
 	case err == io.EOF: //nolint:errorlint // a wrapped EOF is a lost connection
-		k.stream.retire(stream.EndDeleted, "the stream was deleted upstream")
+		sh.stream.retire(stream.EndDeleted, "the stream was deleted upstream")
 	case errors.Is(err, client.ErrClosed):
-	case isCursor(err):
-		k.stream.retire(stream.EndShutdown, "the relay's offset is no longer available upstream: "+err.Error())
+	case isCursorError(err):
+		sh.stream.retire(stream.EndShutdown, "the relay's offset is no longer available upstream: "+err.Error())
 	case refused != nil && refused.Code == wire.CodeNotFound:
-		k.stream.retire(stream.EndShutdown, "the stream no longer exists upstream")
+		sh.stream.retire(stream.EndShutdown, "the stream no longer exists upstream")
 	default:
 		return false
 	}
 	return true
 }
 
-func isCursor(err error) bool {
+func isCursorError(err error) bool {
 	_, ok := errors.AsType[*client.CursorError](err)
 	return ok
 }
 
 // feedFrames passes frames to the mirror, with one call for each run of contiguous offsets.
-func (k *shard) take(ctx context.Context, frames []client.Frame) error {
-	m := &k.stream.relay.cfg.Metrics.Relay
+func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
+	m := &sh.stream.relay.cfg.Metrics.Relay
 	now := time.Now().UnixMicro()
 	var run []wire.Records
 	var base, next uint64
@@ -95,9 +95,9 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 		if len(run) == 0 {
 			return nil
 		}
-		err := k.mirror.AwaitRoom(ctx)
+		err := sh.mirror.AwaitRoom(ctx)
 		if err == nil {
-			err = k.mirror.Feed(base, now, run)
+			err = sh.mirror.Feed(base, now, run)
 		}
 		run = nil
 		return err
@@ -106,8 +106,8 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 		f := &frames[i]
 		m.Records.Add(float64(f.Records.Count))
 		m.Bytes.Add(float64(f.Records.PayloadBytes()))
-		if f.Base < k.backfill.to {
-			if k.backfill.left -= int64(f.Records.Size()); k.backfill.left < 0 {
+		if f.Base < sh.backfill.to {
+			if sh.backfill.left -= int64(f.Records.Size()); sh.backfill.left < 0 {
 				return errBackfilled
 			}
 		}
@@ -116,9 +116,9 @@ func (k *shard) take(ctx context.Context, frames []client.Frame) error {
 				return err
 			}
 			if f.Gap > 0 { // upstream dropped records; subscribers read them as history if they are retained
-				k.jump(f.Base)
+				sh.jump(f.Base)
 			} else if f.Skipped >= seglog.MinGap { // the gap of a restore must not count as records
-				k.jumped.Add(f.Skipped)
+				sh.jumped.Add(f.Skipped)
 			}
 			base = f.Base
 		}

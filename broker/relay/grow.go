@@ -13,7 +13,7 @@ import (
 
 // shards returns the stream's shards in order. The caller must not modify the slice.
 func (s *Stream) shards() []*shard {
-	if all := s.opened.Load(); all != nil {
+	if all := s.shardList.Load(); all != nil {
 		return *all
 	}
 	return nil
@@ -21,30 +21,30 @@ func (s *Stream) shards() []*shard {
 
 // openShards opens shards until the stream has count of them. On an error it adds none.
 func (s *Stream) openShards(c *client.Client, count uint32) error {
-	s.growing.Lock()
-	defer s.growing.Unlock()
+	s.growMu.Lock()
+	defer s.growMu.Unlock()
 	if s.Retired() {
 		return nil
 	}
-	have := s.shards()
+	existing := s.shards()
 	var added []*shard
-	for i := uint32(len(have)); i < count; i++ {
-		k := &shard{stream: s, index: i, opened: time.Now()}
+	for i := uint32(len(existing)); i < count; i++ {
+		sh := &shard{stream: s, index: i, openedAt: time.Now()}
 		var err error
-		if k.forwarder, err = c.NewForwarder(upstreamName(s.Name)); err == nil {
-			k.forwarder.OnShardsChanged(s.shardsChanged)
-			k.mirror, err = stream.OpenMirror(s.mirrorConfig(i), stream.Mirrored{Proposer: k, History: k, Paced: true})
+		if sh.forwarder, err = c.NewForwarder(upstreamName(s.Name)); err == nil {
+			sh.forwarder.OnShardsChanged(s.shardsChanged)
+			sh.mirror, err = stream.OpenMirror(s.mirrorConfig(i), stream.Mirrored{Proposer: sh, History: sh, Paced: true})
 		}
 		if err != nil {
 			discardShards(added)
 			return err
 		}
-		added = append(added, k)
+		added = append(added, sh)
 	}
-	if len(have) > 0 && len(added) > 0 {
-		s.grown.Store(new(time.Now()))
+	if len(existing) > 0 && len(added) > 0 {
+		s.grownAt.Store(new(time.Now()))
 	}
-	s.opened.Store(new(slices.Concat(have, added)))
+	s.shardList.Store(new(slices.Concat(existing, added)))
 	return nil
 }
 
@@ -54,7 +54,7 @@ const growthGrace = 10 * time.Second
 // predatesGrowth reports whether a description probably comes from an upstream broker that has not learned of the
 // added shards yet. A stream that was recreated with fewer shards is detected by the first refresh after growthGrace.
 func (s *Stream) predatesGrowth(count uint32, routing wire.Routing, now time.Time) bool {
-	grown := s.grown.Load()
+	grown := s.grownAt.Load()
 	return grown != nil && now.Sub(*grown) < growthGrace && routing == s.Routing && count > 0 && int(count) < len(s.shards())
 }
 
@@ -65,7 +65,7 @@ func (s *Stream) grow(count uint32) {
 		s.retire(stream.EndShutdown, "the shard count changed")
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.life, openWait)
+	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
 	defer cancel()
 	c, err := r.client(ctx, s.Name.Tenant)
 	if err == nil {
@@ -80,11 +80,11 @@ func (s *Stream) grow(count uint32) {
 
 // shardsChanged handles upstream's notice on a publish stream.
 func (s *Stream) shardsChanged(to client.Shards) {
-	switch have := uint32(len(s.shards())); {
-	case to.Routing != s.Routing || to.Count < have:
+	switch existing := uint32(len(s.shards())); {
+	case to.Routing != s.Routing || to.Count < existing:
 		s.refreshInBackground(0)
-	case to.Count > have:
-		s.relay.begin(func() { s.grow(to.Count) })
+	case to.Count > existing:
+		s.relay.spawn(func() { s.grow(to.Count) })
 	}
 }
 
@@ -97,7 +97,7 @@ type refresh struct {
 // refreshInBackground starts a Refresh, unless the last one is in progress or younger than maxAge. It returns the
 // latest one.
 func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
-	last := s.refreshed.Load()
+	last := s.lastRefresh.Load()
 	if last != nil {
 		select {
 		case <-last.done:
@@ -109,22 +109,22 @@ func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
 		}
 	}
 	next := &refresh{started: time.Now(), done: make(chan struct{})}
-	if s.refreshed.CompareAndSwap(last, next) {
-		s.relay.begin(func() {
+	if s.lastRefresh.CompareAndSwap(last, next) {
+		s.relay.spawn(func() {
 			defer close(next.done)
 			s.Refresh()
 		})
 	}
-	return s.refreshed.Load()
+	return s.lastRefresh.Load()
 }
 
 // maxRefreshWait limits how long a slow upstream delays the description of an open stream.
-const refreshWait = 250 * time.Millisecond
+const maxRefreshWait = 250 * time.Millisecond
 
 // awaitRefresh brings the stream up to date if upstream responds promptly.
 func (s *Stream) awaitRefresh(ctx context.Context) {
-	latest := s.refreshInBackground(openAge)
-	ctx, cancel := context.WithDeadline(ctx, latest.started.Add(refreshWait))
+	latest := s.refreshInBackground(descriptionTTL)
+	ctx, cancel := context.WithDeadline(ctx, latest.started.Add(maxRefreshWait))
 	defer cancel()
 	select {
 	case <-latest.done:
@@ -134,7 +134,7 @@ func (s *Stream) awaitRefresh(ctx context.Context) {
 
 // Refresh checks an open stream against upstream in the background.
 func (r *Relay) Refresh(name stream.Name) {
-	if s := r.opened(name); s != nil {
+	if s := r.findOpen(name); s != nil {
 		s.refreshInBackground(0)
 	}
 }

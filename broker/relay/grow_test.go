@@ -19,8 +19,8 @@ func TestLowerShardCountIsToleratedOnlyAfterGrowth(t *testing.T) {
 		"current":     {&now, 4, false},
 	} {
 		var s Stream
-		s.opened.Store(new(make([]*shard, 4)))
-		s.grown.Store(c.grown)
+		s.shardList.Store(new(make([]*shard, 4)))
+		s.grownAt.Store(c.grown)
 		if got := s.predatesGrowth(c.count, s.Routing, now); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}

@@ -14,62 +14,62 @@ import (
 )
 
 // largeFrameBytes is the largest frame that Read returns in excess of maxBytes. For a larger one it sets Page.Need.
-const askAbove = 256 << 10
+const largeFrameBytes = 256 << 10
 
 // historySub is an upstream subscription that reads history for one subscriber.
-type held struct {
-	slots  *historySlots
-	slot   *historySlot
-	sub    *client.Subscription
-	next   uint64 // offset at which the next page starts
-	frames []client.Frame
-	since  time.Time
+type historySub struct {
+	slots    *historySlots
+	slot     *historySlot
+	sub      *client.Subscription
+	next     uint64 // offset at which the next page starts
+	frames   []client.Frame
+	parkedAt time.Time
 }
 
-func (h *held) close() { h.slots.end(h.slot) }
+func (h *historySub) close() { h.slots.release(h.slot) }
 
 // Oldest implements stream.History. It returns 0, because upstream validates the start offset in Prepare.
-func (k *shard) Oldest() uint64 { return 0 }
+func (sh *shard) Oldest() uint64 { return 0 }
 
 // Close implements stream.History.
-func (k *shard) Close() error { return nil }
+func (sh *shard) Close() error { return nil }
 
 // Reader implements stream.History.
-func (k *shard) Reader(from uint64) stream.Reader {
-	return &reader{shard: k, next: from, ctx: k.stream.relay.life}
+func (sh *shard) Reader(from uint64) stream.Reader {
+	return &historyReader{shard: sh, next: from, ctx: sh.stream.relay.ctx}
 }
 
 // historyReader reads the records that precede the ring, for one subscriber.
-type reader struct {
-	shard *shard
-	ctx   context.Context // ends when the subscriber no longer needs the records
-	next  uint64
-	h     *held // nil while the reader has no upstream subscription
+type historyReader struct {
+	shard   *shard
+	ctx     context.Context // ends when the subscriber no longer needs the records
+	next    uint64
+	current *historySub // nil while the reader has no upstream subscription
 }
 
-var _ stream.Held = (*reader)(nil)
+var _ stream.Held = (*historyReader)(nil)
 
 // Bind implements stream.Held.
-func (r *reader) Bind(ctx context.Context) { r.ctx = ctx }
+func (r *historyReader) Bind(ctx context.Context) { r.ctx = ctx }
 
 // Release implements stream.Held.
-func (r *reader) Release() {
-	if r.h != nil {
-		r.h.close()
-		r.h = nil
+func (r *historyReader) Release() {
+	if r.current != nil {
+		r.current.close()
+		r.current = nil
 	}
 }
 
 // Seek implements stream.Reader.
-func (r *reader) Seek(offset uint64) { r.next = offset }
+func (r *historyReader) Seek(offset uint64) { r.next = offset }
 
 // Read implements stream.Reader. It waits for upstream.
-func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
+func (r *historyReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	if err := r.open(); err != nil {
-		return seglog.Page{}, r.failed(err)
+		return seglog.Page{}, r.readError(err)
 	}
-	h := r.h
-	defer h.slots.rest(h.slot)
+	h := r.current
+	defer h.slots.markIdle(h.slot)
 	if len(h.frames) == 0 {
 		frames, err := h.sub.NextFrames(r.ctx)
 		if err == io.EOF { //nolint:errorlint // the stream was deleted; a wrapped EOF is a lost connection
@@ -78,32 +78,32 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 		}
 		if err != nil {
 			r.Release()
-			return seglog.Page{}, r.failed(err)
+			return seglog.Page{}, r.readError(err)
 		}
 		h.frames = frames
 	}
-	return h.page(limit, maxBytes, buf)
+	return h.nextPage(limit, maxBytes, buf)
 }
 
 // open ensures that the reader has an upstream subscription at its offset.
-func (r *reader) open() error {
-	if r.h != nil && r.h.next != r.next {
+func (r *historyReader) open() error {
+	if r.current != nil && r.current.next != r.next {
 		r.Release()
 	}
-	if r.h == nil {
-		r.h = r.shard.unpark(r.next)
+	if r.current == nil {
+		r.current = r.shard.unpark(r.next)
 	}
-	if r.h != nil && r.h.slots.read(r.h.slot) {
+	if r.current != nil && r.current.slots.markBusy(r.current.slot) {
 		return nil
 	}
 	var err error
-	r.h, err = r.shard.openHistory(r.ctx, client.At(r.next))
+	r.current, err = r.shard.openHistory(r.ctx, client.At(r.next))
 	return err
 }
 
 // readError converts an upstream error into a TooOldError or seglog.ErrClosed, never into corruption. After ErrClosed
 // the subscriber resubscribes and receives the actual cause.
-func (r *reader) failed(err error) error {
+func (r *historyReader) readError(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok && c.Reason == wire.CursorTooOld {
 		return &seglog.TooOldError{Requested: c.Requested, Oldest: c.Available}
 	}
@@ -111,15 +111,15 @@ func (r *reader) failed(err error) error {
 }
 
 // errHistoryGap reports that upstream dropped records from a history read. The subscriber must resubscribe.
-var errHole = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)
+var errHistoryGap = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)
 
 // nextPage moves the received frames below limit into a page.
-func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
+func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	out := seglog.Page{Frames: buf[:0], Next: h.next}
 	for len(h.frames) > 0 {
 		f := &h.frames[0]
 		if f.Gap > 0 {
-			return seglog.Page{}, errHole
+			return seglog.Page{}, errHistoryGap
 		}
 		if f.Base >= limit {
 			if out.Records == 0 {
@@ -134,7 +134,7 @@ func (h *held) page(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
 		}
 		size := wire.OffsetFrameOverhead + records.Size()
 		if out.Records == 0 {
-			if size > max(maxBytes, askAbove) {
+			if size > max(maxBytes, largeFrameBytes) {
 				h.next = f.Base
 				return seglog.Page{Next: f.Base, Need: size}, nil
 			}

@@ -50,7 +50,7 @@ func shownPage(t *testing.T, p seglog.Page) []string {
 // A history ends at the mark, also within a frame and before it, and what lies in front
 // of a frame is hidden.
 func TestPagesEndAtTheLimit(t *testing.T) {
-	h := &held{next: 10, frames: []client.Frame{frame(10, 5), frame(15, 5), frame(22, 8)}}
+	h := &historySub{next: 10, frames: []client.Frame{frame(10, 5), frame(15, 5), frame(22, 8)}}
 	for _, step := range []struct {
 		limit uint64
 		max   int
@@ -63,7 +63,7 @@ func TestPagesEndAtTheLimit(t *testing.T) {
 		{limit: 22, max: 1 << 20, want: []string{"next 22"}},
 		{limit: 40, max: 1 << 20, want: []string{"22+8", "next 30"}},
 	} {
-		p, err := h.page(step.limit, step.max, nil)
+		p, err := h.nextPage(step.limit, step.max, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -78,17 +78,17 @@ func TestPagesEndAtTheLimit(t *testing.T) {
 
 // A large frame is asked for first; a hole is not passed over.
 func TestPageAsksForMemory(t *testing.T) {
-	large := client.Frame{Base: 3, Records: wire.RecordsOf(make([]byte, askAbove))}
-	h := &held{next: 3, frames: []client.Frame{large}}
-	p, err := h.page(10, 1000, nil)
-	if err != nil || p.Need <= askAbove || len(p.Frames) > 0 || p.Next != 3 {
+	large := client.Frame{Base: 3, Records: wire.RecordsOf(make([]byte, largeFrameBytes))}
+	h := &historySub{next: 3, frames: []client.Frame{large}}
+	p, err := h.nextPage(10, 1000, nil)
+	if err != nil || p.Need <= largeFrameBytes || len(p.Frames) > 0 || p.Next != 3 {
 		t.Fatalf("need %d, next %d, %v", p.Need, p.Next, err)
 	}
-	if p, err = h.page(10, p.Need, nil); err != nil || p.Records != 1 || p.Next != 4 {
+	if p, err = h.nextPage(10, p.Need, nil); err != nil || p.Records != 1 || p.Next != 4 {
 		t.Errorf("%d records, next %d, %v", p.Records, p.Next, err)
 	}
-	h = &held{next: 3, frames: []client.Frame{{Base: 5, Records: wire.RecordsOf(nil), Gap: 2}}}
-	if _, err := h.page(10, 1000, nil); !errors.Is(err, errHole) {
+	h = &historySub{next: 3, frames: []client.Frame{{Base: 5, Records: wire.RecordsOf(nil), Gap: 2}}}
+	if _, err := h.nextPage(10, 1000, nil); !errors.Is(err, errHistoryGap) {
 		t.Errorf("a hole: %v", err)
 	}
 }
@@ -96,17 +96,17 @@ func TestPageAsksForMemory(t *testing.T) {
 // A reader of history hears that his position is gone; of all else that happens upstream,
 // that he is to come again, and nobody is told of a log that cannot be read.
 func TestWhatReadersOfHistoryAreTold(t *testing.T) {
-	var r reader
-	old, ok := errors.AsType[*seglog.TooOldError](r.failed(&client.CursorError{Reason: wire.CursorTooOld, Requested: 3, Available: 8}))
+	var r historyReader
+	old, ok := errors.AsType[*seglog.TooOldError](r.readError(&client.CursorError{Reason: wire.CursorTooOld, Requested: 3, Available: 8}))
 	if !ok || old.Requested != 3 || old.Oldest != 8 {
 		t.Errorf("a position that is gone: %+v", old)
 	}
 	for _, err := range []error{&client.LostError{Err: io.EOF}, &client.CursorError{Reason: "in_future"}, errHistoryFull} {
-		if got := r.failed(err); !errors.Is(got, seglog.ErrClosed) || !errors.Is(got, err) {
+		if got := r.readError(err); !errors.Is(got, seglog.ErrClosed) || !errors.Is(got, err) {
 			t.Errorf("%v: %v", err, got)
 		}
 	}
-	if !errors.Is(errHole, seglog.ErrClosed) {
-		t.Errorf("a hole: %v", errHole)
+	if !errors.Is(errHistoryGap, seglog.ErrClosed) {
+		t.Errorf("a hole: %v", errHistoryGap)
 	}
 }

@@ -14,169 +14,169 @@ const (
 	// slotMaxTime is how long a subscriber may use a slot while others wait.
 	slotMaxTime = 5 * time.Second
 	// preemptInterval is how often a waiter checks for an idle slot to preempt.
-	overtakeEvery = 250 * time.Millisecond
+	preemptInterval = 250 * time.Millisecond
 )
 
 // historySlots limits concurrent history reads. A free slot is granted to the tenant that has the fewest, in arrival
 // order. A subscriber that stops reading loses its slot and must queue again, so that it cannot block the others.
 type historySlots struct {
 	// mu guards all fields.
-	mu    sync.Mutex
-	free  int
-	queue []waiting // in arrival order
-	held  map[*historySlot]struct{}
-	of    map[string]int // slots by tenant, including those granted but not yet activated
+	mu        sync.Mutex
+	free      int
+	waiters   []slotWaiter // in arrival order
+	active    map[*historySlot]struct{}
+	perTenant map[string]int // slots by tenant, including those granted but not yet activated
 }
 
 // slotWaiter is a queued request for a slot.
-type waiting struct {
-	tenant string
-	slot   chan struct{} // capacity 1
+type slotWaiter struct {
+	tenant  string
+	granted chan struct{} // capacity 1
 }
 
 // historySlot is an acquired slot.
 type historySlot struct {
-	tenant string
-	stop   func()    // closes the upstream subscription
-	began  time.Time // historySlots.mu guards this and the following fields
-	rests  time.Time // zero during a read
-	over   bool
+	tenant    string
+	stop      func()    // closes the upstream subscription
+	startedAt time.Time // historySlots.mu guards this and the following fields
+	idleSince time.Time // zero during a read
+	released  bool
 }
 
 func newHistorySlots(n int) *historySlots {
-	return &historySlots{free: n, held: make(map[*historySlot]struct{}), of: make(map[string]int)}
+	return &historySlots{free: n, active: make(map[*historySlot]struct{}), perTenant: make(map[string]int)}
 }
 
 // acquire waits for a slot. After success the caller must call activate or releaseUnused.
-func (t *historySlots) wait(ctx context.Context, tenant string) error {
-	mine := make(chan struct{}, 1)
-	t.mu.Lock()
-	t.queue = append(t.queue, waiting{tenant, mine})
-	t.grant()
-	t.mu.Unlock()
-	tick := time.NewTicker(overtakeEvery)
+func (hs *historySlots) acquire(ctx context.Context, tenant string) error {
+	slot := make(chan struct{}, 1)
+	hs.mu.Lock()
+	hs.waiters = append(hs.waiters, slotWaiter{tenant, slot})
+	hs.grant()
+	hs.mu.Unlock()
+	tick := time.NewTicker(preemptInterval)
 	defer tick.Stop()
 	for {
-		t.overtake(time.Now())
+		hs.preemptIdle(time.Now())
 		select {
-		case <-mine:
+		case <-slot:
 			return nil
 		case <-tick.C:
 		case <-ctx.Done():
-			t.giveUp(tenant, mine)
+			hs.cancelWait(tenant, slot)
 			return errors.Join(errHistoryFull, context.Cause(ctx))
 		}
 	}
 }
 
 // cancelWait removes a waiter, or frees its slot if one was granted concurrently.
-func (t *historySlots) giveUp(tenant string, mine chan struct{}) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if i := slices.IndexFunc(t.queue, func(w waiting) bool { return w.slot == mine }); i >= 0 {
-		t.queue = slices.Delete(t.queue, i, i+1)
+func (hs *historySlots) cancelWait(tenant string, slot chan struct{}) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	if i := slices.IndexFunc(hs.waiters, func(w slotWaiter) bool { return w.granted == slot }); i >= 0 {
+		hs.waiters = slices.Delete(hs.waiters, i, i+1)
 		return
 	}
-	t.back(tenant)
+	hs.freeLocked(tenant)
 }
 
 // grant assigns the free slots to waiters. The caller holds mu.
-func (t *historySlots) grant() {
-	for t.free > 0 && len(t.queue) > 0 {
+func (hs *historySlots) grant() {
+	for hs.free > 0 && len(hs.waiters) > 0 {
 		next := 0
-		for i, w := range t.queue {
-			if t.of[w.tenant] < t.of[t.queue[next].tenant] {
+		for i, w := range hs.waiters {
+			if hs.perTenant[w.tenant] < hs.perTenant[hs.waiters[next].tenant] {
 				next = i
 			}
 		}
-		t.free--
-		t.of[t.queue[next].tenant]++
-		t.queue[next].slot <- struct{}{}
-		t.queue = slices.Delete(t.queue, next, next+1)
+		hs.free--
+		hs.perTenant[hs.waiters[next].tenant]++
+		hs.waiters[next].granted <- struct{}{}
+		hs.waiters = slices.Delete(hs.waiters, next, next+1)
 	}
 }
 
 // freeLocked frees one of a tenant's slots. The caller holds mu.
-func (t *historySlots) back(tenant string) {
-	if t.of[tenant]--; t.of[tenant] == 0 {
-		delete(t.of, tenant)
+func (hs *historySlots) freeLocked(tenant string) {
+	if hs.perTenant[tenant]--; hs.perTenant[tenant] == 0 {
+		delete(hs.perTenant, tenant)
 	}
-	t.free++
-	t.grant()
+	hs.free++
+	hs.grant()
 }
 
 // releaseUnused frees a slot that was acquired but not activated.
-func (t *historySlots) pass(tenant string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.back(tenant)
+func (hs *historySlots) releaseUnused(tenant string) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	hs.freeLocked(tenant)
 }
 
 // activate starts the use of an acquired slot. stop is called when the slot is released or preempted.
-func (t *historySlots) begin(tenant string, stop func()) *historySlot {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	mine := &historySlot{tenant: tenant, stop: stop, began: time.Now()}
-	t.held[mine] = struct{}{}
-	return mine
+func (hs *historySlots) activate(tenant string, stop func()) *historySlot {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	slot := &historySlot{tenant: tenant, stop: stop, startedAt: time.Now()}
+	hs.active[slot] = struct{}{}
+	return slot
 }
 
 // markBusy records the start of a read, and reports whether the caller still has the slot.
-func (t *historySlots) read(mine *historySlot) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	mine.rests = time.Time{}
-	return !mine.over
+func (hs *historySlots) markBusy(slot *historySlot) bool {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	slot.idleSince = time.Time{}
+	return !slot.released
 }
 
 // markIdle records the end of a read. It releases the slot after slotMaxTime if others are waiting.
-func (t *historySlots) rest(mine *historySlot) {
-	t.mu.Lock()
+func (hs *historySlots) markIdle(slot *historySlot) {
+	hs.mu.Lock()
 	now := time.Now()
-	mine.rests = now
-	late := len(t.queue) > 0 && now.Sub(mine.began) >= slotMaxTime
-	t.mu.Unlock()
-	if late {
-		t.end(mine)
+	slot.idleSince = now
+	expired := len(hs.waiters) > 0 && now.Sub(slot.startedAt) >= slotMaxTime
+	hs.mu.Unlock()
+	if expired {
+		hs.release(slot)
 	}
 }
 
 // release frees the slot and calls its stop function. It is idempotent.
-func (t *historySlots) end(mine *historySlot) {
-	t.mu.Lock()
-	was := mine.over
-	if !was {
-		t.finish(mine)
+func (hs *historySlots) release(slot *historySlot) {
+	hs.mu.Lock()
+	alreadyReleased := slot.released
+	if !alreadyReleased {
+		hs.releaseLocked(slot)
 	}
-	t.mu.Unlock()
-	if !was {
-		mine.stop()
+	hs.mu.Unlock()
+	if !alreadyReleased {
+		slot.stop()
 	}
 }
 
 // releaseLocked frees the slot without calling stop. The caller holds mu.
-func (t *historySlots) finish(mine *historySlot) {
-	mine.over = true
-	delete(t.held, mine)
-	t.back(mine.tenant)
+func (hs *historySlots) releaseLocked(slot *historySlot) {
+	slot.released = true
+	delete(hs.active, slot)
+	hs.freeLocked(slot.tenant)
 }
 
 // preemptIdle releases the slot that has been idle longest, if that is at least slotIdleTime and there is a waiter.
-func (t *historySlots) overtake(now time.Time) {
-	var last *historySlot
-	t.mu.Lock()
-	if len(t.queue) > 0 {
-		for k := range t.held {
-			if !k.rests.IsZero() && now.Sub(k.rests) >= slotIdleTime && (last == nil || k.rests.Before(last.rests)) {
-				last = k
+func (hs *historySlots) preemptIdle(now time.Time) {
+	var victim *historySlot
+	hs.mu.Lock()
+	if len(hs.waiters) > 0 {
+		for slot := range hs.active {
+			if !slot.idleSince.IsZero() && now.Sub(slot.idleSince) >= slotIdleTime && (victim == nil || slot.idleSince.Before(victim.idleSince)) {
+				victim = slot
 			}
 		}
 	}
-	if last != nil {
-		t.finish(last)
+	if victim != nil {
+		hs.releaseLocked(victim)
 	}
-	t.mu.Unlock()
-	if last != nil {
-		last.stop()
+	hs.mu.Unlock()
+	if victim != nil {
+		victim.stop()
 	}
 }

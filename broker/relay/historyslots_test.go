@@ -11,7 +11,7 @@ import (
 // waiter waits for a turn, and says when it came.
 func waiter(ctx context.Context, ts *historySlots, tenant string) <-chan error {
 	done := make(chan error, 1)
-	go func() { done <- ts.wait(ctx, tenant) }()
+	go func() { done <- ts.acquire(ctx, tenant) }()
 	synctest.Wait()
 	return done
 }
@@ -24,40 +24,40 @@ func came(done <-chan error) bool {
 func TestHistorySlotsRotate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ts := newHistorySlots(1)
-		if err := ts.wait(t.Context(), "t"); err != nil {
+		if err := ts.acquire(t.Context(), "t"); err != nil {
 			t.Fatal(err)
 		}
 		stopped := 0
-		first := ts.begin("t", func() { stopped++ })
+		first := ts.activate("t", func() { stopped++ })
 		second, third := waiter(t.Context(), ts, "t"), waiter(t.Context(), ts, "t")
 
 		// Who reads, however long a read takes, keeps his turn; who takes a breath as well.
 		time.Sleep(slotMaxTime - time.Second)
-		ts.rest(first)
+		ts.markIdle(first)
 		time.Sleep(slotIdleTime / 2)
-		if !ts.read(first) || came(second) {
+		if !ts.markBusy(first) || came(second) {
 			t.Fatal("a reader lost his turn while he read")
 		}
 		// Who has had it for long gives it up at the end of a read.
 		time.Sleep(time.Second)
-		ts.rest(first)
-		if ts.read(first) || stopped != 1 || !came(second) || came(third) {
+		ts.markIdle(first)
+		if ts.markBusy(first) || stopped != 1 || !came(second) || came(third) {
 			t.Fatalf("after a long turn: stopped %d times", stopped)
 		}
-		ts.end(first) // it is over
+		ts.release(first) // it is over
 		if came(third) {
 			t.Fatal("a turn was given back twice")
 		}
 
 		// Who rests loses it to who waits.
-		slow := ts.begin("t", func() { stopped++ })
-		ts.rest(slow)
-		time.Sleep(slotIdleTime + overtakeEvery)
-		if !came(third) || ts.read(slow) || stopped != 2 {
+		slow := ts.activate("t", func() { stopped++ })
+		ts.markIdle(slow)
+		time.Sleep(slotIdleTime + preemptInterval)
+		if !came(third) || ts.markBusy(slow) || stopped != 2 {
 			t.Fatal("who rests keeps others waiting")
 		}
-		ts.pass("t") // the third could not begin
-		if err := ts.wait(t.Context(), "t"); err != nil {
+		ts.releaseUnused("t") // the third could not begin
+		if err := ts.acquire(t.Context(), "t"); err != nil {
 			t.Fatal(err)
 		}
 
@@ -68,11 +68,11 @@ func TestHistorySlotsRotate(t *testing.T) {
 		if err := <-gone; !errors.Is(err, errHistoryFull) || !errors.Is(err, context.Canceled) {
 			t.Errorf("who gave up: %v", err)
 		}
-		ts.pass("t")
+		ts.releaseUnused("t")
 		if !came(last) || ts.free != 0 {
 			t.Errorf("%d turns are free", ts.free)
 		}
-		ts.pass("t")
+		ts.releaseUnused("t")
 		if ts.free != 1 {
 			t.Errorf("%d turns are free", ts.free)
 		}
@@ -91,20 +91,20 @@ func TestHistorySlotsAreSharedByTenants(t *testing.T) {
 		if !came(many[0]) || !came(many[1]) || came(one) {
 			t.Fatal("who comes first is not first")
 		}
-		if ts.pass("many"); !came(one) || came(many[2]) {
+		if ts.releaseUnused("many"); !came(one) || came(many[2]) {
 			t.Fatal("one waits behind many")
 		}
-		if ts.pass("many"); !came(many[2]) || came(many[3]) {
+		if ts.releaseUnused("many"); !came(many[2]) || came(many[3]) {
 			t.Fatal("a tenant's readers are not served in their order")
 		}
-		ts.pass("one")
+		ts.releaseUnused("one")
 		for range many[4:] {
-			ts.pass("many")
+			ts.releaseUnused("many")
 		}
-		ts.pass("many")
-		ts.pass("many")
-		if ts.free != 2 || len(ts.of) != 0 || !came(many[9]) {
-			t.Errorf("%d turns are free, %v are taken", ts.free, ts.of)
+		ts.releaseUnused("many")
+		ts.releaseUnused("many")
+		if ts.free != 2 || len(ts.perTenant) != 0 || !came(many[9]) {
+			t.Errorf("%d turns are free, %v are taken", ts.free, ts.perTenant)
 		}
 	})
 }

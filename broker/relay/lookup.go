@@ -14,27 +14,27 @@ import (
 
 const (
 	// descriptionTTL is the maximum age of a cached description that is used to open or describe a stream.
-	openAge = time.Second
+	descriptionTTL = time.Second
 	// ownerTTL is the maximum age of a cached description that is used to find the FelixStream of an unopened stream.
-	objectAge = 30 * time.Second
+	ownerTTL = 30 * time.Second
 	// negativeTTL is how long a failed lookup is cached.
-	unknownFor = time.Second
+	negativeTTL = time.Second
 
 	// Limits on cached lookups, on lookups in flight, and on one tenant's lookups in flight.
-	maxKnown        = 16384
-	maxAsking       = 256
-	maxAskingTenant = 64
+	maxCachedLookups = 16384
+	maxLookups       = 256
+	maxTenantLookups = 64
 )
 
 // lookup is a request for a stream's description from upstream, and caches its result.
 type lookup struct {
-	done chan struct{}
-	d    client.Description // this and the following fields are set before done is closed
-	err  error
-	at   time.Time
+	done        chan struct{}
+	description client.Description // this and the following fields are set before done is closed
+	err         error
+	finishedAt  time.Time
 }
 
-func (l *lookup) given() bool {
+func (l *lookup) finished() bool {
 	select {
 	case <-l.done:
 		return true
@@ -45,44 +45,44 @@ func (l *lookup) given() bool {
 
 // fresh reports whether the lookup is in flight or its result is younger than age.
 func (l *lookup) fresh(now time.Time, age time.Duration) bool {
-	if l.given() && l.err != nil {
-		age = min(age, unknownFor)
+	if l.finished() && l.err != nil {
+		age = min(age, negativeTTL)
 	}
-	return !l.given() || now.Sub(l.at) < age
+	return !l.finished() || now.Sub(l.finishedAt) < age
 }
 
 // describeCached returns upstream's description of a stream, from the cache if it is younger than age. It does not open
 // the stream, because the caller may not be authorized yet. An error is a *stream.Error.
-func (r *Relay) look(ctx context.Context, name stream.Name, age time.Duration, via []string) (client.Description, error) {
+func (r *Relay) describeCached(ctx context.Context, name stream.Name, age time.Duration, via []string) (client.Description, error) {
 	r.mu.Lock()
-	l := r.known[name]
+	l := r.lookups[name]
 	// A relayed request must not join a lookup in flight, which could be waiting for that request in a loop of relays.
-	if l == nil || !l.fresh(time.Now(), age) || len(via) > 0 && !l.given() {
-		if err := r.mayAsk(name.Tenant); err != nil {
+	if l == nil || !l.fresh(time.Now(), age) || len(via) > 0 && !l.finished() {
+		if err := r.admitLookup(name.Tenant); err != nil {
 			r.mu.Unlock()
 			return client.Description{}, err
 		}
 		l = &lookup{done: make(chan struct{})}
-		r.remember(name, l)
-		r.asking++
-		r.askingOf[name.Tenant]++
-		r.tasks.Go(func() { r.lookUp(name, l, via) })
+		r.cacheLookup(name, l)
+		r.lookupsInFlight++
+		r.tenantLookups[name.Tenant]++
+		r.tasks.Go(func() { r.runLookup(name, l, via) })
 	}
 	r.mu.Unlock()
 	select {
 	case <-l.done:
-		return l.d, l.err
+		return l.description, l.err
 	case <-ctx.Done():
-		return client.Description{}, unreachable(context.Cause(ctx))
+		return client.Description{}, unreachableError(context.Cause(ctx))
 	}
 }
 
 // admitLookup returns an error if the relay is closed or has too many lookups in flight. The caller holds mu.
-func (r *Relay) mayAsk(tenant string) error {
+func (r *Relay) admitLookup(tenant string) error {
 	if r.closed {
-		return closing()
+		return closingError()
 	}
-	if r.asking < maxAsking && r.askingOf[tenant] < maxAskingTenant {
+	if r.lookupsInFlight < maxLookups && r.tenantLookups[tenant] < maxTenantLookups {
 		return nil
 	}
 	return &stream.Error{
@@ -92,46 +92,46 @@ func (r *Relay) mayAsk(tenant string) error {
 }
 
 // cacheLookup stores l, and evicts a finished lookup if the cache is full. The caller holds mu.
-func (r *Relay) remember(name stream.Name, l *lookup) {
-	if len(r.known) >= maxKnown {
-		for other, l := range r.known { // an arbitrary victim costs only another lookup
-			if l.given() {
-				delete(r.known, other)
+func (r *Relay) cacheLookup(name stream.Name, l *lookup) {
+	if len(r.lookups) >= maxCachedLookups {
+		for other, l := range r.lookups { // an arbitrary victim costs only another lookup
+			if l.finished() {
+				delete(r.lookups, other)
 				break
 			}
 		}
 	}
-	r.known[name] = l
+	r.lookups[name] = l
 }
 
 // runLookup sends the request and completes l.
-func (r *Relay) lookUp(name stream.Name, l *lookup, via []string) {
-	ctx, cancel := context.WithTimeout(r.life, openWait)
+func (r *Relay) runLookup(name stream.Name, l *lookup, via []string) {
+	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
 	defer cancel()
 	c, err := r.client(ctx, name.Tenant)
 	if err == nil {
-		l.d, err = c.Describe(ctx, upstreamName(name), append(slices.Clone(via), r.cfg.Self))
+		l.description, err = c.Describe(ctx, upstreamName(name), append(slices.Clone(via), r.cfg.Self))
 	}
 	if err != nil {
 		l.err = asError(err)
 	}
-	l.at = time.Now()
+	l.finishedAt = time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.asking--
-	if r.askingOf[name.Tenant]--; r.askingOf[name.Tenant] == 0 {
-		delete(r.askingOf, name.Tenant)
+	r.lookupsInFlight--
+	if r.tenantLookups[name.Tenant]--; r.tenantLookups[name.Tenant] == 0 {
+		delete(r.tenantLookups, name.Tenant)
 	}
 	close(l.done)
 }
 
 // expireLookups removes outdated lookups from the cache. An open stream stores its own description.
-func (r *Relay) dropKnown(now time.Time) {
+func (r *Relay) expireLookups(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for name, l := range r.known {
-		if !l.fresh(now, objectAge) {
-			delete(r.known, name)
+	for name, l := range r.lookups {
+		if !l.fresh(now, ownerTTL) {
+			delete(r.lookups, name)
 		}
 	}
 }
@@ -139,23 +139,23 @@ func (r *Relay) dropKnown(now time.Time) {
 // Describe returns upstream's description of a stream, which may be cached. via lists the relays that the request has
 // passed through. It waits for a few seconds at most. An error is a *stream.Error.
 func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (client.Description, error) {
-	if s := r.opened(name); s != nil {
+	if s := r.findOpen(name); s != nil {
 		s.awaitRefresh(ctx) // clients map keys and discover shards by the result
 	}
-	if s := r.opened(name); s != nil {
+	if s := r.findOpen(name); s != nil {
 		return client.Description{Shards: client.Shards{Count: uint32(len(s.shards())), Routing: s.Routing}, Details: s.details.Load()}, nil
 	}
-	return r.look(ctx, name, openAge, via)
+	return r.describeCached(ctx, name, descriptionTTL, via)
 }
 
 // Object returns the FelixStream on which upstream checks a stream's permissions, so that a client has the same
 // permissions on the relay. It contacts upstream only if the stream is not open. An error is a *stream.Error.
 func (r *Relay) Object(ctx context.Context, name stream.Name) (namespace, object string, err error) {
 	var details *wire.StreamDetails
-	if s := r.opened(name); s != nil {
+	if s := r.findOpen(name); s != nil {
 		details = s.details.Load()
 	} else {
-		d, err := r.look(ctx, name, objectAge, nil)
+		d, err := r.describeCached(ctx, name, ownerTTL, nil)
 		if e, ok := errors.AsType[*stream.Error](err); ok && e.Code != wire.CodeNotFound {
 			return "", "", e
 		}

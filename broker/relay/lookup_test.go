@@ -9,8 +9,8 @@ func TestConcurrentLookupBoundaries(t *testing.T) {
 		total, tenant int
 		allowed       bool
 	}{{255, 63, true}, {256, 0, false}, {64, 64, false}} {
-		r := &Relay{asking: c.total, askingOf: map[string]int{"t": c.tenant}}
-		if err := r.mayAsk("t"); (err == nil) != c.allowed {
+		r := &Relay{lookupsInFlight: c.total, tenantLookups: map[string]int{"t": c.tenant}}
+		if err := r.admitLookup("t"); (err == nil) != c.allowed {
 			t.Errorf("%+v: got error %v", c, err)
 		}
 	}

@@ -8,25 +8,25 @@ import (
 )
 
 // Mirror returns one shard of a stream that the caller knows from upstream's catalog. An error is a *stream.Error.
-func (r *Relay) Mirror(ctx context.Context, of *stream.Stream, index uint32) (stream.Place, error) {
+func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32) (stream.Place, error) {
 	stale := &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady,
 		Message: "the stream has just been created or changed",
 	}
-	s, err := r.Open(ctx, of.Name)
+	s, err := r.Open(ctx, source.Name)
 	if err != nil {
 		if asError(err).Code == wire.CodeNotFound {
 			return nil, stale
 		}
 		return nil, err
 	}
-	s.incarnation.CompareAndSwap(nil, new(of.Incarnation))
-	if *s.incarnation.Load() != of.Incarnation {
+	s.incarnation.CompareAndSwap(nil, new(source.Incarnation))
+	if *s.incarnation.Load() != source.Incarnation {
 		s.retire(stream.EndShutdown, "the stream was recreated")
 		return nil, stale
 	}
 	if int(index) >= len(s.shards()) {
-		s.grow(uint32(len(of.Places())))
+		s.grow(uint32(len(source.Places())))
 	}
 	if shards := s.shards(); int(index) < len(shards) {
 		return shards[index], nil
@@ -36,7 +36,7 @@ func (r *Relay) Mirror(ctx context.Context, of *stream.Stream, index uint32) (st
 
 // Mirrors returns the shards of a stream, or nil if it is not open.
 func (r *Relay) Mirrors(name stream.Name) []*stream.Shard {
-	if s := r.opened(name); s != nil {
+	if s := r.findOpen(name); s != nil {
 		return s.Mirrors()
 	}
 	return nil

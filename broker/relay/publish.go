@@ -10,24 +10,24 @@ import (
 )
 
 // Publish implements stream.Place.
-func (k *shard) Publish(p *stream.Publish) {
-	k.use()
-	k.mirror.Publish(p)
+func (sh *shard) Publish(p *stream.Publish) {
+	sh.touch()
+	sh.mirror.Publish(p)
 }
 
 // Propose implements stream.Proposer. It forwards the batch upstream unchanged.
-func (k *shard) Propose(_ *stream.Shard, p *stream.Publish) {
-	k.inFlight.Add(1)
-	k.forwarder.Send(&client.Forward{
+func (sh *shard) Propose(_ *stream.Shard, p *stream.Publish) {
+	sh.inFlight.Add(1)
+	sh.forwarder.Send(&client.Forward{
 		Key: p.Key, Keyed: p.Keyed, Shard: p.Shard, Records: p.Records,
-		Shards:     client.Shards{Count: p.PinnedShards, Routing: k.stream.Routing},
+		Shards:     client.Shards{Count: p.PinnedShards, Routing: sh.stream.Routing},
 		Idempotent: p.HasProducer, Producer: p.Producer, Sequence: p.Sequence,
 		Done: func(offset uint64, err error) {
-			k.use()
-			k.inFlight.Add(-1)
-			k.count(err)
+			sh.touch()
+			sh.inFlight.Add(-1)
+			sh.countPublish(err)
 			if err != nil {
-				p.Done(stream.Result{Err: published(err)})
+				p.Done(stream.Result{Err: publishError(err)})
 				return
 			}
 			p.Done(stream.Result{Offset: offset})
@@ -35,7 +35,7 @@ func (k *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 	})
 }
 
-func (k *shard) count(err error) {
+func (sh *shard) countPublish(err error) {
 	result := metrics.RelayOK
 	switch {
 	case err == nil:
@@ -44,7 +44,7 @@ func (k *shard) count(err error) {
 	default:
 		result = metrics.RelayRefused
 	}
-	k.stream.relay.cfg.Metrics.Relay.Publishes.With(result).Inc()
+	sh.stream.relay.cfg.Metrics.Relay.Publishes.With(result).Inc()
 }
 
 func isRefused(err error) bool {
@@ -53,11 +53,11 @@ func isRefused(err error) bool {
 }
 
 // publishError converts upstream's error for a publish into the error for the local publisher.
-func published(err error) error {
+func publishError(err error) error {
 	if e, ok := errors.AsType[*client.RefusedError](err); ok {
 		return &stream.RefusedError{Reason: stream.Refusal(e.Reason), Expected: e.Expected}
 	}
-	if _, old := errors.AsType[*client.UnsupportedError](err); old && !errors.Is(err, client.ErrOutcomeUnknown) {
+	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported && !errors.Is(err, client.ErrOutcomeUnknown) {
 		return stream.MetadataError(wire.CodeFeatureNotEnabled, "headers require the relay's upstream to be upgraded")
 	}
 	e := asError(err)

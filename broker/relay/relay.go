@@ -12,32 +12,32 @@ import (
 )
 
 // openTimeout limits the upstream requests that open or describe a stream.
-const openWait = 5 * time.Second
+const openTimeout = 5 * time.Second
 
 // Relay serves the streams of an upstream. Its methods are safe for concurrent use.
 type Relay struct {
 	cfg   Config
 	slots *historySlots
 
-	life  context.Context // cancelled by Close
-	end   context.CancelFunc
-	tasks sync.WaitGroup
+	ctx    context.Context // cancelled by Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
 
 	// mu guards the fields in this group.
-	mu        sync.Mutex
-	closed    bool                 // no more streams or clients are opened
-	upstreams map[string]*upstream // by tenant
-	streams   map[stream.Name]*opening
-	tenants   map[string]int          // open streams and forwarded requests by tenant
-	known     map[stream.Name]*lookup // cached and in-flight lookups
-	asking    int
-	askingOf  map[string]int // lookups in flight by tenant
+	mu              sync.Mutex
+	closed          bool                 // no more streams or clients are opened
+	upstreams       map[string]*upstream // by tenant
+	streams         map[stream.Name]*streamEntry
+	tenants         map[string]int          // open streams and forwarded requests by tenant
+	lookups         map[stream.Name]*lookup // cached and in-flight lookups
+	lookupsInFlight int
+	tenantLookups   map[string]int // lookups in flight by tenant
 
-	askingAgain atomic.Bool // refreshStreams is running
+	refreshing atomic.Bool // refreshStreams is running
 }
 
 // streamEntry is a stream that is being opened or is open.
-type opening struct {
+type streamEntry struct {
 	done   chan struct{}
 	stream *Stream // stream or err is set before done is closed
 	err    error
@@ -53,11 +53,11 @@ func New(cfg Config) (*Relay, error) {
 	}
 	r := &Relay{
 		cfg: cfg, slots: newHistorySlots(cfg.HistoryReaders),
-		upstreams: make(map[string]*upstream), streams: make(map[stream.Name]*opening), tenants: make(map[string]int),
-		known: make(map[stream.Name]*lookup), askingOf: make(map[string]int),
+		upstreams: make(map[string]*upstream), streams: make(map[stream.Name]*streamEntry), tenants: make(map[string]int),
+		lookups: make(map[stream.Name]*lookup), tenantLookups: make(map[string]int),
 	}
-	r.life, r.end = context.WithCancel(context.Background())
-	r.tasks.Go(r.lookAfter)
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.tasks.Go(r.maintain)
 	return r, nil
 }
 
@@ -69,7 +69,7 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 		switch {
 		case r.closed:
 			r.mu.Unlock()
-			return nil, closing()
+			return nil, closingError()
 		case len(r.streams) >= r.cfg.MaxStreams:
 			r.mu.Unlock()
 			return nil, &stream.Error{
@@ -77,7 +77,7 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 				Message: fmt.Sprintf("the relay has reached its limit of %d open streams", r.cfg.MaxStreams),
 			}
 		}
-		o = &opening{done: make(chan struct{})}
+		o = &streamEntry{done: make(chan struct{})}
 		r.streams[name] = o
 		r.tenants[name.Tenant]++
 		r.tasks.Go(func() { r.open(name, o) })
@@ -87,25 +87,25 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 	case <-o.done:
 		return o.stream, o.err
 	case <-ctx.Done():
-		return nil, unreachable(context.Cause(ctx))
+		return nil, unreachableError(context.Cause(ctx))
 	}
 }
 
 // open completes o. A stream that fails to open is removed, so that it does not count toward MaxStreams.
-func (r *Relay) open(name stream.Name, o *opening) {
-	ctx, cancel := context.WithTimeout(r.life, openWait)
+func (r *Relay) open(name stream.Name, o *streamEntry) {
+	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
 	defer cancel()
-	s, err := r.ask(ctx, name)
+	s, err := r.newStream(ctx, name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer close(o.done)
 	if err == nil && r.closed {
 		s.discard()
-		err = closing()
+		err = closingError()
 	}
 	if err != nil {
-		o.err = refusal(err)
-		r.drop(name)
+		o.err = clientError(err)
+		r.removeLocked(name)
 		return
 	}
 	o.stream = s
@@ -113,7 +113,7 @@ func (r *Relay) open(name stream.Name, o *opening) {
 }
 
 // removeLocked removes a stream's entry. The caller holds mu.
-func (r *Relay) drop(name stream.Name) {
+func (r *Relay) removeLocked(name stream.Name) {
 	delete(r.streams, name)
 	if r.tenants[name.Tenant]--; r.tenants[name.Tenant] == 0 {
 		delete(r.tenants, name.Tenant)
@@ -121,17 +121,17 @@ func (r *Relay) drop(name stream.Name) {
 }
 
 // remove removes the entry and the cached lookup of s, so that the next Open contacts upstream.
-func (r *Relay) forget(s *Stream) {
+func (r *Relay) remove(s *Stream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if o := r.streams[s.Name]; o != nil && o.stream == s {
-		r.drop(s.Name)
-		delete(r.known, s.Name)
+		r.removeLocked(s.Name)
+		delete(r.lookups, s.Name)
 	}
 }
 
 // findOpen returns the named stream, or nil if it is not open.
-func (r *Relay) opened(name stream.Name) *Stream {
+func (r *Relay) findOpen(name stream.Name) *Stream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := r.streams[name]
@@ -147,17 +147,17 @@ func (r *Relay) opened(name stream.Name) *Stream {
 }
 
 // spawn runs task in a goroutine that Close waits for. It returns false if the relay is closed.
-func (r *Relay) begin(task func()) bool {
+func (r *Relay) spawn(task func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	over := r.life.Err() != nil
-	if !over {
+	closed := r.ctx.Err() != nil
+	if !closed {
 		r.tasks.Go(task)
 	}
-	return !over
+	return !closed
 }
 
-func (r *Relay) all() []*Stream {
+func (r *Relay) openStreams() []*Stream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []*Stream
@@ -179,12 +179,12 @@ func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
-	for _, s := range r.all() {
-		for _, k := range s.shards() {
+	for _, s := range r.openStreams() {
+		for _, sh := range s.shards() {
 			if len(to) > 0 {
-				k.mirror.Spread(stream.EndMoved, to)
+				sh.mirror.Spread(stream.EndMoved, to)
 			}
-			_ = k.mirror.Close(ctx, stream.EndShutdown) // a mirror has no unconfirmed appends to report
+			_ = sh.mirror.Close(ctx, stream.EndShutdown) // a mirror has no unconfirmed appends to report
 		}
 	}
 }
@@ -195,11 +195,11 @@ func (r *Relay) Close() {
 	r.closed = true
 	upstreams := r.upstreams
 	r.upstreams = map[string]*upstream{}
-	r.end()
+	r.cancel()
 	r.mu.Unlock()
-	for _, s := range r.all() {
-		for _, k := range s.shards() {
-			_ = k.mirror.CloseLog() // shard.Close cannot fail
+	for _, s := range r.openStreams() {
+		for _, sh := range s.shards() {
+			_ = sh.mirror.CloseLog() // shard.Close cannot fail
 		}
 	}
 	for _, u := range upstreams {
@@ -214,7 +214,7 @@ func (r *Relay) Trouble() map[string]error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for tenant, u := range r.upstreams {
-		if err := u.trouble(); err != nil {
+		if err := u.connectionError(); err != nil {
 			out[tenant] = err
 		}
 	}

@@ -18,7 +18,7 @@ func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.O
 		return nil, asError(err)
 	}
 	response, err := c.Request(ctx, m, origin)
-	if _, old := errors.AsType[*client.UnsupportedError](err); old {
+	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported {
 		return nil, &stream.Error{
 			Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: m.MessageType(), Err: err,
 			Message: "the shard's leader does not support " + m.MessageType() + "; upgrade all brokers",

@@ -11,7 +11,7 @@ func (r *Relay) trimRings() {
 	var mirrors []*stream.Shard
 	var sizes []int64
 	total := int64(0)
-	for _, s := range r.all() {
+	for _, s := range r.openStreams() {
 		for _, m := range s.Mirrors() {
 			n := m.RingBytes()
 			mirrors, sizes, total = append(mirrors, m), append(sizes, n), total+n
@@ -20,7 +20,7 @@ func (r *Relay) trimRings() {
 	if total <= r.cfg.RingBytes {
 		return
 	}
-	limit := level(sizes, r.cfg.RingBytes)
+	limit := fairShare(sizes, r.cfg.RingBytes)
 	for i, m := range mirrors {
 		if sizes[i] > limit {
 			m.TrimRing(limit)
@@ -29,7 +29,7 @@ func (r *Relay) trimRings() {
 }
 
 // fairShare returns the largest cap on sizes that keeps their sum within total.
-func level(sizes []int64, total int64) int64 {
+func fairShare(sizes []int64, total int64) int64 {
 	sorted := slices.Sorted(slices.Values(sizes))
 	for i, n := range sorted {
 		share := total / int64(len(sorted)-i)

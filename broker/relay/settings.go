@@ -9,7 +9,7 @@ import (
 )
 
 // confirmationTTL is how long an offset counts as retained after upstream accepted it.
-const confirmedFor = 5 * time.Second
+const confirmationTTL = 5 * time.Second
 
 // maxAge returns the stream's age limit, or 0.
 func (s *Stream) maxAge() time.Duration {
@@ -32,10 +32,10 @@ func (s *Stream) mirrorConfig(index uint32) stream.Config {
 
 // reconfigure applies upstream's current settings to the open shards.
 func (s *Stream) reconfigure() error {
-	s.growing.Lock()
-	defer s.growing.Unlock()
-	for _, k := range s.shards() {
-		if err := k.mirror.Reconfigure(s.mirrorConfig(k.index)); err != nil {
+	s.growMu.Lock()
+	defer s.growMu.Unlock()
+	for _, sh := range s.shards() {
+		if err := sh.mirror.Reconfigure(s.mirrorConfig(sh.index)); err != nil {
 			return err
 		}
 	}
@@ -49,24 +49,24 @@ type confirmation struct {
 }
 
 func (c *confirmation) covers(offset uint64) bool {
-	return c != nil && c.offset <= offset && time.Since(c.at) < confirmedFor
+	return c != nil && c.offset <= offset && time.Since(c.at) < confirmationTTL
 }
 
 // confirm notes that upstream has just accepted a subscription at offset.
-func (k *shard) confirm(offset uint64) {
-	if !k.confirmed.Load().covers(offset) {
-		k.confirmed.Store(&confirmation{offset, time.Now()})
+func (sh *shard) confirm(offset uint64) {
+	if !sh.confirmed.Load().covers(offset) {
+		sh.confirmed.Store(&confirmation{offset, time.Now()})
 	}
 }
 
-// serves reports whether a subscriber can start at offset without an upstream subscription of its own.
+// canServeFromRing reports whether a subscriber can start at offset without an upstream subscription of its own.
 // The ring dates records by their arrival, so it cannot tell when backfilled ones expire.
-func (k *shard) serves(ctx context.Context, offset uint64) bool {
-	if !k.mirror.Holds(offset) || k.stream.maxAge() != 0 && offset < k.liveFrom.Load() && !k.confirmed.Load().covers(offset) {
+func (sh *shard) canServeFromRing(ctx context.Context, offset uint64) bool {
+	if !sh.mirror.Holds(offset) || sh.stream.maxAge() != 0 && offset < sh.liveFrom.Load() && !sh.confirmed.Load().covers(offset) {
 		return false
 	}
-	if offset >= k.oldest.Load() && offset < k.knownEnd() {
-		k.refreshOldest(ctx)
+	if offset >= sh.oldest.Load() && offset < sh.knownMark() {
+		sh.refreshOldest(ctx)
 	}
-	return offset >= k.oldest.Load()
+	return offset >= sh.oldest.Load()
 }

@@ -16,11 +16,11 @@ type shard struct {
 	mirror    *stream.Shard
 	forwarder *client.Forwarder
 
-	opened   time.Time
-	used     atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after opened
-	inFlight atomic.Int64  // publishes that upstream has not acknowledged
-	jumped   atomic.Uint64 // offsets that the mirror passed without receiving them
-	live     atomic.Uint64 // the highest committed mark that upstream has reported
+	openedAt     time.Time
+	lastUsed     atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after opened
+	inFlight     atomic.Int64  // publishes that upstream has not acknowledged
+	jumped       atomic.Uint64 // offsets that the mirror passed without receiving them
+	upstreamMark atomic.Uint64 // the highest committed mark that upstream has reported
 
 	oldest    atomic.Uint64 // upstream's oldest offset, as of the last check
 	liveFrom  atomic.Uint64 // earlier records were published before the feed subscribed
@@ -31,9 +31,9 @@ type shard struct {
 		left int64  // bytes that may still be fetched below to
 	}
 
-	mu      sync.Mutex
-	feeding *feeding // guarded by mu; nil if no feed is running
-	parked  []*held  // guarded by mu; opened by Prepare and not yet used
+	mu     sync.Mutex
+	feed   *feedState    // guarded by mu; nil if no feed is running
+	parked []*historySub // guarded by mu; opened by Prepare and not yet used
 
 	checking  bool          // guarded by mu; checkOldest is running
 	nextCheck chan struct{} // guarded by mu; closed after the next check of oldest, or nil if no subscriber waits for one
@@ -47,32 +47,32 @@ var (
 )
 
 // Here implements stream.Place. The shard is local until its stream is retired.
-func (k *shard) Here() (*stream.Shard, *stream.Elsewhere) {
-	if k.stream.Retired() {
+func (sh *shard) Here() (*stream.Shard, *stream.Elsewhere) {
+	if sh.stream.Retired() {
 		return nil, &stream.Elsewhere{Reason: stream.ReasonMoving}
 	}
-	return k.mirror, nil
+	return sh.mirror, nil
 }
 
 // Generation implements stream.Place.
-func (k *shard) Generation() uint64 { return 0 }
+func (sh *shard) Generation() uint64 { return 0 }
 
 // touch resets the shard's idle time.
-func (k *shard) use() { k.used.Store(int64(time.Since(k.opened))) }
+func (sh *shard) touch() { sh.lastUsed.Store(int64(time.Since(sh.openedAt))) }
 
 // idle reports whether the shard has no subscriptions or publishes and has been unused for longer than within.
-func (k *shard) idle(now time.Time, within time.Duration) bool {
-	return k.mirror.Info().Subscriptions == 0 && k.inFlight.Load() == 0 && now.Sub(k.opened)-time.Duration(k.used.Load()) > within
+func (sh *shard) idle(now time.Time, within time.Duration) bool {
+	return sh.mirror.Info().Subscriptions == 0 && sh.inFlight.Load() == 0 && now.Sub(sh.openedAt)-time.Duration(sh.lastUsed.Load()) > within
 }
 
 // knownMark returns upstream's committed mark as far as the relay knows it.
-func (k *shard) knownEnd() uint64 { return max(k.live.Load(), k.mirror.Mark()) }
+func (sh *shard) knownMark() uint64 { return max(sh.upstreamMark.Load(), sh.mirror.Mark()) }
 
 // observeMark records a committed mark that upstream reported.
-func (k *shard) learnEnd(end uint64) {
+func (sh *shard) observeMark(end uint64) {
 	for {
-		old := k.live.Load()
-		if end <= old || k.live.CompareAndSwap(old, end) {
+		old := sh.upstreamMark.Load()
+		if end <= old || sh.upstreamMark.CompareAndSwap(old, end) {
 			return
 		}
 	}

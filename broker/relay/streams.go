@@ -14,8 +14,8 @@ import (
 
 const (
 	// drainTimeout limits how long a retired stream waits for its subscribers to finish.
-	readersWait = 30 * time.Second
-	readersPoll = 20 * time.Millisecond
+	drainTimeout      = 30 * time.Second
+	drainPollInterval = 20 * time.Millisecond
 )
 
 // Stream is an upstream stream that is open on the relay.
@@ -23,16 +23,16 @@ type Stream struct {
 	Name    stream.Name
 	Routing wire.Routing
 
-	relay   *Relay
-	details atomic.Pointer[wire.StreamDetails] // nil if upstream's version does not send details
-	asked   time.Time                          // time of the last periodic refresh; owned by Relay.maintain
-	once    iolock.Once
-	retired chan struct{} // closed when the relay stops serving the stream
+	relay       *Relay
+	details     atomic.Pointer[wire.StreamDetails] // nil if upstream's version does not send details
+	refreshedAt time.Time                          // time of the last periodic refresh; owned by Relay.maintain
+	retireOnce  iolock.Once
+	retired     chan struct{} // closed when the relay stops serving the stream
 
-	opened    atomic.Pointer[[]*shard]  // replaced under growMu
-	growing   iolock.Mutex              // also held to close retired, so that a retired stream gains no shards
-	grown     atomic.Pointer[time.Time] // when shards were last added; nil if never
-	refreshed atomic.Pointer[refresh]
+	shardList   atomic.Pointer[[]*shard]  // replaced under growMu
+	growMu      iolock.Mutex              // also held to close retired, so that a retired stream gains no shards
+	grownAt     atomic.Pointer[time.Time] // when shards were last added; nil if never
+	lastRefresh atomic.Pointer[refresh]
 
 	incarnation atomic.Pointer[string] // set by the first Relay.Mirror
 }
@@ -41,8 +41,8 @@ type Stream struct {
 func (s *Stream) Places() []stream.Place {
 	shards := s.shards()
 	out := make([]stream.Place, len(shards))
-	for i, k := range shards {
-		out[i] = k
+	for i, sh := range shards {
+		out[i] = sh
 	}
 	return out
 }
@@ -51,8 +51,8 @@ func (s *Stream) Places() []stream.Place {
 func (s *Stream) Mirrors() []*stream.Shard {
 	shards := s.shards()
 	out := make([]*stream.Shard, len(shards))
-	for i, k := range shards {
-		out[i] = k.mirror
+	for i, sh := range shards {
+		out[i] = sh.mirror
 	}
 	return out
 }
@@ -61,8 +61,8 @@ func (s *Stream) Mirrors() []*stream.Shard {
 func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].jumped.Load() }
 
 // newStream looks up a stream upstream and opens its shards.
-func (r *Relay) ask(ctx context.Context, name stream.Name) (*Stream, error) {
-	d, err := r.look(ctx, name, openAge, nil)
+func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error) {
+	d, err := r.describeCached(ctx, name, descriptionTTL, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (r *Relay) ask(ctx context.Context, name stream.Name) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stream{Name: name, Routing: d.Routing, relay: r, asked: time.Now(), retired: make(chan struct{})}
+	s := &Stream{Name: name, Routing: d.Routing, relay: r, refreshedAt: time.Now(), retired: make(chan struct{})}
 	s.details.Store(d.Details)
 	if err := s.openShards(c, d.Count); err != nil {
 		return nil, err
@@ -95,24 +95,24 @@ func queueOf(own stream.Queue, d *wire.StreamDetails) stream.Queue {
 func (s *Stream) discard() { discardShards(s.shards()) }
 
 func discardShards(shards []*shard) {
-	for _, k := range shards {
-		_ = k.mirror.CloseLog() // shard.Close cannot fail
-		k.forwarder.Close()
+	for _, sh := range shards {
+		_ = sh.mirror.CloseLog() // shard.Close cannot fail
+		sh.forwarder.Close()
 	}
 }
 
 // retire stops serving the stream and ends its subscriptions with reason. The next request reopens it from upstream.
-func (s *Stream) retire(reason stream.EndReason, why string) {
-	s.once.Do(func() {
+func (s *Stream) retire(reason stream.EndReason, cause string) {
+	s.retireOnce.Do(func() {
 		r := s.relay
-		s.growing.Lock()
+		s.growMu.Lock()
 		close(s.retired)
-		s.growing.Unlock()
-		r.cfg.Log.Info("stopped relaying stream", slog.String("stream", s.Name.String()), slog.String("why", why))
-		r.forget(s)
+		s.growMu.Unlock()
+		r.cfg.Log.Info("stopped relaying stream", slog.String("stream", s.Name.String()), slog.String("why", cause))
+		r.remove(s)
 		r.cfg.Gone(s)
 		r.cfg.Metrics.Relay.Streams.Dec()
-		if !r.begin(func() { s.close(reason) }) {
+		if !r.spawn(func() { s.close(reason) }) {
 			s.discard()
 		}
 	})
@@ -120,23 +120,23 @@ func (s *Stream) retire(reason stream.EndReason, why string) {
 
 // close closes the stream's shards and waits for their subscribers.
 func (s *Stream) close(reason stream.EndReason) {
-	ctx, cancel := context.WithTimeout(s.relay.life, readersWait)
+	ctx, cancel := context.WithTimeout(s.relay.ctx, drainTimeout)
 	defer cancel()
-	for _, k := range s.shards() {
-		k.stopFeeding()
-		_ = k.mirror.Close(ctx, reason) // a mirror has no unconfirmed appends to report
+	for _, sh := range s.shards() {
+		sh.stopFeed()
+		_ = sh.mirror.Close(ctx, reason) // a mirror has no unconfirmed appends to report
 	}
-	tick := time.NewTicker(readersPoll)
+	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
-	for _, k := range s.shards() {
-		for ctx.Err() == nil && k.mirror.Info().Subscriptions > 0 {
+	for _, sh := range s.shards() {
+		for ctx.Err() == nil && sh.mirror.Info().Subscriptions > 0 {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
 			}
 		}
-		_ = k.mirror.CloseLog() // shard.Close cannot fail
-		k.forwarder.Close()
+		_ = sh.mirror.CloseLog() // shard.Close cannot fail
+		sh.forwarder.Close()
 	}
 }
 

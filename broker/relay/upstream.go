@@ -12,37 +12,37 @@ import (
 )
 
 // redialDelay is how long the error of a failed dial is returned without another attempt.
-const dialAgain = 500 * time.Millisecond
+const redialDelay = 500 * time.Millisecond
 
 // upstream is one tenant's client of the upstream. sem guards client and the fields after it.
 type upstream struct {
-	tenant string
-	turn   chan struct{} // capacity 1; a lock whose wait can be cancelled
-	used   time.Time     // guarded by Relay.mu
-	c      *client.Client
-	failed time.Time
-	err    error
-	closed bool
+	tenant   string
+	sem      chan struct{} // capacity 1; a lock whose wait can be cancelled
+	lastUsed time.Time     // guarded by Relay.mu
+	client   *client.Client
+	failedAt time.Time
+	err      error
+	closed   bool
 }
 
 // client returns the tenant's upstream client, and dials if necessary.
 func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, error) {
 	u := r.upstream(tenant)
 	if u == nil {
-		return nil, closing()
+		return nil, closingError()
 	}
 	select {
-	case u.turn <- struct{}{}:
-		defer func() { <-u.turn }()
+	case u.sem <- struct{}{}:
+		defer func() { <-u.sem }()
 	case <-ctx.Done():
-		return nil, unreachable(context.Cause(ctx))
+		return nil, unreachableError(context.Cause(ctx))
 	}
 	switch {
 	case u.closed:
-		return nil, unreachable(errGivenUp)
-	case u.c != nil:
-		return u.c, nil
-	case time.Since(u.failed) < dialAgain:
+		return nil, unreachableError(errClientEvicted)
+	case u.client != nil:
+		return u.client, nil
+	case time.Since(u.failedAt) < redialDelay:
 		return nil, u.err
 	}
 	cfg, err := r.cfg.Client(tenant)
@@ -52,49 +52,49 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 			Message: "the relay has no upstream credentials for the tenant", Err: err,
 		}
 	} else {
-		u.c, err = client.Dial(ctx, cfg)
+		u.client, err = client.Dial(ctx, cfg)
 	}
 	if err != nil {
-		u.failed, u.err = time.Now(), err
+		u.failedAt, u.err = time.Now(), err
 		r.cfg.Log.Warn("upstream cannot be reached", slog.String("tenant", tenant), slog.Any("error", err))
 		return nil, err
 	}
 	u.err = nil
-	return u.c, nil
+	return u.client, nil
 }
 
 // errNoConnection reports that a client has lost all its connections and is reconnecting.
 var errNoConnection = errors.New("relay: no connection to upstream")
 
 // connectionError returns the reason why upstream is unusable, or nil if it is usable or a dial is in progress.
-func (u *upstream) trouble() error {
+func (u *upstream) connectionError() error {
 	select {
-	case u.turn <- struct{}{}:
-		defer func() { <-u.turn }()
+	case u.sem <- struct{}{}:
+		defer func() { <-u.sem }()
 	default:
 		return nil
 	}
-	if u.c != nil && len(u.c.Connections()) == 0 {
+	if u.client != nil && len(u.client.Connections()) == 0 {
 		return errNoConnection
 	}
 	return u.err
 }
 
 func (u *upstream) close() {
-	u.turn <- struct{}{}
-	defer func() { <-u.turn }()
+	u.sem <- struct{}{}
+	defer func() { <-u.sem }()
 	u.closed = true
-	if u.c != nil {
-		_ = u.c.Close() // requests in flight receive their own errors
+	if u.client != nil {
+		_ = u.client.Close() // requests in flight receive their own errors
 	}
 }
 
 // maxIdleClients limits the clients of tenants without an open stream, because any caller with a token can name
 // tenants.
-const maxStrangers = 64
+const maxIdleClients = 64
 
 // errClientEvicted reports that a tenant's client was closed while a request was waiting for it.
-var errGivenUp = errors.New("relay: the connection was abandoned")
+var errClientEvicted = errors.New("relay: the connection was abandoned")
 
 // upstream returns the tenant's entry, creating it if necessary. It returns nil if there is none and the relay is
 // closed.
@@ -103,41 +103,41 @@ func (r *Relay) upstream(tenant string) *upstream {
 	defer r.mu.Unlock()
 	u := r.upstreams[tenant]
 	if u == nil && !r.closed {
-		r.makeRoom()
-		u = &upstream{tenant: tenant, turn: make(chan struct{}, 1)}
+		r.evictIdleClient()
+		u = &upstream{tenant: tenant, sem: make(chan struct{}, 1)}
 		r.upstreams[tenant] = u
 	}
 	if u != nil {
-		u.used = time.Now()
+		u.lastUsed = time.Now()
 	}
 	return u
 }
 
 // evictIdleClient closes the least recently used idle client if there are maxIdleClients of them. The caller holds mu.
-func (r *Relay) makeRoom() {
-	strangers := 0
-	var last *upstream
+func (r *Relay) evictIdleClient() {
+	idle := 0
+	var oldest *upstream
 	for tenant, u := range r.upstreams {
 		if r.tenants[tenant] > 0 {
 			continue
 		}
-		strangers++
-		if last == nil || u.used.Before(last.used) {
-			last = u
+		idle++
+		if oldest == nil || u.lastUsed.Before(oldest.lastUsed) {
+			oldest = u
 		}
 	}
-	if strangers >= maxStrangers {
-		delete(r.upstreams, last.tenant)
-		r.tasks.Go(last.close)
+	if idle >= maxIdleClients {
+		delete(r.upstreams, oldest.tenant)
+		r.tasks.Go(oldest.close)
 	}
 }
 
 // closeIdleClients closes the clients of tenants that have no open stream and have been unused for IdleTimeout.
-func (r *Relay) dropUnused(now time.Time) {
+func (r *Relay) closeIdleClients(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for tenant, u := range r.upstreams {
-		if r.tenants[tenant] == 0 && now.Sub(u.used) > r.cfg.IdleTimeout && !r.closed {
+		if r.tenants[tenant] == 0 && now.Sub(u.lastUsed) > r.cfg.IdleTimeout && !r.closed {
 			delete(r.upstreams, tenant)
 			r.tasks.Go(u.close)
 		}

@@ -24,49 +24,49 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		}
 		return nil
 	}
-	c := newWriteGroup()
-	defer c.release()
-	r.admitBatches(c, term, at, batches, results)
-	if c.batch != nil {
-		defer c.batch.Release()
+	g := newWriteGroup()
+	defer g.release()
+	r.admitBatches(g, term, at, batches, results)
+	if g.batch != nil {
+		defer g.batch.Release()
 	}
-	if len(c.publishes) == 0 {
-		s.advance(r.next, c.batch)
+	if len(g.publishes) == 0 {
+		s.advanceMark(r.next, g.batch)
 		return nil
 	}
 	ring := r.serving.Load()
 	if ring && r.staging.end != r.next { // the ring lacks the records applied while this replica was a follower
 		s.tail.clear()
-		r.staging = staging{end: r.next, at: s.tail.position()}
+		r.staging = stagingCursor{end: r.next, position: s.tail.position()}
 	}
 	to := toLog
 	if ring {
 		to |= toRing
 	}
-	from, place := r.next, r.staging
-	r.stage(c, max(at, r.log.Stats().NewestMicros), to) // repair and catch-up also extend the log
-	if err := r.appendNew(c.records); err != nil {
-		r.producers.forget()
+	from, before := r.next, r.staging
+	r.stage(g, max(at, r.log.Stats().NewestMicros), to) // repair and catch-up also extend the log
+	if err := r.appendNew(g.records); err != nil {
+		r.producers.discardPending()
 		if ring {
-			s.tail.unstage(place.c, place.n)
+			s.tail.unstage(before.chunk, before.size)
 		}
-		r.next, r.staging = from, place
+		r.next, r.staging = from, before
 		return err
 	}
-	r.producers.keep()
+	r.producers.commitPending()
 	clear(r.publishes) // release the references to the records
 	r.term = term
-	for _, f := range c.frames {
-		s.tail.show(f.c, f.upTo, f.entries)
+	for _, f := range g.frames {
+		s.tail.expose(f.chunk, f.upTo, f.entries)
 	}
-	s.advance(r.next, c.batch)
+	s.advanceMark(r.next, g.batch)
 	s.watchers.wake()
 	return nil
 }
 
 // admitBatches executes commands, deduplicates and validates batches, and adds the accepted ones to g with their
 // offsets.
-func (r *replicaShard) admitBatches(c *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
+func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
 	if cap(r.publishes) < len(batches)+1 {
 		r.publishes = make([]Publish, len(batches)+1)
 	}
@@ -74,23 +74,23 @@ func (r *replicaShard) admitBatches(c *writeGroup, term uint64, at int64, batche
 	next := r.next
 	if r.term != 0 && r.term != term {
 		p := &r.publishes[len(batches)]
-		*p = Publish{hidden: true, Records: wire.Records{Count: 1, Bytes: binary.BigEndian.AppendUint64(nil, term)}}
-		c.publishes = append(c.publishes, p)
+		*p = Publish{control: true, Records: wire.Records{Count: 1, Bytes: binary.BigEndian.AppendUint64(nil, term)}}
+		g.publishes = append(g.publishes, p)
 		next++
 	}
-	hidden := len(c.publishes)
+	controls := len(g.publishes)
 	for i := range batches {
 		b, p := &batches[i], &r.publishes[i]
 		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence}
 		if b.IsCommand() {
-			if c.batch == nil {
-				c.batch = r.shard.Tables().Begin()
+			if g.batch == nil {
+				g.batch = r.shard.Tables().Begin()
 			}
-			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: hidden > 0 && len(c.publishes) == hidden}
-			results[i] = runCommand(c.batch, &b.Command, in, p)
+			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: controls > 0 && len(g.publishes) == controls}
+			results[i] = runCommand(g.batch, &b.Command, in, p)
 			if p.Records.Count > 0 {
 				next += uint64(p.Records.Count)
-				c.publishes = append(c.publishes, p)
+				g.publishes = append(g.publishes, p)
 			}
 			continue
 		}
@@ -113,13 +113,13 @@ func (r *replicaShard) admitBatches(c *writeGroup, term uint64, at int64, batche
 		p.offset = next
 		next += uint64(p.Records.Count)
 		if p.HasProducer {
-			r.producers.hold(p)
+			r.producers.addPending(p)
 		}
 		results[i] = Result{Offset: p.offset}
-		c.publishes = append(c.publishes, p)
+		g.publishes = append(g.publishes, p)
 	}
-	if len(c.publishes) == hidden {
-		c.publishes = c.publishes[:0]
+	if len(g.publishes) == controls {
+		g.publishes = g.publishes[:0]
 	}
 }
 

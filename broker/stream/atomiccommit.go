@@ -56,7 +56,7 @@ func (s *Shard) Commit(ctx context.Context, c Commit) (uint64, error) {
 			return 0, limitExceeded("a state value is limited to %d bytes, got %d", MaxStateValueBytes, len(change.Value))
 		}
 		size += len(change.Key) + len(change.Value)
-		w.rest = shardstate.AppendChanges(w.rest, shardstate.Change{Key: change.Key, Entry: shardstate.Entry{Value: change.Value}, Deleted: change.Delete})
+		w.payload = shardstate.AppendChanges(w.payload, shardstate.Change{Key: change.Key, Entry: shardstate.Entry{Value: change.Value}, Deleted: change.Delete})
 	}
 	if size > MaxCommitBytes {
 		return 0, limitExceeded("the event and changes of a commit are limited to %d bytes, got %d", MaxCommitBytes, size)
@@ -71,7 +71,7 @@ func (s *Shard) Commit(ctx context.Context, c Commit) (uint64, error) {
 }
 
 var commitMachine = registerConditional(shardstate.MachineCommit, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
-	changes, err := shardstate.ParseChanges(w.rest)
+	changes, err := shardstate.ParseChanges(w.payload)
 	if err != nil || w.records.Count != 1 {
 		return nil, invalidRequest("", "malformed commit")
 	}
@@ -104,7 +104,7 @@ type StateValue struct {
 // StateGet is a linearizable read of the shard's state map.
 func (s *Shard) StateGet(ctx context.Context, key string) (v StateValue, _ error) {
 	if !s.hasHistory() {
-		return v, notDurable()
+		return v, notDurableError()
 	}
 	view, err := s.ReadState(ctx)
 	if err != nil {

@@ -12,19 +12,19 @@ import (
 // log commits or closes. Close waits for the shard's goroutines, including a running append, but not for subscribers.
 func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 	var err error
-	s.once.Do(func() {
+	s.closeOnce.Do(func() {
 		q := &s.queue
 		stop := context.AfterFunc(ctx, s.wakeIdleWaiters)
 		defer stop()
 		q.mu.Lock()
-		q.closed = closedError(reason)
+		q.closeErr = closedError(reason)
 		close(s.closing)
 		q.idle.Broadcast()
-		var late []*Publish
-		for q.running || len(q.waiting) > 0 || (len(q.inflight) > 0 && ctx.Err() == nil) {
+		var rejected []*Publish
+		for q.running || len(q.waiting) > 0 || (len(q.inFlight) > 0 && ctx.Err() == nil) {
 			switch {
 			case ctx.Err() != nil && len(q.waiting) > 0:
-				late = append(late, q.waiting...)
+				rejected = append(rejected, q.waiting...)
 				q.waiting, q.bytes = nil, 0
 			case len(q.waiting) > 0 && !q.running:
 				q.running = true
@@ -35,11 +35,11 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 				q.idle.Wait()
 			}
 		}
-		if len(q.inflight) > 0 {
+		if len(q.inFlight) > 0 {
 			err = fmt.Errorf("stream: %s shard %d: closed with unconfirmed writes: %w", s.cfg.Name, s.cfg.Shard, context.Cause(ctx))
 		}
 		q.mu.Unlock()
-		for _, p := range late {
+		for _, p := range rejected {
 			p.Done(Result{Err: closedError(reason)})
 		}
 		s.retention.stop()
@@ -53,7 +53,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 // frees the tail ring, because publisher sessions can reference the shard for as long as they are connected.
 func (s *Shard) CloseLog() error {
 	if s.Info().Subscriptions == 0 {
-		s.forget()
+		s.releaseRing()
 	}
 	if h, ok := s.store.history(); ok {
 		return h.Close()
@@ -61,7 +61,7 @@ func (s *Shard) CloseLog() error {
 	return nil
 }
 
-func (s *Shard) forget() {
+func (s *Shard) releaseRing() {
 	s.tail.clear()
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
@@ -72,7 +72,7 @@ func (s *Shard) forget() {
 
 func closedError(reason EndReason) *Error {
 	if reason == EndDeleted {
-		return &Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the stream was deleted", Err: ErrClosed}
+		return &Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: storageRetryAfter, Message: "the stream was deleted", Err: ErrClosed}
 	}
 	if reason == EndMoved || reason == EndDeposed {
 		return &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonMoving, Message: "another broker serves the shard", Err: ErrNotLeader}

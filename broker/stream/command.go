@@ -34,8 +34,8 @@ type commandQueue struct {
 	bytes   int
 	running bool
 	// While preempting is set, the sequencer stops after it has dequeued publishesAhead more publishes.
-	wanted bool
-	ahead  int
+	preempting     bool
+	publishesAhead int
 }
 
 func commandBytes(p *Publish) int { return len(p.Command.Data) + commandOverhead }
@@ -43,11 +43,11 @@ func commandBytes(p *Publish) int { return len(p.Command.Data) + commandOverhead
 func (w *sequencer) submit(p *Publish) {
 	q := &w.shard.queue
 	q.mu.Lock()
-	err := q.closed
+	err := q.closeErr
 	switch {
 	case err != nil:
 	case !w.store.acceptsCommands():
-		err = notDurable()
+		err = notDurableError()
 	case w.commands.bytes+commandBytes(p) > commandQueueBytes:
 		err = &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: 50 * time.Millisecond, Message: "too many writes are waiting for the shard; nothing was written"}
 	default:
@@ -71,14 +71,14 @@ func (w *sequencer) takeCommands() ([]*Publish, error) {
 	defer q.mu.Unlock()
 	c := &w.commands
 	n, bytes := 0, 0
-	for ; n < len(c.waiting) && bytes < writeGroupBytes; n++ {
+	for ; n < len(c.waiting) && bytes < maxGroupBytes; n++ {
 		bytes += commandBytes(c.waiting[n])
 	}
 	taken := c.waiting[:n]
 	c.waiting = append([]*Publish(nil), c.waiting[n:]...)
 	c.bytes -= bytes
 	c.running = n > 0
-	return taken, q.closed
+	return taken, q.closeErr
 }
 
 // runCommands executes one batch at a time. Commands that arrive during a flush share the next one.
@@ -90,7 +90,7 @@ func (w *sequencer) runCommands() {
 		}
 		appends := slices.ContainsFunc(commands, func(p *Publish) bool { return p.Command.Appends })
 		if err == nil && appends {
-			err = w.awaitTurn()
+			err = w.preempt()
 		}
 		if err != nil {
 			for _, p := range commands {
@@ -109,7 +109,7 @@ func (w *sequencer) runCommands() {
 			close(finished)
 		})
 		if appends {
-			w.begin()
+			w.run()
 		}
 		select {
 		case <-finished:
@@ -120,18 +120,18 @@ func (w *sequencer) runCommands() {
 }
 
 // preempt makes the caller the sequencer after the publishes that are queued now have been written.
-func (w *sequencer) awaitTurn() error {
+func (w *sequencer) preempt() error {
 	q := &w.shard.queue
 	q.mu.Lock()
-	w.commands.wanted, w.commands.ahead = true, len(q.waiting)
-	start := w.startLocked() // publishes may be in a commit delay
+	w.commands.preempting, w.commands.publishesAhead = true, len(q.waiting)
+	start := w.tryStartLocked() // publishes may be in a commit delay
 	q.mu.Unlock()
 	if start {
 		w.sequence(false)
 	}
 	err := w.becomeSequencer(context.Background()) // Close ends the wait
 	q.mu.Lock()
-	w.commands.wanted = false
+	w.commands.preempting = false
 	q.mu.Unlock()
 	return err
 }
@@ -139,39 +139,39 @@ func (w *sequencer) awaitTurn() error {
 // writeCommands executes a batch and calls done when it has committed or failed. With appends, the
 // caller is the sequencer and no write group is in flight.
 func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []Result, done func(Result)) {
-	if err := w.shard.refusing(); err != nil {
+	if err := w.shard.writeError(); err != nil {
 		done(Result{Err: err})
 		return
 	}
-	c := newWriteGroup()
-	c.batch = w.shard.Tables().Begin()
-	now := w.executeCommands(c, commands, appends, results)
-	if len(c.publishes) == 0 {
-		defer c.release()
-		done(Result{Err: w.commitChanges(c.batch)})
+	g := newWriteGroup()
+	g.batch = w.shard.Tables().Begin()
+	now := w.executeCommands(g, commands, appends, results)
+	if len(g.publishes) == 0 {
+		defer g.release()
+		done(Result{Err: w.commitChanges(g.batch)})
 		return
 	}
 	now = w.appendTime(now)
-	from, place := w.next, w.staging
-	w.stage(c, now, w.stageTo)
-	clear(c.publishes)
-	c.end, c.publishes = w.next, append(c.publishes[:0], &Publish{Done: done})
-	if err := w.store.reserve(c.end); err != nil {
-		w.unstage(from, place)
-		c.fail(err)
+	from, before := w.next, w.staging
+	w.stage(g, now, w.stageTo)
+	clear(g.publishes)
+	g.end, g.publishes = w.next, append(g.publishes[:0], &Publish{Done: done})
+	if err := w.store.reserve(g.end); err != nil {
+		w.unstage(from, before)
+		g.fail(err)
 		return
 	}
-	w.store.write(c, from, place)
+	w.store.write(g, from, before)
 }
 
 // executeCommands runs commands in c.batch, adds those that append records to c, and returns their time.
-func (w *sequencer) executeCommands(c *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
+func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
 	var in shardstate.Input
 	var blocked error
-	maxBytes, room := w.shard.maxBytes.Load(), int64(0)
+	maxBytes, free := w.shard.maxBytes.Load(), int64(0)
 	if appends {
-		blocked = w.shard.waitForRoom(time.Time{}, len(commands))
-		in.Next, room = w.next, w.room(commands, maxBytes)
+		blocked = w.shard.waitForBlockers(time.Time{}, len(commands))
+		in.Next, free = w.next, w.freeBytes(commands, maxBytes)
 	}
 	in.TimeMicros = w.shard.Now().UnixMicro()
 	for i, p := range commands {
@@ -179,14 +179,14 @@ func (w *sequencer) executeCommands(c *writeGroup, commands []*Publish, appends 
 			results[i].Err = blocked
 			continue
 		}
-		in.Full = p.Room() > room
-		if results[i] = runCommand(c.batch, p.Command, in, p); errors.Is(results[i].Err, ErrNoRoom) {
+		in.Full = p.Room() > free
+		if results[i] = runCommand(g.batch, p.Command, in, p); errors.Is(results[i].Err, ErrNoRoom) {
 			results[i].Err = NoRoom(maxBytes)
 		}
 		if p.Records.Count > 0 {
-			room -= p.Room()
+			free -= p.Room()
 			in.Next += uint64(p.Records.Count)
-			c.publishes = append(c.publishes, p)
+			g.publishes = append(g.publishes, p)
 		}
 	}
 	return in.TimeMicros
@@ -213,11 +213,11 @@ func (w *sequencer) becomeSequencer(ctx context.Context) error {
 	defer q.mu.Unlock()
 	for {
 		switch {
-		case q.closed != nil:
-			return q.closed
+		case q.closeErr != nil:
+			return q.closeErr
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case !q.running && len(q.inflight) == 0:
+		case !q.running && len(q.inFlight) == 0:
 			q.running = true
 			return nil
 		}

@@ -13,7 +13,7 @@ const minDelayRecords = 16
 // beginDelay starts the commit delay after the last write groups in flight have committed. The caller holds queue.mu.
 func (w *sequencer) beginDelay(committed []*writeGroup) {
 	q, now := &w.shard.queue, time.Now()
-	c := commitdelay.Commit{Round: now.Sub(committed[0].appended), Queued: countRecords(q.waiting)}
+	c := commitdelay.Commit{Round: now.Sub(committed[0].appendedAt), Queued: countRecords(q.waiting)}
 	for _, group := range committed {
 		c.Publishes += len(group.publishes)
 		c.Records += countRecords(group.publishes)
@@ -23,10 +23,10 @@ func (w *sequencer) beginDelay(committed []*writeGroup) {
 	}
 	switch limit := w.delay.Begin(now, c); {
 	case limit == 0:
-	case w.expiry == nil:
-		w.expiry = time.AfterFunc(limit, w.expireDelay)
+	case w.delayTimer == nil:
+		w.delayTimer = time.AfterFunc(limit, w.expireDelay)
 	default:
-		w.expiry.Reset(limit)
+		w.delayTimer.Reset(limit)
 	}
 }
 
@@ -34,7 +34,7 @@ func (w *sequencer) beginDelay(committed []*writeGroup) {
 func (w *sequencer) expireDelay() {
 	w.shard.queue.mu.Lock()
 	w.delay.Update(time.Now(), 0)
-	start := w.startLocked()
+	start := w.tryStartLocked()
 	w.shard.queue.mu.Unlock()
 	if start {
 		w.sequence(false)

@@ -55,9 +55,9 @@ func TestCommandsDoNotOvertakeDelayedPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, l, _ := delayedShard(t)
 		l.release()
-		testkit.Must(t, durableOf(t, s).awaitTurn())
+		testkit.Must(t, durableOf(t, s).preempt())
 		wantWritten(t, l, 17)
-		durableOf(t, s).begin()
+		durableOf(t, s).run()
 	})
 }
 

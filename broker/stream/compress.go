@@ -10,7 +10,7 @@ import (
 type compressedShape struct{ plain Shape }
 
 func (s compressedShape) Append(dst []byte, f *Frame) ([]byte, error) {
-	scratch := bufpool.Take(min(f.Records.Size()+smallChunk, wire.MaxPayload))
+	scratch := bufpool.Take(min(f.Records.Size()+minChunkBytes, wire.MaxPayload))
 	defer scratch.Give()
 	frames, err := s.plain.Append(scratch.B[:0], f)
 	if err != nil {
@@ -23,7 +23,7 @@ func (s compressedShape) Append(dst []byte, f *Frame) ([]byte, error) {
 func (s *Shard) SetCompression(on bool) { s.compress.Store(on) }
 
 // syncCompression selects the shape that matches the shard's setting, and reports whether it is compressed.
-func (s *Subscription) followCompression() bool {
+func (s *Subscription) syncCompression() bool {
 	want := s.opts.Compressed && s.shard.compress.Load()
 	if want == s.compressed {
 		return want

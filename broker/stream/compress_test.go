@@ -23,7 +23,7 @@ func TestCompressionIsNegotiatedAndShared(t *testing.T) {
 	publishRecords(t, s, wire.RecordsOf(make([]byte, 4096)))
 	var got [3]Piece
 	for i, sub := range subs {
-		got[i], _ = sub.Next(largePiece, largePiece)
+		got[i], _ = sub.Next(largeFrameBytes, largeFrameBytes)
 	}
 	_, expanded, err := framezip.Expand(nil, got[1].Bytes[wire.HeaderLen:])
 	if err != nil || !bytes.Equal(expanded, got[0].Bytes[wire.HeaderLen:]) {

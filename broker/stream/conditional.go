@@ -54,7 +54,7 @@ func withOrigin(r wire.Records, key []byte, publisher string) wire.Records {
 type conditionalWrite struct {
 	expected *uint64
 	records  wire.Records
-	rest     []byte // specific to the machine
+	payload  []byte // specific to the machine
 }
 
 const (
@@ -64,7 +64,7 @@ const (
 )
 
 func (w *conditionalWrite) encode() []byte {
-	b := make([]byte, conditionalHeader, conditionalHeader+binary.MaxVarintLen32+len(w.rest)+w.records.Size())
+	b := make([]byte, conditionalHeader, conditionalHeader+binary.MaxVarintLen32+len(w.payload)+w.records.Size())
 	if w.expected != nil {
 		b[0] |= flagExpected
 		binary.BigEndian.PutUint64(b[1:], *w.expected)
@@ -73,7 +73,7 @@ func (w *conditionalWrite) encode() []byte {
 		b[0] |= flagRecordMeta
 	}
 	binary.BigEndian.PutUint32(b[9:], w.records.Count)
-	return w.records.AppendRegion(shardstate.AppendField(b, w.rest))
+	return w.records.AppendRegion(shardstate.AppendField(b, w.payload))
 }
 
 func registerConditional(id shardstate.MachineID, run func(*shardstate.Tx, conditionalWrite) (any, error)) shardstate.MachineID {
@@ -86,7 +86,7 @@ func registerConditional(id shardstate.MachineID, run func(*shardstate.Tx, condi
 		if err != nil {
 			return nil, invalidRequest("", "%v", err)
 		}
-		w := conditionalWrite{records: records, rest: rest}
+		w := conditionalWrite{records: records, payload: rest}
 		if b[0]&flagExpected != 0 {
 			w.expected = new(binary.BigEndian.Uint64(b[1:]))
 		}
@@ -104,7 +104,7 @@ func (w *conditionalWrite) checkOffset(tx *shardstate.Tx) error {
 // writeIf executes a conditional write and returns the offset that its machine reports.
 func (s *Shard) writeIf(ctx context.Context, machine shardstate.MachineID, w conditionalWrite) (uint64, error) {
 	if !s.hasHistory() {
-		return 0, notDurable()
+		return 0, notDurableError()
 	}
 	result, err := s.Execute(ctx, shardstate.Command{Machine: machine, Appends: true, Data: w.encode()})
 	offset, _ := result.(uint64)

@@ -96,27 +96,27 @@ func (c Config) WithDefaults() Config {
 // Validate returns an error that lists every invalid field.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(what string, v any) { errs = append(errs, fmt.Errorf("stream: %s: %v is out of range", what, v)) }
+	invalid := func(field string, v any) { errs = append(errs, fmt.Errorf("stream: %s: %v is out of range", field, v)) }
 	if c.TailBytes < 0 {
-		bad("tail bytes", c.TailBytes)
+		invalid("tail bytes", c.TailBytes)
 	}
 	if c.MaxBytes < 0 {
-		bad("max bytes", c.MaxBytes)
+		invalid("max bytes", c.MaxBytes)
 	}
 	if c.MaxAge < 0 {
-		bad("max age", c.MaxAge)
+		invalid("max age", c.MaxAge)
 	}
 	if c.Queue.Entries < 0 || c.Queue.Entries > 1<<20 {
-		bad("queue entries", c.Queue.Entries)
+		invalid("queue entries", c.Queue.Entries)
 	}
 	if c.Queue.Bytes < 0 {
-		bad("queue bytes", c.Queue.Bytes)
+		invalid("queue bytes", c.Queue.Bytes)
 	}
 	if c.BlockTimeout < 0 || c.PublishWait < 0 || c.PollInterval < 0 {
-		bad("timeout", min(c.BlockTimeout, c.PublishWait, c.PollInterval))
+		invalid("timeout", min(c.BlockTimeout, c.PublishWait, c.PollInterval))
 	}
 	if c.BatchEvents < 0 || c.BatchBytes < 0 || c.BatchBytes > wire.MaxRecordsBytes {
-		bad("batch limits", fmt.Sprintf("%d events, %d bytes", c.BatchEvents, c.BatchBytes))
+		invalid("batch limits", fmt.Sprintf("%d events, %d bytes", c.BatchEvents, c.BatchBytes))
 	}
 	return errors.Join(errs...)
 }

@@ -9,10 +9,10 @@ func (s *Shard) Reconfigure(cfg Config) error {
 		return err
 	}
 	cfg.setDefaults()
-	var keep func() position
+	var retainFrom func() position
 	if m, ok := s.store.(*memoryShard); ok {
 		var err error
-		if keep, err = m.adaptConfig(&cfg); err != nil {
+		if retainFrom, err = m.adaptConfig(&cfg); err != nil {
 			return err
 		}
 	}
@@ -21,7 +21,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	for _, sub := range s.subs.byID {
 		sub.setQueue(cfg.Queue)
 	}
-	s.tail.configure(cfg.TailBytes, keep)
+	s.tail.configure(cfg.TailBytes, retainFrom)
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
 	s.subs.mu.Unlock()
@@ -51,8 +51,8 @@ func (s *Subscription) setQueue(q Queue) {
 	s.shard.blockers.remove(s)
 	switch {
 	case q.OnFull == CatchUp: // after another change, the limit applies once it has caught up
-		s.armed.Store(false)
-	case s.armed.Load() && s.stopped.Load() == 0:
+		s.lagLimited.Store(false)
+	case s.lagLimited.Load() && s.stopReason.Load() == 0:
 		s.shard.blockers.add(s)
 	}
 }

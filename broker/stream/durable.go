@@ -16,8 +16,8 @@ type durableShard struct {
 	stateLog StateLog // nil if the log cannot store state
 	// appendMu keeps retention from rolling a segment, and so from storing the producer
 	// state, while that state lags behind the log.
-	appendMu iolock.Mutex
-	done     []*writeGroup // scratch space of logCommitted
+	appendMu  iolock.Mutex
+	committed []*writeGroup // scratch space of logCommitted
 }
 
 func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
@@ -31,7 +31,7 @@ func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 		return nil, err
 	}
 	d.log = log
-	d.start(d, log.Next(), toRing|toLog)
+	d.attach(d, log.Next(), toRing|toLog)
 	if l, ok := log.(StateLog); ok {
 		d.stateLog = l
 		s.state.current.Store(l.TakeState())
@@ -39,41 +39,41 @@ func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 	return s, nil
 }
 
-func (d *durableShard) oldest() uint64        { return max(d.log.Oldest(), d.shard.trimmed()) }
+func (d *durableShard) oldest() uint64        { return max(d.log.Oldest(), d.shard.trimmedBefore()) }
 func (d *durableShard) written() uint64       { return max(d.shard.Mark(), d.log.Next()) }
 func (d *durableShard) usedBytes() int64      { return d.log.Stats().Bytes }
 func (d *durableShard) reserve(uint64) error  { return nil }
 func (d *durableShard) acceptsCommands() bool { return d.stateLog != nil }
 
-func (d *durableShard) write(c *writeGroup, from uint64, before staging) {
-	c.users.Add(1) // the commit can release the group before the log has finished reading it
-	defer c.release()
-	c.appended = time.Now()
-	d.shard.queue.addInFlight(c)
-	if err := d.appendToLog(c, from); err != nil {
+func (d *durableShard) write(g *writeGroup, from uint64, before stagingCursor) {
+	g.refs.Add(1) // the commit can release the group before the log has finished reading it
+	defer g.release()
+	g.appendedAt = time.Now()
+	d.shard.queue.addInFlight(g)
+	if err := d.appendToLog(g, from); err != nil {
 		failure := d.appendFailed(err)
-		if d.shard.queue.remove(c) { // otherwise the log was poisoned, which has failed the group
+		if d.shard.queue.removeInFlight(g) { // otherwise the log was poisoned, which has failed the group
 			d.unstage(from, before)
-			c.fail(failure)
+			g.fail(failure)
 		}
 	}
 }
 
 // appendToLog writes records and updates the producer state to match.
-func (d *durableShard) appendToLog(c *writeGroup, from uint64) (err error) {
+func (d *durableShard) appendToLog(g *writeGroup, from uint64) (err error) {
 	d.appendMu.Lock()
 	defer d.appendMu.Unlock()
-	if c.batch != nil && len(c.batch.Changes()) > 0 {
-		err = d.stateLog.CommitState(c.batch.Finish(), c.batch.Changes(), c.records, from)
+	if g.batch != nil && len(g.batch.Changes()) > 0 {
+		err = d.stateLog.CommitState(g.batch.Finish(), g.batch.Changes(), g.records, from)
 	} else {
-		err = d.log.Append(c.records)
+		err = d.log.Append(g.records)
 	}
 	if err != nil {
-		d.producers.forget()
+		d.producers.discardPending()
 		return err
 	}
-	d.producers.keep()
-	d.shard.retention.appended()
+	d.producers.commitPending()
+	d.shard.retention.checkSoon()
 	return nil
 }
 
@@ -88,7 +88,7 @@ func (d *durableShard) commitState(batch *shardstate.Batch) error {
 func (d *durableShard) appendFailed(err error) *Error {
 	failure := appendError(err)
 	if errors.Is(err, seglog.ErrPoisoned) { // the log may not have reported it yet
-		d.shard.failed.Store(failure)
+		d.shard.failure.Store(failure)
 	}
 	return failure
 }
@@ -102,22 +102,22 @@ func (d *durableShard) logCommitted(next uint64, err error) {
 	q := &d.shard.queue
 	q.mu.Lock()
 	n := 0
-	for n < len(q.inflight) && q.inflight[n].end <= next {
+	for n < len(q.inFlight) && q.inFlight[n].end <= next {
 		n++
 	}
-	done := append(d.done[:0], q.inflight[:n]...)
-	rest := copy(q.inflight, q.inflight[n:])
-	clear(q.inflight[rest:])
-	q.inflight = q.inflight[:rest]
+	done := append(d.committed[:0], q.inFlight[:n]...)
+	rest := copy(q.inFlight, q.inFlight[n:])
+	clear(q.inFlight[rest:])
+	q.inFlight = q.inFlight[:rest]
 	if n > 0 && rest == 0 && !q.running {
 		d.beginDelay(done)
 	}
-	start := d.startLocked()
+	start := d.tryStartLocked()
 	q.idle.Broadcast()
 	q.mu.Unlock()
 	d.commit(done...)
 	clear(done)
-	d.done = done
+	d.committed = done
 	if start { // use a new goroutine, because an append can wait for the log's goroutine
 		d.shard.tasks.Go(d.drain)
 	}
@@ -126,18 +126,18 @@ func (d *durableShard) logCommitted(next uint64, err error) {
 // poison fails the write groups in flight and rejects all later writes, because the contents of the disk are unknown.
 func (d *durableShard) poison(err error) {
 	failure := commitError(err)
-	d.shard.failed.Store(failure)
+	d.shard.failure.Store(failure)
 	d.shard.blockers.signal()
 	q := &d.shard.queue
 	q.mu.Lock()
-	lost := q.inflight
-	q.inflight = nil
+	failed := q.inFlight
+	q.inFlight = nil
 	q.idle.Broadcast()
 	start := !q.running && len(q.waiting) > 0
 	q.running = q.running || start
 	q.mu.Unlock()
-	for _, c := range lost {
-		c.fail(failure)
+	for _, g := range failed {
+		g.fail(failure)
 	}
 	if start {
 		d.shard.tasks.Go(d.drain)

@@ -61,18 +61,18 @@ func (s *Subscription) Stop(reason EndReason) { s.StopWithError(reason, nil) }
 
 // StopError returns the error to send to a subscriber that ended for reason, or nil if there is none.
 func (s *Subscription) StopError(reason EndReason) *wire.ErrorMsg {
-	if EndReason(s.stopped.Load()) != reason {
+	if EndReason(s.stopReason.Load()) != reason {
 		return nil
 	}
-	return s.lastFrame.Load()
+	return s.stopError.Load()
 }
 
 // StopWithError is Stop with an error that the subscriber receives as its last frame.
 func (s *Subscription) StopWithError(reason EndReason, m *wire.ErrorMsg) {
 	s.stopOnce.Do(func() {
-		s.lastFrame.Store(m)
-		s.stopped.Store(uint32(reason))
-		s.endReader(reason)
+		s.stopError.Store(m)
+		s.stopReason.Store(uint32(reason))
+		s.cancelHistoryRead(reason)
 		if f := s.onStop.Load(); f != nil {
 			(*f)(reason)
 		}
@@ -88,7 +88,7 @@ func (r EndReason) AtOnce() bool { return r == EndRemoved || r == EndForbidden }
 
 // Removed returns the reason passed to Stop if it ends the subscription immediately (see AtOnce), and otherwise 0.
 func (s *Subscription) Removed() EndReason {
-	if r := EndReason(s.stopped.Load()); r.AtOnce() {
+	if r := EndReason(s.stopReason.Load()); r.AtOnce() {
 		return r
 	}
 	return 0
@@ -99,25 +99,25 @@ func (s *Subscription) checkEnd() (Status, bool) {
 	if s.end.Reason != 0 {
 		return Ended, true
 	}
-	switch r := EndReason(s.stopped.Load()); r {
+	switch r := EndReason(s.stopReason.Load()); r {
 	case 0, EndDeleted, EndShutdown, EndMoved: // committed records are delivered first
 	default:
-		return s.ended(r, nil), true
+		return s.finish(r, nil), true
 	}
-	if next, oldest := s.next.Load(), s.shard.expired.Load(); next < oldest {
+	if next, oldest := s.next.Load(), s.shard.expiredBefore.Load(); next < oldest {
 		if !s.shard.store.remote() {
-			return s.ended(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
+			return s.finish(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
 		}
-		s.cur, s.into = cursor{}, false // the history decides whether the record is retained
+		s.cursor, s.midFrame = cursor{}, false // the history decides whether the record is retained
 	}
-	if s.overflow.Load() {
-		s.overflow.Store(false)
-		s.over, s.limit = true, s.position()
+	if s.blockTimedOut.Load() {
+		s.blockTimedOut.Store(false)
+		s.overLimit, s.deliverUntil = true, s.position()
 	}
 	return 0, false
 }
 
-func (s *Subscription) ended(r EndReason, err error) Status {
+func (s *Subscription) finish(r EndReason, err error) Status {
 	if s.end.Reason == 0 {
 		s.end = End{Reason: r, Next: s.next.Load(), Err: err}
 		if r == EndMoved {

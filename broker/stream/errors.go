@@ -9,7 +9,7 @@ import (
 )
 
 // storageRetryAfter is the retry delay of a request that failed because of the log.
-const diskRetry = time.Second
+const storageRetryAfter = time.Second
 
 // ErrClosed is the cause of errors from a closed shard.
 var ErrClosed = errors.New("stream: shard is closed")

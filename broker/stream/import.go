@@ -24,7 +24,7 @@ type Import struct {
 }
 
 // recordsFrom returns the records to append to a shard that ends at next.
-func (in Import) from(next uint64) ([]seglog.Record, error) {
+func (in Import) recordsFrom(next uint64) ([]seglog.Record, error) {
 	records, err := seglog.RecordsFrom(slices.Clone(in.Records), next)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrImportOffset, err)
@@ -51,7 +51,7 @@ func (s *Shard) ApplyImport(in Import) (Result, error) {
 	if r.sealed {
 		return Result{Err: closedError(EndDeleted)}, nil
 	}
-	records, rejected := in.from(r.next)
+	records, rejected := in.recordsFrom(r.next)
 	if len(records) == 0 {
 		return Result{Offset: r.next, Err: rejected}, nil
 	}
@@ -75,7 +75,7 @@ func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) 
 	}
 	done := make(chan Result, 1)
 	d.appendImport(in, func(r Result) { done <- r })
-	d.begin() // writes the publishes that arrived meanwhile and clears queue.running
+	d.run() // writes the publishes that arrived meanwhile and clears queue.running
 	select {
 	case r := <-done:
 		return r.Offset, r.Err
@@ -85,19 +85,19 @@ func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) 
 }
 
 func (d *durableShard) appendImport(in Import, done func(Result)) {
-	if err := d.shard.refusing(); err != nil {
+	if err := d.shard.writeError(); err != nil {
 		done(Result{Err: err})
 		return
 	}
-	records, err := in.from(d.next)
+	records, err := in.recordsFrom(d.next)
 	if len(records) == 0 {
 		done(Result{Offset: d.next, Err: err})
 		return
 	}
-	c := newWriteGroup()
-	c.end = records[len(records)-1].Next()
-	c.publishes = append(c.publishes, &Publish{offset: c.end, Done: done})
-	d.shard.queue.addInFlight(c)
+	g := newWriteGroup()
+	g.end = records[len(records)-1].Next()
+	g.publishes = append(g.publishes, &Publish{offset: g.end, Done: done})
+	d.shard.queue.addInFlight(g)
 
 	d.appendMu.Lock()
 	if err = d.log.Append(records); err == nil {
@@ -105,8 +105,8 @@ func (d *durableShard) appendImport(in Import, done func(Result)) {
 		d.lastTime = 0
 	}
 	d.appendMu.Unlock()
-	if err != nil && d.shard.queue.remove(c) { // a poisoned log may have failed the write group already
-		c.fail(appendError(err))
+	if err != nil && d.shard.queue.removeInFlight(g) { // a poisoned log may have failed the write group already
+		g.fail(appendError(err))
 	}
 }
 

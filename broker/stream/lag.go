@@ -51,7 +51,7 @@ func (q Queue) full(lag position) bool {
 }
 
 // limitFrom returns the position at which the queue of a subscription at p is full.
-func (q Queue) bound(p position) position { return p.plus(q.Entries, int(q.Bytes)) }
+func (q Queue) limitFrom(p position) position { return p.plus(q.Entries, int(q.Bytes)) }
 
 // fill returns lag as a fraction of the limit, at most 1.
 func (q Queue) fill(lag position) float64 {
@@ -64,7 +64,7 @@ func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	for _, sub := range s.subs.byID {
-		if sub.placed.Load() && sub.armed.Load() {
+		if sub.positioned.Load() && sub.lagLimited.Load() {
 			filled += sub.queue.Load().fill(s.tail.position().minus(sub.position()))
 		}
 	}
@@ -72,12 +72,12 @@ func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 }
 
 // armLagLimit starts enforcing the lag limit, with the cursor at the given position.
-func (s *Subscription) arm(at position) {
-	if s.armed.Load() {
+func (s *Subscription) armLagLimit(at position) {
+	if s.lagLimited.Load() {
 		return
 	}
-	s.place(at)
-	s.armed.Store(true)
+	s.setPosition(at)
+	s.lagLimited.Store(true)
 	if s.queue.Load().OnFull == Block {
 		s.shard.blockers.add(s)
 	}
@@ -86,14 +86,14 @@ func (s *Subscription) arm(at position) {
 // checkLag compares the lag with the limit after a write. The cursor cannot move during a write, so checking now gives
 // the same result as checking at every commit.
 func (s *Subscription) checkLag() {
-	if s.queue.Load().OnFull == CatchUp || s.over {
+	if s.queue.Load().OnFull == CatchUp || s.overLimit {
 		return
 	}
 	lag := s.shard.tail.position().minus(s.position())
-	if !s.armed.Load() {
+	if !s.lagLimited.Load() {
 		// The subscriber paces history reads, so the limit applies only after it has caught up.
-		if s.cur.c != nil && s.next.Load() >= s.live && !s.queue.Load().exceeded(lag) {
-			s.arm(s.position())
+		if s.cursor.chunk != nil && s.next.Load() >= s.liveOffset && !s.queue.Load().exceeded(lag) {
+			s.armLagLimit(s.position())
 		}
 		return
 	}
@@ -101,34 +101,34 @@ func (s *Subscription) checkLag() {
 		return // the writer enforces the limit
 	}
 	if s.queue.Load().exceeded(lag) {
-		s.over, s.limit = true, s.queue.Load().bound(s.position())
+		s.overLimit, s.deliverUntil = true, s.queue.Load().limitFrom(s.position())
 	}
 }
 
 // withinLimit reports whether a piece of this size may be delivered. After an overflow, only the queued batches may.
-func (s *Subscription) owed(entries, bytes int) bool {
+func (s *Subscription) withinLimit(entries, bytes int) bool {
 	to := s.position().plus(entries, bytes)
-	return !s.over || (to.entries <= s.limit.entries && to.bytes <= s.limit.bytes)
+	return !s.overLimit || (to.entries <= s.deliverUntil.entries && to.bytes <= s.deliverUntil.bytes)
 }
 
 // dropBacklog drops the records from the cursor to the committed mark, after the lag limit or a memory shard's ring was
 // exceeded.
-func (s *Subscription) lose() {
+func (s *Subscription) dropBacklog() {
 	next := s.next.Load()
-	mark := s.readable()
+	mark := s.readLimit()
 	missed := s.shard.Between(next, mark)
 	s.dropped.Add(missed)
-	s.shard.dropped.Add(missed)
+	s.shard.droppedRecords.Add(missed)
 	if s.Lagged() {
-		s.hand(State(s.state.Load())) // writing the notice can block like any other write
-		s.ended(EndLagged, nil)
+		s.beginWrite(State(s.state.Load())) // writing the notice can block like any other write
+		s.finish(EndLagged, nil)
 		return
 	}
 	// The client does not support the lag notice. It continues at the tail and sees a jump in offsets.
-	s.over, s.into, s.skip, s.rest = false, false, 0, nil
-	s.cur = cursor{}
+	s.overLimit, s.midFrame, s.skipped, s.unsent = false, false, 0, nil
+	s.cursor = cursor{}
 	s.next.Store(mark)
-	s.place(s.shard.tail.position())
+	s.setPosition(s.shard.tail.position())
 	if s.queue.Load().OnFull == Block {
 		s.shard.blockers.add(s)
 	}

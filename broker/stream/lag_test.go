@@ -133,7 +133,7 @@ func TestCatchUpReadsTheLogAndComesBack(t *testing.T) {
 			t.Fatalf("record %d has offset %d", i, e.Offset)
 		}
 	}
-	if sub.cur.c == nil {
+	if sub.cursor.chunk == nil {
 		t.Error("the reader did not come back into the ring")
 	}
 	if i := sub.Info(); i.LagRecords+i.LagEntries+i.LagBytes != 0 {

@@ -10,7 +10,7 @@ import (
 func TestSubscriberWaitsForMemoryWithoutHoldingAPage(t *testing.T) {
 	s, closeAll := openSegments(t, t.TempDir(), Config{TailBytes: 32 << 10})
 	defer closeAll()
-	half := strings.Repeat("x", keptPage)
+	half := strings.Repeat("x", maxPooledPageBytes)
 	for range 3 {
 		mustPublish(t, s, half, half)
 	}

@@ -33,7 +33,7 @@ type segments struct{ *seglog.Log }
 
 func (s segments) Reader(from uint64) Reader {
 	c := s.NewCursor(from)
-	c.AskAbove, c.WithTimes = largePiece, true
+	c.AskAbove, c.WithTimes = largeFrameBytes, true
 	return c
 }
 
@@ -46,18 +46,18 @@ func appendError(err error) *Error {
 	case errors.Is(err, seglog.ErrDiskFull):
 		return DiskFull(err)
 	case errors.Is(err, seglog.ErrReadOnly), errors.Is(err, seglog.ErrNoDescriptors):
-		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the log is temporarily unwritable", Err: err}
+		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: storageRetryAfter, Reason: "storage", Message: "the log is temporarily unwritable", Err: err}
 	case errors.Is(err, seglog.ErrPoisoned):
 		return commitError(err)
 	case errors.Is(err, seglog.ErrClosed):
 		return &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: "not_ready", Message: "the shard is closing", Err: err}
 	}
-	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log is rejecting writes; nothing was written", Err: err}
+	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: storageRetryAfter, Message: "the log is rejecting writes; nothing was written", Err: err}
 }
 
 // DiskFull returns the retryable error for a publish that was rejected for lack of disk space.
 func DiskFull(cause error) *Error {
-	return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: diskRetry, Reason: "storage", Message: "the disk is full; nothing was written", Err: cause}
+	return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: storageRetryAfter, Reason: "storage", Message: "the disk is full; nothing was written", Err: cause}
 }
 
 // commitError returns the error for publishes that may have been written but are not committed.

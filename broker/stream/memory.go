@@ -19,7 +19,7 @@ type memoryShard struct {
 func openMemory(cfg Config) (*Shard, error) {
 	s, m := newShard(cfg), new(memoryShard)
 	m.shard, m.producers, s.tail.timed = s, newProducers(), true
-	m.start(m, cfg.First, toRing)
+	m.attach(m, cfg.First, toRing)
 	if err := s.Reconfigure(cfg); err != nil {
 		return nil, err
 	}
@@ -36,13 +36,13 @@ func (m *memoryShard) reclaimTrimmed()                     {}
 
 func (m *memoryShard) oldest() uint64 {
 	if o, ok := m.shard.tail.oldest(); ok {
-		return max(o, m.shard.expired.Load())
+		return max(o, m.shard.expiredBefore.Load())
 	}
 	return m.shard.cfg.First
 }
 
 func (m *memoryShard) usedBytes() int64 {
-	return int64(m.staging.at.bytes - m.shard.tail.removed.Load())
+	return int64(m.staging.position.bytes - m.shard.tail.removedBytes.Load())
 }
 
 func (m *memoryShard) reserve(end uint64) error {
@@ -51,29 +51,29 @@ func (m *memoryShard) reserve(end uint64) error {
 	}
 	mark, err := m.shard.cfg.Reserve(end)
 	if err != nil {
-		return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "offsets cannot be reserved; nothing was written", Err: err}
+		return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: storageRetryAfter, Message: "offsets cannot be reserved; nothing was written", Err: err}
 	}
 	m.reserved = mark
 	return nil
 }
 
-func (m *memoryShard) write(c *writeGroup, _ uint64, _ staging) {
-	m.producers.keep()
+func (m *memoryShard) write(c *writeGroup, _ uint64, _ stagingCursor) {
+	m.producers.commitPending()
 	m.commit(c)
 }
 
 // adaptConfig adjusts cfg for a ring that has the only copy of the records, and returns the ring's retainFrom function.
-func (m *memoryShard) adaptConfig(cfg *Config) (keep func() position, err error) {
+func (m *memoryShard) adaptConfig(cfg *Config) (retainFrom func() position, err error) {
 	switch cfg.Queue.OnFull {
 	case CatchUp:
 		return nil, errCatchUpInMemory
 	case Block:
 		cfg.Queue.Bytes = min(cfg.Queue.Bytes, cfg.TailBytes)
-		keep = m.shard.blockers.oldest
+		retainFrom = m.shard.blockers.minPosition
 	case DropNew:
 	}
 	if cfg.MaxBytes > 0 {
-		keep = func() position { return position{} } // retain every batch
+		retainFrom = func() position { return position{} } // retain every batch
 	}
-	return keep, nil
+	return retainFrom, nil
 }

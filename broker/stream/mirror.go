@@ -61,7 +61,7 @@ func (s *Shard) Holds(offset uint64) bool {
 		return true
 	}
 	_, _, _, ok := s.tail.seek(offset)
-	return ok && offset >= s.expired.Load()
+	return ok && offset >= s.expiredBefore.Load()
 }
 
 // ErrFedAlready rejects records below a mirror's committed mark, which subscribers may have passed.
@@ -71,17 +71,17 @@ var errNotMirror = errors.New("stream: the shard is not a mirror")
 
 // mirrorShard caches the newest records of a shard that is stored in a database or on another broker.
 type mirrorShard struct {
-	external
+	externalWriter
 	source History
 }
 
 func (m *mirrorShard) history() (History, bool)            { return m.source, true }
 func (m *mirrorShard) remote() bool                        { return true }
 func (m *mirrorShard) logStats() seglog.Stats              { return seglog.Stats{} }
-func (m *mirrorShard) confirmLeader(context.Context) error { return notDurable() }
+func (m *mirrorShard) confirmLeader(context.Context) error { return notDurableError() }
 
 func (m *mirrorShard) oldest() uint64 {
-	return max(m.firstReadable.Load(), m.source.Oldest(), m.shard.trimmed())
+	return max(m.firstReadable.Load(), m.source.Oldest(), m.shard.trimmedBefore())
 }
 
 // OpenMirror opens a shard whose records arrive through Feed. It accepts subscriptions immediately, and reads offsets
@@ -100,7 +100,7 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	w.shard, w.proposer, w.paced, w.next, s.writer, s.store = s, m.Proposer, m.Paced, m.Next, w, w
 	w.firstReadable.Store(cfg.First)
 	s.mark.Store(m.Next)
-	w.staging = staging{end: m.Next, at: s.tail.position()}
+	w.staging = stagingCursor{end: m.Next, position: s.tail.position()}
 	s.tail.timed = true
 	s.retainTail(cfg.MaxAge)
 	s.Lead()
@@ -121,17 +121,17 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	if m.sealed {
 		return closedError(EndDeleted)
 	}
-	c := newWriteGroup()
-	defer c.release()
+	g := newWriteGroup()
+	defer g.release()
 	publishes := make([]Publish, len(batches))
 	for i := range batches {
 		publishes[i].Records = batches[i]
-		c.publishes = append(c.publishes, &publishes[i])
+		g.publishes = append(g.publishes, &publishes[i])
 	}
 	m.next = base
-	m.stage(c, at, toRing)
-	for _, f := range c.frames {
-		s.tail.show(f.c, f.upTo, f.entries)
+	m.stage(g, at, toRing)
+	for _, f := range g.frames {
+		s.tail.expose(f.chunk, f.upTo, f.entries)
 	}
 	s.mark.Store(m.next)
 	s.watchers.wake()
@@ -151,7 +151,7 @@ func (s *Shard) Jump(next uint64) error {
 	s.tail.clear()   // before the mark moves, or a subscription at the ring's end would skip the records in between
 	s.shapes.clear() // a restored database may hold other records at the same offsets
 	m.next = next
-	m.staging = staging{end: next, at: s.tail.position()}
+	m.staging = stagingCursor{end: next, position: s.tail.position()}
 	s.mark.Store(next)
 	s.watchers.wake()
 	return nil
@@ -162,7 +162,7 @@ func (s *Shard) RingBytes() int64 { return s.tail.bytes() + s.shapes.bytes.Load(
 
 // TrimRing shrinks a mirror's ring to about limit bytes, once. Subscribers read evicted records from the history.
 func (s *Shard) TrimRing(limit int64) {
-	if s.RingBytes() > limit && s.shapes.bytes.Load() > limit/shapeShare {
+	if s.RingBytes() > limit && s.shapes.bytes.Load() > limit/shapeCacheDivisor {
 		s.shapes.clear()
 	}
 	s.tail.trim(limit - s.shapes.bytes.Load())

@@ -7,8 +7,8 @@ const batchHeadroom = 4
 // and a delay must not block a publisher or bring the subscription near its lag limit. Only the feeder may call it.
 func (s *Subscription) HasPartialBatch(maxBytes int) bool {
 	cfg, queue := &s.shard.cfg, s.queue.Load()
-	next, mark := s.next.Load(), s.readable()
-	if next >= mark || s.cur.c == nil || s.stopped.Load() != 0 || s.overflow.Load() || queue.OnFull == Block {
+	next, mark := s.next.Load(), s.readLimit()
+	if next >= mark || s.cursor.chunk == nil || s.stopReason.Load() != 0 || s.blockTimedOut.Load() || queue.OnFull == Block {
 		return false
 	}
 	s.shard.tail.mu.RLock()

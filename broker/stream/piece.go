@@ -16,34 +16,34 @@ type Piece struct {
 }
 
 // nextPiece returns whole frames below mark from b, which starts at the cursor, or false if Next must try again.
-func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) {
+func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bool) {
 	first, err := wire.PeekOffsetFrame(b)
 	if err != nil {
-		s.ended(EndFailed, err)
+		s.finish(EndFailed, err)
 		return Piece{}, false
 	}
 	next := s.next.Load()
 	if first.Base > next {
-		s.pass(first.Base)
+		s.skipTo(first.Base)
 	}
-	if !s.owed(1, first.Size) {
-		s.lose()
+	if !s.withinLimit(1, first.Size) {
+		s.dropBacklog()
 		return Piece{}, false
 	}
-	if s.followCompression() || s.opts.Shape != nil || first.HasMetadata {
+	if s.syncCompression() || s.opts.Shape != nil || first.HasMetadata {
 		return s.shapedPiece(b, first, mark, maxBytes)
 	}
-	alone := s.needsOwnPiece()
-	if (alone || !s.opts.Offsets) && s.wants(first.Size) {
+	rewrite := s.needsOwnPiece()
+	if (rewrite || !s.opts.Offsets) && s.exceedsBudget(first.Size) {
 		return Piece{}, false
 	}
-	if alone {
-		return s.alone(b[:first.Size], first)
+	if rewrite {
+		return s.rewrittenPiece(b[:first.Size], first)
 	}
 	p := Piece{size: first.Size, entries: 1, Records: int(first.Count), Next: first.Base + uint64(first.Count)}
 	for p.size < len(b) && p.Next < mark {
 		f, err := wire.PeekOffsetFrame(b[p.size:])
-		if err != nil || f.HasMetadata || !s.continues(&p, f, maxBytes) {
+		if err != nil || f.HasMetadata || !s.canExtend(&p, f, maxBytes) {
 			break
 		}
 		p.size += f.Size
@@ -53,71 +53,71 @@ func (s *Subscription) piece(b []byte, mark uint64, maxBytes int) (Piece, bool) 
 	}
 	p.Bytes = b[:p.size]
 	if !s.opts.Offsets {
-		p.Bytes = s.plain(p.Bytes)
+		p.Bytes = s.withoutOffsets(p.Bytes)
 	}
 	return p, true
 }
 
 // canExtend reports whether the frame f may be added to p.
-func (s *Subscription) continues(p *Piece, f wire.FrameInfo, maxBytes int) bool {
-	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.owed(p.entries+1, p.size+f.Size)
+func (s *Subscription) canExtend(p *Piece, f wire.FrameInfo, maxBytes int) bool {
+	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.withinLimit(p.entries+1, p.size+f.Size)
 }
 
 // needsOwnPiece reports whether the next frame must be rewritten because the cursor is inside it or skipped offsets
 // precede it.
 func (s *Subscription) needsOwnPiece() bool {
-	return s.into || (s.skip > 0 && s.opts.Skips && s.opts.Offsets)
+	return s.midFrame || (s.skipped > 0 && s.opts.Skips && s.opts.Offsets)
 }
 
 // exceedsBudget reports whether copying a frame of this size exceeds the memory budget, and if so sets needBytes.
-func (s *Subscription) wants(size int) bool {
-	if size <= largePiece {
+func (s *Subscription) exceedsBudget(size int) bool {
+	if size <= largeFrameBytes {
 		return false
 	}
-	if len(s.rest) > 0 { // the page stays allocated too
+	if len(s.unsent) > 0 { // the page stays allocated too
 		size += len(s.page)
 	}
-	if size <= s.own {
+	if size <= s.budget {
 		return false
 	}
-	s.need = size
+	s.needBytes = size
 	return true
 }
 
 // rewrittenPiece returns one frame, cut at the cursor or with a count of the skipped offsets before it.
-func (s *Subscription) alone(frame []byte, f wire.FrameInfo) (Piece, bool) {
+func (s *Subscription) rewrittenPiece(frame []byte, f wire.FrameInfo) (Piece, bool) {
 	p := Piece{size: len(frame), entries: 1, Next: f.Base + uint64(f.Count), Records: int(f.Count)}
 	out := frame
-	if s.into {
+	if s.midFrame {
 		cut, err := wire.AppendFrom(nil, frame, s.next.Load())
 		if err != nil {
-			s.ended(EndFailed, err)
+			s.finish(EndFailed, err)
 			return Piece{}, false
 		}
 		out, p.Records = cut, int(p.Next-s.next.Load())
 	}
 	switch {
 	case !s.opts.Offsets:
-		s.conv = wire.AppendAsPlain(s.conv[:0], out)
-		out = s.conv
-	case s.skip > 0 && s.opts.Skips:
-		s.conv = wire.AppendWithSkip(s.conv[:0], out, s.skip)
-		out = s.conv
+		s.scratch = wire.AppendAsPlain(s.scratch[:0], out)
+		out = s.scratch
+	case s.skipped > 0 && s.opts.Skips:
+		s.scratch = wire.AppendWithSkip(s.scratch[:0], out, s.skipped)
+		out = s.scratch
 	}
 	p.Bytes = out
 	return p, true
 }
 
 // withoutOffsets converts frames for a client that did not negotiate offsets.
-func (s *Subscription) plain(frames []byte) []byte {
-	s.conv = s.conv[:0]
+func (s *Subscription) withoutOffsets(frames []byte) []byte {
+	s.scratch = s.scratch[:0]
 	for len(frames) > 0 {
 		f, err := wire.PeekOffsetFrame(frames)
 		if err != nil {
 			break
 		}
-		s.conv = wire.AppendAsPlain(s.conv, frames[:f.Size])
+		s.scratch = wire.AppendAsPlain(s.scratch, frames[:f.Size])
 		frames = frames[f.Size:]
 	}
-	return s.conv
+	return s.scratch
 }

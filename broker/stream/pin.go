@@ -23,7 +23,7 @@ func (s *Shard) PinLog(offset uint64, extraBytes int64) {
 	}
 	p.extraBytes.Store(extraBytes)
 	if p.offset.Swap(offset) < offset {
-		s.retention.appended()
+		s.retention.checkSoon()
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 const (
 	// dedupWindow is the number of recent batches per producer whose retries are recognized.
-	rememberedBatches = 64
+	dedupWindow = 64
 	// maxProducers limits the producers that a shard tracks. The least recently active one is evicted first.
 	maxProducers = 4096
 
@@ -25,32 +25,32 @@ const (
 var errProducersState = errors.New("stream: idempotent producers: state cannot be read")
 
 // batchInfo identifies a written idempotent batch.
-type batchMark struct {
+type batchInfo struct {
 	offset uint64
 	count  uint32
 	digest uint64
 }
 
-func (b batchMark) end() uint64 { return b.offset + uint64(b.count) }
+func (b batchInfo) end() uint64 { return b.offset + uint64(b.count) }
 
 // producer is the state of one idempotent producer in a shard. next is the expected sequence number. batches lists the
 // latest batches, oldest first, so that batches[i] has the sequence number next-len(batches)+i.
 type producer struct {
-	next    uint64
-	batches []batchMark
-	used    uint64 // offset of the latest batch, which orders producers for eviction
+	next       uint64
+	batches    []batchInfo
+	lastOffset uint64 // offset of the latest batch, which orders producers for eviction
 }
 
 // producers deduplicates idempotent batches. It has no lock: the appender owns it, or recovery while the log opens.
 type producers struct {
 	byID    map[uint64]*producer
 	pending []pendingBatch // batches of the current write group, which are not in the log yet
-	changes uint64         // incremented when a batch is recorded in byID
+	version uint64         // incremented when a batch is recorded in byID
 }
 
 type pendingBatch struct {
 	id, sequence uint64
-	mark         batchMark
+	info         batchInfo
 }
 
 func newProducers() *producers { return &producers{byID: make(map[uint64]*producer)} }
@@ -58,20 +58,20 @@ func newProducers() *producers { return &producers{byID: make(map[uint64]*produc
 func digestOf(r wire.Records) uint64 { return xxhash.Sum64(r.Bytes) ^ uint64(r.Count)<<32 }
 
 // check returns the original batch if p is a duplicate, an error if p must be rejected, and neither if p is new.
-func (ps *producers) check(p *Publish) (*batchMark, error) {
+func (ps *producers) check(p *Publish) (*batchInfo, error) {
 	for i := len(ps.pending) - 1; i >= 0; i-- {
-		k := &ps.pending[i]
-		if k.id != p.Producer {
+		pending := &ps.pending[i]
+		if pending.id != p.Producer {
 			continue
 		}
-		if p.Sequence == k.sequence {
-			return k.mark.match(p)
+		if p.Sequence == pending.sequence {
+			return pending.info.match(p)
 		}
-		if p.Sequence == k.sequence+1 {
+		if p.Sequence == pending.sequence+1 {
 			return nil, nil
 		}
-		if p.Sequence > k.sequence {
-			return nil, &RefusedError{Reason: SequenceGap, Expected: k.sequence + 1}
+		if p.Sequence > pending.sequence {
+			return nil, &RefusedError{Reason: SequenceGap, Expected: pending.sequence + 1}
 		}
 	}
 	known := ps.byID[p.Producer]
@@ -93,7 +93,7 @@ func (ps *producers) check(p *Publish) (*batchMark, error) {
 	}
 }
 
-func (b *batchMark) match(p *Publish) (*batchMark, error) {
+func (b *batchInfo) match(p *Publish) (*batchInfo, error) {
 	if b.digest != p.digest || b.count != p.Records.Count {
 		return nil, &RefusedError{Reason: SequenceReused, Offset: b.offset}
 	}
@@ -101,44 +101,44 @@ func (b *batchMark) match(p *Publish) (*batchMark, error) {
 }
 
 // addPending records a batch of the current write group. commitPending or discardPending must follow.
-func (ps *producers) hold(p *Publish) {
-	ps.pending = append(ps.pending, pendingBatch{p.Producer, p.Sequence, batchMark{p.offset, p.Records.Count, p.digest}})
+func (ps *producers) addPending(p *Publish) {
+	ps.pending = append(ps.pending, pendingBatch{p.Producer, p.Sequence, batchInfo{p.offset, p.Records.Count, p.digest}})
 }
 
 // commitPending adds the pending batches to the state after they have been appended.
-func (ps *producers) keep() {
-	for _, k := range ps.pending {
-		ps.record(k.id, k.sequence, k.mark)
+func (ps *producers) commitPending() {
+	for _, pending := range ps.pending {
+		ps.record(pending.id, pending.sequence, pending.info)
 	}
 	ps.pending = ps.pending[:0]
 }
 
 // discardPending drops the pending batches after their append has failed.
-func (ps *producers) forget() { ps.pending = ps.pending[:0] }
+func (ps *producers) discardPending() { ps.pending = ps.pending[:0] }
 
 // record adds a batch to the state. It is idempotent, because recovery can report a batch twice.
-func (ps *producers) record(id, sequence uint64, b batchMark) {
-	k := ps.byID[id]
-	if k == nil {
+func (ps *producers) record(id, sequence uint64, b batchInfo) {
+	state := ps.byID[id]
+	if state == nil {
 		if len(ps.byID) >= maxProducers {
 			ps.evict()
 		}
-		k = &producer{next: sequence}
-		ps.byID[id] = k
+		state = &producer{next: sequence}
+		ps.byID[id] = state
 	}
-	if sequence < k.next {
+	if sequence < state.next {
 		return
 	}
-	ps.changes++
-	if sequence > k.next { // the batches in between are no longer in the log
-		k.batches = k.batches[:0]
+	ps.version++
+	if sequence > state.next { // the batches in between are no longer in the log
+		state.batches = state.batches[:0]
 	}
-	if len(k.batches) == rememberedBatches {
-		k.batches = append(k.batches[:0], k.batches[1:]...)
+	if len(state.batches) == dedupWindow {
+		state.batches = append(state.batches[:0], state.batches[1:]...)
 	}
-	k.batches = append(k.batches, b)
-	k.next = sequence + 1
-	k.used = b.offset
+	state.batches = append(state.batches, b)
+	state.next = sequence + 1
+	state.lastOffset = b.offset
 }
 
 // replay records r if it is an idempotent batch.
@@ -150,15 +150,15 @@ func (ps *producers) replay(r seglog.Record) {
 	if err != nil {
 		return
 	}
-	ps.record(r.Producer, r.Sequence, batchMark{r.Base, r.Count, digestOf(records)})
+	ps.record(r.Producer, r.Sequence, batchInfo{r.Base, r.Count, digestOf(records)})
 }
 
 func (ps *producers) evict() {
 	var victim uint64
 	oldest := ^uint64(0)
-	for id, k := range ps.byID {
-		if k.used < oldest {
-			oldest, victim = k.used, id
+	for id, state := range ps.byID {
+		if state.lastOffset < oldest {
+			oldest, victim = state.lastOffset, id
 		}
 	}
 	delete(ps.byID, victim)
@@ -168,11 +168,11 @@ func (ps *producers) evict() {
 func (ps *producers) snapshot() []byte {
 	b := binary.LittleEndian.AppendUint32([]byte{producersVersion}, uint32(len(ps.byID)))
 	for _, id := range slices.Sorted(maps.Keys(ps.byID)) {
-		k := ps.byID[id]
+		state := ps.byID[id]
 		b = binary.LittleEndian.AppendUint64(b, id)
-		b = binary.LittleEndian.AppendUint64(b, k.next)
-		b = append(b, byte(len(k.batches)))
-		for _, m := range k.batches {
+		b = binary.LittleEndian.AppendUint64(b, state.next)
+		b = append(b, byte(len(state.batches)))
+		for _, m := range state.batches {
 			b = binary.LittleEndian.AppendUint64(b, m.offset)
 			b = binary.LittleEndian.AppendUint32(b, m.count)
 			b = binary.LittleEndian.AppendUint64(b, m.digest)
@@ -194,19 +194,19 @@ func (ps *producers) restore(b []byte) error {
 		if len(b) < entry {
 			return fmt.Errorf("%w: truncated", errProducersState)
 		}
-		id, k := binary.LittleEndian.Uint64(b), &producer{next: binary.LittleEndian.Uint64(b[8:])}
+		id, state := binary.LittleEndian.Uint64(b), &producer{next: binary.LittleEndian.Uint64(b[8:])}
 		count := int(b[16])
 		b = b[entry:]
-		if len(b) < count*batch || count > rememberedBatches {
+		if len(b) < count*batch || count > dedupWindow {
 			return fmt.Errorf("%w: truncated", errProducersState)
 		}
 		for range count {
-			m := batchMark{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint32(b[8:]), binary.LittleEndian.Uint64(b[12:])}
-			k.batches = append(k.batches, m)
-			k.used = m.offset
+			m := batchInfo{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint32(b[8:]), binary.LittleEndian.Uint64(b[12:])}
+			state.batches = append(state.batches, m)
+			state.lastOffset = m.offset
 			b = b[batch:]
 		}
-		byID[id] = k
+		byID[id] = state
 	}
 	ps.byID = byID
 	return nil

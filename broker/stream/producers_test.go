@@ -50,7 +50,7 @@ func TestIdempotentProducer(t *testing.T) {
 	if err := again.restore(state); err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(live.byID, again.byID, cmp.AllowUnexported(producer{}, batchMark{})); d != "" {
+	if d := cmp.Diff(live.byID, again.byID, cmp.AllowUnexported(producer{}, batchInfo{})); d != "" {
 		t.Errorf("restored (-want +got):\n%s", d)
 	}
 	replayed := newProducers()
@@ -58,7 +58,7 @@ func TestIdempotentProducer(t *testing.T) {
 		replayed.replay(r)
 		replayed.replay(r)
 	}
-	if d := cmp.Diff(live.byID, replayed.byID, cmp.AllowUnexported(producer{}, batchMark{})); d != "" {
+	if d := cmp.Diff(live.byID, replayed.byID, cmp.AllowUnexported(producer{}, batchInfo{})); d != "" {
 		t.Errorf("replayed twice (-want +got):\n%s", d)
 	}
 	for n := range state {
@@ -112,11 +112,11 @@ func TestIdempotentResendOfACommittedBatch(t *testing.T) {
 	first := idempotent(s, 1, 0, "a")
 	l.commit()
 	<-first
-	for range writeGroupPublishes {
+	for range maxGroupPublishes {
 		publish(s, "x")
 	}
 	var again []<-chan Result
-	for range writeGroupPublishes {
+	for range maxGroupPublishes {
 		again = append(again, idempotent(s, 1, 0, "a"))
 	}
 	if l.Next() == 1 || s.Mark() != 1 {
@@ -139,10 +139,10 @@ func TestDeduplicationWindowBoundaries(t *testing.T) {
 	}{{64, 4096, true}, {65, 1, false}, {1, 4097, false}} {
 		ps := newProducers()
 		for sequence := range c.batches {
-			ps.record(1, sequence, batchMark{offset: sequence})
+			ps.record(1, sequence, batchInfo{offset: sequence})
 		}
 		for id := uint64(2); id <= c.producers; id++ {
-			ps.record(id, 0, batchMark{offset: c.batches + id})
+			ps.record(id, 0, batchInfo{offset: c.batches + id})
 		}
 		if first, _ := ps.check(&Publish{Producer: 1}); (first != nil) != c.remembered {
 			t.Errorf("%+v: got %v for the first batch", c, first)

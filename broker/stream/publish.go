@@ -28,10 +28,10 @@ type Publish struct {
 	// Command is set by Submit. Records then holds the command's data, for accounting.
 	Command *shardstate.Command
 
-	hidden bool      // a control record, which takes one offset and is never delivered
-	digest uint64    // hash of Records, if HasProducer is set
-	offset uint64    // offset of the first record, once assigned
-	since  time.Time // set only if a subscriber can block the publish
+	control  bool      // a control record, which takes one offset and is never delivered
+	digest   uint64    // hash of Records, if HasProducer is set
+	offset   uint64    // offset of the first record, once assigned
+	queuedAt time.Time // set only if a subscriber can block the publish
 }
 
 // Result is the outcome of a Publish: the offset of its first record, or an *Error or *RefusedError. Owner is set if

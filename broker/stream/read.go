@@ -29,7 +29,7 @@ func (r *Record) Size() int { return len(r.Payload) + len(r.Key) + len(r.Headers
 // a *CursorError if From is outside the log.
 func (s *Shard) Read(ctx context.Context, o ReadOptions) (records []Record, next uint64, err error) {
 	mark := s.Mark()
-	if _, err := s.resolve(wire.StartAt(o.From), mark); err != nil {
+	if _, err := s.resolveStart(wire.StartAt(o.From), mark); err != nil {
 		return nil, o.From, err
 	}
 	return s.read(ctx, o, mark)
@@ -92,9 +92,9 @@ type pageReader struct {
 func (r *pageReader) step(ctx context.Context) error {
 	s := r.shard
 	cur, _, _, inRing := s.tail.seek(r.next)
-	if inRing = inRing && r.next >= s.expired.Load(); inRing {
-		if frames := cur.c.buf[cur.at:cur.c.visible.Load()]; len(frames) > 0 {
-			return r.take(frames, func(base uint64) int64 { return s.tail.timeAt(cur.c, base) })
+	if inRing = inRing && r.next >= s.expiredBefore.Load(); inRing {
+		if frames := cur.chunk.buf[cur.byteOffset:cur.chunk.visible.Load()]; len(frames) > 0 {
+			return r.addFrames(frames, func(base uint64) int64 { return s.tail.timeAt(cur.chunk, base) })
 		}
 	}
 	if history, ok := s.store.history(); ok {
@@ -127,7 +127,7 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 	case err != nil:
 		return r.shard.readError(r.next, err)
 	case len(page.Frames) > 0:
-		return r.take(page.Frames, page.Times.At)
+		return r.addFrames(page.Frames, page.Times.At)
 	case page.Next <= r.next:
 		return r.shard.readError(r.next, errEmptyPage)
 	}
@@ -136,7 +136,7 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 }
 
 // addFrames adds the records of stored frames until the page is full.
-func (r *pageReader) take(frames []byte, timeAt func(base uint64) int64) error {
+func (r *pageReader) addFrames(frames []byte, timeAt func(base uint64) int64) error {
 	if r.records == nil {
 		r.records = make([]Record, 0, min(r.end-r.next, uint64(r.maxRecords), 1024))
 	}
@@ -186,15 +186,15 @@ func (s *Shard) readError(offset uint64, err error) error {
 		return &CursorError{TooOld, offset, old.Oldest}
 	}
 	if _, ok := errors.AsType[*seglog.CorruptionError](err); ok {
-		return s.noteCorruption(offset, err).refusal()
+		return s.noteCorruption(offset, err).clientError()
 	}
-	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log cannot be read at the moment", Err: err}
+	return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: storageRetryAfter, Message: "the log cannot be read at the moment", Err: err}
 }
 
 // noteCorruption records that the log is corrupt at offset, and requests a repair if the shard is a replica.
 func (s *Shard) noteCorruption(offset uint64, err error) *corruption {
 	c := &corruption{offset, err}
-	s.damaged.Store(c)
+	s.lastCorruption.Store(c)
 	if r, ok := s.store.(*replicaShard); ok && r.onCorruption != nil {
 		r.onCorruption(err)
 	}

@@ -55,15 +55,15 @@ func (b *Batch) IsCommand() bool { return b.Command.Machine != 0 }
 
 // replicaShard is one replica of a Quorum shard. Its mutable fields belong to the goroutine that calls Apply.
 type replicaShard struct {
-	external
+	externalWriter
 	localLog
 	onCorruption func(error) // Replicated.Damaged
 
-	first     uint64
-	term      uint64
-	publishes []Publish // scratch space of Apply
-	encoded   []byte    // snapshot of the producers at encodedVersion; immutable
-	encodedAt uint64
+	first            uint64
+	term             uint64
+	publishes        []Publish // scratch space of Apply
+	encodedProducers []byte    // snapshot of the producers at encodedVersion; immutable
+	encodedVersion   uint64
 }
 
 var errNotReplica = errors.New("stream: the shard is not a replica")
@@ -87,14 +87,14 @@ func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 }
 
 func (r *replicaShard) oldest() uint64 {
-	return max(r.firstReadable.Load(), r.log.Oldest(), r.shard.trimmed())
+	return max(r.firstReadable.Load(), r.log.Oldest(), r.shard.trimmedBefore())
 }
 
 func (r *replicaShard) confirmLeader(ctx context.Context) error {
 	if c, ok := r.proposer.(LeaderConfirmer); ok {
 		return c.ConfirmLeader(ctx)
 	}
-	return notLeading()
+	return notLeaderError()
 }
 
 // State returns the state as of the last Apply. Only the goroutine that calls Apply may call it.
@@ -102,21 +102,21 @@ func (s *Shard) State() ReplicaState {
 	e := s.external()
 	st := ReplicaState{First: s.cfg.First, Next: e.next, Oldest: e.firstReadable.Load(), Sealed: e.sealed}
 	if r, ok := s.store.(*replicaShard); ok {
-		st.First, st.Term, st.Producers, st.Tables = r.first, r.term, r.encode(), s.Tables()
+		st.First, st.Term, st.Producers, st.Tables = r.first, r.term, r.encodeProducers(), s.Tables()
 	}
 	return st
 }
 
 // encodeProducers caches its result, because a Raft snapshot covers all shards of a group and few of them have changed.
-func (r *replicaShard) encode() []byte {
+func (r *replicaShard) encodeProducers() []byte {
 	ps := r.producers
 	if len(ps.byID) == 0 {
 		return nil
 	}
-	if r.encoded == nil || r.encodedAt != ps.changes {
-		r.encoded, r.encodedAt = ps.snapshot(), ps.changes
+	if r.encodedProducers == nil || r.encodedVersion != ps.version {
+		r.encodedProducers, r.encodedVersion = ps.snapshot(), ps.version
 	}
-	return r.encoded
+	return r.encodedProducers
 }
 
 // Restore replaces a replica's state with st. The log must contain the records from st.Oldest to st.Next before they
@@ -138,7 +138,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 	r.first = st.First
 	r.firstReadable.Store(max(st.Oldest, st.First))
 	r.term = st.Term
-	r.producers, r.next, r.encoded = producers, st.Next, nil
+	r.producers, r.next, r.encodedProducers = producers, st.Next, nil
 	s.state.current.Store(st.Tables)
 	s.mark.Store(st.Next)
 	s.watchers.wake()
@@ -164,9 +164,9 @@ func (s *Shard) TrimBefore(oldest uint64) {
 }
 
 // Repaired clears the corruption that was reported through Replicated.Damaged.
-func (s *Shard) Repaired() { s.damaged.Store(nil) }
+func (s *Shard) Repaired() { s.lastCorruption.Store(nil) }
 
-func notLeading() *Error {
+func notLeaderError() *Error {
 	return &Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonMoving,
 		RetryAfter: 100 * time.Millisecond, Message: "another broker leads the shard, or leadership is changing", Err: ErrNotLeader,

@@ -21,7 +21,7 @@ const (
 type retention struct {
 	mu      iolock.Mutex // held during a check, so that Close waits for it
 	log     *seglog.Log
-	failed  func(error)
+	onError func(error)
 	bySize  bool // the size limit removes records
 	failing bool
 	timer   *time.Timer
@@ -44,8 +44,8 @@ func (r *retention) schedule(wait time.Duration, check func()) {
 	}
 }
 
-// appended schedules a check, so that a shard that becomes idle ends up within its size limit. It never blocks.
-func (r *retention) appended() {
+// checkSoon schedules a check, so that a shard that becomes idle ends up within its size limit. It never blocks.
+func (r *retention) checkSoon() {
 	if r.onAppend.Load() && r.onAppend.Swap(false) {
 		r.timer.Reset(minRetentionWait) // set before onAppend, and never replaced
 	}
@@ -67,7 +67,7 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 		return
 	}
 	changed := r.log != nil
-	r.log, r.failed, r.bySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
+	r.log, r.onError, r.bySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
 	r.onAppend.Store(false)
 	r.pin.log.Store(log)
 	log.SetRetention(limits)
@@ -108,7 +108,7 @@ func (d *durableShard) checkRetention() {
 	if err = cmp.Or(err, freeErr); err != nil {
 		wait, again = 0, true
 		if !r.failing && !errors.Is(err, seglog.ErrClosed) {
-			r.failed(err)
+			r.onError(err)
 		}
 	}
 	r.failing = err != nil
@@ -117,7 +117,7 @@ func (d *durableShard) checkRetention() {
 	}
 	r.onAppend.Store(r.bySize && (!again || wait > minRetentionWait))
 	if r.log.Next() != checked {
-		r.appended()
+		r.checkSoon()
 	}
 }
 
@@ -132,14 +132,14 @@ func (d *durableShard) freeSpace() error {
 
 // reclaimTrimmed schedules the removal of trimmed records from an unreplicated shard's log.
 func (d *durableShard) reclaimTrimmed() {
-	if d.shard.trimmed() <= d.log.Oldest() {
+	if d.shard.trimmedBefore() <= d.log.Oldest() {
 		return
 	}
 	r := &d.shard.retention
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.log != nil && !r.stopped {
-		r.log.DiscardBefore(d.shard.trimmed())
+		r.log.DiscardBefore(d.shard.trimmedBefore())
 		r.schedule(0, d.checkRetention)
 	}
 }
@@ -162,8 +162,8 @@ func (s *Shard) ExpireTail(offset uint64) {
 }
 
 func (s *Shard) expireBefore(offset uint64) {
-	if offset > s.expired.Load() {
-		s.expired.Store(offset)
+	if offset > s.expiredBefore.Load() {
+		s.expiredBefore.Store(offset)
 		s.tail.evictBefore(offset)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // maxInlineWriteGroups limits the write groups that a publisher's goroutine sequences before it hands off.
-const inlineWriteGroups = 16
+const maxInlineWriteGroups = 16
 
 // sequencer is the writer of a memory or durable shard. It has no goroutine of its own: the goroutine
 // that sets queue.running acts as the sequencer, and owns the appender and lastTime.
@@ -20,9 +20,9 @@ type sequencer struct {
 	lastTime int64 // append time of the newest record, or 0 if it must be read from the log
 
 	// queue.mu guards the remaining fields.
-	commands commandQueue
-	delay    commitdelay.Delay
-	expiry   *time.Timer // ends the delay; nil until the first one
+	commands   commandQueue
+	delay      commitdelay.Delay
+	delayTimer *time.Timer // ends the delay; nil until the first one
 }
 
 // localStore is the store that a sequencer writes to.
@@ -32,7 +32,7 @@ type localStore interface {
 	reserve(end uint64) error
 	// write stores a staged write group, and commits or fails it, possibly later. from and before are the
 	// appender's state before the group was staged.
-	write(c *writeGroup, from uint64, before staging)
+	write(g *writeGroup, from uint64, before stagingCursor)
 	// usedBytes returns the size that counts against Config.MaxBytes, including writes in flight.
 	usedBytes() int64
 	acceptsCommands() bool
@@ -43,28 +43,28 @@ type localStore interface {
 }
 
 // attach makes w the writer of its shard, whose next offset is next.
-func (w *sequencer) start(store localStore, next uint64, to destination) {
+func (w *sequencer) attach(store localStore, next uint64, to destination) {
 	s := w.shard
 	w.store, w.stageTo, w.next, w.staging.end = store, to, next, next
-	s.writer, s.store, s.subs.leads = w, store, true
+	s.writer, s.store, s.subs.leading = w, store, true
 	s.mark.Store(next)
 }
 
 func (w *sequencer) drain()                              { w.sequence(false) }
-func (w *sequencer) pendingEnd() position                { return w.staging.at }
+func (w *sequencer) pendingEnd() position                { return w.staging.position }
 func (w *sequencer) confirmLeader(context.Context) error { return nil }
 
 func (w *sequencer) publish(p *Publish) {
 	if p.HasProducer {
 		p.digest = digestOf(p.Records)
 	}
-	p.since = time.Time{}
-	if w.shard.blockers.any() {
-		p.since = w.shard.cfg.Now()
+	p.queuedAt = time.Time{}
+	if w.shard.blockers.active() {
+		p.queuedAt = w.shard.cfg.Now()
 	}
 	q := &w.shard.queue
 	q.mu.Lock()
-	if err := q.closed; err != nil {
+	if err := q.closeErr; err != nil {
 		q.mu.Unlock()
 		p.Done(Result{Err: err})
 		return
@@ -74,17 +74,17 @@ func (w *sequencer) publish(p *Publish) {
 	if w.delay.Active() {
 		w.delay.Update(time.Now(), int(p.Records.Count))
 	}
-	start := w.startLocked()
+	start := w.tryStartLocked()
 	q.mu.Unlock()
 	if start {
-		w.begin()
+		w.run()
 	}
 }
 
 // run runs the sequencer on this goroutine, or on a new one if a subscriber can block it. The caller has set
 // queue.running.
-func (w *sequencer) begin() {
-	if w.shard.blockers.any() {
+func (w *sequencer) run() {
+	if w.shard.blockers.active() {
 		w.shard.tasks.Go(w.drain)
 		return
 	}
@@ -96,50 +96,50 @@ func (w *sequencer) begin() {
 func (w *sequencer) sequence(inline bool) {
 	q := &w.shard.queue
 	for n := 0; ; n++ {
-		if inline && (n == inlineWriteGroups || w.shard.blockers.any()) {
+		if inline && (n == maxInlineWriteGroups || w.shard.blockers.active()) {
 			w.shard.tasks.Go(w.drain)
 			return
 		}
 		q.mu.Lock()
-		if len(q.waiting) == 0 || (q.closed == nil && w.holds()) {
+		if len(q.waiting) == 0 || (q.closeErr == nil && w.shouldDefer()) {
 			q.running = false
 			q.idle.Broadcast()
 			q.mu.Unlock()
 			return
 		}
-		c := q.take()
-		w.commands.ahead -= len(c.publishes)
+		g := q.nextGroup()
+		w.commands.publishesAhead -= len(g.publishes)
 		q.mu.Unlock()
 		if !inline {
-			if err := w.shard.waitForRoom(c.publishes[0].since, len(c.publishes)); err != nil {
-				c.fail(err)
+			if err := w.shard.waitForBlockers(g.publishes[0].queuedAt, len(g.publishes)); err != nil {
+				g.fail(err)
 				continue
 			}
 		}
-		w.append(c)
+		w.append(g)
 	}
 }
 
 // append admits, stages and writes a write group. If the write fails, the shard's state is unchanged.
-func (w *sequencer) append(c *writeGroup) {
-	if err := w.shard.refusing(); err != nil {
-		c.fail(err)
+func (w *sequencer) append(g *writeGroup) {
+	if err := w.shard.writeError(); err != nil {
+		g.fail(err)
 		return
 	}
-	from, place := w.next, w.staging
-	end := w.admitProducers(c)
-	if len(c.publishes) == 0 && len(c.echoes) == 0 {
-		c.release()
+	from, before := w.next, w.staging
+	end := w.admit(g)
+	if len(g.publishes) == 0 && len(g.duplicates) == 0 {
+		g.release()
 		return
 	}
 	if err := w.store.reserve(end); err != nil {
-		w.producers.forget()
-		c.fail(err)
+		w.producers.discardPending()
+		g.fail(err)
 		return
 	}
-	w.stage(c, w.appendTime(w.shard.Now().UnixMicro()), w.stageTo)
-	c.end = w.next
-	w.store.write(c, from, place)
+	w.stage(g, w.appendTime(w.shard.Now().UnixMicro()), w.stageTo)
+	g.end = w.next
+	w.store.write(g, from, before)
 }
 
 // appendTime returns the time for the next records: clock, unless an earlier record has a later time.
@@ -151,18 +151,18 @@ func (w *sequencer) appendTime(clock int64) int64 {
 	return w.lastTime
 }
 
-func (w *sequencer) unstage(from uint64, place staging) {
-	w.shard.tail.unstage(place.c, place.n)
-	w.next, w.staging = from, place
+func (w *sequencer) unstage(from uint64, before stagingCursor) {
+	w.shard.tail.unstage(before.chunk, before.size)
+	w.next, w.staging = from, before
 }
 
 // admit completes or defers duplicates, and rejects publishes that are out of sequence or exceed MaxBytes. It assigns
 // offsets to the others, which remain in g, and returns the offset after them.
-func (w *sequencer) admitProducers(c *writeGroup) (end uint64) {
+func (w *sequencer) admit(g *writeGroup) (end uint64) {
 	maxBytes := w.shard.maxBytes.Load()
-	room := w.room(c.publishes, maxBytes)
-	keep, next := c.publishes[:0], w.next
-	for _, p := range c.publishes {
+	free := w.freeBytes(g.publishes, maxBytes)
+	admitted, next := g.publishes[:0], w.next
+	for _, p := range g.publishes {
 		if p.HasProducer {
 			first, err := w.producers.check(p)
 			if err != nil {
@@ -170,32 +170,32 @@ func (w *sequencer) admitProducers(c *writeGroup) (end uint64) {
 				continue
 			}
 			if first != nil {
-				w.echo(c, p, *first)
+				w.ackDuplicate(g, p, *first)
 				continue
 			}
 		}
-		if p.Room() > room && !p.hidden {
+		if p.Room() > free && !p.control {
 			p.Done(Result{Err: NoRoom(maxBytes)})
 			continue
 		}
-		room -= p.Room()
+		free -= p.Room()
 		p.offset = next
 		next += uint64(p.Records.Count)
 		if p.HasProducer {
-			w.producers.hold(p)
+			w.producers.addPending(p)
 		}
-		keep = append(keep, p)
+		admitted = append(admitted, p)
 	}
-	clear(c.publishes[len(keep):])
-	c.publishes = keep
+	clear(g.publishes[len(admitted):])
+	g.publishes = admitted
 	return next
 }
 
 // ackDuplicate acknowledges a retried batch once the original, first, is committed.
-func (w *sequencer) echo(c *writeGroup, p *Publish, first batchMark) {
+func (w *sequencer) ackDuplicate(g *writeGroup, p *Publish, first batchInfo) {
 	p.offset = first.offset
 	if first.offset >= w.next { // the original is in this write group
-		c.echoes = append(c.echoes, p)
+		g.duplicates = append(g.duplicates, p)
 		return
 	}
 	if first.end() <= w.shard.mark.Load() {
@@ -203,15 +203,15 @@ func (w *sequencer) echo(c *writeGroup, p *Publish, first batchMark) {
 		return
 	}
 	w.shard.queue.mu.Lock()
-	for _, earlier := range w.shard.queue.inflight {
+	for _, earlier := range w.shard.queue.inFlight {
 		if first.end() <= earlier.end {
-			earlier.echoes = append(earlier.echoes, p)
+			earlier.duplicates = append(earlier.duplicates, p)
 			w.shard.queue.mu.Unlock()
 			return
 		}
 	}
 	w.shard.queue.mu.Unlock()
-	if err := w.shard.refusing(); err != nil { // the original's commit failed
+	if err := w.shard.writeError(); err != nil { // the original's commit failed
 		p.Done(Result{Err: err})
 		return
 	}
@@ -219,24 +219,24 @@ func (w *sequencer) echo(c *writeGroup, p *Publish, first batchMark) {
 }
 
 // commit makes write groups readable, wakes the subscribers and acknowledges the publishes.
-func (w *sequencer) commit(cs ...*writeGroup) {
-	if len(cs) == 0 {
+func (w *sequencer) commit(groups ...*writeGroup) {
+	if len(groups) == 0 {
 		return
 	}
-	for _, c := range cs {
-		for _, f := range c.frames {
-			w.shard.tail.show(f.c, f.upTo, f.entries)
+	for _, g := range groups {
+		for _, f := range g.frames {
+			w.shard.tail.expose(f.chunk, f.upTo, f.entries)
 		}
 	}
-	w.shard.advance(cs[len(cs)-1].end, cs[0].batch) // commands wait for all earlier write groups
+	w.shard.advanceMark(groups[len(groups)-1].end, groups[0].batch) // commands wait for all earlier write groups
 	w.shard.watchers.wake()
-	for _, c := range cs {
-		for _, p := range c.publishes {
+	for _, g := range groups {
+		for _, p := range g.publishes {
 			p.Done(Result{Offset: p.offset})
 		}
-		for _, p := range c.echoes {
+		for _, p := range g.duplicates {
 			p.Done(Result{Offset: p.offset})
 		}
-		c.release()
+		g.release()
 	}
 }

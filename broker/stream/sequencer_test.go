@@ -55,18 +55,18 @@ func TestFullWriteGroupIsPipelined(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{}, l)
 	publish(s, "0")
-	for range writeGroupPublishes {
+	for range maxGroupPublishes {
 		publish(s, "x")
 	}
 	if l.appends != 2 {
 		t.Errorf("%d appends, want the full claim written before the first commit", l.appends)
 	}
-	durableOf(t, s).logCommitted(writeGroupPublishes, nil) // a part of a write group is not committed
+	durableOf(t, s).logCommitted(maxGroupPublishes, nil) // a part of a write group is not committed
 	if s.Mark() != 1 {
 		t.Errorf("mark %d, want the first claim alone", s.Mark())
 	}
 	l.commit()
-	if s.Mark() != writeGroupPublishes+1 {
+	if s.Mark() != maxGroupPublishes+1 {
 		t.Errorf("mark %d after one commit of both claims", s.Mark())
 	}
 }

@@ -22,7 +22,7 @@ type expandingShape interface {
 }
 
 // recordsThatFit returns how many records of f, at least one, can be encoded in about limit bytes.
-func fitting(shape expandingShape, f *Frame, limit int) (n uint32) {
+func recordsThatFit(shape expandingShape, f *Frame, limit int) (n uint32) {
 	for r := range f.All() {
 		if limit -= shape.EncodedSize(r); limit < 0 {
 			break
@@ -71,7 +71,7 @@ func (o *SubscribeOptions) EffectiveShape() Shape {
 
 // shapedPiece is nextPiece for frames that are not delivered as they are stored.
 func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxBytes int) (Piece, bool) {
-	if s.wants(f.Size) { // a stalled subscriber pins the encoding after the cache has dropped it
+	if s.exceedsBudget(f.Size) { // a stalled subscriber pins the encoding after the cache has dropped it
 		return Piece{}, false
 	}
 	if s.encodings == nil {
@@ -79,7 +79,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 	}
 	key := span{from: max(f.Base, s.next.Load())}
 	if s.opts.Skips {
-		key.skipped = s.skip
+		key.skipped = s.skipped
 	}
 	c := s.encodings
 	c.mu.Lock()
@@ -91,7 +91,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 		e, err := s.encode(b[p.size:p.size+f.Size], f.Base, key, last)
 		if p.entries == 0 {
 			if err != nil {
-				s.ended(EndFailed, err)
+				s.finish(EndFailed, err)
 				return Piece{}, false
 			}
 			if first = e; e.next() < key.to { // the cursor stays in the frame
@@ -107,7 +107,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 		if p.size == len(b) || p.Next >= mark {
 			break
 		}
-		if f, err = wire.PeekOffsetFrame(b[p.size:]); err != nil || !s.continues(&p, f, maxBytes) {
+		if f, err = wire.PeekOffsetFrame(b[p.size:]); err != nil || !s.canExtend(&p, f, maxBytes) {
 			break
 		}
 		key = span{from: f.Base}
@@ -127,13 +127,13 @@ func (s *Subscription) encode(stored []byte, base uint64, key span, previous enc
 		return encoding{}, err
 	}
 	f := Frame{Base: key.from, Skipped: key.skipped, Records: records.Slice(uint32(key.from-base), records.Count)}
-	if len(s.rest) > 0 {
+	if len(s.unsent) > 0 {
 		f.TimeMicros = s.times.At(base)
 	} else {
-		f.TimeMicros = s.shard.tail.timeAt(s.cur.c, base)
+		f.TimeMicros = s.shard.tail.timeAt(s.cursor.chunk, base)
 	}
 	if shape, ok := c.shape.(expandingShape); ok {
-		f.Records = f.Records.Slice(0, fitting(shape, &f, max(len(stored), largePiece)))
+		f.Records = f.Records.Slice(0, recordsThatFit(shape, &f, max(len(stored), largeFrameBytes)))
 	}
 	return c.add(key, &f, s.shard.tail.shapeLimit())
 }

@@ -128,7 +128,7 @@ func TestShapeCacheIsLimited(t *testing.T) {
 		if got := drainBytes(sub); bytes.Count(got, []byte("\n")) != i%2 {
 			t.Fatalf("record %d: %q", i, got)
 		}
-		if n := s.shapes.bytes.Load(); n > limit/shapeShare {
+		if n := s.shapes.bytes.Load(); n > limit/shapeCacheDivisor {
 			t.Fatalf("the cache holds %d bytes", n)
 		}
 	}
@@ -200,7 +200,7 @@ func TestEventShapesFitTheFrameLimit(t *testing.T) {
 func TestLargeFrameWithMetadataFromTheLog(t *testing.T) {
 	dir := t.TempDir()
 	s, closeAll := openSegments(t, dir, Config{})
-	publishRecords(t, s, withAttributes(records(strings.Repeat("x", 2*largePiece)), "p", "k"))
+	publishRecords(t, s, withAttributes(records(strings.Repeat("x", 2*largeFrameBytes)), "p", "k"))
 	closeAll()
 	s, closeAll = openSegments(t, dir, Config{})
 	defer closeAll()

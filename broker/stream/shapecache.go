@@ -11,9 +11,9 @@ import (
 
 const (
 	// shapeCacheDivisor is the tail ring's limit divided by the limit of all shape caches of a shard.
-	shapeShare = 4
+	shapeCacheDivisor = 4
 	// maxBlockEntries limits the encodings in a block, which may all be empty.
-	blockEntries = 256
+	maxBlockEntries = 256
 	// entryBytes is the approximate size of an encoding's index entries.
 	entryBytes = 96
 )
@@ -129,7 +129,7 @@ func (c *shapeCache) find(key span, previous encoding) (encoding, bool) {
 // add encodes f and stores the result. limit is for all caches of the shard, each of which may exceed it by one block
 // of at most maxChunkBytes. The caller holds mu.
 func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
-	scratch := bufpool.Take(min(2*f.Records.Size()+smallChunk, wire.MaxPayload))
+	scratch := bufpool.Take(min(2*f.Records.Size()+minChunkBytes, wire.MaxPayload))
 	defer scratch.Give()
 	encoded, err := c.shape.Append(scratch.B[:0], f)
 	if err != nil {
@@ -145,7 +145,7 @@ func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	if limit /= max(c.all.shared.Load(), 1); c.users.Load() == 1 {
 		limit = 0
 	}
-	for c.bytes > limit && (len(c.blocks) > 1 || cap(b.buf) > largestChunk) {
+	for c.bytes > limit && (len(c.blocks) > 1 || cap(b.buf) > maxChunkBytes) {
 		c.evictOldest()
 	}
 	return e, nil
@@ -153,13 +153,13 @@ func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 
 // blockFor returns the newest block, with capacity for n more bytes.
 func (c *shapeCache) blockFor(n int) *block {
-	size := smallChunk
+	size := minChunkBytes
 	if len(c.blocks) > 0 {
 		last := c.blocks[len(c.blocks)-1]
-		if len(last.buf)+n <= cap(last.buf) && len(last.entries) < blockEntries {
+		if len(last.buf)+n <= cap(last.buf) && len(last.entries) < maxBlockEntries {
 			return last
 		}
-		size = min(2*(len(last.buf)+n), largestChunk)
+		size = min(2*(len(last.buf)+n), maxChunkBytes)
 	}
 	b := &block{buf: make([]byte, 0, max(size, n))}
 	c.blocks = append(c.blocks, b)

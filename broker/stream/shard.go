@@ -15,25 +15,25 @@ type Shard struct {
 	writer writer
 	store  store
 
-	mark    atomic.Uint64              // the committed mark
-	failed  atomic.Pointer[Error]      // set once the log is poisoned
-	damaged atomic.Pointer[corruption] // the latest corruption that a read found
-	tail    *tail
-	shapes  shapeCaches
+	mark           atomic.Uint64              // the committed mark
+	failure        atomic.Pointer[Error]      // set once the log is poisoned
+	lastCorruption atomic.Pointer[corruption] // the latest corruption that a read found
+	tail           *tail
+	shapes         shapeCaches
 
 	queue queue
 	state committedState
 	fence commitFence
 
-	retention retention
-	maxBytes  atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
-	compress  atomic.Bool   // the current Config.Compress
-	expired   atomic.Uint64 // records below it are not delivered, even from the tail ring
+	retention     retention
+	maxBytes      atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
+	compress      atomic.Bool   // the current Config.Compress
+	expiredBefore atomic.Uint64 // records below it are not delivered, even from the tail ring
 
-	watchers watchers
-	blockers blockers
-	blocked  atomic.Uint64 // publishes rejected because a subscriber blocked them
-	dropped  atomic.Uint64 // records dropped for all subscriptions, including ended ones
+	watchers         watchers
+	blockers         blockers
+	blockedPublishes atomic.Uint64 // publishes rejected because a subscriber blocked them
+	droppedRecords   atomic.Uint64 // records dropped for all subscriptions, including ended ones
 
 	subs struct {
 		mu    sync.Mutex
@@ -41,12 +41,12 @@ type Shard struct {
 		queue Queue     // the current Config.Queue
 		end   EndReason // if set, new subscriptions are rejected
 		// leading is false while a replica or mirror rejects new subscriptions because it is not the leader.
-		leads bool
+		leading bool
 	}
 
-	closing chan struct{}
-	once    iolock.Once
-	tasks   sync.WaitGroup
+	closing   chan struct{}
+	closeOnce iolock.Once
+	tasks     sync.WaitGroup
 }
 
 // Open opens a durable shard on the log that openLog returns, or a memory shard if openLog is nil.
@@ -66,7 +66,7 @@ func newShard(cfg Config) *Shard {
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
 	s.queue.idle.L = &s.queue.mu
-	s.blockers.moved = make(chan struct{}, 1)
+	s.blockers.progress = make(chan struct{}, 1)
 	s.subs.queue = cfg.Queue
 	return s
 }
@@ -78,13 +78,13 @@ func (s *Shard) Publish(p *Publish) { s.writer.publish(p) }
 // StartGeneration appends a generation-start record, which takes one offset and is reported to subscribers only in
 // skipped_before. done is called like Publish.Done.
 func (s *Shard) StartGeneration(body []byte, done func(Result)) {
-	s.Publish(&Publish{hidden: true, Records: wire.Records{Count: 1, Bytes: body}, Done: done})
+	s.Publish(&Publish{control: true, Records: wire.Records{Count: 1, Bytes: body}, Done: done})
 }
 
 // writeError returns the error for new writes if the log is poisoned, and otherwise nil.
-func (s *Shard) refusing() error {
-	if e := s.failed.Load(); e != nil {
-		return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: diskRetry, Message: "the log failed and must be reopened; nothing was written", Err: e.Err}
+func (s *Shard) writeError() error {
+	if e := s.failure.Load(); e != nil {
+		return &Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: storageRetryAfter, Message: "the log failed and must be reopened; nothing was written", Err: e.Err}
 	}
 	return nil
 }
@@ -110,12 +110,12 @@ type ShardInfo struct {
 
 // Info returns a summary of the shard.
 func (s *Shard) Info() ShardInfo {
-	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blocked.Load(), Dropped: s.dropped.Load()}
+	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blockedPublishes.Load(), Dropped: s.droppedRecords.Load()}
 	i.LogBytes = s.store.logStats().Bytes
 	s.subs.mu.Lock()
 	i.Subscriptions = len(s.subs.byID)
 	s.subs.mu.Unlock()
-	if e := s.failed.Load(); e != nil {
+	if e := s.failure.Load(); e != nil {
 		i.Err = e
 	}
 	return i

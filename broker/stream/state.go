@@ -50,17 +50,17 @@ func (s *Shard) Tables() *shardstate.State { return s.state.current.Load() }
 // return a stale view. It fails if this broker is known not to serve the shard.
 func (s *Shard) LocalState() (shardstate.View, error) {
 	if s.store.remote() {
-		return shardstate.View{}, notDurable()
+		return shardstate.View{}, notDurableError()
 	}
 	epoch := s.state.epoch.Load()
 	s.subs.mu.Lock()
-	end, leads := s.subs.end, s.subs.leads
+	end, leads := s.subs.end, s.subs.leading
 	s.subs.mu.Unlock()
 	switch {
 	case end != 0:
 		return shardstate.View{}, closedError(end)
 	case !leads:
-		return shardstate.View{}, notLeading()
+		return shardstate.View{}, notLeaderError()
 	}
 	s.state.mu.RLock()
 	defer s.state.mu.RUnlock()
@@ -97,7 +97,7 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 	case s.StateStore() != nil:
 		s.StateStore().Submit(c, func(result any, err error) { done(Result{Value: result, Err: err}) })
 	case s.store.remote():
-		done(Result{Err: notDurable()})
+		done(Result{Err: notDurableError()})
 	case !c.Machine.Registered(): // an unknown machine would halt every replica
 		done(Result{Err: invalidRequest("", "unknown state machine %d", c.Machine)})
 	case s.Tables().Revision() == 0 && s.cfg.StateEnabled != nil && !s.cfg.StateEnabled():
@@ -140,7 +140,7 @@ func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, r
 			case <-ctx.Done():
 				for i := range commands {
 					if !reported[i] {
-						report(i, nil, unconfirmed(context.Cause(ctx)))
+						report(i, nil, unconfirmedError(context.Cause(ctx)))
 					}
 				}
 				return
@@ -151,7 +151,7 @@ func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, r
 	}
 }
 
-func unconfirmed(cause error) *Error {
+func unconfirmedError(cause error) *Error {
 	return &Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "the write was not confirmed in time",
 		Err: errors.Join(ErrOutcomeUnknown, cause),
@@ -161,7 +161,7 @@ func unconfirmed(cause error) *Error {
 // runCommand executes a command and stores the records that it appends, if any, in p.
 func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.Input, p *Publish) Result {
 	out := batch.Run(*c, in)
-	p.Records, p.hidden = out.Records, out.Control
+	p.Records, p.control = out.Records, out.Control
 	switch {
 	case out.Control:
 		p.Records.Count = 1
@@ -174,7 +174,7 @@ func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.In
 }
 
 // advanceMark moves the committed mark, together with the state of batch unless that is nil.
-func (s *Shard) advance(mark uint64, batch *shardstate.Batch) {
+func (s *Shard) advanceMark(mark uint64, batch *shardstate.Batch) {
 	if batch == nil || len(batch.Changes()) == 0 {
 		s.mark.Store(mark)
 		return
@@ -185,6 +185,6 @@ func (s *Shard) advance(mark uint64, batch *shardstate.Batch) {
 	s.mark.Store(mark)
 }
 
-func notDurable() *Error {
+func notDurableError() *Error {
 	return invalidRequest(ReasonNotDurable, "the operation requires a Durable or Quorum stream")
 }

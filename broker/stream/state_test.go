@@ -83,7 +83,7 @@ func TestExecuteAllReportsEachCommandOnceAtItsDeadline(t *testing.T) {
 }
 
 func FuzzConditionalCommands(f *testing.F) {
-	f.Add((&conditionalWrite{records: withOrigin(wire.RecordsOf(nil), nil, "p"), rest: shardstate.AppendChanges(nil, shardstate.Change{Key: "k"})}).encode())
+	f.Add((&conditionalWrite{records: withOrigin(wire.RecordsOf(nil), nil, "p"), payload: shardstate.AppendChanges(nil, shardstate.Change{Key: "k"})}).encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, machine := range []shardstate.MachineID{commitMachine, publishIfMachine, trimMachine} {
 			batch := new(shardstate.State).Begin()

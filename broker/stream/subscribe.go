@@ -29,25 +29,25 @@ type SubscribeOptions struct {
 
 // Subscribe registers a subscription. It fixes the live offset before any history is read, so no record is missed.
 func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
-	sub := &Subscription{shard: s, opts: o, since: s.cfg.Now()}
+	sub := &Subscription{shard: s, opts: o, createdAt: s.cfg.Now()}
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	if s.subs.end != 0 {
 		return nil, closedError(s.subs.end)
 	}
-	if !s.subs.leads {
-		return nil, notLeading()
+	if !s.subs.leading {
+		return nil, notLeaderError()
 	}
 	sub.setQueue(s.subs.queue)
-	sub.until.Store(math.MaxUint64)
+	sub.endOffset.Store(math.MaxUint64)
 	mark := s.mark.Load()
 	live := max(mark, o.Live)
-	start, err := s.resolve(o.Start, live)
+	start, err := s.resolveStart(o.Start, live)
 	if err != nil {
 		return nil, err
 	}
-	if d := s.damaged.Load(); d != nil && d.offset == start {
-		return nil, d.refusal()
+	if d := s.lastCorruption.Load(); d != nil && d.offset == start {
+		return nil, d.clientError()
 	}
 	// A client learns of a gap or a trim only with the next record. Until then the log must appear to end
 	// before it, or a client that reads up to the live offset would wait forever.
@@ -57,14 +57,14 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		}
 		live = max(start, end)
 	}
-	sub.start, sub.live, sub.idleAt = start, live, mark
+	sub.startOffset, sub.liveOffset, sub.idleMark = start, live, mark
 	sub.next.Store(start)
 	if s.subs.byID == nil {
 		s.subs.byID = make(map[uint64]*Subscription)
 	}
 	s.subs.byID[o.ID] = sub
-	sub.bindReader()
-	if !sub.followCompression() && o.Shape != nil {
+	sub.initReadContext()
+	if !sub.syncCompression() && o.Shape != nil {
 		sub.encodings = s.shapes.acquire(o.Shape)
 	}
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
@@ -74,13 +74,13 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 				at = exact
 			}
 		}
-		sub.arm(at)
+		sub.armLagLimit(at)
 	}
 	return sub, nil
 }
 
 // resolveStart converts a requested start into a readable offset, given the committed mark.
-func (s *Shard) resolve(w wire.Start, mark uint64) (uint64, error) {
+func (s *Shard) resolveStart(w wire.Start, mark uint64) (uint64, error) {
 	switch w.Kind {
 	case wire.StartEarliest:
 		return min(s.Oldest(), mark), nil
@@ -107,7 +107,7 @@ type corruption struct {
 }
 
 // clientError is fatal, because a subscriber that ended at the corruption would otherwise resume there forever.
-func (d *corruption) refusal() *Error {
+func (d *corruption) clientError() *Error {
 	return &Error{
 		Code: wire.CodeStorage, Retry: wire.RetryFatal, Err: d.err,
 		Message: fmt.Sprintf("the log is corrupt at offset %d and cannot be read past it", d.offset),

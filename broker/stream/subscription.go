@@ -25,7 +25,7 @@ const (
 )
 
 // blockedThreshold is the duration of a write after which its subscription is reported as Blocked.
-const blockedAfter = time.Second
+const blockedThreshold = time.Second
 
 func (s State) String() string {
 	return [...]string{"waiting", "live", "behind", "blocked"}[min(s, Blocked)]
@@ -34,48 +34,48 @@ func (s State) String() string {
 // Subscription is a subscriber's cursor in a shard. Next, Direct, Advance, Changed and End must be called by one
 // goroutine at a time, normally the feeder. The other methods are safe for concurrent use.
 type Subscription struct {
-	shard *Shard
-	opts  SubscribeOptions
-	queue atomic.Pointer[Queue]
-	start uint64
-	live  uint64
-	since time.Time
+	shard       *Shard
+	opts        SubscribeOptions
+	queue       atomic.Pointer[Queue]
+	startOffset uint64
+	liveOffset  uint64
+	createdAt   time.Time
 
-	next      atomic.Uint64 // first offset not yet sent; advances only after a write
-	entries   atomic.Uint64 // entries and bytes are the cursor's position, if positioned is set
-	bytes     atomic.Uint64
-	placed    atomic.Bool // set once the cursor has been in the ring
-	armed     atomic.Bool // the lag limit is enforced
-	overflow  atomic.Bool // set by the writer after BlockTimeout
-	delivered atomic.Uint64
-	dropped   atomic.Uint64
-	state     atomic.Uint32 // Waiting, Live or Behind
-	handed    atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none
+	next          atomic.Uint64 // first offset not yet sent; advances only after a write
+	entries       atomic.Uint64 // entries and bytes are the cursor's position, if positioned is set
+	bytes         atomic.Uint64
+	positioned    atomic.Bool // set once the cursor has been in the ring
+	lagLimited    atomic.Bool // the lag limit is enforced
+	blockTimedOut atomic.Bool // set by the writer after BlockTimeout
+	delivered     atomic.Uint64
+	dropped       atomic.Uint64
+	state         atomic.Uint32 // Waiting, Live or Behind
+	writeStarted  atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none
 
-	stopOnce  sync.Once
-	stopped   atomic.Uint32 // an EndReason, or 0
-	onStop    atomic.Pointer[func(EndReason)]
-	until     atomic.Uint64 // records from this offset on are not delivered
-	moved     atomic.Pointer[Moved]
-	lastFrame atomic.Pointer[wire.ErrorMsg]
+	stopOnce   sync.Once
+	stopReason atomic.Uint32 // an EndReason, or 0
+	onStop     atomic.Pointer[func(EndReason)]
+	endOffset  atomic.Uint64 // records from this offset on are not delivered
+	moved      atomic.Pointer[Moved]
+	stopError  atomic.Pointer[wire.ErrorMsg]
 	// readCtx ends when history reads are no longer needed. It is nil unless the shard is a mirror.
-	wanted   context.Context
-	unwanted context.CancelFunc
+	readCtx    context.Context
+	cancelRead context.CancelFunc
 
 	// The remaining fields belong to the feeder.
-	cur    cursor // position in the ring; its chunk is nil while reading history
-	rest   []byte // remainder of the current history page
-	page   []byte // the buffer that backs unsent
-	log    Reader // nil until the first history read
-	conv   []byte // buffer for converted frames
-	own    int    // bytes that page and scratch may use
-	need   int    // bytes required for the next frame, if they exceed budget
-	into   bool   // the cursor is inside the next frame
-	skip   uint64 // skipped offsets not yet reported to the client
-	idleAt uint64 // the committed mark when Next returned Idle
-	over   bool   // the lag limit was exceeded, so delivery stops at deliverUntil
-	limit  position
-	end    End
+	cursor       cursor // position in the ring; its chunk is nil while reading history
+	unsent       []byte // remainder of the current history page
+	page         []byte // the buffer that backs unsent
+	logReader    Reader // nil until the first history read
+	scratch      []byte // buffer for converted frames
+	budget       int    // bytes that page and scratch may use
+	needBytes    int    // bytes required for the next frame, if they exceed budget
+	midFrame     bool   // the cursor is inside the next frame
+	skipped      uint64 // skipped offsets not yet reported to the client
+	idleMark     uint64 // the committed mark when Next returned Idle
+	overLimit    bool   // the lag limit was exceeded, so delivery stops at deliverUntil
+	deliverUntil position
+	end          End
 
 	times      seglog.Times // append times of the frames in unsent
 	encodings  *shapeCache  // nil until a batch needs encoding
@@ -86,10 +86,10 @@ type Subscription struct {
 func (s *Subscription) ID() uint64 { return s.opts.ID }
 
 // StartOffset returns the offset at which the subscription started.
-func (s *Subscription) StartOffset() uint64 { return s.start }
+func (s *Subscription) StartOffset() uint64 { return s.startOffset }
 
 // LiveOffset returns the committed mark at the time of Subscribe. Records below it are history.
-func (s *Subscription) LiveOffset() uint64 { return s.live }
+func (s *Subscription) LiveOffset() uint64 { return s.liveOffset }
 
 // Lagged reports whether the client accepts the subscription_lagged notice.
 func (s *Subscription) Lagged() bool { return s.opts.Lagged && s.opts.Offsets }
@@ -106,7 +106,7 @@ func (s *Subscription) Shard() *Shard { return s.shard }
 // Close unregisters the subscription and frees its buffers. The feeder calls it last. It is idempotent.
 func (s *Subscription) Close() {
 	s.Stop(EndCancelled)
-	s.endReader(EndCancelled) // an earlier Stop may have left history reads enabled
+	s.cancelHistoryRead(EndCancelled) // an earlier Stop may have left history reads enabled
 	s.shard.unregister(s)
 	s.releasePage()
 	if s.encodings != nil {
@@ -116,17 +116,17 @@ func (s *Subscription) Close() {
 }
 
 // currentState returns the state to report in SubscriptionInfo.
-func (s *Subscription) doing() State {
-	if h := s.handed.Load(); h != 0 && s.shard.cfg.Now().Sub(s.since)-time.Duration(h-1) > blockedAfter {
+func (s *Subscription) currentState() State {
+	if h := s.writeStarted.Load(); h != 0 && s.shard.cfg.Now().Sub(s.createdAt)-time.Duration(h-1) > blockedThreshold {
 		return Blocked
 	}
 	return State(s.state.Load())
 }
 
-func (s *Subscription) place(at position) {
+func (s *Subscription) setPosition(at position) {
 	s.entries.Store(at.entries)
 	s.bytes.Store(at.bytes)
-	s.placed.Store(true)
+	s.positioned.Store(true)
 }
 
 func (s *Subscription) position() position { return position{s.entries.Load(), s.bytes.Load()} }
@@ -137,11 +137,11 @@ func (s *Subscription) Info() SubscriptionInfo {
 	next := s.next.Load()
 	i := SubscriptionInfo{
 		ID: s.opts.ID, Stream: s.shard.cfg.Name, Shard: s.shard.cfg.Shard, Conn: s.opts.Conn, Principal: s.opts.Principal,
-		State: s.doing(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.live, Mark: mark,
-		LagRecords: s.shard.Between(next, mark), Delivered: s.delivered.Load(), Dropped: s.dropped.Load(), Since: s.since,
+		State: s.currentState(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.liveOffset, Mark: mark,
+		LagRecords: s.shard.Between(next, mark), Delivered: s.delivered.Load(), Dropped: s.dropped.Load(), Since: s.createdAt,
 		QueueEntries: s.queue.Load().Entries,
 	}
-	if s.placed.Load() {
+	if s.positioned.Load() {
 		lag := s.shard.tail.position().minus(s.position())
 		i.LagEntries, i.LagBytes = lag.entries, lag.bytes
 	}

@@ -311,8 +311,8 @@ func TestAnIdleReaderHoldsNoBuffers(t *testing.T) {
 	if got, st := drain(t, sub); len(got) != 10 || st != Idle {
 		t.Fatalf("%d records, status %v", len(got), st)
 	}
-	if sub.page != nil || sub.rest != nil || cap(sub.conv) > keptConv {
-		t.Errorf("idle with a page of %d and a buffer of %d bytes", cap(sub.page), cap(sub.conv))
+	if sub.page != nil || sub.unsent != nil || cap(sub.scratch) > maxIdleScratchBytes {
+		t.Errorf("idle with a page of %d and a buffer of %d bytes", cap(sub.page), cap(sub.scratch))
 	}
 }
 
@@ -329,12 +329,12 @@ func TestReadersStopAtTheMark(t *testing.T) {
 			for range hidden {
 				s.StartGeneration([]byte("g"), func(Result) {}) // a new chunk follows
 			}
-			for range writeGroupPublishes + 1 - hidden { // two write groups in all
+			for range maxGroupPublishes + 1 - hidden { // two write groups in all
 				publish(s, "b")
 			}
-			for _, c := range s.queue.inflight {
+			for _, c := range s.queue.inFlight {
 				for _, f := range c.frames { // the committer is on its way
-					s.tail.show(f.c, f.upTo, f.entries)
+					s.tail.expose(f.chunk, f.upTo, f.entries)
 				}
 			}
 			for range 2 {

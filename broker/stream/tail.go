@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	firstChunk = 16 << 10
+	firstChunkBytes = 16 << 10
 	// minChunkBytes is the smallest first chunk of a large ring. It keeps a shard with few records small.
-	smallChunk = 512
+	minChunkBytes = 512
 	// maxChunkBytes limits the memory that a stalled subscriber pins, which is the chunk that it is writing.
-	largestChunk = 256 << 10
+	maxChunkBytes = 256 << 10
 )
 
 // position counts the batches and bytes since the shard was opened. The difference of two positions is a lag.
@@ -29,10 +29,10 @@ func (p position) plus(entries, bytes int) position {
 
 // chunk is a sequence of whole frames with contiguous offsets.
 type chunk struct {
-	from uint64   // offset after the preceding record; offsets from here to base are skipped
-	base uint64   // offset of the first record
-	at   position // position of the first frame
-	buf  []byte   // the appender writes only beyond visible
+	from  uint64   // offset after the preceding record; offsets from here to base are skipped
+	base  uint64   // offset of the first record
+	start position // position of the first frame
+	buf   []byte   // the appender writes only beyond visible
 
 	visible atomic.Int64          // number of committed bytes, which subscribers may read
 	next    atomic.Pointer[chunk] // set after visible is final; cleared on eviction
@@ -41,20 +41,20 @@ type chunk struct {
 	times    seglog.Times // guarded by tail.mu
 	arrivals []arrival    // used only in a timed ring; guarded by tail.mu
 
-	staged int // number of bytes written; owned by the appender
+	stagedBytes int // number of bytes written; owned by the appender
 }
 
 // tail is the ring of a shard's newest batches, encoded once as wire frames with offsets. The appender stages frames,
 // and the commit exposes them. A subscriber needs no lock to read a chunk. Other encodings are in a shapeCache.
 type tail struct {
-	timed   bool          // chunks record their arrivals; constant once the shard is open
-	removed atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
+	timed        bool          // chunks record their arrivals; constant once the shard is open
+	removedBytes atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
 
-	mu     sync.RWMutex // guards the following four fields
-	limit  int64
-	keep   func() position // returns the first position that must not be evicted; may be nil
-	chunks []*chunk        // oldest first
-	held   int64           // total capacity of chunks
+	mu             sync.RWMutex // guards the following four fields
+	limit          int64
+	retainFrom     func() position // returns the first position that must not be evicted; may be nil
+	chunks         []*chunk        // oldest first
+	allocatedBytes int64           // total capacity of chunks
 
 	counts struct{ entries, bytes atomic.Uint64 } // position of the committed end
 }
@@ -66,34 +66,34 @@ func (t *tail) position() position {
 
 // alloc returns n writable bytes for a frame that starts at base. It starts a new chunk unless the frame fits the
 // newest one and continues its offsets.
-func (t *tail) room(base uint64, n int, s staging, arrived, appended int64) (*chunk, []byte) {
+func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int64) (*chunk, []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var last *chunk
 	if len(t.chunks) > 0 {
 		last = t.chunks[len(t.chunks)-1]
 	}
-	if last == nil || base != s.end || last.staged+n > len(last.buf) {
-		size := firstChunk
+	if last == nil || base != s.end || last.stagedBytes+n > len(last.buf) {
+		size := firstChunkBytes
 		if last != nil {
-			size = min(2*len(last.buf), largestChunk)
-		} else if t.limit >= 4*largestChunk {
-			size = min(max(1<<bits.Len(uint(n)), smallChunk), firstChunk)
+			size = min(2*len(last.buf), maxChunkBytes)
+		} else if t.limit >= 4*maxChunkBytes {
+			size = min(max(1<<bits.Len(uint(n)), minChunkBytes), firstChunkBytes)
 		}
-		fresh := &chunk{from: s.end, base: base, at: s.at, buf: make([]byte, max(size, n))}
+		fresh := &chunk{from: s.end, base: base, start: s.position, buf: make([]byte, max(size, n))}
 		if last != nil {
 			fresh.times = make(seglog.Times, 0, len(last.times))
 		}
 		t.chunks = append(t.chunks, fresh)
-		t.held += int64(len(fresh.buf))
+		t.allocatedBytes += int64(len(fresh.buf))
 		last = fresh
 	}
 	if t.timed {
 		last.noteArrival(s.end, arrived)
 	}
 	last.times = last.times.Set(base, appended)
-	b := last.buf[last.staged : last.staged : last.staged+n]
-	last.staged += n
+	b := last.buf[last.stagedBytes : last.stagedBytes : last.stagedBytes+n]
+	last.stagedBytes += n
 	return last, b
 }
 
@@ -101,10 +101,10 @@ func (t *tail) room(base uint64, n int, s staging, arrived, appended int64) (*ch
 func (t *tail) unstage(c *chunk, to int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i, k := range slices.Backward(t.chunks) {
-		if k == c {
-			k.staged = to
-			if to == 0 && k.visible.Load() == 0 {
+	for i, candidate := range slices.Backward(t.chunks) {
+		if candidate == c {
+			candidate.stagedBytes = to
+			if to == 0 && candidate.visible.Load() == 0 {
 				t.drop(i)
 			}
 			return
@@ -115,13 +115,13 @@ func (t *tail) unstage(c *chunk, to int) {
 
 // drop removes the newest chunk, i, which no subscriber has seen. The caller holds mu.
 func (t *tail) drop(i int) {
-	t.held -= int64(len(t.chunks[i].buf))
+	t.allocatedBytes -= int64(len(t.chunks[i].buf))
 	t.chunks[i] = nil
 	t.chunks = t.chunks[:i]
 }
 
 // expose makes the first n bytes of c readable. entries is the number of frames that this adds.
-func (t *tail) show(c *chunk, n int, entries int) {
+func (t *tail) expose(c *chunk, n int, entries int) {
 	grown := n - int(c.visible.Load())
 	first := c.visible.Load() == 0
 	c.visible.Store(int64(n))
@@ -142,49 +142,49 @@ func (t *tail) link(c *chunk) {
 			break
 		}
 	}
-	t.evict(t.limit, c, t.keep)
+	t.evict(t.limit, c, t.retainFrom)
 }
 
 // evict removes the oldest chunks until the ring is within limit. It stops at upTo, at the position that needed
 // returns, and at a chunk whose successor is not visible yet. The caller holds mu.
 func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
-	if t.held <= limit {
+	if t.allocatedBytes <= limit {
 		return
 	}
-	keep := position{math.MaxUint64, math.MaxUint64}
+	retainFrom := position{math.MaxUint64, math.MaxUint64}
 	if needed != nil {
-		keep = needed()
+		retainFrom = needed()
 	}
 	n := 0
-	for t.held > limit && n < len(t.chunks)-1 && t.chunks[n] != upTo {
-		if next := t.chunks[n+1]; next.visible.Load() == 0 || next.at.bytes > keep.bytes {
+	for t.allocatedBytes > limit && n < len(t.chunks)-1 && t.chunks[n] != upTo {
+		if next := t.chunks[n+1]; next.visible.Load() == 0 || next.start.bytes > retainFrom.bytes {
 			break
 		}
 		old := t.chunks[n]
 		old.evicted.Store(true)
 		old.next.Store(nil)
-		t.held -= int64(len(old.buf))
+		t.allocatedBytes -= int64(len(old.buf))
 		n++
 	}
 	if n > 0 {
 		t.chunks = append(t.chunks[:0:0], t.chunks[n:]...)
-		t.removed.Store(max(t.removed.Load(), t.chunks[0].at.bytes))
+		t.removedBytes.Store(max(t.removedBytes.Load(), t.chunks[0].start.bytes))
 	}
 }
 
 // configure replaces limit and retainFrom, and evicts accordingly.
-func (t *tail) configure(limit int64, keep func() position) {
+func (t *tail) configure(limit int64, retainFrom func() position) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.limit, t.keep = limit, keep
-	t.evict(limit, nil, keep)
+	t.limit, t.retainFrom = limit, retainFrom
+	t.evict(limit, nil, retainFrom)
 }
 
 // trim evicts chunks down to limit without changing the ring's own limit.
 func (t *tail) trim(limit int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.evict(limit, nil, t.keep)
+	t.evict(limit, nil, t.retainFrom)
 }
 
 // evictBefore removes the chunks that lie entirely below offset, except the newest.
@@ -192,12 +192,12 @@ func (t *tail) evictBefore(offset uint64) {
 	_, at, _, _ := t.seek(offset)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	limit := t.held
+	limit := t.allocatedBytes
 	for i := 1; i < len(t.chunks) && t.chunks[i].from <= offset; i++ {
 		limit -= int64(len(t.chunks[i-1].buf))
 	}
 	t.evict(limit, nil, nil)
-	t.removed.Store(max(t.removed.Load(), at.bytes))
+	t.removedBytes.Store(max(t.removedBytes.Load(), at.bytes))
 }
 
 // clear empties the ring. The appender's next frame starts a new chunk.
@@ -208,7 +208,7 @@ func (t *tail) clear() {
 		c.evicted.Store(true)
 		c.next.Store(nil)
 	}
-	t.chunks, t.held = nil, 0
+	t.chunks, t.allocatedBytes = nil, 0
 }
 
 // oldest returns the first offset that the ring covers, which may be a skipped one, or false if nothing is visible.
@@ -224,7 +224,7 @@ func (t *tail) oldest() (uint64, bool) {
 func (t *tail) bytes() int64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.held
+	return t.allocatedBytes
 }
 
 // timeAt returns the append time of the frame at base in c.
@@ -238,13 +238,13 @@ func (t *tail) timeAt(c *chunk, base uint64) int64 {
 func (t *tail) shapeLimit() int64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.limit / shapeShare
+	return t.limit / shapeCacheDivisor
 }
 
 // cursor is a subscription's location in the ring, always at a frame boundary.
 type cursor struct {
-	c  *chunk
-	at int
+	chunk      *chunk
+	byteOffset int
 }
 
 // find returns the chunk that covers offset, or nil if offset precedes the ring.
@@ -263,13 +263,13 @@ func (t *tail) find(offset uint64) *chunk {
 
 // seek finds the frame that contains offset, or the next frame if offset is skipped. preceding is the number of the
 // frame's records before offset.
-func (t *tail) seek(offset uint64) (cur cursor, pos position, into uint32, ok bool) {
+func (t *tail) seek(offset uint64) (cur cursor, pos position, preceding uint32, ok bool) {
 	c := t.find(offset)
 	if c == nil {
 		return cursor{}, position{}, 0, false
 	}
 	vis := int(c.visible.Load())
-	at, base, pos := 0, c.base, c.at
+	at, base, pos := 0, c.base, c.start
 	for at < vis {
 		f, err := wire.PeekOffsetFrame(c.buf[at:vis])
 		if err != nil {

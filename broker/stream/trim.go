@@ -45,7 +45,7 @@ func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 	}
 	switch {
 	case !s.hasHistory() || s.store.remote():
-		return Trimmed{}, notDurable()
+		return Trimmed{}, notDurableError()
 	case t.Before > t.Expected:
 		return Trimmed{}, invalidRequest(ReasonTrimPastTail, "cannot trim before offset %d, which is beyond the next offset %d", t.Before, t.Expected)
 	case len(t.Headers) > MaxTrimHeaderBytes:
@@ -53,7 +53,7 @@ func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 	case t.Before <= s.Oldest(): // replicas can differ in what retention has removed, so the leader decides
 		t.Before = 0
 	}
-	offset, err := s.writeIf(ctx, trimMachine, conditionalWrite{expected: expected, rest: append(binary.BigEndian.AppendUint64(nil, t.Before), t.Headers...)})
+	offset, err := s.writeIf(ctx, trimMachine, conditionalWrite{expected: expected, payload: append(binary.BigEndian.AppendUint64(nil, t.Before), t.Headers...)})
 	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeFeatureNotEnabled {
 		e.Reason = ReasonHeadTrim
 	} else if ok && e.Code == wire.CodeUnacknowledged {
@@ -69,7 +69,7 @@ func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 }
 
 var trimMachine = registerConditional(shardstate.MachineTrim, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
-	if len(w.rest) < 8 {
+	if len(w.payload) < 8 {
 		return nil, invalidRequest("", "malformed trim")
 	}
 	if _, ok := tx.Get(shardstate.TableShard, shardstate.KeyCommit); ok {
@@ -78,11 +78,11 @@ var trimMachine = registerConditional(shardstate.MachineTrim, func(tx *shardstat
 	if err := w.checkOffset(tx); err != nil {
 		return nil, err
 	}
-	before := binary.BigEndian.Uint64(w.rest)
+	before := binary.BigEndian.Uint64(w.payload)
 	if last, _ := tx.Get(shardstate.TableShard, shardstate.KeyTrim); before <= last.Version {
 		return nil, errAlreadyTrimmed
 	}
-	tx.Put(shardstate.TableShard, shardstate.KeyTrim, w.rest[8:], before)
+	tx.Put(shardstate.TableShard, shardstate.KeyTrim, w.payload[8:], before)
 	tx.AppendControl()
 	return tx.Next(), nil
 })
@@ -95,5 +95,5 @@ func (s *Shard) TrimHeaders() []byte {
 	return nil
 }
 
-// trimmed returns the offset below which trims have removed the records.
-func (s *Shard) trimmed() uint64 { return min(s.Tables().Trimmed(), s.Mark()) }
+// trimmedBefore returns the offset below which trims have removed the records.
+func (s *Shard) trimmedBefore() uint64 { return min(s.Tables().Trimmed(), s.Mark()) }

@@ -15,43 +15,43 @@ type Waker interface{ Wake() }
 type watchers struct {
 	list atomic.Pointer[[]Waker]
 
-	mu    sync.Mutex // guards changes of list, timer and polledMark
-	timer *time.Timer
-	seen  uint64
+	mu         sync.Mutex // guards changes of list, timer and polledMark
+	timer      *time.Timer
+	polledMark uint64
 }
 
 func (w *watchers) wake() {
 	if l := w.list.Load(); l != nil {
-		for _, k := range *l {
-			k.Wake()
+		for _, list := range *l {
+			list.Wake()
 		}
 	}
 }
 
 // Watch wakes w at every commit. A periodic poll repeats the wake-up, so a lost one delays w by about PollInterval.
 func (s *Shard) Watch(w Waker) {
-	k := &s.watchers
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.store(append(slices.Clone(k.load()), w))
-	if k.timer == nil {
-		k.seen = s.mark.Load()
-		k.timer = time.AfterFunc(s.pollDelay(), s.poll)
+	list := &s.watchers
+	list.mu.Lock()
+	defer list.mu.Unlock()
+	list.store(append(slices.Clone(list.load()), w))
+	if list.timer == nil {
+		list.polledMark = s.mark.Load()
+		list.timer = time.AfterFunc(s.pollDelay(), s.poll)
 	}
 }
 
 // Unwatch reverses one call of Watch.
 func (s *Shard) Unwatch(w Waker) {
-	k := &s.watchers
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	l := slices.Clone(k.load())
+	list := &s.watchers
+	list.mu.Lock()
+	defer list.mu.Unlock()
+	l := slices.Clone(list.load())
 	if i := slices.Index(l, w); i >= 0 {
-		k.store(slices.Delete(l, i, i+1))
+		list.store(slices.Delete(l, i, i+1))
 	}
-	if len(k.load()) == 0 && k.timer != nil {
-		k.timer.Stop()
-		k.timer = nil
+	if len(list.load()) == 0 && list.timer != nil {
+		list.timer.Stop()
+		list.timer = nil
 	}
 }
 
@@ -66,17 +66,17 @@ func (w *watchers) store(l []Waker) { w.list.Store(&l) }
 
 // poll wakes the watchers if the committed mark has changed since the last poll. It runs only while there are watchers.
 func (s *Shard) poll() {
-	k := &s.watchers
-	k.mu.Lock()
+	list := &s.watchers
+	list.mu.Lock()
 	mark := s.mark.Load()
-	moved := mark != k.seen
-	k.seen = mark
-	if k.timer != nil {
-		k.timer.Reset(s.pollDelay())
+	moved := mark != list.polledMark
+	list.polledMark = mark
+	if list.timer != nil {
+		list.timer.Reset(s.pollDelay())
 	}
-	k.mu.Unlock()
+	list.mu.Unlock()
 	if moved {
-		k.wake()
+		list.wake()
 	}
 }
 

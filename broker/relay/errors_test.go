@@ -37,23 +37,23 @@ func TestRefusals(t *testing.T) {
 			&client.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "m"},
 			&stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonMoving, Message: "m"},
 		},
-		"nobody answers": {context.DeadlineExceeded, unreachable(nil)},
-		"lost":           {&client.LostError{Err: errors.New("x")}, unreachable(nil)},
-		"its own":        {fmt.Errorf("x: %w", closing()), closing()},
+		"nobody answers": {context.DeadlineExceeded, unreachableError(nil)},
+		"lost":           {&client.LostError{Err: errors.New("x")}, unreachableError(nil)},
+		"its own":        {fmt.Errorf("x: %w", closingError()), closingError()},
 		"unknown":        {unknown, &stream.Error{Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "m"}},
 	} {
 		if diff := cmp.Diff(of.want, asError(of.from), cmpopts.IgnoreFields(stream.Error{}, "Err")); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", name, diff)
 		}
 	}
-	if !errors.Is(published(unknown), stream.ErrOutcomeUnknown) {
+	if !errors.Is(publishError(unknown), stream.ErrOutcomeUnknown) {
 		t.Error("an unknown outcome is not told as one")
 	}
-	refused, ok := errors.AsType[*stream.RefusedError](published(&client.RefusedError{Reason: "sequence_gap", Expected: 7}))
+	refused, ok := errors.AsType[*stream.RefusedError](publishError(&client.RefusedError{Reason: "sequence_gap", Expected: 7}))
 	if !ok || refused.Reason != stream.SequenceGap || refused.Expected != 7 {
 		t.Errorf("a refused sequence: %+v", refused)
 	}
-	cursor, ok := errors.AsType[*stream.CursorError](refusal(&client.CursorError{Reason: "too_old", Requested: 1, Available: 5}))
+	cursor, ok := errors.AsType[*stream.CursorError](clientError(&client.CursorError{Reason: "too_old", Requested: 1, Available: 5}))
 	if !ok || *cursor != (stream.CursorError{Reason: stream.TooOld, Requested: 1, Available: 5}) {
 		t.Errorf("a position: %+v", cursor)
 	}

@@ -9,7 +9,7 @@ func (s *Shard) Lead() {
 		e.serving.Store(true)
 	}
 	s.state.epoch.Add(1)
-	s.subs.leads = true
+	s.subs.leading = true
 }
 
 // Pause rejects new subscriptions and retains the existing ones. Lead reverses it.
@@ -17,7 +17,7 @@ func (s *Shard) Pause() {
 	defer s.watchers.wake()
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	_, s.subs.leads = s.writer.(*sequencer) // a shard with its own sequencer always leads
+	_, s.subs.leading = s.writer.(*sequencer) // a shard with its own sequencer always leads
 }
 
 // Unlead rejects new subscriptions and ends the existing ones. With EndMoved, a live subscription first receives the
@@ -29,26 +29,26 @@ func (s *Shard) Unlead(reason EndReason, to *Moved) {
 // Spread is like Unlead, but assigns the subscribers to several brokers round-robin.
 func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	s.subs.mu.Lock()
-	s.subs.leads = false
+	s.subs.leading = false
 	mark := s.mark.Load()
 	all := make([]*Subscription, 0, len(s.subs.byID))
 	for _, sub := range s.subs.byID {
 		until := mark
-		if next := sub.next.Load(); next < sub.live || State(sub.state.Load()) == Behind {
+		if next := sub.next.Load(); next < sub.liveOffset || State(sub.state.Load()) == Behind {
 			until = next
 		}
-		sub.until.Store(min(until, sub.until.Load()))
+		sub.endOffset.Store(min(until, sub.endOffset.Load()))
 		sub.moved.Store(to[len(all)%len(to)])
 		all = append(all, sub)
 	}
 	// Stop filling the ring only after setting endOffset. A subscription at the end of the ring treats the offsets up
 	// to its read limit as skipped.
-	served := s.external().serving.Swap(false)
+	wasServing := s.external().serving.Swap(false)
 	s.subs.mu.Unlock()
 	for _, sub := range all {
 		sub.Stop(reason)
 	}
-	if served {
+	if wasServing {
 		s.tail.clear()
 	}
 }
@@ -57,8 +57,8 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 func (s *Shard) Leads() bool {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	return s.subs.leads
+	return s.subs.leading
 }
 
 // readLimit returns the committed mark, or the offset at which Unlead ends the subscription if that is lower.
-func (s *Subscription) readable() uint64 { return min(s.shard.mark.Load(), s.until.Load()) }
+func (s *Subscription) readLimit() uint64 { return min(s.shard.mark.Load(), s.endOffset.Load()) }

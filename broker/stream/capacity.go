@@ -9,7 +9,7 @@ import (
 )
 
 // fullRetryAfter is the retry delay of a publish to a full shard. Only expiry or an administrator frees space.
-const fullRetry = 5 * time.Second
+const fullRetryAfter = 5 * time.Second
 
 // Room returns the bytes that the batch counts against Config.MaxBytes. Its stored size can be slightly larger.
 func (p *Publish) Room() int64 { return int64(p.Records.Size() + wire.OffsetFrameOverhead) }
@@ -17,23 +17,23 @@ func (p *Publish) Room() int64 { return int64(p.Records.Size() + wire.OffsetFram
 // NoRoom returns the error for a publish to a shard that has reached maxBytes.
 func NoRoom(maxBytes int64) *Error {
 	return &Error{
-		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: fullRetry, Reason: ReasonStreamFull,
+		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: fullRetryAfter, Reason: ReasonStreamFull,
 		Message: fmt.Sprintf("the shard is full: it reached its retention limit of %d bytes (RejectNew); "+
 			"nothing was written; increase the retention size, set a retention time, or delete the stream", maxBytes),
 	}
 }
 
 // freeBytes returns the capacity left below maxBytes. If the publishes do not fit, it first removes expired records.
-func (w *sequencer) room(publishes []*Publish, maxBytes int64) int64 {
+func (w *sequencer) freeBytes(publishes []*Publish, maxBytes int64) int64 {
 	if maxBytes == 0 {
 		return math.MaxInt64
 	}
-	wanted := int64(0)
+	needed := int64(0)
 	for _, p := range publishes {
-		wanted += p.Room()
+		needed += p.Room()
 	}
 	left := maxBytes - w.store.usedBytes()
-	if left < wanted && w.shard.cfg.Expire != nil {
+	if left < needed && w.shard.cfg.Expire != nil {
 		w.shard.cfg.Expire()
 		left = maxBytes - w.store.usedBytes()
 	}

@@ -19,7 +19,7 @@ const reasonForbidden = "upstream_forbidden"
 var errHistoryFull = errors.New("relay: all history slots are in use")
 
 // clientError converts an upstream error into a *stream.CursorError, *stream.TrimmedError or *stream.Error.
-func refusal(err error) error {
+func clientError(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok {
 		cursor := &stream.CursorError{Reason: stream.CursorReason(c.Reason), Requested: c.Requested, Available: c.Available}
 		if c.TrimHeaders != "" {
@@ -42,7 +42,7 @@ func asError(err error) *stream.Error {
 	}
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.Code == 0 {
-		return unreachable(err)
+		return unreachableError(err)
 	}
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
 	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // this concerns the relay's credentials, not the client's
@@ -55,13 +55,13 @@ func asError(err error) *stream.Error {
 	return out
 }
 
-func unreachable(err error) *stream.Error {
+func unreachableError(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonUpstream,
 		Message: "upstream cannot be reached", Err: err,
 	}
 }
 
-func closing() *stream.Error {
+func closingError() *stream.Error {
 	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the relay is shutting down"}
 }

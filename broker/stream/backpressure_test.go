@@ -20,7 +20,7 @@ func TestBlockedPublishesWaitSideBySide(t *testing.T) {
 		mustPublish(t, s, "fills it")
 		start := time.Now()
 		var all []<-chan Result
-		for i := range 3 * writeGroupPublishes {
+		for i := range 3 * maxGroupPublishes {
 			all = append(all, publish(s, fmt.Sprint(i)))
 		}
 		for i, c := range all {
@@ -46,7 +46,7 @@ func TestBlockDoesNotEndAReaderForASlowLog(t *testing.T) {
 		first := publish(s, "a")
 		synctest.Wait()
 		for range 10 {
-			for range writeGroupPublishes { // more than what waits for the sync under way
+			for range maxGroupPublishes { // more than what waits for the sync under way
 				publish(s, "b")
 			}
 			time.Sleep(10 * time.Second)
@@ -164,7 +164,7 @@ func TestAPoisonedLogDoesNotBlock(t *testing.T) {
 		publish(s, "lost")
 		synctest.Wait()
 		var all []<-chan Result
-		for range writeGroupPublishes {
+		for range maxGroupPublishes {
 			all = append(all, publish(s, "waits"))
 		}
 		synctest.Wait()

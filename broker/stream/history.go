@@ -10,29 +10,29 @@ import (
 )
 
 // pagePool recycles history buffers of up to maxPooledPageBytes. A subscription has one only while it reads history.
-var pages sync.Pool
+var pagePool sync.Pool
 
 const (
-	keptPage = 512 << 10
-	keptConv = 64 << 10 // retained by an idle subscription; larger than a normal piece
+	maxPooledPageBytes  = 512 << 10
+	maxIdleScratchBytes = 64 << 10 // retained by an idle subscription; larger than a normal piece
 )
 
 // readPage reads the next page of history. If the subscription ends instead, it returns the status and true.
 func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	history, ok := s.shard.store.history()
 	if !ok { // a memory shard has only the ring
-		if st, over := s.checkEnd(); over { // the record has just expired
+		if st, ended := s.checkEnd(); ended { // the record has just expired
 			return st, true
 		}
 		if _, ok := s.shard.tail.oldest(); ok {
-			s.lose()
+			s.dropBacklog()
 		} else { // the ring was empty after mark was loaded, so the offsets below mark have no records
-			s.pass(mark)
+			s.skipTo(mark)
 		}
 		return 0, false
 	}
 	if s.page == nil {
-		if b, ok := pages.Get().(*[]byte); ok {
+		if b, ok := pagePool.Get().(*[]byte); ok {
 			s.page = *b
 		}
 	}
@@ -42,43 +42,43 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	if !s.opts.Offsets || s.opts.Shape != nil || s.needsOwnPiece() {
 		copies = 2
 	}
-	if pageBytes > largePiece {
+	if pageBytes > largeFrameBytes {
 		pageBytes /= copies
 	}
-	p, err := s.reader(history).Read(mark, pageBytes, s.page)
+	p, err := s.historyReader(history).Read(mark, pageBytes, s.page)
 	if err != nil {
-		if s.unread() { // the cancellation caused the error
-			return s.ended(max(EndReason(s.stopped.Load()), EndCancelled), nil), true
+		if s.readCancelled() { // the cancellation caused the error
+			return s.finish(max(EndReason(s.stopReason.Load()), EndCancelled), nil), true
 		}
-		var old *seglog.TooOldError
-		var bad *seglog.CorruptionError
+		var tooOld *seglog.TooOldError
+		var corrupt *seglog.CorruptionError
 		switch {
-		case errors.As(err, &old):
-			return s.ended(EndTooOld, err), true
-		case errors.As(err, &bad):
+		case errors.As(err, &tooOld):
+			return s.finish(EndTooOld, err), true
+		case errors.As(err, &corrupt):
 			s.shard.noteCorruption(s.next.Load(), err)
-			return s.ended(EndCorrupt, err), true
+			return s.finish(EndCorrupt, err), true
 		case errors.Is(err, seglog.ErrClosed):
-			return s.ended(EndShutdown, err), true
+			return s.finish(EndShutdown, err), true
 		}
-		return s.ended(EndFailed, err), true
+		return s.finish(EndFailed, err), true
 	}
 	if p.Need > 0 {
-		s.pass(p.Next)
-		s.need = copies * p.Need
+		s.skipTo(p.Next)
+		s.needBytes = copies * p.Need
 		return 0, false
 	}
 	if len(p.Frames) == 0 {
 		if p.Next <= s.next.Load() {
-			return s.ended(EndFailed, errEmptyPage), true
+			return s.finish(EndFailed, errEmptyPage), true
 		}
-		s.pass(p.Next)
+		s.skipTo(p.Next)
 		return 0, false
 	}
-	if copies == 1 && len(p.Frames) > largePiece {
+	if copies == 1 && len(p.Frames) > largeFrameBytes {
 		p.Frames = stripMetadata(p.Frames)
 	}
-	s.page, s.rest, s.times = p.Frames, p.Frames, p.Times
+	s.page, s.unsent, s.times = p.Frames, p.Frames, p.Times
 	return 0, false
 }
 
@@ -100,62 +100,64 @@ var errEmptyPage = errors.New("stream: the log returned an empty page below the 
 
 // dropLarge frees the buffers of a large frame after it has been written.
 func (s *Subscription) dropLarge() {
-	if len(s.rest) == 0 && cap(s.page) > keptPage {
-		s.page, s.rest = nil, nil
+	if len(s.unsent) == 0 && cap(s.page) > maxPooledPageBytes {
+		s.page, s.unsent = nil, nil
 	}
-	if cap(s.conv) > keptPage {
-		s.conv = nil
+	if cap(s.scratch) > maxPooledPageBytes {
+		s.scratch = nil
 	}
 }
 
 // HoldsLarge reports whether the memory requested through Need is still in use.
-func (s *Subscription) HoldsLarge() bool { return cap(s.page) > keptPage || cap(s.conv) > keptPage }
+func (s *Subscription) HoldsLarge() bool {
+	return cap(s.page) > maxPooledPageBytes || cap(s.scratch) > maxPooledPageBytes
+}
 
 func (s *Subscription) releasePage() {
 	s.releaseReader()
 	if s.page == nil {
 		return
 	}
-	if cap(s.page) <= keptPage {
+	if cap(s.page) <= maxPooledPageBytes {
 		b := s.page[:0]
-		pages.Put(&b)
+		pagePool.Put(&b)
 	}
-	s.page, s.rest = nil, nil
+	s.page, s.unsent = nil, nil
 }
 
 // initReadContext makes reads of a remote history cancellable.
-func (s *Subscription) bindReader() {
+func (s *Subscription) initReadContext() {
 	if s.shard.store.remote() {
-		s.wanted, s.unwanted = context.WithCancel(context.Background())
+		s.readCtx, s.cancelRead = context.WithCancel(context.Background())
 	}
 }
 
 // cancelHistoryRead interrupts reads of a remote history, unless the subscription must still deliver a deleted stream.
-func (s *Subscription) endReader(why EndReason) {
-	if s.unwanted != nil && why != EndDeleted {
-		s.unwanted()
+func (s *Subscription) cancelHistoryRead(reason EndReason) {
+	if s.cancelRead != nil && reason != EndDeleted {
+		s.cancelRead()
 	}
 }
 
 // Abandon cancels history reads because their records can no longer be delivered.
-func (s *Subscription) Abandon() { s.endReader(EndCancelled) }
+func (s *Subscription) Abandon() { s.cancelHistoryRead(EndCancelled) }
 
-func (s *Subscription) unread() bool { return s.wanted != nil && s.wanted.Err() != nil }
+func (s *Subscription) readCancelled() bool { return s.readCtx != nil && s.readCtx.Err() != nil }
 
 // historyReader returns the subscription's reader, positioned at the cursor.
-func (s *Subscription) reader(history History) Reader {
-	if s.log == nil {
-		s.log = history.Reader(s.next.Load())
-		if h, ok := s.log.(Held); ok && s.wanted != nil {
-			h.Bind(s.wanted)
+func (s *Subscription) historyReader(history History) Reader {
+	if s.logReader == nil {
+		s.logReader = history.Reader(s.next.Load())
+		if h, ok := s.logReader.(Held); ok && s.readCtx != nil {
+			h.Bind(s.readCtx)
 		}
 	}
-	s.log.Seek(s.next.Load())
-	return s.log
+	s.logReader.Seek(s.next.Load())
+	return s.logReader
 }
 
 func (s *Subscription) releaseReader() {
-	if h, ok := s.log.(Held); ok {
+	if h, ok := s.logReader.(Held); ok {
 		h.Release()
 	}
 }

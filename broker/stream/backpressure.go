@@ -11,19 +11,19 @@ import (
 )
 
 // blockedRetryAfter is the retry delay of a publish that was rejected because a subscriber blocked it.
-const blockedRetry = 250 * time.Millisecond
+const blockedRetryAfter = 250 * time.Millisecond
 
 // blockers is the set of subscriptions that apply backpressure to publishers under the Block policy.
 type blockers struct {
-	count   atomic.Int32
-	waiting atomic.Bool   // the writer is waiting for a subscription to advance
-	moved   chan struct{} // wakes the waiting writer; capacity 1
+	count    atomic.Int32
+	waiting  atomic.Bool   // the writer is waiting for a subscription to advance
+	progress chan struct{} // wakes the waiting writer; capacity 1
 
 	mu   sync.Mutex
 	subs map[*Subscription]time.Time // when each began to block the writer; zero if it is not blocking
 }
 
-func (b *blockers) any() bool { return b.count.Load() > 0 }
+func (b *blockers) active() bool { return b.count.Load() > 0 }
 
 func (b *blockers) add(s *Subscription) {
 	b.mu.Lock()
@@ -54,14 +54,14 @@ func (b *blockers) remove(s *Subscription) {
 func (b *blockers) signal() {
 	if b.waiting.Load() {
 		select {
-		case b.moved <- struct{}{}:
+		case b.progress <- struct{}{}:
 		default:
 		}
 	}
 }
 
 // minPosition returns the position of the slowest blocker. A memory shard's ring must retain the batches from there on.
-func (b *blockers) oldest() (at position) {
+func (b *blockers) minPosition() (at position) {
 	at = position{math.MaxUint64, math.MaxUint64}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,7 +75,7 @@ func (b *blockers) oldest() (at position) {
 
 // findFull reports whether any subscription's queue is full, counting batches up to staged, and returns the earliest
 // time at which one times out. It removes and flags the subscriptions that have been full for limit.
-func (b *blockers) full(staged, committed position, now time.Time, limit time.Duration) (deadline time.Time, held bool) {
+func (b *blockers) findFull(staged, committed position, now time.Time, limit time.Duration) (deadline time.Time, found bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for s, since := range b.subs {
@@ -91,45 +91,45 @@ func (b *blockers) full(staged, committed position, now time.Time, limit time.Du
 		if now.Sub(since) >= limit {
 			delete(b.subs, s)
 			b.count.Add(-1)
-			s.overflow.Store(true)
+			s.blockTimedOut.Store(true)
 			continue
 		}
-		if d := since.Add(limit); !held || d.Before(deadline) {
-			deadline, held = d, true
+		if d := since.Add(limit); !found || d.Before(deadline) {
+			deadline, found = d, true
 		}
 	}
-	return deadline, held
+	return deadline, found
 }
 
 // waitForBlockers implements the Block policy. It waits until no subscription's queue is full, and times out those that
 // stay full for BlockTimeout. If PublishWait has passed since the oldest publish was queued, it counts the publishes as
 // blocked and returns the error to reject them with.
-func (s *Shard) waitForRoom(since time.Time, publishes int) error {
-	if !s.blockers.any() {
+func (s *Shard) waitForBlockers(since time.Time, publishes int) error {
+	if !s.blockers.active() {
 		return nil
 	}
 	b := &s.blockers
 	b.waiting.Store(true)
 	defer b.waiting.Store(false)
-	for s.refusing() == nil { // if the log has failed, the append reports the error
+	for s.writeError() == nil { // if the log has failed, the append reports the error
 		now := s.cfg.Now()
 		if since.IsZero() { // the subscription was created after the publish was queued
 			since = now
 		}
-		deadline, full := b.full(s.writer.pendingEnd(), s.tail.position(), now, s.cfg.BlockTimeout)
+		deadline, full := b.findFull(s.writer.pendingEnd(), s.tail.position(), now, s.cfg.BlockTimeout)
 		if !full {
 			return nil
 		}
-		giveUp := since.Add(s.cfg.PublishWait)
-		if !now.Before(giveUp) {
-			s.blocked.Add(uint64(publishes))
+		publishDeadline := since.Add(s.cfg.PublishWait)
+		if !now.Before(publishDeadline) {
+			s.blockedPublishes.Add(uint64(publishes))
 			return &Error{
-				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: blockedRetry, Reason: ReasonSubscriberBlocking,
+				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: blockedRetryAfter, Reason: ReasonSubscriberBlocking,
 				Message: "a subscriber's queue is full and OnFull is Block; nothing was written",
 			}
 		}
-		if giveUp.Before(deadline) {
-			deadline = giveUp
+		if publishDeadline.Before(deadline) {
+			deadline = publishDeadline
 		}
 		if b.wait(deadline.Sub(now), s.closing) {
 			return nil
@@ -141,7 +141,7 @@ func (s *Shard) waitForRoom(since time.Time, publishes int) error {
 // AwaitRoom implements the Block policy for a mirror. It waits until no subscription's queue is full, and times out
 // those that stay full for BlockTimeout. Only the goroutine that calls Feed may call it.
 func (s *Shard) AwaitRoom(ctx context.Context) error {
-	if !s.blockers.any() {
+	if !s.blockers.active() {
 		return nil
 	}
 	b := &s.blockers
@@ -149,7 +149,7 @@ func (s *Shard) AwaitRoom(ctx context.Context) error {
 	defer b.waiting.Store(false)
 	for {
 		now := s.cfg.Now()
-		deadline, full := b.full(s.tail.position(), s.tail.position(), now, s.cfg.BlockTimeout)
+		deadline, full := b.findFull(s.tail.position(), s.tail.position(), now, s.cfg.BlockTimeout)
 		if !full {
 			return nil
 		}
@@ -160,15 +160,15 @@ func (s *Shard) AwaitRoom(ctx context.Context) error {
 }
 
 // wait blocks until a subscription advances, the timeout expires or cancel is closed. It returns true in the last case.
-func (b *blockers) wait(within time.Duration, over <-chan struct{}) bool {
-	timer := time.NewTimer(within)
+func (b *blockers) wait(timeout time.Duration, cancel <-chan struct{}) bool {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-b.moved:
+	case <-b.progress:
 		return false
 	case <-timer.C:
 		return false
-	case <-over:
+	case <-cancel:
 		return true
 	}
 }

@@ -10,17 +10,17 @@ import (
 )
 
 // refreshInterval is how often an open stream is checked against upstream.
-const askedFor = 30 * time.Second
+const refreshInterval = 30 * time.Second
 
 // maintain periodically trims rings, refreshes streams and closes idle resources, until the relay closes.
-func (r *Relay) lookAfter() {
+func (r *Relay) maintain() {
 	tick := time.NewTicker(max(min(r.cfg.IdleTimeout/4, 5*time.Second), 10*time.Millisecond))
 	defer tick.Stop()
 	rings := time.NewTicker(time.Second)
 	defer rings.Stop()
 	for {
 		select {
-		case <-r.life.Done():
+		case <-r.ctx.Done():
 			return
 		case <-rings.C:
 			r.trimRings()
@@ -29,29 +29,29 @@ func (r *Relay) lookAfter() {
 		}
 		now := time.Now()
 		var due []*Stream
-		for _, s := range r.all() {
-			if s.keep(now) && now.Sub(s.asked) >= askedFor {
+		for _, s := range r.openStreams() {
+			if s.checkActive(now) && now.Sub(s.refreshedAt) >= refreshInterval {
 				due = append(due, s)
 			}
 		}
-		r.askAgain(due, now)
-		r.dropKnown(now)
-		r.dropUnused(now)
+		r.refreshStreams(due, now)
+		r.expireLookups(now)
+		r.closeIdleClients(now)
 	}
 }
 
 // checkActive stops the stream's idle feeds and reports whether a shard is in use. If none is, it retires the stream.
-func (s *Stream) keep(now time.Time) bool {
+func (s *Stream) checkActive(now time.Time) bool {
 	idle := true
-	for _, k := range s.shards() {
-		k.dropParked(now.Add(-parkedFor))
-		if k.idle(now, s.relay.cfg.IdleTimeout) {
-			k.stopFeeding()
+	for _, sh := range s.shards() {
+		sh.dropParked(now.Add(-parkTimeout))
+		if sh.idle(now, s.relay.cfg.IdleTimeout) {
+			sh.stopFeed()
 			continue
 		}
 		idle = false
-		if k.mirror.Info().Subscriptions > 0 {
-			k.feedAgain()
+		if sh.mirror.Info().Subscriptions > 0 {
+			sh.restartFeed()
 		}
 	}
 	if idle {
@@ -61,39 +61,39 @@ func (s *Stream) keep(now time.Time) bool {
 }
 
 // restartFeed starts a feed for a shard that has subscribers but no feed, because one subscribed while it was stopping.
-func (k *shard) feedAgain() {
-	k.mu.Lock()
-	fed := k.feeding != nil
-	k.mu.Unlock()
-	if !fed {
-		over, cancel := context.WithCancel(context.Background())
+func (sh *shard) restartFeed() {
+	sh.mu.Lock()
+	running := sh.feed != nil
+	sh.mu.Unlock()
+	if !running {
+		cancelled, cancel := context.WithCancel(context.Background())
 		cancel() // start the feed without waiting for it
-		_ = k.feed(over, nil)
+		_ = sh.ensureFeed(cancelled, nil)
 	}
 }
 
-const askedAtOnce = 8
+const maxConcurrentRefreshes = 8
 
 // refreshStreams refreshes streams in the background with limited concurrency, because streams that were opened
 // together are always due together.
-func (r *Relay) askAgain(due []*Stream, now time.Time) {
-	if len(due) == 0 || !r.askingAgain.CompareAndSwap(false, true) {
+func (r *Relay) refreshStreams(due []*Stream, now time.Time) {
+	if len(due) == 0 || !r.refreshing.CompareAndSwap(false, true) {
 		return
 	}
 	for _, s := range due {
-		s.asked = now
+		s.refreshedAt = now
 	}
-	begun := r.begin(func() {
-		defer r.askingAgain.Store(false)
+	started := r.spawn(func() {
+		defer r.refreshing.Store(false)
 		var g errgroup.Group
-		g.SetLimit(askedAtOnce)
+		g.SetLimit(maxConcurrentRefreshes)
 		for _, s := range due {
 			g.Go(func() error { s.Refresh(); return nil })
 		}
 		_ = g.Wait() // the tasks return no errors
 	})
-	if !begun {
-		r.askingAgain.Store(false)
+	if !started {
+		r.refreshing.Store(false)
 	}
 }
 
@@ -101,24 +101,24 @@ func (r *Relay) askAgain(due []*Stream, now time.Time) {
 // stream if the description is incompatible. The relay also calls it every 30 s.
 func (s *Stream) Refresh() {
 	r := s.relay
-	ctx, cancel := context.WithTimeout(r.life, openWait)
+	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
 	defer cancel()
 	c, err := r.client(ctx, s.Name.Tenant)
 	if err != nil {
 		return
 	}
-	have := len(s.shards()) // before the request: the stream may grow while it is in flight
+	existing := len(s.shards()) // before the request: the stream may grow while it is in flight
 	d, err := c.Describe(ctx, upstreamName(s.Name), []string{r.cfg.Self})
 	if err != nil || s.predatesGrowth(d.Count, d.Routing, time.Now()) {
 		return
 	}
 	s.details.Store(d.Details)
 	switch err := s.reconfigure(); {
-	case int(d.Count) < have || d.Routing != s.Routing:
+	case int(d.Count) < existing || d.Routing != s.Routing:
 		s.retire(stream.EndShutdown, "the shard count changed")
 	case err != nil:
 		s.retire(stream.EndShutdown, "the stream's settings cannot be applied: "+err.Error())
-	case int(d.Count) > have:
+	case int(d.Count) > existing:
 		s.grow(d.Count)
 	}
 }
