@@ -31,8 +31,7 @@ type feedState struct {
 	done    chan struct{}
 }
 
-// ensureFeed starts the shard's feed if necessary and waits until it is ready. wanted is a subscriber's start offset,
-// or nil.
+// ensureFeed starts the feed if necessary and waits until it is ready. wanted is a subscriber's start offset, or nil.
 func (sh *shard) ensureFeed(ctx context.Context, wanted *uint64) error {
 	for {
 		f, stopped, err := sh.currentFeed(wanted)

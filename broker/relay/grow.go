@@ -94,8 +94,7 @@ type refresh struct {
 	done    chan struct{}
 }
 
-// refreshInBackground starts a Refresh, unless the last one is in progress or younger than maxAge. It returns the
-// latest one.
+// refreshInBackground starts a Refresh unless the last is in progress or younger than maxAge, and returns the latest.
 func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
 	last := s.lastRefresh.Load()
 	if last != nil {

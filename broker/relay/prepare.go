@@ -42,8 +42,7 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 	}
 }
 
-// resolveUpstream resolves start by subscribing upstream. If start precedes the ring, it parks the subscription for
-// reuse.
+// resolveUpstream resolves start by subscribing upstream, and parks the subscription if start precedes the ring.
 func (sh *shard) resolveUpstream(ctx context.Context, start client.Start) (stream.Prepared, error) {
 	h, err := sh.openHistory(ctx, start)
 	if err != nil {

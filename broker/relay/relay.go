@@ -173,8 +173,7 @@ func (r *Relay) openStreams() []*Stream {
 	return out
 }
 
-// Drain stops opening streams and ends all subscriptions. If to is not empty, it redirects the subscribers to those
-// brokers.
+// Drain stops opening streams and ends all subscriptions. It redirects subscribers to the brokers in to, if any.
 func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 	r.mu.Lock()
 	r.closed = true

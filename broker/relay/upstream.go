@@ -89,15 +89,13 @@ func (u *upstream) close() {
 	}
 }
 
-// maxIdleClients limits the clients of tenants without an open stream, because any caller with a token can name
-// tenants.
+// maxIdleClients limits the clients of tenants without an open stream, because callers can name arbitrary tenants.
 const maxIdleClients = 64
 
 // errClientEvicted reports that a tenant's client was closed while a request was waiting for it.
 var errClientEvicted = errors.New("relay: the connection was abandoned")
 
-// upstream returns the tenant's entry, creating it if necessary. It returns nil if there is none and the relay is
-// closed.
+// upstream returns the tenant's entry. It creates a missing one, or returns nil if the relay is closed.
 func (r *Relay) upstream(tenant string) *upstream {
 	r.mu.Lock()
 	defer r.mu.Unlock()

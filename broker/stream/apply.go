@@ -64,8 +64,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	return nil
 }
 
-// admitBatches executes commands, deduplicates and validates batches, and adds the accepted ones to g with their
-// offsets.
+// admitBatches executes commands, deduplicates and validates batches, and adds the accepted ones to g.
 func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
 	if cap(r.publishes) < len(batches)+1 {
 		r.publishes = make([]Publish, len(batches)+1)

@@ -6,8 +6,7 @@ import (
 	"felix.dev/felix/broker/internal/commitdelay"
 )
 
-// minDelayRecords is the lowest load at which a shard tries the commit delay. Without the delay, a publish waits for at
-// most two syncs.
+// minDelayRecords is the lowest load that enables the commit delay. Below it, a publish waits for at most two syncs.
 const minDelayRecords = 16
 
 // beginDelay starts the commit delay after the last write groups in flight have committed. The caller holds queue.mu.

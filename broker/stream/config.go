@@ -20,8 +20,7 @@ type Config struct {
 	Queue Queue
 	// BlockTimeout is how long a subscription may block publishers before it is treated as lagged. The default is 30 s.
 	BlockTimeout time.Duration
-	// PublishWait is how long a publish may be blocked before it fails. The default, 10 s, is below the client
-	// timeouts.
+	// PublishWait is how long a publish may be blocked before it fails. The default, 10 s, is below client timeouts.
 	PublishWait time.Duration
 	// PollInterval limits the delay that a lost wake-up can cause. The default is 5 s.
 	PollInterval time.Duration
@@ -36,8 +35,7 @@ type Config struct {
 	MaxAge time.Duration
 	// Compress sends compressed frames to the subscriptions that can read them.
 	Compress bool
-	// Expire, if set, removes expired records from the log. It is called between appends when a write would exceed
-	// MaxBytes.
+	// Expire, if set, removes expired records. It is called between appends when a write would exceed MaxBytes.
 	Expire func()
 	// First is the first offset of a memory shard. It must exceed every offset ever assigned under the shard's name.
 	First uint64

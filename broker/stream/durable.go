@@ -14,8 +14,7 @@ type durableShard struct {
 	sequencer
 	localLog
 	stateLog StateLog // nil if the log cannot store state
-	// appendMu keeps retention from rolling a segment, and so from storing the producer
-	// state, while that state lags behind the log.
+	// appendMu keeps retention from rolling a segment, which stores the producer state, while that lags the log.
 	appendMu  iolock.Mutex
 	committed []*writeGroup // scratch space of logCommitted
 }

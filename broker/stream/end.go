@@ -79,8 +79,7 @@ func (s *Subscription) StopWithError(reason EndReason, m *wire.ErrorMsg) {
 	})
 }
 
-// OnStop sets a function that the first Stop calls, to interrupt a parked or writing feeder. Set it before the feeder
-// starts.
+// OnStop sets a function that the first Stop calls to interrupt the feeder. Call it before the feeder starts.
 func (s *Subscription) OnStop(f func(EndReason)) { s.onStop.Store(&f) }
 
 // AtOnce reports whether r ends a subscription without waiting for committed records or for a stalled write.

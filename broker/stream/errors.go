@@ -18,8 +18,7 @@ var ErrClosed = errors.New("stream: shard is closed")
 // and the request can be retried.
 var ErrNotLeader = errors.New("stream: this replica does not lead the shard")
 
-// ErrOutcomeUnknown is the cause of errors for writes that may have been committed. An idempotent publish can be
-// retried.
+// ErrOutcomeUnknown is the cause of errors for writes that may have committed. Idempotent publishes can be retried.
 var ErrOutcomeUnknown = errors.New("stream: the outcome of the write is unknown")
 
 // ErrNoRoom is the result of Apply for a batch that has NoRoom set and is not a duplicate.

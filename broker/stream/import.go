@@ -41,8 +41,8 @@ func (in Import) recordsFrom(next uint64) ([]seglog.Record, error) {
 	return records, nil
 }
 
-// ApplyImport is Apply for an import. The result is the same on every replica, and its offset is
-// the new end of the shard. After an error the call must be repeated.
+// ApplyImport is Apply for an import, and must also be repeated after an error. The result is the same on every
+// replica, and its offset is the new end of the shard.
 func (s *Shard) ApplyImport(in Import) (Result, error) {
 	r, ok := s.store.(*replicaShard)
 	if !ok {

@@ -22,8 +22,7 @@ type writer interface {
 	releaseChunk()
 }
 
-// store describes where a shard's records are kept. Each kind of shard implements it: memoryShard,
-// durableShard, replicaShard and mirrorShard.
+// store describes where a shard's records are kept. Each of the four kinds of shard implements it.
 type store interface {
 	// history returns the source of the records that precede the tail ring, or false if there is none.
 	history() (History, bool)

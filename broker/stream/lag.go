@@ -111,8 +111,7 @@ func (s *Subscription) withinLimit(entries, bytes int) bool {
 	return !s.overLimit || (to.entries <= s.deliverUntil.entries && to.bytes <= s.deliverUntil.bytes)
 }
 
-// dropBacklog drops the records from the cursor to the committed mark, after the lag limit or a memory shard's ring was
-// exceeded.
+// dropBacklog drops the records up to the committed mark, after the lag limit or a memory shard's ring overflowed.
 func (s *Subscription) dropBacklog() {
 	next := s.next.Load()
 	mark := s.readLimit()

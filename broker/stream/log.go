@@ -9,8 +9,7 @@ import (
 
 // Log stores the records of a durable shard or a replica. Segments adapts a segmented log to it.
 type Log interface {
-	// Append writes one write group. It does not wait for the commit, which the log reports in order through
-	// Hooks.Committed.
+	// Append writes one write group. The log reports commits later, in order, through Hooks.Committed.
 	Append(records []seglog.Record) error
 	// Reader returns a reader that starts at from. The reader is not safe for concurrent use and needs no closing.
 	Reader(from uint64) Reader

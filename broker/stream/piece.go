@@ -63,8 +63,7 @@ func (s *Subscription) canExtend(p *Piece, f wire.FrameInfo, maxBytes int) bool 
 	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.withinLimit(p.entries+1, p.size+f.Size)
 }
 
-// needsOwnPiece reports whether the next frame must be rewritten because the cursor is inside it or skipped offsets
-// precede it.
+// needsOwnPiece reports whether the next frame must be rewritten to start at the cursor or to report skipped offsets.
 func (s *Subscription) needsOwnPiece() bool {
 	return s.midFrame || (s.skipped > 0 && s.opts.Skips && s.opts.Offsets)
 }

@@ -19,8 +19,7 @@ type Place interface {
 
 // Elsewhere is the location of a shard that this broker does not serve.
 type Elsewhere struct {
-	// NodeID and its client address Addr are set together, and only if the serving broker is known. Otherwise see
-	// Reason.
+	// NodeID and its client address Addr are both set if the serving broker is known. Otherwise Reason is set.
 	NodeID, Addr string
 	Generation   uint64
 	Reason       string

@@ -21,8 +21,7 @@ type Publish struct {
 	// If HasProducer is set, the batch is deduplicated by Producer and Sequence.
 	HasProducer        bool
 	Producer, Sequence uint64
-	// Done is called exactly once, on any goroutine, possibly before Shard.Publish returns. It must not block or call
-	// the shard.
+	// Done is called exactly once, on any goroutine, even during Shard.Publish. It must not block or call the shard.
 	Done func(Result)
 
 	// Command is set by Submit. Records then holds the command's data, for accounting.

@@ -6,8 +6,7 @@ const (
 	// maxGroupPublishes and maxGroupBytes limit a write group.
 	maxGroupPublishes = 64
 	maxGroupBytes     = 1 << 20
-	// eagerWriteBytes is the queue size that is written even during a sync. A smaller queue waits and shares the next
-	// sync.
+	// eagerWriteBytes is the queue size that is written even during a sync. Less waits to share the next sync.
 	eagerWriteBytes = 256 << 10
 )
 
@@ -22,8 +21,7 @@ type queue struct {
 	inFlight []*writeGroup // appended but not committed; oldest first
 }
 
-// shouldDefer reports whether the queued publishes must wait for a command, a sync in progress or the commit delay. The
-// caller holds queue.mu.
+// shouldDefer reports whether publishes must wait for a command, a sync or the commit delay. The caller holds queue.mu.
 func (w *sequencer) shouldDefer() bool {
 	q := &w.shard.queue
 	return w.commands.preempting && w.commands.publishesAhead <= 0 ||

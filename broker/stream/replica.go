@@ -20,8 +20,7 @@ type Proposer interface {
 // Replicated configures a replica.
 type Replicated struct {
 	Proposer Proposer
-	// Log stores the applied records. It may extend beyond State.Next, in which case Apply skips the records that it
-	// has.
+	// Log stores the applied records. If it extends beyond State.Next, Apply skips the records that it has.
 	Log Log
 	// State is the initial state. For a new shard, only First and Next are set, to the same offset.
 	State ReplicaState

@@ -130,7 +130,6 @@ func (d *durableShard) freeSpace() error {
 	return cmp.Or(rollErr, trimErr)
 }
 
-// reclaimTrimmed schedules the removal of trimmed records from an unreplicated shard's log.
 func (d *durableShard) reclaimTrimmed() {
 	if d.shard.trimmedBefore() <= d.log.Oldest() {
 		return
@@ -154,9 +153,8 @@ func (r *retention) stop() {
 	}
 }
 
-// ExpireTail stops the tail ring from serving records below offset and releases their chunks. Subscriptions that still
-// need them end with EndTooOld. It is for the age limit only, because the ring may outlast the log's size limit. Calls
-// must not overlap.
+// ExpireTail stops the tail ring from serving records below offset, and subscriptions that need them end with
+// EndTooOld. It is only for the age limit, because the ring may outlast the log's size limit. Calls must not overlap.
 func (s *Shard) ExpireTail(offset uint64) {
 	s.expireBefore(min(offset, s.Oldest(), s.Mark()))
 }

@@ -81,8 +81,7 @@ func (w *sequencer) publish(p *Publish) {
 	}
 }
 
-// run runs the sequencer on this goroutine, or on a new one if a subscriber can block it. The caller has set
-// queue.running.
+// run sequences on this goroutine, or on a new one if a subscriber can block. The caller has set queue.running.
 func (w *sequencer) run() {
 	if w.shard.blockers.active() {
 		w.shard.tasks.Go(w.drain)

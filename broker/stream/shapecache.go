@@ -27,8 +27,7 @@ type shapeCaches struct {
 	byShape map[Shape]*shapeCache
 }
 
-// shapeCache holds the most recent encodings in one shape. They are indexed by offset, so readers
-// of the ring and of the log share them.
+// shapeCache holds the latest encodings in one shape. Its index is by offset, so ring and log readers share them.
 type shapeCache struct {
 	all   *shapeCaches
 	shape Shape
@@ -43,8 +42,7 @@ type shapeCache struct {
 // span identifies the input of an encoding.
 type span struct{ from, to, skipped uint64 }
 
-// block holds encodings back to back, so that consecutive batches form a piece without a copy.
-// Its bytes are never overwritten.
+// block stores encodings contiguously, so that consecutive batches form a piece without a copy. It is append-only.
 type block struct {
 	buf     []byte
 	entries []blockEntry

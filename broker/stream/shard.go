@@ -71,8 +71,7 @@ func newShard(cfg Config) *Shard {
 	return s
 }
 
-// Publish queues a batch. It never waits for a subscriber or a commit, and the caller's admission
-// control limits the size of the queue. p.Done is called exactly once.
+// Publish queues a batch without waiting for a subscriber or a commit. The caller must limit the queued bytes.
 func (s *Shard) Publish(p *Publish) { s.writer.publish(p) }
 
 // StartGeneration appends a generation-start record, which takes one offset and is reported to subscribers only in

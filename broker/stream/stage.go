@@ -104,8 +104,7 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 // maxJoinedBytes limits publishes with metadata that share a frame, because joining adds runs.
 const maxJoinedBytes = wire.MaxPayload / 4
 
-// joinMetadata returns the metadata and the append time of a frame of publishes. The metadata is
-// valid until the next call.
+// joinMetadata returns the metadata, valid until the next call, and the append time of a frame of publishes.
 func (g *writeGroup) joinMetadata(publishes []*Publish, now int64) (wire.Metadata, int64) {
 	// A mirror's batches carry their times. If that is all, most subscribers need no re-encoding.
 	first, uniform := publishes[0].Records.Meta.OnlyTime()

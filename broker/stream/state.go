@@ -110,8 +110,8 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 	}
 }
 
-// Execute submits a command and waits for its result. If ctx ends first, the error wraps
-// ErrOutcomeUnknown, and the shard can still read c.Data.
+// Execute submits a command and waits for its result. If ctx ends first, the error wraps ErrOutcomeUnknown, and the
+// shard can still read c.Data.
 func (s *Shard) Execute(ctx context.Context, c shardstate.Command) (result any, err error) {
 	s.ExecuteAll(ctx, []shardstate.Command{c}, func(_ int, r any, e error) { result, err = r, e })
 	return result, err

@@ -31,8 +31,8 @@ func (s State) String() string {
 	return [...]string{"waiting", "live", "behind", "blocked"}[min(s, Blocked)]
 }
 
-// Subscription is a subscriber's cursor in a shard. Next, Direct, Advance, Changed and End must be called by one
-// goroutine at a time, normally the feeder. The other methods are safe for concurrent use.
+// Subscription is a subscriber's cursor in a shard. Next, Need, HoldsLarge, Direct, Advance, Changed, End and Close
+// belong to one goroutine at a time, normally the feeder's. The other methods are safe for concurrent use unless noted.
 type Subscription struct {
 	shard       *Shard
 	opts        SubscribeOptions

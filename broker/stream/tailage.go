@@ -2,8 +2,7 @@ package stream
 
 import "time"
 
-// arrival records that a chunk's records from offset up to the next arrival were staged
-// within one second.
+// arrival is the second in which a chunk's records from offset up to the next arrival were staged.
 type arrival struct {
 	offset uint64
 	second int64 // Unix time
@@ -17,8 +16,7 @@ func (c *chunk) noteArrival(offset uint64, micros int64) {
 	}
 }
 
-// firstAfter returns the first offset in the ring that may have arrived after cutoff, and how
-// much later at most. ok is false if there is none.
+// firstAfter returns the first offset that may have arrived after cutoff and how much later at most, or false if none.
 func (t *tail) firstAfter(cutoff time.Time) (offset uint64, later time.Duration, ok bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
