@@ -83,10 +83,7 @@ func (sh *shard) stopFeed() {
 func (sh *shard) runFeed(ctx context.Context, f *feedState, wanted *uint64) {
 	defer f.stop()
 	sub, err := sh.attach(ctx, wanted)
-	if err != nil {
-		f.err = err
-	}
-	if err == nil {
+	if f.err = err; err == nil {
 		defer sh.stream.relay.countFeed()()
 	}
 	close(f.ready)

@@ -97,15 +97,8 @@ type refresh struct {
 // refreshInBackground starts a Refresh unless the last is in progress or younger than maxAge, and returns the latest.
 func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
 	last := s.lastRefresh.Load()
-	if last != nil {
-		select {
-		case <-last.done:
-			if time.Since(last.started) < maxAge {
-				return last
-			}
-		default:
-			return last
-		}
+	if last != nil && (!isClosed(last.done) || time.Since(last.started) < maxAge) {
+		return last
 	}
 	next := &refresh{started: time.Now(), done: make(chan struct{})}
 	if s.lastRefresh.CompareAndSwap(last, next) {

@@ -98,9 +98,7 @@ func (hs *historySlots) grant() {
 
 // freeLocked frees one of a tenant's slots. The caller holds mu.
 func (hs *historySlots) freeLocked(tenant string) {
-	if hs.perTenant[tenant]--; hs.perTenant[tenant] == 0 {
-		delete(hs.perTenant, tenant)
-	}
+	decrement(hs.perTenant, tenant)
 	hs.free++
 	hs.grant()
 }

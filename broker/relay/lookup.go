@@ -34,9 +34,11 @@ type lookup struct {
 	finishedAt  time.Time
 }
 
-func (l *lookup) finished() bool {
+func (l *lookup) finished() bool { return isClosed(l.done) }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-l.done:
+	case <-c:
 		return true
 	default:
 		return false
@@ -119,9 +121,7 @@ func (r *Relay) runLookup(name stream.Name, l *lookup, via []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lookupsInFlight--
-	if r.tenantLookups[name.Tenant]--; r.tenantLookups[name.Tenant] == 0 {
-		delete(r.tenantLookups, name.Tenant)
-	}
+	decrement(r.tenantLookups, name.Tenant)
 	close(l.done)
 }
 

@@ -39,7 +39,7 @@ type Relay struct {
 // streamEntry is a stream that is being opened or is open.
 type streamEntry struct {
 	done   chan struct{}
-	stream *Stream // stream or err is set before done is closed
+	stream *Stream // stream or err is set, and then done is closed, under Relay.mu
 	err    error
 }
 
@@ -115,8 +115,12 @@ func (r *Relay) open(name stream.Name, o *streamEntry) {
 // removeLocked removes a stream's entry. The caller holds mu.
 func (r *Relay) removeLocked(name stream.Name) {
 	delete(r.streams, name)
-	if r.tenants[name.Tenant]--; r.tenants[name.Tenant] == 0 {
-		delete(r.tenants, name.Tenant)
+	decrement(r.tenants, name.Tenant)
+}
+
+func decrement(counts map[string]int, tenant string) {
+	if counts[tenant]--; counts[tenant] == 0 {
+		delete(counts, tenant)
 	}
 }
 
@@ -134,16 +138,10 @@ func (r *Relay) remove(s *Stream) {
 func (r *Relay) findOpen(name stream.Name) *Stream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	o := r.streams[name]
-	if o == nil {
-		return nil
-	}
-	select {
-	case <-o.done:
+	if o := r.streams[name]; o != nil {
 		return o.stream
-	default:
-		return nil
 	}
+	return nil
 }
 
 // spawn runs task in a goroutine that Close waits for. It returns false if the relay is closed.
@@ -162,12 +160,8 @@ func (r *Relay) openStreams() []*Stream {
 	defer r.mu.Unlock()
 	var out []*Stream
 	for _, o := range r.streams {
-		select {
-		case <-o.done:
-			if o.stream != nil {
-				out = append(out, o.stream)
-			}
-		default:
+		if o.stream != nil {
+			out = append(out, o.stream)
 		}
 	}
 	return out

@@ -38,8 +38,6 @@ func (r *Relay) retain(tenant string) (release func()) {
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.tenants[tenant]--; r.tenants[tenant] == 0 {
-			delete(r.tenants, tenant)
-		}
+		decrement(r.tenants, tenant)
 	}
 }

@@ -141,11 +141,4 @@ func (s *Stream) close(reason stream.EndReason) {
 }
 
 // Retired reports whether the relay has stopped serving the stream.
-func (s *Stream) Retired() bool {
-	select {
-	case <-s.retired:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Stream) Retired() bool { return isClosed(s.retired) }

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -53,30 +54,14 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	if c.TailBytes == 0 {
-		c.TailBytes = 64 << 20
-	}
-	if c.Queue.Entries == 0 {
-		c.Queue.Entries = 4096
-	}
-	if c.Queue.Bytes == 0 {
-		c.Queue.Bytes = 128 << 20
-	}
-	if c.BlockTimeout == 0 {
-		c.BlockTimeout = 30 * time.Second
-	}
-	if c.PublishWait == 0 {
-		c.PublishWait = 10 * time.Second
-	}
-	if c.PollInterval == 0 {
-		c.PollInterval = 5 * time.Second
-	}
-	if c.BatchEvents == 0 {
-		c.BatchEvents = 64
-	}
-	if c.BatchBytes == 0 {
-		c.BatchBytes = 256 << 10
-	}
+	c.TailBytes = cmp.Or(c.TailBytes, 64<<20)
+	c.Queue.Entries = cmp.Or(c.Queue.Entries, 4096)
+	c.Queue.Bytes = cmp.Or(c.Queue.Bytes, 128<<20)
+	c.BlockTimeout = cmp.Or(c.BlockTimeout, 30*time.Second)
+	c.PublishWait = cmp.Or(c.PublishWait, 10*time.Second)
+	c.PollInterval = cmp.Or(c.PollInterval, 5*time.Second)
+	c.BatchEvents = cmp.Or(c.BatchEvents, 64)
+	c.BatchBytes = cmp.Or(c.BatchBytes, 256<<10)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -2,7 +2,9 @@ package stream
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"sort"
 
 	"felix.dev/felix/broker/wire"
@@ -127,10 +129,7 @@ func (s *Shard) unregister(sub *Subscription) {
 func (s *Shard) endSubscriptions(reason EndReason) {
 	s.subs.mu.Lock()
 	s.subs.end = reason
-	all := make([]*Subscription, 0, len(s.subs.byID))
-	for _, sub := range s.subs.byID {
-		all = append(all, sub)
-	}
+	all := slices.Collect(maps.Values(s.subs.byID))
 	s.subs.mu.Unlock()
 	for _, sub := range all {
 		sub.Stop(reason)
